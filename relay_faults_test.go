@@ -46,11 +46,33 @@ func newFrozen(t *testing.T) *frozen {
 	})
 	f.first, f.said = f.relay()
 	mqtttest.Eventually(t, "records are in flight", func() bool { return published(f.broker, `"n":5`) == 1 })
-	if err := f.first.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	f.stop()
 	f.broker.OnPublish(nil)
 	return f
+}
+
+// stop stops the first relay between two of its transactions. Inside of one it would keep SQLite's write lock, and nobody
+// could write until its end.
+func (f *frozen) stop() {
+	f.t.Helper()
+	db, err := sql.Open("sqlite", "file:"+f.db+"?mode=rw&_txlock=immediate&_busy_timeout=60000")
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer db.Close()
+	tx, err := db.Begin()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer tx.Rollback()
+	if err := f.first.Process.Signal(syscall.SIGSTOP); err != nil {
+		f.t.Fatal(err)
+	}
+	mqtttest.Eventually(f.t, "all threads of the relay stand", func() bool {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(f.first.Process.Pid, &status, syscall.WUNTRACED|syscall.WNOHANG, nil)
+		return err == nil && pid != 0 && status.Stopped()
+	})
 }
 
 // relay starts a relay; said looks for what it has logged.
