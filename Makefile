@@ -1,13 +1,14 @@
 # What is needed: Go, and nothing else for build, test and bench. lint, race and test-faults say below what they add.
 
 GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+BINARY = postrider
 
 .PHONY: all build test race vet lint bench test-faults ci
 
 all: build test
 
 build: # one static binary
-	CGO_ENABLED=0 go build -trimpath -o postrider .
+	CGO_ENABLED=0 go build -trimpath -o $(BINARY) .
 
 test:
 	go test ./...

@@ -25,6 +25,7 @@ import (
 	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/agent"
+	"postrider/internal/bench"
 	"postrider/internal/cli"
 	"postrider/internal/demo"
 	"postrider/internal/devbroker"
@@ -60,6 +61,7 @@ func postrider() int {
 		app.Doctor(untilSignal[cli.Doctor], cli.Outside{EpochAt: epochAt, DryStep: dryStep, Advice: advice}),
 		app.Backup(untilSignal[cli.Backup]),
 		app.Restore(untilSignal[cli.Restore], epochAt),
+		app.Bench(untilSignal(p.bench)),
 		app.Version(),
 	)
 	err := app.Execute(context.Background(), root)
@@ -353,6 +355,21 @@ func (p process) serve(ctx context.Context, n cli.Node) (err error) {
 func (p process) demo(ctx context.Context, d cli.Demo) error {
 	signal.Ignore(syscall.SIGPIPE)
 	return demo.Run(ctx, demo.Options{Schema: schema, Out: p.app.Stdout, Self: self(), JSON: d.JSON, Plain: d.Plain, Keep: d.Keep, Log: p.app.Log})
+}
+
+// bench measures this machine.
+func (p process) bench(ctx context.Context, b cli.Bench) (err error) {
+	o := bench.Options{Schema: schema, Dir: b.Dir, For: b.For, Topics: b.Topics, Log: p.app.Log, Progress: b.Progress}
+	if b.Broker.URL != "" {
+		if o.Broker, err = brokerOptions(b.Broker); err != nil {
+			return err
+		}
+	}
+	r, err := bench.Run(ctx, o)
+	if err != nil {
+		return cli.WithHint(err, "%s", advice(err))
+	}
+	return b.Print(cli.Measured(r))
 }
 
 // relay ships the records of a node that serve --no-relay runs, or that is stopped.

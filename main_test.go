@@ -307,6 +307,8 @@ var arrows = map[string][]string{
 	"internal/sqlite":    {},
 	"internal/mqtt":      {"internal/secret"},
 	"internal/demo":      {"executor", "fold", "outbox", "relay", "internal/agent", "internal/devbroker", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/bench":     {"executor", "fold", "outbox", "relay", "internal/agent", "internal/devbroker", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/benchtest": {"internal/agent", "internal/bench", "internal/mqtttest", "internal/sqlite"},
 	"internal/devbroker": {},
 	"internal/mqtttest":  {},
 	"internal/secret":    {},
@@ -323,7 +325,7 @@ var onlyImporters = map[string][]string{
 	"github.com/oklog/run":          {".", "relay"},
 	"github.com/klauspost/compress": {"internal/delta"},
 	"os/signal":                     {"."},
-	"os/exec":                       {"internal/kind"},
+	"os/exec":                       {"internal/kind", "internal/benchtest"},
 	"net/http":                      {"internal/httpapi", "internal/mqtt"}, // there for websockets
 	"github.com/cloudevents/sdk-go": nil,                                   // an independent reader, for tests
 }

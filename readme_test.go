@@ -106,7 +106,7 @@ func TestReadmeNamesWhatExists(t *testing.T) {
 
 	app := &cli.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard}
 	root := app.Root(app.Demo(nil), app.Dev(nil), app.Serve(nil), app.Relay(nil), app.Send(), app.Runs(untilSignal[cli.Tail]), app.Rewind(), app.Inbox(),
-		app.Outbox(), app.Fold(nil), app.Doctor(untilSignal[cli.Doctor], cli.Outside{}), app.Backup(untilSignal[cli.Backup]), app.Restore(untilSignal[cli.Restore], nil), app.Version())
+		app.Outbox(), app.Fold(nil), app.Doctor(untilSignal[cli.Doctor], cli.Outside{}), app.Backup(untilSignal[cli.Backup]), app.Restore(untilSignal[cli.Restore], nil), app.Bench(nil), app.Version())
 	t.Run("commands", func(t *testing.T) {
 		table := section("Commands")
 		listed := map[string]bool{}

@@ -202,7 +202,11 @@ func BenchmarkState(b *testing.B) {
 				name = "grows"
 			}
 			b.Run(fmt.Sprintf("%s/steps=%d", name, steps), func(b *testing.B) {
-				n := &node{t: b, Executor: New(newBenchNode(b, 1).store, "n1", one(scripted), quick)}
+				n := &node{t: b, Executor: New(openBenchStore(b, b.TempDir()+"/node.db"), "n1", one(scripted), quick)}
+				defer n.store.Close()
+				if err := n.recover(b.Context()); err != nil {
+					b.Fatal(err)
+				}
 				r := rand.New(rand.NewPCG(1, 2))
 				before := n.fileBytes()
 				n.decide(steps, func(_ int64, old []byte) []byte {

@@ -11,9 +11,12 @@ import (
 	"time"
 
 	"postrider/executor"
+	"postrider/internal/bench"
+	"postrider/internal/benchtest"
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -33,26 +36,27 @@ func BenchmarkInbound(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Cleanup(broker.Close)
-	n := newBenchNode(b)
+	const benchRounds, benchWindow, benchBranches, dataSize = 5, 1024, 100, 300
+	n := benchtest.Backlog(b, benchBranches, 2*benchBranches, sqlite.Options{})
 	for i := range inboundClients { // the runs are made before the clock runs
-		if _, err := executor.Submit(b.Context(), n.store, executor.Input{Tenant: "default", Agent: "a", Run: fmt.Sprint("in-", i), Type: "order", Source: "bench", Data: []byte("null")}); err != nil {
+		if _, err := executor.Submit(b.Context(), n.Store, executor.Input{Tenant: "default", Agent: "a", Run: fmt.Sprint("in-", i), Type: "order", Source: "bench", Data: []byte("null")}); err != nil {
 			b.Fatal(err)
 		}
 	}
 	stored := make(chan int, 1024)
 	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
-		out, err := executor.Receive(ctx, n.store, in)
+		out, err := executor.Receive(ctx, n.Store, in)
 		if err == nil {
 			stored <- len(in)
 		}
 		return out, err
 	}
-	inlets := record.Inlets{Node: nodeName, Public: []string{"a"}}
-	receiver := relay.NewReceiver(n.box, &inlets, mqtt.Options{Broker: broker.URL(), ClientID: "bench-in"}, receive, relay.ReceiverOptions{})
+	inlets := record.Inlets{Node: bench.NodeName, Public: []string{"a"}}
+	receiver := relay.NewReceiver(n.Box, &inlets, mqtt.Options{Broker: broker.URL(), ClientID: "bench-in"}, receive, relay.ReceiverOptions{})
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- relay.New(outbox.New(n.store, nodeName), record.Topics{}, func(context.Context) (relay.Conn, error) { return nil, mqtt.ErrUnreachable },
+		ended <- relay.New(outbox.New(n.Store, bench.NodeName), record.Topics{}, func(context.Context) (relay.Conn, error) { return nil, mqtt.ErrUnreachable },
 			relay.Options{Receiver: receiver}).Run(ctx)
 	}()
 	b.Cleanup(func() {
@@ -118,7 +122,7 @@ func BenchmarkInbound(b *testing.B) {
 			wg.Go(func() {
 				for i := c; i < inboundInputs; i += inboundClients {
 					in := executor.Input{Tenant: "default", Agent: "a", Run: fmt.Sprint("in-", c), ID: ids[i], Type: "order", Data: []byte(data), Source: "bench"}
-					if _, err := executor.Submit(b.Context(), n.store, in); err != nil {
+					if _, err := executor.Submit(b.Context(), n.Store, in); err != nil {
 						b.Error(err)
 						return
 					}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -30,20 +29,9 @@ process has it open, and do not start a node on a copy: postrider restore makes 
 }
 
 func (a *App) backup(ctx context.Context, b Backup) error {
-	var progress func(done, total int64)
-	shown := false
-	if f, ok := a.Stderr.(*os.File); ok {
-		if fi, err := f.Stat(); err == nil && fi.Mode()&os.ModeCharDevice != 0 {
-			progress = func(done, total int64) {
-				shown = true
-				fmt.Fprintf(f, "\r%3d%% of %d MB", 100*done/max(total, 1), total/1e6)
-			}
-		}
-	}
-	c, err := sqlite.Backup(ctx, a.Schema, a.db, b.File, progress)
-	if shown {
-		_, _ = fmt.Fprint(a.Stderr, "\r\x1b[K")
-	}
+	bar := a.progress()
+	c, err := sqlite.Backup(ctx, a.Schema, a.db, b.File, func(done, total int64) { bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6)) })
+	bar.clear()
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the backup was interrupted, and there is none")
 	}

@@ -1,0 +1,189 @@
+package executor_test
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"postrider/internal/agent"
+	"postrider/internal/bench"
+	"postrider/internal/benchtest"
+	"postrider/internal/kind"
+	"postrider/internal/sqlite"
+)
+
+// BenchmarkBarSteps compares a whole executor, from its start, with a bare loop over as many runs on the same disk.
+func BenchmarkBarSteps(b *testing.B) {
+	for _, c := range []struct {
+		name                          string
+		runs, steps, group, bareSteps int
+	}{{"alone", 1, 2048, 1, 2048}, {"together", 64, 8192, 1, 2048}, {"grouped", 64, 8192, 64, 8192}} {
+		b.Run(c.name, func(b *testing.B) {
+			n, bare := benchtest.Node(b, sqlite.Options{}), newBareLoop(b, c.runs)
+			benchtest.Compare(b, 9, "steps/s",
+				func() float64 { return benchtest.StepRate(b, n, bench.Step, c.runs, c.steps) },
+				func() float64 { return bare.rate(c.bareSteps, c.group) })
+		})
+	}
+}
+
+// BenchmarkBarExec compares 64 runs of an agent in Python with the same processes, asked by as many callers, without a store.
+func BenchmarkBarExec(b *testing.B) {
+	const runs, steps = 64, 8192
+	n, a := benchtest.Node(b, sqlite.Options{}), kind.NewExec(bench.AgentName, "python3 ../testdata/agents/bench.py", kind.ExecOptions{})
+	defer a.Close(b.Context())
+	echo := func() float64 {
+		begin := time.Now()
+		var callers sync.WaitGroup
+		for range runs {
+			callers.Go(func() {
+				s := agent.Step{Tenant: "default", Run: "run-1", Branch: someULID, Agent: bench.AgentName, Attempt: 1, Now: begin, Deadline: begin,
+					Input: &agent.Input{ID: someULID, Type: "go", Data: []byte(`{"go":1}`), At: begin, Source: "cli"}}
+				for s.Number = 1; s.Number <= steps/runs; s.Number++ {
+					e, err := a.Step(b.Context(), s)
+					if err != nil {
+						b.Error(err)
+						return
+					}
+					s.State = e.State
+				}
+			})
+		}
+		callers.Wait()
+		return steps / time.Since(begin).Seconds()
+	}
+	if echo(); b.Failed() { // starts the processes
+		return
+	}
+	benchtest.Compare(b, 9, "steps/s", func() float64 { return benchtest.StepRate(b, n, a, runs, steps) }, echo)
+}
+
+const someULID = "01JZ0000000000000000000000"
+
+// bareLoop runs the statements of a step, as an executor was seen to, on one connection with the same pragmas. It asks no agent,
+// checks no effects, keeps no time, and could not tell what became of a COMMIT that failed.
+type bareLoop struct {
+	t             testing.TB
+	node          *bench.Node
+	conn          *sql.Conn
+	begin, commit *sql.Stmt
+	stmts         []*sql.Stmt
+	effects       agent.Effects
+	runs          []bareRun
+}
+
+type bareRun struct{ id, claim, input, branch, step, lsn, tail, checkpoint, bytes int64 }
+
+// A step's statements, in their order.
+const (
+	consume = iota
+	firstRecord
+	secondRecord
+	checkpoint
+	moveHead
+	nextInput
+	claimNext
+	stepStatements
+)
+
+func newBareLoop(t testing.TB, runs int) *bareLoop {
+	var seen []string
+	l := &bareLoop{t: t, node: benchtest.Node(t, sqlite.Options{BeforeStatement: func(q string) error {
+		if len(seen) > 0 && len(seen) < stepStatements || len(seen) == 0 && strings.HasPrefix(q, "UPDATE inbox SET consumed_branch") {
+			seen = append(seen, q)
+		}
+		return nil
+	}})}
+	benchtest.StepRate(t, l.node, bench.Step, runs, 2*runs)
+	db, err := sql.Open("sqlite", "file:"+l.node.Store.Path()+"?mode=rw&_busy_timeout=5000&_journal_mode=WAL&_synchronous=FULL&_foreign_keys=on&_dqs=0")
+	benchtest.Must(t, err)
+	t.Cleanup(func() { db.Close() })
+	l.conn, err = db.Conn(t.Context())
+	benchtest.Must(t, err)
+	t.Cleanup(func() { l.conn.Close() })
+	l.begin, l.commit = l.prepare("BEGIN IMMEDIATE"), l.prepare("COMMIT")
+	for _, q := range seen {
+		l.stmts = append(l.stmts, l.prepare(q))
+	}
+	l.effects, _ = bench.Step(t.Context(), agent.Step{})
+	l.exec(l.prepare("UPDATE run SET status = 'running'"))
+	head := l.prepare("SELECT r.id, r.claim, b.id, head_step, head_lsn, tail_id, head_id, head_bytes FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?")
+	l.runs = make([]bareRun, runs)
+	for i := range l.runs {
+		r := &l.runs[i]
+		benchtest.Must(t, head.QueryRow(i+1).Scan(&r.id, &r.claim, &r.branch, &r.step, &r.lsn, &r.tail, &r.checkpoint, &r.bytes))
+	}
+	benchtest.Must(t, l.node.Feed(t.Context(), runs, runs)) // so that there is always a next input
+	for i := range l.runs {
+		l.next(&l.runs[i])
+	}
+	return l
+}
+
+func (l *bareLoop) prepare(query string) *sql.Stmt {
+	st, err := l.conn.PrepareContext(context.Background(), query)
+	benchtest.Must(l.t, err)
+	l.t.Cleanup(func() { st.Close() })
+	return st
+}
+
+func (l *bareLoop) exec(st *sql.Stmt, args ...any) (id int64) {
+	res, err := st.Exec(args...)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	id, _ = res.LastInsertId()
+	return id
+}
+
+func (l *bareLoop) next(r *bareRun) {
+	var unused any
+	if err := l.stmts[nextInput].QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 11)...)...); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// rate is steps a second, with so many in each transaction.
+func (l *bareLoop) rate(steps, group int) float64 {
+	benchtest.Must(l.t, l.node.Feed(l.t.Context(), len(l.runs), steps))
+	begin := time.Now()
+	for i := 0; i < steps; i += group {
+		l.exec(l.begin)
+		for j := range group {
+			l.step(&l.runs[(i+j)%len(l.runs)], begin.UnixMicro())
+		}
+		l.exec(l.commit)
+	}
+	return float64(steps) / time.Since(begin).Seconds()
+}
+
+func (l *bareLoop) step(r *bareRun, now int64) {
+	r.step++
+	l.exec(l.stmts[consume], r.branch, r.step, r.input, r.id)
+	for i, e := range l.effects.Events {
+		r.lsn, r.bytes = r.lsn+1, r.bytes+int64(len(e.Data)+len(e.Type))
+		r.tail = l.exec(l.stmts[firstRecord+i], r.tail, r.branch, r.lsn, r.step, 1, r.lsn-1, r.bytes, now, now, e.Type, nil, someULID, someULID, nil, []byte(e.Data))
+	}
+	r.checkpoint = l.exec(l.stmts[checkpoint], r.branch, r.step, r.checkpoint, "wait", r.input, r.lsn, r.lsn, r.bytes, now, now, 1, nil, []byte(l.effects.State))
+	l.exec(l.stmts[moveHead], r.branch, r.step, r.lsn, r.lsn, r.checkpoint, r.tail, r.bytes, r.tail-1, r.lsn-2)
+	l.next(r)
+	l.exec(l.stmts[claimNext], r.step+1, r.input, false, 0, now, r.id, r.branch, r.claim)
+	r.claim++
+}
+
+// The yardstick does the work of steps: each of its statements finds its row.
+func TestBareLoopTakesSteps(t *testing.T) {
+	l := newBareLoop(t, 2)
+	l.rate(8, 4)
+	var got [5]int
+	benchtest.Must(t, l.node.Store.Get(t.Context(), `SELECT (SELECT count(consumed_step) FROM inbox), (SELECT count(*) FROM outbox WHERE step > 0) / 2,
+		(SELECT count(input) FROM checkpoint), (SELECT sum(head_step) FROM branch), (SELECT sum(claim_step - 1) FROM run)`,
+		nil, &got[0], &got[1], &got[2], &got[3], &got[4]))
+	if got != [5]int{12, 12, 12, 12, 12} {
+		t.Errorf("steps by inputs, records, checkpoints, heads and claims: %v, want 12", got)
+	}
+}

@@ -1,0 +1,87 @@
+package fold_test
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"time"
+
+	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // as it comes, it is the yardstick
+
+	"postrider/fold"
+	"postrider/internal/bench"
+	"postrider/internal/benchtest"
+	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/relay"
+)
+
+// BenchmarkBarFold compares a fold with a subscriber that acknowledges by hand and keeps nothing. Each finds in its kept session
+// at mosquitto what a relay has shipped of 1,000 runs, so that no publisher sets the pace.
+func BenchmarkBarFold(b *testing.B) {
+	const runs, records = 1000, 60_000 + 1000
+	n := benchtest.Backlog(b, runs, records-runs, sqlite.Options{})
+	for _, window := range []string{"20", "1024"} { // mosquitto as it comes, and as it should be set
+		b.Run("window="+window, func(b *testing.B) {
+			broker := func() mqtt.Options {
+				return mqtt.Options{Broker: benchtest.Mosquitto(b, "max_queued_messages 0", "max_inflight_messages "+window)}
+			}
+			ship := func(to mqtt.Options) {
+				to.ClientID = "relay"
+				benchtest.Unship(b, n)
+				_, err := n.Drain(b.Context(), n.Relay(to, record.Topics{}, relay.Options{}), time.Minute)
+				benchtest.Must(b, err)
+			}
+			benchtest.Compare(b, 5, "records/s",
+				func() float64 { return records / folded(b, broker(), ship, records).Seconds() },
+				func() float64 { return records / received(b, broker(), ship, records).Seconds() })
+		})
+	}
+}
+
+func folded(b *testing.B, broker mqtt.Options, ship func(mqtt.Options), records int) (took time.Duration) {
+	f, err := fold.Open(b.Context(), filepath.Join(b.TempDir(), "fold.db"), fold.Options{Store: sqlite.Options{Create: true}})
+	benchtest.Must(b, err)
+	defer f.Close()
+	sub, err := fold.NewSubscriber(f, fold.SubscriberOptions{Broker: broker})
+	benchtest.Must(b, err)
+	benchtest.Must(b, sub.Announce(b.Context()))
+	ship(broker)
+	begin := time.Now()
+	benchtest.Must(b, bench.Beside(b.Context(), sub.Run, func(context.Context) error {
+		mqtttest.Eventually(b, "all is folded", func() (all bool) {
+			benchtest.Must(b, f.Reader().QueryRow("SELECT max(id) IS ? FROM record", records).Scan(&all))
+			return all
+		})
+		took = time.Since(begin)
+		return nil
+	}))
+	return took
+}
+
+func received(b *testing.B, broker mqtt.Options, ship func(mqtt.Options), records int) time.Duration {
+	broker.ClientID = "bare"
+	session, err := mqtt.Subscribe(b.Context(), broker, mqtt.Subscription{Filters: []string{"#"}})
+	benchtest.Must(b, err)
+	session.Close()
+	ship(broker)
+	all := make(chan struct{})
+	c := paho.NewClient(paho.NewClientOptions().AddBroker(broker.Broker).SetClientID(broker.ClientID).SetCleanSession(false).SetAutoAckDisabled(true).
+		SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) {
+			m.Ack()
+			if records--; records == 0 {
+				close(all)
+			}
+		}))
+	begin := time.Now()
+	connected := c.Connect()
+	defer c.Disconnect(100)
+	select {
+	case <-all:
+	case <-time.After(time.Minute):
+		b.Fatalf("not all has come; connect: %v", connected.Error())
+	}
+	return time.Since(begin)
+}

@@ -1,0 +1,240 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"postrider/executor"
+	"postrider/internal/agent"
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+	"postrider/relay"
+)
+
+// Names of what a Node holds.
+const (
+	NodeName  = "bench"
+	AgentName = "a"
+	tenant    = "default"
+)
+
+// patience is how long a measurement may stand still.
+const patience = time.Minute
+
+var errStill = fmt.Errorf("nothing went on for %s: %w", patience, context.DeadlineExceeded)
+
+// Step is the step of all measurements: a new state of 1 KiB, and two events with 300 B of data.
+var Step agent.Func = func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	return agent.Effects{
+		State:  padded(s.Number, 1024),
+		Events: []agent.Event{{Type: "counted", Data: padded(2*s.Number, 300)}, {Type: "counted", Data: padded(2*s.Number+1, 300)}},
+	}, nil
+}
+
+// padded is a JSON object of size bytes that holds n.
+func padded(n int64, size int) []byte {
+	b := bytes.Repeat([]byte("x"), size)
+	_ = fmt.Appendf(b[:0], `{"n":%d,"pad":"`, n)
+	copy(b[size-2:], `"}`)
+	return b
+}
+
+// Node is a node's database, whose executor and relay run only while they are measured.
+type Node struct {
+	Store *sqlite.Store
+	Box   *outbox.Outbox
+}
+
+// Open makes a Node at path, of the text of schema.sql. The caller closes its Store.
+func Open(ctx context.Context, schema, path string, o sqlite.Options) (*Node, error) {
+	o.Create = true
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(schema, NodeName, path), o)
+	if err != nil {
+		return nil, err
+	}
+	n := &Node{store, outbox.New(store, NodeName)}
+	e := n.executor(Step, executor.Options{}) // inputs are taken for an agent that was hosted once
+	err = Beside(ctx, e.Run, func(ctx context.Context) error {
+		return countDown(ctx, func() (int64, error) {
+			if e.Health() != nil {
+				return 1, nil
+			}
+			return 0, nil
+		})
+	})
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return n, nil
+}
+
+func (n *Node) executor(a agent.Agent, o executor.Options) *executor.Executor {
+	return executor.New(n.Store, NodeName, map[string]agent.Agent{AgentName: a}, o)
+}
+
+func (n *Node) submit(ctx context.Context, run string) error {
+	_, err := executor.Submit(ctx, n.Store, executor.Input{Tenant: tenant, Agent: AgentName, Run: run, Type: "go", Data: []byte(`{"go":1}`), Source: "cli"})
+	return err
+}
+
+// Feed stores inputs for so many runs, in turn.
+func (n *Node) Feed(ctx context.Context, runs, inputs int) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var next atomic.Int64
+	var senders sync.WaitGroup
+	for range 128 {
+		senders.Go(func() {
+			for i := int(next.Add(1)); i <= inputs && ctx.Err() == nil; i = int(next.Add(1)) {
+				if err := n.submit(ctx, fmt.Sprint("run-", i%runs)); err != nil {
+					fail(err)
+				}
+			}
+		})
+	}
+	senders.Wait()
+	return context.Cause(ctx)
+}
+
+// Steps times an executor with so many workers (0: as many as usual), from its start until so many steps are committed.
+func (n *Node) Steps(ctx context.Context, a agent.Agent, workers, steps int) (took time.Duration, err error) {
+	var done atomic.Int64
+	last := make(chan time.Duration, 1)
+	begin := time.Now()
+	e := n.executor(a, executor.Options{Workers: workers, Notify: func() {
+		if done.Add(1) == int64(steps) {
+			last <- time.Since(begin)
+		}
+	}})
+	err = Beside(ctx, e.Run, func(ctx context.Context) error {
+		return countDown(ctx, func() (int64, error) { return int64(steps) - done.Load(), n.Store.Health(ctx) })
+	})
+	if err != nil {
+		return 0, err
+	}
+	return <-last, nil
+}
+
+// Pace gives one run an input every so often, each after the step of the one before, for so long. It returns, sorted, how long it
+// took from sending each to the commit of its step. notify is the executor's.
+func (n *Node) Pace(ctx context.Context, every, long time.Duration, notify func()) (took []time.Duration, err error) {
+	committed := make(chan time.Time, 1)
+	e := n.executor(Step, executor.Options{Notify: func() { committed <- time.Now(); notify() }})
+	err = Beside(ctx, e.Run, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeoutCause(ctx, long+patience, errStill)
+		defer cancel()
+		tick := time.NewTicker(every)
+		defer tick.Stop()
+		for end := time.Now().Add(long); len(took) == 0 || time.Now().Before(end); {
+			<-tick.C
+			sent := time.Now()
+			if err := n.submit(ctx, "paced"); err != nil {
+				return err
+			}
+			e.Wake()
+			select {
+			case at := <-committed:
+				took = append(took, at.Sub(sent))
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		}
+		return nil
+	})
+	slices.Sort(took)
+	return took, err
+}
+
+// Relay returns a relay that retains nothing at its broker, and receives nothing.
+func (n *Node) Relay(broker mqtt.Options, topics record.Topics, o relay.Options) *relay.Relay {
+	return relay.New(n.Box, topics, func(ctx context.Context) (relay.Conn, error) {
+		c, err := mqtt.Dial(ctx, broker)
+		if err != nil {
+			return nil, err
+		}
+		return c, nil
+	}, o)
+}
+
+// Shipped counts the records that are acknowledged in the outbox.
+func (n *Node) Shipped(ctx context.Context) (records int64, err error) {
+	err = n.Store.Get(ctx, "SELECT COALESCE(sum(shipped - fork_lsn), 0) FROM branch", nil, &records)
+	return records, err
+}
+
+// Drain runs a relay until nothing is pending, at most for so long, and returns how many records were acknowledged in the outbox
+// in a second.
+func (n *Node) Drain(ctx context.Context, r *relay.Relay, long time.Duration) (rate float64, err error) {
+	before, err := n.Shipped(ctx)
+	if err != nil {
+		return 0, err
+	}
+	begin := time.Now()
+	err = Beside(ctx, r.Run, func(ctx context.Context) error {
+		err := poll(ctx, func() (over bool, err error) {
+			err = n.Store.Get(ctx, "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE shipped < exportable)", nil, &over)
+			return over || time.Since(begin) > long, err
+		})
+		if err != nil {
+			return err
+		}
+		after, err := n.Shipped(ctx)
+		rate = float64(after-before) / time.Since(begin).Seconds()
+		return err
+	})
+	return rate, err
+}
+
+// Beside runs part for as long as work takes, and waits for both. A part that fails ends the work.
+func Beside(ctx context.Context, part, work func(context.Context) error) error {
+	ctx, end := context.WithCancelCause(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer end(nil)
+	running.Go(func() { end(part(ctx)) })
+	err := work(ctx)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// poll asks until it is over.
+func poll(ctx context.Context, ask func() (over bool, err error)) error {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		if over, err := ask(); over || err != nil {
+			return err
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// countDown waits until nothing is left, as long as it becomes less.
+func countDown(ctx context.Context, left func() (int64, error)) error {
+	var last int64
+	moved := time.Now()
+	return poll(ctx, func() (bool, error) {
+		n, err := left()
+		if n != last {
+			last, moved = n, time.Now()
+		}
+		if err == nil && time.Since(moved) > patience {
+			err = errStill
+		}
+		return n <= 0, err
+	})
+}

@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"postrider/internal/record"
+)
+
+// Bench is what `bench` is told.
+type Bench struct {
+	Dir      string
+	For      time.Duration
+	Broker   Broker // without a URL: one in this process
+	Topics   record.Topics
+	Progress func(what string, done, of int)
+	Print    func(Measured) error
+}
+
+// Measured is what `bench` prints.
+type Measured struct {
+	Fsync           []time.Duration // sorted
+	Alone, Together float64         // steps a second
+	Drain           float64         // records a second
+	Latency         []time.Duration // sorted
+}
+
+// Bench is `bench`; run measures.
+func (a *App) Bench(run func(ctx context.Context, b Bench) error) *cobra.Command {
+	var b Bench
+	c := &cobra.Command{
+		Use:   "bench",
+		Short: "Measure what this disk, and a broker, allow",
+		Long: `Measure what an fsync costs on this disk, the steps a second of one run and of 64, how many records a second the relay
+drains, and how long an event takes from its step's transaction to a fold's, at up to 200 steps a second. A step consumes an
+input and commits 1 KiB of state and two events of 300 B, as durably as ever.
+
+It works in a folder of its own below --dir, which takes up to 200 MB and is removed. At a broker it sends as fast as it can,
+below TOPIC/bench-RANDOM where no node or fold listens, with client ids of its own, and leaves nothing there.`,
+		Example: "  postrider bench\n  postrider bench --dir /var/lib/postrider --broker tcp://broker:1883 -o json",
+		Args:    a.without(a.noArgs, "db", "tenant"),
+	}
+	c.Flags().StringVar(&b.Dir, "dir", ".", "`FOLDER` on the disk to measure")
+	c.Flags().DurationVar(&b.For, "for", 3*time.Second, "about how long each of the five measurements may take, `DURATION`")
+	b.Broker.flags(c.Flags(), " (default one in this process)")
+	c.Flags().Lookup("broker-client-id").Usage = "`ID` that the client ids at the broker begin with (default postrider)"
+	topicRoot(c.Flags(), &b.Topics)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := b.check(); err != nil {
+			return err
+		}
+		if !c.Flags().Changed("log-level") {
+			a.Log = slog.New(warnings{a.Log.Handler()})
+		}
+		bar := a.progress()
+		defer bar.clear()
+		b.Progress = func(what string, done, of int) { bar.show(int64(done), int64(of), what) }
+		b.Print = func(m Measured) error { bar.clear(); return a.printMeasured(m) }
+		return run(c.Context(), b)
+	}
+	return c
+}
+
+func (b *Bench) check() error {
+	if b.Dir == "" {
+		return Usagef("--dir is empty")
+	}
+	if b.For < 100*time.Millisecond || b.For > time.Minute {
+		return Usagef("--for: %s is not from 100ms to 1m0s", b.For)
+	}
+	if err := record.CheckRoot(b.Topics.Root); err != nil {
+		return Usagef("--topic-root: %w", err)
+	}
+	if b.Broker == (Broker{}) {
+		return nil
+	}
+	return b.Broker.check()
+}
+
+// warnings lets nothing less through.
+type warnings struct{ slog.Handler }
+
+func (w warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
+func (w warnings) WithAttrs(as []slog.Attr) slog.Handler        { return warnings{w.Handler.WithAttrs(as)} }
+
+func (a *App) printMeasured(m Measured) error {
+	fsync, latency := spreadOf(m.Fsync), spreadOf(m.Latency)
+	if a.output != "table" {
+		return a.printJSON(object("fsync", fsync, "steps_per_second_alone", int64(m.Alone), "steps_per_second_together", int64(m.Together),
+			"drained_records_per_second", int64(m.Drain), "commit_to_fold", latency))
+	}
+	lines := []string{
+		"fsync", fsync.String(),
+		"one run", fmt.Sprintf("%.0f steps/s", m.Alone),
+		"64 runs", fmt.Sprintf("%.0f steps/s", m.Together),
+		"drain", fmt.Sprintf("%.0f records/s", m.Drain),
+		"commit to fold", latency.String(),
+	}
+	for _, b := range latency.Histogram {
+		bar := strings.Repeat("#", (40*b.Count+latency.Count-1)/latency.Count)
+		lines = append(lines, fmt.Sprintf("  up to %g ms", b.UpTo*1e3), strings.TrimRight(fmt.Sprintf("%5d %s", b.Count, bar), " "))
+	}
+	return a.fields(lines...)
+}
+
+// spread says how long many things took.
+type spread struct {
+	Count     int      `json:"count"`
+	P50       float64  `json:"p50_seconds"`
+	P99       float64  `json:"p99_seconds"`
+	Max       float64  `json:"max_seconds"`
+	Histogram []bucket `json:"histogram"` // from the first that has any to the last; each reaches twice as far as the one before
+}
+
+type bucket struct {
+	UpTo  float64 `json:"up_to_seconds"`
+	Count int     `json:"count"` // without those of the buckets before
+}
+
+func spreadOf(sorted []time.Duration) spread {
+	percentile := func(p int) float64 { return sorted[(len(sorted)*p+99)/100-1].Seconds() }
+	s := spread{Count: len(sorted), P50: percentile(50), P99: percentile(99), Max: percentile(100)}
+	for upTo, rest := time.Millisecond/8, sorted; len(rest) > 0; upTo *= 2 {
+		n, _ := slices.BinarySearch(rest, upTo+1)
+		if n > 0 || s.Histogram != nil {
+			s.Histogram = append(s.Histogram, bucket{upTo.Seconds(), n})
+		}
+		rest = rest[n:]
+	}
+	return s
+}
+
+func (s spread) String() string {
+	return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms, max %.2f ms, of %d", s.P50*1e3, s.P99*1e3, s.Max*1e3, s.Count)
+}

@@ -1,0 +1,158 @@
+package relay_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // as it comes, it is the yardstick
+
+	"postrider/internal/agent"
+	"postrider/internal/bench"
+	"postrider/internal/benchtest"
+	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+	"postrider/relay"
+)
+
+func benchRelay(n *bench.Node, broker string) *relay.Relay {
+	return n.Relay(mqtt.Options{Broker: broker, ClientID: "bench"}, record.Topics{}, relay.Options{})
+}
+
+// BenchmarkBarRelay has the relay drain 1,000,000 pending records of 1,000 branches into mosquitto, to which nobody is subscribed.
+// Its clock runs from its start, and what counts is acknowledged in the outbox.
+func BenchmarkBarRelay(b *testing.B) {
+	const pending = 1_000_000
+	broker := benchtest.Mosquitto(b)
+	n := benchtest.Backlog(b, 1000, pending, sqlite.Options{})
+	items, err := n.Box.Drain(b.Context(), "", &outbox.Cursor{}, 2048)
+	benchtest.Must(b, err)
+	drain := func(b *testing.B, long time.Duration) func() float64 {
+		return func() float64 {
+			defer benchtest.Unship(b, n)
+			rate, err := n.Drain(b.Context(), benchRelay(n, broker), long)
+			benchtest.Must(b, err)
+			return rate
+		}
+	}
+	b.Run("stock", func(b *testing.B) { // all of them
+		benchtest.Compare(b, 3, "records/s", drain(b, 10*time.Minute), func() float64 { return stock(b, broker, items, pending) })
+	})
+	b.Run("naive", func(b *testing.B) {
+		benchtest.Compare(b, 5, "records/s", drain(b, 2*time.Second), func() float64 { return naive(b, broker, n, items) })
+	})
+	b.Run("beside", func(b *testing.B) {
+		const runs, long = 64, 2 * time.Second
+		half, least := benchtest.StepRate(b, n, bench.Step, runs, 32768)/2, 1.
+		steps := int(half * long.Seconds())
+		benchtest.Compare(b, 5, "records/s", func() float64 {
+			benchtest.Must(b, n.Feed(b.Context(), runs, steps))
+			ended := make(chan error, 1)
+			go func() {
+				took, err := n.Steps(b.Context(), paced(half), 0, steps)
+				least = min(least, long.Seconds()/took.Seconds())
+				ended <- err
+			}()
+			defer func() { benchtest.Must(b, <-ended) }()
+			return drain(b, long)()
+		}, drain(b, long))
+		b.ReportMetric(half, "steps/s")
+		b.ReportMetric(least, "pace-kept") // in the worst round: the relay must not be fast because the steps are not
+	})
+}
+
+// paced takes so many steps a second, evenly.
+func paced(rate float64) agent.Func {
+	var taken atomic.Int64
+	begin := time.Now()
+	return func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		<-time.After(time.Until(begin.Add(time.Duration(float64(taken.Add(1)) / rate * float64(time.Second)))))
+		return bench.Step(ctx, s)
+	}
+}
+
+// BenchmarkBarLatency is the 99th percentile of the time from sending an input to the commit of its step, 500 times a second,
+// beside a relay in trouble or at full speed, and beside one that has nothing but these steps' records to ship.
+func BenchmarkBarLatency(b *testing.B) {
+	broker := benchtest.Mosquitto(b)
+	p99 := func(b *testing.B, n *bench.Node, broker string) (ms float64) {
+		r := benchRelay(n, broker)
+		benchtest.Must(b, bench.Beside(b.Context(), r.Run, func(ctx context.Context) error {
+			took, err := n.Pace(ctx, 2*time.Millisecond, 2*time.Second, r.Notify)
+			if err == nil {
+				ms = took[len(took)*99/100].Seconds() * 1e3
+			}
+			return err
+		}))
+		return ms
+	}
+	hanging := mqtttest.NewFake(b)
+	hanging.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
+	idle, backlogged := benchtest.Node(b, sqlite.Options{}), benchtest.Backlog(b, 1000, 600_000, sqlite.Options{})
+	for _, c := range [][2]string{{"down", benchtest.FreeAddr(b)}, {"hanging", hanging.URL()}, {"draining", broker}} {
+		b.Run(c[0], func(b *testing.B) {
+			benchtest.Compare(b, 7, "p99-ms", func() float64 {
+				benchtest.Unship(b, backlogged)
+				ms := p99(b, backlogged, c[1])
+				shipped, err := backlogged.Shipped(b.Context())
+				if err != nil || shipped >= 600_000 || (shipped > 0) != (c[1] == broker) {
+					b.Fatalf("%d records were shipped, so it was not %s all the time: %v", shipped, c[0], err)
+				}
+				b.ReportMetric(float64(shipped)/2, "records/s")
+				return ms
+			}, func() float64 { return p99(b, idle, broker) })
+		})
+	}
+}
+
+// dialStock connects paho with its defaults, but for what makes its tokens true. publish sends the i-th of items, round and round.
+func dialStock(b *testing.B, broker string, items []outbox.Item) (publish func(i int) paho.Token, hangUp func()) {
+	var topics []string
+	var payloads [][]byte
+	for _, it := range items {
+		topics, payloads = append(topics, record.Topics{}.Of(&it.Record)), append(payloads, it.AppendCloudEvent(nil))
+	}
+	c := paho.NewClient(paho.NewClientOptions().AddBroker(broker).SetClientID("stock").SetCleanSession(true).SetAutoReconnect(false))
+	awaitToken(b, c.Connect())
+	return func(i int) paho.Token { return c.Publish(topics[i%len(items)], 1, false, payloads[i%len(items)]) }, func() { c.Disconnect(100) }
+}
+
+func awaitToken(b *testing.B, t paho.Token) {
+	if t != nil && t.Wait() && t.Error() != nil { // paho's pings end the wait
+		b.Fatal(t.Error())
+	}
+}
+
+// stock is the messages a second of paho with a full window, and no outbox at all.
+func stock(b *testing.B, broker string, items []outbox.Item, messages int) float64 {
+	publish, hangUp := dialStock(b, broker, items)
+	defer hangUp()
+	var window [outbox.Window]paho.Token
+	begin := time.Now()
+	for i := range messages + len(window) {
+		if awaitToken(b, window[i%len(window)]); i < messages {
+			window[i%len(window)] = publish(i)
+		}
+	}
+	return float64(messages) / time.Since(begin).Seconds()
+}
+
+// naive is the records a second of the relay that everybody writes first: publish, wait, commit, one by one. It has them read and
+// encoded for nothing.
+func naive(b *testing.B, broker string, n *bench.Node, items []outbox.Item) float64 {
+	defer benchtest.Unship(b, n)
+	fence, err := n.Box.Lease(b.Context(), "naive")
+	benchtest.Must(b, err)
+	publish, hangUp := dialStock(b, broker, items)
+	defer hangUp()
+	begin := time.Now()
+	for i, it := range items {
+		awaitToken(b, publish(i))
+		benchtest.Must(b, n.Box.Ack(b.Context(), fence, []outbox.Shipped{{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}}))
+	}
+	return float64(len(items)) / time.Since(begin).Seconds()
+}
