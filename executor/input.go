@@ -162,7 +162,7 @@ func checkJSON(b []byte, limit int) error {
 	case !utf8.Valid(b):
 		return errors.New("is not UTF-8")
 	}
-	if json.Valid(b) {
+	if record.IsJSON(b) {
 		return nil
 	}
 	var v json.RawMessage

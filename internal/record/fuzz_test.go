@@ -69,10 +69,8 @@ func FuzzSkipValue(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, in []byte) {
-		end, err := skipValue(in, 0)
-		valid := err == nil && skipSpace(in, end) == len(in)
-		if valid != json.Valid(in) {
-			t.Fatalf("%q: accepted %v, encoding/json %v: %v", in, valid, !valid, err)
+		if valid := IsJSON(in); valid != json.Valid(in) {
+			t.Fatalf("%q: accepted %v, encoding/json %v", in, valid, !valid)
 		}
 	})
 }

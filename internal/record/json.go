@@ -19,6 +19,12 @@ var (
 	errDeep = fmt.Errorf("nests deeper than %d", maxDepth)
 )
 
+// IsJSON is encoding/json's Valid, several times as fast. UTF-8 is the caller's to check.
+func IsJSON(b []byte) bool {
+	end, err := skipValue(b, 0)
+	return err == nil && skipSpace(b, end) == len(b)
+}
+
 // skipValue returns the index after the JSON value that starts at b[i]. It accepts exactly what encoding/json's Valid
 // accepts; UTF-8 is the caller's to check. FuzzSkipValue.
 func skipValue(b []byte, i int) (int, error) {
