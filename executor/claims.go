@@ -162,7 +162,7 @@ func (e *Executor) takeTurn(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	if left && !busy && now.Sub(e.turns.began) < e.o.Alone {
 		p := e.pools[name]
 		if p == nil {
-			p = &e.unhosted
+			p = e.unhosted
 		}
 		e.turns.ends = now.Add(e.o.Alone)
 		e.start(steps, run, p, wg)

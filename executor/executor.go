@@ -72,7 +72,7 @@ type Executor struct {
 	looked atomic.Pointer[time.Time] // when runs were last looked for with success; nil: never
 
 	pools    map[string]*pool // by hosted agent
-	unhosted pool             // of the others
+	unhosted *pool            // of the others
 	mu       sync.Mutex
 	active   map[int64]*worker // by run
 }
@@ -128,9 +128,9 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	e := &Executor{store: store, node: node, agents: agents, o: o, log: o.Logger.With("component", "executor"), boot: store.Boot(),
-		m: newMetrics(o.Metrics, agents), bell: make(chan struct{}, 1), errand: make(chan struct{}, 1), pools: map[string]*pool{}, unhosted: pool{slots: 1}, active: map[int64]*worker{}}
+		m: newMetrics(o.Metrics, agents), bell: make(chan struct{}, 1), errand: make(chan struct{}, 1), pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{}}
 	for name, a := range agents {
-		e.pools[name] = &pool{slots: slotsOf(a, o.Workers)}
+		e.pools[name] = newPool(a, o.Workers, len(agents))
 	}
 	return e
 }
@@ -292,10 +292,22 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // step asks the agent and commits its answer, or what its failure means. It returns the claim of the run's next step.
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
-	begin := time.Now()
+	// The commit is not cancelled with the step: it is short, and its outcome counts.
+	commit := context.WithoutCancel(ctx)
 	w.claim.Store(c.no)
-	answer, aerr := e.ask(ctx, c, begin)
+	var begin time.Time
+	var answer agent.Effects
+	var aerr error
+	w.pool.inSlot(ctx, func(waited bool) {
+		if !waited || !e.ending.Load() && !e.full.Load() {
+			begin = time.Now()
+			answer, aerr = e.ask(ctx, c, begin)
+		}
+	})
 	w.claim.Store(0)
+	if begin.IsZero() { // the agent was not asked: this is no attempt
+		return nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return giveBack(ctx, tx, c) })
+	}
 	var plan *effects
 	if aerr == nil {
 		l := limits{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
@@ -303,8 +315,6 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 			aerr = fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, aerr)
 		}
 	}
-	// The commit is not cancelled with the step: it is short, and its outcome counts.
-	commit := context.WithoutCancel(ctx)
 	var next *claim
 	var err error
 	outcome := "ok"

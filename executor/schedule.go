@@ -6,27 +6,10 @@ import (
 	"maps"
 	"runtime/debug"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"postrider/internal/agent"
 )
-
-// pool is the room that one agent has for runs in hand. Agents do not share all of it: one that hangs must leave room for
-// the others, and a run whose agent has no free process must not hold a worker while it waits for one.
-type pool struct {
-	slots  int         // runs in hand at once
-	active int         // under Executor.mu
-	hungry atomic.Bool // more of its runs are ready than it has room for: those in hand let go after their step
-}
-
-// slotsOf is how many steps an agent takes at once; an agent may say so by a method.
-func slotsOf(a agent.Agent, workers int) int {
-	if s, ok := a.(interface{ Slots() int }); ok {
-		return max(1, min(s.Slots(), workers))
-	}
-	return workers
-}
 
 // kindOf is how an agent is hosted; an agent may say so by a method.
 func kindOf(a agent.Agent) string {
@@ -63,7 +46,7 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 		name := names[(e.turn+i)%len(names)]
 		p := e.pools[name]
 		if p == nil {
-			p = &e.unhosted // its worker only says so in the run's status
+			p = e.unhosted // its worker only says so in the run's status
 		}
 		next, err := e.scheduleAgent(ctx, steps, name, p, wg)
 		if err != nil {
@@ -92,7 +75,7 @@ func (e *Executor) known(ctx context.Context) (names []string, err error) {
 }
 
 func (e *Executor) scheduleAgent(ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup) (time.Duration, error) {
-	rows, err := e.store.Query(ctx, readyQuery, name, 2*p.slots+1)
+	rows, err := e.store.Query(ctx, readyQuery, name, 2*p.room.Load()+1)
 	if err != nil {
 		return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
 	}
@@ -154,7 +137,7 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 
 // room says whether one more run fits into a pool. A place is kept for every agent that has none in hand.
 func (e *Executor) room(p *pool) bool {
-	if p.active >= p.slots {
+	if p.active >= p.room.Load() {
 		return false
 	}
 	kept := 0

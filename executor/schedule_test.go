@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"postrider/internal/agent"
@@ -122,4 +123,43 @@ func TestExpiredCommandIsADeadLetterAndTheNextIsTaken(t *testing.T) {
 	if got := n.value("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'"); got != "late: expired before its step" {
 		t.Errorf("dead letters: %q", got)
 	}
+}
+
+// A quick agent with one slot has more runs in hand than that, so that their steps share commits, and is still asked one step at a
+// time. When it hangs, those that wait for the slot let go of their workers, and none of them has had an attempt.
+func TestRunsWaitInHandOnlyForAQuickAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int64
+		answer := make(chan struct{})
+		n := newNode(t, map[string]agent.Agent{"other": agent.Func(scripted), "a": bounded{func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			defer asked.Add(-1)
+			if asked.Add(1) > 1 || s.Attempt > 1 {
+				t.Errorf("attempt %d, %d steps at once", s.Attempt, asked.Load())
+			}
+			select {
+			case <-answer:
+			case <-ctx.Done():
+			}
+			return agent.Effects{}, nil
+		}, 1}}, Options{Workers: 8})
+		are := func(status, want string) {
+			t.Helper()
+			synctest.Wait()
+			if got := n.value("SELECT count(*) FROM run WHERE status = '" + status + "'"); got != want {
+				t.Errorf("%s runs are %s, want %s", got, status, want)
+			}
+		}
+		for i := range 10 {
+			n.send("a", fmt.Sprint("r", i), "", "{}")
+		}
+		n.start(t)
+		are("running", "1")
+		answer <- struct{}{}
+		are("running", "4") // its share of the workers
+		<-time.After(2 * longestWait)
+		are("running", "1")
+		close(answer)
+		<-time.After(time.Second)
+		are("idle", "10")
+	})
 }

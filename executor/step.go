@@ -447,7 +447,7 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, v verdict) error {
 	return err
 }
 
-// giveBack puts a claimed step back untouched: the process stops.
+// giveBack puts a claimed step back untouched: the process stops, or its agent has no slot free.
 func giveBack(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
 		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, tx.SteadyUS, tx.NowUS, c.run, c.head.Branch, c.no)
