@@ -4,7 +4,8 @@
 -- (meta.steady_us): due_us, wake_us, next_us, hold_us, requeued_us, expires_us. JSON is kept as the bytes that came, in BLOB
 -- columns that stand last, so that the small columns of a row are on its first page. AUTOINCREMENT wherever an id must
 -- never come back. Big tables are append-only rowid heaps: any index entry per step dirties one leaf page per branch, so
--- (branch, lsn) and (branch, step) are found by a sparse partial index and a walk along prev_id.
+-- (branch, lsn) and (branch, step) are found by a sparse partial index and a walk along prev_id. Tables that a step writes
+-- have no CHECK with IN of more than two values: SQLite would build a b-tree of them for each row.
 
 -- One row: the identity and life of this database.
 CREATE TABLE meta (
@@ -67,7 +68,8 @@ CREATE TABLE run (
   live        INTEGER NOT NULL,                       -- branch.id; 0 only inside the transaction that makes the run
   gens        INTEGER NOT NULL,                       -- highest branch.gen given out
   oldest      INTEGER NOT NULL DEFAULT 0,             -- first step that it can be rewound to: retention removed those before
-  status      TEXT    NOT NULL CHECK (status IN ('idle','ready','running','waiting','paused','done','failed','unhosted')),
+  status      TEXT    NOT NULL CHECK (status = 'idle' OR status = 'ready' OR status = 'running' OR status = 'waiting'
+                                   OR status = 'paused' OR status = 'done' OR status = 'failed' OR status = 'unhosted'),
   wake_us     INTEGER,                                -- not before; NULL: nothing scheduled
   claim       INTEGER NOT NULL DEFAULT 0,             -- fences: a step commits only under the claim it was started with
   claim_step  INTEGER,                                -- step in hand; NULL: none
@@ -84,6 +86,7 @@ CREATE TABLE run (
 ) STRICT;
 CREATE INDEX run_wake ON run (agent, wake_us, id) WHERE status IN ('ready', 'waiting');
 CREATE INDEX run_running ON run (id) WHERE status = 'running';
+CREATE INDEX run_unhosted ON run (id) WHERE status = 'unhosted';
 
 -- A removed run: a later one of that name goes on counting gen.
 CREATE TABLE tombstone (
@@ -145,7 +148,7 @@ CREATE TABLE checkpoint (
   branch        INTEGER NOT NULL,
   step          INTEGER NOT NULL,
   prev_id       INTEGER,                              -- the branch's checkpoint before; NULL: its first
-  next          TEXT    NOT NULL CHECK (next IN ('wait','continue','done','fail')),
+  next          TEXT    NOT NULL CHECK (next = 'wait' OR next = 'continue' OR next = 'done' OR next = 'fail'),
   input         INTEGER,                              -- inbox.id that it consumed; NULL: none
   lsn           INTEGER NOT NULL,                     -- LSN head after the step
   event_lsn     INTEGER NOT NULL,                     -- last event of the lineage after the step
@@ -165,7 +168,7 @@ CREATE TABLE outbox (
   branch       INTEGER NOT NULL,
   lsn          INTEGER NOT NULL,
   step         INTEGER NOT NULL,
-  kind         INTEGER NOT NULL CHECK (kind IN (1, 2, 3)), -- 1 event · 2 command · 3 message
+  kind         INTEGER NOT NULL CHECK (kind BETWEEN 1 AND 3), -- 1 event · 2 command · 3 message
   prevlsn      INTEGER NOT NULL,
   bytes        INTEGER NOT NULL,                      -- cumulative in the branch: a backlog's size needs no scan
   occurred_us  INTEGER NOT NULL,
@@ -267,6 +270,7 @@ CREATE TABLE remains (
   low         INTEGER NOT NULL,
   PRIMARY KEY (run, what, row)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX remains_held ON remains (what) WHERE what = 4;
 
 -- Commands that were shipped and whose receiver has not said what became of them: sent again, with growing pauses.
 CREATE TABLE unreceipted (
@@ -345,7 +349,7 @@ CREATE TABLE inbox (
   cancelled_branch INTEGER,
   cancelled_step   INTEGER,
   ended_us         INTEGER,                           -- left the inbox otherwise: as outcome says
-  outcome          TEXT CHECK (outcome IN ('dead','withdrawn','handed-over','dropped')),
+  outcome          TEXT CHECK (outcome = 'dead' OR outcome = 'withdrawn' OR outcome = 'handed-over' OR outcome = 'dropped'),
   reason           TEXT,                              -- of the outcome
   data             BLOB    NOT NULL,
   CHECK ((ended_us IS NULL) = (outcome IS NULL))

@@ -316,6 +316,7 @@ func group(t testing.TB, s *Store, units ...Unit) []error {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := s.Write(context.Background(), func(context.Context, *Tx) error {
+			s.writer.places = 0 // they do not join this one
 			close(inHand)
 			<-release
 			return nil

@@ -118,6 +118,7 @@ func (o Options) filled() Options {
 var setUp = sync.OnceFunc(func() {
 	_, _ = sqlite.OFDLocking(true)
 	_, _ = sqlite.Fdatasync(true)
+	stablePlans()
 })
 
 // Store is one open database file.
@@ -254,6 +255,14 @@ func (s *Store) Get(ctx context.Context, query string, args []any, dest ...any) 
 		return err
 	}
 	return st.QueryRowContext(ctx, args...).Scan(dest...)
+}
+
+// Queries lists what Query and Get were asked, for tests of query plans.
+func (s *Store) Queries() (all []string) {
+	for query := range s.stmts.Range {
+		all = append(all, query.(string))
+	}
+	return all
 }
 
 func (s *Store) prepared(ctx context.Context, query string) (*sql.Stmt, error) {

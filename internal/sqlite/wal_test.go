@@ -137,7 +137,7 @@ func TestTrimBacksOffBesideALongReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := f.hit("checkpoint")
-	if err := s.Write(t.Context(), blob(1, walLimit)); err != nil {
+	if err := s.Write(t.Context(), dueNow(s, blob(1, walLimit))); err != nil {
 		t.Fatal(err)
 	}
 	look := func(due bool, tries int, pause time.Duration) {

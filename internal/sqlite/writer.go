@@ -22,7 +22,7 @@ import (
 // Tx is a unit's view of the write transaction. It is good only inside the unit. Its statements ignore that a context
 // ends: a cancelled one would take the neighbours' with it.
 type Tx struct {
-	// NowUS is the recorded time of everything in this transaction, in microseconds; within one boot it never goes back.
+	// NowUS is the recorded time of everything in this unit, in microseconds; within one boot it never goes back.
 	NowUS int64
 	// SteadyUS is what everything scheduled is compared with: microseconds that go on at the machine's pace, whatever is
 	// done to the wall clock, also while no process runs. WallUS is what the wall clock says, for times that people give.
@@ -191,6 +191,7 @@ type writer struct {
 
 	clock *clock
 	link
+	places   int           // that the group in hand has left
 	trimAt   time.Time     // not before
 	trimWait time.Duration // after the next failure
 
@@ -408,37 +409,36 @@ func (w *writer) close() error {
 func (w *writer) loop() {
 	defer close(w.ended)                   // answers what still waits
 	defer func() { w.failed = w.shut() }() // also when a unit called runtime.Goexit
-	group := make([]*request, 0, w.o.MaxGroup)
 	for {
-		group = group[:0]
 		select {
 		case <-w.quit:
 			return
 		case r := <-w.queue:
-			group = append(group, r)
+			now := w.o.Clocks.Wall()
+			w.since.Store(&now)
+			w.places = w.o.MaxGroup
+			w.commit(w.gather(w.take(nil, r)), false)
+			w.trim()
+			w.since.Store(nil)
 		}
-	fill:
-		for len(group) < w.o.MaxGroup {
-			select {
-			case r := <-w.queue:
-				group = append(group, r)
-			default:
-				break fill
-			}
-		}
-		live := group[:0]
-		for _, r := range group {
-			if r.state.CompareAndSwap(waiting, taken) {
-				live = append(live, r)
-			}
-		}
-		now := w.o.Clocks.Wall()
-		w.since.Store(&now)
-		w.commit(live, false)
-		clear(group) // an answered unit's memory is its caller's
-		w.trim()
-		w.since.Store(nil)
 	}
+}
+
+// take adds r to the group, unless its caller has given up.
+func (w *writer) take(group []*request, r *request) []*request {
+	if !r.state.CompareAndSwap(waiting, taken) {
+		return group
+	}
+	w.places--
+	return append(group, r)
+}
+
+// gather adds what is waiting to the group, as long as there are places. It waits for nothing.
+func (w *writer) gather(group []*request) []*request {
+	for w.places > 0 && len(w.queue) > 0 {
+		group = w.take(group, <-w.queue)
+	}
+	return group
 }
 
 // commit runs a group in one transaction. Units seldom fail, and savepoints cost a fifth of a small unit: SQLite keeps a
@@ -446,6 +446,9 @@ func (w *writer) loop() {
 // unit in a savepoint of its own. When one takes the whole transaction with it (a full disk, an I/O error), all run again
 // one by one: also those it had refused, since they may have met rows of a neighbour that are gone now, and the culprit,
 // since perhaps only the neighbours' rows left no room for it.
+//
+// What comes while a group runs for the first time joins it. Else callers who come back as soon as they are answered would
+// fall into two halves that take turns, with an fsync each.
 func (w *writer) commit(group []*request, savepoints bool) {
 	if len(group) == 0 {
 		return
@@ -460,14 +463,26 @@ func (w *writer) commit(group []*request, savepoints bool) {
 		return
 	}
 	refused := map[*request]error{}
-	for _, r := range group {
+	for i := 0; i < len(group); i++ {
+		r := group[i]
 		err := w.run(r, savepoints)
+		if err != nil || w.tx.failed {
+			w.places = 0
+		}
+		if i == len(group)-1 {
+			if group = w.gather(group); i < len(group)-1 {
+				if _, serr := w.stamp(0); serr != nil { // no unit is given a time from before it came
+					err = &goneError{serr}
+				}
+			}
+		}
 		var gone *goneError
 		switch {
 		// Also for a statement whose failure the unit kept to itself: only a savepoint's end tells whether all else of the
 		// transaction is still there.
 		case !savepoints && len(group) > 1 && (err != nil || w.tx.failed) && w.tx.gone == nil:
 			w.abort()
+			w.places = 0
 			w.commit(group, true)
 			return
 		case errors.As(err, &gone):
@@ -513,6 +528,7 @@ func (w *writer) commit(group []*request, savepoints bool) {
 
 // alone runs the units of a group that went down with err one by one; a unit that was alone has had its turn.
 func (w *writer) alone(group []*request, err error) {
+	w.places = 0
 	if len(group) == 1 {
 		group[0].done <- err
 		return
@@ -565,23 +581,34 @@ func (w *writer) begin() (seq int64, err error) {
 		}
 		pause = min(pause*5/4, 2*time.Millisecond)
 	}
-	ctx := context.Background()
 	w.tx.gone, w.tx.failed = nil, false
-	w.tx.before = nil
-	wall, up := w.clock.read()
-	err = w.tx.Get(ctx, nextTimes, []any{w.clock.Boot, wall, up}, &seq, &w.tx.NowUS, &w.tx.SteadyUS)
-	if err == nil {
-		w.clock.saw(w.tx.NowUS, w.tx.SteadyUS, up)
-		w.tx.WallUS = wall
-		_, _, err = w.tx.Exec(ctx, `INSERT INTO writer (id, commit_seq, at_us) VALUES (?, ?, ?)
-			ON CONFLICT (id) DO UPDATE SET commit_seq = excluded.commit_seq, at_us = excluded.at_us`, w.id, seq, w.tx.NowUS)
-	}
-	w.tx.before = w.o.BeforeStatement
-	if err != nil {
+	if seq, err = w.stamp(1); err != nil {
 		w.abort()
 		return 0, fmt.Errorf("begin: %w", err)
 	}
 	return seq, nil
+}
+
+// stamp gives the transaction the present times, and with more = 1 its number, which it returns. RETURNING would cost more
+// than the second statement: it builds a table.
+func (w *writer) stamp(more int64) (seq int64, err error) {
+	ctx := context.Background()
+	w.tx.before = nil
+	defer func() { w.tx.before = w.o.BeforeStatement }()
+	wall, up := w.clock.read()
+	if _, _, err := w.tx.Exec(ctx, nextTimes, w.clock.Boot, wall, up, more); err != nil {
+		return 0, err
+	}
+	if err := w.tx.Get(ctx, "SELECT commit_seq, clock_us, steady_us FROM meta WHERE id = 1", nil, &seq, &w.tx.NowUS, &w.tx.SteadyUS); err != nil {
+		return 0, err
+	}
+	w.clock.saw(w.tx.NowUS, w.tx.SteadyUS, up)
+	w.tx.WallUS = wall
+	if more > 0 {
+		_, _, err = w.tx.Exec(ctx, `INSERT INTO writer (id, commit_seq, at_us) VALUES (?, ?, ?)
+			ON CONFLICT (id) DO UPDATE SET commit_seq = excluded.commit_seq, at_us = excluded.at_us`, w.id, seq, w.tx.NowUS)
+	}
+	return seq, err
 }
 
 // finish is the COMMIT.
@@ -731,6 +758,10 @@ func (w *writer) settle(id string, seq int64) (in bool, err error) {
 // walLimit is above the 1,000 pages at which SQLite starts its own checkpoint, and a large transaction.
 const walLimit = 6 << 20
 
+// trimEvery is how often the size of the WAL is asked for. Not with each commit: Linux stores new times with the next write of a
+// file that was asked about, and that makes its fsync slower.
+const trimEvery = 50 * time.Millisecond
+
 // trim empties a WAL that outgrew its limit. SQLite's own checkpoint, after each commit, never waits: beside readers that
 // overlap without end the WAL finds no moment to start over. This one holds writers up, at most 50 ms, until the readers
 // of the moment are gone; new ones need no WAL meanwhile. A long reader makes it try less and less often. Units are
@@ -740,6 +771,7 @@ func (w *writer) trim() {
 	if w.conn == nil || now.Before(w.trimAt) {
 		return
 	}
+	w.trimAt = now.Add(trimEvery)
 	fi, err := os.Stat(w.path + "-wal") // opens nothing, so drops no locks
 	if err != nil || fi.Size() <= walLimit {
 		return

@@ -858,3 +858,40 @@ func TestMetricsLastAsLongAsTheStore(t *testing.T) {
 		t.Errorf("after Close: %v, %v", families, err)
 	}
 }
+
+// What comes while a group runs shares its commit, as far as there are places, and is given no time from before it came. When it
+// fails, those before it do not.
+func TestLateUnitsJoinTheGroup(t *testing.T) {
+	refusal := errors.New("no")
+	for _, c := range []struct {
+		places  int
+		late    error
+		commits int64
+	}{{2, nil, 1}, {1, nil, 2}, {2, refusal, 1}} {
+		var up atomic.Int64
+		s := newStore(t, Options{MaxGroup: c.places, Clocks: Clocks{Uptime: func() time.Duration { return time.Duration(up.Load()) }}})
+		before, late := commitSeq(t, s), make(chan error, 1)
+		comes := sync.OnceFunc(func() {
+			up.Add(int64(time.Hour))
+			came := s.SteadyUS()
+			go func() {
+				late <- s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
+					if tx.SteadyUS < came {
+						t.Errorf("its time is %d µs before it came", came-tx.SteadyUS)
+					}
+					return errors.Join(insert(2)(ctx, tx), c.late)
+				})
+			}()
+			eventually(t, "the unit is queued", func() bool { return len(s.writer.queue) == 1 })
+		})
+		if err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error { comes(); return insert(1)(ctx, tx) }); err != nil || !has(t, s, 1) {
+			t.Errorf("%v: the first one: %v", c, err)
+		}
+		if err := <-late; !errors.Is(err, c.late) || has(t, s, 2) != (err == nil) {
+			t.Errorf("%v: the late one: %v", c, err)
+		}
+		if n := commitSeq(t, s) - before; n != c.commits {
+			t.Errorf("%v: %d commits", c, n)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package sqlite
+
+import (
+	"unsafe"
+
+	"modernc.org/libc"
+	lib "modernc.org/sqlite/lib"
+)
+
+// stablePlans has every later connection of the process plan a statement once, whatever values are bound to it
+// (sqlite.org/queryplanner-ng.html#qpstab). Without that a prepared statement is compiled again whenever its LIMIT is bound, and
+// when a value becomes 0 or 1 or ceases to be (TestStatementsAreCompiledOnce). In return, a partial index serves only a query
+// that spells its condition out. The driver has no word for this, so it is said to SQLite itself.
+func stablePlans() {
+	tls := libc.NewTLS()
+	defer tls.Close()
+	f := onOpen // the translated C takes the value of a declared function for a pointer to it
+	lib.Xsqlite3_auto_extension(tls, *(*uintptr)(unsafe.Pointer(&f)))
+}
+
+func onOpen(tls *libc.TLS, db, _, _ uintptr) int32 {
+	const size = 2 * 8 // two variadic arguments: on, and no place for an answer
+	args := tls.Alloc(size)
+	defer tls.Free(size)
+	return lib.Xsqlite3_db_config(tls, db, lib.SQLITE_DBCONFIG_ENABLE_QPSG, libc.VaList(args, int32(1), uintptr(0)))
+}

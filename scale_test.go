@@ -1,0 +1,71 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"log/slog"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/internal/bench"
+	"postrider/internal/benchtest"
+	"postrider/internal/devbroker"
+	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+var scale = flag.Int("scale", 2000, "records in the file of TestScale; 5000000 take 6 GB")
+
+// harmless are the scans that do not grow with the file: of tables with a row for each flag or process, of a query's own few rows, and of partial
+// indexes that hold just what is looked for.
+var harmless = regexp.MustCompile(`^SCAN ((agent|route|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|(CONSTANT ROW|w|t|\(subquery-\d+\))$|` +
+	`\w+ USING (COVERING )?INDEX (run_running|run_unhosted)$)`)
+
+// TestScale has a node start, take inputs and steps, and ship, and asks for the plan of each statement that it has kept for that:
+// none reads through a table, and none sorts.
+func TestScale(t *testing.T) {
+	var written sync.Map
+	runs := min(1000, *scale/100)
+	n := benchtest.Backlog(t, runs, *scale, sqlite.Options{BeforeStatement: func(q string) error { written.LoadOrStore(q, nil); return nil }})
+	broker, err := devbroker.Start("", nil)
+	benchtest.Must(t, err)
+	defer broker.Close()
+	id, err := sqlite.ReadNode(t.Context(), n.Store)
+	benchtest.Must(t, err)
+	r := (&node{store: n.Store, id: id}).relay(mqtt.Options{Broker: broker.URL()}, record.Topics{}, record.Inlets{}, 0,
+		func(context.Context, []record.Inbound) ([]record.Outcome, error) { return nil, nil }, false, slog.New(slog.DiscardHandler), &web{metrics: prometheus.NewRegistry()})
+	all := func() []string {
+		list := n.Store.Queries()
+		for q := range written.Range {
+			list = append(list, q.(string))
+		}
+		return list
+	}
+	benchtest.Must(t, bench.Beside(t.Context(), r.Run, func(context.Context) error {
+		benchtest.StepRate(t, n, bench.Step, runs, 2*runs)
+		for _, part := range []string{"INSERT INTO inbox", "INSERT INTO checkpoint", "FROM walk", "INSERT INTO ship_log", "FROM unreceipted"} {
+			mqtttest.Eventually(t, "a statement has "+part, func() bool { return strings.Contains(strings.Join(all(), "\n"), part) })
+		}
+		return nil
+	}))
+	for _, q := range all() {
+		rows, err := n.Store.Reader().Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
+		benchtest.Must(t, err)
+		for rows.Next() {
+			var step string
+			benchtest.Must(t, rows.Scan(new(int), new(int), new(int), &step))
+			if strings.HasPrefix(step, "SCAN ") && !harmless.MatchString(step) || strings.Contains(step, "TEMP B-TREE") || strings.Contains(step, "AUTOMATIC") {
+				t.Errorf("%s\nof\n%s", step, q)
+			}
+		}
+		benchtest.Must(t, rows.Err())
+	}
+	t.Logf("%d statements", len(all()))
+}
