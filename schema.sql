@@ -99,6 +99,23 @@ CREATE TABLE tombstone (
   PRIMARY KEY (tenant, name)
 ) STRICT, WITHOUT ROWID;
 
+-- The live lineage of the run that a tombstone stands for. Heads go on listing it: else a fold would take it for undone by the
+-- next restore, and one that never got it would miss nothing.
+CREATE TABLE removed_branch (
+  tenant      TEXT    NOT NULL,
+  run_name    TEXT    NOT NULL,
+  ulid        TEXT    NOT NULL,
+  gen         INTEGER NOT NULL,
+  epoch       INTEGER NOT NULL,
+  parent      TEXT    NOT NULL,                       -- its ULID; '': root
+  fork_lsn    INTEGER NOT NULL,
+  shipped     INTEGER NOT NULL CHECK (shipped > fork_lsn), -- its last LSN in the lineage
+  event_lsn   INTEGER NOT NULL,                       -- last event of the live branch; 0 of the others
+  ship_seq    INTEGER NOT NULL,
+  PRIMARY KEY (tenant, run_name, ulid)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX removed_branch_ship ON removed_branch (tenant, ship_seq);
+
 -- One line of history of a run, its head, and how far the relay has come with it.
 -- fork_lsn ≤ shipped; pending are (shipped, exportable], withheld (max(shipped, exportable), head_lsn].
 CREATE TABLE branch (

@@ -21,8 +21,8 @@ type Answer struct {
 // answerPiece is how many records an Answer reads; a multiple of stride.
 const answerPiece = 4 * stride
 
-// Answer gives the events of a range that were shipped, the first of them; ask again from Upto + 1. A branch that nobody knows is
-// one of a removed run.
+// Answer gives the events of a range that were shipped, the first of them; ask again from Upto + 1. A branch of a removed run is
+// a hole, and so is what is asked for of one that nobody knows.
 func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a Answer, err error) {
 	tx, err := snapshot(ctx, o.store) // retention goes on
 	if err != nil {
@@ -32,7 +32,9 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	b := record.Hole{Branch: g.Branch}
 	var id, shipped, gone, head, tail int64
 	err = tx.QueryRowContext(ctx, `SELECT b.id, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, min(b.shipped, b.exportable), max(b.gone_lsn, b.fork_lsn), b.head_lsn, b.tail_id
-		FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?`, g.Branch, tenant, g.Run).
+		FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent WHERE b.ulid = ?1 AND b.tenant = ?2 AND r.name = ?3
+		UNION ALL SELECT 0, gen, epoch, parent, fork_lsn, shipped, shipped, 0, 0 FROM removed_branch WHERE ulid = ?1 AND tenant = ?2 AND run_name = ?3`,
+		g.Branch, tenant, g.Run).
 		Scan(&id, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &shipped, &gone, &head, &tail)
 	if errors.Is(err, sql.ErrNoRows) {
 		return Answer{Hole: &record.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To}, Upto: g.To, Complete: true}, nil

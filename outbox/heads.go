@@ -14,10 +14,14 @@ const (
 	headsIdle = 10_000 // shipments that a consumer of a quiet part may lag behind: it would get nothing but a number
 )
 
+// headsQuery has the branches of removed runs too; a later run of the name is the live one.
 const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, r.live = b.id, b.event_lsn,
-	min(b.shipped, b.exportable), b.head_lsn, b.tail_id, b.ship_seq, r.name
+	min(b.shipped, b.exportable), b.head_lsn, b.tail_id, b.ship_seq AS seq, r.name
 	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
-	WHERE b.tenant = ? AND b.ship_seq > 0 AND b.ship_seq > ? ORDER BY b.ship_seq`
+	WHERE b.tenant = ?1 AND b.ship_seq > 0 AND b.ship_seq > ?2
+	UNION ALL SELECT 0, g.ulid, g.gen, g.epoch, g.parent, g.fork_lsn, g.event_lsn > 0 AND r.id IS NULL, g.event_lsn, 0, 0, 0, g.ship_seq, g.run_name
+	FROM removed_branch g LEFT JOIN run r ON r.tenant = g.tenant AND r.name = g.run_name WHERE g.tenant = ?1 AND g.ship_seq > ?2
+	ORDER BY seq`
 
 // Heads says how far the branches of a tenant's part were shipped, those first that were shipped last the longest ago after a
 // consumer's cursor; the zero cursor is the beginning, and so is one of another epoch. more says that others follow: ask

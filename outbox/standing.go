@@ -9,15 +9,18 @@ import (
 type Standing struct {
 	Epoch   int64
 	ShipSeq int64    // of the last shipment, also of one that retention forgot
-	Tenants []string // that have runs, the first 500
+	Tenants []string // that have runs, or had, the first 500
 }
 
 const (
 	standingQuery = "SELECT epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1"
-	// One look into the index of run names for each tenant.
+	// One look into the indexes of run names for each tenant.
 	tenantsQuery = `WITH RECURSIVE t (tenant) AS (SELECT min(tenant) FROM run
-		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL)
-		SELECT tenant FROM t WHERE tenant IS NOT NULL LIMIT 500`
+		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL LIMIT 500),
+		g (tenant) AS (SELECT min(tenant) FROM tombstone
+		UNION ALL SELECT (SELECT min(tenant) FROM tombstone WHERE tenant > g.tenant) FROM g WHERE g.tenant IS NOT NULL LIMIT 500)
+		SELECT tenant FROM t WHERE tenant IS NOT NULL UNION ALL SELECT tenant FROM g WHERE tenant IS NOT NULL
+			AND NOT EXISTS (SELECT 1 FROM run r WHERE r.tenant = g.tenant) LIMIT 500`
 )
 
 // Standing reads it.
