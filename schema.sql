@@ -142,6 +142,7 @@ CREATE TABLE branch (
   shipped_bytes  INTEGER NOT NULL,
   shipped_us     INTEGER NOT NULL,                    -- recorded time of that record: no pending one is older
   ship_seq       INTEGER NOT NULL DEFAULT 0,          -- of its last shipment in ship_log; 0: none yet
+  requeue_seq    INTEGER NOT NULL DEFAULT 0,          -- of the last one that was an event in the place of its mark; 0: none
   gone_lsn       INTEGER NOT NULL DEFAULT 0,          -- retention removed the records up to this one, but for those that table remains holds
   backlog_id     INTEGER NOT NULL,                    -- outbox.id that began the present backlog: newest come first
   deliveries     INTEGER NOT NULL DEFAULT 0,          -- of the first unshipped record, all without a PUBACK

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -28,11 +29,12 @@ type inDoubt struct {
 	tenant, node, name string
 }
 
-// RetryMarks has those events asked for again that a node has given this fold a mark for, because the broker did not deliver
-// them. It is called before a Subscriber runs.
+const retryMarks = "INSERT INTO vain (branch, lsn, times) SELECT branch, lsn, 0 FROM record INDEXED BY record_mark WHERE mark = 1 AND shown = 1"
+
+// RetryMarks has all events asked for again in whose place there are marks. It is called before a Subscriber runs.
 func (f *Fold) RetryMarks(ctx context.Context) (n int64, err error) {
 	err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		n, _, err = tx.Exec(ctx, "UPDATE vain SET times = 0")
+		n, _, err = tx.Exec(ctx, retryMarks+" ON CONFLICT DO UPDATE SET times = 0")
 		return err
 	})
 	if err != nil {
@@ -214,34 +216,51 @@ func (f *Fold) tried(ctx context.Context, branch, lsn int64) (times int, err err
 	return times, err
 }
 
-// retries lists the marks that are to be replaced, and forgets what has come.
-func (f *Fold) retries(ctx context.Context) (list []missing, err error) {
-	rows, err := f.store.Query(ctx, `SELECT r.tenant, b.id, n.name, r.name, b.ulid, v.lsn, v.lsn, e.mark
+// listRetries sorts the events that were asked for: open ones have a mark that may be replaced; the others have come, or never
+// will, since the node has removed them or a rewind has taken them back.
+func listRetries(ctx context.Context, tx *sql.Tx) (open, over []missing, err error) {
+	rows, err := tx.QueryContext(ctx, `SELECT r.tenant, b.id, n.name, r.name, b.ulid, v.lsn, v.lsn, r.id,
+			e.mark AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND v.lsn BETWEEN o.lo AND o.hi)
 		FROM vain v JOIN record e ON e.branch = v.branch AND e.lsn = v.lsn AND e.shown = 1
 		JOIN branch b ON b.id = v.branch JOIN run r ON r.id = b.run JOIN node n ON n.id = r.node
 		WHERE e.mark = 0 OR v.times < ? LIMIT ?`, vainTimes, looks)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer rows.Close()
-	var came []missing
 	for rows.Next() {
 		var m missing
-		var mark bool
-		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From, &m.To, &mark); err != nil {
-			return nil, err
+		var run int64
+		var wanted bool
+		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From, &m.To, &run, &wanted); err != nil {
+			return nil, nil, err
 		}
-		if mark {
-			list = append(list, m)
+		pieces, err := lineage(ctx, tx, run)
+		if err != nil {
+			return nil, nil, err
+		}
+		// No lineage at all: a restore is being heard of.
+		if wanted && (len(pieces) == 0 || slices.ContainsFunc(pieces, func(p piece) bool { return p.branch == m.branch && m.To <= p.hi })) {
+			open = append(open, m)
 		} else {
-			came = append(came, m)
+			over = append(over, m)
 		}
 	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil || len(came) == 0 {
+	return open, over, rows.Err()
+}
+
+// retries lists the marks that are to be replaced, and forgets those that are over.
+func (f *Fold) retries(ctx context.Context) (list []missing, err error) {
+	var over []missing
+	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+		list, over, err = listRetries(ctx, tx)
+		return err
+	})
+	if err != nil || len(over) == 0 {
 		return list, err
 	}
 	return list, f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for _, m := range came {
+		for _, m := range over {
 			if _, _, err := tx.Exec(ctx, "DELETE FROM vain WHERE branch = ? AND lsn = ?", m.branch, m.To); err != nil {
 				return err
 			}

@@ -73,6 +73,7 @@ CREATE TABLE branch (
   heads_seq   INTEGER,                                -- ship sequence of those heads
   heads_live  INTEGER CHECK (heads_live IN (0, 1)),
   heads_lsn   INTEGER,                                -- the last event that was shipped, as those heads say
+  requeue_seq INTEGER NOT NULL DEFAULT 0,             -- the last shipment of an event in the place of its mark, as they say; 0: none
   UNIQUE (run, ulid),
   CHECK ((opened_lsn IS NULL) = (opened_hash IS NULL))
 ) STRICT;
@@ -101,6 +102,7 @@ CREATE TABLE record (
 ) STRICT;
 CREATE UNIQUE INDEX record_key ON record (branch, lsn) WHERE shown = 1;
 CREATE INDEX record_beside ON record (branch, lsn) WHERE shown = 0;
+CREATE INDEX record_mark ON record (branch, lsn) WHERE mark = 1 AND shown = 1;
 
 -- LSNs that will never come: retention removed them at the node.
 CREATE TABLE hole (
@@ -118,7 +120,8 @@ CREATE TABLE doubt (
 ) STRICT;
 
 -- Events that were asked for and did not come, although the rest of the answer did: the broker acknowledges them and does not
--- deliver them. After some times the node is asked for a mark.
+-- deliver them. After some times the node is asked for a mark. An event whose mark is here is asked for while it has a row
+-- with fewer times.
 CREATE TABLE vain (
   branch      INTEGER NOT NULL REFERENCES branch (id),
   lsn         INTEGER NOT NULL,

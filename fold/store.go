@@ -309,7 +309,7 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, r *record.Record, open
 		err = open(ctx, tx, branch.id, r, opened)
 	}
 	if err == nil && r.IsMark() {
-		err = givenUp(ctx, tx, branch.id, r)
+		err = lateMark(ctx, tx, branch.id, r.LSN)
 	}
 	if err == nil {
 		err = b.follow(ctx, tx, branch, r)

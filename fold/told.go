@@ -95,9 +95,7 @@ func hearHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record
 		if err != nil {
 			return err
 		}
-		_, _, err = tx.Exec(ctx, `UPDATE branch SET kept_epoch = ?1, heads_seq = ?2, heads_live = ?3, heads_lsn = ?4
-			WHERE id = ?5 AND (kept_epoch IS NULL OR (kept_epoch, heads_seq) < (?1, ?2))`, h.Epoch, h.Seq, bit(head.Live), head.EventLSN, id)
-		if err != nil {
+		if err := hearHead(ctx, tx, id, h, head); err != nil {
 			return err
 		}
 		var held bool
@@ -114,6 +112,21 @@ func hearHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record
 			OR EXISTS (SELECT 1 FROM cursor WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND seq >= ?6)
 		ON CONFLICT DO UPDATE SET epoch = excluded.epoch, seq = excluded.seq WHERE (excluded.epoch, excluded.seq) > (epoch, seq)`,
 		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After)
+	return err
+}
+
+// hearHead takes in what heads say of one branch, unless later ones have come. When it is news that an event was requeued,
+// all marks of the branch are asked for.
+func hearHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads, head record.Head) error {
+	n, _, err := tx.Exec(ctx, `UPDATE branch SET kept_epoch = ?1, heads_seq = ?2, heads_live = ?3, heads_lsn = ?4, requeue_seq = iif(kept_epoch = ?1, requeue_seq, 0)
+		WHERE id = ?5 AND (kept_epoch IS NULL OR (kept_epoch, heads_seq) < (?1, ?2))`, h.Epoch, h.Seq, bit(head.Live), head.EventLSN, branch)
+	if err != nil || n == 0 || head.RequeueSeq == 0 {
+		return err
+	}
+	n, _, err = tx.Exec(ctx, "UPDATE branch SET requeue_seq = ?1 WHERE id = ?2 AND requeue_seq < ?1", head.RequeueSeq, branch)
+	if err == nil && n > 0 {
+		_, _, err = tx.Exec(ctx, retryMarks+" AND branch = ? ON CONFLICT DO UPDATE SET times = 0", branch)
+	}
 	return err
 }
 
@@ -182,11 +195,8 @@ func vain(ctx context.Context, tx *sqlite.Tx, where record.Topic, a *record.Answ
 // vainTimes is how often an event is asked for in vain before a mark will do.
 const vainTimes = 5
 
-// givenUp notes a mark that this fold was given because the event did not come: RetryMarks finds it.
-func givenUp(ctx context.Context, tx *sqlite.Tx, branch int64, r *record.Record) error {
-	if d, err := record.ParseDead(r.Data); err != nil || d.Reason != record.Undelivered {
-		return nil
-	}
-	_, _, err := tx.Exec(ctx, "INSERT INTO vain (branch, lsn, times) VALUES (?, ?, ?) ON CONFLICT DO NOTHING", branch, r.LSN, vainTimes)
+// lateMark has the event of a mark asked for if heads have told of a requeued one before: they overtake what waits at the broker.
+func lateMark(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error {
+	_, _, err := tx.Exec(ctx, "INSERT INTO vain (branch, lsn, times) SELECT id, ?, 0 FROM branch WHERE id = ? AND requeue_seq > 0 ON CONFLICT DO NOTHING", lsn, branch)
 	return err
 }

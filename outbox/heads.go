@@ -16,10 +16,10 @@ const (
 
 // headsQuery has the branches of removed runs too; a later run of the name is the live one.
 const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, r.live = b.id, b.event_lsn,
-	min(b.shipped, b.exportable), b.head_lsn, b.tail_id, b.ship_seq AS seq, r.name
+	min(b.shipped, b.exportable), b.head_lsn, b.tail_id, b.ship_seq AS seq, r.name, b.requeue_seq
 	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
 	WHERE b.tenant = ?1 AND b.ship_seq > 0 AND b.ship_seq > ?2
-	UNION ALL SELECT 0, g.ulid, g.gen, g.epoch, g.parent, g.fork_lsn, g.event_lsn > 0 AND r.id IS NULL, g.event_lsn, 0, 0, 0, g.ship_seq, g.run_name
+	UNION ALL SELECT 0, g.ulid, g.gen, g.epoch, g.parent, g.fork_lsn, g.event_lsn > 0 AND r.id IS NULL, g.event_lsn, 0, 0, 0, g.ship_seq, g.run_name, 0
 	FROM removed_branch g LEFT JOIN run r ON r.tenant = g.tenant AND r.name = g.run_name WHERE g.tenant = ?1 AND g.ship_seq > ?2
 	ORDER BY seq`
 
@@ -48,7 +48,7 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 		var b record.Head
 		var p place
 		var seq int64
-		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &p.head, &p.tail, &seq, &b.Run); err != nil {
+		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &p.head, &p.tail, &seq, &b.Run, &b.RequeueSeq); err != nil {
 			return nil, false, fmt.Errorf("list what was shipped of %s: %w", tenant, err)
 		}
 		if len(h.Runs) >= headsMost && seq != last {

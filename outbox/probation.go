@@ -144,6 +144,21 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 		if it.Kind == record.Command && !expired && !it.Withheld {
 			return unreceipted(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
 		}
+		if it.Kind == record.Event {
+			return replacedMark(ctx, tx, it)
+		}
 		return nil
 	})
+}
+
+// replacedMark has heads tell of a requeued event. Should the broker lose it, no gap would show that: its mark is there.
+func replacedMark(ctx context.Context, tx *sqlite.Tx, it *Item) error {
+	_, seq, err := tx.Exec(ctx, "INSERT INTO ship_log (branch, upto, at_us) VALUES (?, ?, ?)", it.Branch, it.LSN, tx.NowUS)
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, requeue_seq = ?1 WHERE id = ?2", seq, it.Branch)
+	}
+	if err != nil {
+		return fmt.Errorf("log shipment of requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
+	}
+	return nil
 }

@@ -27,7 +27,7 @@ type Fold struct {
 	Tenant     string // "": all
 	Partitions []int
 	Listen     string // host:port of metrics and health; "": nowhere
-	RetryMarks bool   // ask again for what the broker did not deliver
+	RetryMarks bool   // ask again for what marks stand for
 }
 
 // errUnsound: a fold lacks records or has two contents for one.
@@ -55,7 +55,7 @@ they keep it (--keep-shipped). An event that does not come even so is a mark aft
 	c.Flags().StringVar(&o.Name, "name", "", "`NAME` of the fold (default the host's name and a random suffix, kept in the database)")
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of the partitions to take, such as 0-3,7")
 	c.Flags().StringVar(&o.Tenant, "tenant", "", "`NAME` of the only tenant to take (default all)")
-	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "ask again for events that were acknowledged but not delivered, in whose place there are marks")
+	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "ask again for all events in whose place there are marks")
 	topicRoot(c.Flags(), &o.Topics)
 	listen(c.Flags(), &o.Listen, "127.0.0.1:8422")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {

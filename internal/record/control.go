@@ -127,6 +127,8 @@ type Head struct {
 	ForkLSN  int64  `json:"fork_lsn"` // 0 on a run's first branch
 	Live     bool   `json:"live"`
 	EventLSN int64  `json:"event_lsn"` // of the last event shipped; 0: none
+	// RequeueSeq is the last shipment of an event in the place of its mark; 0: none.
+	RequeueSeq int64 `json:"requeue_seq"`
 }
 
 // Heads is a node's answer to a sync, or a part of it that stands for itself: every branch that was shipped last between the
@@ -154,7 +156,8 @@ func (m *Heads) Append(dst []byte) []byte {
 		dst = appendField(dst, `,"parent":`, h.Parent)
 		dst = appendNumber(dst, `,"fork_lsn":`, h.ForkLSN)
 		dst = appendBool(dst, `,"live":`, h.Live)
-		return append(appendNumber(dst, `,"event_lsn":`, h.EventLSN), '}')
+		dst = appendNumber(dst, `,"event_lsn":`, h.EventLSN)
+		return append(appendNumber(dst, `,"requeue_seq":`, h.RequeueSeq), '}')
 	})
 	return append(dst, '}')
 }
@@ -171,6 +174,7 @@ func ParseHeads(b []byte) (Heads, error) {
 		c.run("runs.run", h.Run)
 		c.lineage("runs", h.Branch, h.Gen, h.Epoch, h.Parent, h.ForkLSN)
 		c.atLeast("runs.event_lsn", h.EventLSN, 0)
+		c.atLeast("runs.requeue_seq", h.RequeueSeq, 0)
 	}
 	return m, c.err
 }

@@ -85,7 +85,7 @@ func controls() map[string]control {
 		}}, ParseSync),
 		"heads.json": of(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 812, Runs: []Head{
 			{Run: "order-9", Branch: ulid1, Gen: 1, Epoch: 1767225600, EventLSN: 5},
-			{Run: "order-9", Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, Live: true, EventLSN: 4},
+			{Run: "order-9", Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, Live: true, EventLSN: 4, RequeueSeq: 811},
 		}}, ParseHeads),
 		"answered.json": of(&Answered{Branch: ulid2, From: 3, To: 9}, ParseAnswered),
 		"hole.json":     of(&Hole{Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, From: 3, To: 9}, ParseHole),
