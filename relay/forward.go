@@ -66,24 +66,19 @@ func (s *session) forward(ctx context.Context) error {
 
 // sendOne publishes a command and waits for its PUBACK.
 func (s *session) sendOne(ctx context.Context, r *record.Record) error {
-	s.beside.Lock()
-	defer s.beside.Unlock()
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return s.await(ctx, s.conn.Publish(s.r.topics.Of(r), false, r.AppendCloudEvent(make([]byte, 0, len(r.Data)+768))))
+	return s.deliver(ctx, wire{s.r.topics.Of(r), r.AppendCloudEvent(make([]byte, 0, len(r.Data)+768))})
 }
 
-// await waits for a PUBACK as long as for that of any record; at the end of ctx for the grace period. One that came is never
+// await waits for a PUBACK as long as its patience lasts; at the end of ctx for the grace period. One that came is never
 // called an error: what it is for would be sent again.
-func (s *session) await(ctx context.Context, d mqtt.Delivery) error {
-	limit := time.NewTimer(s.r.patience)
+func (s *session) await(ctx context.Context, d mqtt.Delivery, patience time.Duration) error {
+	limit := time.NewTimer(patience)
 	defer limit.Stop()
 	err := error(nil)
 	select {
 	case <-d.Done():
 	case <-limit.C:
-		err = fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, s.r.patience)
+		err = fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, patience)
 	case <-ctx.Done():
 		grace := time.NewTimer(s.r.o.Grace)
 		defer grace.Stop()

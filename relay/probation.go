@@ -81,7 +81,7 @@ func (s *session) try(ctx context.Context, idle bool) (tried bool, err error) {
 	}
 	probe, err := s.probe(ctx)
 	if probe != nil && err == nil {
-		err = s.await(ctx, probe)
+		err = s.await(ctx, probe, s.r.patience)
 	}
 	if err != nil {
 		return true, err

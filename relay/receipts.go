@@ -28,23 +28,32 @@ func (s *session) repeat(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		if !s.r.questions.rested() {
+		if s.r.rest.left() > 0 {
 			continue
 		}
 		err := guard(func() error { return s.repeatDue(ctx) })()
 		if ctx.Err() != nil && s.conn.Err() == nil {
 			return nil
 		}
-		s.r.questions.answered(err != nil && s.conn.Err() != nil)
+		if err != nil && s.conn.Err() != nil {
+			s.r.rest.begin(goodSession)
+		}
 		if err != nil && s.r.said.due("repeat") {
 			s.r.log.Warn("commands without a receipt are not sent again", "err", err)
 		}
 	}
 }
 
+// singlyFor is longer than any command waits for its next turn.
+const singlyFor = 2 * time.Hour
+
+// repeatDue sends a burst at a time, each as it is then: on a slow link the next may have expired meanwhile.
 func (s *session) repeatDue(ctx context.Context) error {
-	for {
-		list, err := s.r.box.Unreceipted(ctx, answerBatch)
+	for most := answerBatch; ; {
+		if s.r.singly.left() > 0 { // else those behind one that the broker hangs up over would lose their turn with it, each time
+			most = 1
+		}
+		list, err := s.r.box.Unreceipted(ctx, most)
 		if err != nil || len(list) == 0 {
 			return err
 		}
@@ -53,12 +62,23 @@ func (s *session) repeatDue(ctx context.Context) error {
 			if u := &list[i]; !u.Over {
 				messages = append(messages, wire{s.r.topics.Of(&u.Record), u.AppendCloudEvent(nil)})
 			}
+			if n := burst(messages); n < len(messages) {
+				list, messages = list[:i], messages[:n]
+				break
+			}
 		}
+		if most == answerBatch { // not for each of many small bursts
+			s.yield(ctx)
+		}
+		most = min(2*len(list), answerBatch)
 		// Noted first: were it after, a disk that takes nothing would have all of them sent with every look.
 		if err := s.r.box.SentAgain(ctx, s.fence, list, s.r.o.ReceiptTimeout); err != nil {
 			return err
 		}
 		if err := s.deliver(ctx, messages...); err != nil {
+			if notTaken(err) {
+				s.r.singly.begin(singlyFor)
+			}
 			return err
 		}
 	}

@@ -68,7 +68,10 @@ type Relay struct {
 	forwards  forwards
 	c         condition
 
-	questions questions
+	questions chan question // that no session has answered yet
+	rest      period        // of answers and repeats, after the connection ended over one: the live records have the next to themselves
+	noHeads   period        // after the broker did not take some
+	singly    period        // in which commands are repeated one by one, after the broker did not take some
 }
 
 // New returns a relay that ships box's records over connections made by dial, while it keeps other relays away.
@@ -102,7 +105,7 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 	}
 	r := &Relay{box: box, topics: topics, dial: dial, o: o, log: o.Logger.With("component", "relay"),
 		m: newMetrics(o.Metrics), bell: make(chan struct{}, 1), patience: o.AckTimeout, sent: map[int64]int64{},
-		forwards: forwards{bell: make(chan struct{}, 1)}, questions: questions{c: make(chan question, waiting)}}
+		forwards: forwards{bell: make(chan struct{}, 1)}, questions: make(chan question, waiting)}
 	if o.Receiver != nil {
 		o.Receiver.asked = r.ask
 	}

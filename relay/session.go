@@ -90,6 +90,8 @@ type session struct {
 	left      map[int64]int64 // per branch, the highest LSN without a PUBACK at the end
 	leftFirst *flight         // the first of them
 
+	burstAt atomic.Pointer[time.Time] // since when the holder of beside waits for PUBACKs; nil: it does not
+
 	mu      sync.Mutex
 	settled map[int64]int64 // per branch, LSN acknowledged in the outbox since publish last looked
 }
@@ -483,6 +485,9 @@ func (s *session) settle(ctx context.Context, stop <-chan struct{}) (err error) 
 				if err := b.flush(ctx); err != nil {
 					s.unsettled(f)
 					return err
+				}
+				if s.behindBurst(&f) {
+					pace.last = now
 				}
 				if limit := pace.limit(s.bytes.Load(), s.r.patience); now.Sub(later(pace.last, f.at)) > limit {
 					s.unsettled(f)

@@ -2,22 +2,20 @@ package relay
 
 import (
 	"context"
-	"fmt"
-	"sync"
 	"time"
 
-	"postrider/internal/mqtt"
 	"postrider/internal/record"
 )
 
 // Folds ask what was shipped, and for events that did not reach them. The answers go out behind the live records, a little at a
 // time, and nothing of it is written down: who does not get one asks again.
+//
+// When the broker does not take a burst, the rest of its range comes behind the other questions, one event at a time. An event
+// that is not taken alone is left out. For the fold that is as if the broker had dropped it: after some times it asks for a mark.
 
 const (
-	waiting   = 256             // questions, at the most; more are dropped
-	longestGo = 1024            // records of one answer before the next one's turn
-	yieldFor  = time.Second     // an answer waits this long for the live records, at the most
-	worstRest = 8 * time.Minute // after answers that ended their connections
+	waiting   = 256  // questions, at the most; more are dropped
+	longestGo = 1024 // records of one answer before the next one's turn
 )
 
 // question is what a fold has asked of all nodes of a tenant, about one part.
@@ -25,15 +23,9 @@ type question struct {
 	tenant string
 	part   int
 	record.Sync
-}
 
-// questions are those that no session has answered yet.
-type questions struct {
-	c chan question
-
-	mu       sync.Mutex
-	failures int       // answers in a row that ended their connection
-	next     time.Time // no answer before
+	singly  bool  // the broker did not take a burst of the answer
+	without int64 // nor the event with this LSN alone
 }
 
 // ask takes in what came on a sync topic.
@@ -45,50 +37,38 @@ func (r *Relay) ask(where record.Topic, payload []byte) {
 		}
 		return
 	}
-	r.put(question{where.Tenant, where.Part, m})
+	r.put(question{tenant: where.Tenant, part: where.Part, Sync: m})
 }
 
 func (r *Relay) put(q question) {
 	select {
-	case r.questions.c <- q:
+	case r.questions <- q:
 	default:
 	}
 }
 
-// rested says whether answers may be sent: one that the broker hangs up for must not keep the live records from it.
-func (q *questions) rested() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return !time.Now().Before(q.next)
-}
-
-func (q *questions) answered(lost bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !lost {
-		q.failures = 0
-		return
-	}
-	q.next = time.Now().Add(min(goodSession<<min(q.failures, 16), worstRest))
-	q.failures++
-}
-
 // answer answers folds until ctx ends. Whatever becomes of that, the session goes on shipping.
 func (s *session) answer(ctx context.Context) error {
-	q := &s.r.questions
+	select {
+	case <-ctx.Done():
+	case <-time.After(s.r.rest.left()):
+	}
 	for {
+		if ctx.Err() != nil || s.conn.Err() != nil { // the other questions are the next session's
+			<-ctx.Done()
+			return nil
+		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case one := <-q.c:
-			if !q.rested() {
-				continue
-			}
+		case one := <-s.r.questions:
 			err := guard(func() error { return s.reply(ctx, one) })()
 			if ctx.Err() != nil && s.conn.Err() == nil {
 				return nil
 			}
-			q.answered(err != nil && s.conn.Err() != nil)
+			if err != nil && s.conn.Err() != nil {
+				s.r.rest.begin(goodSession)
+			}
 			if err != nil && s.r.said.due("answer") {
 				s.r.log.Warn("a fold gets no answer; it will ask again", "fold", one.Fold, "tenant", one.tenant, "err", err)
 			}
@@ -104,14 +84,19 @@ func (s *session) reply(ctx context.Context, q question) error {
 		if g.Node != s.r.box.Node() || record.Partition(q.tenant, g.Run) != q.part {
 			continue
 		}
-		upto, err := s.resend(ctx, q, g)
+		again, err := s.resend(ctx, q, g)
 		if err != nil {
+			if q.Ranges = q.Ranges[i+1:]; len(q.Ranges) > 0 {
+				s.r.put(q)
+			}
+			if again != nil {
+				s.r.put(*again)
+			}
 			return err
 		}
-		if upto < g.To { // the others' turn
-			g.From = upto + 1
-			q.Ranges = append([]record.Range{g}, q.Ranges[i+1:]...)
-			s.r.put(q)
+		if again != nil { // the others' turn
+			again.Ranges = append(again.Ranges, q.Ranges[i+1:]...)
+			s.r.put(*again)
 			return nil
 		}
 	}
@@ -120,6 +105,9 @@ func (s *session) reply(ctx context.Context, q question) error {
 
 // replyHeads tells all folds how far was shipped since what one of them knows of.
 func (s *session) replyHeads(ctx context.Context, q question) error {
+	if s.r.noHeads.left() > 0 {
+		return nil
+	}
 	var after record.Cursor
 	for _, c := range q.After {
 		if c.Node == s.r.box.Node() {
@@ -132,7 +120,11 @@ func (s *session) replyHeads(ctx context.Context, q question) error {
 		if h, more, err = s.r.box.Heads(ctx, q.tenant, q.part, after); h == nil || err != nil {
 			return err
 		}
+		s.yield(ctx)
 		if err := s.deliver(ctx, wire{s.r.topics.Heads(q.tenant, q.part), h.Append(nil)}); err != nil {
+			if notTaken(err) { // the questions about the other parts came with this one, and each would cost a connection
+				s.r.noHeads.begin(2 * goodSession)
+			}
 			return err
 		}
 		after = record.Cursor{Node: h.Node, Epoch: h.Epoch, Seq: h.Seq}
@@ -140,65 +132,58 @@ func (s *session) replyHeads(ctx context.Context, q question) error {
 	return nil
 }
 
-// resend sends the events of a range, or the first of them, and says how far it came.
-func (s *session) resend(ctx context.Context, q question, g record.Range) (upto int64, err error) {
+// resend sends the events of a range, or the first of them. again asks for the rest, also after an error; nil: there is none.
+func (s *session) resend(ctx context.Context, q question, g record.Range) (again *question, err error) {
 	topic := s.r.topics.Resend(q.tenant, q.Fold, g.Node, g.Run)
-	rest := g
-	for sent := 0; ; {
-		a, err := s.r.box.Answer(ctx, q.tenant, rest)
+	q.Ranges = []record.Range{g}
+	rest := &q.Ranges[0]
+	for sent := 0; sent <= longestGo; {
+		a, err := s.r.box.Answer(ctx, q.tenant, *rest)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		var messages []wire
+		var lsns []int64 // of each; 0: it is no event
+		add := func(lsn int64, payload []byte) {
+			messages, lsns = append(messages, wire{topic, payload}), append(lsns, lsn)
+		}
 		if a.Hole != nil {
-			messages = append(messages, wire{topic, a.Hole.Append(nil)})
+			add(0, a.Hole.Append(nil))
 		}
 		for i := range a.Events {
-			messages = append(messages, wire{topic, a.Events[i].AppendCloudEvent(nil)})
+			if e := &a.Events[i]; e.LSN != q.without {
+				add(e.LSN, e.AppendCloudEvent(nil))
+			}
 		}
 		if a.Upto >= g.To && a.Complete {
-			messages = append(messages, wire{topic, (&record.Answered{Branch: g.Branch, From: g.From, To: g.To}).Append(nil)})
+			add(0, (&record.Answered{Branch: g.Branch, From: g.From, To: g.To}).Append(nil))
 		}
-		if err := s.deliver(ctx, messages...); err != nil {
-			return 0, err
+		s.yield(ctx)
+		for i, n := 0, 1; i < len(messages); i += n {
+			if !q.singly {
+				n = burst(messages[i:])
+			}
+			if err := s.deliver(ctx, messages[i:i+n]...); err != nil {
+				return q.after(err, lsns[i]), err
+			}
 		}
-		if sent += len(messages); a.Upto >= g.To || sent > longestGo {
-			return a.Upto, nil
+		if a.Upto >= g.To {
+			return nil, nil
 		}
+		sent += len(messages)
 		rest.From = a.Upto + 1
 	}
+	return &q, nil
 }
 
-// deliver publishes messages when no live record is in flight, and waits for their PUBACKs.
-func (s *session) deliver(ctx context.Context, messages ...wire) error {
-	look := time.NewTicker(gatherFor)
-	defer look.Stop()
-	for began := time.Now(); s.bytes.Load() > 0 && time.Since(began) < yieldFor; {
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+// after is what is left of a question for one range when a burst failed that began with the event at lsn, or with none (0).
+func (q *question) after(err error, lsn int64) *question {
+	if !notTaken(err) || q.singly && lsn == 0 {
+		return nil
 	}
-	s.beside.Lock()
-	defer s.beside.Unlock()
-	deliveries := make([]mqtt.Delivery, 0, len(messages))
-	for _, m := range messages {
-		deliveries = append(deliveries, s.conn.Publish(m.topic, false, m.payload))
+	if q.singly {
+		q.without = lsn
 	}
-	limit := time.NewTimer(s.r.patience)
-	defer limit.Stop()
-	for _, d := range deliveries {
-		select {
-		case <-d.Done():
-			if err := d.Error(); err != nil {
-				return err
-			}
-		case <-limit.C:
-			return fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, s.r.patience)
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return nil
+	q.singly, q.Ranges[0].From = true, max(q.Ranges[0].From, lsn)
+	return q
 }
