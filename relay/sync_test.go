@@ -365,3 +365,18 @@ func TestAnswersThatTheBrokerHangsUpForDoNotStopTheLiveRecords(t *testing.T) {
 		t.Errorf("answers cut the connection %d times in %s", n, time.Since(began))
 	}
 }
+
+// Every packet of relay and fold comes in two halves, in both directions: that costs no connection.
+func TestSplitPacketsArriveWhole(t *testing.T) {
+	m, c, keys := newMile(t), newFold(t), someRuns(1, 1)
+	m.wire.OnPacket(func(mqtttest.Packet, bool) mqtttest.Verdict { return mqtttest.Split })
+	m.consume(c, m.wire.URL(), time.Hour)
+	m.feed(keys, 10, "go")
+	m.await(keys, "idle")
+	m.startRelay(m.wire.URL(), nil, relay.Options{AckTimeout: patience})
+	m.awaitShipped()
+	m.agree(c, keys)
+	if n := m.count("SELECT fence FROM relay_lease"); n != 1 {
+		t.Errorf("the relay had %d sessions", n)
+	}
+}

@@ -47,7 +47,8 @@ type Counts struct {
 type Verdict int
 
 // Pass forwards it, Drop swallows it, CutBefore cuts the connection instead of forwarding it, CutAfter after that, CutInside
-// after its first half. Lose swallows a PUBLISH and acknowledges it in the place of who should have got it.
+// after its first half. Lose swallows a PUBLISH and acknowledges it in the place of who should have got it. Split forwards
+// it in two halves, with a pause between them.
 const (
 	Pass Verdict = iota
 	Drop
@@ -55,7 +56,11 @@ const (
 	CutAfter
 	CutInside
 	Lose
+	Split
 )
+
+// splitPause keeps TCP from joining the halves again.
+const splitPause = 2 * time.Millisecond
 
 // NewProxy listens on 127.0.0.1 for clients of the broker at target (host:port).
 func NewProxy(t testing.TB, target string) *Proxy {
@@ -142,8 +147,23 @@ func (p *Proxy) relay(client *peer) {
 }
 
 type timed struct {
-	due time.Time
-	raw []byte
+	due   time.Time
+	raw   []byte
+	split bool
+}
+
+func (t timed) write(to io.Writer) error {
+	rest := t.raw
+	if t.split {
+		n, err := to.Write(rest[:len(rest)/2])
+		if err != nil {
+			return err
+		}
+		rest = rest[n:]
+		<-time.After(splitPause)
+	}
+	_, err := to.Write(rest)
+	return err
 }
 
 // forward reads packets from one side and hands them to a writer for the other, which waits out the delay. When the side
@@ -162,7 +182,7 @@ func (p *Proxy) forward(client *peer, from, to net.Conn, up bool) {
 			if !p.ready(client) {
 				continue
 			}
-			if _, err := to.Write(item.raw); err != nil {
+			if err := item.write(to); err != nil {
 				client.end()
 			}
 		}
@@ -205,7 +225,7 @@ func (p *Proxy) pass(client *peer, r *bufio.Reader, from io.Writer, line chan<- 
 		packet.Raw = packet.Raw[:len(packet.Raw)/2]
 	}
 	select {
-	case line <- timed{time.Now().Add(delay), packet.Raw}:
+	case line <- timed{time.Now().Add(delay), packet.Raw, verdict == Split}:
 	case <-client.done:
 		return net.ErrClosed
 	}
