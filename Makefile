@@ -2,8 +2,9 @@
 
 GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 BINARY = postrider
+NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later ones need Go 1.27
 
-.PHONY: all build test race vet lint bench test-faults ci
+.PHONY: all build test race vet lint bench test-faults test-nats ci
 
 all: build test
 
@@ -41,5 +42,10 @@ test-faults: # root, strace, python3 with paho-mqtt, mosquitto
 	@test -n "$(FAULTS)"
 	go test -tags faults -count 1 -timeout 15m -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
 		$(sort $(dir $(FAULTS)))
+
+test-nats: # the tests that take any real broker, with nats-server (MQTT on JetStream), which it builds; no part of ci
+	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && \
+		POSTRIDER_TEST_NATS=$$dir/nats-server go test -tags faults -count 1 -timeout 15m \
+		-run '^Test(EverythingArrivesThroughARealBroker|BrokerThatForgetsWhatItConfirmed|HandOverBetweenTwoNodes|RingOfThree|StormOfKills)$$' .
 
 ci: build vet lint race test-faults

@@ -259,8 +259,28 @@ func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *spawned) {
 	if err != nil {
 		path = "/usr/sbin/mosquitto" // where Debian puts it, off a user's path
 	}
-	broker = spawn(t, path, "-c", conf)
-	mqtttest.Eventually(t, "mosquitto listens", func() bool {
+	return listening(t, spawn(t, path, "-c", conf), addr)
+}
+
+// anyBroker is for tests that set nothing: mosquitto, or the nats-server that POSTRIDER_TEST_NATS names (make test-nats).
+func anyBroker(t *testing.T) (broker *spawned, url string) {
+	t.Helper()
+	path := os.Getenv("POSTRIDER_TEST_NATS")
+	if path == "" {
+		return mosquitto(t)
+	}
+	addr, dir := freeAddr(t), t.TempDir()
+	conf := filepath.Join(dir, "nats.conf")
+	text := fmt.Appendf(nil, "server_name: test\nhost: 127.0.0.1\nport: -1\njetstream { store_dir: %q }\nmqtt { listen: %q }\n", dir, addr)
+	if err := os.WriteFile(conf, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return listening(t, spawn(t, path, "-c", conf), addr), "tcp://" + addr
+}
+
+func listening(t *testing.T, broker *spawned, addr string) *spawned {
+	t.Helper()
+	mqtttest.Eventually(t, "the broker listens", func() bool {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
 			return false
@@ -275,7 +295,7 @@ func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *spawned) {
 func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
-	broker, url := mosquitto(t)
+	broker, url := anyBroker(t)
 	spawn(t, bin, "fold", "--broker", url, "--db", foldDB)
 	mqtttest.Eventually(t, "the fold has its database", func() bool {
 		return exec.Command(bin, "fold", "verify", "--db", foldDB).Run() == nil

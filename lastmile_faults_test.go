@@ -18,7 +18,7 @@ import (
 func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
-	broker, url := mosquitto(t)
+	broker, url := anyBroker(t)
 	fold := func() *spawned {
 		return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off")
 	}

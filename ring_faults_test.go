@@ -25,7 +25,7 @@ type ring struct {
 
 func newRing(t *testing.T) *ring {
 	r := &ring{t: t, bin: binary(t), dir: t.TempDir(), proc: map[string]*spawned{}}
-	_, r.url = mosquitto(t)
+	_, r.url = anyBroker(t)
 	return r
 }
 

@@ -34,7 +34,7 @@ func setting(t *testing.T, name string, otherwise uint64) uint64 {
 }
 
 // Node, relay, broker and fold are killed with SIGKILL, in any order and several at once, while inputs come in and a run is
-// rewound: in the end each input is one step, and the fold has what the node committed, in order, each event once. The broker
+// rewound: in the end each input is one step, and the fold has what the node committed, in order, each event once. mosquitto
 // forgets all with each death. POSTRIDER_TEST_KILLS is how often, POSTRIDER_TEST_SEED repeats who dies when.
 func TestStormOfKills(t *testing.T) {
 	kills, seed := setting(t, "POSTRIDER_TEST_KILLS", 200), setting(t, "POSTRIDER_TEST_SEED", rand.Uint64())
@@ -43,7 +43,7 @@ func TestStormOfKills(t *testing.T) {
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
 	node := &devNode{t: t, http: freeAddr(t), http1: &http.Client{}}
-	broker, url := mosquitto(t)
+	broker, url := anyBroker(t)
 
 	type part struct {
 		name    string
