@@ -141,9 +141,10 @@ func (t Topics) HeadsFilters(tenant string, parts []int) []string {
 	return t.partFilters(tenant, "/heads/", "", parts)
 }
 
-// ResendFilters subscribes to what is sent again to fold of parts.
+// ResendFilters subscribes to what is sent again to fold of parts. They do not end in #: nats-server takes 63 filters of a
+// session at QoS 1 and counts such a one twice, which with the events of all parts makes 64. make test-nats.
 func (t Topics) ResendFilters(tenant, fold string, parts []int) []string {
-	return t.partFilters(tenant, "/resend/"+fold+"/", "/#", parts)
+	return t.partFilters(tenant, "/resend/"+fold+"/", "/+/+", parts)
 }
 
 // SyncFilter subscribes to what folds ask of a tenant's nodes.

@@ -83,7 +83,7 @@ func TestFiltersTakeInTheirPartsOnly(t *testing.T) {
 		{s.EventsFilters("", []int{3, 7}), "postrider/v1/+/events/3/# postrider/v1/+/events/7/#"},
 		{s.EventsFilters("acme", []int{3}), "postrider/v1/acme/events/3/#"},
 		{s.HeadsFilters("", []int{0, 1}), "postrider/v1/+/heads/0 postrider/v1/+/heads/1"},
-		{s.ResendFilters("", "wall", []int{9}), "postrider/v1/+/resend/wall/9/#"},
+		{s.ResendFilters("", "wall", []int{9}), "postrider/v1/+/resend/wall/9/+/+"},
 		{[]string{s.SyncFilter("acme"), s.SyncFilter("")}, "postrider/v1/acme/sync/+ postrider/v1/+/sync/+"},
 		{[]string{s.NodeInboxFilter("", "hq")}, "postrider/v1/+/nodes/hq/inbox"},
 		{[]string{s.AgentInboxFilter("acme", "billing")}, "postrider/v1/acme/agents/billing/inbox"},
