@@ -336,6 +336,9 @@ func dump(t tester, s *sqlite.Store, plain bool) map[string]string {
 		for i, u := range list("SELECT ulid FROM branch ORDER BY id") {
 			ulids = append(ulids, u, fmt.Sprintf("<branch %d>", i+1))
 		}
+		for _, u := range list("SELECT ulid FROM removed_branch") {
+			ulids = append(ulids, u, "<removed branch>")
+		}
 		for _, u := range list("SELECT input_id FROM inbox WHERE length(input_id) = 26") {
 			ulids = append(ulids, u, "<input>")
 		}
