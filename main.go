@@ -83,8 +83,6 @@ const (
 	exitTimeout     = 124
 )
 
-var errOtherNode = errors.New("the database of another node")
-
 // endings has the exit code of each error that means something to a caller, and what the reader can do where the command
 // does not know better. The first match counts.
 var endings = []struct {
@@ -93,6 +91,7 @@ var endings = []struct {
 	hint string
 }{
 	{executor.ErrInvalid, exitUsage, ""},
+	{sqlite.ErrSideFile, exitUsage, "choose another name"},
 	{sqlite.ErrNotFound, exitNotFound, "postrider dev and postrider serve make a database; --db FILE names another one"},
 	{sqlite.ErrAccess, exitNotFound, "it takes write access to the file, to those beside it (-wal, -shm) and to their folder, also for reading"},
 	{sqlite.ErrForeign, exitNotFound, "--db FILE names the database"},
@@ -108,13 +107,13 @@ var endings = []struct {
 	{sqlite.ErrExists, exitConflict, "choose another name, or remove that file first"},
 	{sqlite.ErrLocked, exitConflict, "end that process first, or choose another database with --db FILE"},
 	{fold.ErrOtherName, exitConflict, "leave --name out, or choose another database with --db FILE"},
-	{errOtherNode, exitConflict, "leave --node out, or choose another database with --db FILE"},
+	{sqlite.ErrOtherNode, exitConflict, "leave --node out, or choose another database with --db FILE"},
 	{executor.ErrConflict, exitConflict, ""},
 	{syscall.EADDRINUSE, exitConflict, "is another postrider dev running? --mqtt 127.0.0.1:0 takes a free port"},
 	{syscall.EADDRNOTAVAIL, exitUsage, "an address to listen on is one of this machine's, such as 127.0.0.1:0"},
 	{mqtt.ErrUnreachable, exitUnreachable, "does the broker run at this address?"},
 	{sqlite.ErrBusy, exitTryLater, "try again"},
-	{executor.ErrRefused, exitTryLater, "it is again once there is room; --min-free-disk and --max-backlog of the node set the limits"},
+	{executor.ErrRefused, exitTryLater, "it is again once there is room; --min-free-disk, --max-wal and --max-backlog of the node set the limits"},
 	{sqlite.ErrFull, exitTryLater, "make room, and try again"},
 	{context.DeadlineExceeded, exitTimeout, ""},
 }
@@ -590,7 +589,7 @@ func openNode(ctx context.Context, n cli.Node, log *slog.Logger, metrics prometh
 		return nil, err
 	}
 	if n.Name != "" && n.Name != id.Name {
-		return nil, errors.Join(fmt.Errorf("%s is %w: %s, not %s", n.DB, errOtherNode, id.Name, n.Name), store.Close())
+		return nil, errors.Join(fmt.Errorf("%s is %w: %s, not %s", n.DB, sqlite.ErrOtherNode, id.Name, n.Name), store.Close())
 	}
 	lock, err := takeLock(n.DB, "node")
 	if err != nil {
@@ -705,7 +704,7 @@ func (n *node) relay(broker mqtt.Options, topics record.Topics, in record.Inlets
 	}
 	in.Node = n.id.Name
 	receiver := relay.NewReceiver(box, &in, receiving, take, relay.ReceiverOptions{Session: given, Logger: log, Metrics: web.metrics, Birth: birth})
-	r := relay.New(box, topics, dial, relay.Options{HoldPoison: holdPoison, Logger: log, Metrics: web.metrics, Receiver: receiver, Birth: birth,
+	r := relay.New(box, topics, dial, relay.Options{HoldPoison: holdPoison, ReceiptTimeout: late, Logger: log, Metrics: web.metrics, Receiver: receiver, Birth: birth,
 		Forward: executor.NewForwarder(n.store, n.id).Forward})
 	web.check("relay", func(context.Context) (string, error) { return r.Health() })
 	web.check("inbound", func(context.Context) (string, error) { return receiver.Health() })

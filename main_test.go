@@ -42,6 +42,7 @@ func TestMain(m *testing.M) {
 //	taken NAME               $NAME is 127.0.0.1 and a port that is taken until the script ends
 //	foreign FILE             makes an SQLite database that is not Postrider's
 //	newer FILE               makes FILE the work of a later version
+//	sql FILE STATEMENT       changes a database that no process runs on
 //	fetch DUR CODE RE URL [JSON [HEADER…]]
 //	                         GET URL, or POST of JSON to it, asked again and again, answers CODE within DUR with RE in its
 //	                         body, which is $WORK/body then; JSON '' is none, a HEADER is 'Name: value'
@@ -62,6 +63,7 @@ func TestScript(t *testing.T) {
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"exits": exits, "eventually": eventually, "free": free, "taken": taken, "foreign": foreign, "newer": newer, "fetch": fetch, "publish": publish, "terminate": terminate,
+			"sql": func(ts *testscript.TestScript, _ bool, args []string) { alter(ts, args[0], args[1]) },
 		},
 	})
 }

@@ -21,11 +21,13 @@ CREATE TABLE meta (
   skip_us     INTEGER NOT NULL DEFAULT 0,             -- steady time that no process saw pass, beyond a day at a time; windows do not count it
   commit_seq  INTEGER NOT NULL,                       -- set by every transaction; tells whether an unknown COMMIT is in
   rewinds     INTEGER NOT NULL DEFAULT 0,             -- moved by every rewind, and when a step in hand loses its input; the relay reads it before each write
+  receipt_timeout INTEGER NOT NULL DEFAULT 86400,     -- seconds, as the last relay was told: see view overdue
   -- As the node's last process was told, for every process that takes inputs:
   max_record  INTEGER NOT NULL DEFAULT 262144,        -- bytes of data that may leave in one record
   min_free    INTEGER NOT NULL DEFAULT 0,             -- bytes that new inputs leave free on the disk
+  max_wal     INTEGER NOT NULL DEFAULT 0,             -- bytes of the WAL with which no new inputs are taken; 0: any number
   max_backlog INTEGER NOT NULL DEFAULT 0,             -- pending records with which no new inputs are taken; 0: any number
-  max_tenant_backlog INTEGER NOT NULL DEFAULT 0       -- the same of one tenant, for its inputs
+  max_tenant_backlog INTEGER NOT NULL DEFAULT 0       -- the same of one tenant, for its inputs but those over MQTT
 ) STRICT;
 
 -- One row per process that writes: its last transaction. meta.commit_seq alone cannot tell one process's unknown
@@ -217,6 +219,7 @@ CREATE INDEX outbox_creator ON outbox (creator_branch, creator_step) WHERE creat
 
 -- Records that ended without a PUBACK: dead letters, and those that expired. A dead one that its branch has not passed yet is
 -- pending: an event's mark goes out in its place. One that was requeued and shipped after all has no row any more.
+-- A command that an operator gave up for want of its receipt is here as a dead letter that was dropped.
 CREATE TABLE dead (
   branch       INTEGER NOT NULL,
   lsn          INTEGER NOT NULL,
@@ -298,7 +301,6 @@ CREATE TABLE unreceipted (
   since_us    INTEGER NOT NULL,                       -- first shipped
   sends       INTEGER NOT NULL,
   next_us     INTEGER NOT NULL,
-  late        INTEGER NOT NULL DEFAULT 0 CHECK (late IN (0, 1)), -- it has waited for so long that people are told
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX unreceipted_next ON unreceipted (next_us);
@@ -422,6 +424,10 @@ CREATE TABLE audit (
   detail      TEXT
 ) STRICT;
 
+-- Commands that have waited for their receipt for so long that people are told. Derived: it is so also while nothing is sent.
+CREATE VIEW overdue AS
+SELECT branch, lsn FROM unreceipted WHERE since_us < (SELECT (unixepoch() - receipt_timeout) * 1000000 FROM meta WHERE id = 1);
+
 -- Where each record stands; what an operator sees.
 CREATE VIEW record_state AS
 SELECT o.id, r.tenant, r.name AS run, b.ulid AS branch, b.gen, o.lsn, o.step,
@@ -432,7 +438,7 @@ SELECT o.id, r.tenant, r.name AS run, b.ulid AS branch, b.gen, o.lsn, o.step,
             WHEN d.reason = 'expired' THEN 'expired'
             WHEN d.dropped_us IS NOT NULL THEN 'dropped'
             WHEN d.reason = 'poison' THEN 'dead'
-            ELSE iif(EXISTS (SELECT 1 FROM unreceipted u WHERE u.branch = o.branch AND u.lsn = o.lsn AND u.late = 1), 'unreceipted', 'shipped') END AS state
+            ELSE iif(EXISTS (SELECT 1 FROM overdue u WHERE u.branch = o.branch AND u.lsn = o.lsn), 'unreceipted', 'shipped') END AS state
 FROM outbox o
 JOIN branch b ON b.id = o.branch
 JOIN run r ON r.id = b.run

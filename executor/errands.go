@@ -13,8 +13,8 @@ import (
 // register notes which agents this process hosts and which routes it has, for every process that takes inputs. Runs that
 // waited for either are looked at again.
 func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, "UPDATE meta SET max_record = ?, min_free = ?, max_backlog = ?, max_tenant_backlog = ? WHERE id = 1",
-		e.o.MaxRecord, e.o.Limits.MinFree, e.o.Limits.MaxBacklog, e.o.Limits.MaxTenantBacklog)
+	_, _, err := tx.Exec(ctx, "UPDATE meta SET max_record = ?, min_free = ?, max_wal = ?, max_backlog = ?, max_tenant_backlog = ? WHERE id = 1",
+		e.o.MaxRecord, e.o.Limits.MinFree, e.o.Limits.MaxWAL, e.o.Limits.MaxBacklog, e.o.Limits.MaxTenantBacklog)
 	if err != nil {
 		return fmt.Errorf("register limits: %w", err)
 	}

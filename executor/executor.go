@@ -68,6 +68,7 @@ type Executor struct {
 	clocks clocks        // of Run's loop
 	turns  turns         // of what a former process had in hand
 	intake watched       // of watchIntake
+	failed quiet         // of steps that could not be stored
 
 	looked atomic.Pointer[time.Time] // when runs were last looked for with success; nil: never
 
@@ -257,7 +258,9 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 		e.log.Info("late step changed nothing", "run_id", run)
 	default:
 		// The run stays as the database has it: in hand, and no worker. A pause keeps a broken disk from being hammered.
-		e.log.Error("step could not be stored", "run_id", run, "err", err)
+		if e.failed.allow() {
+			e.log.Error("step could not be stored", "run_id", run, "err", err)
+		}
 		if !sleep(ctx, 200*time.Millisecond) {
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"postrider/internal/sqlite"
@@ -14,11 +15,12 @@ import (
 var ErrRefused = errors.New("no input is taken now")
 
 // Limits are where a node stops to take inputs from outside. Steps, the relay and its acknowledgements go on, so that it
-// gets clear of them. Each shows before: while the disk has less than twice as much left, or half as many records are pending.
+// gets clear of them. Each shows before: while the disk has less than twice as much left, or half of any other is reached.
 type Limits struct {
 	MinFree          int64 // bytes on the disk, at most a quarter of it; 0: none. With a quarter of that left no step begins
 	MaxBacklog       int64 // pending records; 0: any number
-	MaxTenantBacklog int64 // pending records of one tenant, for whose inputs it counts; 0: any number
+	MaxTenantBacklog int64 // pending records of one tenant, for whose inputs it counts in Submit, not in Receive; 0: any number
+	MaxWAL           int64 // bytes of the WAL, which nobody can empty while a reader stalls; 0: any number
 }
 
 // keep is how much of a disk is to be left.
@@ -30,30 +32,39 @@ func (l Limits) keep(size float64) float64 {
 }
 
 // Intake says whether inputs are taken from outside, by whatever process, as the node's last one was told: it fails with
-// ErrRefused when a limit is reached, and near says which one soon is, "" for none. The limit of one tenant refuses only that
-// tenant's inputs; without a tenant it just shows.
+// ErrRefused when a limit is reached, and near says which ones soon are, "" for none. The limit of one tenant refuses only that
+// tenant's inputs; without a tenant it just shows, also when it is reached.
 func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near string, err error) {
 	var l Limits
-	err = store.Get(ctx, "SELECT min_free, max_backlog, max_tenant_backlog FROM meta WHERE id = 1", nil, &l.MinFree, &l.MaxBacklog, &l.MaxTenantBacklog)
+	err = store.Get(ctx, "SELECT min_free, max_wal, max_backlog, max_tenant_backlog FROM meta WHERE id = 1", nil, &l.MinFree, &l.MaxWAL, &l.MaxBacklog, &l.MaxTenantBacklog)
 	if err != nil {
 		return "", fmt.Errorf("read limits: %w", err)
+	}
+	var shown, reached []string
+	say := func(refuses bool, format string, args ...any) {
+		if text := fmt.Sprintf(format, args...); refuses {
+			reached = append(reached, text)
+		} else {
+			shown = append(shown, text)
+		}
 	}
 	left, size, err := store.Disk()
 	if err != nil {
 		return "", err
 	}
 	if keep := l.keep(size); left < 2*keep {
-		near = fmt.Sprintf("%.1f MiB are left on the disk, and below %.1f MiB no input is taken", left/(1<<20), keep/(1<<20))
-		if left < keep {
-			return "", fmt.Errorf("%w: %s", ErrRefused, near)
+		say(left < keep, "%.1f MiB are left on the disk, and below %.1f MiB no input is taken", left/(1<<20), keep/(1<<20))
+	}
+	if most := l.MaxWAL; most > 0 {
+		if n := store.WAL(ctx, most/2); n >= most/2 {
+			say(n >= most, "the WAL has %d MiB and cannot be emptied (does a program keep a transaction open?), and with %d MiB no input is taken", n>>20, most>>20)
 		}
 	}
-	if l.MaxBacklog == 0 && l.MaxTenantBacklog == 0 {
-		return near, nil
-	}
-	pending, err := outbox.Backlog(ctx, store)
-	if err != nil {
-		return "", err
+	var pending map[string]int64
+	if l.MaxBacklog > 0 || l.MaxTenantBacklog > 0 {
+		if pending, err = outbox.Backlog(ctx, store); err != nil {
+			return "", err
+		}
 	}
 	all, of := int64(0), tenant
 	for name, n := range pending {
@@ -63,18 +74,15 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 		}
 	}
 	if n, most := pending[of], l.MaxTenantBacklog; most > 0 && 2*n >= most {
-		near = fmt.Sprintf("%d records of tenant %s are pending, and with %d no input of it is taken", n, of, most)
-		if n >= most && tenant != "" {
-			return "", fmt.Errorf("%w: %s", ErrRefused, near)
-		}
+		say(n >= most && tenant != "", "%d records of tenant %s are pending, and with %d its inputs are refused, except those over MQTT", n, of, most)
 	}
 	if most := l.MaxBacklog; most > 0 && 2*all >= most {
-		near = fmt.Sprintf("%d records are pending, and with %d no input is taken", all, most)
-		if all >= most {
-			return "", fmt.Errorf("%w: %s", ErrRefused, near)
-		}
+		say(all >= most, "%d records are pending, and with %d no input is taken", all, most)
 	}
-	return near, nil
+	if len(reached) > 0 {
+		return "", fmt.Errorf("%w: %s", ErrRefused, strings.Join(reached, "; "))
+	}
+	return strings.Join(shown, "; "), nil
 }
 
 // cramped says whether so little is left on the disk that no step may begin: the rest is for acknowledgements, and for
@@ -90,7 +98,10 @@ func (e *Executor) cramped() bool {
 }
 
 // watched is when the limits were looked at last, and when something was said of them.
-type watched struct{ looked, said time.Time }
+type watched struct {
+	looked        time.Time
+	near, refused quiet
+}
 
 // watchIntake looks at the limits, at most once a second, and says when one is near or reached, once a minute. It is for one
 // goroutine.
@@ -106,13 +117,10 @@ func (e *Executor) watchIntake(ctx context.Context) {
 	if refused {
 		e.m.refused.Set(1)
 	}
-	if near == "" && !refused || now.Sub(e.intake.said) < time.Minute {
-		return // what else fails here fails elsewhere too, which says so
-	}
-	e.intake.said = now
-	if refused {
+	switch { // what else fails here fails elsewhere too, which says so
+	case refused && e.intake.refused.allow():
 		e.log.Warn("inputs are refused; steps and the relay go on", "err", err)
-	} else {
-		e.log.Warn("inputs will be refused soon", "limit", near)
+	case near != "" && e.intake.near.allow():
+		e.log.Warn("a limit for inputs is near, or reached by a tenant", "limit", near)
 	}
 }

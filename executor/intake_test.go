@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -128,5 +129,22 @@ func TestBacklogRefusesInputs(t *testing.T) {
 	n.exec("UPDATE branch SET shipped = exportable")
 	if err := send("t1", 5); err != nil {
 		t.Errorf("all is shipped: %v", err)
+	}
+}
+
+// The limit of a tenant does not hold for MQTT, where all tenants wait in one line. What is said of it is true, and no other
+// limit that is near hides it.
+func TestLimitOfATenantIsToldAsItIs(t *testing.T) {
+	n, _ := limited(t, Limits{MaxBacklog: 4, MaxTenantBacklog: 2})
+	var log strings.Builder
+	n.log = slog.New(slog.NewTextHandler(&log, nil))
+	n.send("a", "r", "", "1")
+	n.settle()
+	n.watchIntake(t.Context())
+	if got := log.String(); strings.Contains(got, "soon") || !strings.Contains(got, "its inputs are refused, except those over MQTT") {
+		t.Errorf("log: %s", got)
+	}
+	if _, err := Receive(t.Context(), n.store, []record.Inbound{{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("1"), Source: "mqtt:t"}}); err != nil {
+		t.Error(err)
 	}
 }

@@ -20,7 +20,7 @@ func RequeueRecords(ctx context.Context, store *sqlite.Store, which Selection, r
 }
 
 // DropRecords gives up dead letters of the outbox, or the record at which a branch is held, which then goes on. Consumers keep
-// the mark of an event. Otherwise as Drop.
+// the mark of an event. Among Rows may be commands that wait for their receipt. Otherwise as Drop.
 func DropRecords(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return operate(ctx, store, which, reason, dropRecord, deadRecords)
 }
@@ -43,6 +43,7 @@ type letter struct {
 	held        bool // its branch waits with it
 	dead        bool // and not dropped; perhaps its branch has not passed it yet
 	requeued    bool
+	awaited     string // node whose receipt it waits for; "": none
 	why         string // last error
 }
 
@@ -50,10 +51,11 @@ func readLetter(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (l
 	l.Row = row
 	err = tx.Get(ctx, `SELECT v.tenant, v.run, v.branch || '/' || v.lsn, o.branch, o.lsn, o.kind, o.type, v.state, COALESCE(o.expires_us <= ?1, 0),
 			o.lsn <= b.exportable AND o.withheld_us IS NULL, b.hold_us IS NOT NULL AND o.lsn = b.shipped + 1 AND o.lsn <= b.exportable,
-			d.reason IS 'poison' AND d.dropped_us IS NULL, d.requeued_us IS NOT NULL, COALESCE(d.last_error, b.last_error, '')
+			d.reason IS 'poison' AND d.dropped_us IS NULL, d.requeued_us IS NOT NULL, COALESCE(d.last_error, b.last_error, ''),
+			COALESCE((SELECT receiver FROM unreceipted u WHERE u.branch = o.branch AND u.lsn = o.lsn), '')
 		FROM outbox o JOIN record_state v ON v.id = o.id JOIN branch b ON b.id = o.branch LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
 		WHERE o.id = ?2 AND (?3 = '' OR v.tenant = ?3)`, []any{tx.SteadyUS, row, tenant},
-		&l.Tenant, &l.Run, &l.ID, &l.branch, &l.lsn, &l.kind, &l.typ, &l.state, &l.expired, &l.exported, &l.held, &l.dead, &l.requeued, &l.why)
+		&l.Tenant, &l.Run, &l.ID, &l.branch, &l.lsn, &l.kind, &l.typ, &l.state, &l.expired, &l.exported, &l.held, &l.dead, &l.requeued, &l.why, &l.awaited)
 	if errors.Is(err, sql.ErrNoRows) {
 		return l, fmt.Errorf("%w: there is no record %d", ErrNotFound, row)
 	}
@@ -99,6 +101,9 @@ func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, re
 	switch {
 	case err != nil:
 		return l.Handled, err
+	case l.awaited != "" && !l.dead:
+		l.why = "no receipt from node " + l.awaited
+		err = outbox.GiveUp(ctx, tx, l.branch, l.lsn, row, l.why)
 	case l.state == "dropped":
 		return l.Handled, nil
 	case l.dead:

@@ -25,8 +25,11 @@ import (
 
 func TestMain(m *testing.M) {
 	if path := os.Getenv("POSTRIDER_TEST_KILL"); path != "" {
-		if os.Getenv("POSTRIDER_TEST_KILL_WHAT") == "node" {
+		switch what := os.Getenv("POSTRIDER_TEST_KILL_WHAT"); what {
+		case "node":
 			killedNode(path)
+		case "requeue", "drop":
+			killedOperator(path, what)
 		}
 		killedUnit(path) // does not return
 	}

@@ -26,7 +26,7 @@ func newMetrics(reg prometheus.Registerer, agents map[string]agent.Agent) *metri
 			Buckets: prometheus.ExponentialBuckets(0.0002, 2, 20),
 		}),
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "postrider_inputs_refused", Help: "1 while no input is taken from outside, because the disk is nearly full or too many records are pending.",
+			Name: "postrider_inputs_refused", Help: "1 while no input is taken from outside, because the disk is nearly full, the WAL too long, or too many records are pending.",
 		}),
 	}
 	for name := range agents {

@@ -23,7 +23,8 @@ type RemovedRun struct {
 // Kept is an ErrConflict: a run cannot be removed, since somebody still needs its records.
 type Kept struct {
 	Run, Why string
-	State    string // of those records, as in outbox.States; "": they wait for a receipt
+	State    string  // of those records, as in outbox.States; "": they wait for a receipt
+	Awaited  []int64 // outbox.ids of the first ones that do
 }
 
 func (k *Kept) Error() string {
@@ -54,6 +55,13 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 	return out, nil
 }
 
+// awaitedQuery finds the first commands of a run that have no receipt, each from the mark above it, or the newest record.
+const awaitedQuery = `WITH RECURSIVE walk (id, wanted) AS (
+	SELECT * FROM (SELECT COALESCE((SELECT id FROM outbox m WHERE m.branch = b.id AND m.lsn = (u.lsn + 15) / 16 * 16 AND m.lsn % 16 = 0), b.tail_id), u.lsn
+		FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = ? ORDER BY b.gen, u.lsn LIMIT 20)
+	UNION ALL SELECT o.prev_id, w.wanted FROM walk w JOIN outbox o ON o.id = w.id WHERE o.lsn > w.wanted)
+	SELECT w.id FROM walk w CROSS JOIN outbox o ON o.id = w.id WHERE o.lsn = w.wanted ORDER BY w.id`
+
 func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (out RemovedRun, run int64, err error) {
 	out = RemovedRun{Tenant: tenant, Run: name}
 	var live, oldest, pending, dead, unreceipted int64
@@ -73,11 +81,15 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 	case out.Status != "done" && out.Status != "failed":
 		return out, 0, fmt.Errorf("%w: run %s is %s, not done or failed", ErrConflict, name, out.Status)
 	case pending > 0:
-		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are not shipped yet", pending), "pending"}
+		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are not shipped yet", pending), "pending", nil}
 	case dead > 0:
-		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are dead letters", dead), "dead"}
+		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are dead letters", dead), "dead", nil}
 	case unreceipted > 0:
-		return out, 0, &Kept{name, fmt.Sprintf("of %d of its commands nobody has said yet what became of them", unreceipted), ""}
+		ids, err := rowIDs(ctx, tx, awaitedQuery, run)
+		if err != nil {
+			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
+		}
+		return out, 0, &Kept{name, fmt.Sprintf("of %d of its commands nobody has said yet what became of them", unreceipted), "", ids}
 	}
 	// What the state of its oldest step is stored upon: no prev_id leads there.
 	var branch, last, child, shipped int64

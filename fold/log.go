@@ -12,5 +12,3 @@ func (q *quiet) allow(now time.Time) bool {
 	q.last = now
 	return true
 }
-
-func (q *quiet) reset() { q.last = time.Time{} }

@@ -39,6 +39,7 @@ type Shown struct {
 	Branch            string // the live one; "": a restore left the run without any, or none is known yet
 	LSN               int64  // of the last record; 0: none
 	Records           []ShownRecord
+	Holes             [][2]int64 // first and last LSN of what the node no longer had when it was asked; not in the JSON
 }
 
 // ShownRecord is one event of a lineage.
@@ -115,8 +116,12 @@ func (f *Fold) Show(ctx context.Context, tenant, run, node string) (*Shown, erro
 	s := &Shown{Tenant: tenant, Run: run}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
 		id, err := find(ctx, tx, s, node)
-		if err == nil {
-			_, err = s.readLineage(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		pieces, err := s.readLineage(ctx, tx, id)
+		for i := 0; i < len(pieces) && err == nil; i++ {
+			err = s.readHoles(ctx, tx, pieces[i])
 		}
 		return err
 	})
@@ -242,6 +247,27 @@ func (s *Shown) read(ctx context.Context, tx *sql.Tx, pieces []piece, i int) (mo
 		s.LSN = r.LSN
 	}
 	return true, rows.Err()
+}
+
+// readHoles adds the holes of the next piece; those that touch are one.
+func (s *Shown) readHoles(ctx context.Context, tx *sql.Tx, p piece) error {
+	rows, err := tx.QueryContext(ctx, "SELECT max(lo, ?2 + 1) AS a, min(hi, ?3) AS z FROM hole WHERE branch = ?1 AND a <= z ORDER BY lo", p.branch, p.lo, p.hi)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var lo, hi int64
+		if err := rows.Scan(&lo, &hi); err != nil {
+			return err
+		}
+		if last := len(s.Holes) - 1; last >= 0 && lo-1 <= s.Holes[last][1] {
+			s.Holes[last][1] = max(s.Holes[last][1], hi)
+		} else {
+			s.Holes = append(s.Holes, [2]int64{lo, hi})
+		}
+	}
+	return rows.Err()
 }
 
 func inHole(ctx context.Context, tx *sql.Tx, pieces []piece, lsn int64) (in bool, err error) {

@@ -110,7 +110,7 @@ func (s *Subscriber) Announce(ctx context.Context) error {
 // at a time.
 func (s *Subscriber) Run(ctx context.Context) error {
 	backoff := backoff{min: s.o.MinBackoff, max: s.o.MaxBackoff}
-	var quiet quiet
+	var warned, alarmed quiet
 	for {
 		s.c.turn()
 		progress, err := s.guarded(ctx)
@@ -119,13 +119,12 @@ func (s *Subscriber) Run(ctx context.Context) error {
 		}
 		if progress {
 			backoff.reset()
-			quiet.reset()
 		}
 		pause := backoff.next()
 		s.c.ended(err, progress, pause)
-		level := slog.LevelWarn // brokers come back
+		level, quiet := slog.LevelWarn, &warned // brokers come back
 		if f := (*fault)(nil); errors.As(err, &f) {
-			level = slog.LevelError
+			level, quiet = slog.LevelError, &alarmed
 		}
 		if quiet.allow(time.Now()) {
 			s.log.Log(ctx, level, "session ended; a new one follows", "err", err, "next_in", pause.Round(time.Millisecond))

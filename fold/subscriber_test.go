@@ -454,10 +454,6 @@ func TestQuietLetsOneLineAMinuteThrough(t *testing.T) {
 			t.Errorf("after %d s: %v", 25*i, got)
 		}
 	}
-	q.reset()
-	if !q.allow(now) {
-		t.Error("quiet after reset")
-	}
 }
 
 func TestSubscriberOptionsAreChecked(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -46,14 +45,7 @@ func TestFiguresAgreeWithEveryRow(t *testing.T) {
 		}
 	}
 	// One command of each run has waited for too long, the other has not.
-	b.exec("UPDATE unreceipted SET next_us = 0, since_us = iif(lsn = 4, 0, since_us)")
-	list, err := b.Unreceipted(t.Context(), 100)
-	if err == nil {
-		err = b.SentAgain(t.Context(), fence, list, time.Hour)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	b.exec("UPDATE unreceipted SET since_us = iif(lsn = 4, 0, since_us)")
 
 	for _, tenant := range []string{"", "t1", "t2"} {
 		rows := map[string]int64{}

@@ -113,7 +113,7 @@ const (
 		WHERE %s GROUP BY d.branch, (d.lsn - 1) / 16`
 	passedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld' FROM outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch
 		WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL AND o.lsn <= b.shipped AND %s GROUP BY o.branch, (o.lsn - 1) / 16`
-	lateSpans  = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted' FROM unreceipted u JOIN branch b ON b.id = u.branch WHERE u.late = 1 AND %s`
+	lateSpans  = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted' FROM overdue u JOIN branch b ON b.id = u.branch WHERE %s`
 	wholeSpans = `SELECT b.id, max(b.fork_lsn, b.gone_lsn), b.head_lsn, 0, 'pending shipped withheld dead dropped expired unreceipted' FROM branch b WHERE %[1]s
 		UNION ALL SELECT o.branch, r.low, o.lsn, 0, 'shipped withheld dead dropped expired unreceipted' FROM branch b CROSS JOIN remains r ON r.run = b.run AND r.what = 4 CROSS JOIN outbox o ON o.id = r.row AND o.branch = b.id WHERE %[1]s`
 )

@@ -103,8 +103,25 @@ func (o *Outbox) command(ctx context.Context, tx *sql.Tx, p place, u *Unreceipte
 	return err
 }
 
-// SentAgain notes that commands are about to be sent again, or are over. One that has waited for longer than late is shown as unreceipted.
-func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted, late time.Duration) error {
+// SetReceiptTimeout notes, for every process that reads, after how long without a receipt a command is shown as unreceipted.
+// It commits only when that changes.
+func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Duration) error {
+	var was int64
+	err := o.store.Get(ctx, "SELECT receipt_timeout FROM meta WHERE id = 1", nil, &was)
+	if seconds := int64(d / time.Second); err == nil && seconds != was {
+		err = o.fenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
+			_, _, err := tx.Exec(ctx, "UPDATE meta SET receipt_timeout = ? WHERE id = 1", seconds)
+			return err
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("set receipt timeout: %w", err)
+	}
+	return nil
+}
+
+// SentAgain notes that commands are about to be sent again, or are over.
+func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		if err := held(ctx, tx, fence); err != nil {
 			return err
@@ -115,8 +132,8 @@ func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted,
 				_, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn = ?", u.Branch, u.LSN)
 			} else {
 				wait := min(firstWait<<min(u.Sends, 16), longWait)
-				_, _, err = tx.Exec(ctx, "UPDATE unreceipted SET sends = sends + 1, next_us = ?, late = since_us < ? WHERE branch = ? AND lsn = ?",
-					tx.SteadyUS+wait.Microseconds(), tx.NowUS-late.Microseconds(), u.Branch, u.LSN)
+				_, _, err = tx.Exec(ctx, "UPDATE unreceipted SET sends = sends + 1, next_us = ? WHERE branch = ? AND lsn = ?",
+					tx.SteadyUS+wait.Microseconds(), u.Branch, u.LSN)
 			}
 			if err != nil {
 				return fmt.Errorf("note that command %d of branch %d was sent again: %w", u.LSN, u.Branch, err)
@@ -184,4 +201,15 @@ func (o *Outbox) Epoch(ctx context.Context) (epoch int64, err error) {
 		return 0, fmt.Errorf("read epoch: %w", err)
 	}
 	return epoch, nil
+}
+
+// GiveUp ends the wait for the receipt of a command, whose outbox.id is id: it is not sent again, and stays listed as dropped.
+func GiveUp(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, why string) error {
+	_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, deliveries, attempts, first_us, last_error, last_us, dropped_us)
+		SELECT branch, lsn, ?3, 'poison', sends, 0, since_us, ?4, ?5, ?5 FROM unreceipted WHERE branch = ?1 AND lsn = ?2 ON CONFLICT DO NOTHING`,
+		branch, lsn, id, why, tx.NowUS)
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn = ?", branch, lsn)
+	}
+	return err
 }

@@ -43,7 +43,7 @@ func TestUnreceiptedCommands(t *testing.T) {
 				t.Errorf("command %+v", u)
 			}
 		}
-		if err := b.SentAgain(t.Context(), fence, list, time.Hour); err != nil {
+		if err := b.SentAgain(t.Context(), fence, list); err != nil {
 			t.Fatal(err)
 		}
 		slices.Sort(lsns)
@@ -82,8 +82,10 @@ func TestUnreceiptedCommands(t *testing.T) {
 	if got := list(); len(got) != 0 {
 		t.Errorf("shown before its time: %v", got)
 	}
-	b.exec("UPDATE unreceipted SET since_us = since_us - 7200000000, next_us = 0 WHERE lsn = 3")
-	due()
+	b.exec("UPDATE unreceipted SET since_us = since_us - 7200000000 WHERE lsn = 3")
+	if err := b.SetReceiptTimeout(t.Context(), fence, time.Hour); err != nil {
+		t.Fatal(err)
+	}
 	if got := list(); !slices.Equal(got, []int64{3}) {
 		t.Errorf("shown as unreceipted: %v", got)
 	}

@@ -125,7 +125,7 @@ func (o *Outbox) byTenant(ctx context.Context) (map[string]Stats, error) {
 	if err := rows.Err(); err != nil {
 		return nil, fmt.Errorf("count dead records: %w", err)
 	}
-	rows, err = tx.QueryContext(ctx, "SELECT b.tenant, count(*) FROM unreceipted u JOIN branch b ON b.id = u.branch WHERE u.late = 1 GROUP BY b.tenant")
+	rows, err = tx.QueryContext(ctx, "SELECT b.tenant, count(*) FROM overdue u JOIN branch b ON b.id = u.branch GROUP BY b.tenant")
 	if err != nil {
 		return nil, fmt.Errorf("count commands without a receipt: %w", err)
 	}

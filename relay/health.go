@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"postrider/internal/mqtt"
 	"postrider/outbox"
 )
 
@@ -43,6 +44,26 @@ type condition struct {
 	own     bool     // and no broker is to blame for that
 	since   time.Time
 	next    time.Time // when the next one begins
+	cuts    int       // sessions in a row that the broker took and soon closed
+}
+
+// MQTT 3.1.1 does not tell a client that another took its id: all that shows is a row of short sessions.
+const (
+	cutsToTell = 3
+	cutOff     = "the broker closes each connection soon after taking it: it has another client with this client id, or keeps restarting"
+)
+
+// countCut says whether the end of a session makes such a row. One of which a record may be the cause is no part of it.
+func (c *condition) countCut(end ended, onTrial bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case onTrial, !end.connected, end.age > goodSession, !errors.Is(end.err, mqtt.ErrPeerClosed):
+		c.cuts = 0
+	case end.progress, len(end.inFlight) == 0:
+		c.cuts++
+	}
+	return c.cuts >= cutsToTell
 }
 
 // connected notes that a session began; ended that it is over, and why. Progress forgets the failures before, and so does a
@@ -82,6 +103,9 @@ func (r *Relay) Health() (trouble string, err error) {
 	}
 	if still > stuckAfter {
 		return "", fmt.Errorf("the relay did nothing for %s", still.Round(time.Second))
+	}
+	if r.c.cuts >= cutsToTell && (s == nil || time.Since(s.began) <= goodSession) {
+		return cutOff, nil
 	}
 	if s != nil && (failed == nil || s.acked.Load() || s.bytes.Load() == 0) {
 		return "", nil

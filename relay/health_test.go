@@ -93,3 +93,22 @@ func TestReasonsThatAreOnesOwn(t *testing.T) {
 		}
 	}
 }
+
+// A row of short sessions is told also during the next, until one lasts. A record on trial explains it otherwise.
+func TestHealthOfARowOfShortSessions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := New(nil, record.Topics{}, nil, Options{})
+		r.c.turned.set()
+		for i, onTrial := range []bool{false, false, true, false, false, false} {
+			r.c.countCut(ended{err: mqtt.ErrPeerClosed, connected: true}, onTrial)
+			r.c.connected(&session{began: time.Now()})
+			if trouble, err := r.Health(); err != nil || (trouble == cutOff) != (i == 5) {
+				t.Errorf("after end %d: %q, %v", i, trouble, err)
+			}
+		}
+		<-time.After(goodSession + time.Second) // of the bubble
+		if trouble, err := r.Health(); err != nil || trouble != "" {
+			t.Errorf("a session lasts: %q, %v", trouble, err)
+		}
+	})
+}

@@ -72,7 +72,7 @@ func (s *session) repeatDue(ctx context.Context) error {
 		}
 		most = min(2*len(list), answerBatch)
 		// Noted first: were it after, a disk that takes nothing would have all of them sent with every look.
-		if err := s.r.box.SentAgain(ctx, s.fence, list, s.r.o.ReceiptTimeout); err != nil {
+		if err := s.r.box.SentAgain(ctx, s.fence, list); err != nil {
 			return err
 		}
 		if err := s.deliver(ctx, messages...); err != nil {

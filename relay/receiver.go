@@ -195,7 +195,7 @@ func (v *Receiver) session(ctx context.Context, progress *bool) error {
 			return err
 		}
 	}
-	if resume && !conn.SessionPresent() {
+	if resume && !conn.SessionPresent() && v.said.due("session lost") {
 		v.log.Warn("the broker did not keep the session of this node's inputs; what was sent meanwhile is lost")
 	}
 	v.log.Info("inputs are subscribed", "client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())

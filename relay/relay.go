@@ -187,12 +187,15 @@ func (r *Relay) Run(ctx context.Context) error {
 		default:
 			log.Warn("no session with the broker; records wait in the outbox")
 		}
+		if r.c.countCut(end, r.probation.trial != nil) && r.said.due("cuts") {
+			r.log.Warn(cutOff)
+		}
 		if end.fence != 0 {
 			err := r.box.Failed(ctx, end.fence, end.inFlight, cut(end.err.Error()), time.Now().Add(pause))
 			if err == nil && end.connected {
 				err = r.judge(ctx, end)
 			}
-			if err != nil && ctx.Err() == nil {
+			if err != nil && ctx.Err() == nil && r.said.due("record failure") {
 				r.log.Warn("failure could not be recorded", "err", err)
 			}
 		}

@@ -100,6 +100,9 @@ type session struct {
 func (r *Relay) runSession(ctx context.Context) ended {
 	// The barrier: whatever Drain will see is durable after this commit.
 	fence, err := r.box.Lease(ctx, holder())
+	if err == nil {
+		err = r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout)
+	}
 	if err != nil {
 		return ended{err: err}
 	}

@@ -16,6 +16,7 @@ import (
 	"postrider/executor"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/outbox"
 )
 
 // Doctor is what `doctor` is told.
@@ -62,6 +63,8 @@ func (a *App) Doctor(untilSignal func(func(context.Context, Doctor) error) func(
 		Long: `Check the database, who runs on it, its disk and the clock; with --broker also the broker, by a message to itself on the
 node's own topic; with --agent also agents, as serve takes them: each is started and decides one step, of a run doctor-…
 that does not exist. What it answers is thrown away; what it does itself, such as asking a model, is done.
+Of all tenants it counts what waits for a person: paused runs, dead letters, held branches, commands without a receipt. It
+fails while a limit of the node refuses inputs.
 
 Each check is ok, warn, fail, or skip where there is nothing to look at. The exit code is 0 if none failed, else 1. Nothing is
 changed, and no database is made; the node may be running.`,
@@ -164,12 +167,12 @@ func (o Outside) failed(check string, err error) finding {
 // reading bounds the search for damage: a snapshot that stays keeps the log of a running node growing.
 const reading = 5 * time.Second
 
-// checkStore looks at the file, its schema and its pragmas. wallUS is what the clock said at the last transaction; 0: unknown.
+// checkStore looks at the file, its schema, pragmas and content. wallUS is what the clock said at the last transaction; 0: unknown.
 func (a *App) checkStore(ctx context.Context, out Outside) (all []finding, node sqlite.Node, wallUS int64) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	skip := func(why string, checks ...string) {
-		for _, c := range checks {
+	skip := func(why string, checks ...string) { // these, and all that need it open
+		for _, c := range append(checks, "pragmas", "inputs", "runs", "outbox") {
 			all = append(all, finding{c, skipped, why, ""})
 		}
 	}
@@ -180,19 +183,19 @@ func (a *App) checkStore(ctx context.Context, out Outside) (all []finding, node 
 	switch {
 	case errors.Is(err, sqlite.ErrNotFound) && ferr == nil && folder.IsDir():
 		all = append(all, finding{"file", worry, "there is no database " + a.db + " yet", "the first start of a node makes it; --db FILE names another one"})
-		skip("there is no database", "schema", "pragmas")
+		skip("there is no database", "schema")
 		return all, node, 0
 	case errors.Is(err, sqlite.ErrOlder):
 		all = append(all, finding{"file", fine, a.db, ""}, finding{"schema", worry, err.Error(), out.Advice(err)})
-		skip(closed, "pragmas")
+		skip(closed)
 		return all, node, 0
 	case errors.Is(err, sqlite.ErrNewer):
 		all = append(all, finding{"file", fine, a.db, ""}, out.failed("schema", err))
-		skip(closed, "pragmas")
+		skip(closed)
 		return all, node, 0
 	case err != nil:
 		all = append(all, out.failed("file", err))
-		skip(closed, "schema", "pragmas")
+		skip(closed, "schema")
 		return all, node, 0
 	}
 	defer store.Close()
@@ -204,10 +207,42 @@ func (a *App) checkStore(ctx context.Context, out Outside) (all []finding, node 
 	}
 	if err != nil {
 		all = append(all, out.failed("file", err))
-		skip(closed, "schema", "pragmas")
+		skip(closed, "schema")
 		return all, node, 0
 	}
-	return append(all, checkFile(a.db, node, x), checkSchema(x), checkPragmas(x)), node, x.WallUS
+	all = append(all, checkFile(a.db, node, x), checkSchema(x), checkPragmas(x), checkInputs(ctx, store, out))
+	return append(all, checkStuck(ctx, store, out)...), node, x.WallUS
+}
+
+func checkInputs(ctx context.Context, store *sqlite.Store, out Outside) finding {
+	switch near, err := executor.Intake(ctx, store, ""); {
+	case err != nil:
+		return out.failed("inputs", err)
+	case near != "":
+		return finding{"inputs", worry, near, "--min-free-disk, --max-wal and --max-backlog of the node set the limits"}
+	}
+	return finding{"inputs", fine, "no limit is near", ""}
+}
+
+// checkStuck looks for what waits for a person, among runs and among records.
+func checkStuck(ctx context.Context, store *sqlite.Store, out Outside) []finding {
+	stuck, err := executor.CountStuck(ctx, store)
+	var s outbox.Stats
+	if err == nil {
+		s, err = outbox.New(store, "").Stats(ctx, "")
+	}
+	if err != nil {
+		return []finding{out.failed("runs", err), out.failed("outbox", err)}
+	}
+	runs := finding{"runs", fine, fmt.Sprintf("paused: %d, dead inputs: %d", stuck.Paused, stuck.DeadInputs), ""}
+	if stuck.Paused+stuck.DeadInputs > 0 {
+		runs.state, runs.do = worry, "postrider runs ls --tenant '' and inbox dead --tenant '' say why"
+	}
+	box := finding{"outbox", fine, fmt.Sprintf("pending: %d, held branches: %d, dead letters: %d, unreceipted: %d", s.Pending, stuck.Held, s.Dead, s.Unreceipted), ""}
+	if stuck.Held+s.Dead+s.Unreceipted > 0 {
+		box.state, box.do = worry, "postrider outbox ls --tenant '' says why, outbox requeue and outbox drop decide"
+	}
+	return []finding{runs, box}
 }
 
 const fromBackup = "stop the node; postrider restore FILE --db DB begins again from a backup"

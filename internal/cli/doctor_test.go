@@ -87,7 +87,7 @@ func TestDoctorEscapesWhatItFinds(t *testing.T) {
 		if !errors.Is(err, errUnwell) || !strings.HasSuffix(err.Error(), ": broker") {
 			t.Errorf("%s: %v", form, err)
 		}
-		if strings.ContainsAny(out.String(), "\x1b\u009b") || strings.Count(out.String(), "\n") != map[string]int{"table": 10, "json": 9, "jsonl": 9}[form] {
+		if strings.ContainsAny(out.String(), "\x1b\u009b") || strings.Count(out.String(), "\n") != map[string]int{"table": 13, "json": 12, "jsonl": 12}[form] {
 			t.Errorf("%s: %q", form, &out)
 		}
 		if _, err := os.Stat(db); !errors.Is(err, os.ErrNotExist) {

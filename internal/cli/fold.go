@@ -116,7 +116,7 @@ func (a *App) foldShow() *cobra.Command {
 		Use:   "show RUN",
 		Short: "Show a run's events as they arrived: the live lineage, in order, up to the first gap",
 		Long: `Show what has happened in a run: the events of its live lineage, in order, up to the first gap. What a rewind or a restore
-has undone is not among them.
+has undone is not among them. The table names holes: what the node had removed (--keep-shipped) before it arrived here.
 
 --branches shows all that is held of the run: each branch, where it forked, whether it is live, and how many of its events
 are shown, parked behind a gap, or abandoned. As JSON the events themselves are with them.`,
@@ -168,7 +168,15 @@ func (a *App) showLineage(ctx context.Context, f *fold.Fold, run, node string) e
 		}
 		return out.end()
 	}
-	if err := a.fields("tenant", s.Tenant, "node", s.Node, "run", s.Run, "branch", s.Branch, "lsn", number(s.LSN)); err != nil {
+	fields := []string{"tenant", s.Tenant, "node", s.Node, "run", s.Run, "branch", s.Branch, "lsn", number(s.LSN)}
+	var holes []string
+	for _, h := range s.Holes {
+		holes = append(holes, number(h[0])+"-"+number(h[1]))
+	}
+	if len(holes) > 0 {
+		fields = append(fields, "holes", "LSN "+strings.Join(holes, ", ")+": the node no longer had them when this fold asked")
+	}
+	if err := a.fields(fields...); err != nil {
 		return err
 	}
 	if err := a.blank(); err != nil {

@@ -102,7 +102,10 @@ took back cannot be, nor what has expired.`,
 func (a *App) outboxDrop() *cobra.Command {
 	return a.operation("drop", "Give records up for good", `Give up dead letters, or the record at which a run's records are held, which then go on. Consumers keep the mark of an
 event. Nothing is deleted before its time: they stay listed with postrider outbox ls --state dropped. The node may be
-running.`,
+running.
+
+By its id, and never by --run or --all, also a command whose receiver has not said what became of it: it is not sent again,
+and may or may not have arrived.`,
 		"  postrider outbox drop 17 --reason 'no longer needed'\n  postrider outbox drop --run run-1\n  postrider outbox drop --all",
 		executor.DropRecords, a.completeRecord)
 }

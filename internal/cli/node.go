@@ -88,8 +88,8 @@ The node's name is fixed with its first start; later it may be left out. One pro
 			return Usagef("--broker… and --no-relay exclude each other")
 		case !n.NoRelay && n.Broker.URL == "":
 			return WithHint(Usagef("--broker URL is missing"), "--no-relay runs the node without one; postrider relay ships then")
-		case n.NoRelay && (c.Flags().Changed("public") || c.Flags().Changed("subscribe")):
-			return WithHint(Usagef("--public and --subscribe are the relay's, which --no-relay leaves out"), "postrider relay takes them")
+		case n.NoRelay && slices.ContainsFunc([]string{"on-poison", "receipt-timeout", "public", "subscribe"}, c.Flags().Changed):
+			return WithHint(Usagef("--on-poison, --receipt-timeout, --public and --subscribe are the relay's, which --no-relay leaves out"), "postrider relay takes them")
 		}
 		if err := n.Broker.check(); err != nil && !n.NoRelay {
 			return err
@@ -169,7 +169,8 @@ func (n *Node) flags(f *pflag.FlagSet, nodeUsage string) {
 	f.Int64Var(&n.KeepSteps, "keep-steps", 0, "newest steps of a run to which it can be rewound, at least `N` (default all, unless --keep-for is given)")
 	f.DurationVar(&n.KeepFor, "keep-for", 0, "how long a run can be rewound to a step, at least, `DURATION` of at least 1m (default for good, unless --keep-steps is given)")
 	f.Int64Var(&n.Limits.MinFree, "min-free-disk", 64<<20, "`BYTES` that must be left on the disk, or a quarter of a small one, for new inputs to be taken; 0 is no limit")
-	f.StringVar(&n.maxBacklog, "max-backlog", "", "`RECORDS` that wait for the broker with which no new inputs are taken; RECORDS,N does so for a tenant with N of its own (default no limit)")
+	f.Int64Var(&n.Limits.MaxWAL, "max-wal", 256<<20, "`BYTES` of write-ahead log, which grows while a reader keeps a transaction open, with which no new inputs are taken; at least 32 MiB, 0 is no limit")
+	f.StringVar(&n.maxBacklog, "max-backlog", "", "`RECORDS` that wait for the broker with which no new inputs are taken; RECORDS,N does so for a tenant with N of its own, except for inputs over MQTT (default no limit)")
 	n.inletFlags.flags(f)
 	receiptTimeout(f, &n.ReceiptTimeout)
 	topicRoot(f, &n.Topics)
@@ -241,9 +242,9 @@ func (n *Node) check(f *pflag.FlagSet) error {
 		{"max-attempts", int64(n.MaxAttempts), 1}, {"max-continue", n.MaxContinue, 1}, {"max-record", int64(n.MaxRecord), 1},
 		{"dedup-window", int64(n.DedupWindow), int64(time.Minute)}, {"receipt-timeout", int64(n.ReceiptTimeout), int64(time.Minute)},
 		{"keep-shipped", int64(n.KeepShipped), int64(time.Minute)}, {"keep-steps", n.KeepSteps, 1}, {"keep-for", int64(n.KeepFor), int64(time.Minute)},
-		{"min-free-disk", n.Limits.MinFree, 0},
+		{"min-free-disk", n.Limits.MinFree, 0}, {"max-wal", n.Limits.MaxWAL, 32 << 20},
 	} {
-		if flag.value == 0 && strings.HasPrefix(flag.name, "keep-") {
+		if flag.value == 0 && (strings.HasPrefix(flag.name, "keep-") || flag.name == "max-wal") {
 			continue // there is no limit
 		}
 		if flag.value < flag.least {

@@ -34,7 +34,7 @@ func (a *App) outboxLs() *cobra.Command {
 		Use:   "ls",
 		Short: "List records in order of commit, those that are not shipped",
 		Long: `List records in the order in which they were committed. States are pending (waits for the broker's confirmation), withheld
-(a rewind keeps it back), dead, dropped (a dead one that was given up), expired (too late to be sent), unreceipted (a command
+(a rewind keeps it back), dead, dropped (an operator gave it up), expired (too late to be sent), unreceipted (a command
 whose receiver has not said for a day, or the node's --receipt-timeout, what became of it; it is sent again now and then) and
 shipped. All but the shipped ones are listed, unless --state says otherwise.
 

@@ -29,7 +29,7 @@ func (a *App) Restore(untilSignal func(func(context.Context, Restore) error) fun
 		Short: "Make a node's database from a backup, or begin a new life of a copy",
 		Long: `Make the database --db from a backup. Where FILE is that database itself, begin a new life of it in place: after it was copied
 here, or put back by other means than this. Neither node nor relay may run on it. A database that is replaced is kept
-under another name.
+under another name; that of another node is not replaced (exit code 4).
 
 What the node did after the backup is undone as by a rewind: every run goes on from where the backup has it, in a new epoch
 and on a new branch, and folds abandon the events that the backup does not know. Commands and messages that were sent
@@ -74,7 +74,10 @@ func (a *App) restore(ctx context.Context, r Restore) error {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return errors.New("the restore was interrupted, and changed nothing")
-	case errors.Is(err, sqlite.ErrNotFound):
+	case errors.Is(err, sqlite.ErrOtherNode):
+		return WithHint(err, "--db FILE names that node's database, or a new one")
+	case errors.Is(err, sqlite.ErrNotFound),
+		errors.Is(err, sqlite.ErrBackup) && errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess):
 		return WithHint(err, "postrider backup FILE makes a backup")
 	case err != nil:
 		return err

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -35,7 +37,10 @@ whose receiver has not said what became of them. A later run of that name is a n
 			switch {
 			case ok && kept.State != "":
 				return WithHint(err, "postrider outbox ls --run %s --state %s lists them", given[0], kept.State)
-			case errors.Is(err, executor.ErrConflict) && !ok:
+			case ok:
+				return WithHint(err, "they are sent until their receiver answers; postrider outbox drop %s gives up %d of them",
+					strings.Trim(fmt.Sprint(kept.Awaited), "[]"), len(kept.Awaited))
+			case errors.Is(err, executor.ErrConflict):
 				return WithHint(err, "postrider runs show %s shows what it does", given[0])
 			case err != nil:
 				return noRun(err)

@@ -17,6 +17,21 @@ import (
 // ErrExists: there is a file of that name, and it stays as it is.
 var ErrExists = errors.New("the file exists")
 
+// ErrSideFile: a file of that name would be taken for a part of the database beside it.
+var ErrSideFile = errors.New("the name belongs to a database")
+
+// ownName fails with ErrSideFile when path is the name of another file, with an ending that SQLite or Postrider adds to it.
+func ownName(path string) error {
+	for _, ending := range []string{"-wal", "-shm", "-journal", ".epoch", ".node", ".relay", ".fold", workEnding} {
+		if db, ok := strings.CutSuffix(path, ending); ok {
+			if fi, err := os.Stat(db); err == nil && fi.Mode().IsRegular() {
+				return fmt.Errorf("%w: %s would be taken for a part of %s", ErrSideFile, path, db)
+			}
+		}
+	}
+	return nil
+}
+
 // Copy is what a backup of a node's database holds.
 type Copy struct {
 	Node      string `json:"node"`
@@ -34,12 +49,15 @@ type disk struct {
 // Backup copies the node's database at path, as it is at one moment, to the new file to, while others write to it; the WAL
 // grows by what they write meanwhile. The file gets its name when all of it is checked and on the disk: it is whole or not
 // there. It needs nothing beside it, and can be read where nothing can be written. progress, if there is one, is told now
-// and then how many bytes of about how many there are. ErrExists, and the errors of Open.
+// and then how many bytes of about how many there are. ErrExists, ErrSideFile, and the errors of Open.
 func Backup(ctx context.Context, text, path, to string, progress func(done, total int64)) (Copy, error) {
 	return backup(ctx, text, path, to, progress, disk{syncFile, os.Link})
 }
 
 func backup(ctx context.Context, text, path, to string, progress func(done, total int64), d disk) (c Copy, err error) {
+	if err := ownName(to); err != nil {
+		return Copy{}, err
+	}
 	schema := NodeSchema(text, "", path)
 	s, err := Open(ctx, path, schema, Options{ReadOnly: true})
 	if err != nil {

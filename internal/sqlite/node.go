@@ -49,7 +49,7 @@ func NodeSchema(text, node string, path string) Schema {
 			return do(ctx, tx, real)
 		}
 	}
-	return Schema{Name: "Postrider", AppID: nodeAppID, Version: nodeVersion, Text: text, Upgrades: nodeUpgrades, Locks: []string{".node", ".relay"},
+	return Schema{Name: "Postrider node", AppID: nodeAppID, Version: nodeVersion, Text: text, Upgrades: nodeUpgrades, Locks: []string{".node", ".relay"},
 		Begin: at(recognise),
 		Init: at(func(ctx context.Context, tx *Tx, path string) error {
 			epoch, err := nextEpoch(path)

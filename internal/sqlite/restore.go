@@ -21,6 +21,12 @@ import (
 // ErrUnfinished: a restore was killed at the moment when neither the old nor the new database had the name.
 var ErrUnfinished = errors.New("a restore did not come to its end")
 
+// ErrOtherNode: the database is not that of the node which was meant.
+var ErrOtherNode = errors.New("the database of another node")
+
+// ErrBackup: what is wrong is so with the file to restore from, not with the database that it is to replace.
+var ErrBackup = errors.New("read the backup")
+
 // RestoreOptions of Restore; the zero value works.
 type RestoreOptions struct {
 	Logger *slog.Logger
@@ -45,7 +51,7 @@ type Renew func(ctx context.Context, tx *Tx, epoch, was int64) error
 // it in place. The new epoch is above that of the backup, of the epoch file, of the database that is replaced, above what
 // Known says and the seconds since 1970. Neither node nor relay runs meanwhile: ErrLocked; nor has any other process the old
 // database open: ErrBusy. ErrNotFound, ErrForeign and ErrNewer are about file, which is only read, unless it is the database
-// itself.
+// itself. ErrOtherNode and ErrSideFile are about path.
 //
 // The new database is made in a folder beside the old one, path.restoring, and then takes its name. Whatever kills the
 // restore, it can be repeated; until then the old database is as it was, but for one moment (ErrUnfinished).
@@ -65,18 +71,24 @@ func Restore(ctx context.Context, text, file, path string, renew Renew, o Restor
 	if err != nil {
 		return Restored{}, fmt.Errorf("restore %s: %w", path, err)
 	}
+	if err := ownName(abs); err != nil {
+		return Restored{}, err
+	}
 	r := restore{RestoreOptions: o, text: text, schema: NodeSchema(text, "", path), path: path, abs: abs, renew: renew}
 	found, err := probe(ctx, file, from, r.schema)
 	switch {
 	case err != nil:
-		return Restored{}, err
+		return Restored{}, fmt.Errorf("%w: %w", ErrBackup, err)
 	case found == missing:
 		return Restored{}, fmt.Errorf("%w: %s", ErrNotFound, file)
 	case found == empty:
-		return Restored{}, fmt.Errorf("%w: %s is empty, not a %s database", ErrForeign, file, r.schema.Name)
+		return Restored{}, fmt.Errorf("%w: %w: %s is empty, not a %s database", ErrBackup, ErrForeign, file, r.schema.Name)
+	}
+	if r.node, err = nodeName(ctx, from); err != nil {
+		return Restored{}, fmt.Errorf("%w: %w", ErrBackup, unusable(file, err))
 	}
 	if o.Known != nil { // before the work, which may take long
-		if r.known, err = ask(ctx, from, o.Known); err != nil {
+		if r.known, err = o.Known(ctx, r.node); err != nil {
 			return Restored{}, err
 		}
 	}
@@ -86,14 +98,11 @@ func Restore(ctx context.Context, text, file, path string, renew Renew, o Restor
 	return r.replace(ctx, from)
 }
 
-func ask(ctx context.Context, db string, known func(ctx context.Context, node string) (int64, error)) (epoch int64, err error) {
+func nodeName(ctx context.Context, db string) (node string, err error) {
 	pool := openPool(dsn(db, "ro", "&_busy_timeout=5000&_query_only=on"), 1)
 	defer pool.Close()
-	var node string
-	if err := pool.QueryRowContext(ctx, "SELECT node FROM meta WHERE id = 1").Scan(&node); err != nil {
-		return 0, fmt.Errorf("read the backup: %w", err)
-	}
-	return known(ctx, node)
+	err = pool.QueryRowContext(ctx, "SELECT node FROM meta WHERE id = 1").Scan(&node)
+	return node, err
 }
 
 func same(a, b string) bool {
@@ -108,7 +117,8 @@ type restore struct {
 	schema    Schema
 	path, abs string
 	renew     Renew
-	known     int64 // epoch, by Known
+	node      string // of the backup
+	known     int64  // epoch, by Known
 }
 
 // exclude keeps nodes and relays away until letGo.
@@ -180,11 +190,11 @@ func (r *restore) prepare(ctx context.Context, from, next string, old int64) (ou
 	fail := func(doing string, err error) (Restored, epochFile, error) {
 		return Restored{}, epochFile{}, fmt.Errorf("%s: %w", doing, err)
 	}
-	if err := copyDatabase(ctx, from, next); err != nil {
-		return fail("read the backup", err)
+	if err = copyDatabase(ctx, from, next); err == nil {
+		_, err = inspect(ctx, next, r.schema)
 	}
-	if _, err := inspect(ctx, next, r.schema); err != nil {
-		return fail("check the backup", err)
+	if err != nil {
+		return Restored{}, epochFile{}, fmt.Errorf("%w: %w", ErrBackup, err)
 	}
 	if err := r.fault("copied"); err != nil {
 		return fail("restore", err)
@@ -242,9 +252,13 @@ func (r *restore) old(ctx context.Context) (epoch int64, readable bool, err erro
 	}
 	db := openPool(dsn(r.abs, "ro", "&_busy_timeout=5000&_query_only=on"), 1)
 	defer db.Close()
-	if err := db.QueryRowContext(ctx, "SELECT epoch FROM meta WHERE id = 1").Scan(&epoch); err != nil {
+	var node string
+	if err := db.QueryRowContext(ctx, "SELECT node, epoch FROM meta WHERE id = 1").Scan(&node, &epoch); err != nil {
 		r.Logger.Warn("the old database cannot be read, and is kept as it is", "component", "store", "err", err)
 		return 0, false, nil
+	}
+	if node != r.node {
+		return 0, false, fmt.Errorf("%s is %w: %s, and the backup is of %s", r.path, ErrOtherNode, node, r.node)
 	}
 	return epoch, true, nil
 }

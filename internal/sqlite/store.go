@@ -129,6 +129,7 @@ type Store struct {
 	stmts  sync.Map // query text → *sql.Stmt of read
 	clock  *clock
 	writer *writer // nil when read-only
+	wal    walLook
 	disk   func(dir string) (left, size float64, err error)
 }
 

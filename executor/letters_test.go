@@ -1,0 +1,65 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"postrider/internal/sqlite"
+)
+
+var onLetters = map[string]func(context.Context, *sqlite.Store, Selection, string) ([]Handled, error){"requeue": RequeueRecords, "drop": DropRecords}
+
+// killedOperator is the child process of the test below: it dies between the change of its 500th letter and the audit line.
+func killedOperator(path, action string) {
+	lines := 0
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema(schemaText(), "n1", path), sqlite.Options{BeforeStatement: func(query string) error {
+		if strings.Contains(query, "INTO audit") {
+			if lines++; lines == 500 {
+				_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+				select {}
+			}
+		}
+		return nil
+	}})
+	if err == nil {
+		_, err = onLetters[action](context.Background(), store, Selection{All: true}, "")
+	}
+	panic(fmt.Sprint("not killed: ", err))
+}
+
+// A thousand dead letters are requeued, and then dropped, by a process that is killed half-way: each is handled with its audit
+// line or not at all, and the same command again does the rest, and none twice.
+func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
+	n := newNode(t, one(scripted), quick)
+	for _, run := range []string{"r1", "r2"} {
+		n.send("a", run, "", `{"events":[`+strings.Repeat(`{"type":"e"},`, 499)+`{"type":"e"}]}`)
+	}
+	n.settle()
+	n.exec("UPDATE branch SET shipped = exportable")
+	n.exec("INSERT INTO dead (branch, lsn, record, reason, attempts, first_us, last_us) SELECT branch, lsn, id, 'poison', 3, 1, 1 FROM outbox WHERE type = 'e'")
+	for _, c := range []struct{ action, column string }{{"requeue", "requeued_us"}, {"drop", "dropped_us"}} {
+		handled := func(want int) {
+			t.Helper()
+			letters := n.value("SELECT count(" + c.column + ") || ' of ' || count(*) FROM dead d JOIN outbox o ON o.id = d.record")
+			lines := n.value("SELECT count(*) || ' for ' || count(DISTINCT subject) FROM audit WHERE action = ?", c.action)
+			if letters != fmt.Sprintf("%d of 1000", want) || lines != fmt.Sprintf("%d for %[1]d", want) {
+				t.Errorf("%s: %s are handled, not %d; audit lines: %s", c.action, letters, want, lines)
+			}
+		}
+		child := exec.CommandContext(t.Context(), os.Args[0])
+		child.Env = append(os.Environ(), "POSTRIDER_TEST_KILL="+n.path, "POSTRIDER_TEST_KILL_WHAT="+c.action)
+		if out, err := child.CombinedOutput(); fmt.Sprint(err) != "signal: killed" {
+			t.Fatalf("child: %v\n%s", err, out)
+		}
+		handled(499 / operatorBatch * operatorBatch)
+		if _, err := onLetters[c.action](t.Context(), n.store, Selection{All: true}, ""); err != nil {
+			t.Fatal(err)
+		}
+		handled(1000)
+	}
+}
