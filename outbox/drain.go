@@ -1,10 +1,12 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
 	"math"
+	"runtime"
 	"slices"
 
 	"postrider/internal/record"
@@ -117,7 +119,11 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 				return items, nil
 			}
 			more, err := o.drainTenant(ctx, t, after, share, (budget+int64(left)-1)/int64(left))
-			items = append(items, more...)
+			if items == nil {
+				items = more
+			} else {
+				items = append(items, more...)
+			}
 			if err != nil {
 				return items, err
 			}
@@ -165,6 +171,9 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 	serve := func(c candidate, upTo int, bytes int64) error {
 		more, err := o.take(ctx, c, after, min(quantum, upTo-len(items)), bytes)
 		budget -= sizeOf(more)
+		if len(more) == quantum { // the batch will be full
+			items = slices.Grow(items, min(limit, Window)-min(len(items), Window))
+		}
 		items = append(items, more...)
 		return err
 	}
@@ -187,8 +196,8 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 	// Then the ring, until the batch is full or it was passed from end to end in vain.
 	budget = max(budget, 1)
 	full := func() bool { return len(items) >= limit || budget <= 0 }
-	for ends := 0; ends < 2 && !full(); {
-		ring, err := o.candidates(ctx, tenant, t.at, t.end, min(limit, page))
+	for ends, few := 0, min(limit/quantum+1, page); ends < 2 && !full(); few = min(2*few, page) { // long backlogs fill it with the first few
+		ring, err := o.candidates(ctx, tenant, t.at, t.end, few)
 		if err != nil {
 			return items, err
 		}
@@ -205,7 +214,7 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 			}
 			t.at, t.seen = c.backlog, max(t.seen, c.backlog)
 		}
-		if len(ring) < min(limit, page) {
+		if len(ring) < few {
 			ends++
 			t.at = 0
 			if t.end, err = o.newest(ctx, tenant); err != nil {
@@ -273,15 +282,21 @@ func (o *Outbox) candidates(ctx context.Context, tenant string, after, upTo int6
 	return list, rows.Err()
 }
 
-const walkQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)
-	SELECT o.lsn, o.step, o.kind, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
-		COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), COALESCE(o.topic, ''), COALESCE(o.retain, 0),
-		COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0),
-		COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL, o.data, o.id, d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, '')
-	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'
-	WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
+// Each column of each row has its price, and most records are events that nothing has befallen. What the others have beyond that
+// is read in a second walk, where there are any.
+const (
+	walk = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+		SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
+		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1) `
+	walkQuery = walk + `SELECT o.id, o.lsn, o.step, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
+		COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), o.data,
+		o.kind <> 1 OR o.withheld_us IS NOT NULL OR EXISTS (SELECT 1 FROM dead WHERE branch = ?5 AND lsn > ?2 AND lsn <= ?3)
+		FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
+	beyondQuery = walk + `SELECT o.kind, COALESCE(o.topic, ''), COALESCE(o.retain, 0), COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''),
+		COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0), COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL,
+		d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, '')
+		FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'`
+)
 
 // take hands out one branch's next records.
 func (o *Outbox) take(ctx context.Context, c candidate, after *Cursor, limit int, budget int64) ([]Item, error) {
@@ -318,19 +333,65 @@ func (o *Outbox) read(ctx context.Context, c candidate, from position, hi, budge
 			return nil, fmt.Errorf("find record %d of branch %s: %w", mark, c.ulid, err)
 		}
 	}
-	rows, err := o.store.Query(ctx, walkQuery, start, from.lsn, hi, from.bytes+budget)
+	items, beyond, err := o.walk(ctx, c, start, from, hi, budget)
+	if err == nil && beyond {
+		err = o.walkAgain(ctx, items, itself)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read branch %s after %d: %w", c.ulid, from.lsn, err)
 	}
+	slices.Reverse(items)
+	for i := range items {
+		if want := from.lsn + 1 + int64(i); items[i].LSN != want {
+			return nil, fmt.Errorf("branch %s has record %d where %d must be", c.ulid, items[i].LSN, want)
+		}
+	}
+	return items, nil
+}
+
+// walk reads records as events, the newest first, and says whether there is more to know of any.
+func (o *Outbox) walk(ctx context.Context, c candidate, start int64, from position, hi, budget int64) (items []Item, beyond bool, err error) {
+	if ctx.Err() != nil {
+		return nil, false, context.Cause(ctx)
+	}
+	// It is short. To watch ctx, the driver would spend a tenth more on each row.
+	rows, err := o.store.Query(context.WithoutCancel(ctx), walkQuery, start, from.lsn, hi, from.bytes+budget, c.id)
+	if err != nil {
+		return nil, false, err
+	}
 	defer rows.Close()
-	var items []Item
+	var more bool
+	it := Item{Branch: c.id, Record: record.Record{Kind: record.Event, Node: o.node, Key: record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid}, Gen: c.gen, Epoch: c.epoch}}
+	fields := []any{&it.ID, &it.LSN, &it.Step, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
+		&it.Correlation, &it.Causation, &it.Trace, &it.Data, &more}
+	items = make([]Item, 0, min(max(hi-from.lsn, 0), quantum))
 	for rows.Next() {
-		dead, strikes := record.Dead{Reason: "poison"}, sql.NullInt64{}
-		it := Item{Branch: c.id, Record: record.Record{Node: o.node, Key: record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid}, Gen: c.gen, Epoch: c.epoch}}
-		if err := rows.Scan(&it.LSN, &it.Step, &it.Kind, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
-			&it.Correlation, &it.Causation, &it.Trace, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
-			&it.Expires, &it.Withheld, &it.Data, &it.ID, &strikes, &dead.FirstError, &dead.LastError); err != nil {
-			return nil, fmt.Errorf("read branch %s after %d: %w", c.ulid, from.lsn, err)
+		if err := rows.Scan(fields...); err != nil {
+			return nil, false, err
+		}
+		items, beyond = append(items, it), beyond || more
+		if len(items)%stride == 0 {
+			runtime.Gosched() // a batch takes milliseconds, and steps would wait for the processor
+		}
+	}
+	return items, beyond, rows.Err()
+}
+
+// walkAgain adds to what walk has read: destinations, and what has befallen a record.
+func (o *Outbox) walkAgain(ctx context.Context, items []Item, itself bool) error {
+	rows, err := o.store.Query(ctx, beyondQuery, items[0].ID, items[len(items)-1].LSN-1)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for i := range items {
+		it, dead, strikes := &items[i], record.Dead{Reason: "poison"}, sql.NullInt64{}
+		if !rows.Next() {
+			return cmp.Or(rows.Err(), fmt.Errorf("record %d was removed meanwhile: %w", it.LSN, sql.ErrNoRows))
+		}
+		if err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
+			&it.Expires, &it.Withheld, &strikes, &dead.FirstError, &dead.LastError); err != nil {
+			return err
 		}
 		switch {
 		case !strikes.Valid || itself:
@@ -343,16 +404,6 @@ func (o *Outbox) read(ctx context.Context, c candidate, from position, hi, budge
 		if it.Expires != 0 {
 			it.Expires = o.store.Wall(it.Expires)
 		}
-		items = append(items, it)
 	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("read branch %s after %d: %w", c.ulid, from.lsn, err)
-	}
-	slices.Reverse(items)
-	for i := range items {
-		if want := from.lsn + 1 + int64(i); items[i].LSN != want {
-			return nil, fmt.Errorf("branch %s has record %d where %d must be", c.ulid, items[i].LSN, want)
-		}
-	}
-	return items, nil
+	return rows.Err()
 }

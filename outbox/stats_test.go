@@ -105,8 +105,8 @@ postrider_outbox_withheld_records 17
 func TestHotQueriesScanNoTable(t *testing.T) {
 	b := newBox(t)
 	for name, query := range map[string]string{"backlogged": backloggedQuery, "newest": newestQuery, "candidates": candidatesQuery, "walk": walkQuery,
-		"held": heldQuery, "requeued": requeuedQuery} {
-		rows, err := b.store.Reader().QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+query, 1, 1, 1, 1)
+		"beyond": beyondQuery, "held": heldQuery, "requeued": requeuedQuery} {
+		rows, err := b.store.Reader().QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+query, 1, 1, 1, 1, 1)
 		if err != nil {
 			t.Fatal(err)
 		}

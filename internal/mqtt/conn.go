@@ -15,7 +15,10 @@ const (
 	writeChunk  = 16 << 10  // one write(2), one TLS record
 	writeBuffer = 256 << 10 // Publish waits while more than this is not written yet
 	spareBuffer = 1 << 20   // a buffer that one huge message has grown beyond this is not kept
-	slowestLink = 16 << 10  // bytes per second that a ping grants a link for what is in flight before it
+	slowestLink = 7 << 10   // bytes per second that a ping grants a link for what is in flight before it: less than 64 kbit/s
+
+	stream    = 4                // so many messages without their PUBACK are one
+	lingerFor = time.Millisecond // in a stream, less than a chunk waits so long for company
 )
 
 // conn is the connection that paho reads and writes. It buffers reads and joins writes, since paho does three reads and a
@@ -116,7 +119,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 	c.queued += len(p)
 	c.sent = time.Now()
-	if start == 0 {
+	if start == 0 || start < writeChunk && len(c.buf) >= writeChunk {
 		c.work.Signal()
 	}
 	return len(p), nil
@@ -151,6 +154,12 @@ func (c *conn) flush() {
 	for {
 		for len(c.buf) == 0 && c.err == nil && !c.drain {
 			c.work.Wait()
+		}
+		// In a stream more is about to come, and a write(2) for every few messages costs a tenth of a relay's rate.
+		if len(c.flight.sizes) >= stream && len(c.buf) < writeChunk && c.err == nil && !c.drain {
+			limit := time.AfterFunc(lingerFor, func() { c.mu.Lock(); c.work.Signal(); c.mu.Unlock() })
+			c.work.Wait()
+			limit.Stop()
 		}
 		if c.err != nil {
 			return
