@@ -20,6 +20,7 @@ CREATE TABLE meta (
   steady_us   INTEGER NOT NULL,                       -- time at the machine's pace, whatever is done to the wall clock; began as clock_us
   skip_us     INTEGER NOT NULL DEFAULT 0,             -- steady time that no process saw pass, beyond a day at a time; windows do not count it
   commit_seq  INTEGER NOT NULL,                       -- set by every transaction; tells whether an unknown COMMIT is in
+  writer      TEXT    NOT NULL DEFAULT '',            -- whose transaction that was
   rewinds     INTEGER NOT NULL DEFAULT 0,             -- moved by every rewind, and when a step in hand loses its input; the relay reads it before each write
   receipt_timeout INTEGER NOT NULL DEFAULT 86400,     -- seconds, as the last relay was told: see view overdue
   -- As the node's last process was told, for every process that takes inputs:
@@ -30,8 +31,8 @@ CREATE TABLE meta (
   max_tenant_backlog INTEGER NOT NULL DEFAULT 0       -- the same of one tenant, for its inputs but those over MQTT
 ) STRICT;
 
--- One row per process that writes: its last transaction. meta.commit_seq alone cannot tell one process's unknown
--- COMMIT from another's that came after it.
+-- One row per process that wrote before meta.writer: its last transaction. meta.commit_seq alone cannot tell one process's
+-- unknown COMMIT from another's that came after it.
 CREATE TABLE writer (
   id          TEXT PRIMARY KEY,                       -- random per opened store
   commit_seq  INTEGER NOT NULL,

@@ -21,10 +21,10 @@ func BenchmarkBarSteps(b *testing.B) {
 	for _, c := range []struct {
 		name                          string
 		runs, steps, group, bareSteps int
-	}{{"alone", 1, 2048, 1, 2048}, {"together", 64, 8192, 1, 2048}, {"grouped", 64, 8192, 64, 8192}} {
+	}{{"alone", 1, 1024, 1, 1024}, {"together", 64, 4096, 1, 1024}, {"grouped", 64, 4096, 64, 4096}} {
 		b.Run(c.name, func(b *testing.B) {
 			n, bare := benchtest.Node(b, sqlite.Options{}), newBareLoop(b, c.runs)
-			benchtest.Compare(b, 9, "steps/s",
+			benchtest.Compare(b, 21, "steps/s",
 				func() float64 { return benchtest.StepRate(b, n, bench.Step, c.runs, c.steps) },
 				func() float64 { return bare.rate(c.bareSteps, c.group) })
 		})

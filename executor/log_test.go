@@ -16,7 +16,7 @@ func TestStepsThatCannotBeStoredAreOneLine(t *testing.T) {
 		n.send("a", "r", "", "1")
 		for range 3 {
 			n.before = func(string) error { n.before = nil; return sqlite.ErrFull }
-			n.work(t.Context(), 1, &worker{pool: &pool{}})
+			n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)})
 		}
 		if strings.Count(log.String(), "step could not be stored") != 1 {
 			t.Errorf("log: %s", &log)

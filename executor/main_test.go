@@ -195,7 +195,7 @@ func (n *node) settle() {
 			return
 		}
 		for _, id := range ids {
-			n.work(context.Background(), id, &worker{pool: &pool{}})
+			n.work(context.Background(), id, &worker{pool: newPool(nil, 1, 1)})
 		}
 	}
 	n.t.Fatalf("the runs do not come to rest")

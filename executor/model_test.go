@@ -338,7 +338,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 			if err != nil {
 				t1.Fatal(err)
 			}
-			n.work(context.Background(), id, &worker{pool: &pool{}})
+			n.work(context.Background(), id, &worker{pool: newPool(nil, 1, 1)})
 			m.step(r)
 		}
 		crash := func() {

@@ -193,7 +193,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 10 {
-				w := &worker{pool: &pool{}}
+				w := &worker{pool: newPool(nil, 1, 1)}
 				w.pool.hungry.Store(true)
 				n.work(t.Context(), id, w)
 			}
@@ -564,7 +564,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			n.work(t.Context(), id, &worker{pool: &pool{}})
+			n.work(t.Context(), id, &worker{pool: newPool(nil, 1, 1)})
 			n.send("b", "to", "next", `{}`)
 			prepare(n)
 			if name != "in hand" {

@@ -19,11 +19,12 @@ CREATE TABLE meta (
   steady_us   INTEGER NOT NULL,                       -- time at the machine's pace, whatever is done to the wall clock; began as clock_us
   skip_us     INTEGER NOT NULL DEFAULT 0,             -- steady time that no process saw pass, beyond a day at a time
   commit_seq  INTEGER NOT NULL,                       -- set by every transaction; tells whether an unknown COMMIT is in
+  writer      TEXT    NOT NULL DEFAULT '',            -- whose transaction that was
   doubted     INTEGER NOT NULL DEFAULT 0 CHECK (doubted IN (0, 1)), -- 0: runs from before schema 3 are not in table doubt yet
   duplicates  INTEGER NOT NULL DEFAULT 0              -- redeliveries so far: the only thing here that is not idempotent
 ) STRICT;
 
--- One row per process that writes: its last transaction.
+-- One row per process that wrote before meta.writer: its last transaction.
 CREATE TABLE writer (
   id          TEXT PRIMARY KEY,                       -- random per opened store
   commit_seq  INTEGER NOT NULL,

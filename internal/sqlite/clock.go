@@ -67,9 +67,6 @@ const (
 	recordedNow = "CASE WHEN boot = ?1 THEN max(?2, clock_us + max(0, ?3 - up_us)) ELSE ?2 END"
 	steadyNow   = "steady_us + " + passed
 
-	nextTimes = "UPDATE meta SET commit_seq = commit_seq + ?4, clock_us = " + recordedNow + ", steady_us = " + steadyNow + `,
-		skip_us = skip_us + max(0, ` + passed + ` - 86400000000), boot = ?1, up_us = ?3, wall_us = ?2
-		WHERE id = 1`
 	readTimes = "SELECT " + recordedNow + ", " + steadyNow + ", steady_us FROM meta WHERE id = 1"
 )
 

@@ -235,7 +235,7 @@ func passBy(path string) error {
 // rowsSchema is the smallest schema that the writer accepts.
 var rowsSchema = Schema{Name: "rows", AppID: 0x726f7773, Version: 3, Text: `
 CREATE TABLE meta (id INTEGER PRIMARY KEY CHECK (id = 1), boot TEXT NOT NULL, clock_us INTEGER NOT NULL, up_us INTEGER NOT NULL, wall_us INTEGER NOT NULL,
-	steady_us INTEGER NOT NULL, skip_us INTEGER NOT NULL DEFAULT 0, commit_seq INTEGER NOT NULL) STRICT;
+	steady_us INTEGER NOT NULL, skip_us INTEGER NOT NULL DEFAULT 0, commit_seq INTEGER NOT NULL, writer TEXT NOT NULL DEFAULT '') STRICT;
 CREATE TABLE writer (id TEXT PRIMARY KEY, commit_seq INTEGER NOT NULL, at_us INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 CREATE TABLE row (id INTEGER PRIMARY KEY, writer INTEGER, data ANY, at_us INTEGER) STRICT;
 CREATE TABLE child (id INTEGER PRIMARY KEY, row INTEGER REFERENCES row (id) DEFERRABLE INITIALLY DEFERRED) STRICT;

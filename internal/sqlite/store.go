@@ -3,8 +3,8 @@
 // All writes of a process go through one goroutine that takes what is waiting, runs each unit on its own (in a savepoint
 // where one failed), commits once (synchronous=FULL) and only then answers each: nothing is answered that a power cut could
 // undo. Readers are read-only connections of bounded lifetime. Every schema opened here has the tables meta (id = 1, boot,
-// clock_us, up_us, wall_us, steady_us, skip_us, commit_seq) and writer (id, commit_seq, at_us), which the writer sets in
-// every transaction.
+// clock_us, up_us, wall_us, steady_us, skip_us, commit_seq, writer), which the writer sets in every transaction, and
+// writer (id, commit_seq, at_us).
 //
 // While a file is open here, nothing else in the process may open it: closing any other descriptor drops the POSIX locks
 // that SQLite holds, and the next outside program may then delete the live WAL. On Linux the main file's locks belong to
@@ -14,6 +14,7 @@ package sqlite
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -425,7 +426,7 @@ func fill(ctx context.Context, abs string, schema Schema, o Options) error {
 		}
 		if schema.Init != nil {
 			now := o.Clocks.Wall().UnixMicro()
-			tx := &Tx{conn: conn, stmts: map[string]*sql.Stmt{}, NowUS: now, SteadyUS: now, WallUS: now}
+			tx := &Tx{conn: conn, stmts: map[string]*sql.Stmt{}, execs: map[string]driver.Stmt{}, NowUS: now, SteadyUS: now, WallUS: now}
 			if err := errors.Join(schema.Init(ctx, tx), tx.close()); err != nil {
 				return err
 			}

@@ -29,21 +29,26 @@ type Tx struct {
 	SteadyUS, WallUS int64
 
 	conn   *sql.Conn
-	stmts  map[string]*sql.Stmt
+	stmts  map[string]*sql.Stmt // of Query and Get
+	execs  map[string]driver.Stmt
+	args   []driver.NamedValue
 	before func(query string) error
 	rows   []*sql.Rows // given out in this unit
 	gone   error       // ended the whole transaction
 	failed bool        // a statement did, in this transaction
 }
 
-func (tx *Tx) stmt(ctx context.Context, query string) (*sql.Stmt, error) {
-	if tx.gone != nil { // what ran now would commit by itself
-		return nil, tx.gone
+// admit says why a statement of a unit may not run.
+func (tx *Tx) admit(query string) error {
+	if tx.gone != nil || tx.before == nil { // what ran when it is gone would commit by itself
+		return tx.gone
 	}
-	if tx.before != nil {
-		if err := tx.before(query); err != nil {
-			return nil, err
-		}
+	return tx.before(query)
+}
+
+func (tx *Tx) stmt(ctx context.Context, query string) (*sql.Stmt, error) {
+	if err := tx.admit(query); err != nil {
+		return nil, err
 	}
 	if st := tx.stmts[query]; st != nil {
 		return st, nil
@@ -78,12 +83,10 @@ func uncancelled(ctx context.Context) context.Context {
 // Exec runs one statement and returns how many rows it changed and the last rowid it inserted. Statements are prepared
 // once and kept: query must come from a small fixed set.
 func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (changed, lastID int64, err error) {
-	ctx = uncancelled(ctx)
-	st, err := tx.stmt(ctx, query)
-	if err != nil {
+	if err := tx.admit(query); err != nil {
 		return 0, 0, err
 	}
-	res, err := st.ExecContext(ctx, args...)
+	res, err := tx.exec(uncancelled(ctx), query, args)
 	if err != nil {
 		return 0, 0, tx.seen(err)
 	}
@@ -93,6 +96,30 @@ func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (changed, las
 	}
 	lastID, err = res.LastInsertId()
 	return changed, lastID, err
+}
+
+// exec goes to the driver itself, with one list for all arguments: database/sql would make one for each statement.
+func (tx *Tx) exec(ctx context.Context, query string, args []any) (res driver.Result, err error) {
+	tx.args = slices.Grow(tx.args[:0], len(args))[:len(args)]
+	defer clear(tx.args)
+	for i, arg := range args {
+		tx.args[i].Ordinal = i + 1
+		if tx.args[i].Value, err = driver.DefaultParameterConverter.ConvertValue(arg); err != nil {
+			return nil, fmt.Errorf("argument %d: %w", i+1, err)
+		}
+	}
+	err = tx.conn.Raw(func(c any) (err error) {
+		st := tx.execs[query]
+		if st == nil {
+			if st, err = c.(driver.ConnPrepareContext).PrepareContext(ctx, query); err != nil {
+				return err
+			}
+			tx.execs[query] = st
+		}
+		res, err = st.(driver.StmtExecContext).ExecContext(ctx, tx.args)
+		return err
+	})
+	return res, err
 }
 
 // Query runs one query; the caller closes the rows before its next statement. What it leaves open ends with the unit.
@@ -143,7 +170,11 @@ func (tx *Tx) close() error {
 	for _, st := range tx.stmts {
 		errs = append(errs, st.Close())
 	}
+	for _, st := range tx.execs {
+		errs = append(errs, st.Close())
+	}
 	clear(tx.stmts)
+	clear(tx.execs)
 	return errors.Join(errs...)
 }
 
@@ -180,7 +211,7 @@ type request struct {
 // writer is the goroutine that owns the one writing connection.
 type writer struct {
 	path   string
-	id     string // row of table writer
+	id     string // in meta.writer
 	o      Options
 	log    *slog.Logger
 	queue  chan *request
@@ -283,7 +314,7 @@ func (w *writer) connect(ctx context.Context) (l link, err error) {
 	if _, err = l.conn.ExecContext(ctx, "PRAGMA busy_timeout = 0"); err != nil {
 		return l, err
 	}
-	l.tx = &Tx{conn: l.conn, stmts: map[string]*sql.Stmt{}, before: w.o.BeforeStatement}
+	l.tx = &Tx{conn: l.conn, stmts: map[string]*sql.Stmt{}, execs: map[string]driver.Stmt{}, before: w.o.BeforeStatement}
 	return l, nil
 }
 
@@ -589,26 +620,27 @@ func (w *writer) begin() (seq int64, err error) {
 	return seq, nil
 }
 
-// stamp gives the transaction the present times, and with more = 1 its number, which it returns. RETURNING would cost more
-// than the second statement: it builds a table.
+// stamp gives the transaction the present times, this writer's name, and with more = 1 its number, which it returns. The number of
+// another writer's last transaction is put aside for that one, who may not know yet that it is in (settle).
 func (w *writer) stamp(more int64) (seq int64, err error) {
 	ctx := context.Background()
 	w.tx.before = nil
 	defer func() { w.tx.before = w.o.BeforeStatement }()
+	var last string
 	wall, up := w.clock.read()
-	if _, _, err := w.tx.Exec(ctx, nextTimes, w.clock.Boot, wall, up, more); err != nil {
-		return 0, err
+	err = w.tx.Get(ctx, "SELECT writer, commit_seq, "+recordedNow+" AS recorded, "+steadyNow+" AS steady FROM meta WHERE id = 1",
+		[]any{w.clock.Boot, wall, up}, &last, &seq, &w.tx.NowUS, &w.tx.SteadyUS)
+	if err == nil && last != w.id {
+		_, _, err = w.tx.Exec(ctx, "INSERT OR REPLACE INTO writer (id, commit_seq, at_us) SELECT writer, commit_seq, clock_us FROM meta WHERE id = 1 AND writer <> ''")
 	}
-	if err := w.tx.Get(ctx, "SELECT commit_seq, clock_us, steady_us FROM meta WHERE id = 1", nil, &seq, &w.tx.NowUS, &w.tx.SteadyUS); err != nil {
+	if err != nil {
 		return 0, err
 	}
 	w.clock.saw(w.tx.NowUS, w.tx.SteadyUS, up)
 	w.tx.WallUS = wall
-	if more > 0 {
-		_, _, err = w.tx.Exec(ctx, `INSERT INTO writer (id, commit_seq, at_us) VALUES (?, ?, ?)
-			ON CONFLICT (id) DO UPDATE SET commit_seq = excluded.commit_seq, at_us = excluded.at_us`, w.id, seq, w.tx.NowUS)
-	}
-	return seq, err
+	_, _, err = w.tx.Exec(ctx, `UPDATE meta SET writer = ?, commit_seq = ?, boot = ?, up_us = ?, wall_us = ?, clock_us = ?, steady_us = ?,
+		skip_us = skip_us + max(0, ? - steady_us - 86400000000) WHERE id = 1`, w.id, seq+more, w.clock.Boot, up, wall, w.tx.NowUS, w.tx.SteadyUS, w.tx.SteadyUS)
+	return seq + more, err
 }
 
 // finish is the COMMIT.
@@ -672,15 +704,7 @@ func (w *writer) run(r *request, savepoint bool) error {
 
 // control runs a statement of the writer itself.
 func (w *writer) control(statement string) error {
-	st := w.tx.stmts[statement]
-	if st == nil {
-		var err error
-		if st, err = w.conn.PrepareContext(context.Background(), statement); err != nil {
-			return err
-		}
-		w.tx.stmts[statement] = st
-	}
-	_, err := st.ExecContext(context.Background())
+	_, err := w.tx.exec(context.Background(), statement, nil)
 	return err
 }
 
@@ -739,7 +763,8 @@ func (w *writer) settle(id string, seq int64) (in bool, err error) {
 	}
 	ctx := context.Background()
 	var last int64
-	if err := w.conn.QueryRowContext(ctx, "SELECT coalesce(max(commit_seq), 0) FROM writer WHERE id = ?", id).Scan(&last); err != nil {
+	err = w.conn.QueryRowContext(ctx, "SELECT coalesce((SELECT commit_seq FROM meta WHERE writer = ?1), (SELECT commit_seq FROM writer WHERE id = ?1), 0)", id).Scan(&last)
+	if err != nil {
 		return false, err
 	}
 	in = last >= seq

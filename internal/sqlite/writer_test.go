@@ -716,7 +716,7 @@ func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
 	o := Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return wall }}}
 	path := newPath(t)
 	s := open(t, path, o)
-	if err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
+	if err := open(t, path, o).Write(t.Context(), func(ctx context.Context, tx *Tx) error {
 		_, _, err := tx.Exec(ctx, "UPDATE meta SET commit_seq = commit_seq + 2000")
 		return err
 	}); err != nil {
@@ -726,7 +726,7 @@ func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
 	wall = wall.Add(25 * time.Hour)
 	other := open(t, path, o)
 	if n := count(); n != 1 {
-		t.Errorf("%d writers, want the new one alone", n)
+		t.Errorf("%d writers, want the last one before the new one alone", n)
 	}
 	if err := barrier(t, s); err != nil { // not dead after all
 		t.Error(err)
@@ -734,8 +734,8 @@ func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
 	if err := barrier(t, other); err != nil {
 		t.Error(err)
 	}
-	if n := count(); n != 2 {
-		t.Errorf("%d writers, want 2", n)
+	if n := count(); n != 3 {
+		t.Errorf("%d writers, want 3", n)
 	}
 }
 
