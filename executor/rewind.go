@@ -220,7 +220,7 @@ func withhold(ctx context.Context, tx *sqlite.Tx, gone []stretch, relaying bool,
 	for _, s := range gone {
 		window := int64(0)
 		if relaying || s.unanswered {
-			window = outbox.Window
+			window = outbox.InDoubt
 		}
 		sent, err := outbox.SentOf(ctx, tx, s.branch, max(s.keep, s.gone), min(s.exportable, s.shipped+window))
 		if err != nil {

@@ -10,9 +10,12 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Window is how many records a relay has on their way at most, unless it was told otherwise: as many after the shipped mark
-// may have been sent.
+// Window is how many records a relay has on their way at most, unless it was told otherwise.
 const Window = 1024
+
+// InDoubt is how many records after the shipped mark may have been sent: a window, behind as many whose PUBACKs are not
+// committed yet.
+const InDoubt = 2 * Window
 
 // Relaying says whether records may be on their way that no mark tells of: a relay of the database at path has a connection,
 // or was killed while it had one.
@@ -59,7 +62,7 @@ func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, e
 func WithholdCreated(ctx context.Context, tx *sqlite.Tx, branch, from, to int64, relaying bool) (withheld int64, sent []Sent, err error) {
 	sent, err = scanSent(ctx, tx, sentColumns+`FROM outbox o JOIN branch b ON b.id = o.branch JOIN record_state v ON v.id = o.id
 		WHERE o.creator_branch = ?1 AND o.creator_step > ?2 AND o.creator_step <= ?3 AND v.state IN ('shipped', 'pending')
-		AND o.lsn <= b.shipped + iif(?4 OR b.deliveries > 0, ?5, 0) ORDER BY o.creator_step, o.id`, branch, from, to, relaying, Window)
+		AND o.lsn <= b.shipped + iif(?4 OR b.deliveries > 0, ?5, 0) ORDER BY o.creator_step, o.id`, branch, from, to, relaying, InDoubt)
 	if err != nil {
 		return 0, nil, err
 	}

@@ -36,7 +36,7 @@ type Conn interface {
 // Options of New; the zero value works.
 type Options struct {
 	Window     int           // records in flight; 0: outbox.Window
-	AckBatch   int           // records per acknowledging transaction; 0: 1024
+	AckBatch   int           // records per acknowledging transaction; 0: outbox.Window
 	Poll       time.Duration // how often the outbox is looked at without a Notify; 0: 200 ms
 	BackoffMin time.Duration // between sessions; 0: 0.2 s
 	BackoffMax time.Duration // 0: 30 s
@@ -80,7 +80,7 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 		o.Window = outbox.Window
 	}
 	if o.AckBatch == 0 {
-		o.AckBatch = 1024
+		o.AckBatch = outbox.Window
 	}
 	if o.Poll == 0 {
 		o.Poll = 200 * time.Millisecond

@@ -1,15 +1,22 @@
 package relay_test
 
 import (
+	"context"
 	"math/rand/v2"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"postrider/executor"
 	"postrider/fold"
+	"postrider/internal/bench"
+	"postrider/internal/benchtest"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
 	"postrider/relay"
 )
 
@@ -93,4 +100,34 @@ func TestRewindAfterAKilledRelay(t *testing.T) {
 	if got := possibly(); got == 0 {
 		t.Error("no record was possibly sent, and some were")
 	}
+}
+
+// While acknowledgements wait for the disk the window goes on, so more than one window is beyond the shipped mark. A rewind counts
+// all of it as possibly sent.
+func TestRewindCountsWhatWaitsForItsAcknowledgement(t *testing.T) {
+	var n *bench.Node
+	var stuckAt atomic.Int64
+	n = benchtest.Backlog(t, 1, 3*outbox.Window+100, sqlite.Options{BeforeStatement: func(q string) error {
+		if strings.HasPrefix(q, "UPDATE branch SET shipped =") {
+			if shipped, _ := n.Shipped(t.Context()); shipped > outbox.Window { // the window in bytes has grown
+				stuckAt.Store(shipped)
+				return sqlite.ErrFull
+			}
+		}
+		return nil
+	}})
+	broker := mqtttest.NewFake(t)
+	benchtest.Must(t, bench.Beside(t.Context(), benchRelay(n, broker.URL()).Run, func(ctx context.Context) error {
+		var sent int64
+		mqtttest.Eventually(t, "more than a window is sent", func() bool {
+			at := stuckAt.Load()
+			sent = int64(len(broker.Published())) - at
+			return at > 0 && sent > outbox.Window
+		})
+		out, err := executor.Rewinding{Tenant: "default", Run: "run-0", To: 0, DryRun: true}.Do(ctx, n.Store)
+		if err == nil && out.Possibly < sent {
+			t.Errorf("%d records were possibly sent, and %d were", out.Possibly, sent)
+		}
+		return err
+	}))
 }
