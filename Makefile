@@ -1,15 +1,15 @@
-# What is needed: Go, and nothing else for build, test and bench. lint, race and test-faults say below what they add.
+# What is needed: Go, and nothing else for build, test and bench. The others say below what they add.
 
 GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 BINARY = postrider
 NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later ones need Go 1.27
 
-.PHONY: all build test race vet lint bench test-faults test-nats ci
+.PHONY: all build test race vet lint bench bars test-faults test-nats ci
 
 all: build test
 
-build: # one static binary
-	CGO_ENABLED=0 go build -trimpath -o $(BINARY) .
+build: # one static binary, stripped; HTTP/2 would need TLS, which its listener does not speak
+	CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
 
 test:
 	go test ./...
@@ -27,12 +27,15 @@ lint: # builds the linter on first use
 
 # One package after the other, so that none disturbs another. A bar that is missed is reported, and no failure.
 bench: # the ratios with their bars are listed at the end; mosquitto is measured too where it is installed
-	@go test -run '^$$' -bench . -benchmem -p 1 -timeout 10m ./... | awk '{ print } /^ok/ { ok = 1 } /^(--- )?FAIL/ { failed = 1 } \
+	@go test -run '^$$' -bench . -skip '^BenchmarkBar' -benchmem -p 1 -timeout 30m ./... | awk '{ print } /^ok/ { ok = 1 } /^(--- )?FAIL/ { failed = 1 } \
 		/^Benchmark/ { bar = ratio = ""; for (i = 4; i <= NF; i += 2) { if ($$i == "bar") bar = $$(i-1); if ($$i == "ratio") ratio = $$(i-1) } \
 			if (bar != "") list[n++] = sprintf("%-40s %6.2f  at least %-4g %s", $$1, ratio, bar, ratio+0 >= bar+0 ? "met" : "NOT MET") } \
 		/^Benchmark.*mosquitto/ { mosquitto = 1 } \
 		END { print ""; for (i = 0; i < n; i++) print list[i]; if (!mosquitto) print "mosquitto was not measured: it is not installed"; \
 			exit failed || !ok }'
+
+bars: # README's table of speed, measured anew: a quarter of an hour; Linux, mosquitto, python3, 8 GB in TMPDIR
+	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold . | awk -f testdata/bars.awk - README.md
 
 # Kills, faulty disks, real brokers. Tests fail where a tool is missing; they never skip. Only those in files with the tag
 # run here: the others ran before.

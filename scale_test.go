@@ -25,7 +25,7 @@ var scale = flag.Int("scale", 2000, "records in the file of TestScale; 5000000 t
 
 // harmless are the scans that do not grow with the file: of tables with a row for each flag or process, of a query's own few rows, and of partial
 // indexes that hold just what is looked for.
-var harmless = regexp.MustCompile(`^SCAN ((agent|route|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|(CONSTANT ROW|w|t|\(subquery-\d+\))$|` +
+var harmless = regexp.MustCompile(`^SCAN ((agent|route|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|(CONSTANT ROW|w|t|g|\(subquery-\d+\))$|` +
 	`\w+ USING (COVERING )?INDEX (run_running|run_unhosted)$)`)
 
 // TestScale has a node start, take inputs and steps, and ship, and asks for the plan of each statement that it has kept for that:

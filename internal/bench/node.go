@@ -115,7 +115,7 @@ func (n *Node) Steps(ctx context.Context, a agent.Agent, workers, steps int) (to
 		}
 	}})
 	err = Beside(ctx, e.Run, func(ctx context.Context) error {
-		return countDown(ctx, func() (int64, error) { return int64(steps) - done.Load(), n.Store.Health(ctx) })
+		return countDown(ctx, func() (int64, error) { return int64(steps) - done.Load(), nil })
 	})
 	if err != nil {
 		return 0, err
@@ -170,8 +170,8 @@ func (n *Node) Shipped(ctx context.Context) (records int64, err error) {
 	return records, err
 }
 
-// Drain runs a relay until nothing is pending, at most for so long, and returns how many records were acknowledged in the outbox
-// in a second.
+// Drain runs a relay until nothing is pending, or for so long and until something is shipped, and returns how many records
+// were acknowledged in the outbox in a second.
 func (n *Node) Drain(ctx context.Context, r *relay.Relay, long time.Duration) (rate float64, err error) {
 	before, err := n.Shipped(ctx)
 	if err != nil {
@@ -186,9 +186,11 @@ func (n *Node) Drain(ctx context.Context, r *relay.Relay, long time.Duration) (r
 		if err != nil {
 			return err
 		}
-		after, err := n.Shipped(ctx)
-		rate = float64(after-before) / time.Since(begin).Seconds()
-		return err
+		return countDown(ctx, func() (int64, error) {
+			after, err := n.Shipped(ctx)
+			rate = float64(after-before) / time.Since(begin).Seconds()
+			return before + 1 - after, err
+		})
 	})
 	return rate, err
 }

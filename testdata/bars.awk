@@ -1,0 +1,37 @@
+# Reads the output of the benchmarks, then README.md, and prints README's table of speed with what was measured. The bars stand
+# only there. One that is not met is said; one that was not measured is a failure.
+FILENAME != "README.md" {
+	print
+	fflush()
+	failed = failed || /^(--- )?FAIL/
+	if (sub(/^BenchmarkBar/, "")) {
+		sub(/-[0-9]+$/, "", $1)
+		for (i = 4; i <= NF; i += 2) {
+			value[$1, $i] = $(i - 1)
+			if ($i ~ /^against-/) unit[$1] = substr($i, 9)
+		}
+	}
+	next
+}
+
+/^## / { speed = $2 == "Speed"; if (speed) print "" }
+
+speed && /^\|/ {
+	split($0, cell, / *\| */)
+	name = cell[7]
+	if (split(cell[4], bar, " ") < 2) { print; next } # ≥ or ≤, the limit, and its unit if it is no ratio
+	of = (3 in bar) ? bar[3] : "ratio"
+	if ((name, of) in value) {
+		v = value[name, of] + 0
+		u = unit[name]
+		measured = of == "ratio" ? sprintf("%.2f (%s : %s %s)", v, value[name, u], value[name, "against-" u], u) : sprintf("%.1f %s", v, of)
+		verdict = (bar[1] == "≥" ? v >= bar[2] + 0 : v <= bar[2] + 0) ? "met" : "**not met**"
+	} else {
+		measured = "–"
+		verdict = "**not measured**"
+		failed = 1
+	}
+	printf "| %s | %s | %s | %s | %s | %s |\n", cell[2], cell[3], cell[4], measured, verdict, name
+}
+
+END { exit failed }
