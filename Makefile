@@ -34,7 +34,7 @@ bench: # the ratios with their bars are listed at the end; mosquitto is measured
 		END { print ""; for (i = 0; i < n; i++) print list[i]; if (!mosquitto) print "mosquitto was not measured: it is not installed"; \
 			exit failed || !ok }'
 
-bars: # README's table of speed, measured anew: a quarter of an hour; Linux, mosquitto, python3, 8 GB in TMPDIR
+bars: # README's table of speed, measured anew: 20 minutes; Linux, mosquitto, python3, 8 GB in TMPDIR
 	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold . | awk -f testdata/bars.awk - README.md
 
 # Kills, faulty disks, real brokers. Tests fail where a tool is missing; they never skip. Only those in files with the tag

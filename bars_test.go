@@ -70,21 +70,21 @@ func BenchmarkBarProgram(b *testing.B) {
 		benchtest.Must(b, err)
 		b.ReportMetric(float64(fi.Size())/1e6, "MB")
 	})
-	broker := benchtest.Mosquitto(b)
 	closed := func(n *bench.Node) string { benchtest.Must(b, n.Store.Close()); return n.Store.Path() }
 	empty, full := closed(benchtest.Node(b, sqlite.Options{})), closed(benchtest.Backlog(b, 10_000, pending, sqlite.Options{}))
-	b.Run("boot", func(b *testing.B) { // until /readyz says 200
+	broker := map[string]string{empty: benchtest.Mosquitto(b), full: benchtest.Mosquitto(b)} // at one, either would be a copy of the other
+	b.Run("boot", func(b *testing.B) {                                                       // until /readyz says 200
 		boot := func(db string) func() float64 {
 			return func() float64 {
 				begin := time.Now()
-				defer stopProgram(b, startProgram(b, bin, db, broker))
+				defer stopProgram(b, startProgram(b, bin, db, broker[db]))
 				return time.Since(begin).Seconds() * 1e3
 			}
 		}
 		benchtest.Compare(b, 15, "ms", boot(full), boot(empty))
 	})
 	b.Run("idle", func(b *testing.B) {
-		p := startProgram(b, bin, empty, broker)
+		p := startProgram(b, bin, empty, broker[empty])
 		defer stopProgram(b, p)
 		<-time.After(10 * time.Second)
 		b.ReportMetric(peak(b, p), "MiB")
@@ -95,7 +95,7 @@ func BenchmarkBarProgram(b *testing.B) {
 		defer store.Close()
 		n := &bench.Node{Store: store}
 		benchtest.Unship(b, n)
-		p := startProgram(b, bin, full, broker)
+		p := startProgram(b, bin, full, broker[full])
 		defer stopProgram(b, p)
 		for shipped, deadline := int64(0), time.Now().Add(10*time.Minute); shipped < pending; time.Sleep(200 * time.Millisecond) {
 			if shipped, err = n.Shipped(b.Context()); err != nil || time.Now().After(deadline) {

@@ -158,6 +158,9 @@ func TestRunsWaitInHandOnlyForAQuickAgent(t *testing.T) {
 		are("running", "4") // its share of the workers
 		<-time.After(2 * longestWait)
 		are("running", "1")
+		if got := n.value("SELECT count(*) FROM run a, run b WHERE a.id < b.id AND a.wake_us > b.wake_us"); got != "0" {
+			t.Errorf("runs that let go have lost %s places in the queue", got)
+		}
 		close(answer)
 		<-time.After(time.Second)
 		are("idle", "10")

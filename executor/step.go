@@ -38,6 +38,7 @@ type claim struct {
 	continues     int64
 	lastError     string
 	startedUS     int64
+	readyUS       int64 // steady time since which the run has had this step to do: its place in the queue
 }
 
 // cause is what a record or an input is found by: what it goes back to in the end, what it was made of, and a W3C
@@ -60,12 +61,12 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 	var next string
 	var checkpointBranch int64
 	err := tx.Get(ctx, `SELECT r.tenant, r.name, r.agent, r.claim + 1, r.attempts + 1, r.continues, COALESCE(r.last_error, ''), r.status = 'running',
-		b.id, b.ulid, b.head_step + 1, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, b.head_id,
+		COALESCE(r.wake_us, 0), b.id, b.ulid, b.head_step + 1, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, b.head_id,
 		c.branch, c.next, iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL)
 		FROM run r JOIN branch b ON b.id = r.live JOIN checkpoint c ON c.id = b.head_id
 		WHERE r.id = ? AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`,
 		[]any{run, tx.SteadyUS}, &c.tenant, &c.name, &c.agent, &c.no, &c.attempt, &c.continues, &c.lastError, &c.turn,
-		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
+		&c.readyUS, &c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
 		&checkpointBranch, &next, &c.state)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
@@ -248,7 +249,7 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *effects, yield 
 		continues = c.continues + 1
 	}
 	after := &claim{run: c.run, tenant: c.tenant, name: c.name, agent: c.agent, no: c.no + 1, hand: c.hand, branch: c.branch, step: c.step + 1, attempt: 1,
-		state: c.state, bases: c.bases, headID: checkpoint, ownHead: true, head: head, continues: continues, cause: c.cause}
+		state: c.state, bases: c.bases, headID: checkpoint, ownHead: true, head: head, continues: continues, cause: c.cause, readyUS: tx.SteadyUS}
 	if e.state != nil {
 		after.state, after.bases = e.state, e.stored.basesWith(checkpoint, c.step)
 	}
@@ -447,10 +448,10 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, v verdict) error {
 	return err
 }
 
-// giveBack puts a claimed step back untouched: the process stops, or its agent has no slot free.
+// giveBack puts a claimed step back untouched, in its place: the process stops, or its agent has no slot free.
 func giveBack(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
-		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, tx.SteadyUS, tx.NowUS, c.run, c.head.Branch, c.no)
+		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.no)
 	if err == nil && n != 1 {
 		err = errFenced
 	}

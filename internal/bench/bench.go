@@ -27,6 +27,7 @@ import (
 const (
 	together  = 64     // runs
 	mostSteps = 50_000 // of one measurement: with 2.5 KB each, a fast machine must not fill its disk
+	room      = 200e6  // bytes that all of them take
 	stepEvery = 5 * time.Millisecond
 )
 
@@ -71,6 +72,9 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 		return r, fmt.Errorf("make a folder to measure in: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.Dir)) }()
+	if d, err := sqlite.DiskOf(filepath.Join(o.Dir, "steps.db")); err == nil && d.Room < room {
+		return r, fmt.Errorf("%w: %.0f MB are left in %s, and it takes %.0f to measure", sqlite.ErrFull, d.Room/1e6, filepath.Dir(o.Dir), room/1e6)
+	}
 	n, err := o.open(ctx, "steps.db")
 	if err != nil {
 		return r, err

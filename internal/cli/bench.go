@@ -39,7 +39,7 @@ func (a *App) Bench(run func(ctx context.Context, b Bench) error) *cobra.Command
 		Short: "Measure what this disk, and a broker, allow",
 		Long: `Measure what an fsync costs on this disk, the steps a second of one run and of 64, how many records a second the relay
 drains, and how long an event takes from its step's transaction to a fold's, at up to 200 steps a second. A step consumes an
-input and commits 1 KiB of state and two events of 300 B, as durably as ever.
+input that was stored before, and commits 1 KiB of state and two events of 300 B, as durably as ever.
 
 It works in a folder of its own below --dir, which takes up to 200 MB and is removed. At a broker it sends as fast as it can,
 below TOPIC/bench-RANDOM where no node or fold listens, with client ids of its own, and leaves nothing there.`,
