@@ -895,3 +895,19 @@ func TestLateUnitsJoinTheGroup(t *testing.T) {
 		}
 	}
 }
+
+// A COMMIT that is in is found to be, also when another process has put its own name into meta since.
+func TestUnknownCommitIsFoundBehindAnotherProcesses(t *testing.T) {
+	f := newFaults()
+	s := newStore(t, Options{fault: f.at})
+	other := open(t, s.Path(), Options{})
+	f.when("connect", func() {
+		if err := barrier(t, other); err != nil {
+			t.Error(err)
+		}
+	})
+	f.set("committed", 1)
+	if err := s.Write(t.Context(), insert(1)); err != nil || !has(t, s, 1) {
+		t.Errorf("answered %v", err)
+	}
+}
