@@ -325,18 +325,20 @@ func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 	v := p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
 	stop := p.run(b.URL(), v)
 	awaitUp(t, v)
+	stop()
 	f.OnConnect(func(int) int { return 3 })
-	for range 2 {
-		proxy.SetTarget(f.Addr())
-		proxy.Cut()
-		awaitTrouble(t, v, "server unavailable")
-		stop()
-		v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-		stop = p.run(b.URL(), v)
-		awaitTrouble(t, v, "server unavailable")
-		proxy.SetTarget(b.Addr())
-		awaitUp(t, v)
-	}
+	proxy.SetTarget(f.Addr())
+	// This one tries once. Stopped in the middle of a later CONNECT, it could not know what became of the session.
+	const never = 1 << 62
+	v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{BackoffMin: never, BackoffMax: never})
+	stop = p.run(b.URL(), v)
+	awaitTrouble(t, v, "server unavailable")
+	stop()
+	v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
+	p.run(b.URL(), v)
+	awaitTrouble(t, v, "server unavailable")
+	proxy.SetTarget(b.Addr())
+	awaitUp(t, v)
 	if n := proxy.Counts().Subscribes; n != 1 {
 		t.Errorf("%d SUBSCRIBEs for a session that was kept", n)
 	}
