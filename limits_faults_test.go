@@ -191,3 +191,11 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestBenchDoesNotFillASmallDisk(t *testing.T) {
+	dir := tmpfs(t, 64)
+	out, err := exec.Command(binary(t), "bench", "--dir", dir).CombinedOutput()
+	if left, _ := os.ReadDir(dir); err == nil || len(left) > 0 || !strings.Contains(string(out), "67 MB are left") {
+		t.Errorf("%v, leaving %v: %s", err, left, out)
+	}
+}

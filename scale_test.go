@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"flag"
 	"log/slog"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"postrider/fold"
 	"postrider/internal/bench"
 	"postrider/internal/benchtest"
 	"postrider/internal/devbroker"
@@ -19,6 +22,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/outbox"
 )
 
 var scale = flag.Int("scale", 2000, "records in the file of TestScale; 5000000 take 6 GB")
@@ -28,12 +32,12 @@ var scale = flag.Int("scale", 2000, "records in the file of TestScale; 5000000 t
 var harmless = regexp.MustCompile(`^SCAN ((agent|route|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|(CONSTANT ROW|w|t|g|\(subquery-\d+\))$|` +
 	`\w+ USING (COVERING )?INDEX (run_running|run_unhosted)$)`)
 
-// TestScale has a node start, take inputs and steps, and ship, and asks for the plan of each statement that it has kept for that:
-// none reads through a table, and none sorts.
+// TestScale has a node start, take inputs and steps, and ship, and a fold take some records in. It asks for the plan of each
+// statement that they have kept for that: none reads through a table, and none sorts.
 func TestScale(t *testing.T) {
-	var written sync.Map
+	var written, folded statements
 	runs := min(1000, *scale/100)
-	n := benchtest.Backlog(t, runs, *scale, sqlite.Options{BeforeStatement: func(q string) error { written.LoadOrStore(q, nil); return nil }})
+	n := benchtest.Backlog(t, runs, *scale, sqlite.Options{BeforeStatement: written.add})
 	broker, err := devbroker.Start("", nil)
 	benchtest.Must(t, err)
 	defer broker.Close()
@@ -41,13 +45,19 @@ func TestScale(t *testing.T) {
 	benchtest.Must(t, err)
 	r := (&node{store: n.Store, id: id}).relay(mqtt.Options{Broker: broker.URL()}, record.Topics{}, record.Inlets{}, 0,
 		func(context.Context, []record.Inbound) ([]record.Outcome, error) { return nil, nil }, false, slog.New(slog.DiscardHandler), &web{metrics: prometheus.NewRegistry()})
-	all := func() []string {
-		list := n.Store.Queries()
-		for q := range written.Range {
-			list = append(list, q.(string))
-		}
-		return list
+	all := func() []string { return append(n.Store.Queries(), written.list()...) }
+	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Store: sqlite.Options{Create: true, BeforeStatement: folded.add}})
+	benchtest.Must(t, err)
+	defer f.Close()
+	items, err := n.Box.Drain(t.Context(), "", &outbox.Cursor{}, 32)
+	benchtest.Must(t, err)
+	var arrived []fold.Arrived
+	for _, it := range slices.Backward(append(items, items...)) { // with gaps and duplicates
+		arrived = append(arrived, fold.Arrived{Record: it.Record})
 	}
+	_, err = f.Apply(t.Context(), arrived)
+	benchtest.Must(t, err)
+	checkPlans(t, f.Reader(), folded.list())
 	benchtest.Must(t, bench.Beside(t.Context(), r.Run, func(context.Context) error {
 		benchtest.StepRate(t, n, bench.Step, runs, 2*runs)
 		for _, part := range []string{"INSERT INTO inbox", "INSERT INTO checkpoint", "FROM walk", "INSERT INTO ship_log", "FROM unreceipted"} {
@@ -55,8 +65,24 @@ func TestScale(t *testing.T) {
 		}
 		return nil
 	}))
-	for _, q := range all() {
-		rows, err := n.Store.Reader().Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
+	checkPlans(t, n.Store.Reader(), all())
+}
+
+type statements struct{ seen sync.Map }
+
+func (s *statements) add(q string) error { s.seen.LoadOrStore(q, nil); return nil }
+
+func (s *statements) list() (all []string) {
+	for q := range s.seen.Range {
+		all = append(all, q.(string))
+	}
+	return all
+}
+
+func checkPlans(t *testing.T, db *sql.DB, queries []string) {
+	t.Helper()
+	for _, q := range queries {
+		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
 		benchtest.Must(t, err)
 		for rows.Next() {
 			var step string
@@ -67,5 +93,5 @@ func TestScale(t *testing.T) {
 		}
 		benchtest.Must(t, rows.Err())
 	}
-	t.Logf("%d statements", len(all()))
+	t.Logf("%d statements", len(queries))
 }

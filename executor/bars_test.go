@@ -3,6 +3,7 @@ package executor_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"slices"
 	"strings"
 	"sync"
@@ -70,8 +71,10 @@ type bareLoop struct {
 	t             testing.TB
 	node          *bench.Node
 	conn          *sql.Conn
-	begin, commit *sql.Stmt
-	stmts         []*sql.Stmt
+	begin, commit driver.Stmt // past database/sql, as the writer's are
+	stmts         []driver.Stmt
+	args          []driver.NamedValue
+	find          *sql.Stmt
 	effects       agent.Effects
 	runs          []bareRun
 }
@@ -105,12 +108,13 @@ func newBareLoop(t testing.TB, runs int) *bareLoop {
 	l.conn, err = db.Conn(t.Context())
 	benchtest.Must(t, err)
 	t.Cleanup(func() { l.conn.Close() })
-	l.begin, l.commit = l.prepare("BEGIN IMMEDIATE"), l.prepare("COMMIT")
+	l.begin, l.commit = l.direct("BEGIN IMMEDIATE"), l.direct("COMMIT")
 	for _, q := range seen {
-		l.stmts = append(l.stmts, l.prepare(q))
+		l.stmts = append(l.stmts, l.direct(q))
 	}
+	l.find = l.prepare(seen[nextInput])
 	l.effects, _ = bench.Step(t.Context(), agent.Step{})
-	l.exec(l.prepare("UPDATE run SET status = 'running'"))
+	l.exec(l.direct("UPDATE run SET status = 'running'"))
 	head := l.prepare("SELECT r.id, r.claim, b.id, head_step, head_lsn, tail_id, head_id, head_bytes FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?")
 	l.runs = make([]bareRun, runs)
 	for i := range l.runs {
@@ -131,8 +135,24 @@ func (l *bareLoop) prepare(query string) *sql.Stmt {
 	return st
 }
 
-func (l *bareLoop) exec(st *sql.Stmt, args ...any) (id int64) {
-	res, err := st.Exec(args...)
+func (l *bareLoop) direct(query string) (st driver.Stmt) {
+	benchtest.Must(l.t, l.conn.Raw(func(c any) (err error) {
+		st, err = c.(driver.Conn).Prepare(query)
+		return err
+	}))
+	l.t.Cleanup(func() { st.Close() })
+	return st
+}
+
+func (l *bareLoop) exec(st driver.Stmt, args ...any) (id int64) {
+	l.args = l.args[:0]
+	for i, arg := range args {
+		if n, ok := arg.(int); ok {
+			arg = int64(n)
+		}
+		l.args = append(l.args, driver.NamedValue{Ordinal: i + 1, Value: arg})
+	}
+	res, err := st.(driver.StmtExecContext).ExecContext(context.Background(), l.args)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -142,7 +162,7 @@ func (l *bareLoop) exec(st *sql.Stmt, args ...any) (id int64) {
 
 func (l *bareLoop) next(r *bareRun) {
 	var unused any
-	if err := l.stmts[nextInput].QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 11)...)...); err != nil {
+	if err := l.find.QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 11)...)...); err != nil {
 		l.t.Fatal(err)
 	}
 }

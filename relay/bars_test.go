@@ -78,11 +78,12 @@ func paced(rate float64) agent.Func {
 // BenchmarkBarLatency is the 99th percentile of the time from sending an input to the commit of its step, 500 times a second,
 // beside a relay in trouble or at full speed, and beside one that has nothing but these steps' records to ship.
 func BenchmarkBarLatency(b *testing.B) {
+	const long, pending = 4 * time.Second, 1_000_000 // in that time a hanging broker is given up, and tried again
 	broker := benchtest.Mosquitto(b)
 	p99 := func(b *testing.B, n *bench.Node, broker string) (ms float64) {
 		r := benchRelay(n, broker)
 		benchtest.Must(b, bench.Beside(b.Context(), r.Run, func(ctx context.Context) error {
-			took, err := n.Pace(ctx, 2*time.Millisecond, 2*time.Second, r.Notify)
+			took, err := n.Pace(ctx, 2*time.Millisecond, long, r.Notify)
 			if err == nil {
 				ms = took[len(took)*99/100].Seconds() * 1e3
 			}
@@ -92,17 +93,17 @@ func BenchmarkBarLatency(b *testing.B) {
 	}
 	hanging := mqtttest.NewFake(b)
 	hanging.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
-	idle, backlogged := benchtest.Node(b, sqlite.Options{}), benchtest.Backlog(b, 1000, 600_000, sqlite.Options{})
+	idle, backlogged := benchtest.Node(b, sqlite.Options{}), benchtest.Backlog(b, 1000, pending, sqlite.Options{})
 	for _, c := range [][2]string{{"down", benchtest.FreeAddr(b)}, {"hanging", hanging.URL()}, {"draining", broker}} {
 		b.Run(c[0], func(b *testing.B) {
-			benchtest.Compare(b, 7, "p99-ms", func() float64 {
+			benchtest.Compare(b, 5, "p99-ms", func() float64 {
 				benchtest.Unship(b, backlogged)
 				ms := p99(b, backlogged, c[1])
 				shipped, err := backlogged.Shipped(b.Context())
-				if err != nil || shipped >= 600_000 || (shipped > 0) != (c[1] == broker) {
+				if err != nil || shipped >= pending || (shipped > 0) != (c[1] == broker) {
 					b.Fatalf("%d records were shipped, so it was not %s all the time: %v", shipped, c[0], err)
 				}
-				b.ReportMetric(float64(shipped)/2, "records/s")
+				b.ReportMetric(float64(shipped)/long.Seconds(), "records/s")
 				return ms
 			}, func() float64 { return p99(b, idle, broker) })
 		})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -51,6 +52,7 @@ func padded(n int64, size int) []byte {
 type Node struct {
 	Store *sqlite.Store
 	Box   *outbox.Outbox
+	log   *slog.Logger
 }
 
 // Open makes a Node at path, of the text of schema.sql. The caller closes its Store.
@@ -60,7 +62,7 @@ func Open(ctx context.Context, schema, path string, o sqlite.Options) (*Node, er
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{store, outbox.New(store, NodeName)}
+	n := &Node{store, outbox.New(store, NodeName), o.Logger}
 	e := n.executor(Step, executor.Options{}) // inputs are taken for an agent that was hosted once
 	err = Beside(ctx, e.Run, func(ctx context.Context) error {
 		return countDown(ctx, func() (int64, error) {
@@ -77,6 +79,7 @@ func Open(ctx context.Context, schema, path string, o sqlite.Options) (*Node, er
 }
 
 func (n *Node) executor(a agent.Agent, o executor.Options) *executor.Executor {
+	o.Logger = n.log
 	return executor.New(n.Store, NodeName, map[string]agent.Agent{AgentName: a}, o)
 }
 
@@ -186,11 +189,15 @@ func (n *Node) Drain(ctx context.Context, r *relay.Relay, long time.Duration) (r
 		if err != nil {
 			return err
 		}
-		return countDown(ctx, func() (int64, error) {
+		err = countDown(ctx, func() (int64, error) {
 			after, err := n.Shipped(ctx)
 			rate = float64(after-before) / time.Since(begin).Seconds()
 			return before + 1 - after, err
 		})
+		if errors.Is(err, errStill) {
+			err = fmt.Errorf("the broker acknowledges no record (may this user publish below the topic root?): %w", err)
+		}
+		return err
 	})
 	return rate, err
 }

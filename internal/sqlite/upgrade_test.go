@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"maps"
 	"os"
@@ -532,6 +533,17 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 		}
 		if strings.Contains(said.String(), "upgraded") {
 			t.Errorf("newer %v: said %s", newer, said.String())
+		}
+	}
+}
+
+// Files are upgraded by their number alone: with other tables under the same number they would be opened, and fail later.
+func TestChangedSchemaHasANewVersion(t *testing.T) {
+	known := map[string]uint32{"node 3": 0xf3d8a613, "fold 3": 0xa74f792}
+	for kind, schema := range kinds("") {
+		words := regexp.MustCompile(`--.*|\s+`).ReplaceAllString(schema.Text, "")
+		if name, sum := fmt.Sprint(kind, " ", schema.Version), crc32.ChecksumIEEE([]byte(words)); known[name] != sum {
+			t.Errorf("%s is %#x now: keep the old text in testdata/schema, raise the version, and add it here", name, sum)
 		}
 	}
 }
