@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 //
 //	exits CODE CMD…          CMD ends with this code and leaves one line, and at most one hint, on stderr after the log; nothing on stdout
 //	eventually DUR RE CMD…   CMD, asked again and again, succeeds within DUR with RE in its output
-//	free NAME                $NAME is 127.0.0.1 and a port that was free a moment ago
+//	free NAME                $NAME is 127.0.0.1 and a port to listen on, which nobody else is given
 //	taken NAME               $NAME is 127.0.0.1 and a port that is taken until the script ends
 //	foreign FILE             makes an SQLite database that is not Postrider's
 //	newer FILE               makes FILE the work of a later version
@@ -49,6 +49,7 @@ func TestMain(m *testing.M) {
 //	publish ADDR TOPIC PAYLOAD
 //	                         sends a message to the broker at ADDR, which acknowledges it
 //	terminate                sends SIGTERM to all background commands
+//	signal STOP|CONT         sends them that
 func TestScript(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
@@ -63,6 +64,9 @@ func TestScript(t *testing.T) {
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"exits": exits, "eventually": eventually, "free": free, "taken": taken, "foreign": foreign, "newer": newer, "fetch": fetch, "publish": publish, "terminate": terminate,
+			"signal": func(ts *testscript.TestScript, _ bool, args []string) {
+				signalAll(ts, map[string]syscall.Signal{"STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT}[args[0]])
+			},
 			"sql": func(ts *testscript.TestScript, _ bool, args []string) { alter(ts, args[0], args[1]) },
 		},
 	})
@@ -115,10 +119,33 @@ func eventually(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func free(ts *testscript.TestScript, _ bool, args []string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := reserve(ts.Defer)
 	ts.Check(err)
-	ts.Setenv(args[0], l.Addr().String())
-	ts.Check(l.Close())
+	ts.Setenv(args[0], addr)
+}
+
+// reserve finds a free port and keeps it until the cleanup, by a socket that is bound and does not listen. Linux refuses
+// connections to it, gives it to nobody who asks for any port, and lets a server listen that names it.
+func reserve(cleanup func(func())) (addr string, err error) {
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return "", err
+	}
+	syscall.CloseOnExec(fd)
+	if runtime.GOOS == "linux" {
+		cleanup(func() { syscall.Close(fd) })
+	} else {
+		defer syscall.Close(fd) // it would be in the server's way
+	}
+	if err := errors.Join(syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1),
+		syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})); err != nil {
+		return "", err
+	}
+	bound, err := syscall.Getsockname(fd)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprint("127.0.0.1:", bound.(*syscall.SockaddrInet4).Port), nil
 }
 
 func taken(ts *testscript.TestScript, _ bool, args []string) {
@@ -208,9 +235,11 @@ func ask(ctx context.Context, url string, more ...string) (code int, body []byte
 	return resp.StatusCode, body, err
 }
 
-func terminate(ts *testscript.TestScript, _ bool, _ []string) {
+func terminate(ts *testscript.TestScript, _ bool, _ []string) { signalAll(ts, syscall.SIGTERM) }
+
+func signalAll(ts *testscript.TestScript, s syscall.Signal) {
 	for _, c := range ts.BackgroundCmds() {
-		ts.Check(c.Process.Signal(syscall.SIGTERM))
+		ts.Check(c.Process.Signal(s))
 	}
 }
 
