@@ -104,7 +104,6 @@ func (p *pupil) number(query string) (n int) {
 // Two consumers of one stream, ours and the example in another language, through lost PUBACKs, kills of the relay and of
 // the consumer, and a rewind that undoes what both have: they come to the same, byte for byte, each record once.
 func TestExampleConsumerCountsOnce(t *testing.T) {
-	t.Setenv("POSTRIDER_LISTEN", "off")
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
 	_, url := mosquitto(t)
@@ -151,16 +150,18 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 		})
 		return heads
 	}
-	// lose starts a relay, lets what it ships arrive and its PUBACKs get lost, kills it and starts another one.
-	lose := func(n int) *spawned {
+	// lose starts a relay, lets its PUBACKs get lost until the fold has so many records, and kills it. To count PUBACKs
+	// would not do: some are not for records.
+	lose := func(records int) {
 		t.Helper()
-		lost := relayProxy.Counts().DroppedPubacks + n
 		relayProxy.DropPubacks(-1)
 		relay := startRelay()
-		relayProxy.Await("PUBACKs are lost", func(c mqtttest.Counts) bool { return c.DroppedPubacks >= lost })
+		mqtttest.Eventually(t, "records arrive whose PUBACKs are lost", func() bool {
+			out, err := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output()
+			return err == nil && strings.Contains(string(out), fmt.Sprintf(`"records":%d,`, records))
+		})
 		relay.end(syscall.SIGKILL)
 		relayProxy.DropPubacks(0)
-		return startRelay()
 	}
 
 	relay := startRelay()
@@ -168,8 +169,9 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	shipped(4, 4, 4)
 	relay.end(syscall.SIGKILL)
 	send(12, 18)
-	relay = lose(6)
+	lose(3 + 18) // the starts of the runs, and their steps
 	delivered := p.proxy.Counts().Delivered
+	relay = startRelay()
 	p.proxy.Await("the consumer has some of it", func(c mqtttest.Counts) bool { return c.Delivered > delivered })
 	p.kill()
 	send(18, 24) // while the consumer is away
@@ -181,7 +183,8 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	p.kill() // with whatever it has in hand
 	relay.end(syscall.SIGKILL)
 	send(30, 36)
-	lose(6)
+	lose(3 + 36 + 1) // and the rewind
+	startRelay()
 	p.start()
 	send(36, 42)
 

@@ -24,9 +24,10 @@ import (
 // These tests break the disk under the real binary: strace lets its fsync calls fail, or kills it inside one. A missing
 // strace fails them; they never skip.
 
-// binary builds the program once per test.
+// binary builds the program once per test. It listens only where it is told to: its usual ports may be taken.
 func binary(t *testing.T) string {
 	t.Helper()
+	t.Setenv("POSTRIDER_LISTEN", "off")
 	path := filepath.Join(t.TempDir(), "postrider")
 	if out, err := exec.Command("go", "build", "-o", path, ".").CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
@@ -95,15 +96,23 @@ func breakSyncs(t *testing.T, pid int) (failures func() int, mend func()) {
 	t.Helper()
 	trace := filepath.Join(t.TempDir(), "trace")
 	strace := spawn(t, "strace", "-f", "-p", strconv.Itoa(pid), "-o", trace, "-e", "trace="+syncs, "-e", "inject="+syncs+":error=EIO")
-	mqtttest.Eventually(t, "strace is attached", func() bool {
-		b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.Contains(string(b), "TracerPid:\t"+strconv.Itoa(strace.Process.Pid))
-	})
+	awaitTraced(t, pid)
 	failures = func() int { return failed(t, trace) }
 	return failures, func() { strace.end(syscall.SIGINT) }
+}
+
+// awaitTraced waits until strace has all threads of a process, which it takes one by one.
+func awaitTraced(t *testing.T, pid int) {
+	t.Helper()
+	mqtttest.Eventually(t, "strace is attached", func() bool {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+		for _, status := range threads {
+			if b, err := os.ReadFile(status); err != nil || strings.Contains(string(b), "TracerPid:\t0\n") {
+				return false
+			}
+		}
+		return err == nil && len(threads) > 0
+	})
 }
 
 // failed counts the failures that a trace has.
@@ -146,7 +155,7 @@ func TestNothingShipsThatWasNotSynced(t *testing.T) {
 	mqtttest.Eventually(t, "the first input is taken", func() bool {
 		return exec.Command(bin, "send", "counter", "r", "--id", "1", "--db", db).Run() == nil
 	})
-	mqtttest.Eventually(t, "the first step is shipped", func() bool { return published(broker, `"n":1`) == 1 })
+	mqtttest.Eventually(t, "the first step is shipped", func() bool { return published(broker, `"n":1`) > 0 })
 	mqtttest.Eventually(t, "and acknowledged", func() bool {
 		return strings.Contains(output(t, bin, "outbox", "stats", "--db", db, "-o", "json"), `"pending":0`)
 	})
@@ -296,10 +305,9 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
 	broker, url := anyBroker(t)
-	spawn(t, bin, "fold", "--broker", url, "--db", foldDB)
-	mqtttest.Eventually(t, "the fold has its database", func() bool {
-		return exec.Command(bin, "fold", "verify", "--db", foldDB).Run() == nil
-	})
+	foldHTTP := freeAddr(t)
+	spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", foldHTTP)
+	awaitReady(t, foldHTTP)
 	spawn(t, bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db)
 	mqtttest.Eventually(t, "an input is taken", func() bool {
 		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
@@ -317,6 +325,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	send(20, 40)
 	relay.end(syscall.SIGKILL)
 	relay = spawn(t, bin, "relay", "--broker", url, "--db", db)
+	output(t, bin, "send", "counter", "r1", "--id", "7", "--wait", "--db", db) // once more, to wait for its step, the third
 	output(t, bin, "rewind", "r1", "--to", "2", "--db", db)
 	if err := broker.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)

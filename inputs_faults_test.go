@@ -4,9 +4,6 @@ package main
 
 import (
 	"bytes"
-	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"path/filepath"
 	"strconv"
@@ -38,25 +35,25 @@ func newDev(t *testing.T) *devNode {
 }
 
 func freeAddr(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := reserve(t.Cleanup)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return addr
 }
 
 func (d *devNode) start() {
 	d.t.Helper()
 	d.proc = spawn(d.t, d.bin, "dev", "--node", "n", "--db", d.db, "--listen", d.http, "--mqtt", d.mqtt, "--public", "counter")
-	mqtttest.Eventually(d.t, "dev is there, and subscribed", func() bool {
-		resp, err := d.http1.Get("http://" + d.http + "/readyz")
-		if err != nil {
-			return false
-		}
-		defer resp.Body.Close()
-		b, err := io.ReadAll(resp.Body)
-		return err == nil && resp.StatusCode == http.StatusOK && !bytes.Contains(b, []byte(`"degraded"`))
+	awaitReady(d.t, d.http)
+}
+
+// awaitReady waits until all is well with the process that listens at addr: what is published before reaches nobody.
+func awaitReady(t *testing.T, addr string) {
+	t.Helper()
+	mqtttest.Eventually(t, addr+" is there, and subscribed", func() bool {
+		code, body, err := ask(t.Context(), "http://"+addr+"/readyz")
+		return err == nil && code == http.StatusOK && !bytes.Contains(body, []byte(`"degraded"`))
 	})
 }
 
@@ -171,7 +168,7 @@ func TestKilledNodeExportsEachInputOnce(t *testing.T) {
 		t.Errorf("it waits: %s", out)
 	}
 	output(t, d.bin, "fold", "verify", "--db", d.foldDB)
-	if out := output(t, d.bin, "outbox", "stats", "--db", d.db, "-o", "json"); !strings.Contains(out, fmt.Sprintf(`"shipped":%d,`, 201)) {
-		t.Errorf("outbox: %s", out)
-	}
+	mqtttest.Eventually(t, "all PUBACKs are stored", func() bool {
+		return strings.Contains(output(t, d.bin, "outbox", "stats", "--db", d.db, "-o", "json"), `"shipped":201,`)
+	})
 }

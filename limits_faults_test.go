@@ -168,10 +168,7 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 			trace := filepath.Join(t.TempDir(), "trace")
 			strace := spawn(t, "strace", "-f", "-p", strconv.Itoa(d.proc.Process.Pid), "-o", trace, "-e", "trace=pwrite64,ftruncate", "-e", "inject=pwrite64,ftruncate:error="+fault)
 			answered := make(chan bool, 1)
-			mqtttest.Eventually(t, "strace is attached", func() bool {
-				b, err := os.ReadFile("/proc/" + strconv.Itoa(d.proc.Process.Pid) + "/status")
-				return err == nil && strings.Contains(string(b), "TracerPid:\t"+strconv.Itoa(strace.Process.Pid))
-			})
+			awaitTraced(t, d.proc.Process.Pid)
 			go func() { answered <- d.post("run-1", "10", "{}") }()
 			mqtttest.Eventually(t, "it shows", func() bool { code, _ := d.get("/readyz"); return code == http.StatusServiceUnavailable })
 			select {

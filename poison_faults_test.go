@@ -22,7 +22,6 @@ for line in sys.stdin:
 // A real broker hangs up on a record that is too large for it. The record is set aside, the others of its run and all other runs
 // go on, and when the broker's limit is raised it takes its place at the consumer.
 func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
-	t.Setenv("POSTRIDER_LISTEN", "off")
 	bin, dir, addr := binary(t), t.TempDir(), freeAddr(t)
 	db, foldDB, script := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db"), filepath.Join(dir, "echo.py")
 	if err := os.WriteFile(script, []byte(echo), 0o600); err != nil {
@@ -63,8 +62,10 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 	if out := output(t, bin, "outbox", "dead", "--causes", "--db", db); !strings.Contains(out, "closes the connection when it gets this record") {
 		t.Errorf("causes:\n%s", out)
 	}
+	before := proxy.Counts().Subscribes
 	broker.end(syscall.SIGKILL)
 	mosquittoAt(t, addr)
+	proxy.Await("the fold is subscribed again", func(c mqtttest.Counts) bool { return c.Subscribes > before })
 	output(t, bin, "outbox", "requeue", "--all", "--db", db)
 	mqtttest.Eventually(t, "it is no dead letter any more", has(`"dead":0,`, "outbox", "stats", "--db", db, "-o", "json"))
 	mqtttest.Eventually(t, "it takes its place", has(large, "fold", "show", "one", "--db", foldDB, "-o", "json"))

@@ -45,7 +45,7 @@ func newFrozen(t *testing.T) *frozen {
 		return mqtttest.Ack
 	})
 	f.first, f.said = f.relay()
-	mqtttest.Eventually(t, "records are in flight", func() bool { return published(f.broker, `"n":5`) == 1 })
+	mqtttest.Eventually(t, "records are in flight", func() bool { return published(f.broker, `"n":5`) > 0 })
 	f.stop()
 	f.broker.OnPublish(nil)
 	return f

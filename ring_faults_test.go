@@ -31,14 +31,18 @@ func newRing(t *testing.T) *ring {
 
 func (r *ring) db(node string) string { return filepath.Join(r.dir, node+".db") }
 
-// start runs a node; a node that runs is killed first.
+// start runs a node; a node that runs is killed first. Only a first start is waited for: the database has no routes
+// before it, and the broker keeps nothing for the node.
 func (r *ring) start(node string, args ...string) {
 	r.t.Helper()
-	if p := r.proc[node]; p != nil {
+	p, addr := r.proc[node], freeAddr(r.t)
+	if p != nil {
 		p.end(syscall.SIGKILL)
 	}
-	r.proc[node] = spawn(r.t, r.bin, append([]string{"serve", "--node", node, "--broker", r.url, "--db", r.db(node), "--listen", "off"}, args...)...)
-	mqtttest.Eventually(r.t, node+" is there", func() bool { return r.try(node, "runs", "ls") == nil })
+	r.proc[node] = spawn(r.t, r.bin, append([]string{"serve", "--node", node, "--broker", r.url, "--db", r.db(node), "--listen", addr}, args...)...)
+	if p == nil {
+		awaitReady(r.t, addr)
+	}
 }
 
 func (r *ring) try(node string, args ...string) error {
