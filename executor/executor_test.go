@@ -30,13 +30,13 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 			t.Errorf("two steps of run %s at once", s.Run)
 		}
 		inHand[s.Run] = true
-		mu.Unlock()
 		if k := now.Add(1); k > most.Load() {
 			most.Store(k)
 			if k == 64 {
 				close(together)
 			}
 		}
+		mu.Unlock()
 		if s.Number == 1 {
 			select { // all workers are here at once
 			case <-together:
@@ -70,12 +70,17 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 }
 
 func TestMoreRunsThanWorkersStarveNobody(t *testing.T) {
+	synctest.Test(t, moreRunsThanWorkersStarveNobody)
+}
+
+func moreRunsThanWorkersStarveNobody(t *testing.T) {
 	o := quick
 	o.Workers = 2
 	steps := map[string]int{}
 	var mu sync.Mutex
 	var lead atomic.Int64
 	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+		<-time.After(time.Millisecond) // of the bubble: no worker gets ahead because the machine holds up another
 		mu.Lock()
 		defer mu.Unlock()
 		steps[s.Run]++

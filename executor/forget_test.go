@@ -244,9 +244,7 @@ func TestANodeForgetsByItself(t *testing.T) {
 	n.o.KeepSteps = 2
 	n.start(t)
 	eventually(t, "the file is small", func() bool { return pages() < had/4 })
-	if oldest := n.value("SELECT oldest FROM run"); oldest != "59" {
-		t.Errorf("the oldest step is %s", oldest)
-	}
+	eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
 	n.mustBe("r", "idle", "")
 }
 

@@ -441,7 +441,7 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 		t.Errorf("other processes' writes are looked for every %s", n.o.Poll)
 	}
 	// The input was pending at that step and still is: it is given again.
-	eventually(t, "the run goes on", func() bool { return n.show("r").Status == "idle" })
+	eventually(t, "both runs go on", func() bool { return n.show("r").Status == "idle" && n.show("other").Status == "idle" })
 	n.mustBe("r", "idle", "3")
 	if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "slow"}) {
 		t.Errorf("steps had inputs %v", got)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"postrider/internal/agent"
@@ -514,6 +515,10 @@ func TestTimerComesWhenItIsDueUnlessCancelled(t *testing.T) {
 }
 
 func TestTimerFiresInARunningExecutor(t *testing.T) {
+	synctest.Test(t, timerFiresInARunningExecutor)
+}
+
+func timerFiresInARunningExecutor(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
 	n.start(t)
 	n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "300ms", "data": {"state": "fired"}}]}`)
