@@ -19,6 +19,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -832,16 +833,56 @@ func TestExpectContinue(t *testing.T) {
 	}
 }
 
+// pipes is a listener for a bubble, in which short time limits do not depend on the machine.
+type pipes struct {
+	addr  net.Addr
+	conns chan net.Conn
+}
+
+func (p *pipes) Addr() net.Addr { return p.addr }
+func (p *pipes) Close() error   { close(p.conns); return nil }
+
+func (p *pipes) Accept() (net.Conn, error) {
+	if c, ok := <-p.conns; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+// takeInBubble is take without sockets. post begins a request; rest is its last header and what follows.
+func takeInBubble(t *testing.T, in Inputs, change func(*Server)) (post func(rest string) net.Conn) {
+	conns := make(chan net.Conn)
+	take(t, in, func(s *Server) {
+		s.listener.Close()
+		s.listener = &pipes{s.listener.Addr(), conns}
+		change(s)
+	})
+	return func(rest string) net.Conn {
+		c, theirs := net.Pipe()
+		t.Cleanup(func() { c.Close() })
+		conns <- theirs
+		_, err := fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nConnection: close\r\n%s", run1, rest)
+		if err := errors.Join(err, c.SetDeadline(time.Now().Add(30*time.Second))); err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+}
+
 // A body may take longer than a request without one. A client that stops in the middle is cut, and one that never does
 // too, in the end; neither has stored anything.
 func TestSlowBody(t *testing.T) {
+	synctest.Test(t, slowBody)
+}
+
+func slowBody(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, func(s *Server) {
+	post := takeInBubble(t, Inputs{Node: node}, func(s *Server) {
 		s.limits.header, s.limits.answer = 100*time.Millisecond, 100*time.Millisecond
 		s.limits.silence, s.limits.body = 300*time.Millisecond, 2*time.Second
 	})
 	begin := func(length int) net.Conn {
-		return raw(t, addr, fmt.Sprintf("POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nConnection: close\r\nContent-Length: %d\r\n\r\n", run1, length))
+		return post(fmt.Sprintf("Content-Length: %d\r\n\r\n", length))
 	}
 	drip := func(c net.Conn, n int) {
 		tick := time.NewTicker(25 * time.Millisecond)
@@ -876,6 +917,7 @@ func TestSlowBody(t *testing.T) {
 	gone := begin(20)
 	drip(gone, 2)
 	gone.Close()
+	synctest.Wait()
 	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "1" {
 		t.Errorf("%s inputs", n)
 	}
@@ -883,7 +925,11 @@ func TestSlowBody(t *testing.T) {
 
 // The deadline of a body must not end the request while its input is being stored.
 func TestSlowCommit(t *testing.T) {
-	addr := take(t, Inputs{Node: fake(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+	synctest.Test(t, slowCommit)
+}
+
+func slowCommit(t *testing.T) {
+	post := takeInBubble(t, Inputs{Node: fake(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
 		select {
 		case <-ctx.Done():
 			return executor.Submitted{}, context.Cause(ctx)
@@ -891,13 +937,9 @@ func TestSlowCommit(t *testing.T) {
 			return executor.Submitted{Run: "r", ID: "i"}, nil
 		}
 	})}, func(s *Server) { s.limits.header, s.limits.silence = 50*time.Millisecond, 50*time.Millisecond })
-	for _, body := range []io.Reader{strings.NewReader("1"), io.MultiReader(strings.NewReader("1"))} { // with a length, and chunked
-		resp, err := http.Post("http://"+addr+run1, "application/json", body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if resp.Body.Close(); resp.StatusCode != 202 {
-			t.Errorf("%s", resp.Status)
+	for _, rest := range []string{"Content-Length: 1\r\n\r\n1", "Transfer-Encoding: chunked\r\n\r\n1\r\n1\r\n0\r\n\r\n"} {
+		if got := answers(t, post(rest)); !slices.Equal(got, []string{"202"}) {
+			t.Errorf("%q: %v", rest, got)
 		}
 	}
 }

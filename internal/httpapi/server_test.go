@@ -250,7 +250,7 @@ func TestEndCutsWhoIsSlow(t *testing.T) {
 	case <-time.After(30 * time.Second):
 		t.Fatal("the server does not end")
 	}
-	if _, err := net.Dial("tcp", s.Addr()); err == nil {
+	if err := s.Close(); !errors.Is(err, net.ErrClosed) { // its port may be another's by now
 		t.Error("it still listens")
 	}
 	for _, c := range []net.Conn{quiet, waits} {

@@ -46,6 +46,8 @@ type host struct {
 	*Exec
 	t   *testing.T
 	log *logLines
+
+	ready func() // if set, a step does not end before it has returned
 }
 
 func newHost(t *testing.T, command string, o ExecOptions) *host {
@@ -60,7 +62,25 @@ func newHost(t *testing.T, command string, o ExecOptions) *host {
 	return h
 }
 
-func (h *host) step(input string) (agent.Effects, error) { return h.Step(h.t.Context(), step(input)) }
+func (h *host) step(input string) (agent.Effects, error) {
+	return h.Step(heldBack{h.t.Context(), h}, step(input))
+}
+
+// heldBack holds up a step where it waits for its reply, so that a short time limit does not hit a shell that is still starting.
+type heldBack struct {
+	context.Context
+	h *host
+}
+
+func (c heldBack) Done() <-chan struct{} {
+	if c.h.ready != nil && len(c.h.slots) > 0 { // not where it waits for a process
+		c.h.ready()
+	}
+	return c.Context.Done()
+}
+
+// notBefore lets no step end before the log has s n times.
+func (h *host) notBefore(s string, n int) { h.ready = func() { h.log.wait(h.t, s, n) } }
 
 // pid has one step decided by an agent that answers with its process id.
 func (h *host) pid(input string) int {
@@ -290,8 +310,10 @@ func TestASilentProcessIsKilledAndTheNextStepGetsAFreshOne(t *testing.T) {
 	t.Parallel()
 	hold := newHolder(t)
 	h := newHost(t, "HOLD="+hold.path+" "+odd("forks-silent"), ExecOptions{StepTimeout: 200 * time.Millisecond})
+	h.notBefore("in hand", 1)
 	h.fails("x", "the process was silent for 200ms")
 	hold.nobodyLeft()
+	h.notBefore("in hand", 2)
 	h.fails("y", "the process was silent for 200ms")
 	hold.nobodyLeft()
 	if n := h.log.count("in hand"); n != 2 {
@@ -323,6 +345,7 @@ func TestAStoppedProcessIsKilled(t *testing.T) {
 	t.Parallel()
 	hold := newHolder(t)
 	h := newHost(t, "HOLD="+hold.path+" "+odd("stopped"), ExecOptions{StepTimeout: 200 * time.Millisecond, KillGrace: 50 * time.Millisecond})
+	h.notBefore("in hand", 1)
 	h.fails("x", "silent")
 	hold.nobodyLeft()
 }
@@ -332,14 +355,17 @@ func TestAStoppedProcessIsKilled(t *testing.T) {
 func TestALateAnswerOfAStoppedProcessChangesNothing(t *testing.T) {
 	t.Parallel()
 	said := filepath.Join(t.TempDir(), "said")
-	command := `agent=$$; (trap "kill -CONT $agent; exit" TERM; while :; do sleep 0.02; done) >&- 2>&- & ` +
+	command := `agent=$$; (trap "while kill -CONT $agent; do sleep 0.02; done; exit" TERM; echo "trap is set" >&2; exec 2>&-; ` +
+		`while :; do sleep 0.02; done) >&- & ` +
 		`trap "" TERM; read -r line; if test -e ` + said + `; then echo '{"id":"t/r/b/1/x","state":"fresh"}'; read -r line; exit; fi; ` +
-		`kill -STOP $$; echo '{"id":"t/r/b/1/x","state":"late"}' && echo said >` + said
+		`echo "trap is set" >&2; kill -STOP $$; echo '{"id":"t/r/b/1/x","state":"late"}' && echo said >` + said
 	h := newHost(t, command, ExecOptions{StepTimeout: 300 * time.Millisecond, KillGrace: patience})
+	h.notBefore("trap is set", 2)
 	h.fails("x", "the process was silent for 300ms")
 	if _, err := os.Stat(said); err != nil {
 		t.Errorf("the agent gave no late answer: %v", err)
 	}
+	h.o.StepTimeout = patience
 	eff, err := h.step("x") // the same id: the next attempt
 	if err != nil || string(eff.State) != `"fresh"` {
 		t.Errorf("state %s, error %v", eff.State, err)
@@ -713,8 +739,9 @@ func TestASimpleCommandBecomesItsProgram(t *testing.T) {
 }
 
 func TestAReplyWithAWrongIDIsNamedWhenTheSilenceEnds(t *testing.T) {
-	h := newHost(t, `read l; echo '{"id":"another","state":1}'; read l`, ExecOptions{StepTimeout: 300 * time.Millisecond})
-	_, err := h.Step(t.Context(), step("x"))
+	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 300 * time.Millisecond})
+	h.notBefore("text=replied", 1)
+	_, err := h.step("x")
 	if err == nil || !strings.Contains(err.Error(), "silent") || !strings.Contains(err.Error(), "not this step's") {
 		t.Errorf("error: %v", err)
 	}

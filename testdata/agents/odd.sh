@@ -23,7 +23,7 @@ deaf) hang ;;
 leaves) ask && ok && ask && say '{"log":"in hand"}' && cat ;; # without an answer to the second
 last) ask && say '{"log":"in hand"}' && cat && ok ;; # answers at the end of its stdin
 flaky) ask && case $line in *'"attempt":1'*) hang ;; *) ok; serve ;; esac ;;
-stopped) ask && kill -STOP $$ ;;
+stopped) ask && say '{"log":"in hand"}' && kill -STOP $$ ;;
 say) while ask; do say '{"id":'"$id,$2"'}'; done ;; # ARG: the rest of every reply
 garbage) ask && say 'Traceback (most recent "call" last)' && serve ;;
 long) ask && head -c 33554433 /dev/zero | tr '\0' x && echo && serve ;;
