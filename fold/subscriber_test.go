@@ -20,7 +20,7 @@ import (
 
 func startBroker(t testing.TB) *devbroker.Broker {
 	t.Helper()
-	b, err := devbroker.Start("", nil)
+	b, err := devbroker.Start(mqtttest.Port(t), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

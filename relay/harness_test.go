@@ -600,7 +600,7 @@ func (s *spy) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
 
 func startBroker(t *testing.T) *devbroker.Broker {
 	t.Helper()
-	b, err := devbroker.Start("127.0.0.1:0", nil)
+	b, err := devbroker.Start(mqtttest.Port(t), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func start(t testing.TB) *devbroker.Broker {
 	t.Helper()
-	b, err := devbroker.Start("", nil)
+	b, err := devbroker.Start(mqtttest.Port(t), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"syscall"
 	"testing"
@@ -147,18 +146,9 @@ func TestDialTellsRefusalsApart(t *testing.T) {
 
 func TestDialNoticesAPeerThatHangsUp(t *testing.T) {
 	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr())
-	p.SetTarget(freePort(t)) // accepts, and hangs up since it reaches nobody
+	p.SetTarget(mqtttest.Port(t)) // accepts, and hangs up since it reaches nobody
 	_, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: p.URL(), ClientID: "c"})
 	wantErr(t, err, mqtt.ErrPeerClosed)
-}
-
-func freePort(t testing.TB) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 func TestErrTellsAPeerThatClosesFromATimeout(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
 )
 
 // Every test leaves nothing running: not after a loss, a failed Dial, a Close or a Kill.
@@ -18,7 +19,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func startBroker(t testing.TB) *devbroker.Broker {
 	t.Helper()
-	b, err := devbroker.Start("", nil)
+	b, err := devbroker.Start(mqtttest.Port(t), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
 )
 
 func TestParseBroker(t *testing.T) {
@@ -61,7 +62,7 @@ func TestBrokerErrorsHoldNoPassword(t *testing.T) {
 			}
 		}
 	}
-	err := dialErr("tcp://user:s3cret@" + freePort(t))
+	err := dialErr("tcp://user:s3cret@" + mqtttest.Port(t))
 	if err == nil || strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("%v", err)
 	}

@@ -179,7 +179,7 @@ func (p *peer) end() {
 }
 
 func (s *server) start(t testing.TB, serve func(*peer)) {
-	s.t, s.serve, s.peers, s.addr = t, serve, map[*peer]struct{}{}, "127.0.0.1:0"
+	s.t, s.serve, s.peers, s.addr = t, serve, map[*peer]struct{}{}, Port(t)
 	s.change = sync.NewCond(&s.mu)
 	if err := s.listen(); err != nil {
 		t.Fatalf("mqtttest: %v", err)
