@@ -180,6 +180,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 			proxy := mqtttest.NewProxy(t, before.Addr())
 			f := openNew(t, Options{})
 			subscribe(t, f, broker(proxy.URL()))
+			proxy.Await("the fleeting filters are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
 			var cut atomic.Bool
 			proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Verdict {
 				if gone(packet, up) && cut.CompareAndSwap(false, true) {

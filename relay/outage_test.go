@@ -58,9 +58,10 @@ func TestOthersAreHeardWhileInputsWait(t *testing.T) {
 	var mu sync.Mutex
 	var log bytes.Buffer
 	d := &door{answer: func(int, []record.Inbound) error { return sqlite.ErrFull }}
-	v := p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{Logger: slog.New(slog.NewTextHandler(&lockedWriter{mu: &mu, w: &log}, nil))})
+	proxy := mqtttest.NewProxy(t, b.Addr())
+	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{Logger: slog.New(slog.NewTextHandler(&lockedWriter{mu: &mu, w: &log}, nil))})
 	p.run(b.URL(), v)
-	awaitUp(t, v)
+	proxy.Await("the fleeting filters are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
 	send := sender(t, b.URL())
 	send(nodeTopic, order(0))
 	awaitTrouble(t, v, sqlite.ErrFull.Error())

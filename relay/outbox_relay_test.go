@@ -95,16 +95,16 @@ func runsCompleteAlikeWithoutBroker(t *testing.T) {
 func shipsInOrder(t *testing.T) {
 	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
 	tp := newTap(t, broker.Addr())
-	broker.Down()
-	n.startRelay(broker.Addr(), nil, relay.Options{})
+	// Down for the relay only: to a consumer that is just coming back, this broker keeps no order.
+	proxy := mqtttest.NewProxy(t, broker.Addr())
+	proxy.Refuse(true)
+	n.startRelay(proxy.Addr(), nil, relay.Options{})
 	n.live(keys)
 	want, events := n.single(keys)
 	if s := n.stats(); s.Shipped != 0 {
 		t.Fatalf("%d records are shipped while the broker is down", s.Shipped)
 	}
-	if err := broker.Up(); err != nil {
-		t.Fatal(err)
-	}
+	proxy.Refuse(false)
 	n.awaitShipped()
 	seen := tp.awaitEvents(events)
 	checkOrder(t, n, keys, seen)
@@ -154,6 +154,9 @@ func newBacklog(t *testing.T) *backlog {
 	b.tap = newTap(t, broker.Addr())
 	sub, err := fold.NewSubscriber(b.fold.Fold, fold.SubscriberOptions{Broker: mqtt.Options{Broker: broker.Addr()}, Topics: record.Topics{Root: root}})
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := sub.Announce(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	b.start(sub.Run)
@@ -216,9 +219,10 @@ var impatient = relay.Options{AckTimeout: 300 * time.Millisecond}
 func survivesPanicMidBatch(t *testing.T) {
 	b := newBacklog(t)
 	var published, panics atomic.Int64
+	var mended atomic.Bool
 	b.proxy.DropPubacks(-1) // so that what was in flight is in doubt
 	b.startRelay(b.proxy.Addr(), func(c relay.Conn) relay.Conn {
-		if panics.Load() == 1 { // the session that panicked has acknowledged what it ever will
+		if panics.Load() == 1 && !mended.Swap(true) { // the session that panicked has acknowledged what it ever will
 			if s := b.stats(); s.Shipped != 0 {
 				t.Errorf("%d records are acknowledged in the outbox, and no PUBACK ever came", s.Shipped)
 			}

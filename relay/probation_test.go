@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -89,15 +90,15 @@ func TestPoisonDiesAlone(t *testing.T) {
 			if c := n.count("SELECT count(*) FROM branch WHERE attempts > 0 AND (SELECT kind FROM outbox WHERE branch = branch.id AND lsn = shipped + 1) IS NOT 3"); c != 0 {
 				t.Errorf("%d others are struck", c)
 			}
-			marks, after := 0, false
+			marks, after := map[string]bool{}, false // one whose PUBACK was late is sent again
 			for _, p := range n.broker.Published() {
 				if strings.Contains(p.Payload, record.TypeRecordDead) {
-					marks++
+					marks[p.Payload] = true
 				}
 				after = after || poison(p, "after")
 			}
-			if marks != 1 || !after {
-				t.Errorf("%d marks; what came after the dead letter was sent: %v", marks, after)
+			if len(marks) != 1 || !after {
+				t.Errorf("%d marks; what came after the dead letter was sent: %v", len(marks), after)
 			}
 			// The broker has taken no message since the relay started: perhaps the node may send none.
 			mqtttest.Eventually(t, "the message is refused", func() bool {
@@ -158,12 +159,12 @@ func TestOutagesStrikeNobody(t *testing.T) {
 			n.broker.Await("more sessions end", func(all []mqtttest.FakePublish) bool { return len(all) > sessions+30 })
 		},
 		"falls silent": func(n *trialNode) {
-			silent := map[int]bool{}
+			var silent sync.Map // a connection that was given up may still be read beside the next
 			known(n, impatient, func(p mqtttest.FakePublish) mqtttest.Answer {
 				if !isState(p) {
-					silent[p.Conn] = true
+					silent.Store(p.Conn, true)
 				}
-				if silent[p.Conn] {
+				if _, is := silent.Load(p.Conn); is {
 					return mqtttest.Ignore
 				}
 				return mqtttest.Ack
@@ -238,7 +239,14 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 	}
 	for range 2 {
 		left := n.stats().Dead
-		kill := startRelayProcess(t, n.store.Path(), w.broker)
+		proxy, sent := mqtttest.NewProxy(t, strings.TrimPrefix(w.broker, "tcp://")), 0
+		proxy.OnPublish(func(mqtttest.Packet) mqtttest.Verdict {
+			if sent++; sent > 50 { // however late the kill comes, some are left for the next relay
+				return mqtttest.Drop
+			}
+			return mqtttest.Pass
+		})
+		kill := startRelayProcess(t, n.store.Path(), proxy.URL())
 		mqtttest.Eventually(t, "some of them are sent", func() bool { return n.stats().Dead < left })
 		kill()
 	}

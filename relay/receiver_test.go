@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -284,6 +285,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 				v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
 				stop := p.run(after.URL(), v)
 				awaitUp(t, v)
+				proxy.Await("the fleeting filters are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
 
 				var mu sync.Mutex
 				cuts, cutting := 0, true
@@ -386,9 +388,17 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	payloads, want := numbers(0, 2000)
 	sender(t, b.URL())(nodeTopic, payloads...)
 
+	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Verdict {
+		if packet.Type == mqtttest.Suback { // else it may be read from the kernel's buffer after the cut
+			return mqtttest.Drop
+		}
+		return mqtttest.Pass
+	})
 	d := &door{answer: func(n int, _ []record.Inbound) error {
 		if n == 1 {
+			proxy.Await("a second SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes >= 2 })
 			proxy.Cut()
+			proxy.OnPacket(nil)
 			return errors.New("it is lost meanwhile")
 		}
 		return nil
@@ -423,8 +433,8 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 				failing--
 				return fmt.Errorf("store inputs: %w", cause)
 			}}
-			v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{KeepFor: 300 * time.Millisecond})
-			p.run(b.URL(), v)
+			v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
+			stop := p.run(b.URL(), v)
 			awaitUp(t, v)
 			send := sender(t, b.URL())
 			send(nodeTopic, order(0))
@@ -433,12 +443,15 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 				t.Errorf("%d connections, %d calls", c.Connects, d.called())
 			}
 			awaitUp(t, v)
+			stop()
 
 			fail(1 << 30)
 			payloads, want := numbers(1, 50)
 			send(nodeTopic, payloads...)
+			v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{KeepFor: 300 * time.Millisecond})
+			p.run(b.URL(), v)
 			awaitTrouble(t, v, cause.Error())
-			proxy.Await("the connection is renewed", func(c mqtttest.Counts) bool { return c.Connects >= 3 && c.Redelivered >= 49 })
+			proxy.Await("the connection is renewed", func(c mqtttest.Counts) bool { return c.Connects >= 4 && c.Redelivered >= 2*49 })
 			if n := proxy.Counts().ClientPubacks; n != 1 {
 				t.Errorf("%d PUBACKs, one message was stored", n)
 			}
@@ -684,6 +697,7 @@ func TestEndDuringACommit(t *testing.T) {
 	go func() { defer close(ended); stop() }()
 	time.AfterFunc(50*time.Millisecond, func() { close(commit) }) // most likely after the end was told
 	wait(t, ended)
+	proxy.Await("the connection is closed", func(c mqtttest.Counts) bool { return c.Open == 0 })
 	if n := proxy.Counts().ClientPubacks; n != 1 {
 		t.Errorf("%d PUBACKs of the input that was committed", n)
 	}
@@ -790,37 +804,43 @@ func (f *best) left() (due int, errs []error) {
 
 // send, retire: without its PUBACK on this connection nothing counts as sent, and the order stays.
 func TestForwardNeedsPuback(t *testing.T) {
-	broker, n := mqtttest.NewFake(t), newPost(t)
-	seen := 0
-	broker.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer {
-		switch seen++; seen {
-		case 2:
-			return mqtttest.Ignore
-		case 3:
-			return mqtttest.Close
+	synctest.Test(t, func(t *testing.T) {
+		first, second := newFakeConn(nil), newFakeConn(ack)
+		first.answer = func(n int, _ string, _ []byte) error {
+			switch n {
+			case 1:
+				return nil
+			case 2:
+				return errWithheld
+			}
+			first.Kill()
+			return mqtt.ErrPeerClosed
 		}
-		return mqtttest.Ack
+		n, f := newNode(t), &best{due: []int64{1, 2, 3}}
+		stop := n.start(lonely(n, func(context.Context) (relay.Conn, error) {
+			if first.published() == 0 {
+				return first, nil
+			}
+			return second, nil
+		}, relay.Options{Forward: f.forward}).Run)
+		mqtttest.Eventually(t, "all are sent", func() bool { due, _ := f.left(); return due == 0 })
+		stop()
+		_, errs := f.left()
+		if len(errs) != 5 || errs[0] != nil || !errors.Is(errs[1], mqtt.ErrTimeout) || errs[2] == nil || errs[3] != nil || errs[4] != nil {
+			t.Errorf("outcomes %v", errs)
+		}
+		var ids []string
+		for _, d := range slices.Concat(first.sent, second.sent) {
+			r, err := record.ParseCloudEvent([]byte(d.payload))
+			if err != nil || d.topic != "postrider/v1/acme/nodes/hq/inbox" || d.retain {
+				t.Errorf("%+v: %v", d, err)
+			}
+			ids = append(ids, fmt.Sprint(r.LSN))
+		}
+		if got := strings.Join(ids, " "); got != "1 2 2 2 3" {
+			t.Errorf("sent %s", got)
+		}
 	})
-	f := &best{due: []int64{1, 2, 3}}
-	(&node{t: t, ctx: t.Context()}).start(newRelay(n.store, broker.URL(), nil, relay.Options{
-		Forward: f.forward, Poll: 10 * time.Millisecond, AckTimeout: 200 * time.Millisecond, BackoffMin: time.Millisecond, BackoffMax: 10 * time.Millisecond,
-	}).Run)
-	mqtttest.Eventually(t, "all are sent", func() bool { due, _ := f.left(); return due == 0 })
-	_, errs := f.left()
-	if len(errs) != 5 || errs[0] != nil || !errors.Is(errs[1], mqtt.ErrTimeout) || errs[2] == nil || errs[3] != nil || errs[4] != nil {
-		t.Errorf("outcomes %v", errs)
-	}
-	var ids []string
-	for _, p := range broker.Published() {
-		r, err := record.ParseCloudEvent([]byte(p.Payload))
-		if err != nil || p.Topic != "postrider/v1/acme/nodes/hq/inbox" || p.Retain {
-			t.Errorf("%+v: %v", p, err)
-		}
-		ids = append(ids, fmt.Sprint(r.LSN))
-	}
-	if got := strings.Join(ids, " "); got != "1 2 2 2 3" {
-		t.Errorf("sent %s", got)
-	}
 }
 
 // Whatever Forward does, records are shipped, and it is tried again.

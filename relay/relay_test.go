@@ -154,6 +154,7 @@ func (l *lockedWriter) Write(p []byte) (int, error) {
 // With the lock taken away under it, a relay whose PUBACKs come late finds a newer lease and changes nothing.
 func TestStaleRelayChangesNothing(t *testing.T) {
 	n := filled(t)
+	total := int(n.stats().Pending)
 	stale := newFakeConn(withhold)
 	reg := prometheus.NewRegistry()
 	stop := n.start(lonely(n, always(stale), relay.Options{Metrics: reg, AckTimeout: time.Hour}).Run)
@@ -168,7 +169,7 @@ func TestStaleRelayChangesNothing(t *testing.T) {
 		return nil
 	})
 	n.start(lonely(n, always(fresh), relay.Options{AckTimeout: time.Hour}).Run)
-	mqtttest.Eventually(t, "the fresh one ships", func() bool { return n.stats().Shipped == 10 })
+	mqtttest.Eventually(t, "the fresh one ships", func() bool { return n.stats().Shipped == 10 && fresh.published() == total })
 	before := n.rows()
 	stale.release()
 	mqtttest.Eventually(t, "the stale one has noticed", func() bool { return value(t, reg, "postrider_relay_restarts_total", "fenced") == 1 })
@@ -436,7 +437,9 @@ func TestEndSettlesWhatIsInFlight(t *testing.T) {
 }
 
 // A broker that takes records and confirms none is trouble, also while a session is connected; the first PUBACK ends it.
-func TestHealthOfASilentBroker(t *testing.T) {
+func TestHealthOfASilentBroker(t *testing.T) { synctest.Test(t, healthOfASilentBroker) }
+
+func healthOfASilentBroker(t *testing.T) {
 	n := filled(t)
 	var mended atomic.Bool
 	r := lonely(n, func(context.Context) (relay.Conn, error) {

@@ -28,6 +28,9 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if err := sub.Announce(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	n.start(sub.Run)
 	n.startRelay(broker.Addr(), nil, relay.Options{Poll: 20 * time.Millisecond})
 	k := runKey{"tenant", "run"}

@@ -36,6 +36,7 @@ type Counts struct {
 	Redelivered    int // those with the DUP flag
 	ClientPubacks  int // PUBACK packets from clients
 	Subscribes     int // SUBSCRIBE packets at QoS 1: what is kept
+	Subacks        int // of any QoS
 	Unsubscribes   int
 	Pings          int // PINGREQ packets from clients
 	Pongs          int // PINGRESP packets from the broker: it has read what came before the ping
@@ -278,6 +279,8 @@ func (p *Proxy) judge(packet Packet, up bool) (verdict Verdict, delay time.Durat
 			c.Pings++
 		case up && packet.Type == Disconnect:
 			c.Disconnects++
+		case !up && packet.Type == Suback:
+			c.Subacks++
 		case !up && packet.Type == Pingresp:
 			c.Pongs++
 		case !up && packet.Type == Publish:
