@@ -103,6 +103,19 @@ func expect(t testing.TB, s *mqtt.Subscriber, from, to int) {
 	}
 }
 
+// leave takes the rest of the messages without acknowledging them, and closes when the broker has read the PUBACKs of those
+// before: Close waits for that only a moment.
+func leave(t testing.TB, s *mqtt.Subscriber, rest int) {
+	t.Helper()
+	for range rest {
+		receive(t, s)
+	}
+	if err := s.Unsubscribe(t.Context(), "none"); err != nil {
+		t.Fatal(err)
+	}
+	s.Close()
+}
+
 // By default mochi lost 21,808 of 30,000 and sent the rest in random order.
 func TestOfflineSessionGetsEverythingInOrder(t *testing.T) {
 	b := start(t)
@@ -111,7 +124,7 @@ func TestOfflineSessionGetsEverythingInOrder(t *testing.T) {
 	publish(t, c, 0, 10_000)
 	s := subscribe(t, b.URL(), "s")
 	expect(t, s, 0, 5_000)
-	s.Close()
+	leave(t, s, 5_000)
 	publish(t, c, 10_000, 11_000)
 	expect(t, subscribe(t, b.URL(), "s"), 5_000, 11_000)
 	if n := b.Dropped(); n != 0 {
@@ -254,7 +267,7 @@ func TestDownKeepsSessionsAndThePort(t *testing.T) {
 	c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"})
 	publish(t, c, 0, 10)
 	expect(t, s, 0, 5)
-	s.Close()
+	leave(t, s, 5)
 	b.Down()
 	select {
 	case <-c.Lost():

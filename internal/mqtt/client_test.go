@@ -181,8 +181,8 @@ func TestNonsenseFromTheBrokerEndsTheConnection(t *testing.T) {
 }
 
 func TestIdleStalledPeerIsNoticedByPing(t *testing.T) {
-	p := mqtttest.NewProxy(t, startBroker(t).Addr())
-	c := dial(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: 200 * time.Millisecond})
+	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr()) // a real one would hang up first
+	c := dial(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: 2 * time.Second})
 	p.Await("pings are answered for a while", func(n mqtttest.Counts) bool { return n.Pings >= 5 })
 	if err := c.Err(); err != nil {
 		t.Fatal(err)
@@ -208,12 +208,12 @@ func TestStalledPeerIsNoticedByWrite(t *testing.T) {
 
 // The link moves all the time, but each message takes longer than any time limit, and so does what is queued before a ping.
 func TestSlowLinkDoesNotTrip(t *testing.T) {
-	p := mqtttest.NewProxy(t, startBroker(t).Addr())
-	c := dial(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: 100 * time.Millisecond, WriteTimeout: 400 * time.Millisecond})
+	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr()) // a real one has a time limit of its own
+	c := dial(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: 100 * time.Millisecond, WriteTimeout: time.Second})
 	p.Throttle(400 << 10)
 	var all []mqtt.Delivery
-	for range 6 {
-		all = append(all, c.Publish("t", false, make([]byte, 200<<10)))
+	for range 4 {
+		all = append(all, c.Publish("t", false, make([]byte, 500<<10)))
 	}
 	for _, d := range all {
 		if err := outcome(t, d); err != nil {

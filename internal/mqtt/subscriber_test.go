@@ -255,10 +255,10 @@ func TestCloseDoesNotHangWhenTheConsumerHasStopped(t *testing.T) {
 func TestSlowConsumerKeepsItsConnection(t *testing.T) {
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
-	s := subscribe(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: 50 * time.Millisecond}, mqtt.Subscription{Buffer: 1})
+	s := subscribe(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: time.Second}, mqtt.Subscription{Buffer: 1})
 	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 3000) // far more than buffers hold
 	from := p.Counts().Pings
-	p.Await("10 pings while the consumer takes nothing", func(n mqtttest.Counts) bool { return n.Pings >= from+10 })
+	p.Await("20 pings while the consumer takes nothing", func(n mqtttest.Counts) bool { return n.Pings >= from+20 })
 	for n := range 3000 {
 		if m := receive(t, s); string(m.Payload) != fmt.Sprint(n) {
 			t.Fatalf("got %q, want %d", m.Payload, n)

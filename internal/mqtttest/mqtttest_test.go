@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -221,11 +222,14 @@ func TestProxyDecidesByPacket(t *testing.T) {
 
 func TestFakeFollowsItsScript(t *testing.T) {
 	f := mqtttest.NewFake(t)
-	f.OnConnect(func(n int) int { return []int{5, mqtttest.NoConnack, 0}[n-1] })
+	var asked atomic.Int64
+	f.OnConnect(func(n int) int { asked.Add(1); return []int{5, mqtttest.NoConnack, 0}[n-1] })
 	c := connect(t, f.Addr())
 	c.expect(mqtttest.Connack, 0)
 	c.expectEnd()
-	connect(t, f.Addr()).expectNothing(50 * time.Millisecond)
+	c = connect(t, f.Addr())
+	mqtttest.Eventually(t, "the second connection has its number", func() bool { return asked.Load() == 2 })
+	c.expectNothing(50 * time.Millisecond)
 
 	f.OnPublish(func(m mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Answer(m.ID - 1) })
 	c = connect(t, f.Addr())
