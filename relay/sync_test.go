@@ -309,21 +309,33 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	m.consume(c, wire.URL(), often/4)
+	stopFold, stop := m.consume(c, wire.URL(), often/4), m.ship()
 	keys := someRuns(2, 2)
-	m.ship()
 	m.feed(keys, 10, "go")
 	m.await(keys, "idle")
+	m.awaitShipped()
 	m.agree(c, keys)
-	const round = 2 * record.Partitions
-	rounds := func(n int64) {
-		t.Helper()
-		from := heads.Load()
-		mqtttest.Eventually(t, "some rounds", func() bool { return heads.Load() >= from+n*round })
+	for _, tenant := range []string{"tenant0", "tenant1"} {
+		for part := range record.Partitions {
+			cursor := fmt.Sprintf(" FROM cursor WHERE tenant = '%s' AND part = %d", tenant, part)
+			mqtttest.Eventually(t, "the fold knows how far was shipped", func() bool {
+				after := record.Cursor{Epoch: c.count("SELECT COALESCE(max(epoch), 0)" + cursor), Seq: c.count("SELECT COALESCE(max(seq), 0)" + cursor)}
+				news, _, err := m.box.Heads(m.ctx, tenant, part, after)
+				return news == nil && err == nil
+			})
+		}
 	}
-	rounds(3)
+	// Questions from before may still wait for their answers. They end with fold and relay.
+	stopFold()
+	stop()
+	for _, p := range []*mqtttest.Proxy{wire, m.wire} {
+		p.Await("nothing is under way", func(c mqtttest.Counts) bool { return c.Open == 0 })
+	}
 	told, asked, from, began := m.told.Load(), ranges.Load(), heads.Load(), time.Now()
-	rounds(3)
+	m.ship()
+	m.consume(c, wire.URL(), often/4)
+	const round = 2 * record.Partitions
+	mqtttest.Eventually(t, "some rounds", func() bool { return heads.Load() >= from+6*round })
 	if n := m.told.Load() - told; n != 0 {
 		t.Errorf("%d answers although there was nothing new", n)
 	}
