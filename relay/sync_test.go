@@ -278,14 +278,18 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	m.lose(func(p mqtttest.Packet) bool { return bytes.Contains(p.Payload(), []byte(`"n": 3, "i": 0`)) })
 	stop := m.consume(c, m.broker, 20*time.Millisecond)
 	m.feed(keys, 10, "go")
-	m.ship()
+	stopRelay := m.ship()
 	m.await(keys, "idle")
 	m.sound(c, "a mark", func(v *fold.Verification) bool { return v.Marks == 1 })
 	if n := m.lost.Load(); n < 6 {
 		t.Errorf("it was sent %d times, want once and 5 times again", n)
 	}
 	stop()
-	m.lose(func(mqtttest.Packet) bool { return false })
+	// Answers to earlier questions may wait in relay and broker, and would use up the new tries.
+	stopRelay()
+	fresh := startBroker(t)
+	m.broker, m.wire = fresh.URL(), mqtttest.NewProxy(t, fresh.Addr())
+	m.ship()
 	if n, err := c.RetryMarks(t.Context()); n != 1 || err != nil {
 		t.Errorf("%d marks are asked for again, %v", n, err)
 	}
