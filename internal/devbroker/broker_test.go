@@ -45,7 +45,9 @@ func dial(t testing.TB, o mqtt.Options) *mqtt.Client {
 
 func subscribe(t testing.TB, broker, id string) *mqtt.Subscriber {
 	t.Helper()
-	s, err := mqtt.Subscribe(context.Background(), mqtt.Options{Broker: broker, ClientID: id, ConnectTimeout: time.Minute}, mqtt.Subscription{Filters: []string{"t/#"}})
+	// The broker says nothing while it sorts what waits in a session, which takes many seconds on a busy machine.
+	o := mqtt.Options{Broker: broker, ClientID: id, ConnectTimeout: time.Minute, KeepAlive: time.Minute, WriteTimeout: time.Minute}
+	s, err := mqtt.Subscribe(context.Background(), o, mqtt.Subscription{Filters: []string{"t/#"}})
 	if err != nil {
 		t.Fatal(err)
 	}
