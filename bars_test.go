@@ -13,6 +13,7 @@ import (
 
 	"postrider/internal/bench"
 	"postrider/internal/benchtest"
+	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -111,7 +112,7 @@ func BenchmarkBarProgram(b *testing.B) {
 
 // startProgram returns when the node is ready.
 func startProgram(b *testing.B, bin, db, broker string) *exec.Cmd {
-	addr := benchtest.FreeAddr(b)
+	addr := mqtttest.Port(b)
 	p := benchtest.Start(b, bin, "serve", "--agent", bench.AgentName+"=go:counter", "--db", db, "--broker", broker, "--listen", addr)
 	client := http.Client{Timeout: time.Minute}
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {

@@ -253,7 +253,7 @@ func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 // mosquitto runs a real broker on a free port; lines are more of its configuration.
 func mosquitto(t *testing.T, lines ...string) (broker *spawned, url string) {
 	t.Helper()
-	addr := freeAddr(t)
+	addr := mqtttest.Port(t)
 	return mosquittoAt(t, addr, lines...), "tcp://" + addr
 }
 
@@ -278,7 +278,7 @@ func anyBroker(t *testing.T) (broker *spawned, url string) {
 	if path == "" {
 		return mosquitto(t)
 	}
-	addr, dir := freeAddr(t), t.TempDir()
+	addr, dir := mqtttest.Port(t), t.TempDir()
 	conf := filepath.Join(dir, "nats.conf")
 	text := fmt.Appendf(nil, "server_name: test\nhost: 127.0.0.1\nport: -1\njetstream { store_dir: %q }\nmqtt { listen: %q }\n", dir, addr)
 	if err := os.WriteFile(conf, text, 0o600); err != nil {
@@ -305,7 +305,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
 	broker, url := anyBroker(t)
-	foldHTTP := freeAddr(t)
+	foldHTTP := mqtttest.Port(t)
 	spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", foldHTTP)
 	awaitReady(t, foldHTTP)
 	spawn(t, bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db)

@@ -28,18 +28,10 @@ type devNode struct {
 }
 
 func newDev(t *testing.T) *devNode {
-	d := &devNode{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), http: freeAddr(t), mqtt: freeAddr(t), http1: &http.Client{}}
+	d := &devNode{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), http1: &http.Client{}}
 	d.foldDB = strings.TrimSuffix(d.db, ".db") + ".fold.db"
 	d.start()
 	return d
-}
-
-func freeAddr(t *testing.T) string {
-	addr, err := reserve(t.Cleanup)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return addr
 }
 
 func (d *devNode) start() {

@@ -81,7 +81,7 @@ func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("POSTRIDER_MIN_FREE_DISK", strconv.Itoa(16<<20))
-	d := &devNode{t: t, bin: logging, db: filepath.Join(dir, "n.db"), http: freeAddr(t), mqtt: freeAddr(t), http1: &http.Client{}}
+	d := &devNode{t: t, bin: logging, db: filepath.Join(dir, "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), http1: &http.Client{}}
 	d.start()
 	for i := range 20 {
 		if !d.post("run-1", strconv.Itoa(i), "{}") {
@@ -158,7 +158,7 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 	bin := binary(t)
 	for _, fault := range []string{"EROFS", "EIO"} {
 		t.Run(fault, func(t *testing.T) {
-			d := &devNode{t: t, bin: bin, db: filepath.Join(t.TempDir(), "n.db"), http: freeAddr(t), mqtt: freeAddr(t), http1: &http.Client{}}
+			d := &devNode{t: t, bin: bin, db: filepath.Join(t.TempDir(), "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), http1: &http.Client{}}
 			d.start()
 			for i := range 10 {
 				if !d.post("run-1", strconv.Itoa(i), "{}") {

@@ -28,6 +28,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
 )
 
 func TestMain(m *testing.M) {
@@ -58,6 +59,7 @@ func TestScript(t *testing.T) {
 		Setup: func(env *testscript.Env) error {
 			agents, err := filepath.Abs("testdata/agents")
 			env.Setenv("AGENTS", agents)
+			env.Values["t"] = env.T()
 			env.Setenv("POSTRIDER_LISTEN", "127.0.0.1:0") // several run at once
 			env.Setenv("GORACE", "atexit_sleep_ms=0")     // else every command takes a second to end
 			return err
@@ -119,33 +121,7 @@ func eventually(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func free(ts *testscript.TestScript, _ bool, args []string) {
-	addr, err := reserve(ts.Defer)
-	ts.Check(err)
-	ts.Setenv(args[0], addr)
-}
-
-// reserve finds a free port and keeps it until the cleanup, by a socket that is bound and does not listen. Linux refuses
-// connections to it, gives it to nobody who asks for any port, and lets a server listen that names it.
-func reserve(cleanup func(func())) (addr string, err error) {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		return "", err
-	}
-	syscall.CloseOnExec(fd)
-	if runtime.GOOS == "linux" {
-		cleanup(func() { syscall.Close(fd) })
-	} else {
-		defer syscall.Close(fd) // it would be in the server's way
-	}
-	if err := errors.Join(syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1),
-		syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})); err != nil {
-		return "", err
-	}
-	bound, err := syscall.Getsockname(fd)
-	if err != nil {
-		return "", err
-	}
-	return fmt.Sprint("127.0.0.1:", bound.(*syscall.SockaddrInet4).Port), nil
+	ts.Setenv(args[0], mqtttest.Port(ts.Value("t").(testing.TB)))
 }
 
 func taken(ts *testscript.TestScript, _ bool, args []string) {

@@ -22,7 +22,7 @@ for line in sys.stdin:
 // A real broker hangs up on a record that is too large for it. The record is set aside, the others of its run and all other runs
 // go on, and when the broker's limit is raised it takes its place at the consumer.
 func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
-	bin, dir, addr := binary(t), t.TempDir(), freeAddr(t)
+	bin, dir, addr := binary(t), t.TempDir(), mqtttest.Port(t)
 	db, foldDB, script := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db"), filepath.Join(dir, "echo.py")
 	if err := os.WriteFile(script, []byte(echo), 0o600); err != nil {
 		t.Fatal(err)

@@ -172,7 +172,7 @@ func TestBrokerWithTightLimits(t *testing.T) {
 		}
 		return v.Records
 	}
-	node := &devNode{t: t, http: freeAddr(t), http1: http.DefaultClient}
+	node := &devNode{t: t, http: mqtttest.Port(t), http1: http.DefaultClient}
 	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http)
 	mqtttest.Eventually(t, "an input is taken", func() bool { return node.post("r", "0", "{}") })
 	mqtttest.Eventually(t, "the fold is subscribed and has its step", func() bool { return held() == 2 })

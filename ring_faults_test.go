@@ -35,7 +35,7 @@ func (r *ring) db(node string) string { return filepath.Join(r.dir, node+".db") 
 // before it, and the broker keeps nothing for the node.
 func (r *ring) start(node string, args ...string) {
 	r.t.Helper()
-	p, addr := r.proc[node], freeAddr(r.t)
+	p, addr := r.proc[node], mqtttest.Port(r.t)
 	if p != nil {
 		p.end(syscall.SIGKILL)
 	}

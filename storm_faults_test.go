@@ -42,7 +42,7 @@ func TestStormOfKills(t *testing.T) {
 	dice := rand.New(rand.NewPCG(seed, 0))
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
-	node := &devNode{t: t, http: freeAddr(t), http1: &http.Client{}}
+	node := &devNode{t: t, http: mqtttest.Port(t), http1: &http.Client{}}
 	broker, url := anyBroker(t)
 
 	type part struct {

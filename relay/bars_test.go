@@ -94,7 +94,7 @@ func BenchmarkBarLatency(b *testing.B) {
 	hanging := mqtttest.NewFake(b)
 	hanging.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
 	idle, backlogged := benchtest.Node(b, sqlite.Options{}), benchtest.Backlog(b, 1000, pending, sqlite.Options{})
-	for _, c := range [][2]string{{"down", benchtest.FreeAddr(b)}, {"hanging", hanging.URL()}, {"draining", broker}} {
+	for _, c := range [][2]string{{"down", mqtttest.Port(b)}, {"hanging", hanging.URL()}, {"draining", broker}} {
 		b.Run(c[0], func(b *testing.B) {
 			benchtest.Compare(b, 5, "p99-ms", func() float64 {
 				benchtest.Unship(b, backlogged)

@@ -63,7 +63,7 @@ func Backlog(t testing.TB, runs, events int, o sqlite.Options) *bench.Node {
 func Unship(t testing.TB, n *bench.Node) {
 	t.Helper()
 	Must(t, n.Store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "UPDATE branch SET shipped = 0, shipped_bytes = 0")
+		_, _, err := tx.Exec(ctx, "UPDATE branch SET shipped = fork_lsn, shipped_bytes = 0")
 		return err
 	}))
 }
@@ -100,15 +100,6 @@ func Compare(b *testing.B, rounds int, unit string, what, against func() float64
 	b.ReportMetric(ratios[rounds-1], "ratio-max")
 }
 
-// FreeAddr is an address of this machine that nobody listens on.
-func FreeAddr(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	Must(t, err)
-	defer l.Close()
-	return l.Addr().String()
-}
-
 // Mosquitto runs a broker in a process of its own, with more lines of configuration. Without one the benchmark is skipped, and
 // make bars says that its row was not measured.
 func Mosquitto(b *testing.B, more ...string) (url string) {
@@ -119,7 +110,7 @@ func Mosquitto(b *testing.B, more ...string) (url string) {
 			b.Skip("mosquitto is not installed")
 		}
 	}
-	addr, conf := FreeAddr(b), filepath.Join(b.TempDir(), "mosquitto.conf")
+	addr, conf := mqtttest.Port(b), filepath.Join(b.TempDir(), "mosquitto.conf")
 	host, port, _ := strings.Cut(addr, ":")
 	Must(b, os.WriteFile(conf, fmt.Appendf(nil, "listener %s %s\nallow_anonymous true\n%s\n", port, host, strings.Join(more, "\n")), 0o600))
 	Start(b, path, "-c", conf)
