@@ -318,9 +318,9 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 	seen = make(map[string]bool)
 	for part := range parts(raw) {
 		end := endOfString(part, 0) + 1
-		var key string
-		if err := json.Unmarshal(part[:end], &key); err != nil {
-			return nil, err // cannot be: part is valid JSON
+		key, kerr := unquote(part[:end])
+		if kerr != nil {
+			return nil, kerr // cannot be: part is valid JSON
 		}
 		at := join(path, key)
 		set, known := f[key]
@@ -367,12 +367,21 @@ func parts(raw json.RawMessage) iter.Seq[json.RawMessage] {
 
 // endOfString returns the place of the quote that closes the one at i.
 func endOfString(raw json.RawMessage, i int) int {
-	for i++; raw[i] != '"'; i++ {
-		if raw[i] == '\\' {
-			i++
+	for {
+		i += 1 + bytes.IndexByte(raw[i+1:], '"')
+		if backslashes := i - len(bytes.TrimRight(raw[:i], `\`)); backslashes%2 == 0 {
+			return i
 		}
 	}
-	return i
+}
+
+// unquote reads a valid JSON string. Most have no escapes.
+func unquote(raw []byte) (s string, err error) {
+	if bytes.IndexByte(raw, '\\') < 0 {
+		return string(raw[1 : len(raw)-1]), nil
+	}
+	err = json.Unmarshal(raw, &s)
+	return s, err
 }
 
 // decodeString refuses lone surrogates, which UTF-8 cannot hold: encoding/json would replace them in silence.
@@ -397,7 +406,7 @@ func decodeString(path string, raw json.RawMessage) (s string, err error) {
 		}
 		i += 6
 	}
-	if err := json.Unmarshal(raw, &s); err != nil {
+	if s, err = unquote(raw); err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	return s, nil

@@ -88,7 +88,7 @@ func (e *Exec) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 }
 
 func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
-	frame := appendFrame(nil, s)
+	frame := appendFrame(make([]byte, 0, len(s.State)+1024), s)
 	if len(frame)-1 > maxFrame {
 		return agent.Effects{}, fmt.Errorf("the request has %d bytes, more than %d", len(frame)-1, maxFrame)
 	}
