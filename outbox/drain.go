@@ -316,6 +316,9 @@ func (o *Outbox) take(ctx context.Context, c candidate, after *Cursor, limit int
 	} else if aligned > from.lsn {
 		hi = aligned // where the next turn finds its start by the index
 	}
+	if hi-from.lsn >= stride { // a trickle is not held up
+		o.GiveWay()
+	}
 	items, err := o.read(ctx, c, from, hi, budget, false)
 	if n := len(items); n > 0 {
 		after.branches[c.id] = position{items[n-1].LSN, items[n-1].Bytes}

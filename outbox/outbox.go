@@ -45,6 +45,9 @@ type Outbox struct {
 // New returns the outbox of node's database.
 func New(store *sqlite.Store, node string) *Outbox { return &Outbox{store: store, node: node} }
 
+// GiveWay is for a relay, every few records: a step of this process that comes now and then has the processor first.
+func (o *Outbox) GiveWay() { o.store.GiveWay() }
+
 // Head is the end of a branch: where the next record goes.
 type Head struct {
 	Branch   int64 // row id
@@ -148,7 +151,7 @@ type Shipped struct {
 // back. LSNs beyond exportable are accepted: a rewind may have come after the record was on its way. Returns ErrFenced,
 // with nothing changed, when fence is not the newest, and ErrNotNow when the database takes nothing.
 func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error {
-	err := o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err := o.store.WriteBulk(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		var seq int64
 		if err := tx.Get(ctx, lastShipment, nil, &seq); err != nil {
 			return fmt.Errorf("read number of the last shipment: %w", err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -346,7 +345,7 @@ func (s *session) send(ctx context.Context, batch drained) (sent int, err error)
 		it, topic, payload := &batch.items[i], batch.wire[i].topic, batch.wire[i].payload
 		size := int64(len(payload) + len(topic))
 		if i%16 == 15 {
-			runtime.Gosched() // paho and this loop hand the processor to each other, and steps would wait for it
+			s.r.box.GiveWay() // paho and this loop hand the processor to each other, and steps would wait for it
 		}
 		s.r.c.published.set()
 		if !s.waitForRoom(ctx, size) {

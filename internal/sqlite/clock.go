@@ -74,15 +74,23 @@ const (
 // system was built.
 func PlausibleClock(t time.Time) bool { return t.UnixMicro() >= 1735689600000000 } // as passed has it
 
+// stamped is the times of a transaction, in microseconds.
+type stamped struct{ recorded, steady, up int64 }
+
+// at is recordedNow and steadyNow within one boot.
+func (t stamped) at(wall, up int64) stamped {
+	since := max(0, up-t.up)
+	return stamped{max(wall, t.recorded+since), t.steady + since, up}
+}
+
 // clock goes on from the times of the last transaction that this process knows of.
 type clock struct {
 	Clocks
 	found int64 // steady time of the last transaction before this process
 
-	mu               sync.Mutex
-	recorded, steady int64 // of that transaction
-	up               int64 // then
-	offset           int64 // of the wall clock from steady time
+	mu     sync.Mutex
+	last   stamped
+	offset int64 // of the wall clock from steady time
 }
 
 // open takes over from the last transaction in meta.
@@ -94,14 +102,14 @@ func (c *clock) open(ctx context.Context, from interface {
 	if err := from.QueryRowContext(ctx, readTimes, c.Boot, wall, up).Scan(&recorded, &steady, &c.found); err != nil {
 		return err
 	}
-	c.saw(recorded, steady, up)
+	c.saw(stamped{recorded, steady, up})
 	return nil
 }
 
-func (c *clock) saw(recorded, steady, up int64) {
+func (c *clock) saw(t stamped) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.recorded, c.steady, c.up = recorded, steady, up
+	c.last = t
 }
 
 // now is what a transaction begun now would have.
@@ -109,8 +117,8 @@ func (c *clock) now() (recorded, steady, wall int64) {
 	wall, up := c.read()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	since := max(0, up-c.up)
-	return max(wall, c.recorded+since), c.steady + since, wall
+	t := c.last.at(wall, up)
+	return t.recorded, t.steady, wall
 }
 
 // wallAt keeps to an offset from which the clocks do not depart: what is told again and again should not tremble.

@@ -131,6 +131,7 @@ type Store struct {
 	clock  *clock
 	writer *writer // nil when read-only
 	wal    walLook
+	way    way
 	disk   func(dir string) (left, size float64, err error)
 }
 

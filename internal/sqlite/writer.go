@@ -186,6 +186,18 @@ type Unit func(ctx context.Context, tx *Tx) error
 // COMMIT that holds it was fsynced; the unit's own error if it refused. With any error but ErrUnknown nothing was changed.
 // ctx bounds the wait for a place, not the commit.
 func (s *Store) Write(ctx context.Context, unit Unit) error {
+	s.way.enter()
+	defer s.way.leave()
+	return s.write(ctx, unit)
+}
+
+// WriteBulk is Write for who calls GiveWay: as durable, but it gives way and is given none.
+func (s *Store) WriteBulk(ctx context.Context, unit Unit) error {
+	s.GiveWay()
+	return s.write(ctx, unit)
+}
+
+func (s *Store) write(ctx context.Context, unit Unit) error {
 	if s.writer == nil {
 		return fmt.Errorf("write %s: opened for reading", s.path)
 	}
@@ -221,6 +233,8 @@ type writer struct {
 	failed error // of the last close; read after ended
 
 	clock *clock
+	seq   int64   // of its last transaction, committed or not
+	last  stamped // of the same
 	link
 	places   int           // that the group in hand has left
 	trimAt   time.Time     // not before
@@ -626,21 +640,34 @@ func (w *writer) stamp(more int64) (seq int64, err error) {
 	ctx := context.Background()
 	w.tx.before = nil
 	defer func() { w.tx.before = w.o.BeforeStatement }()
-	var last string
 	wall, up := w.clock.read()
-	err = w.tx.Get(ctx, "SELECT writer, commit_seq, "+recordedNow+" AS recorded, "+steadyNow+" AS steady FROM meta WHERE id = 1",
-		[]any{w.clock.Boot, wall, up}, &last, &seq, &w.tx.NowUS, &w.tx.SteadyUS)
-	if err == nil && last != w.id {
-		_, _, err = w.tx.Exec(ctx, "INSERT OR REPLACE INTO writer (id, commit_seq, at_us) SELECT writer, commit_seq, clock_us FROM meta WHERE id = 1 AND writer <> ''")
+	// Mostly the last transaction was this writer's own, and nothing need be read.
+	now := w.last.at(wall, up)
+	set := func(read bool) (bool, error) {
+		n, _, err := w.tx.Exec(ctx, `UPDATE meta SET writer = ?, commit_seq = ?, boot = ?, up_us = ?, wall_us = ?, clock_us = ?, steady_us = ?,
+			skip_us = skip_us + max(0, ? - steady_us - 86400000000) WHERE id = 1 AND (? OR writer = ? AND commit_seq = ? AND clock_us = ?)`,
+			w.id, w.seq+more, w.clock.Boot, up, wall, now.recorded, now.steady, now.steady, read, w.id, w.seq, w.last.recorded)
+		return n == 1, err
+	}
+	own, err := set(false)
+	if err == nil && !own {
+		err = w.tx.Get(ctx, "SELECT commit_seq, "+recordedNow+", "+steadyNow+" FROM meta WHERE id = 1", []any{w.clock.Boot, wall, up},
+			&w.seq, &now.recorded, &now.steady)
+		if err == nil {
+			_, _, err = w.tx.Exec(ctx, `INSERT OR REPLACE INTO writer (id, commit_seq, at_us)
+				SELECT writer, commit_seq, clock_us FROM meta WHERE id = 1 AND writer <> '' AND writer <> ?`, w.id)
+		}
+		if err == nil {
+			_, err = set(true)
+		}
 	}
 	if err != nil {
 		return 0, err
 	}
-	w.clock.saw(w.tx.NowUS, w.tx.SteadyUS, up)
-	w.tx.WallUS = wall
-	_, _, err = w.tx.Exec(ctx, `UPDATE meta SET writer = ?, commit_seq = ?, boot = ?, up_us = ?, wall_us = ?, clock_us = ?, steady_us = ?,
-		skip_us = skip_us + max(0, ? - steady_us - 86400000000) WHERE id = 1`, w.id, seq+more, w.clock.Boot, up, wall, w.tx.NowUS, w.tx.SteadyUS, w.tx.SteadyUS)
-	return seq + more, err
+	w.seq, w.last = w.seq+more, now
+	w.clock.saw(now)
+	w.tx.NowUS, w.tx.SteadyUS, w.tx.WallUS = now.recorded, now.steady, wall
+	return w.seq, nil
 }
 
 // finish is the COMMIT.

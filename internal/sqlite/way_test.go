@@ -1,0 +1,51 @@
+package sqlite
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestBulkGivesWayAndIsNotStarved(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name               string
+		write              func(*Store, context.Context, Unit) error
+		quiet, takes, want time.Duration
+	}{
+		{"to a write now and then", (*Store).Write, time.Second, 2 * ms, 2*ms + hop},
+		{"not for long to one that hangs", (*Store).Write, time.Second, time.Minute, longestWay},
+		{"no longer than it was quiet", (*Store).Write, 6 * ms, time.Minute, 6 * ms},
+		{"not to one after the other", (*Store).Write, ms, 2 * ms, 0},
+		{"not to itself", (*Store).WriteBulk, time.Second, 2 * ms, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				path := newPath(t)
+				s, err := Open(t.Context(), path, kinds(path)["node"], Options{Create: true})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer s.Close()
+				taking := func(d time.Duration) Unit {
+					return func(context.Context, *Tx) error { <-time.After(d); return nil }
+				}
+				if err := s.Write(t.Context(), taking(time.Second)); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(c.quiet)
+				var writer sync.WaitGroup
+				writer.Go(func() { err = c.write(s, t.Context(), taking(c.takes)) })
+				synctest.Wait()
+				begin := time.Now()
+				s.GiveWay()
+				got := time.Since(begin)
+				if writer.Wait(); got != c.want || err != nil {
+					t.Errorf("gave way for %s, want %s; the write: %v", got, c.want, err)
+				}
+			})
+		})
+	}
+}
