@@ -24,6 +24,13 @@ func BenchmarkBarGrowth(b *testing.B) {
 	groups := sqlite.Options{MaxGroup: 32}
 	large := benchtest.Backlog(b, runs, 5_000_000, groups)
 	b.Run("drain", func(b *testing.B) {
+		// The same records each round, so that both are in the kernel's cache; else this would compare the disk with memory.
+		again := func(n *bench.Node) func() float64 {
+			return func() float64 { benchtest.Unship(b, n); return drainCost(b, n, few) }
+		}
+		benchtest.Compare(b, 15, "µs/record", again(large), again(benchtest.Backlog(b, runs, few, groups)))
+	})
+	b.Run("unread", func(b *testing.B) { // other records each round, from wherever the kernel has left them
 		small := benchtest.Backlog(b, runs, few, groups)
 		benchtest.Compare(b, 9, "µs/record", func() float64 { return drainCost(b, large, few) },
 			func() float64 { benchtest.Unship(b, small); return drainCost(b, small, few) })

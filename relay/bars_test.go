@@ -49,7 +49,7 @@ func BenchmarkBarRelay(b *testing.B) {
 		const runs, long = 64, 2 * time.Second
 		half, least := benchtest.StepRate(b, n, bench.Step, runs, 32768)/2, 1.
 		steps := int(half * long.Seconds())
-		benchtest.Compare(b, 5, "records/s", func() float64 {
+		benchtest.Compare(b, 11, "records/s", func() float64 {
 			benchtest.Must(b, n.Feed(b.Context(), runs, steps))
 			ended := make(chan error, 1)
 			go func() {
@@ -75,15 +75,16 @@ func paced(rate float64) agent.Func {
 	}
 }
 
-// BenchmarkBarLatency is the 99th percentile of the time from sending an input to the commit of its step, 500 times a second,
+// BenchmarkBarLatency is the 99th percentile of the time from sending an input to the commit of its step, 500 or 100 times a second,
 // beside a relay in trouble or at full speed, and beside one that has nothing but these steps' records to ship.
 func BenchmarkBarLatency(b *testing.B) {
+	const often = 2 * time.Millisecond
 	const long, pending = 4 * time.Second, 1_000_000 // in that time a hanging broker is given up, and tried again
 	broker := benchtest.Mosquitto(b)
-	p99 := func(b *testing.B, n *bench.Node, broker string) (ms float64) {
+	p99 := func(b *testing.B, n *bench.Node, broker string, every time.Duration) (ms float64) {
 		r := benchRelay(n, broker)
 		benchtest.Must(b, bench.Beside(b.Context(), r.Run, func(ctx context.Context) error {
-			took, err := n.Pace(ctx, 2*time.Millisecond, long, r.Notify)
+			took, err := n.Pace(ctx, every, long, r.Notify)
 			if err == nil {
 				ms = took[len(took)*99/100].Seconds() * 1e3
 			}
@@ -94,18 +95,21 @@ func BenchmarkBarLatency(b *testing.B) {
 	hanging := mqtttest.NewFake(b)
 	hanging.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
 	idle, backlogged := benchtest.Node(b, sqlite.Options{}), benchtest.Backlog(b, 1000, pending, sqlite.Options{})
-	for _, c := range [][2]string{{"down", mqtttest.Port(b)}, {"hanging", hanging.URL()}, {"draining", broker}} {
-		b.Run(c[0], func(b *testing.B) {
+	for _, c := range []struct {
+		name, broker string
+		every        time.Duration
+	}{{"down", mqtttest.Port(b), often}, {"hanging", hanging.URL(), often}, {"draining", broker, often}, {"seldom", broker, 5 * often}} {
+		b.Run(c.name, func(b *testing.B) {
 			benchtest.Compare(b, 5, "p99-ms", func() float64 {
 				benchtest.Unship(b, backlogged)
-				ms := p99(b, backlogged, c[1])
+				ms := p99(b, backlogged, c.broker, c.every)
 				shipped, err := backlogged.Shipped(b.Context())
-				if err != nil || shipped >= pending || (shipped > 0) != (c[1] == broker) {
-					b.Fatalf("%d records were shipped, so it was not %s all the time: %v", shipped, c[0], err)
+				if err != nil || shipped >= pending || (shipped > 0) != (c.broker == broker) {
+					b.Fatalf("%d records were shipped, so the relay was not as meant all the time: %v", shipped, err)
 				}
 				b.ReportMetric(float64(shipped)/long.Seconds(), "records/s")
 				return ms
-			}, func() float64 { return p99(b, idle, broker) })
+			}, func() float64 { return p99(b, idle, broker, c.every) })
 		})
 	}
 }
