@@ -16,7 +16,7 @@ import (
 // The last mile. A broker's PUBACK says nothing of a consumer: it may drop what waits for one, and forget it. So a fold looks for
 // what is missing, and has its node send it again:
 //
-//	every minute, and at once of a new tenant,
+//	every minute, at once of a new tenant, and after a repair,
 //	for each part of each tenant                    "what was shipped after my cursors?"   ─▶ nodes
 //	                          nodes, if there is any  ─▶ heads: how far each branch was shipped
 //	an event that names one that is not here,
@@ -84,10 +84,11 @@ type eventKey struct{ branch, lsn int64 }
 
 // asker asks on one connection.
 type asker struct {
-	s     *Subscriber
-	conn  *mqtt.Subscriber
-	asked map[eventKey]*asked
-	round int
+	s      *Subscriber
+	conn   *mqtt.Subscriber
+	asked  map[eventKey]*asked
+	round  int
+	mended bool // something came that was asked for, since the last question for heads
 
 	tenants []string // that were asked about last
 }
@@ -113,8 +114,9 @@ func (s *Subscriber) ask(ctx context.Context, conn *mqtt.Subscriber) {
 			return
 		}
 		err := a.askRanges(ctx)
-		if err == nil && (time.Since(heads) >= s.o.AskEvery || a.strangers()) {
-			heads = time.Now()
+		// A broker that has left gaps has likely dropped the ends of runs too. TestGapHasTheFoldAskForLostEnds.
+		if err == nil && (time.Since(heads) >= s.o.AskEvery || a.strangers() || a.mended && len(a.asked) == 0) {
+			heads, a.mended = time.Now(), false
 			err = a.askHeads(ctx)
 		}
 		if err != nil && ctx.Err() == nil && conn.Err() == nil && quiet.allow(time.Now()) {
@@ -227,6 +229,7 @@ func (a *asker) askRanges(ctx context.Context) error {
 	for key, at := range a.asked {
 		if at.round != a.round { // it came
 			delete(a.asked, key)
+			a.mended = a.mended || at.times > 0
 		}
 	}
 	return questions.end()

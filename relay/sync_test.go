@@ -242,6 +242,25 @@ func TestNewFoldAsksAtOnce(t *testing.T) {
 	m.agree(c, keys)
 }
 
+// A broker whose queue overflows drops the middle of some runs and the end of others. The ends do not wait for the next round.
+func TestGapHasTheFoldAskForLostEnds(t *testing.T) {
+	m, c, keys := newMile(t), newFold(t), someRuns(1, 1)
+	m.feed(keys, 4, "go")
+	m.await(keys, "idle")
+	var repairing atomic.Bool
+	m.lose(func(p mqtttest.Packet) bool {
+		repairing.CompareAndSwap(false, isResend(p))
+		first := strings.Contains(p.Topic(), "/heads/") && !repairing.Load() // as if that round had been before the loss
+		return first || isEvent(p) && (bytes.Contains(p.Payload(), []byte(`"n": 2,`)) || bytes.Contains(p.Payload(), []byte(`"n": 4,`)))
+	})
+	m.consume(c, m.broker, 90*time.Second) // longer than agree waits
+	m.ship()
+	m.agree(c, keys)
+	if !repairing.Load() {
+		t.Error("nothing was sent again: that proves nothing")
+	}
+}
+
 // What the node has removed is one hole, also when it is all of a run; what is left comes.
 func TestRemovedEventsAreAHole(t *testing.T) {
 	m, c := newMile(t), newFold(t)
