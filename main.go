@@ -112,6 +112,7 @@ var endings = []struct {
 	{syscall.EADDRINUSE, exitConflict, "is another postrider dev running? --mqtt 127.0.0.1:0 takes a free port"},
 	{syscall.EADDRNOTAVAIL, exitUsage, "an address to listen on is one of this machine's, such as 127.0.0.1:0"},
 	{mqtt.ErrUnreachable, exitUnreachable, "does the broker run at this address?"},
+	{mqtt.ErrTimeout, exitUnreachable, "does the broker hang, or is something else at this address?"},
 	{sqlite.ErrBusy, exitTryLater, "try again"},
 	{executor.ErrRefused, exitTryLater, "it is again once there is room; --min-free-disk, --max-wal and --max-backlog of the node set the limits"},
 	{sqlite.ErrFull, exitTryLater, "make room, and try again"},

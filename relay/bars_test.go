@@ -75,22 +75,22 @@ func paced(rate float64) agent.Func {
 	}
 }
 
-// BenchmarkBarLatency is the 99th percentile of the time from sending an input to the commit of its step, 500 or 100 times a second,
+// BenchmarkBarLatency is the 99th percentile of the time from sending an input to the commit of its step, up to 500 or 100 times a second,
 // beside a relay in trouble or at full speed, and beside one that has nothing but these steps' records to ship.
 func BenchmarkBarLatency(b *testing.B) {
 	const often = 2 * time.Millisecond
 	const long, pending = 4 * time.Second, 1_000_000 // in that time a hanging broker is given up, and tried again
 	broker := benchtest.Mosquitto(b)
-	p99 := func(b *testing.B, n *bench.Node, broker string, every time.Duration) (ms float64) {
+	p99 := func(b *testing.B, n *bench.Node, broker string, every time.Duration) (ms float64, sent int) {
 		r := benchRelay(n, broker)
 		benchtest.Must(b, bench.Beside(b.Context(), r.Run, func(ctx context.Context) error {
 			took, err := n.Pace(ctx, every, long, r.Notify)
 			if err == nil {
-				ms = took[len(took)*99/100].Seconds() * 1e3
+				ms, sent = took[len(took)*99/100].Seconds()*1e3, len(took)
 			}
 			return err
 		}))
-		return ms
+		return ms, sent
 	}
 	hanging := mqtttest.NewFake(b)
 	hanging.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
@@ -102,14 +102,15 @@ func BenchmarkBarLatency(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			benchtest.Compare(b, 5, "p99-ms", func() float64 {
 				benchtest.Unship(b, backlogged)
-				ms := p99(b, backlogged, c.broker, c.every)
+				ms, sent := p99(b, backlogged, c.broker, c.every)
 				shipped, err := backlogged.Shipped(b.Context())
 				if err != nil || shipped >= pending || (shipped > 0) != (c.broker == broker) {
 					b.Fatalf("%d records were shipped, so the relay was not as meant all the time: %v", shipped, err)
 				}
 				b.ReportMetric(float64(shipped)/long.Seconds(), "records/s")
+				b.ReportMetric(float64(sent)/long.Seconds(), "inputs/s") // each waits for the step before, so a stall is one sample
 				return ms
-			}, func() float64 { return p99(b, idle, broker, c.every) })
+			}, func() float64 { ms, _ := p99(b, idle, broker, c.every); return ms })
 		})
 	}
 }

@@ -26,6 +26,7 @@ speed && /^\|/ {
 		u = unit[name]
 		measured = of == "ratio" ? sprintf("%.3f (%.2f to %.2f; %s : %s %s)", v, value[name, "ratio-min"], value[name, "ratio-max"],
 			value[name, u], value[name, "against-" u], u) : sprintf("%.1f %s", v, of)
+		if ((name, "inputs/s") in value) measured = measured sprintf(" at %d inputs/s, %d records/s", value[name, "inputs/s"], value[name, "records/s"])
 		verdict = (bar[1] == "≥" ? v >= bar[2] + 0 : v <= bar[2] + 0) ? "met" : "**not met**"
 		if ((name, "pace-kept") in value && value[name, "pace-kept"] < 0.95) verdict = "**not met**, and the steps fell behind"
 	} else {

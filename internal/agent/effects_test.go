@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -289,5 +290,14 @@ func TestNullListIsEmpty(t *testing.T) {
 	e, err := DecodeEffects([]byte(`{"events": null, "commands": null, "messages": null, "cancel": null}`))
 	if err != nil || len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Cancel) != 0 {
 		t.Errorf("%+v, %v", e, err)
+	}
+}
+
+func TestStringsEndBehindAnyNumberOfBackslashes(t *testing.T) {
+	for n := range 8 {
+		state := strconv.Quote(strings.Repeat(`\`, n) + `",` + strings.Repeat(`\`, n))
+		if e, err := DecodeEffects([]byte(`{"state":` + state + `,"next":"done"}`)); err != nil || string(e.State) != state || e.Next != Done {
+			t.Errorf("%s: %+v, %v", state, e, err)
+		}
 	}
 }

@@ -195,7 +195,7 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 			return missing, err
 		})
 		if err != nil {
-			return fmt.Errorf("%d of %d events did not come through the broker, below %s: %w", missing, events, o.Topics.Root, err)
+			return fmt.Errorf("%d of %d events did not come through the broker (may this user publish and subscribe below %s?): %w", missing, events, o.Topics.Root, err)
 		}
 		return nil
 	}

@@ -195,7 +195,7 @@ func (n *Node) Drain(ctx context.Context, r *relay.Relay, long time.Duration) (r
 			return before + 1 - after, err
 		})
 		if errors.Is(err, errStill) {
-			err = fmt.Errorf("the broker acknowledges no record (may this user publish below the topic root?): %w", err)
+			err = fmt.Errorf("the broker acknowledges no record (the log says why): %w", err)
 		}
 		return err
 	})

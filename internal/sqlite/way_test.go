@@ -49,3 +49,19 @@ func TestBulkGivesWayAndIsNotStarved(t *testing.T) {
 		})
 	}
 }
+
+func TestWritesThatNeverPauseGetNoNewWay(t *testing.T) {
+	for _, overlapping := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var w way
+			for begin := time.Now(); time.Since(begin) < 3*longestWay; <-time.After(hop / 2) {
+				if w.enter(); !overlapping {
+					w.leave()
+				}
+				if taken := w.taken() > 0; taken != (time.Since(begin) < longestWay) {
+					t.Fatalf("overlapping %t, after %s: taken is %t", overlapping, time.Since(begin), taken)
+				}
+			}
+		})
+	}
+}
