@@ -4,6 +4,9 @@ GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 BINARY = postrider
 NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later ones need Go 1.27
 
+# Tests wait a lot: three packages at once, the longest first.
+PACKAGES = -p 3 ./relay ./executor ./...
+
 .PHONY: all build test race vet lint bench bars test-faults test-nats ci
 
 all: build test
@@ -12,10 +15,10 @@ build: # one static binary, stripped; HTTP/2 would need TLS, which its listener 
 	CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
 
 test:
-	go test ./...
+	go test $(PACKAGES)
 
 race: # the race detector needs a C compiler and its headers; it leaves SQLite alone, which would be 20 times slower
-	CGO_ENABLED=1 go test -race -gcflags=modernc.org/sqlite/lib=-race=false -shuffle=on -timeout 15m ./...
+	CGO_ENABLED=1 go test -race -gcflags=modernc.org/sqlite/lib=-race=false -shuffle=on -timeout 15m $(PACKAGES)
 
 vet: # the last one is all that is done for macOS
 	go vet ./...
