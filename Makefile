@@ -4,8 +4,8 @@ GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 BINARY = postrider
 NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later ones need Go 1.27
 
-# Tests wait a lot: three packages at once, the longest first.
-PACKAGES = -p 3 ./relay ./executor ./...
+# The longest first, so that none is left to run alone.
+PACKAGES = ./relay ./executor ./...
 
 .PHONY: all build test race vet lint bench bars test-faults test-nats ci
 
