@@ -443,17 +443,18 @@ func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
 
 // A store that refuses a step for a while delays it and no more.
 func TestStepIsTakenAgainWhenTheStoreRefusedIt(t *testing.T) {
-	var faults atomic.Int64
-	n := newNode(t, one(scripted), quick)
+	var asked atomic.Int64 // not statements are counted: one that fails in a group runs again
+	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		asked.Add(1)
+		return scripted(ctx, s)
+	}), quick)
 	n.before = func(q string) error {
-		if strings.HasPrefix(q, "INSERT INTO checkpoint") && strings.Contains(q, "codec") && faults.Load() > 0 {
-			faults.Add(-1)
+		if strings.HasPrefix(q, "INSERT INTO checkpoint") && strings.Contains(q, "codec") && (asked.Load() == 1 || asked.Load() == 2) {
 			return errors.New("disk is full")
 		}
 		return nil
 	}
 	n.send("a", "r", "x", `{"events": [{"type": "e"}]}`)
-	faults.Store(2)
 	n.start(t)
 	eventually(t, "the step", func() bool { return n.show("r").Status == "idle" })
 	n.mustBe("r", "idle", "1")
