@@ -13,7 +13,7 @@ const (
 )
 
 // way is the right of way of writes over work in bulk. Go knows no priorities: beside a relay that fills all processors, the
-// three commits from an input to its step take four times as long.
+// three commits from an input to its step take twice as long, and at p99 four times.
 //
 // Writes have it after a quiet time, and for no longer than that was. So bulk keeps about half of the time at the least, and loses
 // nothing to writes that never pause, or hang.
