@@ -319,6 +319,7 @@ var arrows = map[string][]string{
 	"internal/devbroker": {},
 	"internal/mqtttest":  {},
 	"internal/secret":    {},
+	"internal/compat":    {},
 	"internal/httpapi":   {"executor", "internal/record", "internal/secret", "internal/sqlite"},
 }
 

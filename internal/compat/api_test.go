@@ -1,0 +1,183 @@
+package compat
+
+import (
+	"flag"
+	"fmt"
+	"go/importer"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var pin = flag.String("pin", "", "rewrite the files in testdata/compat from the release checked out in this `directory`")
+
+// releasedPackages are the packages that other modules could import at the release.
+var releasedPackages = []string{"postrider/executor", "postrider/fold", "postrider/outbox", "postrider/relay"}
+
+func TestGoAPI(t *testing.T) {
+	t.Parallel()
+	const file = "../../testdata/compat/api.txt"
+	if *pin != "" {
+		if err := os.WriteFile(file, []byte(strings.Join(exportedAPI(t, *pin), "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	released, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	current := exportedAPI(t, "../..")
+	for line := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
+		if _, ok := slices.BinarySearch(current, line); !ok {
+			t.Errorf("removed or changed: %s", line)
+		}
+	}
+}
+
+// exportedAPI compiles the module in dir and describes each export in one sorted line. Internal types that appear in an
+// exported signature are included: another module cannot name them, but it can use their fields and methods.
+func exportedAPI(t *testing.T, dir string) []string {
+	t.Helper()
+	packages := compile(t, dir)
+	a := api{names: map[string]string{}, seen: map[*types.Named]bool{}}
+	var exports []types.Object
+	for _, p := range packages {
+		for _, name := range p.Scope().Names() {
+			if o := p.Scope().Lookup(name); o.Exported() {
+				exports = append(exports, o)
+				if _, isType := o.(*types.TypeName); isType {
+					a.names[typeString(types.Unalias(o.Type()))] = p.Name() + "." + name
+				}
+			}
+		}
+	}
+	for _, o := range exports {
+		name := o.Pkg().Name() + "." + o.Name()
+		switch o := o.(type) {
+		case *types.Const:
+			a.add("const %s %s = %s", name, a.describe(o.Type()), o.Val().ExactString())
+		case *types.Var:
+			a.add("var %s %s", name, a.describe(o.Type()))
+		case *types.Func:
+			a.add("func %s %s", name, a.describe(o.Type()))
+		case *types.TypeName:
+			a.add("type %s", name)
+			a.describe(o.Type())
+		}
+	}
+	slices.Sort(a.lines)
+	return a.lines
+}
+
+// compile returns the compiler's type information for releasedPackages.
+func compile(t *testing.T, dir string) (packages []*types.Package) {
+	t.Helper()
+	list := exec.CommandContext(t.Context(), "go", append([]string{"list", "-export", "-f", "{{.Export}}"}, releasedPackages...)...)
+	list.Dir, list.Stderr = dir, t.Output()
+	out, err := list.Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	files := strings.Split(string(out), "\n")
+	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
+		return os.Open(files[slices.Index(releasedPackages, path)])
+	})
+	for _, path := range releasedPackages {
+		p, err := from.Import(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		packages = append(packages, p)
+	}
+	return packages
+}
+
+// api collects the lines of exportedAPI.
+type api struct {
+	names map[string]string // declared name → exported name; they differ when a type moved and left an alias behind
+	seen  map[*types.Named]bool
+	lines []string
+}
+
+func (a *api) add(format string, args ...any) {
+	a.lines = append(a.lines, strings.TrimSpace(fmt.Sprintf(format, args...)))
+}
+
+func typeString(t types.Type) string { return types.TypeString(t, (*types.Package).Name) }
+
+// describe formats a type without parameter names, and adds lines for this module's named types in it.
+func (a *api) describe(t types.Type) string {
+	switch t := types.Unalias(t).(type) {
+	case *types.Named:
+		name := typeString(t)
+		if exported, ok := a.names[name]; ok {
+			name = exported
+		}
+		if p := t.Obj().Pkg(); p != nil && strings.HasPrefix(p.Path(), "postrider/") && !a.seen[t] {
+			a.seen[t] = true
+			a.addMembers(name, t)
+		}
+		return name
+	case *types.Pointer:
+		return "*" + a.describe(t.Elem())
+	case *types.Slice:
+		return "[]" + a.describe(t.Elem())
+	case *types.Map:
+		return "map[" + a.describe(t.Key()) + "]" + a.describe(t.Elem())
+	case *types.Chan:
+		return map[types.ChanDir]string{types.SendRecv: "chan ", types.SendOnly: "chan<- ", types.RecvOnly: "<-chan "}[t.Dir()] + a.describe(t.Elem())
+	case *types.Signature:
+		params := a.describeAll(t.Params())
+		if t.Variadic() {
+			params += "..."
+		}
+		return "func(" + params + ") (" + a.describeAll(t.Results()) + ")"
+	case *types.Interface: // one line, because adding a method breaks implementations
+		var methods []string
+		for m := range t.Methods() {
+			methods = append(methods, m.Name()+" "+a.describe(m.Type()))
+		}
+		return "interface{" + strings.Join(methods, "; ") + "}"
+	default:
+		return typeString(t)
+	}
+}
+
+func (a *api) describeAll(tuple *types.Tuple) string {
+	var list []string
+	for v := range tuple.Variables() {
+		list = append(list, a.describe(v.Type()))
+	}
+	return strings.Join(list, ", ")
+}
+
+func (a *api) addMembers(name string, t *types.Named) {
+	if s, ok := t.Underlying().(*types.Struct); ok {
+		for i := range s.NumFields() {
+			if f := s.Field(i); f.Exported() {
+				kind := map[bool]string{false: "field", true: "embedded"}[f.Embedded()]
+				a.add("%s %s.%s %s %s", kind, name, f.Name(), a.describe(f.Type()), s.Tag(i))
+			}
+		}
+		if types.Comparable(t) {
+			a.add("comparable %s", name)
+		}
+	} else {
+		a.add("underlying %s %s", name, a.describe(t.Underlying()))
+	}
+	onValue := types.NewMethodSet(t)
+	for m := range types.NewMethodSet(types.NewPointer(t)).Methods() {
+		if f := m.Obj(); f.Exported() {
+			receiver := name
+			if onValue.Lookup(f.Pkg(), f.Name()) == nil {
+				receiver = "*" + name
+			}
+			a.add("method (%s).%s %s", receiver, f.Name(), a.describe(f.Type()))
+		}
+	}
+}
