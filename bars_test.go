@@ -98,7 +98,7 @@ func BenchmarkBarProgram(b *testing.B) {
 		b.ReportMetric(peak(b, p), "MiB")
 	})
 	b.Run("draining", func(b *testing.B) {
-		store, err := sqlite.Open(b.Context(), full, sqlite.NodeSchema(schema, "", full), sqlite.Options{})
+		store, err := sqlite.Open(b.Context(), full, sqlite.NodeSchema("", full), sqlite.Options{})
 		benchtest.Must(b, err)
 		defer store.Close()
 		n := &bench.Node{Store: store}

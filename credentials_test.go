@@ -54,7 +54,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	reach.CertFile, reach.KeyFile = ca.Issue("old", from, to)
 
 	var log lockedBuffer
-	p := process{&cli.App{Schema: schema, Stdout: io.Discard, Stderr: io.Discard, Log: slog.New(slog.NewTextHandler(&log, nil))}}
+	p := process{&cli.App{Stdout: io.Discard, Stderr: io.Discard, Log: slog.New(slog.NewTextHandler(&log, nil))}}
 	topics := record.Topics{Root: record.DefaultRoot}
 	inlets := record.Inlets{Topics: topics, Node: "n1"}
 	if err := inlets.Check(); err != nil {

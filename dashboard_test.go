@@ -65,7 +65,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 	dir := t.TempDir()
 	node := &registry{prometheus.NewRegistry(), map[string]*metric{}}
 	path := filepath.Join(dir, "n.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(schema, "n", path), sqlite.Options{Create: true, Metrics: node})
+	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n", path), sqlite.Options{Create: true, Metrics: node})
 	if err != nil {
 		t.Fatal(err)
 	}

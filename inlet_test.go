@@ -17,7 +17,7 @@ import (
 // node does not know its own agents yet.
 func TestInletWakesTheExecutor(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(schema, "n1", path), sqlite.Options{Create: true})
+	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,14 +37,11 @@ import (
 	"postrider/relay"
 )
 
-//go:embed schema.sql
-var schema string
-
 func main() { os.Exit(postrider()) }
 
 // postrider runs the command that the arguments name and returns the exit code.
 func postrider() int {
-	app := &cli.App{Schema: schema, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	app := &cli.App{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
 	p := process{app}
 	root := app.Root(
 		app.Demo(untilSignal(p.demo)),
@@ -354,12 +350,12 @@ func (p process) serve(ctx context.Context, n cli.Node) (err error) {
 // demo shows what all of this is for. When nobody reads on, it is told so by an error, and can clean up.
 func (p process) demo(ctx context.Context, d cli.Demo) error {
 	signal.Ignore(syscall.SIGPIPE)
-	return demo.Run(ctx, demo.Options{Schema: schema, Out: p.app.Stdout, Self: self(), JSON: d.JSON, Plain: d.Plain, Keep: d.Keep, Log: p.app.Log})
+	return demo.Run(ctx, demo.Options{Out: p.app.Stdout, Self: self(), JSON: d.JSON, Plain: d.Plain, Keep: d.Keep, Log: p.app.Log})
 }
 
 // bench measures this machine.
 func (p process) bench(ctx context.Context, b cli.Bench) (err error) {
-	o := bench.Options{Schema: schema, Dir: b.Dir, For: b.For, Topics: b.Topics, Log: p.app.Log, Progress: b.Progress}
+	o := bench.Options{Dir: b.Dir, For: b.For, Topics: b.Topics, Log: p.app.Log, Progress: b.Progress}
 	if b.Broker.URL != "" {
 		if o.Broker, err = brokerOptions(b.Broker); err != nil {
 			return err
@@ -641,7 +637,7 @@ func warnOfDisk(db string, log *slog.Logger) {
 // openStore opens a node database. One that is missing is made for the node newName; "" makes none.
 func openStore(ctx context.Context, db, newName string, log *slog.Logger, metrics prometheus.Registerer) (*sqlite.Store, sqlite.Node, error) {
 	warnOfDisk(db, log)
-	store, err := sqlite.Open(ctx, db, sqlite.NodeSchema(schema, newName, db), sqlite.Options{Create: newName != "", Logger: log, Metrics: metrics})
+	store, err := sqlite.Open(ctx, db, sqlite.NodeSchema(newName, db), sqlite.Options{Create: newName != "", Logger: log, Metrics: metrics})
 	if err != nil {
 		return nil, sqlite.Node{}, err
 	}

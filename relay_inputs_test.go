@@ -25,7 +25,7 @@ import (
 // be a dead letter.
 func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(schema, "n1", path), sqlite.Options{Create: true})
+	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 	}
 	defer broker.Close()
 	var log lockedBuffer
-	p := process{&cli.App{Schema: schema, Stdout: io.Discard, Stderr: io.Discard, Log: slog.New(slog.NewTextHandler(&log, nil))}}
+	p := process{&cli.App{Stdout: io.Discard, Stderr: io.Discard, Log: slog.New(slog.NewTextHandler(&log, nil))}}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 2)
 	topics := record.Topics{Root: record.DefaultRoot}

@@ -233,7 +233,7 @@ func killedUnit(path string) {
 		panic(err)
 	}
 	armed, i := false, 0
-	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema(schemaText(), "n1", path), sqlite.Options{BeforeStatement: func(string) error {
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(string) error {
 		if i++; armed && i == at {
 			if err := syscall.Kill(os.Getpid(), syscall.SIGKILL); err != nil {
 				panic(err)

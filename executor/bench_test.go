@@ -12,7 +12,7 @@ import (
 
 func openBenchStore(b *testing.B, path string) *sqlite.Store {
 	b.Helper()
-	s, err := sqlite.Open(b.Context(), path, sqlite.NodeSchema(schemaText(), "n1", path), sqlite.Options{Create: true})
+	s, err := sqlite.Open(b.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -687,7 +687,7 @@ func childNode(path string) {
 		}
 		return agent.Effects{State: []byte(strconv.FormatInt(s.Number, 10)), Events: []agent.Event{{Type: "e"}}}, nil
 	})
-	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema(schemaText(), "n1", path), sqlite.Options{
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{
 		Clocks: sqlite.Clocks{Boot: os.Getenv("BOOT")},
 		BeforeStatement: func(string) error {
 			if statements.Add(1) == at {

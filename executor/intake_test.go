@@ -24,7 +24,7 @@ func limited(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 	left = &atomic.Int64{}
 	left.Store(512 * mib)
 	path := filepath.Join(t.TempDir(), "node.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(schemaText(), "n1", path), sqlite.Options{Create: true,
+	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true,
 		Disk: func(string) (float64, float64, error) { return float64(left.Load()), 1024 * mib, nil }})
 	if err != nil {
 		t.Fatal(err)

@@ -140,7 +140,7 @@ func (j *joint) crash(t *testing.T, between func() error) {
 func (j *joint) keep(t *testing.T) {
 	t.Helper()
 	j.saved++
-	if _, err := sqlite.Backup(t.Context(), schemaText(), j.path, fmt.Sprint(j.path, j.saved), nil); err != nil {
+	if _, err := sqlite.Backup(t.Context(), j.path, fmt.Sprint(j.path, j.saved), nil); err != nil {
 		t.Fatal(err)
 	}
 	j.backup = maps.Clone(j.decided)
@@ -150,7 +150,7 @@ func (j *joint) keep(t *testing.T) {
 func (j *joint) restore(t *testing.T) {
 	t.Helper()
 	j.crash(t, func() error {
-		_, err := sqlite.Restore(t.Context(), schemaText(), fmt.Sprint(j.path, j.saved), j.path, Renew, sqlite.RestoreOptions{})
+		_, err := sqlite.Restore(t.Context(), fmt.Sprint(j.path, j.saved), j.path, Renew, sqlite.RestoreOptions{})
 		return err
 	})
 	j.decided = maps.Clone(j.backup)

@@ -45,7 +45,7 @@ func killedNode(path string) {
 		panic(err)
 	}
 	armed, i := false, 0
-	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema(schemaText(), "n1", path), sqlite.Options{Create: true, BeforeStatement: func(query string) error {
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true, BeforeStatement: func(query string) error {
 		if !armed {
 			return nil
 		}

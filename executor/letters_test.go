@@ -17,7 +17,7 @@ var onLetters = map[string]func(context.Context, *sqlite.Store, Selection, strin
 // killedOperator is the child process of the test below: it dies between the change of its 500th letter and the audit line.
 func killedOperator(path, action string) {
 	lines := 0
-	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema(schemaText(), "n1", path), sqlite.Options{BeforeStatement: func(query string) error {
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(query string) error {
 		if strings.Contains(query, "INTO audit") {
 			if lines++; lines == 500 {
 				_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)

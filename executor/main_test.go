@@ -103,7 +103,7 @@ func openStore(t *testing.T, path string, before func(query string) error, clock
 	if time.Now().Year() == 2000 && o.Clocks.Uptime == nil { // in a bubble, whose time is not the machine's
 		o.Clocks.Uptime = func() time.Duration { return time.Since(time.Unix(0, 0)) }
 	}
-	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(schemaText(), "n1", path), o)
+	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,15 +131,6 @@ func (n *node) second(t *testing.T) *sqlite.Store {
 		}
 	})
 	return s
-}
-
-// schemaText is the root's schema.sql.
-func schemaText() string {
-	b, err := os.ReadFile(filepath.Join(moduleRoot(), "schema.sql"))
-	if err != nil {
-		panic(err)
-	}
-	return string(b)
 }
 
 // start runs the executor until stop, or until the test ends.

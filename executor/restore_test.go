@@ -20,7 +20,7 @@ func (n *node) save(to string) agent.Func {
 		case s.Input.Type == "fail":
 			return agent.Effects{}, &agent.Error{Code: agent.Terminal, Message: "told to"}
 		case s.Input.Type == "save":
-			if _, err := sqlite.Backup(ctx, schemaText(), n.path, to, nil); err != nil {
+			if _, err := sqlite.Backup(ctx, n.path, to, nil); err != nil {
 				n.t.Errorf("backup: %v", err)
 			}
 			return agent.Effects{State: []byte(`"saved"`)}, nil
@@ -35,7 +35,7 @@ func (n *node) restore(t *testing.T, from string, agents map[string]agent.Agent,
 	if err := n.store.Close(); err != nil {
 		t.Fatal(err)
 	}
-	out, err := sqlite.Restore(t.Context(), schemaText(), from, n.path, Renew, sqlite.RestoreOptions{})
+	out, err := sqlite.Restore(t.Context(), from, n.path, Renew, sqlite.RestoreOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ func BenchmarkBesideRetention(b *testing.B) {
 			for b.Loop() {
 				n := &node{t: b, path: b.TempDir() + "/node.db"}
 				m := &machine{}
-				store, err := sqlite.Open(b.Context(), n.path, sqlite.NodeSchema(schemaText(), "n1", n.path), sqlite.Options{Create: true, Clocks: m.clocks()})
+				store, err := sqlite.Open(b.Context(), n.path, sqlite.NodeSchema("n1", n.path), sqlite.Options{Create: true, Clocks: m.clocks()})
 				if err != nil {
 					b.Fatal(err)
 				}

@@ -119,7 +119,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 // Another process follows a node that works, while a third one rewinds.
 func TestTailFollowsARunningNode(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
-	reader, err := sqlite.Open(t.Context(), n.path, sqlite.NodeSchema(schemaText(), "", n.path), sqlite.Options{ReadOnly: true})
+	reader, err := sqlite.Open(t.Context(), n.path, sqlite.NodeSchema("", n.path), sqlite.Options{ReadOnly: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -49,7 +48,7 @@ func newBox(t *testing.T) *box {
 
 func openStore(t *testing.T, path string) *sqlite.Store {
 	t.Helper()
-	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(schemaText(t), "n1", path), sqlite.Options{Create: true})
+	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,25 +58,6 @@ func openStore(t *testing.T, path string) *sqlite.Store {
 		}
 	})
 	return s
-}
-
-// schemaText is the root's schema.sql.
-func schemaText(t *testing.T) string {
-	t.Helper()
-	dir, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for ; ; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			break
-		}
-	}
-	b, err := os.ReadFile(filepath.Join(dir, "schema.sql"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
 }
 
 func (b *box) write(unit sqlite.Unit) {

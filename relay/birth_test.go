@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,12 +19,8 @@ import (
 
 func newBirth(t *testing.T, broker string, known Copy) (b *Birth, log *bytes.Buffer) {
 	t.Helper()
-	text, err := os.ReadFile("../schema.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
 	path := filepath.Join(t.TempDir(), "node.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(string(text), "n1", path), sqlite.Options{Create: true})
+	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}

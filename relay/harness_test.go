@@ -49,7 +49,7 @@ func TestMain(m *testing.M) {
 
 func relayProcess(path, broker string) error {
 	ctx := context.Background()
-	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema("", nodeName, path), sqlite.Options{})
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(nodeName, path), sqlite.Options{})
 	if err != nil {
 		return err
 	}
@@ -114,19 +114,10 @@ func newNode(t *testing.T) *node {
 	return openNode(t, filepath.Join(t.TempDir(), "node.db"), map[string]agent.Agent{"worker": agent.Func(work), "mixed": agent.Func(mix)})
 }
 
-func schemaText(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile("../schema.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 func openNode(t *testing.T, path string, agents map[string]agent.Agent) *node {
 	t.Helper()
 	ctx := t.Context()
-	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(schemaText(t), nodeName, path), sqlite.Options{Create: true})
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(nodeName, path), sqlite.Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
 	var full atomic.Bool
 	var tries atomic.Int64
 	full.Store(true)
-	store, err := sqlite.Open(t.Context(), n.store.Path(), sqlite.NodeSchema(schemaText(t), nodeName, n.store.Path()), sqlite.Options{BeforeStatement: func(query string) error {
+	store, err := sqlite.Open(t.Context(), n.store.Path(), sqlite.NodeSchema(nodeName, n.store.Path()), sqlite.Options{BeforeStatement: func(query string) error {
 		if full.Load() && strings.HasPrefix(query, "UPDATE branch SET shipped") {
 			tries.Add(1)
 			return sqlite.ErrFull

@@ -344,7 +344,7 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 		}}
 	}, relay.Options{})
 	wait(t, arrived)
-	other, err := sqlite.Open(n.ctx, n.store.Path(), sqlite.NodeSchema("", nodeName, n.store.Path()), sqlite.Options{})
+	other, err := sqlite.Open(n.ctx, n.store.Path(), sqlite.NodeSchema(nodeName, n.store.Path()), sqlite.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -520,7 +520,7 @@ func lagMetricsRiseAndFall(t *testing.T) {
 // nothing, and does not block however often it is called.
 func TestNotifyDoesNothingButRing(t *testing.T) {
 	n := newNode(t)
-	closed, err := sqlite.Open(n.ctx, n.store.Path(), sqlite.NodeSchema("", nodeName, n.store.Path()), sqlite.Options{})
+	closed, err := sqlite.Open(n.ctx, n.store.Path(), sqlite.NodeSchema(nodeName, n.store.Path()), sqlite.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

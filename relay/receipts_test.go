@@ -32,7 +32,7 @@ type party struct {
 
 func openParty(t *testing.T, name, path, broker string, agents map[string]agent.Agent) *party {
 	t.Helper()
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(schemaText(t), name, path), sqlite.Options{Create: true})
+	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(name, path), sqlite.Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,14 +187,14 @@ func TestRestoredReceiverGetsTheCommandsAgain(t *testing.T) {
 	receipted(5)
 	hq.await(5, "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL")
 	backup := filepath.Join(dir, "backup")
-	if _, err := sqlite.Backup(t.Context(), schemaText(t), hq.store.Path(), backup, nil); err != nil {
+	if _, err := sqlite.Backup(t.Context(), hq.store.Path(), backup, nil); err != nil {
 		t.Fatal(err)
 	}
 	edge.order("billing", 7)
 	receipted(12)
 	hq.stop()
 	restored := filepath.Join(dir, "restored.db")
-	if _, err := sqlite.Restore(t.Context(), schemaText(t), backup, restored, executor.Renew, sqlite.RestoreOptions{}); err != nil {
+	if _, err := sqlite.Restore(t.Context(), backup, restored, executor.Renew, sqlite.RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	hq = openParty(t, "hq", restored, b.URL(), billing)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -88,12 +87,8 @@ type post struct {
 
 func newPost(t *testing.T) *post {
 	t.Helper()
-	text, err := os.ReadFile("../schema.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
 	path := filepath.Join(t.TempDir(), "node.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(string(text), nodeName, path), sqlite.Options{Create: true})
+	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(nodeName, path), sqlite.Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -261,7 +261,7 @@ func TestFailedAcknowledgementRedelivers(t *testing.T) {
 	n := filled(t)
 	var broken atomic.Int64
 	broken.Store(3)
-	store, err := sqlite.Open(n.ctx, n.store.Path(), sqlite.NodeSchema("", nodeName, n.store.Path()), sqlite.Options{BeforeStatement: func(query string) error {
+	store, err := sqlite.Open(n.ctx, n.store.Path(), sqlite.NodeSchema(nodeName, n.store.Path()), sqlite.Options{BeforeStatement: func(query string) error {
 		if strings.HasPrefix(query, "UPDATE branch SET shipped") && broken.Add(-1) >= 0 {
 			return errors.New("the disk is bad")
 		}

@@ -105,7 +105,7 @@ func (w *world) ship(n *node) {
 func (w *world) backup(n *node) (file string) {
 	w.t.Helper()
 	file = filepath.Join(w.t.TempDir(), "backup")
-	if _, err := sqlite.Backup(w.t.Context(), schemaText(w.t), n.store.Path(), file, nil); err != nil {
+	if _, err := sqlite.Backup(w.t.Context(), n.store.Path(), file, nil); err != nil {
 		w.t.Fatal(err)
 	}
 	return file
@@ -113,7 +113,7 @@ func (w *world) backup(n *node) (file string) {
 
 func (w *world) restore(file, path string) sqlite.Restored {
 	w.t.Helper()
-	out, err := sqlite.Restore(w.t.Context(), schemaText(w.t), file, path, executor.Renew, sqlite.RestoreOptions{})
+	out, err := sqlite.Restore(w.t.Context(), file, path, executor.Renew, sqlite.RestoreOptions{})
 	if err != nil {
 		w.t.Fatal(err)
 	}

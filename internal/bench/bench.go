@@ -33,7 +33,6 @@ const (
 
 // Options of Run; all but Broker are required.
 type Options struct {
-	Schema   string        // schema.sql
 	Dir      string        // on whose disk a folder is made, and removed
 	For      time.Duration // about how long each of the measurements takes, at the most
 	Broker   mqtt.Options  // without a URL: one in this process
@@ -109,7 +108,7 @@ func visit(ctx context.Context, broker mqtt.Options) error {
 }
 
 func (o Options) open(ctx context.Context, file string) (*Node, error) {
-	return Open(ctx, o.Schema, filepath.Join(o.Dir, file), sqlite.Options{Logger: o.Log})
+	return Open(ctx, filepath.Join(o.Dir, file), sqlite.Options{Logger: o.Log})
 }
 
 func (o Options) relay(n *Node) *relay.Relay {

@@ -20,11 +20,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func options(t *testing.T) Options {
-	schema, err := os.ReadFile("../../schema.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
-	o := Options{Schema: string(schema), Dir: t.TempDir(), For: time.Millisecond, Topics: record.Topics{Root: "plant"},
+	o := Options{Dir: t.TempDir(), For: time.Millisecond, Topics: record.Topics{Root: "plant"},
 		Log: slog.New(slog.DiscardHandler), Progress: func(string, int, int) {}}
 	t.Cleanup(func() {
 		if left, err := os.ReadDir(o.Dir); err != nil || len(left) > 0 {

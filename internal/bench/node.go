@@ -55,10 +55,10 @@ type Node struct {
 	log   *slog.Logger
 }
 
-// Open makes a Node at path, of the text of schema.sql. The caller closes its Store.
-func Open(ctx context.Context, schema, path string, o sqlite.Options) (*Node, error) {
+// Open makes a Node at path. The caller closes its Store.
+func Open(ctx context.Context, path string, o sqlite.Options) (*Node, error) {
 	o.Create = true
-	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(schema, NodeName, path), o)
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(NodeName, path), o)
 	if err != nil {
 		return nil, err
 	}

@@ -28,15 +28,10 @@ func Must(t testing.TB, err error) {
 	}
 }
 
-// Node makes an empty node, for a test at the top of the module or one folder below.
+// Node makes an empty node.
 func Node(t testing.TB, o sqlite.Options) *bench.Node {
 	t.Helper()
-	schema, err := os.ReadFile("../schema.sql")
-	if _, top := os.Stat("go.mod"); top == nil {
-		schema, err = os.ReadFile("schema.sql")
-	}
-	Must(t, err)
-	n, err := bench.Open(t.Context(), string(schema), filepath.Join(t.TempDir(), "node.db"), o)
+	n, err := bench.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"), o)
 	Must(t, err)
 	t.Cleanup(func() { Must(t, n.Store.Close()) })
 	return n

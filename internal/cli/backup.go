@@ -30,7 +30,7 @@ process has it open, and do not start a node on a copy: postrider restore makes 
 
 func (a *App) backup(ctx context.Context, b Backup) error {
 	bar := a.progress()
-	c, err := sqlite.Backup(ctx, a.Schema, a.db, b.File, func(done, total int64) { bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6)) })
+	c, err := sqlite.Backup(ctx, a.db, b.File, func(done, total int64) { bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6)) })
 	bar.clear()
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the backup was interrupted, and there is none")

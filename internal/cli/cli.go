@@ -24,7 +24,6 @@ import (
 
 // App is what all commands share. Main fills in the first group; the second is set before a command runs.
 type App struct {
-	Schema         string // schema.sql
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
@@ -327,7 +326,7 @@ func (a *App) withNode(c *cobra.Command, readOnly bool, use func(ctx context.Con
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
 	log, say := holdBack(a.Log)
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema(a.Schema, "", a.db), sqlite.Options{ReadOnly: readOnly, Logger: log})
+	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: readOnly, Logger: log})
 	if err != nil {
 		return err
 	}

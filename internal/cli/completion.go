@@ -170,7 +170,7 @@ func (a *App) lookUp(c *cobra.Command, ask func(ctx context.Context, store *sqli
 	if a.environment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema(a.Schema, "", a.db), sqlite.Options{ReadOnly: true})
+	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true})
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

@@ -177,7 +177,7 @@ func (a *App) checkStore(ctx context.Context, out Outside) (all []finding, node 
 		}
 	}
 	const closed = "the database could not be read"
-	schema := sqlite.NodeSchema(a.Schema, "", a.db)
+	schema := sqlite.NodeSchema("", a.db)
 	store, err := sqlite.Open(ctx, a.db, schema, sqlite.Options{ReadOnly: true, Logger: a.Log})
 	folder, ferr := os.Stat(filepath.Dir(a.db))
 	switch {

@@ -61,10 +61,6 @@ func TestDoctorJudges(t *testing.T) {
 // What comes from a broker, an agent or a database is escaped, in either form; one check that fails is enough.
 func TestDoctorEscapesWhatItFinds(t *testing.T) {
 	const evil = "\x1b[2Jgone\nx ok \u009b31m"
-	schema, err := os.ReadFile("../../schema.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
 	outside := Outside{
 		EpochAt: func(Broker, record.Topics) (func(context.Context, string) (int64, error), error) {
 			return func(context.Context, string) (int64, error) { return 0, errors.New(evil) }, nil
@@ -79,7 +75,7 @@ func TestDoctorEscapesWhatItFinds(t *testing.T) {
 	}
 	for _, form := range []string{"table", "json", "jsonl"} {
 		var out bytes.Buffer
-		a := &App{Schema: string(schema), Stdout: &out, Stderr: &out}
+		a := &App{Stdout: &out, Stderr: &out}
 		db := filepath.Join(t.TempDir(), "none.db")
 		root := a.Root(a.Doctor(func(f func(context.Context, Doctor) error) func(context.Context, Doctor) error { return f }, outside))
 		root.SetArgs([]string{"doctor", "--db", db, "--broker", "x", "--agent", "a=go:a", "--agent", "b\x1b=go:b", "-o", form})

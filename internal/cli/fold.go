@@ -306,7 +306,7 @@ type verified struct {
 }
 
 func (a *App) compare(ctx context.Context, f *fold.Fold, file string, takes func(tenant, run string) bool) (*fold.Comparison, error) {
-	store, err := sqlite.Open(ctx, file, sqlite.NodeSchema(a.Schema, "", file), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	store, err := sqlite.Open(ctx, file, sqlite.NodeSchema("", file), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		a.fromEnv = nil // what is said of POSTRIDER_DB is about another file
 		if errors.Is(err, sqlite.ErrNotFound) || errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) {

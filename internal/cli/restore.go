@@ -70,7 +70,7 @@ func (a *App) restore(ctx context.Context, r Restore) error {
 			return epoch, err
 		}
 	}
-	out, err := sqlite.Restore(ctx, a.Schema, r.File, a.db, executor.Renew, o)
+	out, err := sqlite.Restore(ctx, r.File, a.db, executor.Renew, o)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return errors.New("the restore was interrupted, and changed nothing")

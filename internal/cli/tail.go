@@ -63,7 +63,7 @@ The node need not be running. With -o jsonl each line is an object with its kind
 
 // tail looks again and again: each look is one short snapshot, since a reader that stays keeps the log of its writers growing.
 func (a *App) tail(ctx context.Context, o Tail) error {
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema(a.Schema, "", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"context"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,13 +15,9 @@ import (
 
 // However often it looks, a tail tells each thing once: the clock is the test's, and a minute has 300 looks.
 func TestTailTellsEachThingOnce(t *testing.T) {
-	schema, err := os.ReadFile("../../schema.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
 	path := filepath.Join(t.TempDir(), "node.db")
 	synctest.Test(t, func(t *testing.T) {
-		store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(string(schema), "n1", path), sqlite.Options{Create: true,
+		store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true,
 			Clocks: sqlite.Clocks{Uptime: func() time.Duration { return time.Since(time.Unix(0, 0)) }}})
 		if err != nil {
 			t.Fatal(err)
@@ -42,7 +37,7 @@ func TestTailTellsEachThingOnce(t *testing.T) {
 		exec("UPDATE run SET status = 'paused', last_error = 'why'")
 
 		var out bytes.Buffer
-		a := &App{Schema: string(schema), Stdout: &out, Stderr: &out, db: path, tenant: "d", output: "table"}
+		a := &App{Stdout: &out, Stderr: &out, db: path, tenant: "d", output: "table"}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		ended := make(chan error, 1)

@@ -21,7 +21,7 @@ func (e *lateError) Is(target error) bool { return target == context.DeadlineExc
 
 // wait waits for the step that consumes an input and prints what it did.
 func (a *App) wait(ctx context.Context, sent executor.Submitted, limit time.Duration) error {
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema(a.Schema, "", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		return err
 	}

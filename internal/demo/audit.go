@@ -75,7 +75,7 @@ func audit(ctx context.Context, o Options, db, foldDB string) (f *Figures, err e
 	ctx, cancel := context.WithTimeout(ctx, o.patience)
 	defer cancel()
 	f = &Figures{}
-	l, err := f.readNode(ctx, o.Schema, db)
+	l, err := f.readNode(ctx, db)
 	if err != nil {
 		return nil, fmt.Errorf("read the node's database: %w", err)
 	}
@@ -112,8 +112,8 @@ const recordsQuery = `WITH line AS MATERIALIZED (
 	FROM outbox o JOIN line l ON l.id = o.branch ORDER BY o.id`
 
 // readNode returns all that was committed, and holds the node's database against itself.
-func (f *Figures) readNode(ctx context.Context, schema, db string) (_ *ledger, err error) {
-	store, err := sqlite.Open(ctx, db, sqlite.NodeSchema(schema, "", db), sqlite.Options{ReadOnly: true})
+func (f *Figures) readNode(ctx context.Context, db string) (_ *ledger, err error) {
+	store, err := sqlite.Open(ctx, db, sqlite.NodeSchema("", db), sqlite.Options{ReadOnly: true})
 	if err != nil {
 		return nil, err
 	}

@@ -25,13 +25,12 @@ var (
 
 // Options of Run. Schema and Out are required.
 type Options struct {
-	Schema string       // schema.sql
-	Out    io.Writer    // the story; redrawn in place if it is a terminal
-	Self   string       // how this program is called, for the commands that are shown; "": postrider
-	JSON   bool         // no story: only the figures, as one JSON object
-	Plain  bool         // nothing is redrawn in place: something else writes to the same terminal
-	Keep   bool         // both databases stay
-	Log    *slog.Logger // of the parts; nil: none
+	Out   io.Writer    // the story; redrawn in place if it is a terminal
+	Self  string       // how this program is called, for the commands that are shown; "": postrider
+	JSON  bool         // no story: only the figures, as one JSON object
+	Plain bool         // nothing is redrawn in place: something else writes to the same terminal
+	Keep  bool         // both databases stay
+	Log   *slog.Logger // of the parts; nil: none
 
 	// How much, and how long it should take at least; 0: 8 runs, 3,000 inputs in 3 s, shipped in 5 s.
 	Runs, Inputs int

@@ -24,11 +24,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // small is a demo of a second.
 func small(t testing.TB, out io.Writer) Options {
 	t.Helper()
-	schema, err := os.ReadFile("../../schema.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return Options{Schema: string(schema), Out: out, Runs: 4, Inputs: 160, Feed: time.Millisecond, Drain: time.Millisecond}
+	return Options{Out: out, Runs: 4, Inputs: 160, Feed: time.Millisecond, Drain: time.Millisecond}
 }
 
 // inFolder has the demo make its folder in one that is empty.

@@ -54,7 +54,7 @@ func open(ctx context.Context, o Options, db, foldDB string, fail func(error)) (
 		return nil, err
 	}
 	p.ends = append(p.ends, func() error { p.broker.Close(); return nil })
-	if p.store, err = sqlite.Open(ctx, db, sqlite.NodeSchema(o.Schema, nodeName, db), sqlite.Options{Create: true, Logger: o.Log}); err != nil {
+	if p.store, err = sqlite.Open(ctx, db, sqlite.NodeSchema(nodeName, db), sqlite.Options{Create: true, Logger: o.Log}); err != nil {
 		return nil, err
 	}
 	p.ends = append(p.ends, p.store.Close)

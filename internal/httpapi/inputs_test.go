@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,12 +42,8 @@ func (i inlet) FindInput(ctx context.Context, tenant, run, id string) (executor.
 // newNode is an open node database that knows the agent "a".
 func newNode(t testing.TB) inlet {
 	t.Helper()
-	schema, err := os.ReadFile("../../schema.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
 	path := filepath.Join(t.TempDir(), "node.db")
-	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(string(schema), "n1", path), sqlite.Options{Create: true})
+	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,15 +50,15 @@ type disk struct {
 // grows by what they write meanwhile. The file gets its name when all of it is checked and on the disk: it is whole or not
 // there. It needs nothing beside it, and can be read where nothing can be written. progress, if there is one, is told now
 // and then how many bytes of about how many there are. ErrExists, ErrSideFile, and the errors of Open.
-func Backup(ctx context.Context, text, path, to string, progress func(done, total int64)) (Copy, error) {
-	return backup(ctx, text, path, to, progress, disk{syncFile, os.Link})
+func Backup(ctx context.Context, path, to string, progress func(done, total int64)) (Copy, error) {
+	return backup(ctx, path, to, progress, disk{syncFile, os.Link})
 }
 
-func backup(ctx context.Context, text, path, to string, progress func(done, total int64), d disk) (c Copy, err error) {
+func backup(ctx context.Context, path, to string, progress func(done, total int64), d disk) (c Copy, err error) {
 	if err := ownName(to); err != nil {
 		return Copy{}, err
 	}
-	schema := NodeSchema(text, "", path)
+	schema := NodeSchema("", path)
 	s, err := Open(ctx, path, schema, Options{ReadOnly: true})
 	if err != nil {
 		return Copy{}, err

@@ -26,15 +26,6 @@ func names(t *testing.T, folder string) (list []string) {
 	return list
 }
 
-func nodeText(t *testing.T) string {
-	t.Helper()
-	text, err := schemaText()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return text
-}
-
 func mustOpenNode(t *testing.T, path string) *Store {
 	t.Helper()
 	s, err := openNode(t, path, Options{Create: true})
@@ -97,7 +88,7 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 		link: func(from, to string) error { return step("link", func() error { return os.Link(from, to) }) },
 	}
 	for _, failAt = range []string{"sync content", "sync names"} {
-		if _, err := backup(t.Context(), nodeText(t), path, to, nil, d); err == nil || !strings.Contains(err.Error(), "injected") {
+		if _, err := backup(t.Context(), path, to, nil, d); err == nil || !strings.Contains(err.Error(), "injected") {
 			t.Errorf("%s fails: %v", failAt, err)
 		}
 		if left := names(t, folder); left != nil {
@@ -105,7 +96,7 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 		}
 	}
 	failAt, done = "", nil
-	c, err := backup(t.Context(), nodeText(t), path, to, nil, d)
+	c, err := backup(t.Context(), path, to, nil, d)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,16 +114,16 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Backup(t.Context(), nodeText(t), path, to, nil); !errors.Is(err, ErrExists) {
+	if _, err := Backup(t.Context(), path, to, nil); !errors.Is(err, ErrExists) {
 		t.Errorf("a second one of that name: %v", err)
 	}
 	d.link = func(from, to string) error { return os.Link(from, filepath.Join(folder, "b")) } // somebody was faster
-	if _, err := backup(t.Context(), nodeText(t), path, filepath.Join(folder, "c"), nil, d); !errors.Is(err, ErrExists) {
+	if _, err := backup(t.Context(), path, filepath.Join(folder, "c"), nil, d); !errors.Is(err, ErrExists) {
 		t.Errorf("the name is taken meanwhile: %v", err)
 	}
 	failAt = "link" // as where there are no links
 	d.link = func(string, string) error { return errors.ErrUnsupported }
-	if _, err := backup(t.Context(), nodeText(t), path, filepath.Join(folder, "d"), nil, d); err != nil || actions(t, filepath.Join(folder, "d")) != "a" {
+	if _, err := backup(t.Context(), path, filepath.Join(folder, "d"), nil, d); err != nil || actions(t, filepath.Join(folder, "d")) != "a" {
 		t.Errorf("without links: %v", err)
 	}
 	if after, err := os.ReadFile(to); err != nil || string(after) != string(before) {
@@ -174,7 +165,7 @@ func TestBackupIsOneMomentOfABusyNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		to := filepath.Join(t.TempDir(), "b")
-		c, err := Backup(t.Context(), nodeText(t), path, to, nil)
+		c, err := Backup(t.Context(), path, to, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -198,7 +189,7 @@ func TestBackupThatIsInterruptedLeavesNothing(t *testing.T) {
 	folder := t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
 	d := disk{sync: func(string) error { cancel(); return nil }, link: os.Link}
-	if _, err := backup(ctx, nodeText(t), path, filepath.Join(folder, "b"), nil, d); !errors.Is(err, context.Canceled) {
+	if _, err := backup(ctx, path, filepath.Join(folder, "b"), nil, d); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	if left := names(t, folder); left != nil {
@@ -213,13 +204,13 @@ func TestBackupThatIsInterruptedLeavesNothing(t *testing.T) {
 	for _, name := range []string{".b.1.partial", ".b.1.partial-journal", ".c.1.partial"} {
 		writeBytes(t, filepath.Join(folder, name), []byte("half"))
 	}
-	if _, err := Backup(t.Context(), nodeText(t), path, filepath.Join(folder, "b"), nil); err != nil {
+	if _, err := Backup(t.Context(), path, filepath.Join(folder, "b"), nil); err != nil {
 		t.Error(err)
 	}
 	if left, want := names(t, folder), []string{filepath.Base(busy.Name()), ".c.1.partial", "b"}; !slices.Equal(left, want) {
 		t.Errorf("there are %q, want %q", left, want)
 	}
-	if _, err := Backup(t.Context(), nodeText(t), filepath.Join(folder, "none"), filepath.Join(folder, "d"), nil); !errors.Is(err, ErrNotFound) {
+	if _, err := Backup(t.Context(), filepath.Join(folder, "none"), filepath.Join(folder, "d"), nil); !errors.Is(err, ErrNotFound) {
 		t.Errorf("no database: %v", err)
 	}
 }

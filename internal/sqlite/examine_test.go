@@ -11,11 +11,7 @@ import (
 
 func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 	path := newPath(t)
-	text, err := schemaText()
-	if err != nil {
-		t.Fatal(err)
-	}
-	schema := NodeSchema(text, "n1", path)
+	schema := NodeSchema("n1", path)
 	s, err := Open(t.Context(), path, schema, Options{Create: true})
 	if err != nil {
 		t.Fatal(err)

@@ -167,11 +167,7 @@ func createNode(path string) error {
 	fmt.Println("ready")
 	untilStdinEnds()
 	ctx := context.Background()
-	text, err := schemaText()
-	if err != nil {
-		return err
-	}
-	s, err := Open(ctx, path, NodeSchema(text, "n1", path), Options{Create: true})
+	s, err := Open(ctx, path, NodeSchema("n1", path), Options{Create: true})
 	if err != nil {
 		return err
 	}
@@ -243,12 +239,6 @@ CREATE TABLE child (id INTEGER PRIMARY KEY, row INTEGER REFERENCES row (id) DEFE
 	_, _, err := tx.Exec(ctx, "INSERT INTO meta (id, boot, clock_us, up_us, wall_us, steady_us, commit_seq) VALUES (1, '', ?1, 0, ?1, ?1, 0)", tx.NowUS)
 	return err
 }}
-
-// schemaText is the root schema.sql, which only package main can embed.
-func schemaText() (string, error) {
-	b, err := os.ReadFile(filepath.Join("..", "..", "schema.sql"))
-	return string(b), err
-}
 
 func newPath(t testing.TB) string { return filepath.Join(t.TempDir(), "test.db") }
 

@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"crypto/rand"
+	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,8 +39,15 @@ type Node struct {
 	Older    string // what shows that the file is an older copy of the database; "": nothing does
 }
 
-// NodeSchema is the kind of database that schema.sql, given as text, describes. node is the name that a new file gets.
-func NodeSchema(text, node string, path string) Schema {
+// nodeSQL is a copy of the repository's schema.sql, because go:embed cannot reach a parent directory. Edit the original
+// and run go generate.
+//
+//go:generate cp ../../schema.sql node.sql
+//go:embed node.sql
+var nodeSQL string
+
+// NodeSchema describes the node database at path. A new file gets node as its name.
+func NodeSchema(node, path string) Schema {
 	at := func(do func(ctx context.Context, tx *Tx, path string) error) func(context.Context, *Tx) error {
 		return func(ctx context.Context, tx *Tx) error {
 			real, err := realPath(path)
@@ -49,7 +57,7 @@ func NodeSchema(text, node string, path string) Schema {
 			return do(ctx, tx, real)
 		}
 	}
-	return Schema{Name: "Postrider node", AppID: nodeAppID, Version: nodeVersion, Text: text, Upgrades: nodeUpgrades, Locks: []string{".node", ".relay"},
+	return Schema{Name: "Postrider node", AppID: nodeAppID, Version: nodeVersion, Text: nodeSQL, Upgrades: nodeUpgrades, Locks: []string{".node", ".relay"},
 		Begin: at(recognise),
 		Init: at(func(ctx context.Context, tx *Tx, path string) error {
 			epoch, err := nextEpoch(path)

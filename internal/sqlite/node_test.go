@@ -12,11 +12,7 @@ import (
 
 func openNode(t *testing.T, path string, o Options) (*Store, error) {
 	t.Helper()
-	text, err := schemaText()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return Open(t.Context(), path, NodeSchema(text, "n1", path), o)
+	return Open(t.Context(), path, NodeSchema("n1", path), o)
 }
 
 func nodeOf(t *testing.T, path string) Node {
@@ -95,12 +91,8 @@ func TestDatabaseNeedsItsEpochOnDiskFirst(t *testing.T) {
 	if err := os.Remove(path + ".epoch"); err != nil {
 		t.Fatal(err)
 	}
-	text, err := schemaText()
-	if err != nil {
-		t.Fatal(err)
-	}
-	schema := NodeSchema(text, "n1", path)
-	_, err = Open(t.Context(), path, schema, Options{Create: true, fault: func(point string) error {
+	schema := NodeSchema("n1", path)
+	_, err := Open(t.Context(), path, schema, Options{Create: true, fault: func(point string) error {
 		if point == "filled" {
 			if _, err := os.Stat(path + ".epoch"); err != nil {
 				t.Error(err)
@@ -181,5 +173,11 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 	}
 	if _, err := TakeLock(filepath.Join(path, "x"), "me"); err == nil || errors.Is(err, ErrLocked) {
 		t.Errorf("a path that cannot be: %v", err)
+	}
+}
+
+func TestEmbeddedSchemaIsCurrent(t *testing.T) {
+	if nodeSQL != schemaFile("schema.sql") {
+		t.Error("node.sql differs from schema.sql: run go generate ./internal/sqlite")
 	}
 }

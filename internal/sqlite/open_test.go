@@ -193,13 +193,9 @@ func TestSymbolicLinksLeadToOneName(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	text, err := schemaText()
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, name := range []string{"twice.db", "dangling.db", "link/real.db", "data/real.db"} {
 		path := filepath.Join(dir, name)
-		s, err := Open(t.Context(), path, NodeSchema(text, "n1", path), Options{Create: true})
+		s, err := Open(t.Context(), path, NodeSchema("n1", path), Options{Create: true})
 		if err != nil {
 			t.Fatal(name, err)
 		}

@@ -55,7 +55,7 @@ type Renew func(ctx context.Context, tx *Tx, epoch, was int64) error
 //
 // The new database is made in a folder beside the old one, path.restoring, and then takes its name. Whatever kills the
 // restore, it can be repeated; until then the old database is as it was, but for one moment (ErrUnfinished).
-func Restore(ctx context.Context, text, file, path string, renew Renew, o RestoreOptions) (Restored, error) {
+func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptions) (Restored, error) {
 	if o.fault == nil {
 		o.fault = func(string) error { return nil }
 	}
@@ -74,7 +74,7 @@ func Restore(ctx context.Context, text, file, path string, renew Renew, o Restor
 	if err := ownName(abs); err != nil {
 		return Restored{}, err
 	}
-	r := restore{RestoreOptions: o, text: text, schema: NodeSchema(text, "", path), path: path, abs: abs, renew: renew}
+	r := restore{RestoreOptions: o, schema: NodeSchema("", path), path: path, abs: abs, renew: renew}
 	found, err := probe(ctx, file, from, r.schema)
 	switch {
 	case err != nil:
@@ -113,7 +113,6 @@ func same(a, b string) bool {
 
 type restore struct {
 	RestoreOptions
-	text      string
 	schema    Schema
 	path, abs string
 	renew     Renew
@@ -199,7 +198,7 @@ func (r *restore) prepare(ctx context.Context, from, next string, old int64) (ou
 	if err := r.fault("copied"); err != nil {
 		return fail("restore", err)
 	}
-	s, err := Open(ctx, next, NodeSchema(r.text, "", next), Options{Logger: r.Logger})
+	s, err := Open(ctx, next, NodeSchema("", next), Options{Logger: r.Logger})
 	if err != nil {
 		return fail("restore", err)
 	}

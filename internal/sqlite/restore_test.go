@@ -19,20 +19,16 @@ func renewed(ctx context.Context, tx *Tx, epoch, was int64) error {
 
 func restored(t *testing.T, file, path string, o RestoreOptions) (Restored, error) {
 	t.Helper()
-	return Restore(t.Context(), nodeText(t), file, path, renewed, o)
+	return Restore(t.Context(), file, path, renewed, o)
 }
 
 // restoreUntil restores the backup beside path and dies on the way.
 func restoreUntil(path string) error {
-	text, err := schemaText()
-	if err != nil {
-		return err
-	}
 	from := path + "-backup"
 	if os.Getenv("POSTRIDER_TEST_KILL_AT") == "begun" {
 		from = path
 	}
-	_, err = Restore(context.Background(), text, from, path, renewed, RestoreOptions{fault: func(point string) error { killAt(point); return nil }})
+	_, err := Restore(context.Background(), from, path, renewed, RestoreOptions{fault: func(point string) error { killAt(point); return nil }})
 	return err
 }
 
@@ -44,7 +40,7 @@ func history(t *testing.T) (path, saved string) {
 	s := mustOpenNode(t, path)
 	audited(t, s, "a")
 	audited(t, s, "b")
-	if _, err := Backup(t.Context(), nodeText(t), path, saved, nil); err != nil {
+	if _, err := Backup(t.Context(), path, saved, nil); err != nil {
 		t.Fatal(err)
 	}
 	audited(t, s, "c")

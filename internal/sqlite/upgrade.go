@@ -30,7 +30,7 @@ func with(a, b Fill) Fill {
 func (s Schema) fills(version int) (list []Fill) {
 	for v := version; v < s.Version; v++ {
 		f, ok := s.Upgrades[v]
-		if !ok || s.Text == "" {
+		if !ok {
 			return nil
 		}
 		list = append(list, f)

@@ -29,7 +29,7 @@ func schemaFile(elem ...string) string {
 // kinds are the schemas whose old versions are kept in testdata.
 func kinds(path string) map[string]Schema {
 	return map[string]Schema{
-		"node": NodeSchema(schemaFile("schema.sql"), "n1", path),
+		"node": NodeSchema("n1", path),
 		"fold": {Name: "fold", AppID: 0x50534644, Version: 3, Text: schemaFile("fold", "schema.sql"), Upgrades: map[int]Fill{1: FillClocks, 2: {}}, Locks: []string{".fold"}},
 	}
 }
@@ -329,9 +329,6 @@ func TestReaderRefusesAnOlderFileUntouched(t *testing.T) {
 	}
 	if _, err := openNode(t, path, Options{ReadOnly: true}); !errors.Is(err, ErrOlder) || !strings.Contains(err.Error(), path) {
 		t.Errorf("open: %v", err)
-	}
-	if _, err := Open(t.Context(), path, NodeSchema("", "n1", path), Options{}); !errors.Is(err, ErrForeign) {
-		t.Errorf("without the text of the schema: %v", err)
 	}
 	if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) {
 		t.Errorf("touched: %v", err)
