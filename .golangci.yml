@@ -61,7 +61,7 @@ linters:
               desc: no path back from the broker into execution
         agent:
           list-mode: strict
-          files: ["**/internal/agent/*.go", "!$test"]
+          files: ["**/agent/*.go", "!$test"]
           allow: [$gostd]
         pure:
           list-mode: strict

@@ -12,9 +12,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/agent"
 	"postrider/internal/kind"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"

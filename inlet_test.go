@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor"
-	"postrider/internal/agent"
 	"postrider/internal/httpapi"
 	"postrider/internal/sqlite"
 )

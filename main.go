@@ -21,9 +21,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/agent"
 	"postrider/internal/bench"
 	"postrider/internal/cli"
 	"postrider/internal/demo"

@@ -303,19 +303,19 @@ func sources(t *testing.T) map[string]*source {
 // missing here fails the test, so that nobody forgets to decide. Test helpers are imported by tests only.
 var arrows = map[string][]string{
 	"internal/cli":       {"executor", "outbox", "fold", "internal/record", "internal/sqlite"},
-	"executor":           {"outbox", "internal/agent", "internal/delta", "internal/record", "internal/sqlite"},
+	"executor":           {"outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
 	"relay":              {"outbox", "internal/record", "internal/mqtt"},
 	"outbox":             {"internal/record", "internal/sqlite"},
 	"fold":               {"internal/record", "internal/mqtt", "internal/sqlite"},
-	"internal/kind":      {"internal/agent"},
-	"internal/agent":     {},
+	"internal/kind":      {"agent"},
+	"agent":              {},
 	"internal/delta":     {},
 	"internal/record":    {},
 	"internal/sqlite":    {},
 	"internal/mqtt":      {"internal/secret"},
-	"internal/demo":      {"executor", "fold", "outbox", "relay", "internal/agent", "internal/devbroker", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
-	"internal/bench":     {"executor", "fold", "outbox", "relay", "internal/agent", "internal/devbroker", "internal/mqtt", "internal/record", "internal/sqlite"},
-	"internal/benchtest": {"internal/agent", "internal/bench", "internal/mqtttest", "internal/sqlite"},
+	"internal/demo":      {"executor", "fold", "outbox", "relay", "agent", "internal/devbroker", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/bench":     {"executor", "fold", "outbox", "relay", "agent", "internal/devbroker", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/benchtest": {"agent", "internal/bench", "internal/mqtttest", "internal/sqlite"},
 	"internal/devbroker": {},
 	"internal/mqtttest":  {},
 	"internal/secret":    {},
@@ -356,7 +356,7 @@ func TestImportArrows(t *testing.T) {
 					t.Errorf("%s: %s must not import %s", file, dir, name)
 				}
 			}
-			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); dir == "internal/agent" && !standard {
+			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); dir == "agent" && !standard {
 				t.Errorf("%s: the contract with agents is the standard library's alone, not %s", file, name)
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"postrider/agent"
 	"postrider/executor"
-	"postrider/internal/agent"
 	"postrider/internal/cli"
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"

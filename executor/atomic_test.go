@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/sqlite"
 )
 

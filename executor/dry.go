@@ -10,7 +10,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/delta"
 	"postrider/internal/record"
 )

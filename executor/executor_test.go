@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/sqlite"
 )
 

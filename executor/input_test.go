@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/sqlite"
 )
 

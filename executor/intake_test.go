@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )

@@ -12,8 +12,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"postrider/agent"
 	"postrider/fold"
-	"postrider/internal/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )

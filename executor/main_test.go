@@ -18,7 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )

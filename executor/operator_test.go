@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 const (

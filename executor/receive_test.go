@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )

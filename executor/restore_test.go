@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )

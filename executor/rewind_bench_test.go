@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 // watchdog is an agent whose steps leave everything behind that a rewind looks at: it sets its timer anew, tells another run,

@@ -13,7 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 // kindOf is how an agent is hosted; an agent may say so by a method.

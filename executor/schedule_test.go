@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 // bounded takes so many steps at once.

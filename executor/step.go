@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"slices"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"

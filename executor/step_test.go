@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/sqlite"
 )
 

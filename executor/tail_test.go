@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/sqlite"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/sqlite"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/sqlite"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"

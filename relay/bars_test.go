@@ -8,7 +8,7 @@ import (
 
 	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // as it comes, it is the yardstick
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/bench"
 	"postrider/internal/benchtest"
 	"postrider/internal/mqtt"

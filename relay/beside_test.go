@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor"
-	"postrider/internal/agent"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/relay"

@@ -17,9 +17,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/agent"
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"

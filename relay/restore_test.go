@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/agent"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"

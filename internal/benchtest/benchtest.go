@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 	"postrider/internal/bench"
 	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"

@@ -381,7 +381,7 @@ func checkAgent(ctx context.Context, d Doctor, agent string, out Outside) findin
 	case err != nil:
 		f := out.failed(check, err)
 		if _, usage := errors.AsType[*UsageError](err); f.do == "" && !usage {
-			f.do = "internal/agent/README.md has what an agent is asked and may answer"
+			f.do = "agent/README.md has what an agent is asked and may answer"
 		}
 		return f
 	case dry.Said != "":

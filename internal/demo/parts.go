@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/agent"
 	"postrider/internal/devbroker"
 	"postrider/internal/kind"
 	"postrider/internal/mqtt"

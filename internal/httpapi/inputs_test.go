@@ -23,8 +23,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"postrider/agent"
 	"postrider/executor"
-	"postrider/internal/agent"
 	"postrider/internal/sqlite"
 )
 

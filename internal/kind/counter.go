@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 // counter is go:counter, the smallest useful agent and the one to copy. It counts its inputs. All it remembers is in the

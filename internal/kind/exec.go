@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 // maxFrame bounds one line in either direction, without its line feed.

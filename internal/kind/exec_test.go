@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 const patience = 20 * time.Second // for what must happen; nothing waits that long when it does

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 // appendFrame writes the request for one step, a single line. The envelope is written around state and data, because

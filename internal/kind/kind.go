@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 // Hosted is an agent together with what hosts it. Close ends the hosting and returns when nothing of it is left; the

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 func TestParseSpec(t *testing.T) {

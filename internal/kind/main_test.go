@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 // TestMain also lets the test binary be the programs that sh is too slow or too weak for.

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"postrider/internal/agent"
+	"postrider/agent"
 )
 
 const (
