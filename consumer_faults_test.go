@@ -18,6 +18,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
+	"postrider/internal/testkit"
 )
 
 // These tests run the example for other languages, testdata/consumer, against a real broker. python3 with paho-mqtt is
@@ -71,7 +72,7 @@ func (p *pupil) log() string {
 
 func (p *pupil) awaitSubscribed() {
 	p.t.Helper()
-	mqtttest.Eventually(p.t, "the consumer is subscribed", func() bool {
+	testkit.Eventually(p.t, "the consumer is subscribed", func() bool {
 		if p.ended() {
 			p.t.Fatalf("the consumer ended: %v\n%s", p.err, p.log())
 		}
@@ -113,7 +114,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	foldProxy := mqtttest.NewProxy(t, strings.TrimPrefix(url, "tcp://"))
 	spawn(t, bin, "fold", "--broker", foldProxy.URL(), "--db", foldDB)
 	serve := spawn(t, bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db)
-	mqtttest.Eventually(t, "an input is taken", func() bool {
+	testkit.Eventually(t, "an input is taken", func() bool {
 		if serve.ended() {
 			t.Fatal("serve ended")
 		}
@@ -136,7 +137,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 		t.Helper()
 		for i, want := range steps {
 			var h head
-			mqtttest.Eventually(t, fmt.Sprintf("r%d is at step %d", i, want), func() bool {
+			testkit.Eventually(t, fmt.Sprintf("r%d is at step %d", i, want), func() bool {
 				out := output(t, bin, "runs", "show", fmt.Sprintf("r%d", i), "--db", db, "-o", "json")
 				if err := json.Unmarshal([]byte(out), &h); err != nil {
 					t.Fatal(err)
@@ -145,7 +146,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 			})
 			heads = append(heads, h)
 		}
-		mqtttest.Eventually(t, "everything is shipped", func() bool {
+		testkit.Eventually(t, "everything is shipped", func() bool {
 			return strings.Contains(output(t, bin, "outbox", "stats", "--db", db, "-o", "json"), `"pending":0`)
 		})
 		return heads
@@ -156,7 +157,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 		t.Helper()
 		relayProxy.DropPubacks(-1)
 		relay := startRelay()
-		mqtttest.Eventually(t, "records arrive whose PUBACKs are lost", func() bool {
+		testkit.Eventually(t, "records arrive whose PUBACKs are lost", func() bool {
 			out, err := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output()
 			return err == nil && strings.Contains(string(out), fmt.Sprintf(`"records":%d,`, records))
 		})
@@ -191,7 +192,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	for i, node := range shipped(14, 8, 14) {
 		r := fmt.Sprintf("r%d", i)
 		var want []byte
-		mqtttest.Eventually(t, "the fold has the live line of "+r, func() bool {
+		testkit.Eventually(t, "the fold has the live line of "+r, func() bool {
 			out, err := exec.Command(bin, "fold", "show", r, "--db", foldDB, "-o", "json").Output()
 			want = out
 			return err == nil && strings.Contains(string(out), fmt.Sprintf(`"branch":%q,"lsn":%d,`, node.Branch, node.LSN))
@@ -200,7 +201,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 			t.Errorf("%s has %d events after %d steps", r, n, node.Step)
 		}
 		var got string
-		mqtttest.Eventually(t, "the consumer has all of "+r, func() bool {
+		testkit.Eventually(t, "the consumer has all of "+r, func() bool {
 			got = p.lineage("/n/default/" + r)
 			return strings.Contains(got, fmt.Sprintf(`"branch":%q,"lsn":%d,`, node.Branch, node.LSN))
 		})
@@ -283,7 +284,7 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 	}
 	for at := 1; at <= 12; at++ {
 		start(fmt.Sprintf("signal=KILL:when=%d", at))
-		mqtttest.Eventually(t, fmt.Sprintf("the consumer is killed at write %d", at), p.ended)
+		testkit.Eventually(t, fmt.Sprintf("the consumer is killed at write %d", at), p.ended)
 		check(fmt.Sprintf("killed at write %d", at))
 		if p.err == nil || p.err.Error() != "signal: killed" {
 			t.Errorf("at write %d the consumer ended by itself: %v\n%s", at, p.err, p.log())
@@ -294,7 +295,7 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 	}
 	for at := 1; at <= 6; at++ {
 		start(fmt.Sprintf("error=ENOSPC:when=%d+", at))
-		mqtttest.Eventually(t, fmt.Sprintf("the consumer ends for its disk fails from write %d", at), p.ended)
+		testkit.Eventually(t, fmt.Sprintf("the consumer ends for its disk fails from write %d", at), p.ended)
 		check(fmt.Sprintf("disk full from write %d", at))
 		if log := p.log(); p.err == nil || !strings.Contains(log, ", in fold\n") || !strings.Contains(log, "disk") {
 			t.Errorf("the consumer ended with %v and said\n%s", p.err, log)
@@ -304,7 +305,7 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 		t.Error("all was stored before the last fault: it proves nothing")
 	}
 	p.start()
-	mqtttest.Eventually(t, "everything is stored", func() bool { return p.number("SELECT count(*) FROM event") == events })
+	testkit.Eventually(t, "everything is stored", func() bool { return p.number("SELECT count(*) FROM event") == events })
 	if rows := p.number("SELECT count(*) FROM record"); rows != events {
 		t.Errorf("%d rows for %d events", rows, events)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // A real broker that wants TLS, a certificate and a password. The password is changed on both sides while node and fold run:
@@ -49,14 +50,14 @@ func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	}
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
 	_, foldSaid := run("fold", foldDB)
-	mqtttest.Eventually(t, "the fold is subscribed", foldSaid("msg=subscribed"))
+	testkit.Eventually(t, "the fold is subscribed", foldSaid("msg=subscribed"))
 	serve, said := run("serve", db, "--node", "n", "--agent", "counter=go:counter")
 	arrives := func(n string) {
 		t.Helper()
-		mqtttest.Eventually(t, "input "+n+" is taken", func() bool {
+		testkit.Eventually(t, "input "+n+" is taken", func() bool {
 			return exec.Command(bin, "send", "counter", "r", "--id", n, "--db", db).Run() == nil
 		})
-		mqtttest.Eventually(t, "step "+n+" arrives", func() bool {
+		testkit.Eventually(t, "step "+n+" arrives", func() bool {
 			out, err := exec.Command(bin, "fold", "show", "r", "--db", foldDB, "-o", "json").Output()
 			return err == nil && strings.Contains(string(out), `"data":{"n":`+n+`}`)
 		})
@@ -67,7 +68,7 @@ func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	if err := broker.Process.Signal(syscall.SIGHUP); err != nil { // it reads its files again, and cuts who is not let in any more
 		t.Fatal(err)
 	}
-	mqtttest.Eventually(t, "the old password is refused", said("not authorized"))
+	testkit.Eventually(t, "the old password is refused", said("not authorized"))
 	write("s3cret-two")
 	arrives("2")
 	arguments, err := os.ReadFile("/proc/" + strconv.Itoa(serve.Process.Pid) + "/cmdline")

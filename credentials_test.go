@@ -19,6 +19,7 @@ import (
 	"postrider/internal/cli"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
+	"postrider/internal/testkit"
 )
 
 // Credentials that are wrong, missing or renewed while a node runs: the reason is seen in /readyz and once a minute in the
@@ -73,7 +74,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 			t.Log(log.String())
 		}
 	}()
-	mqtttest.Eventually(t, "the node runs", func() bool {
+	testkit.Eventually(t, "the node runs", func() bool {
 		m := regexp.MustCompile(`msg="node runs".* http=(\S+)`).FindStringSubmatch(log.String())
 		if m != nil {
 			url = "http://" + m[1]
@@ -82,14 +83,14 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	})
 	says := func(why string) {
 		t.Helper()
-		mqtttest.Eventually(t, "/readyz says "+why+" of both connections", func() bool {
+		testkit.Eventually(t, "/readyz says "+why+" of both connections", func() bool {
 			code, body, err := ask(t.Context(), url+"/readyz")
 			return err == nil && code == http.StatusOK && strings.Count(string(body), why) == 2 // relay and inbound
 		})
 	}
 	step := func(id string) {
 		t.Helper()
-		mqtttest.Eventually(t, "an input is taken", func() bool {
+		testkit.Eventually(t, "an input is taken", func() bool {
 			code, _, err := ask(t.Context(), url+"/v1/tenants/default/agents/counter/runs/r/inputs", `{}`, "Idempotency-Key: "+id)
 			return err == nil && code == http.StatusAccepted
 		})
@@ -105,7 +106,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	step("1")
 	write("s3cret 1")
 	arrives(`{"n":1}`)
-	mqtttest.Eventually(t, "both connections are there to be cut", func() bool { return strings.Contains(log.String(), "inputs are subscribed") })
+	testkit.Eventually(t, "both connections are there to be cut", func() bool { return strings.Contains(log.String(), "inputs are subscribed") })
 
 	if err := os.Remove(password); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // These tests break the disk under the real binary: strace lets its fsync calls fail, or kills it inside one. A missing
@@ -104,7 +105,7 @@ func breakSyncs(t *testing.T, pid int) (failures func() int, mend func()) {
 // awaitTraced waits until strace has all threads of a process, which it takes one by one.
 func awaitTraced(t *testing.T, pid int) {
 	t.Helper()
-	mqtttest.Eventually(t, "strace is attached", func() bool {
+	testkit.Eventually(t, "strace is attached", func() bool {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 		for _, status := range threads {
 			if b, err := os.ReadFile(status); err != nil || strings.Contains(string(b), "TracerPid:\t0\n") {
@@ -152,23 +153,23 @@ func showRun(t *testing.T, bin, db string) (r shownRun) {
 func TestNothingShipsThatWasNotSynced(t *testing.T) {
 	bin, broker, db := binary(t), mqtttest.NewFake(t), filepath.Join(t.TempDir(), "n.db")
 	serve := spawn(t, bin, "serve", "--node", "n", "--agent", "counter=go:counter", "--broker", broker.URL(), "--db", db)
-	mqtttest.Eventually(t, "the first input is taken", func() bool {
+	testkit.Eventually(t, "the first input is taken", func() bool {
 		return exec.Command(bin, "send", "counter", "r", "--id", "1", "--db", db).Run() == nil
 	})
-	mqtttest.Eventually(t, "the first step is shipped", func() bool { return published(broker, `"n":1`) > 0 })
-	mqtttest.Eventually(t, "and acknowledged", func() bool {
+	testkit.Eventually(t, "the first step is shipped", func() bool { return published(broker, `"n":1`) > 0 })
+	testkit.Eventually(t, "and acknowledged", func() bool {
 		return strings.Contains(output(t, bin, "outbox", "stats", "--db", db, "-o", "json"), `"pending":0`)
 	})
 	failures, mend := breakSyncs(t, serve.Process.Pid)
 	output(t, bin, "send", "counter", "r", "--id", "2", "--db", db) // by another process, whose disk works
-	mqtttest.Eventually(t, "several fsyncs have failed", func() bool { return failures() >= 4 })
+	testkit.Eventually(t, "several fsyncs have failed", func() bool { return failures() >= 4 })
 	if n := published(broker, `"n":2`); n != 0 {
 		t.Errorf("the second step was shipped %d times and is not durable", n)
 	}
 	mend()
-	mqtttest.Eventually(t, "the second step is shipped", func() bool { return published(broker, `"n":2`) > 0 })
+	testkit.Eventually(t, "the second step is shipped", func() bool { return published(broker, `"n":2`) > 0 })
 	output(t, bin, "send", "counter", "r", "--id", "3", "--db", db)
-	mqtttest.Eventually(t, "the third step is shipped", func() bool { return published(broker, `"n":3`) > 0 })
+	testkit.Eventually(t, "the third step is shipped", func() bool { return published(broker, `"n":3`) > 0 })
 	if r := showRun(t, bin, db); r.Step != 3 || string(r.State) != `{"n":3}` {
 		t.Errorf("run is at step %d with state %s after three inputs", r.Step, r.State)
 	}
@@ -178,14 +179,14 @@ func TestNothingShipsThatWasNotSynced(t *testing.T) {
 func TestSenderIsNotAnsweredWithoutSync(t *testing.T) {
 	bin, broker, db := binary(t), mqtttest.NewFake(t), filepath.Join(t.TempDir(), "n.db")
 	serve := spawn(t, bin, "serve", "--node", "n", "--agent", "counter=go:counter", "--broker", broker.URL(), "--db", db)
-	mqtttest.Eventually(t, "the first input is taken", func() bool {
+	testkit.Eventually(t, "the first input is taken", func() bool {
 		return exec.Command(bin, "send", "counter", "r", "--id", "1", "--db", db).Run() == nil
 	})
 	serve.end(syscall.SIGTERM)
 	trace := filepath.Join(t.TempDir(), "trace")
 	send := spawn(t, "strace", "-f", "-o", trace, "-e", "trace="+syncs, "-e", "inject="+syncs+":error=EIO",
 		bin, "send", "counter", "r", "--id", "2", "--db", db)
-	mqtttest.Eventually(t, "several fsyncs have failed, or the sender gave up", func() bool { return failed(t, trace) >= 4 || send.ended() })
+	testkit.Eventually(t, "several fsyncs have failed, or the sender gave up", func() bool { return failed(t, trace) >= 4 || send.ended() })
 	if send.ended() && send.err == nil {
 		t.Error("the sender says yes")
 	}
@@ -204,7 +205,7 @@ func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 		t.Run(fmt.Sprintf("killed-at-%d", at), func(t *testing.T) {
 			broker, db := mqtttest.NewFake(t), filepath.Join(t.TempDir(), "n.db")
 			first := spawn(t, bin, "serve", "--node", "n", "--agent", "counter=go:counter", "--no-relay", "--db", db)
-			mqtttest.Eventually(t, "an input is taken", func() bool {
+			testkit.Eventually(t, "an input is taken", func() bool {
 				return exec.Command(bin, "send", "counter", "r", "--id", "0", "--db", db).Run() == nil
 			})
 			first.end(syscall.SIGTERM)
@@ -224,7 +225,7 @@ func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 			relayTrace := filepath.Join(t.TempDir(), "trace")
 			broken := spawn(t, "strace", "-f", "-qq", "-o", relayTrace, "-e", "trace="+syncs, "-e", "inject="+syncs+":error=EIO",
 				bin, "relay", "--broker", broker.URL(), "--db", db)
-			mqtttest.Eventually(t, "the relay's fsyncs have failed", func() bool { return failed(t, relayTrace) >= 3 || broken.ended() })
+			testkit.Eventually(t, "the relay's fsyncs have failed", func() bool { return failed(t, relayTrace) >= 3 || broken.ended() })
 			if failed(t, relayTrace) == 0 {
 				t.Fatal("no fsync failed: that proves nothing")
 			}
@@ -234,7 +235,7 @@ func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 			}
 			spawn(t, bin, "relay", "--broker", broker.URL(), "--db", db)
 			spawn(t, bin, "serve", "--no-relay", "--agent", "counter=go:counter", "--db", db)
-			mqtttest.Eventually(t, "all six steps are shipped", func() bool { return published(broker, `"n":6`) > 0 })
+			testkit.Eventually(t, "all six steps are shipped", func() bool { return published(broker, `"n":6`) > 0 })
 			if r := showRun(t, bin, db); r.Step != 6 || string(r.State) != `{"n":6}` {
 				t.Errorf("run is at step %d with state %s after six inputs", r.Step, r.State)
 			}
@@ -289,7 +290,7 @@ func anyBroker(t *testing.T) (broker *spawned, url string) {
 
 func listening(t *testing.T, broker *spawned, addr string) *spawned {
 	t.Helper()
-	mqtttest.Eventually(t, "the broker listens", func() bool {
+	testkit.Eventually(t, "the broker listens", func() bool {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
 			return false
@@ -309,7 +310,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", foldHTTP)
 	awaitReady(t, foldHTTP)
 	spawn(t, bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db)
-	mqtttest.Eventually(t, "an input is taken", func() bool {
+	testkit.Eventually(t, "an input is taken", func() bool {
 		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
 	})
 	relay := spawn(t, bin, "relay", "--broker", url, "--db", db)
@@ -333,11 +334,11 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	send(40, 60)
 	relay.end(syscall.SIGKILL)
 	spawn(t, bin, "relay", "--broker", url, "--db", db)
-	mqtttest.Eventually(t, "everything is shipped", func() bool {
+	testkit.Eventually(t, "everything is shipped", func() bool {
 		return strings.Contains(output(t, bin, "outbox", "stats", "--db", db, "-o", "json"), `"pending":0`)
 	})
 	for r, want := range map[string]int64{"r0": 20, "r2": 20} {
-		mqtttest.Eventually(t, "the fold has all of "+r, func() bool {
+		testkit.Eventually(t, "the fold has all of "+r, func() bool {
 			out, err := exec.Command(bin, "fold", "show", r, "--db", foldDB, "-o", "json").Output()
 			var shown struct{ LSN int64 }
 			return err == nil && json.Unmarshal(out, &shown) == nil && shown.LSN == want+1
@@ -350,7 +351,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	if err := json.Unmarshal([]byte(output(t, bin, "runs", "show", "r1", "--db", db, "-o", "json")), &node); err != nil {
 		t.Fatal(err)
 	}
-	mqtttest.Eventually(t, "the fold has the live line of r1", func() bool {
+	testkit.Eventually(t, "the fold has the live line of r1", func() bool {
 		out, err := exec.Command(bin, "fold", "show", "r1", "--db", foldDB, "-o", "json").Output()
 		return err == nil && strings.Contains(string(out), fmt.Sprintf(`"branch":%q,"lsn":%d,`, node.Branch, node.LSN))
 	})

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
+	"postrider/internal/testkit"
 )
 
 // devNode is `dev` on addresses that it keeps over its deaths.
@@ -43,7 +44,7 @@ func (d *devNode) start() {
 // awaitReady waits until all is well with the process that listens at addr: what is published before reaches nobody.
 func awaitReady(t *testing.T, addr string) {
 	t.Helper()
-	mqtttest.Eventually(t, addr+" is there, and subscribed", func() bool {
+	testkit.Eventually(t, addr+" is there, and subscribed", func() bool {
 		code, body, err := ask(t.Context(), "http://"+addr+"/readyz")
 		return err == nil && code == http.StatusOK && !bytes.Contains(body, []byte(`"degraded"`))
 	})
@@ -104,7 +105,7 @@ func TestOneIDOnThreeWaysIsOneInput(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	mqtttest.Eventually(t, "what came over MQTT is taken", func() bool {
+	testkit.Eventually(t, "what came over MQTT is taken", func() bool {
 		resp, err := d.http1.Get("http://" + d.http + "/metrics")
 		if err != nil {
 			return false
@@ -128,7 +129,7 @@ func TestOneIDOnThreeWaysIsOneInput(t *testing.T) {
 	if out := output(t, d.bin, "inbox", "ls", "--db", d.db, "--run", "run-1", "--state", "consumed", "--state", "dead", "--state", "pending", "--state", "running", "-o", "jsonl"); strings.Count(out, "\n") != 1 {
 		t.Errorf("inputs: %s", out)
 	}
-	mqtttest.Eventually(t, "the step", func() bool {
+	testkit.Eventually(t, "the step", func() bool {
 		return strings.Contains(output(t, d.bin, "runs", "show", "run-1", "--db", d.db, "-o", "json"), `"step":1,`)
 	})
 }
@@ -145,13 +146,13 @@ func TestKilledNodeExportsEachInputOnce(t *testing.T) {
 			<-killed.done
 			d.start()
 		}
-		mqtttest.Eventually(t, "an input is taken", func() bool { return d.post("run-1", strconv.Itoa(i), "{}") })
+		testkit.Eventually(t, "an input is taken", func() bool { return d.post("run-1", strconv.Itoa(i), "{}") })
 	}
-	mqtttest.Eventually(t, "all steps", func() bool {
+	testkit.Eventually(t, "all steps", func() bool {
 		out := output(t, d.bin, "runs", "show", "run-1", "--db", d.db, "-o", "json")
 		return strings.Contains(out, `"step":200,`) && strings.Contains(out, `"state":{"n":200}`)
 	})
-	mqtttest.Eventually(t, "all events", func() bool {
+	testkit.Eventually(t, "all events", func() bool {
 		s := spawn(t, d.bin, "fold", "show", "run-1", "--db", d.foldDB, "-o", "json")
 		<-s.done
 		return s.err == nil && strings.Contains(s.stdout.String(), `"lsn":201,`) && strings.Count(s.stdout.String(), `"counted"`) == 200
@@ -160,7 +161,7 @@ func TestKilledNodeExportsEachInputOnce(t *testing.T) {
 		t.Errorf("it waits: %s", out)
 	}
 	output(t, d.bin, "fold", "verify", "--db", d.foldDB)
-	mqtttest.Eventually(t, "all PUBACKs are stored", func() bool {
+	testkit.Eventually(t, "all PUBACKs are stored", func() bool {
 		return strings.Contains(output(t, d.bin, "outbox", "stats", "--db", d.db, "-o", "json"), `"shipped":201,`)
 	})
 }

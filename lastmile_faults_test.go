@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // A real broker is killed with all that it has confirmed, and its sessions: the fold gets it from the node.
@@ -23,19 +23,19 @@ func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
 		return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off")
 	}
 	first := fold()
-	mqtttest.Eventually(t, "the fold has its database", func() bool { _, err := os.Stat(foldDB); return err == nil })
+	testkit.Eventually(t, "the fold has its database", func() bool { _, err := os.Stat(foldDB); return err == nil })
 	first.end(syscall.SIGTERM)
 	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", "off")
-	mqtttest.Eventually(t, "an input is taken", func() bool {
+	testkit.Eventually(t, "an input is taken", func() bool {
 		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
 	})
 	for i := range 10 {
 		output(t, bin, "send", "counter", "r"+strconv.Itoa(i%3), "--id", strconv.Itoa(i), "--db", db)
 	}
-	mqtttest.Eventually(t, "run r1 is taken back to its first step", func() bool {
+	testkit.Eventually(t, "run r1 is taken back to its first step", func() bool {
 		return exec.Command(bin, "rewind", "r1", "--to", "1", "--db", db).Run() == nil
 	})
-	mqtttest.Eventually(t, "everything is shipped", func() bool {
+	testkit.Eventually(t, "everything is shipped", func() bool {
 		return strings.Contains(output(t, bin, "outbox", "stats", "--db", db, "-o", "json"), `"pending":0`)
 	})
 	broker.end(syscall.SIGKILL)
@@ -43,7 +43,7 @@ func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
 	fold()
 	var out []byte
 	defer func() { t.Logf("%s", out) }()
-	mqtttest.Eventually(t, "the fold has the node's history", func() bool {
+	testkit.Eventually(t, "the fold has the node's history", func() bool {
 		var err error
 		out, err = exec.Command(bin, "fold", "verify", "--db", foldDB, "--against", db, "-o", "json").CombinedOutput()
 		return err == nil && strings.Contains(string(out), `"runs":3,`)

@@ -18,6 +18,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
+	"postrider/internal/testkit"
 )
 
 // tmpfs mounts a file system of its own, of so many MiB.
@@ -111,7 +112,7 @@ func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 			t.Fatal(del.Error())
 		}
 	}
-	mqtttest.Eventually(t, "inputs wait at the broker", func() bool {
+	testkit.Eventually(t, "inputs wait at the broker", func() bool {
 		_, body := d.get("/readyz")
 		return strings.Contains(body, "inputs cannot be stored since")
 	})
@@ -124,11 +125,11 @@ func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "filler")); err != nil {
 		t.Fatal(err)
 	}
-	mqtttest.Eventually(t, "an input is taken again", func() bool { return d.post("run-1", "last", "{}") })
-	mqtttest.Eventually(t, "each accepted input is a step", func() bool {
+	testkit.Eventually(t, "an input is taken again", func() bool { return d.post("run-1", "last", "{}") })
+	testkit.Eventually(t, "each accepted input is a step", func() bool {
 		return strings.Contains(output(t, bin, "runs", "show", "run-1", "--db", d.db, "-o", "json"), `"state":{"n":51}`)
 	})
-	mqtttest.Eventually(t, "all is shipped", func() bool {
+	testkit.Eventually(t, "all is shipped", func() bool {
 		return strings.Contains(output(t, bin, "outbox", "stats", "--db", d.db, "-o", "json"), `"pending":0`)
 	})
 	if _, metrics := d.get("/metrics"); !strings.Contains(metrics, "\npostrider_relay_redelivered_total 0\n") || !strings.Contains(metrics, "\npostrider_relay_published_total 52\n") {
@@ -170,7 +171,7 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 			answered := make(chan bool, 1)
 			awaitTraced(t, d.proc.Process.Pid)
 			go func() { answered <- d.post("run-1", "10", "{}") }()
-			mqtttest.Eventually(t, "it shows", func() bool { code, _ := d.get("/readyz"); return code == http.StatusServiceUnavailable })
+			testkit.Eventually(t, "it shows", func() bool { code, _ := d.get("/readyz"); return code == http.StatusServiceUnavailable })
 			select {
 			case yes := <-answered:
 				if yes {
@@ -181,8 +182,8 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 			}
 			strace.end(syscall.SIGINT)
 			<-answered // whatever it says: the same input is given again
-			mqtttest.Eventually(t, "the input is taken", func() bool { return d.post("run-1", "10", "{}") })
-			mqtttest.Eventually(t, "each input is a step", func() bool {
+			testkit.Eventually(t, "the input is taken", func() bool { return d.post("run-1", "10", "{}") })
+			testkit.Eventually(t, "each input is a step", func() bool {
 				return strings.Contains(output(t, bin, "runs", "show", "run-1", "--db", d.db, "-o", "json"), `"state":{"n":11}`)
 			})
 		})

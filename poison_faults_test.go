@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 const echo = `import sys, json
@@ -38,7 +39,7 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 		sent++
 		args := []string{"send", "echo", run, "--id", strconv.Itoa(sent), "--data", strconv.Quote(data), "--db", db}
 		if sent == 1 {
-			mqtttest.Eventually(t, "an input is taken", func() bool { return spawnedWell(t, bin, args...) })
+			testkit.Eventually(t, "an input is taken", func() bool { return spawnedWell(t, bin, args...) })
 			return
 		}
 		output(t, bin, args...)
@@ -47,7 +48,7 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 		return func() bool { return strings.Contains(output(t, bin, args...), what) }
 	}
 	send("one", "small")
-	mqtttest.Eventually(t, "the fold has the first run", func() bool {
+	testkit.Eventually(t, "the fold has the first run", func() bool {
 		return spawnedWell(t, bin, "fold", "show", "one", "--db", foldDB)
 	})
 	large := strings.Repeat("large", 1000)
@@ -56,8 +57,8 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 	for range 5 {
 		send("two", "beside")
 	}
-	mqtttest.Eventually(t, "it is dead, and nothing else waits", has(`"pending":0,"pending_bytes":0,"shipped":9,"withheld":0,"dead":1,`, "outbox", "stats", "--db", db, "-o", "json"))
-	mqtttest.Eventually(t, "what came behind it is there", has(`"behind"`, "fold", "show", "one", "--db", foldDB, "-o", "json"))
+	testkit.Eventually(t, "it is dead, and nothing else waits", has(`"pending":0,"pending_bytes":0,"shipped":9,"withheld":0,"dead":1,`, "outbox", "stats", "--db", db, "-o", "json"))
+	testkit.Eventually(t, "what came behind it is there", has(`"behind"`, "fold", "show", "one", "--db", foldDB, "-o", "json"))
 	output(t, bin, "fold", "verify", "--db", foldDB) // no gap: there is a mark
 	if out := output(t, bin, "outbox", "dead", "--causes", "--db", db); !strings.Contains(out, "closes the connection when it gets this record") {
 		t.Errorf("causes:\n%s", out)
@@ -67,8 +68,8 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 	mosquittoAt(t, addr)
 	proxy.Await("the fold is subscribed again", func(c mqtttest.Counts) bool { return c.Subscribes > before })
 	output(t, bin, "outbox", "requeue", "--all", "--db", db)
-	mqtttest.Eventually(t, "it is no dead letter any more", has(`"dead":0,`, "outbox", "stats", "--db", db, "-o", "json"))
-	mqtttest.Eventually(t, "it takes its place", has(large, "fold", "show", "one", "--db", foldDB, "-o", "json"))
+	testkit.Eventually(t, "it is no dead letter any more", has(`"dead":0,`, "outbox", "stats", "--db", db, "-o", "json"))
+	testkit.Eventually(t, "it takes its place", has(large, "fold", "show", "one", "--db", foldDB, "-o", "json"))
 	output(t, bin, "fold", "verify", "--db", foldDB)
 }
 

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // frozen is a database with a backlog, and a relay process that was stopped with records in flight.
@@ -30,13 +31,13 @@ type frozen struct {
 func newFrozen(t *testing.T) *frozen {
 	f := &frozen{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), broker: mqtttest.NewFake(t)}
 	node := spawn(t, f.bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", f.db, "--listen", "off")
-	mqtttest.Eventually(t, "an input is taken", func() bool {
+	testkit.Eventually(t, "an input is taken", func() bool {
 		return exec.Command(f.bin, "send", "counter", "r", "--id", "1", "--db", f.db).Run() == nil
 	})
 	for i := 2; i <= 5; i++ {
 		output(t, f.bin, "send", "counter", "r", "--id", strconv.Itoa(i), "--db", f.db)
 	}
-	mqtttest.Eventually(t, "its steps", func() bool { return showRun(t, f.bin, f.db).Step == 5 })
+	testkit.Eventually(t, "its steps", func() bool { return showRun(t, f.bin, f.db).Step == 5 })
 	node.end(syscall.SIGTERM)
 	f.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
 		if strings.Contains(p.Topic, "/events/") {
@@ -45,7 +46,7 @@ func newFrozen(t *testing.T) *frozen {
 		return mqtttest.Ack
 	})
 	f.first, f.said = f.relay()
-	mqtttest.Eventually(t, "records are in flight", func() bool { return published(f.broker, `"n":5`) > 0 })
+	testkit.Eventually(t, "records are in flight", func() bool { return published(f.broker, `"n":5`) > 0 })
 	f.stop()
 	f.broker.OnPublish(nil)
 	return f
@@ -68,7 +69,7 @@ func (f *frozen) stop() {
 	if err := f.first.Process.Signal(syscall.SIGSTOP); err != nil {
 		f.t.Fatal(err)
 	}
-	mqtttest.Eventually(f.t, "all threads of the relay stand", func() bool {
+	testkit.Eventually(f.t, "all threads of the relay stand", func() bool {
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(f.first.Process.Pid, &status, syscall.WUNTRACED|syscall.WNOHANG, nil)
 		return err == nil && pid != 0 && status.Stopped()
@@ -87,7 +88,7 @@ func (f *frozen) relay() (p *spawned, said func(what string) bool) {
 
 func (f *frozen) awaitShipped() {
 	f.t.Helper()
-	mqtttest.Eventually(f.t, "everything is shipped", func() bool {
+	testkit.Eventually(f.t, "everything is shipped", func() bool {
 		return strings.Contains(output(f.t, f.bin, "outbox", "stats", "--db", f.db, "-o", "json"), `"pending":0`)
 	})
 }
@@ -97,7 +98,7 @@ func TestStoppedRelayIsNamedAndReplaced(t *testing.T) {
 	f := newFrozen(t)
 	before := published(f.broker, "")
 	_, said := f.relay()
-	mqtttest.Eventually(t, "the second one says who holds the lock", func() bool {
+	testkit.Eventually(t, "the second one says who holds the lock", func() bool {
 		return said(fmt.Sprintf("locked by %d@", f.first.Process.Pid))
 	})
 	if n := published(f.broker, "") - before; n != 0 {
@@ -124,7 +125,7 @@ func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
 	if err := f.first.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	mqtttest.Eventually(t, "the first one waits for the second", func() bool {
+	testkit.Eventually(t, "the first one waits for the second", func() bool {
 		return f.said(fmt.Sprintf("locked by %d@", second.Process.Pid))
 	})
 	if after := f.rows(); after != before {
@@ -174,17 +175,17 @@ func TestBrokerWithTightLimits(t *testing.T) {
 	}
 	node := &devNode{t: t, http: mqtttest.Port(t), http1: http.DefaultClient}
 	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http)
-	mqtttest.Eventually(t, "an input is taken", func() bool { return node.post("r", "0", "{}") })
-	mqtttest.Eventually(t, "the fold is subscribed and has its step", func() bool { return held() == 2 })
+	testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", "0", "{}") })
+	testkit.Eventually(t, "the fold is subscribed and has its step", func() bool { return held() == 2 })
 	first.end(syscall.SIGTERM)
 	for i := 1; i <= 150; i++ {
-		mqtttest.Eventually(t, "an input is taken", func() bool { return node.post("r", strconv.Itoa(i), "{}") })
+		testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", strconv.Itoa(i), "{}") })
 	}
-	mqtttest.Eventually(t, "everything is shipped", func() bool {
+	testkit.Eventually(t, "everything is shipped", func() bool {
 		return strings.Contains(output(t, bin, "outbox", "stats", "--db", db, "-o", "json"), `"pending":0,`) && showRun(t, bin, db).Step == 151
 	})
 	fold()
-	mqtttest.Eventually(t, "the fold has the node's history", func() bool {
+	testkit.Eventually(t, "the fold has the node's history", func() bool {
 		return held() == 152 && exec.Command(bin, "fold", "verify", "--db", foldDB, "--against", db).Run() == nil
 	})
 }

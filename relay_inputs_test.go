@@ -16,9 +16,9 @@ import (
 	"postrider/internal/cli"
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // A relay that is started before its node leaves inputs at the broker, and says why: no agent is known yet, and each would
@@ -47,7 +47,7 @@ func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 		ended <- p.relay(ctx, cli.Relay{DB: path, Broker: cli.Broker{URL: broker.URL()}, Topics: topics, Inlets: inlets})
 	}()
 	said := func(what string) func() bool { return func() bool { return strings.Contains(log.String(), what) } }
-	mqtttest.Eventually(t, "inputs are subscribed", said("inputs are subscribed"))
+	testkit.Eventually(t, "inputs are subscribed", said("inputs are subscribed"))
 
 	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker.URL(), ClientID: "sender"})
 	if err != nil {
@@ -60,7 +60,7 @@ func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 	if err := d.Error(); err != nil {
 		t.Fatal(err)
 	}
-	mqtttest.Eventually(t, "the reason is said", said("its node has not run yet"))
+	testkit.Eventually(t, "the reason is said", said("its node has not run yet"))
 	count := func(query string) (n int) {
 		t.Helper()
 		if err := store.Get(t.Context(), query, nil, &n); err != nil {
@@ -76,7 +76,7 @@ func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 		return agent.Effects{}, nil
 	})}, executor.Options{})
 	go func() { ended <- e.Run(ctx) }()
-	mqtttest.Eventually(t, "the input is a step", func() bool { return count("SELECT count(*) FROM inbox WHERE consumed_step = 1") == 1 })
+	testkit.Eventually(t, "the input is a step", func() bool { return count("SELECT count(*) FROM inbox WHERE consumed_step = 1") == 1 })
 	if n := count("SELECT count(*) FROM inbox"); n != 1 {
 		t.Errorf("%d inputs, one was sent", n)
 	}

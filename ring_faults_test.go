@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // ring is nodes around one real broker, each a process of its own.
@@ -82,7 +83,7 @@ func TestHandOverBetweenTwoNodes(t *testing.T) {
 	const each = 40
 	for i := range each {
 		for from, agent := range map[string]string{"n1": "b", "n2": "a"} {
-			mqtttest.Eventually(t, "an input is taken", func() bool {
+			testkit.Eventually(t, "an input is taken", func() bool {
 				return r.try(from, "send", agent, fmt.Sprint(agent, "-", i%3), "--id", strconv.Itoa(i)) == nil
 			})
 		}
@@ -94,8 +95,8 @@ func TestHandOverBetweenTwoNodes(t *testing.T) {
 		}
 	}
 	for _, node := range []string{"n1", "n2"} {
-		mqtttest.Eventually(t, node+" has all inputs", func() bool { return r.steps(node) >= each })
-		mqtttest.Eventually(t, node+" has shipped all", func() bool {
+		testkit.Eventually(t, node+" has all inputs", func() bool { return r.steps(node) >= each })
+		testkit.Eventually(t, node+" has shipped all", func() bool {
 			out, err := r.run(node, "outbox", "stats")
 			return err == nil && strings.Contains(out, `"pending":0,`)
 		})
@@ -132,7 +133,7 @@ func TestRingOfThree(t *testing.T) {
 		}
 		return list
 	}
-	mqtttest.Eventually(t, "all inputs have gone round", func() bool { return len(dead()) >= 5 })
+	testkit.Eventually(t, "all inputs have gone round", func() bool { return len(dead()) >= 5 })
 	for _, d := range dead() {
 		// Eight hops from n1 end at n3.
 		if !strings.HasPrefix(d, "n3 ") || !strings.Contains(d, "was handed over 8 times") {
@@ -149,7 +150,7 @@ func TestRingOfThree(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mqtttest.Eventually(t, "n2 has them", func() bool { return r.steps("n2") >= 5 })
+	testkit.Eventually(t, "n2 has them", func() bool { return r.steps("n2") >= 5 })
 	if n := r.steps("n2"); n != 5 {
 		t.Errorf("n2 took %d steps for 5 inputs", n)
 	}

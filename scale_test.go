@@ -19,9 +19,9 @@ import (
 	"postrider/internal/benchtest"
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
@@ -61,7 +61,7 @@ func TestScale(t *testing.T) {
 	benchtest.Must(t, bench.Beside(t.Context(), r.Run, func(context.Context) error {
 		benchtest.StepRate(t, n, bench.Step, runs, 2*runs)
 		for _, part := range []string{"INSERT INTO inbox", "INSERT INTO checkpoint", "FROM walk", "INSERT INTO ship_log", "FROM unreceipted"} {
-			mqtttest.Eventually(t, "a statement has "+part, func() bool { return strings.Contains(strings.Join(all(), "\n"), part) })
+			testkit.Eventually(t, "a statement has "+part, func() bool { return strings.Contains(strings.Join(all(), "\n"), part) })
 		}
 		return nil
 	}))

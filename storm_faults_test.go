@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // setting is a number from the environment.
@@ -60,7 +61,7 @@ func TestStormOfKills(t *testing.T) {
 		{name: "fold", command: []string{bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off"}},
 	}
 	start(parts[0])
-	mqtttest.Eventually(t, "an input is taken", func() bool { return node.post("rewound", "first", "{}") })
+	testkit.Eventually(t, "an input is taken", func() bool { return node.post("rewound", "first", "{}") })
 	start(parts[1])
 	start(parts[3])
 
@@ -131,7 +132,7 @@ func TestStormOfKills(t *testing.T) {
 	total := 0
 	for r, n := range given {
 		var run shown
-		mqtttest.Eventually(t, "each input is a step", func() bool {
+		testkit.Eventually(t, "each input is a step", func() bool {
 			out, err := exec.Command(bin, "runs", "show", fmt.Sprint("r", r), "--db", db, "-o", "json").Output()
 			return err == nil && json.Unmarshal(out, &run) == nil && run.Step >= n
 		})
@@ -154,7 +155,7 @@ func TestStormOfKills(t *testing.T) {
 	}
 	defer func() { t.Logf("fold verify: %.3000s", out) }()
 	asked := time.Now()
-	mqtttest.Eventually(t, "the fold has what the node committed", func() bool {
+	testkit.Eventually(t, "the fold has what the node committed", func() bool {
 		if agree() {
 			return true
 		}

@@ -12,9 +12,9 @@ import (
 	"postrider/internal/bench"
 	"postrider/internal/benchtest"
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/relay"
 )
 
@@ -51,7 +51,7 @@ func folded(b *testing.B, broker mqtt.Options, ship func(mqtt.Options), records 
 	ship(broker)
 	begin := time.Now()
 	benchtest.Must(b, bench.Beside(b.Context(), sub.Run, func(context.Context) error {
-		mqtttest.Eventually(b, "all is folded", func() (all bool) {
+		testkit.Eventually(b, "all is folded", func() (all bool) {
 			benchtest.Must(b, f.Reader().QueryRow("SELECT max(id) IS ? FROM record", records).Scan(&all))
 			return all
 		})

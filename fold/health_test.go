@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 func TestHealthOfASubscriber(t *testing.T) {
@@ -26,7 +26,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 	runSubscriber(t, s)
 	says := func(what string, ok func(trouble string) bool) {
 		t.Helper()
-		mqtttest.Eventually(t, what, func() bool {
+		testkit.Eventually(t, what, func() bool {
 			trouble, err := s.Health()
 			return err == nil && ok(trouble)
 		})
@@ -34,7 +34,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 	fine := func(trouble string) bool { return trouble == "" }
 	says("subscribed", fine)
 	before := s.c.turned.Load()
-	mqtttest.Eventually(t, "an idle subscriber turns", func() bool { return s.c.turned.Load() != before })
+	testkit.Eventually(t, "an idle subscriber turns", func() bool { return s.c.turned.Load() != before })
 	b.Down()
 	says("not subscribed", func(trouble string) bool {
 		return strings.HasPrefix(trouble, "not subscribed since 20") && strings.Contains(trouble, "; next try 20") && !strings.Contains(trouble, "\n")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // Also when something arrives in each of them.
@@ -19,7 +20,7 @@ func TestSessionsThatEndAreOneLine(t *testing.T) {
 		publishRecords(t, b, e)
 		awaitRecords(t, f, int64(i+1))
 		proxy.Cut()
-		mqtttest.Eventually(t, "the next session", func() bool { return strings.Count(log.String(), "msg=subscribed") > i+1 })
+		testkit.Eventually(t, "the next session", func() bool { return strings.Count(log.String(), "msg=subscribed") > i+1 })
 	}
 	if strings.Count(log.String(), "session ended") != 1 {
 		t.Errorf("log: %s", log)

@@ -16,6 +16,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
+	"postrider/internal/testkit"
 )
 
 func startBroker(t testing.TB) *devbroker.Broker {
@@ -32,7 +33,7 @@ func startBroker(t testing.TB) *devbroker.Broker {
 func subscribe(t testing.TB, f *Fold, o SubscriberOptions) (stop func()) {
 	t.Helper()
 	stop = startSubscriber(t, f, o)
-	mqtttest.Eventually(t, "the fold is connected", func() bool { return connected(f) })
+	testkit.Eventually(t, "the fold is connected", func() bool { return connected(f) })
 	return stop
 }
 
@@ -118,7 +119,7 @@ func events(n int64) (list []record.Record) {
 // awaitRecords waits for all of n: the broker may let new messages overtake those that it sends again.
 func awaitRecords(t testing.TB, f *Fold, n int64) {
 	t.Helper()
-	mqtttest.Eventually(t, fmt.Sprintf("%d records are held", n), func() bool { return verify(t, f).Records >= n })
+	testkit.Eventually(t, fmt.Sprintf("%d records are held", n), func() bool { return verify(t, f).Records >= n })
 }
 
 func broker(url string) SubscriberOptions {
@@ -191,13 +192,13 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 			subscribes := proxy.Counts().Subscribes
 			proxy.SetTarget(after.Addr())
 			proxy.Cut()
-			mqtttest.Eventually(t, "the connection ends", cut.Load)
+			testkit.Eventually(t, "the connection ends", cut.Load)
 			counted := 1
 			if name == "before the SUBSCRIBE" {
 				counted = 2 // one of them did not pass
 			}
 			proxy.Await("a SUBSCRIBE that passes", func(c mqtttest.Counts) bool { return c.Subscribes >= subscribes+counted })
-			mqtttest.Eventually(t, "the fold is connected", func() bool { return connected(f) })
+			testkit.Eventually(t, "the fold is connected", func() bool { return connected(f) })
 			publishRecords(t, after, events(5)...)
 			awaitRecords(t, f, 5)
 		})
@@ -254,12 +255,12 @@ func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 	f := openNew(t, o)
 	subscribe(t, f, broker(proxy.URL()))
 	publishRecords(t, b, events(50)...)
-	mqtttest.Eventually(t, "a batch is committed", func() bool { return verify(t, f).Records > 0 })
+	testkit.Eventually(t, "a batch is committed", func() bool { return verify(t, f).Records > 0 })
 	stored := verify(t, f).Records
 	proxy.Cut()
 	proxy.Stall(false)
 	awaitRecords(t, f, 50)
-	mqtttest.Eventually(t, "it came again", func() bool { return verify(t, f).Duplicates >= stored })
+	testkit.Eventually(t, "it came again", func() bool { return verify(t, f).Duplicates >= stored })
 	if v := verify(t, f); !v.OK() || v.Records != 50 {
 		t.Errorf("%+v", v)
 	}
@@ -276,7 +277,7 @@ func TestSubscriberSurvivesABrokerThatGoesAndComes(t *testing.T) {
 	for i := range 4 {
 		publishRecords(t, b, list[50*i:50*i+50]...)
 		b.Down()
-		mqtttest.Eventually(t, "the fold has noticed", func() bool { return !connected(f) })
+		testkit.Eventually(t, "the fold has noticed", func() bool { return !connected(f) })
 		if err := b.Up(); err != nil {
 			t.Fatal(err)
 		}
@@ -319,7 +320,7 @@ func TestReceiveWindowOfOne(t *testing.T) {
 		body := append([]byte{0, byte(len(topic))}, topic...)
 		body = append(append(body, 0, id), r.AppendCloudEvent(nil)...)
 		fake.Send(1, append([]byte{mqtttest.Publish<<4 | 2, byte(len(body)&127 | 128), byte(len(body) >> 7)}, body...)...)
-		mqtttest.Eventually(t, "its PUBACK", func() bool { acked := fake.Acked(); return len(acked) == i+1 && acked[i] == uint16(id) })
+		testkit.Eventually(t, "its PUBACK", func() bool { acked := fake.Acked(); return len(acked) == i+1 && acked[i] == uint16(id) })
 		if v := verify(t, f); v.Records != int64(i+1) {
 			t.Fatalf("event %d is acknowledged, and %d are held", i+1, v.Records)
 		}
@@ -398,7 +399,7 @@ func TestSubscriberSurvivesAPanic(t *testing.T) {
 	// The handler cannot be slog's own: it holds a lock while it writes.
 	o.Logger = slog.New(handler{lines})
 	startSubscriber(t, f, o)
-	mqtttest.Eventually(t, "a second session", func() bool { return strings.Contains(lines.String(), "msg=subscribed") })
+	testkit.Eventually(t, "a second session", func() bool { return strings.Contains(lines.String(), "msg=subscribed") })
 	publishRecords(t, b, events(5)...)
 	awaitRecords(t, f, 5)
 	if s := lines.String(); strings.Count(s, "level=ERROR") != 1 || !strings.Contains(s, "panic: boom") {
@@ -428,7 +429,7 @@ func TestSubscriberTriesOnQuietly(t *testing.T) {
 	o := broker(fake.URL())
 	o.Logger = slog.New(handler{lines})
 	stop := startSubscriber(t, f, o)
-	mqtttest.Eventually(t, "ten tries", func() bool { return tries.Load() >= 10 })
+	testkit.Eventually(t, "ten tries", func() bool { return tries.Load() >= 10 })
 	stop()
 	if s := lines.String(); strings.Count(s, "\n") != 1 || !strings.Contains(s, "level=WARN") || !strings.Contains(s, "not authorized") {
 		t.Errorf("log: %s", s)

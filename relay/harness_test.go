@@ -25,6 +25,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -136,7 +137,7 @@ func openNode(t *testing.T, path string, agents map[string]agent.Agent) *node {
 			t.Error(err)
 		}
 	}
-	mqtttest.Eventually(t, "the agents are hosted", func() bool { return n.count("SELECT count(*) FROM agent WHERE hosted") == int64(len(agents)) })
+	testkit.Eventually(t, "the agents are hosted", func() bool { return n.count("SELECT count(*) FROM agent WHERE hosted") == int64(len(agents)) })
 	return n
 }
 
@@ -264,7 +265,7 @@ func (n *node) feed(keys []runKey, inputs int, last string) {
 // await waits until every run has this status and no input left.
 func (n *node) await(keys []runKey, status string) {
 	n.t.Helper()
-	mqtttest.Eventually(n.t, "runs are "+status, func() bool {
+	testkit.Eventually(n.t, "runs are "+status, func() bool {
 		for _, k := range keys {
 			d, err := executor.Show(n.ctx, n.store, k.tenant, k.run)
 			if err != nil {
@@ -335,7 +336,7 @@ func (n *node) stats() outbox.Stats {
 // awaitShipped waits until nothing is pending.
 func (n *node) awaitShipped() {
 	n.t.Helper()
-	mqtttest.Eventually(n.t, "everything is shipped", func() bool { return n.stats().Pending == 0 })
+	testkit.Eventually(n.t, "everything is shipped", func() bool { return n.stats().Pending == 0 })
 }
 
 // lineage is a run's live lineage of events as the node's own database has it, in the form in which a fold shows it.
@@ -434,7 +435,7 @@ func (c *consumer) all(keys []runKey) map[runKey]string {
 func (c *consumer) check(keys []runKey, want map[runKey]string, events int) {
 	c.t.Helper()
 	var v *fold.Verification
-	mqtttest.Eventually(c.t, "the fold has everything", func() bool {
+	testkit.Eventually(c.t, "the fold has everything", func() bool {
 		var err error
 		if v, err = c.Verify(c.t.Context()); err != nil {
 			c.t.Fatal(err)
@@ -534,7 +535,7 @@ func first(events []record.Record) (firsts []record.Record) {
 // awaitEvents waits until that many different records have come.
 func (tp *tap) awaitEvents(n int) []record.Record {
 	tp.t.Helper()
-	mqtttest.Eventually(tp.t, fmt.Sprintf("the consumer has %d records", n), func() bool { return len(first(tp.seen())) >= n })
+	testkit.Eventually(tp.t, fmt.Sprintf("the consumer has %d records", n), func() bool { return len(first(tp.seen())) >= n })
 	return tp.seen()
 }
 

@@ -14,6 +14,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/relay"
 )
 
@@ -38,7 +39,7 @@ func TestLostSessionsAreOneLine(t *testing.T) {
 			proxy.SetTarget(addr)
 			proxy.Cut()
 		}
-		mqtttest.Eventually(t, "inputs are subscribed", func() bool { return count("inputs are subscribed") > i })
+		testkit.Eventually(t, "inputs are subscribed", func() bool { return count("inputs are subscribed") > i })
 	}
 	if n := count("did not keep the session"); n != 1 {
 		t.Errorf("%d lines", n)
@@ -58,7 +59,7 @@ func TestFailuresThatCannotBeRecordedAreOneLine(t *testing.T) {
 	var dials atomic.Int64
 	dial := func(context.Context) (relay.Conn, error) { dials.Add(1); return nil, mqtt.ErrUnreachable }
 	n.start(relay.New(n.box, record.Topics{Root: root}, dial, relay.Options{Logger: log, BackoffMax: time.Millisecond}).Run)
-	mqtttest.Eventually(t, "some tries", func() bool { return dials.Load() > 3 })
+	testkit.Eventually(t, "some tries", func() bool { return dials.Load() > 3 })
 	if n := count("failure could not be recorded"); n != 1 {
 		t.Errorf("%d lines", n)
 	}
@@ -75,7 +76,7 @@ func TestTakenClientIDIsNamed(t *testing.T) {
 	n.start(r.Run)
 	const reason = "another client with this client id"
 	sessions := 0
-	mqtttest.Eventually(t, "the reason is named", func() bool {
+	testkit.Eventually(t, "the reason is named", func() bool {
 		now := count("msg=connected")
 		if trouble, _ := r.Health(); now > 5 && count(reason) > 0 && strings.Contains(trouble, reason) {
 			return true

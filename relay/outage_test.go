@@ -12,6 +12,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -41,7 +42,7 @@ func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
 	conn, dials := newFakeConn(ack), atomic.Int64{}
 	r := relay.New(outbox.New(store, nodeName), record.Topics{Root: root}, func(context.Context) (relay.Conn, error) { dials.Add(1); return conn, nil }, relay.Options{})
 	n.start(r.Run)
-	mqtttest.Eventually(t, "some tries", func() bool { return tries.Load() >= 4 })
+	testkit.Eventually(t, "some tries", func() bool { return tries.Load() >= 4 })
 	if got := n.stats().Pending; got != pending {
 		t.Errorf("%d records are pending, not %d", got, pending)
 	}
@@ -66,7 +67,7 @@ func TestOthersAreHeardWhileInputsWait(t *testing.T) {
 	send(nodeTopic, order(0))
 	awaitTrouble(t, v, sqlite.ErrFull.Error())
 	send(record.Topics{Root: root}.Receipts(nodeName), "no receipt")
-	mqtttest.Eventually(t, "it is heard", func() bool {
+	testkit.Eventually(t, "it is heard", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return strings.Contains(log.String(), "what a node says of this one's commands is not taken in")

@@ -20,6 +20,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -181,7 +182,7 @@ func (b *backlog) check() {
 // relay gave a whole session up for want of PUBACKs, or did acknowledge: to look earlier would prove nothing.
 func (b *backlog) noneAcknowledged() {
 	b.t.Helper()
-	mqtttest.Eventually(b.t, "a session is given up, or acknowledges", func() bool {
+	testkit.Eventually(b.t, "a session is given up, or acknowledges", func() bool {
 		return b.proxy.Counts().Connects > 1 || b.stats().Shipped > 0
 	})
 	if s := b.stats(); s.Shipped != 0 {
@@ -251,7 +252,7 @@ func survivesSIGKILLMidBatch(t *testing.T) {
 	kill()
 	b.proxy.DropPubacks(0)
 	kill = startRelayProcess(t, b.store.Path(), b.proxy.Addr())
-	mqtttest.Eventually(t, "something is shipped", func() bool { return b.stats().Shipped > 0 })
+	testkit.Eventually(t, "something is shipped", func() bool { return b.stats().Shipped > 0 })
 	kill() // perhaps between PUBACK and acknowledgement
 	b.startRelay(b.proxy.Addr(), nil, impatient)
 	b.check()
@@ -375,7 +376,7 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 			want++
 		}
 	}
-	mqtttest.Eventually(t, "the live lineage has come", func() bool {
+	testkit.Eventually(t, "the live lineage has come", func() bool {
 		have := 0
 		for _, r := range first(tp.seen()) {
 			if live[recordKey{r.Key, r.LSN}] {
@@ -503,7 +504,7 @@ func lagMetricsRiseAndFall(t *testing.T) {
 	if err := broker.Up(); err != nil {
 		t.Fatal(err)
 	}
-	mqtttest.Eventually(t, "the lag is gone", func() bool {
+	testkit.Eventually(t, "the lag is gone", func() bool {
 		for name, v := range gather() {
 			if strings.Contains(name, "pending") && v != 0 {
 				return false

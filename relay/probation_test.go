@@ -15,6 +15,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -82,8 +83,8 @@ func TestPoisonDiesAlone(t *testing.T) {
 				return mqtttest.Ack
 			})
 			n.ship(relay.Options{AckTimeout: 100 * time.Millisecond, Grace: time.Millisecond})
-			mqtttest.Eventually(t, "the event is dead", func() bool { return n.stats().Dead == 1 })
-			mqtttest.Eventually(t, "all but the message is shipped", func() bool { return n.stats().Pending == 1 })
+			testkit.Eventually(t, "the event is dead", func() bool { return n.stats().Dead == 1 })
+			testkit.Eventually(t, "all but the message is shipped", func() bool { return n.stats().Pending == 1 })
 			if c := n.count("SELECT count(*) FROM dead WHERE attempts = 3 AND deliveries >= 5 AND last_error LIKE 'the broker %' AND first_error IS NOT NULL"); c != 1 {
 				t.Error("the dead letter does not say why it is one")
 			}
@@ -101,11 +102,11 @@ func TestPoisonDiesAlone(t *testing.T) {
 				t.Errorf("%d marks; what came after the dead letter was sent: %v", len(marks), after)
 			}
 			// The broker has taken no message since the relay started: perhaps the node may send none.
-			mqtttest.Eventually(t, "the message is refused", func() bool {
+			testkit.Eventually(t, "the message is refused", func() bool {
 				return n.count("SELECT count(*) FROM branch WHERE attempts = 0 AND hold_us > 0 AND last_error LIKE '%confirmed no message%'") == 1
 			})
 			n.steps("run4", "good")
-			mqtttest.Eventually(t, "others ship on", func() bool { return n.stats().Pending == 1 })
+			testkit.Eventually(t, "others ship on", func() bool { return n.stats().Pending == 1 })
 			n.broker.OnPublish(nil)
 			n.awaitShipped()
 			if s := n.stats(); s.Dead != 1 {
@@ -121,7 +122,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 	impatient := relay.Options{AckTimeout: 20 * time.Millisecond, Grace: time.Millisecond}
 	runs := []string{"run0", "run1", "run2"}
 	deliveries := func(n *trialNode, most int64) {
-		mqtttest.Eventually(n.t, "it was tried several times", func() bool { return n.count("SELECT max(deliveries) FROM branch") > most })
+		testkit.Eventually(n.t, "it was tried several times", func() bool { return n.count("SELECT max(deliveries) FROM branch") > most })
 	}
 	// known has the broker take an event of each run, so that strikes would count, and leaves the relay with more.
 	known := func(n *trialNode, o relay.Options, outage func(mqtttest.FakePublish) mqtttest.Answer) {
@@ -154,7 +155,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 				}
 				return mqtttest.Ignore
 			})
-			mqtttest.Eventually(n.t, "records are on probation", func() bool { return n.count("SELECT count(hold_us) FROM branch") == 3 })
+			testkit.Eventually(n.t, "records are on probation", func() bool { return n.count("SELECT count(hold_us) FROM branch") == 3 })
 			sessions := len(n.broker.Published())
 			n.broker.Await("more sessions end", func(all []mqtttest.FakePublish) bool { return len(all) > sessions+30 })
 		},
@@ -247,12 +248,12 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 			return mqtttest.Pass
 		})
 		kill := startRelayProcess(t, n.store.Path(), proxy.URL())
-		mqtttest.Eventually(t, "some of them are sent", func() bool { return n.stats().Dead < left })
+		testkit.Eventually(t, "some of them are sent", func() bool { return n.stats().Dead < left })
 		kill()
 	}
 	w.steps(n, 1, "last")
 	_, stop := w.relay(n)
-	mqtttest.Eventually(t, "no letter is dead", func() bool { return n.stats().Dead == 0 })
+	testkit.Eventually(t, "no letter is dead", func() bool { return n.stats().Dead == 0 })
 	stop()
 	if v := w.agree(n); v.Records != 152 {
 		t.Errorf("the fold has %d records", v.Records)
@@ -282,7 +283,7 @@ func TestLettersThatCannotBeSentAgain(t *testing.T) {
 		return mqtttest.Ack
 	})
 	stop := n.ship(relay.Options{HoldPoison: true})
-	mqtttest.Eventually(t, "a message is held", func() bool {
+	testkit.Eventually(t, "a message is held", func() bool {
 		return n.stats().Pending == 1 && n.count("SELECT count(*) FROM branch WHERE hold_us > 0") == 1
 	})
 	held := n.count("SELECT id FROM outbox WHERE kind = 3")
@@ -311,7 +312,7 @@ func TestLettersThatCannotBeSentAgain(t *testing.T) {
 		}
 	}
 	n.awaitShipped()
-	mqtttest.Eventually(t, "the one on the live lineage is sent", func() bool { return n.stats().Dead == 0 })
+	testkit.Eventually(t, "the one on the live lineage is sent", func() bool { return n.stats().Dead == 0 })
 	stop()
 	if s := n.stats(); s.Dropped != 2 || s.Dead != 0 {
 		t.Errorf("%+v", s)

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -44,7 +45,7 @@ func openParty(t *testing.T, name, path, broker string, agents map[string]agent.
 	}})
 	n := &node{t: t, ctx: t.Context()} // for its start
 	stopSteps := n.start(e.Run)
-	mqtttest.Eventually(t, "the agents are hosted", func() bool { return p.count("SELECT count(*) FROM agent WHERE hosted") == int64(len(agents)) })
+	testkit.Eventually(t, "the agents are hosted", func() bool { return p.count("SELECT count(*) FROM agent WHERE hosted") == int64(len(agents)) })
 
 	topics, log := record.Topics{Root: root}, slog.New(slog.DiscardHandler)
 	id, err := sqlite.ReadNode(t.Context(), store)
@@ -93,7 +94,7 @@ func (p *party) count(query string) (n int64) {
 
 func (p *party) await(want int64, query string) {
 	p.t.Helper()
-	mqtttest.Eventually(p.t, fmt.Sprintf("%s: %s is %d", p.name, query, want), func() bool { return p.count(query) == want })
+	testkit.Eventually(p.t, fmt.Sprintf("%s: %s is %d", p.name, query, want), func() bool { return p.count(query) == want })
 }
 
 func (p *party) exec(query string) {
@@ -110,7 +111,7 @@ func (p *party) exec(query string) {
 // receipted waits until no command is without a receipt; the pauses in between are left out.
 func (p *party) receipted() {
 	p.t.Helper()
-	mqtttest.Eventually(p.t, "all commands have their receipts", func() bool {
+	testkit.Eventually(p.t, "all commands have their receipts", func() bool {
 		p.exec("UPDATE unreceipted SET next_us = 0")
 		return p.count("SELECT count(*) FROM unreceipted") == 0
 	})

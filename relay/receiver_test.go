@@ -21,6 +21,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -72,7 +73,7 @@ func (d *door) called() int {
 
 func (d *door) await(t *testing.T, want ...string) {
 	t.Helper()
-	mqtttest.Eventually(t, fmt.Sprintf("inputs %.200q", want), func() bool { return len(d.all()) >= len(want) })
+	testkit.Eventually(t, fmt.Sprintf("inputs %.200q", want), func() bool { return len(d.all()) >= len(want) })
 	if got := d.all(); !slices.Equal(got, want) {
 		t.Errorf("got %.300q\nwant %.300q", got, want)
 	}
@@ -131,12 +132,12 @@ func (p *post) run(broker string, v *relay.Receiver) (stop func()) {
 
 func awaitUp(t *testing.T, v *relay.Receiver) {
 	t.Helper()
-	mqtttest.Eventually(t, "inputs are subscribed", func() bool { trouble, err := v.Health(); return trouble == "" && err == nil })
+	testkit.Eventually(t, "inputs are subscribed", func() bool { trouble, err := v.Health(); return trouble == "" && err == nil })
 }
 
 func awaitTrouble(t *testing.T, v *relay.Receiver, want string) {
 	t.Helper()
-	mqtttest.Eventually(t, "trouble: "+want, func() bool { trouble, err := v.Health(); return strings.Contains(trouble, want) && err == nil })
+	testkit.Eventually(t, "trouble: "+want, func() bool { trouble, err := v.Health(); return strings.Contains(trouble, want) && err == nil })
 }
 
 // sender publishes payloads and waits for their PUBACKs.
@@ -296,7 +297,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 				})
 				proxy.SetTarget(after.Addr())
 				proxy.Cut()
-				mqtttest.Eventually(t, "the connection ends", func() bool { mu.Lock(); defer mu.Unlock(); return cuts > 0 })
+				testkit.Eventually(t, "the connection ends", func() bool { mu.Lock(); defer mu.Unlock(); return cuts > 0 })
 				if restart {
 					stop()
 					mu.Lock()
@@ -306,7 +307,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 					p.run(after.URL(), v)
 				}
 				// Connected is not enough: the SUBACK is on record.
-				mqtttest.Eventually(t, "the filters are granted again", func() bool { return p.value("SELECT min(granted) FROM subscription") == 1 })
+				testkit.Eventually(t, "the filters are granted again", func() bool { return p.value("SELECT min(granted) FROM subscription") == 1 })
 				awaitUp(t, v)
 				sender(t, after.URL())(nodeTopic, order(1))
 				d.await(t, "1")
@@ -347,7 +348,7 @@ func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 	v := p.receiver(b.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
 	stop := p.run(b.URL(), v)
 	awaitUp(t, v)
-	mqtttest.Eventually(t, "the SUBACK is on record", func() bool { return p.value("SELECT min(granted) FROM subscription") == 1 })
+	testkit.Eventually(t, "the SUBACK is on record", func() bool { return p.value("SELECT min(granted) FROM subscription") == 1 })
 	stop()
 	p.forgetGrants()
 	payloads, _ := numbers(0, 2000)
@@ -401,7 +402,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
 	p.run(b.URL(), v)
 	proxy.Await("a third SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes == 3 })
-	mqtttest.Eventually(t, "all inputs", func() bool { // some of them twice
+	testkit.Eventually(t, "all inputs", func() bool { // some of them twice
 		got := map[string]bool{}
 		for _, data := range d.all() {
 			got[data] = true
@@ -497,7 +498,7 @@ func TestAcknowledgementsAreInOrder(t *testing.T) {
 		raw = append(append(raw, byte(id>>8), byte(id)), payload...)
 	}
 	f.Send(1, raw...)
-	mqtttest.Eventually(t, "all PUBACKs", func() bool { return len(f.Acked()) == len(ids) })
+	testkit.Eventually(t, "all PUBACKs", func() bool { return len(f.Acked()) == len(ids) })
 	if got := f.Acked(); !slices.Equal(got, ids) {
 		t.Errorf("acknowledged %v, came %v", got, ids)
 	}
@@ -513,7 +514,7 @@ func TestMalformedNeverBlocks(t *testing.T) {
 	n := &node{t: t, ctx: t.Context()}
 	quiet := agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, nil })
 	n.start(executor.New(p.store, nodeName, map[string]agent.Agent{"counter": quiet}, executor.Options{Topics: record.Topics{Root: root}}).Run)
-	mqtttest.Eventually(t, "the agent is hosted", func() bool {
+	testkit.Eventually(t, "the agent is hosted", func() bool {
 		var hosted int
 		err := p.store.Get(t.Context(), "SELECT count(*) FROM agent", nil, &hosted)
 		return err == nil && hosted == 1
@@ -597,7 +598,7 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 		}
 		return list
 	}
-	mqtttest.Eventually(t, "the filter is forgotten", func() bool { return !slices.Contains(filters(), "b/#") })
+	testkit.Eventually(t, "the filter is forgotten", func() bool { return !slices.Contains(filters(), "b/#") })
 	if got := filters(); !slices.Equal(got, []string{"a/+", "postrider/v1/+/agents/counter/inbox", "postrider/v1/+/nodes/n1/inbox"}) {
 		t.Errorf("subscriptions on record: %v", got)
 	}
@@ -655,7 +656,7 @@ func TestReceiverRunsWhereTheLockIs(t *testing.T) {
 	second := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
 	waits := newRelay(p.store, b.URL(), nil, relay.Options{Receiver: second})
 	(&node{t: t, ctx: t.Context()}).start(waits.Run)
-	mqtttest.Eventually(t, "the second relay waits", func() bool { trouble, _ := waits.Health(); return strings.HasPrefix(trouble, "another relay") })
+	testkit.Eventually(t, "the second relay waits", func() bool { trouble, _ := waits.Health(); return strings.HasPrefix(trouble, "another relay") })
 	awaitTrouble(t, second, "does not hold the lock")
 	sender(t, b.URL())(nodeTopic, order(1))
 	d.await(t, "1")
@@ -818,7 +819,7 @@ func TestForwardNeedsPuback(t *testing.T) {
 			}
 			return second, nil
 		}, relay.Options{Forward: f.forward}).Run)
-		mqtttest.Eventually(t, "all are sent", func() bool { due, _ := f.left(); return due == 0 })
+		testkit.Eventually(t, "all are sent", func() bool { due, _ := f.left(); return due == 0 })
 		stop()
 		_, errs := f.left()
 		if len(errs) != 5 || errs[0] != nil || !errors.Is(errs[1], mqtt.ErrTimeout) || errs[2] == nil || errs[3] != nil || errs[4] != nil {
@@ -848,11 +849,11 @@ func TestForwardNeverStopsShipping(t *testing.T) {
 			b, n := startBroker(t), newNode(t)
 			f := &best{do: do}
 			stop := n.startRelay(b.URL(), nil, relay.Options{Forward: f.forward, Poll: time.Millisecond, BackoffMin: time.Millisecond, Metrics: n.reg})
-			mqtttest.Eventually(t, "it is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 0 })
+			testkit.Eventually(t, "it is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 0 })
 			n.feed(someRuns(1, 2), 20, "go")
 			n.awaitShipped()
 			if name == "panics" {
-				mqtttest.Eventually(t, "it is called again", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 3 })
+				testkit.Eventually(t, "it is called again", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 3 })
 			}
 			stop()
 			if err := testutil.GatherAndCompare(n.reg, strings.NewReader("# HELP postrider_relay_sessions_total Connections that were established.\n"+

@@ -24,6 +24,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -119,13 +120,13 @@ func TestSecondRelayIsRefusedNamesTheHolderAndTakesOver(t *testing.T) {
 	n := filled(t)
 	first := newFakeConn(withhold)
 	stop := n.start(lonely(n, always(first), relay.Options{}).Run)
-	mqtttest.Eventually(t, "the first one publishes", func() bool { return first.published() > 0 })
+	testkit.Eventually(t, "the first one publishes", func() bool { return first.published() > 0 })
 	var log bytes.Buffer
 	second := newFakeConn(ack)
 	var mu sync.Mutex
 	logger := slog.New(slog.NewTextHandler(&lockedWriter{mu: &mu, w: &log}, nil))
 	n.start(lonely(n, always(second), relay.Options{Logger: logger}).Run)
-	mqtttest.Eventually(t, "the second one says who holds the lock", func() bool {
+	testkit.Eventually(t, "the second one says who holds the lock", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return strings.Contains(log.String(), fmt.Sprintf("locked by %d@", os.Getpid()))
@@ -158,7 +159,7 @@ func TestStaleRelayChangesNothing(t *testing.T) {
 	stale := newFakeConn(withhold)
 	reg := prometheus.NewRegistry()
 	stop := n.start(lonely(n, always(stale), relay.Options{Metrics: reg, AckTimeout: time.Hour}).Run)
-	mqtttest.Eventually(t, "it has records in flight", func() bool { return stale.published() > 5 })
+	testkit.Eventually(t, "it has records in flight", func() bool { return stale.published() > 5 })
 	if err := os.Remove(n.lock()); err != nil {
 		t.Fatal(err)
 	}
@@ -169,11 +170,11 @@ func TestStaleRelayChangesNothing(t *testing.T) {
 		return nil
 	})
 	n.start(lonely(n, always(fresh), relay.Options{AckTimeout: time.Hour}).Run)
-	mqtttest.Eventually(t, "the fresh one ships", func() bool { return n.stats().Shipped == 10 && fresh.published() == total })
+	testkit.Eventually(t, "the fresh one ships", func() bool { return n.stats().Shipped == 10 && fresh.published() == total })
 	before := n.rows()
 	stale.release()
-	mqtttest.Eventually(t, "the stale one has noticed", func() bool { return value(t, reg, "postrider_relay_restarts_total", "fenced") == 1 })
-	mqtttest.Eventually(t, "it waits for the lock that it has lost", func() bool { return value(t, reg, "postrider_relay_restarts_total", "locked") > 1 })
+	testkit.Eventually(t, "the stale one has noticed", func() bool { return value(t, reg, "postrider_relay_restarts_total", "fenced") == 1 })
+	testkit.Eventually(t, "it waits for the lock that it has lost", func() bool { return value(t, reg, "postrider_relay_restarts_total", "locked") > 1 })
 	stop()
 	if after := n.rows(); after != before {
 		t.Errorf("the stale relay changed the store from\n%s\nto\n%s", before, after)
@@ -236,8 +237,8 @@ func TestFailedDeliveryStaysPendingAndIsRecorded(t *testing.T) {
 		sessions.Add(1)
 		return newFakeConn(func(int, string, []byte) error { return fmt.Errorf("publish: %w", mqtt.ErrPeerClosed) }), nil
 	}, relay.Options{}).Run)
-	mqtttest.Eventually(t, "several sessions failed", func() bool { return n.count("SELECT max(deliveries) FROM branch") >= 3 })
-	mqtttest.Eventually(t, "the lease has the failure and the next try", func() bool { // until the next session takes it
+	testkit.Eventually(t, "several sessions failed", func() bool { return n.count("SELECT max(deliveries) FROM branch") >= 3 })
+	testkit.Eventually(t, "the lease has the failure and the next try", func() bool { // until the next session takes it
 		return n.count("SELECT count(*) FROM relay_lease WHERE last_error LIKE '%closed the connection%' AND next_us > since_us") == 1
 	})
 	stop()
@@ -315,7 +316,7 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 	// Only the two watches hold a reading connection once the batch ahead was read. To look too early would only weaken
 	// the test.
 	quiet := 0
-	mqtttest.Eventually(t, "the batch ahead was read", func() bool {
+	testkit.Eventually(t, "the batch ahead was read", func() bool {
 		if quiet++; n.store.Reader().Stats().InUse > 2 {
 			quiet = 0
 		}
@@ -354,7 +355,7 @@ func TestPanicAboutALostConnectionEndsTheSessionOnly(t *testing.T) {
 		}
 		return good, nil
 	}, relay.Options{AckTimeout: time.Hour, Metrics: reg, Grace: time.Millisecond}).Run)
-	mqtttest.Eventually(t, "records are in flight", func() bool { return bad.published() > 0 })
+	testkit.Eventually(t, "records are in flight", func() bool { return bad.published() > 0 })
 	bad.Kill()
 	n.awaitShipped()
 	if value(t, reg, "postrider_relay_restarts_total", "panic") != 1 {
@@ -381,7 +382,7 @@ func TestRunReturnsOnlyWhenInterrupted(t *testing.T) {
 			ctx, cancel := context.WithCancel(n.ctx)
 			done := make(chan error, 1)
 			go func() { done <- r.Run(ctx) }()
-			mqtttest.Eventually(t, "it has tried", func() bool {
+			testkit.Eventually(t, "it has tried", func() bool {
 				select {
 				case err := <-done:
 					t.Fatalf("Run returned %v", err)
@@ -425,7 +426,7 @@ func TestEndSettlesWhatIsInFlight(t *testing.T) {
 	r := lonely(n, always(conn), relay.Options{Grace: patience, AckTimeout: time.Hour})
 	go func() { done <- r.Run(ctx) }()
 	total := int(n.stats().Pending)
-	mqtttest.Eventually(t, "all is in flight", func() bool { return conn.published() == total })
+	testkit.Eventually(t, "all is in flight", func() bool { return conn.published() == total })
 	cancel()
 	conn.release()
 	if err := <-done; err != nil {
@@ -452,7 +453,7 @@ func healthOfASilentBroker(t *testing.T) {
 		t.Error("it did not start yet")
 	}
 	n.start(r.Run)
-	mqtttest.Eventually(t, "a session waits for a PUBACK after one that got none", func() bool {
+	testkit.Eventually(t, "a session waits for a PUBACK after one that got none", func() bool {
 		trouble, err := r.Health()
 		return err == nil && strings.HasSuffix(trouble, "no PUBACK came yet")
 	})
@@ -540,7 +541,7 @@ func TestSilenceEndsTheSession(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	stop := n.start(lonely(n, func(context.Context) (relay.Conn, error) { return newFakeConn(withhold), nil },
 		relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}).Run)
-	mqtttest.Eventually(t, "two sessions were given up", func() bool { return value(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
+	testkit.Eventually(t, "two sessions were given up", func() bool { return value(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
 	stop()
 	if s := n.stats(); s.Shipped != 0 {
 		t.Errorf("%d records are shipped", s.Shipped)
@@ -554,7 +555,7 @@ func TestSilenceOfARealBrokerIsTheReason(t *testing.T) {
 	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
 	reg := prometheus.NewRegistry()
 	stop := n.start(newRelay(n.store, fake.URL(), nil, relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}).Run)
-	mqtttest.Eventually(t, "two sessions were given up", func() bool { return value(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
+	testkit.Eventually(t, "two sessions were given up", func() bool { return value(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
 	stop()
 	for _, reason := range []string{"closed", "other"} {
 		if n := value(t, reg, "postrider_relay_restarts_total", reason); n != 0 {
@@ -573,7 +574,7 @@ func windowBounds(t *testing.T, window int) {
 	n := filled(t)
 	conn := newFakeConn(withhold)
 	n.start(lonely(n, always(conn), relay.Options{Window: window, AckTimeout: time.Hour, Grace: time.Millisecond}).Run)
-	mqtttest.Eventually(t, "the window is full", func() bool { return conn.published() == window })
+	testkit.Eventually(t, "the window is full", func() bool { return conn.published() == window })
 	for n.stats().Pending > 0 {
 		conn.release()
 		conn.mu.Lock()
@@ -747,7 +748,7 @@ func TestNewRunShipsWithinTwoBatches(t *testing.T) {
 		return nil
 	})
 	n.start(lonely(n, always(conn), relay.Options{}).Run)
-	mqtttest.Eventually(t, "all but what is held is shipped", func() bool { return n.stats().Pending == 200+1 })
+	testkit.Eventually(t, "all but what is held is shipped", func() bool { return n.stats().Pending == 200+1 })
 	if got := first.Load(); got <= begins || got > begins+2*batch {
 		t.Errorf("it came as record %d, after a commit at %d", got, begins)
 	}
@@ -798,7 +799,7 @@ func TestRecordsGoToTheirTopics(t *testing.T) {
 	}
 	conn := newFakeConn(ack)
 	n.start(lonely(n, always(conn), relay.Options{}).Run)
-	mqtttest.Eventually(t, "all is published", func() bool { return conn.published() == 4 })
+	testkit.Eventually(t, "all is published", func() bool { return conn.published() == 4 })
 	conn.mu.Lock()
 	defer conn.mu.Unlock()
 	events := record.Topics{Root: root}.Events("t", nodeName, "r")

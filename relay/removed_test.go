@@ -6,7 +6,7 @@ import (
 
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 const eagerly = 100 * time.Millisecond
@@ -48,7 +48,7 @@ func TestRestoreKeepsARemovedRunAtTheFold(t *testing.T) {
 	w.steps(m.node, 1, "new")
 	m.ship()
 	m.agree(c, []runKey{w.run}) // the fold knows of the new epoch
-	mqtttest.Eventually(t, "the removed run is shown as it was", func() bool { return c.all([]runKey{k})[k] == want })
+	testkit.Eventually(t, "the removed run is shown as it was", func() bool { return c.all([]runKey{k})[k] == want })
 	m.sound(c, "nothing is abandoned", func(v *fold.Verification) bool { return v.Abandoned == 0 })
 }
 

@@ -6,8 +6,8 @@ import (
 
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
@@ -59,5 +59,5 @@ func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
 		t.Fatalf("%d marks are asked for again, %v", n, err)
 	}
 	m.consume(c, m.broker, eagerly)
-	mqtttest.Eventually(t, "the fold asks no more", func() bool { return c.count("SELECT count(*) FROM vain") == 0 })
+	testkit.Eventually(t, "the fold asks no more", func() bool { return c.count("SELECT count(*) FROM vain") == 0 })
 }

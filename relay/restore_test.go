@@ -16,6 +16,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/relay"
 )
 
@@ -124,7 +125,7 @@ func (w *world) restore(file, path string) sqlite.Restored {
 func (w *world) agree(n *node) *fold.Verification {
 	w.t.Helper()
 	want := string(n.lineage(w.run).AppendJSON(nil))
-	mqtttest.Eventually(w.t, "the fold shows what the node has", func() bool {
+	testkit.Eventually(w.t, "the fold shows what the node has", func() bool {
 		shown, err := w.fold.Show(w.t.Context(), w.run.tenant, w.run.run, "")
 		return err == nil && string(shown.AppendJSON(nil)) == want
 	})
@@ -204,7 +205,7 @@ func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
 // refuses waits until a relay says that it ships nothing, and why; the node's steps go on.
 func (w *world) refuses(n *node, r *relay.Relay) {
 	w.t.Helper()
-	mqtttest.Eventually(w.t, "the relay refuses", func() bool {
+	testkit.Eventually(w.t, "the relay refuses", func() bool {
 		trouble, err := r.Health()
 		return err == nil && strings.Contains(trouble, "postrider restore")
 	})
@@ -335,11 +336,11 @@ func TestNodeGoesOnAfterItsOwnWill(t *testing.T) {
 	}
 	p.Refuse(true)
 	p.Cut()
-	mqtttest.Eventually(t, "the will stands", func() bool { return !w.state().Online })
+	testkit.Eventually(t, "the will stands", func() bool { return !w.state().Online })
 	w.steps(n, 3, "new")
 	p.Refuse(false)
 	n.awaitShipped()
-	mqtttest.Eventually(t, "all is well", func() bool { trouble, err := r.Health(); return trouble == "" && err == nil })
+	testkit.Eventually(t, "all is well", func() bool { trouble, err := r.Health(); return trouble == "" && err == nil })
 	stop()
 	w.agree(n)
 	if b := w.state(); b.Online || b.ShipSeq != n.count("SELECT max(seq) FROM ship_log") {

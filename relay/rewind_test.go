@@ -16,6 +16,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -61,7 +62,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 		}
 		want := string(n.lineage(k).AppendJSON(nil))
 		var got string
-		mqtttest.Eventually(t, "the fold comes to what the node has", func() bool {
+		testkit.Eventually(t, "the fold comes to what the node has", func() bool {
 			shown, err := f.Show(t.Context(), k.tenant, k.run, "")
 			if err != nil {
 				return false // nothing has come yet
@@ -122,7 +123,7 @@ func TestRewindCountsWhatWaitsForItsAcknowledgement(t *testing.T) {
 	broker := mqtttest.NewFake(t)
 	benchtest.Must(t, bench.Beside(t.Context(), benchRelay(n, broker.URL()).Run, func(ctx context.Context) error {
 		var sent int64
-		mqtttest.Eventually(t, "more than a window is sent", func() bool {
+		testkit.Eventually(t, "more than a window is sent", func() bool {
 			at := stuckAt.Load()
 			sent = int64(len(broker.Published())) - at
 			return at > 0 && sent > outbox.Window

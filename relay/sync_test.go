@@ -18,6 +18,7 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -113,7 +114,7 @@ func (m *mile) agree(c *consumer, keys []runKey) {
 			m.t.Log(why)
 		}
 	}()
-	mqtttest.Eventually(m.t, "the fold has the node's lineages", func() bool {
+	testkit.Eventually(m.t, "the fold has the node's lineages", func() bool {
 		for _, k := range keys {
 			shown, err := c.Show(m.t.Context(), k.tenant, k.run, "")
 			if err != nil {
@@ -150,7 +151,7 @@ func (m *mile) write(query string) {
 // sound waits until nothing is missing.
 func (m *mile) sound(c *consumer, what string, ok func(*fold.Verification) bool) (v *fold.Verification) {
 	m.t.Helper()
-	mqtttest.Eventually(m.t, what, func() (done bool) {
+	testkit.Eventually(m.t, what, func() (done bool) {
 		var err error
 		if v, err = c.Verify(m.t.Context()); err != nil {
 			m.t.Fatal(err)
@@ -233,7 +234,7 @@ func TestNewFoldAsksForEverything(t *testing.T) {
 func TestNewFoldAsksAtOnce(t *testing.T) {
 	m, c := newMile(t), newFold(t)
 	m.ship()
-	mqtttest.Eventually(t, "the node has said who it is", func() bool { return m.wire.Counts().Publishes > 0 })
+	testkit.Eventually(t, "the node has said who it is", func() bool { return m.wire.Counts().Publishes > 0 })
 	keys := someRuns(1, 2)
 	m.feed(keys, 5, "go")
 	m.await(keys, "idle")
@@ -341,7 +342,7 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 	for _, tenant := range []string{"tenant0", "tenant1"} {
 		for part := range record.Partitions {
 			cursor := fmt.Sprintf(" FROM cursor WHERE tenant = '%s' AND part = %d", tenant, part)
-			mqtttest.Eventually(t, "the fold knows how far was shipped", func() bool {
+			testkit.Eventually(t, "the fold knows how far was shipped", func() bool {
 				after := record.Cursor{Epoch: c.count("SELECT COALESCE(max(epoch), 0)" + cursor), Seq: c.count("SELECT COALESCE(max(seq), 0)" + cursor)}
 				news, _, err := m.box.Heads(m.ctx, tenant, part, after)
 				return news == nil && err == nil
@@ -358,7 +359,7 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 	m.ship()
 	m.consume(c, wire.URL(), often/4)
 	const round = 2 * record.Partitions
-	mqtttest.Eventually(t, "some rounds", func() bool { return heads.Load() >= from+6*round })
+	testkit.Eventually(t, "some rounds", func() bool { return heads.Load() >= from+6*round })
 	if n := m.told.Load() - told; n != 0 {
 		t.Errorf("%d answers although there was nothing new", n)
 	}
@@ -389,7 +390,7 @@ func TestAnswersThatTheBrokerHangsUpForDoNotStopTheLiveRecords(t *testing.T) {
 	m.decide.Store(&decide)
 	m.ship()
 	m.feed(keys, 5, "go")
-	mqtttest.Eventually(t, "an answer", func() bool { return cuts.Load() > 0 })
+	testkit.Eventually(t, "an answer", func() bool { return cuts.Load() > 0 })
 	began := time.Now()
 	for range 20 {
 		m.feed(keys, 5, "go")

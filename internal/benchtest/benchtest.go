@@ -18,6 +18,7 @@ import (
 	"postrider/internal/bench"
 	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // Must ends the test at an error.
@@ -109,7 +110,7 @@ func Mosquitto(b *testing.B, more ...string) (url string) {
 	host, port, _ := strings.Cut(addr, ":")
 	Must(b, os.WriteFile(conf, fmt.Appendf(nil, "listener %s %s\nallow_anonymous true\n%s\n", port, host, strings.Join(more, "\n")), 0o600))
 	Start(b, path, "-c", conf)
-	mqtttest.Eventually(b, "mosquitto listens", func() bool {
+	testkit.Eventually(b, "mosquitto listens", func() bool {
 		c, err := net.Dial("tcp", addr)
 		return err == nil && c.Close() == nil
 	})

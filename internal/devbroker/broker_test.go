@@ -19,6 +19,7 @@ import (
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -150,12 +151,12 @@ func TestWhatOnePacketIDSpaceCannotHoldIsDroppedAndCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish(t, c, 0, 65_535+7)
-	mqtttest.Eventually(t, "7 are dropped", func() bool { return b.Dropped() == 7 }) // moments after the last PUBACK
+	testkit.Eventually(t, "7 are dropped", func() bool { return b.Dropped() == 7 }) // moments after the last PUBACK
 	began := time.Now()
 	s := subscribe(t, b.URL(), "s")
 	t.Logf("the session was back after %s", time.Since(began))
 	expect(t, s, 0, 65_535)
-	mqtttest.Eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "dropped acknowledged messages") })
+	testkit.Eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "dropped acknowledged messages") })
 }
 
 type lockedBuffer struct {
@@ -222,7 +223,7 @@ func TestNothingIsLostWhileASessionComesBack(t *testing.T) {
 	}
 	s = subscribe(t, b.URL(), "s")
 	last := -1
-	mqtttest.Eventually(t, "every message was received", func() bool {
+	testkit.Eventually(t, "every message was received", func() bool {
 		for {
 			select {
 			case m := <-s.C():

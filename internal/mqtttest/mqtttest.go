@@ -140,16 +140,6 @@ func (p Packet) publish() (topic string, id uint16, payload []byte) {
 	return topic, id, payload
 }
 
-// Eventually polls until ok, and fails the test when that takes too long. Where something can be waited for, wait for it.
-func Eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("after %s still not: %s", patience, what)
-		}
-	}
-}
-
 // server accepts connections on 127.0.0.1 and waits for all it has started.
 type server struct {
 	t     testing.TB

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -228,7 +229,7 @@ func TestFakeFollowsItsScript(t *testing.T) {
 	c.expect(mqtttest.Connack, 0)
 	c.expectEnd()
 	c = connect(t, f.Addr())
-	mqtttest.Eventually(t, "the second connection has its number", func() bool { return asked.Load() == 2 })
+	testkit.Eventually(t, "the second connection has its number", func() bool { return asked.Load() == 2 })
 	c.expectNothing(50 * time.Millisecond)
 
 	f.OnPublish(func(m mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Answer(m.ID - 1) })

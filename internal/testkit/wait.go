@@ -1,0 +1,39 @@
+// Package testkit provides the fixtures that tests share: a temporary node database, an adjustable clock, a log buffer,
+// and waits with one generous deadline.
+package testkit
+
+import "time"
+
+// Timeout is the deadline for anything that a test expects to happen. It only turns a hang into a failure, so it is long
+// enough for an overloaded machine. Use it also for every product timeout that is not the one under test.
+const Timeout = 2 * time.Minute
+
+// T is the part of testing.TB that waits need. Property tests implement it too.
+type T interface {
+	Helper()
+	Fatalf(format string, args ...any)
+}
+
+// Eventually polls until ok returns true, and fails the test after Timeout. The interval grows from 1 ms to 25 ms, so that
+// a long wait leaves the processor to the code under test. The condition must stay true once it is reached.
+func Eventually(t T, what string, ok func() bool) {
+	t.Helper()
+	for start := time.Now(); !ok(); {
+		waited := time.Since(start)
+		if waited > Timeout {
+			t.Fatalf("timed out after %s waiting for: %s", Timeout, what)
+		}
+		<-time.After(min(time.Millisecond+waited/10, 25*time.Millisecond))
+	}
+}
+
+// Receive returns the next value from c, or the zero value if c is closed. It fails the test after Timeout.
+func Receive[V any](t T, what string, c <-chan V) (v V) {
+	t.Helper()
+	select {
+	case v = <-c:
+	case <-time.After(Timeout):
+		t.Fatalf("timed out after %s waiting for: %s", Timeout, what)
+	}
+	return v
+}
