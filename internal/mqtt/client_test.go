@@ -1,7 +1,6 @@
 package mqtt_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,6 +13,7 @@ import (
 )
 
 func TestDeliveryNeedsPuback(t *testing.T) {
+	t.Parallel()
 	p := mqtttest.NewProxy(t, startBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
 	if err := outcome(t, c.Publish("t/1", false, []byte("acknowledged"))); err != nil {
@@ -37,6 +37,7 @@ func TestDeliveryNeedsPuback(t *testing.T) {
 }
 
 func TestOnlyThePubackOfItsOwnMessageCompletesADelivery(t *testing.T) {
+	t.Parallel()
 	p := mqtttest.NewProxy(t, startBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
 	p.DropPubacks(1)
@@ -50,6 +51,7 @@ func TestOnlyThePubackOfItsOwnMessageCompletesADelivery(t *testing.T) {
 }
 
 func TestCloseFailsWhatIsInFlight(t *testing.T) {
+	t.Parallel()
 	p := mqtttest.NewProxy(t, startBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
 	p.DropPubacks(-1)
@@ -63,6 +65,7 @@ func TestCloseFailsWhatIsInFlight(t *testing.T) {
 }
 
 func TestPublishAfterTheLossFailsAtOnce(t *testing.T) {
+	t.Parallel()
 	p := mqtttest.NewProxy(t, startBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
 	p.Cut()
@@ -77,6 +80,7 @@ func TestPublishAfterTheLossFailsAtOnce(t *testing.T) {
 }
 
 func TestTooManyInFlight(t *testing.T) {
+	t.Parallel()
 	f := mqtttest.NewFake(t)
 	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
 	c := dial(t, mqtt.Options{Broker: f.URL()})
@@ -93,43 +97,13 @@ func TestTooManyInFlight(t *testing.T) {
 	}
 }
 
-func TestSilentBrokerIsNoticedWithinConnectTimeout(t *testing.T) {
-	addr := mqtttest.Silent(t)
-	for _, scheme := range []string{"tcp", "tls", "ws", "wss"} {
-		t.Run(scheme, func(t *testing.T) {
-			began := time.Now()
-			_, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: scheme + "://" + addr, ClientID: "c", ConnectTimeout: 150 * time.Millisecond})
-			wantErr(t, err, mqtt.ErrTimeout)
-			if took := time.Since(began); took > 2*time.Second {
-				t.Fatalf("took %s", took)
-			}
-		})
-	}
-}
-
-func TestDialEndsWithItsContext(t *testing.T) {
-	addr := mqtttest.Silent(t)
-	for _, scheme := range []string{"tcp", "tls", "ws", "wss"} {
-		t.Run(scheme, func(t *testing.T) {
-			ctx, cancel := context.WithCancelCause(context.Background())
-			why := errors.New("the operator pressed ^C")
-			time.AfterFunc(50*time.Millisecond, func() { cancel(why) })
-			began := time.Now()
-			_, err := mqtt.Dial(ctx, mqtt.Options{Broker: scheme + "://" + addr, ClientID: "c", ConnectTimeout: time.Minute})
-			wantErr(t, err, why)
-			if took := time.Since(began); took > 20*time.Second {
-				t.Fatalf("took %s", took)
-			}
-		})
-	}
-}
-
 func TestDialTellsRefusalsApart(t *testing.T) {
+	t.Parallel()
 	f := mqtttest.NewFake(t)
 	for _, code := range []int{1, 2, 3, 4, 5, 7, 0x87} { // the last two are no codes of MQTT 3.1.1; paho takes them for success
 		tried := 0
 		f.OnConnect(func(int) int { tried++; return code })
-		_, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: f.URL(), ClientID: "c"})
+		_, err := tryDial(t, mqtt.Options{Broker: f.URL(), ClientID: "c"})
 		var refused *mqtt.RefusedError
 		if !errors.As(err, &refused) || int(refused.Code) != code {
 			t.Errorf("CONNACK code %d: %v", code, err)
@@ -139,19 +113,21 @@ func TestDialTellsRefusalsApart(t *testing.T) {
 		}
 	}
 	f.Refuse(true)
-	_, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: f.URL(), ClientID: "c"})
+	_, err := tryDial(t, mqtt.Options{Broker: f.URL(), ClientID: "c"})
 	wantErr(t, err, mqtt.ErrUnreachable)
 	wantErr(t, err, syscall.ECONNREFUSED)
 }
 
 func TestDialNoticesAPeerThatHangsUp(t *testing.T) {
+	t.Parallel()
 	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr())
 	p.SetTarget(mqtttest.Port(t)) // accepts, and hangs up since it reaches nobody
-	_, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: p.URL(), ClientID: "c"})
+	_, err := tryDial(t, mqtt.Options{Broker: p.URL(), ClientID: "c"})
 	wantErr(t, err, mqtt.ErrPeerClosed)
 }
 
 func TestErrTellsAPeerThatClosesFromATimeout(t *testing.T) {
+	t.Parallel()
 	f := mqtttest.NewFake(t)
 	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Close })
 	c := dial(t, mqtt.Options{Broker: f.URL()})
@@ -168,64 +144,21 @@ func TestErrTellsAPeerThatClosesFromATimeout(t *testing.T) {
 }
 
 func TestNonsenseFromTheBrokerEndsTheConnection(t *testing.T) {
+	t.Parallel()
 	f := mqtttest.NewFake(t)
 	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
 	c := dial(t, mqtt.Options{Broker: f.URL()})
 	d := c.Publish("t", false, nil)
 	f.Send(1, 0x00, 0x00) // no such packet
+	awaitLost(t, c.Lost())
 	err := outcome(t, d)
 	if err == nil || errors.Is(err, mqtt.ErrPeerClosed) || errors.Is(err, mqtt.ErrTimeout) || !strings.Contains(err.Error(), "broken MQTT stream") {
 		t.Fatalf("error %v", err)
 	}
-	awaitLost(t, c.Lost())
-}
-
-func TestIdleStalledPeerIsNoticedByPing(t *testing.T) {
-	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr()) // a real one would hang up first
-	c := dial(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: 2 * time.Second})
-	p.Await("pings are answered for a while", func(n mqtttest.Counts) bool { return n.Pings >= 5 })
-	if err := c.Err(); err != nil {
-		t.Fatal(err)
-	}
-	p.Stall(true)
-	awaitLost(t, c.Lost())
-	wantErr(t, c.Err(), mqtt.ErrTimeout)
-}
-
-func TestStalledPeerIsNoticedByWrite(t *testing.T) {
-	p := mqtttest.NewProxy(t, startBroker(t).Addr())
-	c := dial(t, mqtt.Options{Broker: p.URL(), WriteTimeout: 400 * time.Millisecond})
-	p.Stall(true)
-	began := time.Now()
-	var d mqtt.Delivery
-	for d = c.Publish("t", false, make([]byte, 64<<10)); c.Err() == nil; d = c.Publish("t", false, make([]byte, 64<<10)) {
-	}
-	wantErr(t, outcome(t, d), mqtt.ErrTimeout)
-	if took := time.Since(began); took > 5*time.Second {
-		t.Fatalf("noticed after %s", took)
-	}
-}
-
-// The link moves all the time, but each message takes longer than any time limit, and so does what is queued before a ping.
-func TestSlowLinkDoesNotTrip(t *testing.T) {
-	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr()) // a real one has a time limit of its own
-	c := dial(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: 100 * time.Millisecond, WriteTimeout: time.Second})
-	p.Throttle(400 << 10)
-	var all []mqtt.Delivery
-	for range 4 {
-		all = append(all, c.Publish("t", false, make([]byte, 500<<10)))
-	}
-	for _, d := range all {
-		if err := outcome(t, d); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if p.Counts().Pings == 0 {
-		t.Fatal("no ping: the test shows nothing about them")
-	}
 }
 
 func TestCloseWithholdsTheWillAndKillDoesNot(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	o := mqtt.Options{Broker: b.URL(), ClientID: "mortal", Will: &mqtt.Will{Topic: "t/will", Payload: []byte("gone"), Retain: true}}
@@ -242,6 +175,7 @@ func TestCloseWithholdsTheWillAndKillDoesNot(t *testing.T) {
 }
 
 func TestCloseSendsWhatWasPublished(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
@@ -258,27 +192,8 @@ func TestCloseSendsWhatWasPublished(t *testing.T) {
 	p.Await("a DISCONNECT", func(n mqtttest.Counts) bool { return n.Disconnects == 1 })
 }
 
-func TestCloseIsBoundedOnAStalledLink(t *testing.T) {
-	p := mqtttest.NewProxy(t, startBroker(t).Addr())
-	c := dial(t, mqtt.Options{Broker: p.URL(), WriteTimeout: time.Minute})
-	p.Stall(true)
-	stuck := make(chan struct{})
-	go func() {
-		defer close(stuck)
-		for c.Err() == nil {
-			c.Publish("t", false, make([]byte, 256<<10))
-		}
-	}()
-	<-time.After(300 * time.Millisecond) // until the kernel's buffers are full; were they not, the test were only weaker
-	began := time.Now()
-	c.Close()
-	if took := time.Since(began); took > 20*time.Second {
-		t.Fatalf("Close took %s", took)
-	}
-	<-stuck
-}
-
 func TestPublishRefusesWhatPahoWouldMangle(t *testing.T) {
+	t.Parallel()
 	c := dial(t, mqtt.Options{Broker: startBroker(t).URL()})
 	for _, topic := range []string{"", strings.Repeat("x", 65536)} {
 		if err := outcome(t, c.Publish(topic, false, nil)); err == nil {
@@ -291,6 +206,7 @@ func TestPublishRefusesWhatPahoWouldMangle(t *testing.T) {
 }
 
 func TestSecondConnectionWithTheSameIDCutsTheFirst(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	first, second := dial(t, mqtt.Options{Broker: b.URL()}), dial(t, mqtt.Options{Broker: b.URL()})
 	awaitLost(t, first.Lost())

@@ -216,7 +216,7 @@ func (c *conn) keepAlive() {
 		c.mu.Lock()
 		sent, moved, queued, inFlight := c.sent, c.moved, c.queued, c.flight.bytes
 		c.mu.Unlock()
-		q := sendQueue(c.tcp.TCPConn)
+		q := c.tcp.sendQueue()
 		if q >= 0 && q < queue {
 			confirmed = now
 		}

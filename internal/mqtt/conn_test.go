@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,129 +9,129 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
 	"github.com/gorilla/websocket"
 )
 
-// pipe is a conn and its other end, over TCP.
-func pipe(t testing.TB, o Options) (*conn, *net.TCPConn, <-chan error) {
+// tcpPair returns a conn over loopback TCP, its peer, and the channel that receives its failure.
+func tcpPair(t testing.TB) (*conn, net.Conn, <-chan error) {
 	t.Helper()
-	// Segments as networks have them: those of a loopback, 64 KiB, make a small window open in jumps.
-	segments := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		return c.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 1400) })
-	}}
-	l, err := segments.Listen(context.Background(), "tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	link, err := open(context.Background(), &url.URL{Scheme: "tcp", Host: l.Addr().String()}, o.withDefaults())
+	c, failed := openConn(t, WithTestTimeouts(Options{Broker: l.Addr().String()}))
+	peer, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
-	peer, err := l.Accept()
+	t.Cleanup(func() { peer.Close() })
+	return c, peer, failed
+}
+
+func openConn(t testing.TB, o Options) (*conn, <-chan error) {
+	t.Helper()
+	link, err := open(t.Context(), &url.URL{Scheme: "tcp", Host: o.Broker}, o.withDefaults())
 	if err != nil {
 		t.Fatal(err)
 	}
 	failed := make(chan error, 1)
 	c := newConn(link, o.withDefaults(), func(err error) { failed <- err })
-	t.Cleanup(func() { c.abort(); peer.Close() })
-	return c, peer.(*net.TCPConn), failed
+	t.Cleanup(c.abort)
+	return c, failed
 }
 
-func TestWriteNeverBlocksAndAdmitDoes(t *testing.T) {
-	c, peer, _ := pipe(t, Options{WriteTimeout: time.Minute})
+// writeLarge writes n PUBLISH packets of 1 MiB each.
+func writeLarge(t testing.TB, c *conn, n int) {
+	t.Helper()
 	packet := append([]byte{packetPublish << 4, 0x80, 0x80, 0x40}, make([]byte, 1<<20)...)
-	for range 20 { // far more than the kernel takes
+	for range n {
 		if _, err := c.Write(packet); err != nil {
 			t.Fatal(err)
 		}
 	}
-	admitted := make(chan error, 1)
-	go func() { admitted <- c.admit() }()
-	select {
-	case <-admitted:
-		t.Fatal("room on a full link")
-	case <-time.After(50 * time.Millisecond):
-	}
-	read := make(chan int)
-	go func() {
-		n, b := 0, make([]byte, 64<<10)
-		for n < 20*len(packet) {
-			m, err := peer.Read(b)
-			if n += m; err != nil {
-				break
-			}
+}
+
+func TestWriteNeverBlocksAndAdmitDoes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := NewFakeNetwork(t)
+		network.Stalled.Store(true)
+		c, _ := openConn(t, network.Options(Options{WriteTimeout: time.Minute}))
+		writeLarge(t, c, 3)
+		admitted := make(chan error, 1)
+		go func() { admitted <- c.admit() }()
+		select {
+		case <-admitted:
+			t.Fatal("admitted although the write buffer is full")
+		case <-time.After(time.Second):
 		}
-		read <- n
-	}()
-	if err := <-admitted; err != nil {
-		t.Fatal(err)
-	}
-	if n := <-read; n != 20*len(packet) {
-		t.Fatalf("%d bytes came", n)
-	}
-	go func() { admitted <- c.admit() }()
-	c.end(ErrTimeout, true)
-	if err := <-admitted; err != nil && !errors.Is(err, ErrTimeout) {
-		t.Fatal(err)
-	}
+		network.Stalled.Store(false)
+		if err := testkit.Receive(t, "admission", admitted); err != nil {
+			t.Fatal(err)
+		}
+		network.Broker.Await("all packets arrive", func(all []mqtttest.FakePublish) bool { return len(all) == 3 })
+		c.end(ErrTimeout, true)
+		if err := c.admit(); !errors.Is(err, ErrTimeout) {
+			t.Fatal(err)
+		}
+	})
 }
 
 func TestAdmitEndsWithTheConnection(t *testing.T) {
-	c, _, failed := pipe(t, Options{WriteTimeout: 200 * time.Millisecond})
-	if _, err := c.Write(append([]byte{packetPublish << 4}, make([]byte, 20<<20)...)); err != nil {
+	t.Parallel()
+	c, _, failed := tcpPair(t)
+	c.tcp.limit = 200 * time.Millisecond
+	if err := c.tcp.socket.(tcpSocket).SetWriteBuffer(64 << 10); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Write(append([]byte{packetPublish << 4}, make([]byte, 8<<20)...)); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.admit(); !errors.Is(err, ErrTimeout) {
-		t.Fatalf("%v", err)
+		t.Fatal(err)
 	}
-	if err := <-failed; !errors.Is(err, ErrTimeout) {
-		t.Fatalf("%v", err)
+	if err := testkit.Receive(t, "the failure", failed); !errors.Is(err, ErrTimeout) {
+		t.Fatal(err)
 	}
 }
 
-// A peer that takes a little now and then makes progress, even if no write ever ends within the limit.
+// A peer that reads slowly is making progress, even if no write completes within the timeout.
 func TestAWriteThatMovesDoesNotTimeOut(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("needs sendQueue")
-	}
-	const limit = time.Second // a busy machine stops a test for some tenths of one
-	c, peer, failed := pipe(t, Options{WriteTimeout: limit})
-	_ = peer.SetReadBuffer(8 << 10)
-	_ = c.tcp.SetWriteBuffer(1 << 20) // the kernel takes more only when a third of it is free, which takes longer than limit
-	if _, err := c.Write(append([]byte{packetPublish << 4}, make([]byte, 16<<20)...)); err != nil {
-		t.Fatal(err)
-	}
-	for end, b := time.Now().Add(6*limit), make([]byte, 4<<10); time.Now().Before(end); time.Sleep(limit / 20) {
-		if _, err := peer.Read(b); err != nil {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = time.Second
+		network := NewFakeNetwork(t)
+		network.Rate = 80 << 10 // freeing a third of the send buffer takes four seconds
+		c, failed := openConn(t, network.Options(Options{WriteTimeout: timeout}))
+		writeLarge(t, c, 3)
+		select {
+		case err := <-failed:
 			t.Fatal(err)
+		case <-time.After(6 * timeout):
 		}
-	}
-	select {
-	case err := <-failed:
-		t.Fatal(err)
-	default:
-	}
-	select { // and now it does not move any more
-	case err := <-failed:
-		if !errors.Is(err, ErrTimeout) {
-			t.Fatal(err)
+		network.Stalled.Store(true)
+		start := time.Now()
+		if err := testkit.Receive(t, "the failure", failed); !errors.Is(err, ErrTimeout) || time.Since(start) > 2*timeout {
+			t.Fatalf("after %s: %v", time.Since(start), err)
 		}
-	case <-time.After(20 * limit):
-		t.Fatal("a stalled write is not noticed")
-	}
+	})
 }
 
 func TestTheFirstReasonWins(t *testing.T) {
-	c, peer, failed := pipe(t, Options{})
+	t.Parallel()
+	c, peer, failed := tcpPair(t)
 	peer.Close()
 	_, err := c.Read(make([]byte, 1))
 	if !errors.Is(err, ErrPeerClosed) {
@@ -149,6 +148,7 @@ func TestTheFirstReasonWins(t *testing.T) {
 }
 
 func TestClassify(t *testing.T) {
+	t.Parallel()
 	wrap := func(err error) error { return &net.OpError{Op: "read", Net: "tcp", Err: err} }
 	for err, want := range map[error]error{
 		io.EOF:                              ErrPeerClosed,
@@ -176,7 +176,8 @@ func TestClassify(t *testing.T) {
 
 // paho must not see the text of a closed socket: it takes it for a Disconnect of its own, and stays connected for ever.
 func TestPahoSeesEveryEnd(t *testing.T) {
-	c, _, _ := pipe(t, Options{})
+	t.Parallel()
+	c, _, _ := tcpPair(t)
 	time.AfterFunc(20*time.Millisecond, c.abort)
 	_, err := c.Read(make([]byte, 1))
 	if !errors.Is(err, ErrClosed) || strings.Contains(err.Error(), "use of closed") {
@@ -185,6 +186,7 @@ func TestPahoSeesEveryEnd(t *testing.T) {
 }
 
 func TestTheConnectPacketCarriesOurKeepAlive(t *testing.T) {
+	t.Parallel()
 	for interval, want := range map[time.Duration]uint16{1: 1, time.Second: 1, 1500 * time.Millisecond: 2, 5 * time.Second: 5, 1000 * time.Hour: 65535} {
 		for _, id := range []string{"c", string(make([]byte, 300))} { // with a length of one and of two bytes
 			p := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
@@ -206,12 +208,13 @@ func TestTheConnectPacketCarriesOurKeepAlive(t *testing.T) {
 }
 
 func TestFramesAreFoundHoweverTheStreamIsCut(t *testing.T) {
+	t.Parallel()
 	puback := []byte{packetPuback << 4, 2, 0, 7}
 	var stream []byte
 	stream = append(stream, packetConnack<<4, 2, 0, 5)
-	want := 0
+	want, random := 0, rand.New(rand.NewPCG(1, 1))
 	for range 200 {
-		switch rand.IntN(4) {
+		switch random.IntN(4) {
 		case 0:
 			stream, want = append(stream, puback...), want+1
 		case 1:
@@ -227,7 +230,7 @@ func TestFramesAreFoundHoweverTheStreamIsCut(t *testing.T) {
 		var connack atomic.Int32
 		got := 0
 		for rest := stream; len(rest) > 0; {
-			n := min(1+rand.IntN(9), len(rest))
+			n := min(1+random.IntN(9), len(rest))
 			got += f.scan(rest[:n], &connack)
 			rest = rest[n:]
 		}

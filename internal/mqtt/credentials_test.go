@@ -1,7 +1,6 @@
 package mqtt_test
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -42,6 +41,7 @@ func write(t testing.TB, path, text string) string {
 
 // The password is read for each connection: one that was changed is taken by the next.
 func TestPasswordIsReadForEveryConnection(t *testing.T) {
+	t.Parallel()
 	broker := mqtttest.NewFake(t)
 	wanted := "first secret"
 	broker.OnLogin(func(user, password string) bool { return user == "line-1" && password == wanted })
@@ -50,7 +50,7 @@ func TestPasswordIsReadForEveryConnection(t *testing.T) {
 	dial(t, o).Close()
 
 	broker.OnLogin(func(_, password string) bool { return password == "second" })
-	_, err := mqtt.Dial(context.Background(), o)
+	_, err := tryDial(t, o)
 	var refused *mqtt.RefusedError
 	if !errors.As(err, &refused) || refused.Code != 4 || strings.Contains(err.Error(), "secret") {
 		t.Fatalf("with the old password: %v", err)
@@ -61,6 +61,7 @@ func TestPasswordIsReadForEveryConnection(t *testing.T) {
 }
 
 func TestFilesThatCannotBeUsed(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	ca := mqtttest.NewAuthority(t)
 	cert, key := ca.Issue("c", time.Now(), time.Now().Add(time.Hour))
@@ -105,7 +106,7 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 		if errors.Is(err, os.ErrNotExist) != (c.want == "no such file") {
 			t.Errorf("%v: is it a missing file?", err)
 		}
-		if _, err := mqtt.Dial(context.Background(), c.o); c.want != "longer than" {
+		if _, err := tryDial(t, c.o); c.want != "longer than" {
 			wantErr(t, err, mqtt.ErrCredentials)
 		}
 	}
@@ -117,6 +118,7 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 
 // What is wrong with a certificate is said in words that help, and is an outage whatever it is.
 func TestWhyTLSFails(t *testing.T) {
+	t.Parallel()
 	b, ca := startBroker(t), mqtttest.NewAuthority(t)
 	now := time.Now()
 	client := serverTLS(t, ca, "127.0.0.1")
@@ -141,7 +143,7 @@ func TestWhyTLSFails(t *testing.T) {
 			if c.server != nil {
 				addr = mqtttest.TLS(t, c.server, addr)
 			}
-			_, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: scheme + "://" + addr, CAFile: c.ca, ClientID: "c"})
+			_, err := tryDial(t, mqtt.Options{Broker: scheme + "://" + addr, CAFile: c.ca, ClientID: "c"})
 			if scheme == "wss" && c.is == mqtt.ErrPeerClosed {
 				continue // there is no websocket behind it
 			}
@@ -150,7 +152,7 @@ func TestWhyTLSFails(t *testing.T) {
 			}
 		}
 	}
-	_, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: mqtttest.TLS(t, serverTLS(t, ca, "127.0.0.1"), b.Addr()), ClientID: "c"})
+	_, err := tryDial(t, mqtt.Options{Broker: mqtttest.TLS(t, serverTLS(t, ca, "127.0.0.1"), b.Addr()), ClientID: "c"})
 	if !errors.Is(err, mqtt.ErrPeerClosed) || !strings.Contains(err.Error(), "perhaps this port speaks TLS") {
 		t.Errorf("without TLS where there is: %v", err)
 	}
@@ -158,6 +160,7 @@ func TestWhyTLSFails(t *testing.T) {
 
 // A certificate that was renewed is shown on the next connection.
 func TestCertificateIsReadForEveryConnection(t *testing.T) {
+	t.Parallel()
 	b, ca := startBroker(t), mqtttest.NewAuthority(t)
 	server := serverTLS(t, ca, "127.0.0.1")
 	server.ClientAuth, server.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()

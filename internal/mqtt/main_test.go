@@ -1,7 +1,6 @@
 package mqtt_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // Every test leaves nothing running: not after a loss, a failed Dial, a Close or a Kill.
@@ -27,12 +27,20 @@ func startBroker(t testing.TB) *devbroker.Broker {
 	return b
 }
 
+func tryDial(t testing.TB, o mqtt.Options) (*mqtt.Client, error) {
+	return mqtt.Dial(t.Context(), mqtt.WithTestTimeouts(o))
+}
+
+func trySubscribe(t testing.TB, o mqtt.Options, sub mqtt.Subscription) (*mqtt.Subscriber, error) {
+	return mqtt.Subscribe(t.Context(), mqtt.WithTestTimeouts(o), sub)
+}
+
 func dial(t testing.TB, o mqtt.Options) *mqtt.Client {
 	t.Helper()
 	if o.ClientID == "" {
 		o.ClientID = "publisher"
 	}
-	c, err := mqtt.Dial(context.Background(), o)
+	c, err := tryDial(t, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +56,7 @@ func subscribe(t testing.TB, o mqtt.Options, sub mqtt.Subscription) *mqtt.Subscr
 	if sub.Filters == nil {
 		sub.Filters = []string{"t/#"}
 	}
-	s, err := mqtt.Subscribe(context.Background(), o, sub)
+	s, err := trySubscribe(t, o, sub)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,16 +64,11 @@ func subscribe(t testing.TB, o mqtt.Options, sub mqtt.Subscription) *mqtt.Subscr
 	return s
 }
 
-// outcome waits for the end of a delivery.
+// outcome waits for a delivery and returns its error.
 func outcome(t testing.TB, d mqtt.Delivery) error {
 	t.Helper()
-	select {
-	case <-d.Done():
-		return d.Error()
-	case <-time.After(20 * time.Second):
-		t.Fatal("delivery without an end")
-		return nil
-	}
+	testkit.Receive(t, "the delivery completes", d.Done())
+	return d.Error()
 }
 
 func publishAll(t testing.TB, c *mqtt.Client, topic string, from, to int) {
@@ -89,7 +92,7 @@ func receive(t testing.TB, s *mqtt.Subscriber) mqtt.Message {
 		return m
 	case <-s.Lost():
 		t.Fatalf("connection lost: %v", s.Err())
-	case <-time.After(20 * time.Second):
+	case <-time.After(testkit.Timeout):
 		t.Fatal("no message")
 	}
 	return mqtt.Message{}
@@ -97,11 +100,23 @@ func receive(t testing.TB, s *mqtt.Subscriber) mqtt.Message {
 
 func awaitLost(t testing.TB, lost <-chan struct{}) {
 	t.Helper()
-	select {
-	case <-lost:
-	case <-time.After(20 * time.Second):
-		t.Fatal("still connected")
+	testkit.Receive(t, "the connection is lost", lost)
+}
+
+// roundTrip returns when the broker has processed everything that s has sent.
+func roundTrip(t testing.TB, s *mqtt.Subscriber) {
+	t.Helper()
+	if err := s.Unsubscribe(t.Context(), "none"); err != nil {
+		t.Fatal(err)
 	}
+}
+
+// mustReturn fails the test if call hangs.
+func mustReturn(t testing.TB, what string, call func()) {
+	t.Helper()
+	done := make(chan struct{})
+	go func() { defer close(done); call() }()
+	testkit.Receive(t, what, done)
 }
 
 func wantErr(t testing.TB, err, want error) {

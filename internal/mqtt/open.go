@@ -44,11 +44,14 @@ func open(ctx context.Context, u *url.URL, o Options) (*link, error) {
 }
 
 func dialTCP(ctx context.Context, addr string, o Options) (*stallConn, error) {
+	if o.hooks != nil && o.hooks.dial != nil {
+		return &stallConn{socket: o.hooks.dial(), limit: o.WriteTimeout}, nil
+	}
 	c, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	return &stallConn{TCPConn: c.(*net.TCPConn), limit: o.WriteTimeout}, nil
+	return &stallConn{socket: tcpSocket{c.(*net.TCPConn)}, limit: o.WriteTimeout}, nil
 }
 
 func openWebsocket(ctx context.Context, u *url.URL, o Options) (*link, error) {
@@ -84,11 +87,23 @@ func openWebsocket(ctx context.Context, u *url.URL, o Options) (*link, error) {
 	}}, nil
 }
 
+// socket is a TCP connection, or an in-memory one in tests.
+type socket interface {
+	net.Conn
+	CloseWrite() error
+	SetLinger(seconds int) error
+	// sendQueue returns how many written bytes the peer has not acknowledged at the TCP level, or -1 if unknown. A falling
+	// value is progress that neither a write nor a read shows.
+	sendQueue() int
+}
+
+type tcpSocket struct{ *net.TCPConn }
+
 // stallConn gives every write a deadline that moves along with its progress: it fails when for limit not one byte was
 // taken and not one was confirmed. So a slow link never fails, however large the write, and a stalled one does within
 // limit. It sits below TLS and the websocket, whose state does not survive a write that timed out half way.
 type stallConn struct {
-	*net.TCPConn
+	socket
 	limit time.Duration
 }
 
@@ -96,15 +111,15 @@ func (c *stallConn) Write(p []byte) (int, error) {
 	moved, queue, done := time.Now(), -1, 0
 	for {
 		// In slices: a deadline ends a write without saying what the kernel has sent meanwhile.
-		if err := c.TCPConn.SetWriteDeadline(time.Now().Add(c.limit / 4)); err != nil {
+		if err := c.socket.SetWriteDeadline(time.Now().Add(c.limit / 4)); err != nil {
 			return done, err
 		}
-		n, err := c.TCPConn.Write(p[done:])
+		n, err := c.socket.Write(p[done:])
 		done += n
 		if err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return done, err
 		}
-		q := sendQueue(c.TCPConn)
+		q := c.sendQueue()
 		if n > 0 || q >= 0 && queue >= 0 && q < queue {
 			moved = time.Now()
 		}

@@ -25,7 +25,8 @@ type Options struct {
 	CertFile     string // a certificate of this client's own, in PEM form
 	KeyFile      string // and its key, which not everybody may read
 
-	tls *tls.Config // made of the files
+	tls   *tls.Config // built from the files
+	hooks *testHooks  // nil outside this package's tests
 
 	ConnectTimeout time.Duration // dial, handshakes and CONNACK together, then as much for a SUBACK; default 3 s
 	KeepAlive      time.Duration // a ping after this long without a word from either side; default 5 s; the broker is told whole seconds
@@ -33,6 +34,12 @@ type Options struct {
 	WriteTimeout   time.Duration // a write may be this long without any progress; default 2 s, never 0
 
 	Will *Will
+}
+
+// testHooks replaces the network and the timeout that has no option. Zero fields keep the defaults.
+type testHooks struct {
+	dial         func() socket
+	closeTimeout time.Duration
 }
 
 // Will is what the broker publishes, at QoS 1, when the connection ends without a DISCONNECT.

@@ -10,6 +10,7 @@ import (
 )
 
 func TestParseBroker(t *testing.T) {
+	t.Parallel()
 	for in, want := range map[string]string{
 		"localhost":                   "tcp://localhost:1883",
 		"localhost:1884":              "tcp://localhost:1884",
@@ -51,6 +52,7 @@ func TestParseBroker(t *testing.T) {
 }
 
 func TestBrokerErrorsHoldNoPassword(t *testing.T) {
+	t.Parallel()
 	for _, in := range []string{
 		"http://user:s3cret@h", "tcp://user:s3cret@h:99999", "tcp://user:s3cret%zz@h", "user:s3cret@h/path", "tcp://user:s3cret@",
 		"tcp://user:s3c ret@h", "tcp://user:s3cret@h:x", "tcp://us er:s3cret@h", "tcp://user:s3cret/x@h", "tcp://user:s3cret#@h",
@@ -79,7 +81,8 @@ func dialErr(broker string) error {
 }
 
 func TestPasswordNeedsAUserName(t *testing.T) {
-	_, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: "h", ClientID: "c", Password: "s3cret"})
+	t.Parallel()
+	_, err := tryDial(t, mqtt.Options{Broker: "h", ClientID: "c", Password: "s3cret"})
 	if err == nil || !strings.Contains(err.Error(), "user name") {
 		t.Fatalf("%v", err)
 	}

@@ -1,14 +1,8 @@
 package mqtt
 
-import (
-	"syscall"
+import "golang.org/x/sys/unix"
 
-	"golang.org/x/sys/unix"
-)
-
-// sendQueue returns how many written bytes the other side has not confirmed at TCP level, or -1 when unknown. A number
-// that falls is progress that neither a write nor a read shows.
-func sendQueue(c syscall.Conn) int {
+func (c tcpSocket) sendQueue() int {
 	rc, err := c.SyscallConn()
 	if err != nil {
 		return -1

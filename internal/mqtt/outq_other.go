@@ -2,7 +2,5 @@
 
 package mqtt
 
-import "syscall"
-
-// sendQueue is not known here: progress is what a write or a read shows.
-func sendQueue(syscall.Conn) int { return -1 }
+// sendQueue is unknown on this system, so only writes and reads show progress.
+func (tcpSocket) sendQueue() int { return -1 }

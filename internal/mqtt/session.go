@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,7 +169,11 @@ func (s *session) Err() error {
 func (s *session) Close() {
 	s.closing.Do(func() {
 		s.fail(ErrClosed)
-		ctx, cancel := context.WithTimeout(context.Background(), closeTime)
+		timeout := closeTime
+		if hooks := s.conn.o.hooks; hooks != nil {
+			timeout = cmp.Or(hooks.closeTimeout, timeout)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		s.conn.shutdown(ctx)
 	})

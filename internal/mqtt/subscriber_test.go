@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 func TestKeptSessionGetsWhatArrivedWhileOffline(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	if s.SessionPresent() {
@@ -34,9 +35,10 @@ func TestKeptSessionGetsWhatArrivedWhileOffline(t *testing.T) {
 }
 
 func TestUnacknowledgedMessagesComeAgain(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
-	s := subscribe(t, mqtt.Options{Broker: p.URL(), KeepAlive: 20 * time.Millisecond}, mqtt.Subscription{})
+	s := subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{})
 	c := dial(t, mqtt.Options{Broker: b.URL()})
 	publishAll(t, c, "t/1", 0, 10)
 	for n := range 10 {
@@ -46,8 +48,7 @@ func TestUnacknowledgedMessagesComeAgain(t *testing.T) {
 		}
 	}
 	p.Await("4 PUBACKs", func(n mqtttest.Counts) bool { return n.ClientPubacks == 4 })
-	pings := p.Counts().Pings
-	p.Await("the broker has read them", func(n mqtttest.Counts) bool { return n.Pongs > pings })
+	roundTrip(t, s)
 	p.Cut()
 	awaitLost(t, s.Lost())
 	wantErr(t, s.Err(), mqtt.ErrPeerClosed)
@@ -73,6 +74,7 @@ func TestUnacknowledgedMessagesComeAgain(t *testing.T) {
 }
 
 func TestAcknowledgementsAreSentBeforeClose(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	s := subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{})
@@ -86,6 +88,7 @@ func TestAcknowledgementsAreSentBeforeClose(t *testing.T) {
 }
 
 func TestSubscribesAgainOnlyWhenTheSessionIsGoneOrMayHaveChanged(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	subscribed := func(sub mqtt.Subscription) bool {
@@ -110,6 +113,7 @@ func TestSubscribesAgainOnlyWhenTheSessionIsGoneOrMayHaveChanged(t *testing.T) {
 // Whoever keeps it in mind that the session has the filters is told before the broker may make an empty one, and not while
 // there is no broker.
 func TestConnectingIsCalledBeforeTheConnect(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	calls, connects := 0, -1
@@ -120,7 +124,7 @@ func TestConnectingIsCalledBeforeTheConnect(t *testing.T) {
 		return fails
 	}}
 	attempt := func() error {
-		s, err := mqtt.Subscribe(t.Context(), mqtt.Options{Broker: p.URL(), ClientID: "s"}, sub)
+		s, err := trySubscribe(t, mqtt.Options{Broker: p.URL(), ClientID: "s"}, sub)
 		if err == nil {
 			s.Close()
 		}
@@ -143,10 +147,11 @@ func TestConnectingIsCalledBeforeTheConnect(t *testing.T) {
 }
 
 func TestRefusedSubscriptionIsAnError(t *testing.T) {
+	t.Parallel()
 	f := mqtttest.NewFake(t)
 	for _, code := range []byte{0x80, 0} {
 		f.Suback(code)
-		_, err := mqtt.Subscribe(context.Background(), mqtt.Options{Broker: f.URL(), ClientID: "s"}, mqtt.Subscription{Filters: []string{"a/#", "b/#"}})
+		_, err := trySubscribe(t, mqtt.Options{Broker: f.URL(), ClientID: "s"}, mqtt.Subscription{Filters: []string{"a/#", "b/#"}})
 		var refused *mqtt.SubscribeError
 		if !errors.As(err, &refused) || refused.Code != code {
 			t.Errorf("SUBACK code 0x%02x: %v", code, err)
@@ -155,6 +160,7 @@ func TestRefusedSubscriptionIsAnError(t *testing.T) {
 }
 
 func TestFleetingMessagesAreNotKept(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	o := mqtt.Options{Broker: b.URL()}
 	c := dial(t, o)
@@ -183,6 +189,7 @@ func TestFleetingMessagesAreNotKept(t *testing.T) {
 }
 
 func TestFleetingFiltersMayBeRefused(t *testing.T) {
+	t.Parallel()
 	f := mqtttest.NewFake(t)
 	f.Suback(1)
 	s := subscribe(t, mqtt.Options{Broker: f.URL()}, mqtt.Subscription{})
@@ -197,14 +204,16 @@ func TestFleetingFiltersMayBeRefused(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	s = subscribe(t, mqtt.Options{Broker: p.URL(), KeepAlive: 20 * time.Millisecond}, mqtt.Subscription{Fleeting: []string{"now/#"}})
-	p.Await("both are answered, and the connection goes on", func(n mqtttest.Counts) bool { return n.Pongs > 2 })
+	s = subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{Fleeting: []string{"now/#"}})
+	p.Await("both SUBACKs", func(n mqtttest.Counts) bool { return n.Subacks == 2 })
+	roundTrip(t, s)
 	if err := s.Err(); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestSayNeedsNoPacketID(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Filters: []string{"t/#"}})
 	for n := range 100 {
@@ -222,10 +231,11 @@ func TestSayNeedsNoPacketID(t *testing.T) {
 // What was queued comes before the SUBACK. If it is more than the buffer holds, nobody could take it before Subscribe has
 // returned, and Subscribe would wait for a SUBACK behind it.
 func TestSubscribeReturnsWhenTheBacklogFillsTheBuffer(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{}).Close()
 	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 500)
-	s := subscribe(t, mqtt.Options{Broker: b.URL(), ConnectTimeout: 20 * time.Second}, mqtt.Subscription{Buffer: 4})
+	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Buffer: 4})
 	for n := range 500 {
 		m := receive(t, s)
 		if string(m.Payload) != fmt.Sprint(n) {
@@ -236,37 +246,21 @@ func TestSubscribeReturnsWhenTheBacklogFillsTheBuffer(t *testing.T) {
 }
 
 func TestCloseDoesNotHangWhenTheConsumerHasStopped(t *testing.T) {
+	t.Parallel()
 	for what, end := range map[string]func(*mqtt.Subscriber){"Close": (*mqtt.Subscriber).Close, "Kill": (*mqtt.Subscriber).Kill} {
 		t.Run(what, func(t *testing.T) {
 			b := startBroker(t)
 			s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Buffer: 1})
 			publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 5000)
 			m := receive(t, s)
-			began := time.Now()
-			end(s)
-			if took := time.Since(began); took > 20*time.Second {
-				t.Fatalf("took %s", took)
-			}
+			mustReturn(t, what, func() { end(s) })
 			m.Ack() // too late, and harmless
 		})
 	}
 }
 
-func TestSlowConsumerKeepsItsConnection(t *testing.T) {
-	b := startBroker(t)
-	p := mqtttest.NewProxy(t, b.Addr())
-	s := subscribe(t, mqtt.Options{Broker: p.URL(), KeepAlive: 100 * time.Millisecond, PingTimeout: time.Second}, mqtt.Subscription{Buffer: 1})
-	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 3000) // far more than buffers hold
-	from := p.Counts().Pings
-	p.Await("20 pings while the consumer takes nothing", func(n mqtttest.Counts) bool { return n.Pings >= from+20 })
-	for n := range 3000 {
-		if m := receive(t, s); string(m.Payload) != fmt.Sprint(n) {
-			t.Fatalf("got %q, want %d", m.Payload, n)
-		}
-	}
-}
-
 func TestSubscriberNoticesALostBroker(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	b.Down()
@@ -281,6 +275,7 @@ func TestSubscriberNoticesALostBroker(t *testing.T) {
 }
 
 func TestRetainedMessagesAreMarked(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	if err := outcome(t, dial(t, mqtt.Options{Broker: b.URL()}).Publish("t/state", true, []byte("on"))); err != nil {
 		t.Fatal(err)
@@ -293,6 +288,7 @@ func TestRetainedMessagesAreMarked(t *testing.T) {
 
 // A filter that is dropped brings nothing more, also when the broker has given its packet id to a waiting message.
 func TestUnsubscribe(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Filters: []string{"t/#", "u/#"}})
 	c := dial(t, mqtt.Options{Broker: b.URL()})
@@ -327,25 +323,10 @@ func TestUnsubscribe(t *testing.T) {
 	}
 }
 
-// The wait for the UNSUBACK ends with the caller's patience, and with the connection.
-func TestUnsubscribeWithoutAnswer(t *testing.T) {
-	b := startBroker(t)
-	p := mqtttest.NewProxy(t, b.Addr())
-	s := subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{})
-	p.Stall(true)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	wantErr(t, s.Unsubscribe(ctx, "t/#"), context.DeadlineExceeded)
-	ended := make(chan error, 1)
-	go func() { ended <- s.Unsubscribe(t.Context(), "t/#") }()
-	p.Cut()
-	wantErr(t, <-ended, mqtt.ErrPeerClosed)
-	wantErr(t, s.Unsubscribe(t.Context(), "t/#"), mqtt.ErrPeerClosed)
-}
-
 // Only what is sure may be resumed: here the connection ends before the SUBACK, while Subscribe has returned for the sake
 // of what fills the buffer.
 func TestSubscriptionIsConfirmed(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	s := subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{})
@@ -354,12 +335,13 @@ func TestSubscriptionIsConfirmed(t *testing.T) {
 	}
 	s.Close()
 	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 100)
-	s = subscribe(t, mqtt.Options{Broker: p.URL(), KeepAlive: 20 * time.Millisecond}, mqtt.Subscription{Buffer: 4})
+	s = subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{Buffer: 4})
 	if s.Confirmed() {
 		t.Error("confirmed before the SUBACK, which is behind messages that nobody took")
 	}
 	p.Cut()
-	awaitLost(t, s.Lost())
+	// The client does not read while its buffer is full, so only a write shows the loss.
+	testkit.Eventually(t, "the connection is lost", func() bool { s.Ping(); return s.Err() != nil })
 	for len(s.C()) > 0 {
 		<-s.C()
 	}

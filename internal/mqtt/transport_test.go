@@ -1,7 +1,6 @@
 package mqtt_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"log"
@@ -9,7 +8,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/gorilla/websocket"
 
@@ -45,6 +43,7 @@ func (s *stream) Write(p []byte) (int, error) {
 }
 
 func TestEveryTransportCarriesBothDirections(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	web := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -91,19 +90,14 @@ func TestEveryTransportCarriesBothDirections(t *testing.T) {
 				t.Fatal(err)
 			}
 			before := p.Counts()
-			began := time.Now()
-			c.Close()
-			s.Close()
-			if took := time.Since(began); took > 400*time.Millisecond {
-				t.Errorf("the broker hangs up after a DISCONNECT, no time limit should have been needed: %s", took)
-			}
+			mustReturn(t, "Close, without needing its timeout", func() { c.Close(); s.Close() })
 			p.Await("both DISCONNECTs and all PUBACKs", func(n mqtttest.Counts) bool {
 				return n.Disconnects == before.Disconnects+2 && n.ClientPubacks%2000 == 0
 			})
 
 			o.Broker = strings.Replace(url, "/mqtt", "/nothing", 1)
 			if o.Broker != url {
-				_, err := mqtt.Dial(context.Background(), o)
+				_, err := tryDial(t, o)
 				wantErr(t, err, mqtt.ErrUnreachable)
 			}
 		})

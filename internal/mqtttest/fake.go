@@ -2,6 +2,7 @@ package mqtttest
 
 import (
 	"bufio"
+	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -68,6 +69,16 @@ func NewFake(t testing.TB) *Fake {
 	f.start(t, f.talk)
 	return f
 }
+
+// NewMemoryFake returns a Fake that opens no socket, so it works inside a synctest bubble. Connect to it with Serve.
+func NewMemoryFake(t testing.TB) *Fake {
+	f := &Fake{suback: 1, live: map[int]*fakeConn{}}
+	f.init(t, f.talk)
+	return f
+}
+
+// Serve answers a client on c in the background.
+func (f *Fake) Serve(c net.Conn) { f.set(func() { f.addPeer(c) }) }
 
 // OnConnect decides the CONNACK code of each connection, numbered from 1; nil: 0, accepted.
 func (f *Fake) OnConnect(code func(conn int) int) { f.set(func() { f.connack = code }) }

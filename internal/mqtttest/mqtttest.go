@@ -14,10 +14,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
-)
 
-// patience is how long Await and Eventually wait before they fail the test.
-const patience = time.Minute
+	"postrider/internal/testkit"
+)
 
 // Packet types.
 const (
@@ -168,12 +167,19 @@ func (p *peer) end() {
 	})
 }
 
+// start listens on a free port of 127.0.0.1.
 func (s *server) start(t testing.TB, serve func(*peer)) {
-	s.t, s.serve, s.peers, s.addr = t, serve, map[*peer]struct{}{}, Port(t)
-	s.change = sync.NewCond(&s.mu)
+	s.addr = Port(t)
+	s.init(t, serve)
 	if err := s.listen(); err != nil {
 		t.Fatalf("mqtttest: %v", err)
 	}
+}
+
+// init prepares a server that does not listen yet, and stops it when the test ends.
+func (s *server) init(t testing.TB, serve func(*peer)) {
+	s.t, s.serve, s.peers = t, serve, map[*peer]struct{}{}
+	s.change = sync.NewCond(&s.mu)
 	t.Cleanup(func() {
 		s.set(func() { s.ended = true })
 		s.Refuse(true)
@@ -217,21 +223,26 @@ func (s *server) accept(l net.Listener) {
 		if err != nil {
 			return
 		}
-		p := &peer{Conn: c, done: make(chan struct{})}
 		s.mu.Lock()
 		if s.l != l { // refusing since a moment
 			s.mu.Unlock()
 			c.Close()
 			return
 		}
-		s.peers[p] = struct{}{}
+		s.addPeer(c)
 		s.mu.Unlock()
-		s.tasks.Go(func() {
-			s.serve(p)
-			p.end()
-			s.set(func() { delete(s.peers, p) })
-		})
 	}
+}
+
+// addPeer serves c on a new goroutine. The caller holds mu.
+func (s *server) addPeer(c net.Conn) {
+	p := &peer{Conn: c, done: make(chan struct{})}
+	s.peers[p] = struct{}{}
+	s.tasks.Go(func() {
+		s.serve(p)
+		p.end()
+		s.set(func() { delete(s.peers, p) })
+	})
 }
 
 // Addr is host:port.
@@ -272,7 +283,7 @@ func (s *server) Cut() {
 func (s *server) await(what string, ok func() bool) {
 	s.t.Helper()
 	late := false
-	timer := time.AfterFunc(patience, func() { s.set(func() { late = true }) })
+	timer := time.AfterFunc(testkit.Timeout, func() { s.set(func() { late = true }) })
 	defer timer.Stop()
 	s.mu.Lock()
 	for !ok() && !late {
@@ -281,7 +292,7 @@ func (s *server) await(what string, ok func() bool) {
 	failed := !ok()
 	s.mu.Unlock()
 	if failed {
-		s.t.Fatalf("after %s still not: %s", patience, what)
+		s.t.Fatalf("after %s still not: %s", testkit.Timeout, what)
 	}
 }
 

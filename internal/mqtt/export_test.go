@@ -1,0 +1,25 @@
+package mqtt
+
+import (
+	"cmp"
+	"time"
+
+	"postrider/internal/testkit"
+)
+
+// WithTestTimeouts makes every unset timeout longer than a test waits. Options from FakeNetwork are returned unchanged,
+// because they run on the fake clock.
+func WithTestTimeouts(o Options) Options {
+	if o.hooks != nil {
+		return o
+	}
+	const long = 2 * testkit.Timeout
+	for _, d := range []*time.Duration{&o.ConnectTimeout, &o.KeepAlive, &o.PingTimeout, &o.WriteTimeout} {
+		*d = cmp.Or(*d, long)
+	}
+	o.hooks = &testHooks{closeTimeout: long}
+	return o
+}
+
+// Ping sends a PINGREQ without waiting for the keepalive interval.
+func (s *session) Ping() { _, _ = s.conn.Write([]byte{packetPingreq << 4, 0}) }
