@@ -1,11 +1,9 @@
 package devbroker_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"strconv"
 	"strings"
@@ -14,15 +12,19 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
+	"postrider/internal/retry"
 	"postrider/internal/testkit"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// withTestTimeouts makes the client's timeouts generous. The broker is silent while it sorts a session's queue, which can
+// take many seconds on a busy machine.
+func withTestTimeouts(o mqtt.Options) mqtt.Options {
+	o.ConnectTimeout, o.KeepAlive, o.PingTimeout, o.WriteTimeout = testkit.Timeout, testkit.Timeout, testkit.Timeout, testkit.Timeout
+	return o
+}
 
 func start(t testing.TB) *devbroker.Broker {
 	t.Helper()
@@ -36,7 +38,7 @@ func start(t testing.TB) *devbroker.Broker {
 
 func dial(t testing.TB, o mqtt.Options) *mqtt.Client {
 	t.Helper()
-	c, err := mqtt.Dial(context.Background(), o)
+	c, err := mqtt.Dial(context.Background(), withTestTimeouts(o))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,8 +48,7 @@ func dial(t testing.TB, o mqtt.Options) *mqtt.Client {
 
 func subscribe(t testing.TB, broker, id string) *mqtt.Subscriber {
 	t.Helper()
-	// The broker says nothing while it sorts what waits in a session, which takes many seconds on a busy machine.
-	o := mqtt.Options{Broker: broker, ClientID: id, ConnectTimeout: time.Minute, KeepAlive: time.Minute, WriteTimeout: time.Minute}
+	o := withTestTimeouts(mqtt.Options{Broker: broker, ClientID: id})
 	s, err := mqtt.Subscribe(context.Background(), o, mqtt.Subscription{Filters: []string{"t/#"}})
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +89,7 @@ func receive(t testing.TB, s *mqtt.Subscriber) mqtt.Message {
 		return m
 	case <-s.Lost():
 		t.Fatalf("connection lost: %v", s.Err())
-	case <-time.After(20 * time.Second):
+	case <-time.After(testkit.Timeout):
 		t.Fatal("no message")
 	}
 	return mqtt.Message{}
@@ -121,6 +122,7 @@ func leave(t testing.TB, s *mqtt.Subscriber, rest int) {
 
 // By default mochi lost 21,808 of 30,000 and sent the rest in random order.
 func TestOfflineSessionGetsEverythingInOrder(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	subscribe(t, b.URL(), "s").Close()
 	c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"})
@@ -135,49 +137,9 @@ func TestOfflineSessionGetsEverythingInOrder(t *testing.T) {
 	}
 }
 
-func TestWhatOnePacketIDSpaceCannotHoldIsDroppedAndCounted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("65,542 messages")
-	}
-	var log lockedBuffer
-	b, err := devbroker.Start("", slog.New(slog.NewTextHandler(&log, nil)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(b.Close)
-	subscribe(t, b.URL(), "s").Close()
-	c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"})
-	if err := publishTo("nobody", c, 0, 1000); err != nil { // the 16 bits that mochi sorts by run over in the middle
-		t.Fatal(err)
-	}
-	publish(t, c, 0, 65_535+7)
-	testkit.Eventually(t, "7 are dropped", func() bool { return b.Dropped() == 7 }) // moments after the last PUBACK
-	began := time.Now()
-	s := subscribe(t, b.URL(), "s")
-	t.Logf("the session was back after %s", time.Since(began))
-	expect(t, s, 0, 65_535)
-	testkit.Eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "dropped acknowledged messages") })
-}
-
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 // Its packet id is that of a waiting message, and mochi would refuse it.
 func TestASessionWithWaitingMessagesMaySubscribe(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	subscribe(t, b.URL(), "s").Close()
 	publish(t, dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"}), 0, 10)
@@ -185,6 +147,7 @@ func TestASessionWithWaitingMessagesMaySubscribe(t *testing.T) {
 }
 
 func TestReaderThatLagsLosesNothing(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	s := subscribe(t, b.URL(), "s")
 	publish(t, dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"}), 0, 40_000)
@@ -192,6 +155,7 @@ func TestReaderThatLagsLosesNothing(t *testing.T) {
 }
 
 func TestNothingIsLostWhileASessionComesBack(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	s := subscribe(t, b.URL(), "s")
 	c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"})
@@ -243,6 +207,7 @@ func TestNothingIsLostWhileASessionComesBack(t *testing.T) {
 }
 
 func TestTheOldWillComesBeforeTheNewConnection(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	s := subscribe(t, b.URL(), "s")
 	o := mqtt.Options{Broker: b.URL(), ClientID: "node", Will: &mqtt.Will{Topic: "t/state", Payload: []byte("offline"), Retain: true}}
@@ -264,6 +229,7 @@ func TestTheOldWillComesBeforeTheNewConnection(t *testing.T) {
 }
 
 func TestDownKeepsSessionsAndThePort(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	addr := b.Addr()
 	s := subscribe(t, b.URL(), "s")
@@ -272,12 +238,8 @@ func TestDownKeepsSessionsAndThePort(t *testing.T) {
 	expect(t, s, 0, 5)
 	leave(t, s, 5)
 	b.Down()
-	select {
-	case <-c.Lost():
-	case <-time.After(20 * time.Second):
-		t.Fatal("still connected")
-	}
-	if _, err := mqtt.Dial(context.Background(), mqtt.Options{Broker: b.URL(), ClientID: "c"}); !errors.Is(err, syscall.ECONNREFUSED) {
+	testkit.Receive(t, "the connection is lost", c.Lost())
+	if _, err := mqtt.Dial(t.Context(), withTestTimeouts(mqtt.Options{Broker: b.URL(), ClientID: "c"})); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Fatalf("dialing a broker that is down: %v", err)
 	}
 	if err := b.Up(); err != nil {
@@ -295,13 +257,15 @@ func TestDownKeepsSessionsAndThePort(t *testing.T) {
 
 // mochi's own Close races and panics while clients dial.
 func TestGoingDownWhileClientsComeAndGo(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	ctx, stop := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	for n := range 4 {
 		clients.Go(func() {
-			o := mqtt.Options{Broker: b.URL(), ClientID: strconv.Itoa(n / 2), ConnectTimeout: time.Second} // pairs take each other over
-			for ctx.Err() == nil {
+			// Each pair shares a client ID. A call that races with a disconnect blocks for WriteTimeout; any failure is fine here.
+			o := mqtt.Options{Broker: b.URL(), ClientID: strconv.Itoa(n / 2), ConnectTimeout: time.Second, WriteTimeout: 100 * time.Millisecond}
+			for retry.Sleep(ctx, time.Millisecond) {
 				if n < 2 {
 					if c, err := mqtt.Dial(ctx, o); err == nil {
 						for c.Err() == nil && ctx.Err() == nil {
@@ -344,26 +308,33 @@ func TestGoingDownWhileClientsComeAndGo(t *testing.T) {
 }
 
 func TestAReaderThatIsStuckHoldsUpNobody(t *testing.T) {
+	t.Parallel()
 	b := start(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	subscribe(t, p.URL(), "s")
 	p.Stall(true)
 	c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"})
-	began := time.Now()
-	for range 200 {
-		<-c.Publish("t/1", false, make([]byte, 64<<10)).Done()
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		payload := make([]byte, 64<<10)
+		for n := 0; n < 200 && err == nil; n++ {
+			d := c.Publish("t/1", false, payload)
+			<-d.Done()
+			err = d.Error()
+		}
+		done <- err
+		b.Close()
+		close(done)
+	}()
+	if err := testkit.Receive(t, "all messages are acknowledged", done); err != nil {
+		t.Error(err)
 	}
-	if took := time.Since(began); took > 20*time.Second { // its own limit is 30 s
-		t.Fatalf("it holds up who publishes: %s", took)
-	}
-	began = time.Now()
-	b.Close()
-	if took := time.Since(began); took > 20*time.Second {
-		t.Fatalf("took %s", took)
-	}
+	testkit.Receive(t, "Close returns", done)
 }
 
 func TestAPortThatIsTakenIsAClearError(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -379,6 +350,7 @@ func TestAPortThatIsTakenIsAClearError(t *testing.T) {
 }
 
 func TestListensOnLoopbackUnlessToldOtherwise(t *testing.T) {
+	t.Parallel()
 	b, err := devbroker.Start(":0", nil)
 	if err != nil {
 		t.Fatal(err)

@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
+// writeLimit disconnects a client that reads nothing for this long. Only tests change it.
+var writeLimit = 30 * time.Second
+
 const (
-	writeLimit = 30 * time.Second // a client that takes nothing for so long is cut
-	closeLimit = time.Second      // for what is still to be written when mochi closes a connection
+	closeLimit = time.Second // for what is still to be written when mochi closes a connection
 	writeChunk = 64 << 10
 	maxQueue   = 256 << 20 // bytes; more wait in mochi, and with them whoever publishes to this client
 )

@@ -1,0 +1,14 @@
+package devbroker
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"postrider/internal/testkit"
+)
+
+func TestMain(m *testing.M) {
+	writeLimit = 2 * testkit.Timeout // code that waits for a stuck reader must fail its test instead of outlasting the reader
+	goleak.VerifyTestMain(m)
+}

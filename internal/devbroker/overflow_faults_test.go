@@ -1,0 +1,35 @@
+//go:build faults
+
+package devbroker_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"postrider/internal/devbroker"
+	"postrider/internal/mqtt"
+	"postrider/internal/testkit"
+)
+
+func TestWhatOnePacketIDSpaceCannotHoldIsDroppedAndCounted(t *testing.T) {
+	t.Parallel()
+	var log testkit.Log
+	b, err := devbroker.Start("", log.Logger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(b.Close)
+	subscribe(t, b.URL(), "s").Close()
+	c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"})
+	if err := publishTo("nobody", c, 0, 1000); err != nil { // the 16 bits that mochi sorts by run over in the middle
+		t.Fatal(err)
+	}
+	publish(t, c, 0, 65_535+7)
+	testkit.Eventually(t, "7 are dropped", func() bool { return b.Dropped() == 7 }) // moments after the last PUBACK
+	began := time.Now()
+	s := subscribe(t, b.URL(), "s")
+	t.Logf("the session was back after %s", time.Since(began))
+	expect(t, s, 0, 65_535)
+	testkit.Eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "dropped acknowledged messages") })
+}
