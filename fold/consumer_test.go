@@ -159,6 +159,7 @@ func compare(t *testing.T, x *example, messages []message, runs ...string) outco
 }
 
 func TestExampleConsumerFollowsTheRule(t *testing.T) {
+	t.Parallel()
 	x := startExample(t)
 	started, second := ev("A", 1, 0), ev("A", 2, 1)
 	poison := mark(second, "poison")
@@ -208,6 +209,7 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 
 // All that is on the wire, on the topic of a run's events: what is no event there is set aside, and stops nothing.
 func TestExampleConsumerReadsTheWire(t *testing.T) {
+	t.Parallel()
 	x := startExample(t)
 	files, err := filepath.Glob("../testdata/wire/*.json")
 	if err != nil || len(files) < 10 {
@@ -258,6 +260,7 @@ func TestExampleConsumerReadsTheWire(t *testing.T) {
 // Whatever histories of runs, rewinds and restores there are, marks and conflicts among them, in any order, with
 // duplicates and with a part missing: the example shows what the fold shows.
 func TestExampleConsumerComesToTheSame(t *testing.T) {
+	t.Parallel()
 	x, dir := startExample(t), t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		h := newHistory(t, "n1")

@@ -2,6 +2,7 @@ package fold
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"strings"
@@ -14,8 +15,12 @@ import (
 	"postrider/internal/sqlite"
 )
 
+// rapidChecks is the number of cases per property test. The faults tag raises it.
+var rapidChecks = quickChecks
+
 func TestMain(m *testing.M) {
-	if err := flag.Set("rapid.checks", rapidChecks); err != nil { // before Parse: the command line wins
+	// Set before the flags are parsed, so that the command line overrides them; -rapid.seed=0 picks a random seed.
+	if err := errors.Join(flag.Set("rapid.checks", rapidChecks), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)

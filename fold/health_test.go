@@ -12,6 +12,7 @@ import (
 )
 
 func TestHealthOfASubscriber(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})
 	o := broker(b.URL())
@@ -49,6 +50,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 }
 
 func TestHealthTellsAStandstillFromABrokerThatIsAway(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s Subscriber
 		s.c.turn()

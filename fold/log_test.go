@@ -1,8 +1,6 @@
 package fold
 
 import (
-	"log/slog"
-	"strings"
 	"testing"
 
 	"postrider/internal/mqtttest"
@@ -11,18 +9,19 @@ import (
 
 // Also when something arrives in each of them.
 func TestSessionsThatEndAreOneLine(t *testing.T) {
-	b, f, log := startBroker(t), openNew(t, Options{}), &syncLog{}
+	t.Parallel()
+	b, f, log := startBroker(t), openNew(t, Options{}), &testkit.Log{}
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	o := broker(proxy.URL())
-	o.Logger = slog.New(slog.NewTextHandler(log, nil))
+	o.Logger = log.Logger()
 	subscribe(t, f, o)
 	for i, e := range events(3) {
 		publishRecords(t, b, e)
 		awaitRecords(t, f, int64(i+1))
 		proxy.Cut()
-		testkit.Eventually(t, "the next session", func() bool { return strings.Count(log.String(), "msg=subscribed") > i+1 })
+		testkit.Eventually(t, "the next session", func() bool { return log.Count("msg=subscribed") > i+1 })
 	}
-	if strings.Count(log.String(), "session ended") != 1 {
+	if log.Count("session ended") != 1 {
 		t.Errorf("log: %s", log)
 	}
 }

@@ -2,4 +2,4 @@
 
 package fold
 
-const rapidChecks = "100"
+const quickChecks = "25"

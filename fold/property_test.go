@@ -233,6 +233,7 @@ func keyOf(r record.Record) string { return fmt.Sprint(r.Source(), " ", r.LSN) }
 // the same as single delivery in order, byte for byte; and that is the history's truth. On the way it is what a small
 // model says.
 func TestOrderNeverMatters(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := []*history{newHistory(t, "n1")}

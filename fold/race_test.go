@@ -3,4 +3,4 @@
 package fold
 
 // SQLite in Go is some 20 times slower under the race detector.
-const rapidChecks = "15"
+const quickChecks = "15"

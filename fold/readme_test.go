@@ -15,6 +15,7 @@ import (
 
 // TestPageForOtherLanguages: what README.md tells the authors of other consumers is what the code does.
 func TestPageForOtherLanguages(t *testing.T) {
+	t.Parallel()
 	b, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)

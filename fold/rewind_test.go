@@ -28,6 +28,7 @@ func permutations[T any](list []T, yield func()) {
 // TestRewindInEveryOrder: whether the abandoned records arrive, and when, and whether a branch's records come before its
 // branch.opened: what is shown is the live lineage, and nothing is missing. Each order is a node of its own.
 func TestRewindInEveryOrder(t *testing.T) {
+	t.Parallel()
 	gen2, gen3, restored := gen(2, 1), gen(3, 1), gen(3, 2)
 	for _, c := range []struct {
 		name      string

@@ -33,6 +33,7 @@ func later(r record.Record) record.Record {
 // TestRule has each sentence of the fold rule. Every case is applied in one batch and backwards one by one, and must
 // come to the same.
 func TestRule(t *testing.T) {
+	t.Parallel()
 	started := ev("A", 1, 0)
 	for _, c := range []struct {
 		name string
@@ -187,6 +188,7 @@ func TestRule(t *testing.T) {
 }
 
 func TestRedeliveryChangesNothingButItsCounter(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	batch := []record.Record{ev("A", 1, 0), ev("A", 2, 1), mark(ev("A", 3, 2), "poison"), ev("A", 3, 2), later(ev("A", 2, 1))}
 	apply(t, f, batch...)
@@ -204,6 +206,7 @@ func TestRedeliveryChangesNothingButItsCounter(t *testing.T) {
 
 // White space around the data and a later recordedtime do not make another record.
 func TestContentIsWhatTheHashCovers(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0))
 	res := apply(t, f, ev("A", 1, 0, func(r *record.Record) { r.Recorded++ }))
@@ -213,6 +216,7 @@ func TestContentIsWhatTheHashCovers(t *testing.T) {
 }
 
 func TestShownContentDoesNotDependOnOrder(t *testing.T) {
+	t.Parallel()
 	a, b := ev("A", 2, 1), later(ev("A", 2, 1))
 	m1, m2 := mark(a, "poison"), mark(a, "lost")
 	least := func(x, y record.Record) record.Record {
@@ -255,6 +259,7 @@ func TestShownContentDoesNotDependOnOrder(t *testing.T) {
 }
 
 func TestConflictIsReported(t *testing.T) {
+	t.Parallel()
 	var lines strings.Builder
 	reg := prometheus.NewPedanticRegistry()
 	f := openNew(t, Options{Logger: slog.New(slog.NewTextHandler(&lines, nil)), Metrics: reg})
@@ -287,6 +292,7 @@ func TestConflictIsReported(t *testing.T) {
 }
 
 func TestGapIsReportedWithItsPlace(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("A", 2, 1), opened("B", "A", 4, 4, gen(2, 1)), ev("B", 8, 6, gen(2, 1)), ev("Z", 7, 6, run("r0"), gen(2, 1)))
 	want := []Finding{
@@ -300,6 +306,7 @@ func TestGapIsReportedWithItsPlace(t *testing.T) {
 }
 
 func TestHoleSatisfiesWhatPointsIntoIt(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("A", 9, 8), opened("B", "A", 12, 12, gen(2, 1)), ev("B", 14, 13, gen(2, 1)))
 	hole := func(branch string, lo, hi int64) {
@@ -333,6 +340,7 @@ func TestHoleSatisfiesWhatPointsIntoIt(t *testing.T) {
 
 // What heads will say, once they are taken in: the schema is laid for it.
 func TestHeadsKeepALowerEpochAndTellALostTail(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("A", 2, 1), ev("R", 1, 0, run("r2"), gen(1, 2)))
 	set := func(assign string) {
@@ -370,6 +378,7 @@ func TestHeadsKeepALowerEpochAndTellALostTail(t *testing.T) {
 }
 
 func TestShowNamesTheNodesOfARun(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	onN2 := func(r *record.Record) { r.Node, r.Key.Branch = "n2", ulid("B") }
 	apply(t, f, ev("A", 1, 0), ev("A", 1, 0, onN2), ev("A", 2, 1, onN2))
@@ -391,6 +400,7 @@ func TestShowNamesTheNodesOfARun(t *testing.T) {
 
 // Isolation: the same run and branch names of another tenant or node are other runs.
 func TestTenantsAndNodesDoNotMeet(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("A", 1, 0, data("1"), func(r *record.Record) { r.Key.Tenant = "other" }),
 		ev("A", 1, 0, data("2"), func(r *record.Record) { r.Node = "n2" }), ev("A", 1, 0, data("3"), run("r2")))
@@ -400,6 +410,7 @@ func TestTenantsAndNodesDoNotMeet(t *testing.T) {
 }
 
 func TestShowWritesDataAsItCame(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0, data(`{ "a" : 1e2,  "b":"<\u00e9&>" , "n": 12345678901234567890 }`)),
 		ev("A", 2, 1, func(r *record.Record) { r.Type, r.Data = "a<\"\n>", nil }))
@@ -420,6 +431,7 @@ func TestShowWritesDataAsItCame(t *testing.T) {
 }
 
 func TestHeld(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	key := ev("A", 1, 0).Key
 	held := func() int64 {
@@ -439,6 +451,7 @@ func TestHeld(t *testing.T) {
 }
 
 func TestMalformedIsSetAsideAndBounded(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	const topic = "postrider/v1/acme/events/0/n1/r1"
 	command := ev("A", 2, 1)
@@ -478,6 +491,7 @@ func TestMalformedIsSetAsideAndBounded(t *testing.T) {
 }
 
 func TestArriveChecksTopicAndRecord(t *testing.T) {
+	t.Parallel()
 	topics := record.Topics{Root: "x/y"}
 	r := ev("A", 1, 0)
 	good := topics.Of(&r)
@@ -505,6 +519,7 @@ func TestArriveChecksTopicAndRecord(t *testing.T) {
 }
 
 func TestBatchIsAllOrNothing(t *testing.T) {
+	t.Parallel()
 	broken := false
 	f := openNew(t, Options{Store: failOn("INSERT INTO malformed", func() bool { return broken })})
 	apply(t, f, ev("A", 1, 0))
@@ -528,6 +543,7 @@ func TestBatchIsAllOrNothing(t *testing.T) {
 }
 
 func TestNameAndClientIDAreMadeOnce(t *testing.T) {
+	t.Parallel()
 	path := t.TempDir() + "/fold.db"
 	f := openAt(t, path, Options{})
 	name, id := f.Name(), f.ClientID()
@@ -553,6 +569,7 @@ func TestNameAndClientIDAreMadeOnce(t *testing.T) {
 }
 
 func TestReadingMakesNoDatabase(t *testing.T) {
+	t.Parallel()
 	path := t.TempDir() + "/fold.db"
 	if _, err := Open(t.Context(), path, Options{Store: sqlite.Options{ReadOnly: true}}); !errors.Is(err, sqlite.ErrNotFound) {
 		t.Errorf("missing: %v", err)

@@ -82,7 +82,7 @@ func connected(f *Fold) bool {
 // publish sends payloads and waits for their PUBACKs.
 func publish(t testing.TB, b *devbroker.Broker, topic string, payloads ...[]byte) {
 	t.Helper()
-	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: b.URL(), ClientID: "node"})
+	c, err := mqtt.Dial(t.Context(), clientOptions(b.URL(), "node"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func publish(t testing.TB, b *devbroker.Broker, topic string, payloads ...[]byte
 		sent = append(sent, c.Publish(topic, false, p))
 	}
 	for _, d := range sent {
-		<-d.Done()
+		testkit.Receive(t, "the PUBACK", d.Done())
 		if err := d.Error(); err != nil {
 			t.Fatal(err)
 		}
@@ -119,14 +119,39 @@ func events(n int64) (list []record.Record) {
 // awaitRecords waits for all of n: the broker may let new messages overtake those that it sends again.
 func awaitRecords(t testing.TB, f *Fold, n int64) {
 	t.Helper()
-	testkit.Eventually(t, fmt.Sprintf("%d records are held", n), func() bool { return verify(t, f).Records >= n })
+	testkit.Eventually(t, fmt.Sprintf("%d records are held", n), func() bool { return countRecords(t, f) >= n })
 }
 
+// clientOptions has timeouts that a busy machine does not reach.
+func clientOptions(url, clientID string) mqtt.Options {
+	const long = testkit.Timeout
+	return mqtt.Options{Broker: url, ClientID: clientID, ConnectTimeout: long, KeepAlive: long, PingTimeout: long, WriteTimeout: long}
+}
+
+// broker returns options for a subscriber that sends no resend requests, since no node would answer them.
 func broker(url string) SubscriberOptions {
-	return SubscriberOptions{Broker: mqtt.Options{Broker: url}}
+	return SubscriberOptions{Broker: clientOptions(url, ""), AskEvery: 24 * time.Hour}
+}
+
+// reconnectOptions is for tests that may cut the connection while the subscriber is subscribing, which blocks it for
+// WriteTimeout. A spurious timeout only causes another reconnect.
+func reconnectOptions(url string) SubscriberOptions {
+	o := broker(url)
+	o.Broker.WriteTimeout = 200 * time.Millisecond
+	return o
+}
+
+// countRecords equals Verification.Records and is cheap enough to poll.
+func countRecords(t testing.TB, f *Fold) (n int64) {
+	t.Helper()
+	if err := f.store.Get(t.Context(), "SELECT count(*) FROM record WHERE shown = 1", nil, &n); err != nil {
+		t.Fatal(err)
+	}
+	return n
 }
 
 func TestAnnouncedFoldMissesNothingBeforeItRuns(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})
 	s, err := NewSubscriber(f, broker(b.URL()))
@@ -147,6 +172,7 @@ func TestAnnouncedFoldMissesNothingBeforeItRuns(t *testing.T) {
 }
 
 func TestSubscriberReceivesWhatWasPublishedWhileItWasAway(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	path := t.TempDir() + "/fold.db"
 	f := openAt(t, path, Options{})
@@ -172,6 +198,7 @@ func TestSubscriberReceivesWhatWasPublishedWhileItWasAway(t *testing.T) {
 
 // The broker has lost its sessions. It makes an empty one of the CONNECT, and says on the next connection that it has kept it.
 func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
+	t.Parallel()
 	for name, gone := range map[string]func(packet mqtttest.Packet, up bool) bool{
 		"before the SUBSCRIBE": func(packet mqtttest.Packet, up bool) bool { return up && packet.Type == mqtttest.Subscribe },
 		"before the CONNACK":   func(packet mqtttest.Packet, up bool) bool { return !up && packet.Type == mqtttest.Connack },
@@ -206,6 +233,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 }
 
 func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	var broken atomic.Bool
@@ -242,6 +270,7 @@ func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
 
 // A fold that dies between its commit and its PUBACKs gets all of it again, and counts it once.
 func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	var once sync.Once
@@ -255,8 +284,8 @@ func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 	f := openNew(t, o)
 	subscribe(t, f, broker(proxy.URL()))
 	publishRecords(t, b, events(50)...)
-	testkit.Eventually(t, "a batch is committed", func() bool { return verify(t, f).Records > 0 })
-	stored := verify(t, f).Records
+	testkit.Eventually(t, "a batch is committed", func() bool { return countRecords(t, f) > 0 })
+	stored := countRecords(t, f)
 	proxy.Cut()
 	proxy.Stall(false)
 	awaitRecords(t, f, 50)
@@ -270,9 +299,10 @@ func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 }
 
 func TestSubscriberSurvivesABrokerThatGoesAndComes(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})
-	subscribe(t, f, broker(b.URL()))
+	subscribe(t, f, reconnectOptions(b.URL()))
 	list := events(200)
 	for i := range 4 {
 		publishRecords(t, b, list[50*i:50*i+50]...)
@@ -290,10 +320,11 @@ func TestSubscriberSurvivesABrokerThatGoesAndComes(t *testing.T) {
 
 // The connection is cut inside packets of both directions: what was not acknowledged comes again, and counts once.
 func TestCutsInsidePackets(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	f := openNew(t, Options{})
-	subscribe(t, f, broker(proxy.URL()))
+	subscribe(t, f, reconnectOptions(proxy.URL()))
 	var packets, halves atomic.Int64
 	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Verdict {
 		if (packet.Type == mqtttest.Publish || packet.Type == mqtttest.Puback) && packets.Add(1)%67 == 0 && halves.Add(1) <= 6 {
@@ -310,6 +341,7 @@ func TestCutsInsidePackets(t *testing.T) {
 
 // A broker that gives the next message only for the PUBACK of the one before: a batch must not wait for company.
 func TestReceiveWindowOfOne(t *testing.T) {
+	t.Parallel()
 	fake := mqtttest.NewFake(t)
 	f := openNew(t, Options{})
 	subscribe(t, f, broker(fake.URL()))
@@ -321,13 +353,14 @@ func TestReceiveWindowOfOne(t *testing.T) {
 		body = append(append(body, 0, id), r.AppendCloudEvent(nil)...)
 		fake.Send(1, append([]byte{mqtttest.Publish<<4 | 2, byte(len(body)&127 | 128), byte(len(body) >> 7)}, body...)...)
 		testkit.Eventually(t, "its PUBACK", func() bool { acked := fake.Acked(); return len(acked) == i+1 && acked[i] == uint16(id) })
-		if v := verify(t, f); v.Records != int64(i+1) {
-			t.Fatalf("event %d is acknowledged, and %d are held", i+1, v.Records)
+		if n := countRecords(t, f); n != int64(i+1) {
+			t.Fatalf("event %d is acknowledged, and %d are held", i+1, n)
 		}
 	}
 }
 
 func TestMalformedMessagesDoNotBlock(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	reg := prometheus.NewRegistry()
@@ -350,6 +383,7 @@ func TestMalformedMessagesDoNotBlock(t *testing.T) {
 }
 
 func TestSubscriberTakesItsPartitionsAndTenantOnly(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})
 	o := broker(b.URL())
@@ -368,36 +402,13 @@ func TestSubscriberTakesItsPartitionsAndTenantOnly(t *testing.T) {
 	}
 }
 
-// syncLog collects lines; a line that contains bomb panics once.
-type syncLog struct {
-	mu   sync.Mutex
-	b    strings.Builder
-	bomb string
-}
-
-func (l *syncLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.bomb != "" && strings.Contains(string(p), l.bomb) {
-		l.bomb = ""
-		panic("boom")
-	}
-	return l.b.Write(p)
-}
-
-func (l *syncLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 func TestSubscriberSurvivesAPanic(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
-	lines := &syncLog{bomb: "msg=subscribed"}
+	lines := &testkit.Log{}
 	f := openNew(t, Options{})
 	o := broker(b.URL())
-	// The handler cannot be slog's own: it holds a lock while it writes.
-	o.Logger = slog.New(handler{lines})
+	o.Logger = slog.New(&panicOnce{Handler: lines.Logger().Handler()})
 	startSubscriber(t, f, o)
 	testkit.Eventually(t, "a second session", func() bool { return strings.Contains(lines.String(), "msg=subscribed") })
 	publishRecords(t, b, events(5)...)
@@ -407,27 +418,30 @@ func TestSubscriberSurvivesAPanic(t *testing.T) {
 	}
 }
 
-// handler writes lines without a lock of its own.
-type handler struct{ w *syncLog }
+// panicOnce is a log handler that panics on the first "subscribed" line.
+type panicOnce struct {
+	slog.Handler
+	done atomic.Bool
+}
 
-func (h handler) Enabled(context.Context, slog.Level) bool { return true }
-func (h handler) WithAttrs([]slog.Attr) slog.Handler       { return h }
-func (h handler) WithGroup(string) slog.Handler            { return h }
-func (h handler) Handle(_ context.Context, r slog.Record) error {
-	line := fmt.Sprintf("level=%s msg=%s", r.Level, r.Message)
-	r.Attrs(func(a slog.Attr) bool { line += " " + a.String(); return true })
-	_, err := h.w.Write([]byte(line + "\n"))
-	return err
+func (h *panicOnce) WithAttrs([]slog.Attr) slog.Handler { return h }
+
+func (h *panicOnce) Handle(ctx context.Context, r slog.Record) error {
+	if r.Message == "subscribed" && !h.done.Swap(true) {
+		panic("boom")
+	}
+	return h.Handler.Handle(ctx, r)
 }
 
 func TestSubscriberTriesOnQuietly(t *testing.T) {
+	t.Parallel()
 	fake := mqtttest.NewFake(t)
 	var tries atomic.Int64
 	fake.OnConnect(func(int) int { tries.Add(1); return 5 })
-	lines := &syncLog{}
+	lines := &testkit.Log{}
 	f := openNew(t, Options{})
 	o := broker(fake.URL())
-	o.Logger = slog.New(handler{lines})
+	o.Logger = lines.Logger()
 	stop := startSubscriber(t, f, o)
 	testkit.Eventually(t, "ten tries", func() bool { return tries.Load() >= 10 })
 	stop()
@@ -437,6 +451,7 @@ func TestSubscriberTriesOnQuietly(t *testing.T) {
 }
 
 func TestBackoffHasFullJitterAndALimit(t *testing.T) {
+	t.Parallel()
 	b := backoff{min: 200 * time.Millisecond, max: 30 * time.Second}
 	for range 20 {
 		for _, ms := range []int64{200, 400, 800, 1600, 3200, 6400, 12800, 25600, 30000, 30000} {
@@ -449,6 +464,7 @@ func TestBackoffHasFullJitterAndALimit(t *testing.T) {
 }
 
 func TestQuietLetsOneLineAMinuteThrough(t *testing.T) {
+	t.Parallel()
 	var q quiet
 	now := time.Unix(1e9, 0)
 	for i, want := range []bool{true, false, false, true} {
@@ -459,6 +475,7 @@ func TestQuietLetsOneLineAMinuteThrough(t *testing.T) {
 }
 
 func TestSubscriberOptionsAreChecked(t *testing.T) {
+	t.Parallel()
 	f := openNew(t, Options{})
 	for _, o := range []SubscriberOptions{{Tenant: "a/b"}, {Topics: record.Topics{Root: "a/#"}}, {Partitions: []int{16}}, {Partitions: []int{}}} {
 		if _, err := NewSubscriber(f, o); err == nil {

@@ -8,6 +8,7 @@ import (
 
 // Heads may overtake a mark that waits at the broker: its event is asked for all the same.
 func TestMarkBehindTheNewsOfItsRequeueIsAskedFor(t *testing.T) {
+	t.Parallel()
 	f, topics, e := openNew(t, Options{}), record.Topics{}, events(2)[1]
 	mark := e.Mark(record.Dead{Reason: "poison"})
 	heads := record.Heads{Node: e.Node, Epoch: e.Epoch, Seq: 2, Runs: []record.Head{

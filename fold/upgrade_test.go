@@ -14,6 +14,7 @@ import (
 
 // A fold's database of schema 1 goes on with what it counted.
 func TestFoldGoesOnWithAnUpgradedDatabase(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "fold.db")
 	db, err := sql.Open("sqlite", path)
 	if err != nil {

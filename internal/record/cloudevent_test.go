@@ -13,6 +13,7 @@ import (
 )
 
 func TestDataSurvives(t *testing.T) {
+	t.Parallel()
 	for name, data := range map[string]string{
 		"large integer":      `9007199254740993`,
 		"trailing zero":      `0.10`,
@@ -56,6 +57,7 @@ func TestDataSurvives(t *testing.T) {
 }
 
 func TestDataIsCutToItsFirstAndLastByte(t *testing.T) {
+	t.Parallel()
 	a, b := sample(), sample()
 	b.Data = []byte(" \t\r\n" + string(a.Data) + "\n ")
 	if !bytes.Equal(a.AppendCloudEvent(nil), b.AppendCloudEvent(nil)) || ContentHash(&a) != ContentHash(&b) {
@@ -73,6 +75,7 @@ func TestDataIsCutToItsFirstAndLastByte(t *testing.T) {
 }
 
 func TestParseCloudEventRefuses(t *testing.T) {
+	t.Parallel()
 	event := string(func() []byte { r := full(); return r.AppendCloudEvent(nil) }())
 	com := string(func() []byte { r := command(); return r.AppendCloudEvent(nil) }())
 	const seq = `"sequence":"00000000000000000003"`
@@ -182,6 +185,7 @@ func TestParseCloudEventRefuses(t *testing.T) {
 }
 
 func TestParseCloudEventIgnoresWhatItDoesNotKnow(t *testing.T) {
+	t.Parallel()
 	want := full()
 	in := strings.Replace(string(want.AppendCloudEvent(nil)), `"step"`,
 		`"dataschema":"urn:x","Data":"other","x":{"data":[1,{"id":"7"}]} , "toagent":null,"y":true,"step"`, 1)
@@ -192,6 +196,7 @@ func TestParseCloudEventIgnoresWhatItDoesNotKnow(t *testing.T) {
 }
 
 func TestParseCloudEventTakesAnyOrderAndEscape(t *testing.T) {
+	t.Parallel()
 	want := full()
 	var attributes map[string]json.RawMessage
 	if err := json.Unmarshal(want.AppendCloudEvent(nil), &attributes); err != nil {
@@ -216,6 +221,7 @@ func TestParseCloudEventTakesAnyOrderAndEscape(t *testing.T) {
 
 // The data of a result can be appended to without writing into the rest of the packet.
 func TestDataEndsWhereItsPacketGoesOn(t *testing.T) {
+	t.Parallel()
 	r := sample()
 	b := r.AppendCloudEvent(nil)
 	got, err := ParseCloudEvent(b)
@@ -225,6 +231,7 @@ func TestDataEndsWhereItsPacketGoesOn(t *testing.T) {
 }
 
 func TestRoundTrip(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawRecord(t)
 		if err := want.Check(); err != nil {
@@ -250,6 +257,7 @@ func TestRoundTrip(t *testing.T) {
 
 // Every record, however broken, becomes JSON: what is written is never worse than what can be reported.
 func TestAppendCloudEventAlwaysWritesJSON(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		raw := rapid.Custom(func(t *rapid.T) string { return string(rapid.SliceOf(rapid.Byte()).Draw(t, "bytes")) })
 		r := drawRecord(t)
@@ -272,6 +280,7 @@ func TestAppendCloudEventAlwaysWritesJSON(t *testing.T) {
 }
 
 func TestCheckNamesWhatIsWrong(t *testing.T) {
+	t.Parallel()
 	for want, change := range map[string]func(*Record){
 		"kind 3":              func(r *Record) { r.Kind = Message },
 		"kind 0":              func(r *Record) { r.Kind = 0 },
@@ -314,6 +323,7 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 }
 
 func TestTimesRoundTrip(t *testing.T) {
+	t.Parallel()
 	for us, want := range map[int64]string{
 		when:             "2026-01-02T03:04:05.000006Z",
 		0:                "1970-01-01T00:00:00.000000Z",

@@ -10,6 +10,7 @@ import (
 )
 
 func TestControlDecodersIgnoreWhatMayFollow(t *testing.T) {
+	t.Parallel()
 	for name, c := range controls() {
 		more := strings.Replace(string(c.bytes), "{", `{"later":{"x":[1]},`, 1)
 		got, err := c.parse([]byte(more))
@@ -21,6 +22,7 @@ func TestControlDecodersIgnoreWhatMayFollow(t *testing.T) {
 
 // Lists are [] and not null, for readers in languages that tell them apart.
 func TestControlListsAreNeverNull(t *testing.T) {
+	t.Parallel()
 	for want, got := range map[string][]byte{
 		`{"node":"n","instance":"i","epoch":1,"ship_seq":0,"online":false,"tenants":[],"public":[]}`: (&Birth{Node: "n", Instance: "i", Epoch: 1}).Append(nil),
 		`{"fold":"f","after":null,"ranges":[]}`:                                                      (&Sync{Fold: "f"}).Append(nil),
@@ -34,6 +36,7 @@ func TestControlListsAreNeverNull(t *testing.T) {
 }
 
 func TestControlDecodersRefuse(t *testing.T) {
+	t.Parallel()
 	all := controls()
 	for _, c := range []struct{ file, old, new, want string }{
 		{"birth.json", `{`, `[`, "parse birth: "},
@@ -95,6 +98,7 @@ func TestControlDecodersRefuse(t *testing.T) {
 }
 
 func TestHolesAreToldFromEvents(t *testing.T) {
+	t.Parallel()
 	for name := range events() {
 		if b, _ := os.ReadFile(filepath.Join(wireDir(t), name)); IsHole(b) || IsAnswered(b) {
 			t.Errorf("%s is taken for a hole or the end of an answer", name)
@@ -113,6 +117,7 @@ func TestHolesAreToldFromEvents(t *testing.T) {
 }
 
 func TestRuntimeEventDataRoundTrips(t *testing.T) {
+	t.Parallel()
 	o := BranchOpened{Parent: ulid1, ForkStep: 0, ForkLSN: 1, Reason: `operator's <"wish"> ` + "\u2028"}
 	if got, err := ParseBranchOpened(o.AppendData(nil)); err != nil || got != o {
 		t.Errorf("%+v, %v", got, err)
@@ -151,6 +156,7 @@ func TestRuntimeEventDataRoundTrips(t *testing.T) {
 
 // What the hand-written encoders write is what encoding/json would, but for its HTML escapes.
 func TestControlMessagesAreTheirStructs(t *testing.T) {
+	t.Parallel()
 	for name, c := range controls() {
 		if name == "hole.json" || name == "answered.json" { // wrapped
 			continue

@@ -177,6 +177,7 @@ func TestWireIsGolden(t *testing.T) {
 
 // The official SDK is the independent reader: what it makes of our bytes is what everybody else will.
 func TestCloudEventsSDKReadsTheWire(t *testing.T) {
+	t.Parallel()
 	for name, r := range events() {
 		b, err := os.ReadFile(filepath.Join(wireDir(t), name))
 		if err != nil {
@@ -219,6 +220,7 @@ func TestCloudEventsSDKReadsTheWire(t *testing.T) {
 }
 
 func TestMarkStandsInItsRecordsPlace(t *testing.T) {
+	t.Parallel()
 	r := full()
 	r.Type = "x" + strings.Repeat("é", 1000)
 	m := r.Mark(Dead{Attempts: 3, Reason: "poison", FirstError: strings.Repeat("x", 1<<20)})

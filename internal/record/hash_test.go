@@ -8,6 +8,7 @@ import (
 // The hashes were computed apart from this code, with Python's hashlib. Stored hashes are compared with them for as long
 // as a store lives.
 func TestContentHashIsFixed(t *testing.T) {
+	t.Parallel()
 	event := sample()
 	event.Subject = "line-1"
 	plain, com := sample(), command()
@@ -26,6 +27,7 @@ func TestContentHashIsFixed(t *testing.T) {
 }
 
 func TestContentHashSeesContentAndNothingElse(t *testing.T) {
+	t.Parallel()
 	com := command()
 	want := ContentHash(&com)
 	for name, change := range map[string]func(*Record){

@@ -48,6 +48,7 @@ func event(more string) string {
 }
 
 func TestInboundFromNodes(t *testing.T) {
+	t.Parallel()
 	in := inlets(t)
 	r := command()
 	r.Key.Tenant, r.Correlation, r.Causation, r.Trace = "acme", "c", "d", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -85,6 +86,7 @@ func TestInboundFromNodes(t *testing.T) {
 }
 
 func TestInboundCloudEvents(t *testing.T) {
+	t.Parallel()
 	in := inlets(t, "plant/+/temp=thermostat/{1}", "any/#=logger")
 	const id = "/press/3 7"
 	for _, c := range []struct {
@@ -127,6 +129,7 @@ func TestInboundCloudEvents(t *testing.T) {
 
 // An event that several agents get is an input of each, in a run of its own: a run has one agent.
 func TestRunsNobodyNamedAreOfOneAgent(t *testing.T) {
+	t.Parallel()
 	list := inlets(t, "a=x", "a=y").Decode("a", []byte(event(``)), false)
 	if len(list) != 2 || list[0].Run == list[1].Run || list[0].ID != list[1].ID {
 		t.Errorf("%+v", list)
@@ -135,6 +138,7 @@ func TestRunsNobodyNamedAreOfOneAgent(t *testing.T) {
 
 // The id of a CloudEvent without inputid is its source and its id, and no two pairs make one.
 func TestInputIDTellsPairsApart(t *testing.T) {
+	t.Parallel()
 	in := inlets(t)
 	ids := map[string]string{}
 	for _, source := range []string{"a", "a/", "b", "a%20", "a%20b"} {
@@ -153,6 +157,7 @@ func TestInputIDTellsPairsApart(t *testing.T) {
 }
 
 func TestInboundFaults(t *testing.T) {
+	t.Parallel()
 	in := inlets(t, "plant/+/temp=thermostat/{1}")
 	for _, c := range []struct{ name, topic, payload, want string }{
 		{"raw at a node", nodeInbox, `{"n":1}`, "not a CloudEvent: specversion is missing"},
@@ -215,6 +220,7 @@ var difficult = map[string]string{
 }
 
 func TestRawPayloadsSurvive(t *testing.T) {
+	t.Parallel()
 	in := inlets(t, `odd "topic"/\/+=x`, "plant/+/temp=thermostat/line-{1}-{0}")
 	check := func(got Inbound, key, value string) {
 		t.Helper()
@@ -262,6 +268,7 @@ func TestRawPayloadsSurvive(t *testing.T) {
 
 // What is too much is refused whole, and not kept whole.
 func TestTooMuchIsRefused(t *testing.T) {
+	t.Parallel()
 	in := inlets(t, "plant/+/temp=thermostat/{1}")
 	deep := strings.Repeat("[", maxDepth) + strings.Repeat("]", maxDepth)
 	for name, payload := range map[string]string{
@@ -286,6 +293,7 @@ func TestTooMuchIsRefused(t *testing.T) {
 }
 
 func TestTopicsMatchRules(t *testing.T) {
+	t.Parallel()
 	in := inlets(t, "a/+/c=x", "a/#=y/{0}", "+/b/+=z", "a/b/c=w", "+=v")
 	for topic, want := range map[string]string{
 		"a/b/c": "x y z w", "a/q/c": "x y", "a": "y v", "a/": "y", "a/b": "y", "a/b/c/d": "y", "q/b/": "z", "": "", "$a": "", "$SYS/b/c": "", "/b/c": "z", "b/c": "",
@@ -305,6 +313,7 @@ func TestTopicsMatchRules(t *testing.T) {
 }
 
 func TestRulesAreChecked(t *testing.T) {
+	t.Parallel()
 	for s, want := range map[string]string{
 		"a=b/+=agent/run-{1}": "", "a=b=agent/{0}": "character", "sensors/+/temp=thermostat/{1}": "", "a=": "agent", "a": "FILTER=AGENT", "=x": "is empty", "a=x/": "no run", "a=x/y/z": "run",
 		"a/+=x/{2}": "levels 0 to 1", "a/#=x/{1}": "levels 0 to 0", "a=x/{}": "number", "a=x/{1": "number", "a=x/{-1}": "number", "a=x/{99999999999999999999}": "number",
@@ -338,6 +347,7 @@ func TestRulesAreChecked(t *testing.T) {
 
 // What the official SDK writes arrives as what was put in.
 func TestInboundReadsTheOfficialSDK(t *testing.T) {
+	t.Parallel()
 	in := inlets(t)
 	send := func(contentType string, data any) Inbound {
 		t.Helper()

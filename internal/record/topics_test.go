@@ -12,6 +12,7 @@ import (
 
 // A part is in the topics of every run there is, and in what consumers subscribe to: these numbers can never change.
 func TestPartitionsAreFixed(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		tenant, run string
 		want        int
@@ -34,6 +35,7 @@ func TestPartitionsAreFixed(t *testing.T) {
 }
 
 func TestTopicsAreAsDesigned(t *testing.T) {
+	t.Parallel()
 	com, msg, event := command(), Record{Kind: Message, Topic: "a/b"}, sample()
 	com.ToNode = "hq"
 	for _, root := range []string{"", "site/a"} {
@@ -75,6 +77,7 @@ func TestTopicsAreAsDesigned(t *testing.T) {
 }
 
 func TestFiltersTakeInTheirPartsOnly(t *testing.T) {
+	t.Parallel()
 	var s Topics
 	for _, c := range []struct {
 		got  []string
@@ -96,6 +99,7 @@ func TestFiltersTakeInTheirPartsOnly(t *testing.T) {
 }
 
 func TestParseTopicRefuses(t *testing.T) {
+	t.Parallel()
 	for topic, want := range map[string]string{
 		"":                                     "is not under postrider/v1/",
 		"postrider/v2/acme/events/4/n/a":       "is not under",
@@ -130,6 +134,7 @@ func TestParseTopicRefuses(t *testing.T) {
 }
 
 func TestTopicCarriesOnlyItsOwnRecords(t *testing.T) {
+	t.Parallel()
 	var s Topics
 	event, com := sample(), command()
 	for _, c := range []struct {
@@ -159,6 +164,7 @@ func TestTopicCarriesOnlyItsOwnRecords(t *testing.T) {
 }
 
 func TestParsePartitions(t *testing.T) {
+	t.Parallel()
 	for in, want := range map[string][]int{
 		"0-3,7": {0, 1, 2, 3, 7}, "7,0-3": {0, 1, 2, 3, 7}, "5": {5}, "3-3": {3}, "1,1,0-1": {0, 1}, " 1 - 2 , 15 ": {1, 2, 15},
 		"0-15": {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15},
@@ -179,6 +185,7 @@ func TestParsePartitions(t *testing.T) {
 }
 
 func TestChecks(t *testing.T) {
+	t.Parallel()
 	topic := Topics{Root: "site/a"}.CheckTopic
 	for _, c := range []struct {
 		what  string
@@ -255,6 +262,7 @@ func TestChecks(t *testing.T) {
 
 // The longest topic of the longest root fits MQTT's two length bytes.
 func TestEveryTopicFits(t *testing.T) {
+	t.Parallel()
 	n := strings.Repeat("n", 64)
 	s := Topics{Root: strings.Repeat("r", maxRoot)}
 	if got := s.Resend(n, n, n, n); len(got) > maxTopic {
