@@ -858,7 +858,7 @@ func TestBackoffAtAnyAttempt(t *testing.T) {
 				limit = least << (max(attempt, 1) - 1)
 			}
 			for range 100 {
-				if d := backoff(c.least, c.most, attempt); d <= 0 || d > limit || d < min(c.least, limit)/10 {
+				if d := retryDelay(c.least, c.most, attempt); d <= 0 || d > limit || d < min(c.least, limit)/10 {
 					t.Fatalf("attempt %d from %s to %s: %s, want at most %s", attempt, c.least, c.most, d, limit)
 				}
 			}

@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime/debug"
 	"time"
@@ -47,13 +46,12 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 	return nil
 }
 
-// runErrands does what is due beside the steps, until ctx ends: inputs for elsewhere are passed on, ids forgotten that are
-// older than the window, and rows removed that are no longer kept. None holds up a step for longer than a short transaction.
+// runErrands routes unassigned inputs, expires input IDs and applies retention until ctx ends. Each task works in short
+// transactions, so none delays a step for long. Retention runs only when the other two have no backlog.
 func (e *Executor) runErrands(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var said time.Time
-	purged := time.Now()
+	e.idsExpired = time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -61,51 +59,50 @@ func (e *Executor) runErrands(ctx context.Context) {
 		case <-timer.C:
 		case <-e.errand:
 		}
-		more, err := e.errands(ctx, &purged)
-		if err != nil && ctx.Err() == nil && time.Since(said) > time.Minute {
-			said = time.Now()
-			e.log.Error("inputs could not be passed on; they wait", "err", err)
-		}
-		pause := time.Duration(0)
-		if !more {
-			if pause, err = e.tidy(ctx); err != nil && ctx.Err() == nil && time.Since(said) > time.Minute {
-				said = time.Now()
-				e.log.Error("what is no longer kept could not be removed; it is tried again", "err", err)
-			}
-		}
-		timer.Reset(pause)
+		timer.Reset(e.maintain(ctx))
 	}
 }
 
-// tidy does a piece of retention, and says how long to pause after it: as long as it took, so that it has half of the time at
-// the most.
-func (e *Executor) tidy(ctx context.Context) (pause time.Duration, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			pause, err = e.o.Poll, fmt.Errorf("panic: %v\n%s", p, debug.Stack())
-		}
-	}()
-	begin := time.Now()
-	if more, err := e.retain(ctx); !more || err != nil {
-		return e.o.Poll, err
+// maintain runs one round of maintenance and returns the delay until the next.
+func (e *Executor) maintain(ctx context.Context) time.Duration {
+	if e.runTask(ctx, "inputs could not be passed on; they wait", e.passOn) ||
+		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
+		return 0
 	}
-	return min(time.Since(begin), e.o.Poll), nil
+	start := time.Now()
+	if e.runTask(ctx, "retention failed; will retry", e.retain) {
+		return min(e.o.Poll, time.Since(start)) // retention gets at most half of the time
+	}
+	return e.o.Poll
 }
 
-// errands does one round. more asks for another at once.
-func (e *Executor) errands(ctx context.Context, purged *time.Time) (more bool, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
-		}
+// expireIDs removes one batch of expired input IDs. After the last batch it does nothing for a minute.
+func (e *Executor) expireIDs(ctx context.Context) (more bool, err error) {
+	if time.Since(e.idsExpired) < time.Minute {
+		return false, nil
+	}
+	if more, err = purgeSeen(ctx, e.store, e.o.DedupWindow); !more {
+		e.idsExpired = time.Now()
+	}
+	return more, err
+}
+
+// runTask runs one batch of a maintenance task and reports whether more work is ready. Errors are throttled by message, so
+// that one failing task cannot hide another.
+func (e *Executor) runTask(ctx context.Context, failureMessage string, batch func(context.Context) (more bool, err error)) bool {
+	more, err := func() (more bool, err error) {
+		defer recoverAsError(&err)
+		return batch(ctx)
 	}()
-	more, err = e.passOn(ctx)
-	if more || time.Since(*purged) < purgeEvery {
-		return more, err
+	if err != nil && ctx.Err() == nil && e.throttle.Allow(failureMessage) {
+		e.log.Error(failureMessage, "err", err) //nolint:sloglint // every caller passes a constant
 	}
-	more, perr := purgeSeen(ctx, e.store, e.o.DedupWindow)
-	if !more {
-		*purged = time.Now()
+	return more && err == nil
+}
+
+// recoverAsError, when deferred, turns a panic into an error with its stack trace.
+func recoverAsError(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 	}
-	return more && perr == nil, errors.Join(err, perr)
 }

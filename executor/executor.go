@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -20,6 +19,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -51,24 +51,25 @@ type Options struct {
 
 // Executor runs the steps of one node.
 type Executor struct {
-	store  *sqlite.Store
-	node   string
-	agents map[string]agent.Agent
-	o      Options
-	log    *slog.Logger
-	m      *metrics
-	bell   chan struct{}
-	errand chan struct{} // the bell of runErrands
-	look   look          // of passOn, which is for one caller at a time
-	keep   retention     // of runErrands
-	ending atomic.Bool   // those in hand let go after their step
-	full   atomic.Bool   // the disk, nearly: the same
-	turn   int           // which agent is looked at first
-	boot   string        // of the machine
-	clocks clocks        // of Run's loop
-	turns  turns         // of what a former process had in hand
-	intake watched       // of watchIntake
-	failed quiet         // of steps that could not be stored
+	store         *sqlite.Store
+	node          string
+	agents        map[string]agent.Agent
+	o             Options
+	log           *slog.Logger
+	m             *metrics
+	bell          chan struct{}
+	errand        chan struct{} // the bell of runErrands
+	look          look          // of passOn, which is for one caller at a time
+	keep          retention     // of runErrands
+	ending        atomic.Bool   // those in hand let go after their step
+	full          atomic.Bool   // the disk, nearly: the same
+	turn          int           // which agent is looked at first
+	boot          string        // of the machine
+	clocks        clocks        // of Run's loop
+	turns         turns         // of what a former process had in hand
+	idsExpired    time.Time
+	limitsChecked time.Time
+	throttle      retry.Throttle
 
 	looked atomic.Pointer[time.Time] // when runs were last looked for with success; nil: never
 
@@ -201,7 +202,6 @@ func (e *Executor) Run(ctx context.Context) error {
 	defer timer.Stop()
 	wg.Go(func() { e.runErrands(ctx) })
 	fence := false
-	var said time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -227,8 +227,7 @@ func (e *Executor) Run(ctx context.Context) error {
 		if err = errors.Join(err, serr); err == nil {
 			now := time.Now()
 			e.looked.Store(&now)
-		} else if ctx.Err() == nil && time.Since(said) > time.Minute {
-			said = time.Now()
+		} else if ctx.Err() == nil && e.throttle.Allow("scan") {
 			e.log.Error("database cannot be read; runs wait", "err", err)
 		}
 		timer.Reset(pause)
@@ -258,10 +257,10 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 		e.log.Info("late step changed nothing", "run_id", run)
 	default:
 		// The run stays as the database has it: in hand, and no worker. A pause keeps a broken disk from being hammered.
-		if e.failed.allow() {
+		if e.throttle.Allow("commit") {
 			e.log.Error("step could not be stored", "run_id", run, "err", err)
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
 			return
 		}
 	}
@@ -270,26 +269,15 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 
 // release returns a run to the queue whose claim has no worker any more, trying until the store takes it.
 func (e *Executor) release(ctx context.Context, run int64) {
-	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
+	for failures := 0; ; failures++ {
 		err := e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'ready', wake_us = ?, updated_us = ? WHERE id = ? AND status = 'running'", tx.SteadyUS, tx.NowUS, run)
 			return err
 		})
-		if err == nil || errors.Is(err, sqlite.ErrClosed) || !sleep(ctx, pause) {
+		if err == nil || errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, backoff.Limit(failures)) {
 			return // at worst the next process finds it in hand
 		}
-	}
-}
-
-// sleep is false when ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
 	}
 }
 
@@ -416,7 +404,7 @@ func (e *Executor) judge(c *claim, aerr error) verdict {
 	case said != nil && said.Code == agent.Terminal:
 		v.status = "dead"
 	case c.attempt < int64(e.o.MaxAttempts):
-		v.wakeUS = now + backoff(e.o.BackoffMin, e.o.BackoffMax, c.attempt).Microseconds()
+		v.wakeUS = now + retryDelay(e.o.BackoffMin, e.o.BackoffMax, c.attempt).Microseconds()
 	case e.o.DeadLetter:
 		v.status = "dead"
 	default:
@@ -428,13 +416,9 @@ func (e *Executor) judge(c *claim, aerr error) verdict {
 	return v
 }
 
-// backoff doubles from least with the attempt (from 1) up to most, with full jitter: any pause up to that, but for the
-// shortest, so that nothing is tried again at once.
-func backoff(least, most time.Duration, attempt int64) time.Duration {
-	least = max(least, 1)
-	d := max(most, 1)
-	if n := max(attempt, 1) - 1; least <= d>>n { // so least<<n does not overflow
-		d = least << n
-	}
-	return max(rand.N(d)+1, min(least, d)/10)
+// retryDelay returns the delay after a failed attempt, counted from 1. It is at least a tenth of the first limit, so that
+// jitter never causes an immediate retry.
+func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
+	b := retry.Backoff{Min: minDelay, Max: maxDelay}
+	return max(b.Delay(int(max(attempt, 1)-1)), b.Limit(0)/10)
 }

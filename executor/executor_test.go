@@ -277,7 +277,7 @@ func TestBackoffGrowsWithinItsBounds(t *testing.T) {
 			want = min(want, 20*time.Minute)
 			most := time.Duration(0)
 			for range 200 {
-				d := backoff(least, 20*time.Minute, attempt)
+				d := retryDelay(least, 20*time.Minute, attempt)
 				if d <= 0 || d > want {
 					t.Fatalf("attempt %d from %s: %s, want at most %s", attempt, least, d, want)
 				}

@@ -97,20 +97,14 @@ func (e *Executor) cramped() bool {
 	return is
 }
 
-// watched is when the limits were looked at last, and when something was said of them.
-type watched struct {
-	looked        time.Time
-	near, refused quiet
-}
-
 // watchIntake looks at the limits, at most once a second, and says when one is near or reached, once a minute. It is for one
 // goroutine.
 func (e *Executor) watchIntake(ctx context.Context) {
 	now := time.Now()
-	if e.o.Limits == (Limits{}) || now.Sub(e.intake.looked) < time.Second {
+	if e.o.Limits == (Limits{}) || now.Sub(e.limitsChecked) < time.Second {
 		return
 	}
-	e.intake.looked = now
+	e.limitsChecked = now
 	near, err := Intake(ctx, e.store, "")
 	refused := errors.Is(err, ErrRefused)
 	e.m.refused.Set(0)
@@ -118,9 +112,9 @@ func (e *Executor) watchIntake(ctx context.Context) {
 		e.m.refused.Set(1)
 	}
 	switch { // what else fails here fails elsewhere too, which says so
-	case refused && e.intake.refused.allow():
+	case refused && e.throttle.Allow("limit reached"):
 		e.log.Warn("inputs are refused; steps and the relay go on", "err", err)
-	case near != "" && e.intake.near.allow():
+	case near != "" && e.throttle.Allow("limit near"):
 		e.log.Warn("a limit for inputs is near, or reached by a tenant", "limit", near)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // foreign is an input of somebody who is no node.
@@ -347,9 +348,10 @@ func TestIDsAreForgottenBesideFailures(t *testing.T) {
 		}
 		return nil
 	}
-	purged := time.Now().Add(-time.Hour)
-	if _, err := n.errands(t.Context(), &purged); !errors.Is(err, fault) {
-		t.Errorf("errands: %v", err)
+	var log testkit.Log
+	n.log = log.Logger()
+	if n.maintain(t.Context()); log.Count("err=") != 1 || log.Count(fault.Error()) != 1 {
+		t.Errorf("want one hand-over error in the log:\n%s", &log)
 	}
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "k" {
 		t.Errorf("ids %s are known", got)

@@ -63,10 +63,8 @@ func remember(ctx context.Context, tx *sqlite.Tx, a arrival, row int64, outcome 
 	return nil
 }
 
-const (
-	purgeBatch = 200         // ids looked at in one transaction: a purge must not hold up steps
-	purgeEvery = time.Minute // when there was nothing more
-)
+// purgeBatch is the number of IDs that one transaction examines, so that steps do not wait long for the writer.
+const purgeBatch = 200
 
 // purgeSeen forgets ids that are older than the window, a batch at a time, and says whether there may be more. Those of
 // inputs that still wait get another window.
