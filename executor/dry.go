@@ -24,7 +24,8 @@ type Dry struct {
 // DryStep has an agent decide the first step of a run that does not exist, with the input that `postrider send` gives where
 // nothing else is said. The effects are checked as those of any step, but for whether the agents that they name exist, and
 // thrown away. What the agent itself does meanwhile is done.
-func DryStep(ctx context.Context, a agent.Agent, name string, topics record.Topics, limit time.Duration) (*Dry, error) {
+func DryStep(ctx context.Context, a agent.Agent, name string, topics record.Topics, limit time.Duration) (_ *Dry, err error) {
+	defer recoverAsError(&err)
 	now := time.Now().UTC()
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
 	defer cancel()

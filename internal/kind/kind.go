@@ -61,16 +61,7 @@ func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 	return nil, fmt.Errorf("agent %s: unknown kind %q; there are exec and go", name, kind)
 }
 
-// goHost runs an agent in this process, where a panic of one step must not end every other run.
+// goHost runs an agent in this process. It lets a panic through: the executor recovers it and logs the stack trace.
 type goHost struct{ agent.Agent }
-
-func (h goHost) Step(ctx context.Context, s agent.Step) (eff agent.Effects, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			eff, err = agent.Effects{}, fmt.Errorf("agent %s, step %s: panic: %v", s.Agent, s.ID(), v)
-		}
-	}()
-	return h.Agent.Step(ctx, s)
-}
 
 func (goHost) Close(context.Context) error { return nil }

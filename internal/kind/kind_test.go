@@ -6,8 +6,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"postrider/agent"
+	"postrider/executor"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 func TestParseSpec(t *testing.T) {
@@ -98,8 +104,34 @@ func TestGoCounterCounts(t *testing.T) {
 	}
 }
 
-func TestAPanicOfAGoAgentFailsItsStepOnly(t *testing.T) {
-	a := goHost{agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { panic("oh") })}
-	_, err := a.Step(t.Context(), step("x"))
-	checkError(t, err, "agent a, step t/r/b/1/x: panic: oh")
+func panickingAgent(context.Context, agent.Step) (agent.Effects, error) { panic("oh") }
+
+func TestGoAgentPanicFailsItsStepAndKeepsItsStack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log testkit.Log
+		a := goHost{agent.Func(panickingAgent)}
+		store := testkit.NewStore(t, sqlite.Options{})
+		e := executor.New(store, "n1", map[string]agent.Agent{"a": a}, executor.Options{MaxAttempts: 1, Logger: log.Logger()})
+		done := make(chan error)
+		go func() { done <- e.Run(t.Context()) }()
+		t.Cleanup(func() { <-done })
+		synctest.Wait()
+		if _, err := executor.Submit(t.Context(), store, executor.Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("1")}); err != nil {
+			t.Fatal(err)
+		}
+		e.Wake()
+		synctest.Wait()
+		run, err := executor.Show(t.Context(), store, "d", "r")
+		if err != nil || run.Status != "paused" || !strings.HasSuffix(run.LastError, "panic: oh") {
+			t.Errorf("run is %s with error %q: %v", run.Status, run.LastError, err)
+		}
+		if log.Count("kind.panickingAgent") != 1 {
+			t.Errorf("no stack trace in the log:\n%s", &log)
+		}
+
+		_, err = executor.DryStep(t.Context(), a, "a", record.Topics{}, time.Minute)
+		if err == nil || !strings.Contains(err.Error(), "kind.panickingAgent") {
+			t.Errorf("no stack trace in the error of a dry run: %v", err)
+		}
+	})
 }
