@@ -131,7 +131,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 		},
 		"first input of a run": func(n *node) sqlite.Unit {
 			return func(ctx context.Context, tx *sqlite.Tx) error {
-				_, _, err := enqueue(ctx, tx, arrival{tenant: "d", run: "fresh", agent: "a", id: "x", explicit: true, typ: "t", source: "cli", data: []byte("{}")})
+				err := deliverLocal(ctx, tx, arrival{tenant: "d", run: "fresh", agent: "a", id: "x", explicit: true, typ: "t", source: "cli", data: []byte("{}")})
 				return err
 			}
 		},

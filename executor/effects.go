@@ -17,8 +17,6 @@ const (
 	maxState   = delta.Max
 	maxRecords = 1000
 	maxBytes   = 8 << 20 // records of one step together
-	maxYear    = 9999
-	maxUS      = 253402300799_999999 // its end
 )
 
 // effects is what a step asked for, checked and turned into what its transaction writes.
@@ -248,14 +246,14 @@ func orNull(b json.RawMessage) []byte {
 }
 
 // appendReason writes {"reason": …}; the text may hold what an agent printed.
-func appendReason(dst []byte, reason string) []byte {
+func appendReason(reason string) []byte {
 	b, err := json.Marshal(struct {
 		Reason string `json:"reason"`
 	}{strings.ToValidUTF8(cut(reason, 1024), "\uFFFD")})
 	if err != nil {
 		panic(err) // a string always marshals
 	}
-	return append(dst, b...)
+	return b
 }
 
 // cut shortens s to n bytes at a character's start.

@@ -65,12 +65,12 @@ func (e *Executor) runErrands(ctx context.Context) {
 
 // maintain runs one round of maintenance and returns the delay until the next.
 func (e *Executor) maintain(ctx context.Context) time.Duration {
-	if e.runTask(ctx, "inputs could not be passed on; they wait", e.passOn) ||
+	if e.runTask(ctx, "inputs could not be passed on; they wait", e.router.passOn) ||
 		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
 		return 0
 	}
 	start := time.Now()
-	if e.runTask(ctx, "retention failed; will retry", e.retain) {
+	if e.runTask(ctx, "retention failed; will retry", e.cleaner.retain) {
 		return min(e.o.Poll, time.Since(start)) // retention gets at most half of the time
 	}
 	return e.o.Poll

@@ -6,6 +6,7 @@ package executor
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,36 +50,6 @@ type Options struct {
 	Metrics      prometheus.Registerer // nil: none
 }
 
-// Executor runs the steps of one node.
-type Executor struct {
-	store         *sqlite.Store
-	node          string
-	agents        map[string]agent.Agent
-	o             Options
-	log           *slog.Logger
-	m             *metrics
-	bell          chan struct{}
-	errand        chan struct{} // the bell of runErrands
-	look          look          // of passOn, which is for one caller at a time
-	keep          retention     // of runErrands
-	ending        atomic.Bool   // those in hand let go after their step
-	full          atomic.Bool   // the disk, nearly: the same
-	turn          int           // which agent is looked at first
-	boot          string        // of the machine
-	clocks        clocks        // of Run's loop
-	turns         turns         // of what a former process had in hand
-	idsExpired    time.Time
-	limitsChecked time.Time
-	throttle      retry.Throttle
-
-	looked atomic.Pointer[time.Time] // when runs were last looked for with success; nil: never
-
-	pools    map[string]*pool // by hosted agent
-	unhosted *pool            // of the others
-	mu       sync.Mutex
-	active   map[int64]*worker // by run
-}
-
 // worker is a run in hand.
 type worker struct {
 	branch atomic.Int64 // that its steps belong to, always one; 0: no claim yet
@@ -90,47 +61,30 @@ type worker struct {
 
 // New returns an executor for node's store that hosts agents by name.
 func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Options) *Executor {
-	if o.Workers == 0 {
-		o.Workers = 64
-	}
-	if o.Poll == 0 {
-		o.Poll = 200 * time.Millisecond
-	}
-	if o.MaxAttempts == 0 {
-		o.MaxAttempts = 5
-	}
-	if o.BackoffMin == 0 {
-		o.BackoffMin = time.Second
-	}
-	if o.BackoffMax == 0 {
-		o.BackoffMax = 5 * time.Minute
-	}
-	if o.StepDeadline == 0 {
-		o.StepDeadline = 15 * time.Minute
-	}
-	if o.MaxContinue == 0 {
-		o.MaxContinue = 10_000
-	}
-	if o.DedupWindow == 0 {
-		o.DedupWindow = 7 * 24 * time.Hour
-	}
-	if o.MaxRecord == 0 {
-		o.MaxRecord = 256 << 10
-	}
-	if o.Alone == 0 {
-		o.Alone = time.Minute
-	}
-	if o.Grace == 0 {
-		o.Grace = 2 * time.Second
-	}
+	o.Workers = cmp.Or(o.Workers, 64)
+	o.Poll = cmp.Or(o.Poll, 200*time.Millisecond)
+	o.MaxAttempts = cmp.Or(o.MaxAttempts, 5)
+	o.BackoffMin = cmp.Or(o.BackoffMin, time.Second)
+	o.BackoffMax = cmp.Or(o.BackoffMax, 5*time.Minute)
+	o.StepDeadline = cmp.Or(o.StepDeadline, 15*time.Minute)
+	o.MaxContinue = cmp.Or(o.MaxContinue, 10_000)
+	o.DedupWindow = cmp.Or(o.DedupWindow, 7*24*time.Hour)
+	o.MaxRecord = cmp.Or(o.MaxRecord, 256<<10)
+	o.Alone = cmp.Or(o.Alone, time.Minute)
+	o.Grace = cmp.Or(o.Grace, 2*time.Second)
 	if o.Notify == nil {
 		o.Notify = func() {}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	e := &Executor{store: store, node: node, agents: agents, o: o, log: o.Logger.With("component", "executor"), boot: store.Boot(),
-		m: newMetrics(o.Metrics, agents), bell: make(chan struct{}, 1), errand: make(chan struct{}, 1), pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{}}
+	log := o.Logger.With("component", "executor")
+	e := &Executor{
+		store: store, node: node, boot: store.Boot(), agents: agents, o: o, log: log, m: newMetrics(o.Metrics, agents),
+		bell: make(chan struct{}, 1), errand: make(chan struct{}, 1),
+		router: NewRouter(store, o.Notify), cleaner: NewCleaner(store, o.retentionPolicy(), log),
+		pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{},
+	}
 	for name, a := range agents {
 		e.pools[name] = newPool(a, o.Workers, len(agents))
 	}
@@ -421,4 +375,51 @@ func (e *Executor) judge(c *claim, aerr error) verdict {
 func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
 	b := retry.Backoff{Min: minDelay, Max: maxDelay}
 	return max(b.Delay(int(max(attempt, 1)-1)), b.Limit(0)/10)
+}
+
+// Executor runs the steps of one node.
+type Executor struct {
+	store    *sqlite.Store
+	node     string
+	boot     string // boot ID of the machine
+	agents   map[string]agent.Agent
+	o        Options
+	log      *slog.Logger
+	throttle retry.Throttle
+	m        *metrics
+
+	bell   chan struct{}
+	errand chan struct{}
+	ending atomic.Bool               // workers release their run after the current step
+	full   atomic.Bool               // likewise
+	looked atomic.Pointer[time.Time] // last successful scan for ready runs; nil: none yet
+
+	// Used only by the scheduler loop in Run.
+	turn          int // rotates, so that no agent is always scheduled first
+	clocks        clocks
+	turns         turns
+	limitsChecked time.Time
+
+	// Used only by the maintenance loop.
+	router     *Router
+	cleaner    *Cleaner
+	idsExpired time.Time
+
+	pools    map[string]*pool // by hosted agent
+	unhosted *pool            // for all other agents
+	mu       sync.Mutex
+	active   map[int64]*worker // by run
+}
+
+func (o *Options) retentionPolicy() Policy {
+	return Policy{DedupWindow: o.DedupWindow, KeepShipped: o.KeepShipped, KeepFor: o.KeepFor, KeepSteps: o.KeepSteps}
+}
+
+// Register records the executor's agents, routes and limits in the database, so that Submit accepts inputs for them. Run
+// does this too; call Register only to submit inputs before Run.
+func (e *Executor) Register(ctx context.Context) error {
+	if err := e.forkCopy(ctx); err != nil {
+		return err
+	}
+	return e.store.Write(ctx, e.register)
 }

@@ -9,3 +9,9 @@ type FieldError struct {
 
 func (e *FieldError) Error() string   { return ErrInvalid.Error() + " " + e.Field + ": " + e.Err.Error() }
 func (e *FieldError) Unwrap() []error { return []error{ErrInvalid, e.Err} }
+
+// The latest time that can be stored: the end of MaxYear, in microseconds since 1970.
+const (
+	maxYear = 9999
+	maxUS   = 253402300799_999999
+)

@@ -103,9 +103,9 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 			}
 			return nil
 		}
-		n.keep = retention{}
+		n.newPass()
 		for more := true; more && err == nil; {
-			more, err = n.retain(t.Context())
+			more, err = n.cleaner.retain(t.Context())
 		}
 		n.before = nil
 		if k > 0 && !errors.Is(err, killed) {

@@ -144,24 +144,24 @@ func nodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, e
 // in one transaction, to another node. But for steps and best-effort routes (Forwarder) it is the only way out of the
 // inbox: due timers, requeued and received inputs and those whose agent is gone (detach) all come here. more says that
 // there may be others.
-func (e *Executor) passOn(ctx context.Context) (more bool, err error) {
-	rows, err := e.look.strays(ctx, e.store, "NOT "+bestEffortOnly, strayBatch)
+func (r *Router) passOn(ctx context.Context) (more bool, err error) {
+	rows, err := r.look.strays(ctx, r.store, "NOT "+bestEffortOnly, strayBatch)
 	if err != nil || len(rows) == 0 {
 		return false, err
 	}
-	w := outboxWay{e.o.Notify}
-	err = handOver(ctx, e.store, w, rows)
+	w := outboxWay{r.notify}
+	err = handOver(ctx, r.store, w, rows)
 	if sqlite.IsConstraint(err) { // one that the database refuses must not hold up the others
 		err = nil
 		for i := 0; i < len(rows) && err == nil; i++ {
-			if err = handOver(ctx, e.store, w, rows[i:i+1]); sqlite.IsConstraint(err) {
+			if err = handOver(ctx, r.store, w, rows[i:i+1]); sqlite.IsConstraint(err) {
 				reason := "cannot be passed on: " + err.Error()
-				err = e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return bury(ctx, tx, rows[i], reason) })
+				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return bury(ctx, tx, rows[i], reason) })
 			}
 		}
 	}
 	if err != nil {
-		e.look = look{} // they are still there
+		r.look = look{} // they are still there
 	}
 	return err == nil && len(rows) == strayBatch, err
 }
@@ -382,4 +382,16 @@ func (w lent) Send(ctx context.Context, r *record.Record) error {
 	r.Node, r.Epoch, r.Gen, r.LSN, r.Recorded = w.f.node, w.f.epoch, 1, w.f.lsn, r.Occurred
 	r.Key = record.BranchKey{Tenant: r.Key.Tenant, Run: record.NodeRun, Branch: w.f.branch}
 	return w.send(ctx, r)
+}
+
+// Router moves due unassigned inputs to their local run or into the outbox. It is not safe for concurrent use.
+type Router struct {
+	store  *sqlite.Store
+	notify func()
+	look   look
+}
+
+// NewRouter returns a Router that calls notify after it has committed a command to the outbox.
+func NewRouter(store *sqlite.Store, notify func()) *Router {
+	return &Router{store: store, notify: notify}
 }

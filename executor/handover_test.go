@@ -296,7 +296,7 @@ func TestBestEffortInputsAreInNobodysWay(t *testing.T) {
 		n.send("b", "r", fmt.Sprint("b", i), "{}")
 	}
 	n.send("c", "r", "y", "{}")
-	if _, err := n.passOn(t.Context()); err != nil {
+	if _, err := n.router.passOn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1"})
@@ -335,7 +335,7 @@ func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
 			}
 			return nil
 		}
-		_, err := n.passOn(t.Context())
+		_, err := n.router.passOn(t.Context())
 		n.before = nil
 		if err == nil {
 			if k < 8 {
@@ -558,8 +558,8 @@ func TestLookDuringAHandOverFindsTheInput(t *testing.T) {
 		return nil
 	}
 	n.before = look
-	n.o.Notify = func() { _ = look("") }
-	if _, err := n.passOn(t.Context()); err != nil {
+	n.router = NewRouter(n.store, func() { _ = look("") })
+	if _, err := n.router.passOn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	n.before = nil
@@ -594,7 +594,7 @@ func (n *node) restartBeside(t *testing.T, agents map[string]agent.Agent) {
 	if err := n.recover(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.passOn(t.Context()); err != nil {
+	if _, err := n.router.passOn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -735,7 +735,7 @@ func TestALookIsBounded(t *testing.T) {
 		if looks == 10 {
 			t.Fatal("it does not get there")
 		}
-		if _, err := n.passOn(t.Context()); err != nil {
+		if _, err := n.router.passOn(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -747,7 +747,7 @@ func TestALookIsBounded(t *testing.T) {
 		if looks == 10 {
 			t.Fatal("it does not begin anew")
 		}
-		if _, err := n.passOn(t.Context()); err != nil {
+		if _, err := n.router.passOn(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -810,11 +810,11 @@ func TestAFailedBatchIsTheNextToBeTried(t *testing.T) {
 	}
 	fault := errors.New("fault")
 	n.before = func(string) error { return fault }
-	if _, err := n.passOn(t.Context()); !errors.Is(err, fault) {
+	if _, err := n.router.passOn(t.Context()); !errors.Is(err, fault) {
 		t.Fatal(err)
 	}
 	n.before = nil
-	if _, err := n.passOn(t.Context()); err != nil {
+	if _, err := n.router.passOn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := n.left(); !strings.HasPrefix(got, "x0 x1 ") {

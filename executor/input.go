@@ -92,48 +92,48 @@ func (in *Input) check() error {
 	agent, node, remote := strings.Cut(in.Agent, "@")
 	for _, f := range []struct{ field, name string }{{"tenant", in.Tenant}, {"agent", agent}} {
 		if err := record.CheckName(f.name); err != nil {
-			return &FieldError{f.field, err}
+			return &FieldError{Field: f.field, Err: err}
 		}
 	}
 	if err := record.CheckName(node); remote && err != nil {
-		return &FieldError{"agent", fmt.Errorf("its node %w", err)}
+		return &FieldError{Field: "agent", Err: fmt.Errorf("its node %w", err)}
 	}
 	if in.Run != "" {
 		if err := record.CheckName(in.Run); err != nil {
-			return &FieldError{"run", err}
+			return &FieldError{Field: "run", Err: err}
 		}
 	}
 	if in.ID != "" {
 		if in.Run == "" {
-			return &FieldError{"id", errors.New("ids count within a run, and none is given")}
+			return &FieldError{Field: "id", Err: errors.New("ids count within a run, and none is given")}
 		}
 		if err := checkID(in.ID); err != nil {
-			return &FieldError{"id", err}
+			return &FieldError{Field: "id", Err: err}
 		}
 		if strings.HasPrefix(in.ID, idPrefix) {
-			return &FieldError{"id", fmt.Errorf("%q starts with %s, which is kept for agents' commands", in.ID, idPrefix)}
+			return &FieldError{Field: "id", Err: fmt.Errorf("%q starts with %s, which is kept for agents' commands", in.ID, idPrefix)}
 		}
 	}
 	if err := checkType(in.Type); err != nil {
-		return &FieldError{"type", err}
+		return &FieldError{Field: "type", Err: err}
 	}
 	for _, f := range []struct{ field, s string }{{"correlation", in.Correlation}, {"causation", in.Causation}, {"traceparent", in.Trace}} {
 		if err := checkID(f.s); err != nil && f.s != "" {
-			return &FieldError{f.field, err}
+			return &FieldError{Field: f.field, Err: err}
 		}
 	}
 	if err := checkJSON(in.Data, maxInput); err != nil {
-		return &FieldError{"data", err}
+		return &FieldError{Field: "data", Err: err}
 	}
 	switch now := time.Now().UnixMicro(); {
 	case in.In < 0:
-		return &FieldError{"in", fmt.Errorf("%s is negative", in.In)}
+		return &FieldError{Field: "in", Err: fmt.Errorf("%s is negative", in.In)}
 	case in.In > 0 && in.AtUS != 0:
-		return &FieldError{"at", errors.New("excludes in")}
+		return &FieldError{Field: "at", Err: errors.New("excludes in")}
 	case in.In > 0 && now > maxUS-in.In.Microseconds():
-		return &FieldError{"in", fmt.Errorf("%s leads beyond the year %d", in.In, maxYear)}
+		return &FieldError{Field: "in", Err: fmt.Errorf("%s leads beyond the year %d", in.In, maxYear)}
 	case in.AtUS < 0 || in.AtUS > maxUS:
-		return &FieldError{"at", fmt.Errorf("%d microseconds is not a time from 1970 to %d", in.AtUS, maxYear)}
+		return &FieldError{Field: "at", Err: fmt.Errorf("%d microseconds is not a time from 1970 to %d", in.AtUS, maxYear)}
 	}
 	return nil
 }
@@ -221,57 +221,6 @@ func (a *arrival) hash() []byte {
 	return h.Sum(nil)
 }
 
-// accept stores an input where it belongs: at its run, which is made when this is its first input, or, for another node,
-// without a run, until it is due and handed over. An explicit id that was stored before changes nothing: duplicate when
-// the content agrees, ErrConflict otherwise. An id counts as seen only with its input. Errors: ErrNotFound (nobody knows
-// the agent), ErrConflict, ErrInvalid (too large to leave).
-func accept(ctx context.Context, tx *sqlite.Tx, a arrival) (row int64, duplicate bool, err error) {
-	to, err := placeOf(ctx, tx, a)
-	if err != nil {
-		return 0, false, err
-	}
-	if to.here() {
-		return enqueue(ctx, tx, a)
-	}
-	if len(a.data) > to.limit {
-		return 0, false, &FieldError{"data", tooLarge(a, to)}
-	}
-	if fresh, err := lookUp(ctx, tx, a); err != nil || !fresh {
-		return 0, err == nil, err
-	}
-	if row, err = insertInput(ctx, tx, 0, a, ""); err != nil {
-		return 0, false, err
-	}
-	return row, false, remember(ctx, tx, a, row, "")
-}
-
-// enqueue is accept for an input that belongs to a run of this node.
-func enqueue(ctx context.Context, tx *sqlite.Tx, a arrival) (row int64, duplicate bool, err error) {
-	if fresh, err := lookUp(ctx, tx, a); err != nil || !fresh {
-		return 0, err == nil, err
-	}
-	stray, err := straysBefore(ctx, tx, a)
-	if err != nil {
-		return 0, false, err
-	}
-	var run int64
-	if !stray {
-		if run, err = openRun(ctx, tx, a); err != nil {
-			return 0, false, err
-		}
-	}
-	if row, err = insertInput(ctx, tx, run, a, ""); err != nil {
-		return 0, false, err
-	}
-	if err := remember(ctx, tx, a, row, ""); err != nil {
-		return 0, false, err
-	}
-	if stray {
-		return row, false, nil // adopt gives it to its run
-	}
-	return row, false, wake(ctx, tx, run, a.due(tx))
-}
-
 // openRun finds the run that takes an input, or makes it. ErrConflict: it takes no such input.
 func openRun(ctx context.Context, tx *sqlite.Tx, a arrival) (run int64, err error) {
 	run, agent, status, err := findRun(ctx, tx, a.tenant, a.run)
@@ -326,8 +275,8 @@ func insertInput(ctx context.Context, tx *sqlite.Tx, run int64, a arrival, deadR
 	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (run, tenant, run_name, agent, node, input_id, type, source, hops, correlation, causation, trace,
 		arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome, reason, data)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		optionalUS(run), a.tenant, a.run, a.agent, optional(a.node), a.id, a.typ, a.source, a.hops, optional(a.root()), optional(a.causation), optional(a.trace),
-		tx.NowUS, a.due(tx), optionalUS(a.atUS), optionalUS(a.expires), branch, step, optional(a.commandID), ended, outcome, reason, a.data)
+		sqlite.NullIfZero(run), a.tenant, a.run, a.agent, sqlite.NullIfZero(a.node), a.id, a.typ, a.source, a.hops, sqlite.NullIfZero(a.root()), sqlite.NullIfZero(a.causation), sqlite.NullIfZero(a.trace),
+		tx.NowUS, a.due(tx), sqlite.NullIfZero(a.atUS), sqlite.NullIfZero(a.expires), branch, step, sqlite.NullIfZero(a.commandID), ended, outcome, reason, a.data)
 	if err != nil {
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.id, a.run, err)
 	}
@@ -345,17 +294,46 @@ func wake(ctx context.Context, tx *sqlite.Tx, run, due int64) error {
 	return nil
 }
 
-func optional(s string) any {
-	if s == "" {
-		return nil
+// accept decides where an input belongs and stores it. Errors: ErrNotFound (the agent is unknown), ErrInvalid (the data is
+// too large for another node), and those of enqueue.
+func accept(ctx context.Context, tx *sqlite.Tx, a arrival) (row int64, duplicate bool, err error) {
+	to, err := placeOf(ctx, tx, a)
+	if err != nil {
+		return 0, false, err
 	}
-	return s
+	if !to.here() && len(a.data) > to.limit {
+		return 0, false, &FieldError{Field: "data", Err: tooLarge(a, to)}
+	}
+	return enqueue(ctx, tx, a, to)
 }
 
-// optionalUS is NULL for 0, a time that is not set, or a row that there is not.
-func optionalUS(n int64) any {
-	if n == 0 {
-		return nil
+// enqueue deduplicates an input, stores it with its ID, and wakes its run. A repeated explicit ID changes nothing: it is a
+// duplicate if the content is the same, and ErrConflict otherwise.
+//
+// An input for another node is stored unassigned, without a run, until the Router hands it over. So is a local input that
+// would otherwise overtake unassigned inputs for the same run.
+func enqueue(ctx context.Context, tx *sqlite.Tx, a arrival, to place) (row int64, duplicate bool, err error) {
+	if fresh, err := lookUp(ctx, tx, a); err != nil || !fresh {
+		return 0, err == nil, err
 	}
-	return n
+	var run int64 // 0: unassigned
+	if to.here() {
+		behind, err := straysBefore(ctx, tx, a)
+		if err == nil && !behind {
+			run, err = openRun(ctx, tx, a)
+		}
+		if err != nil {
+			return 0, false, err
+		}
+	}
+	if row, err = insertInput(ctx, tx, run, a, ""); err != nil {
+		return 0, false, err
+	}
+	if err := remember(ctx, tx, a, row, ""); err != nil {
+		return 0, false, err
+	}
+	if run != 0 {
+		err = wake(ctx, tx, run, a.due(tx))
+	}
+	return row, false, err
 }

@@ -27,7 +27,7 @@ func DropRecords(ctx context.Context, store *sqlite.Store, which Selection, reas
 
 // deadRecords is the next batch of a selection.
 func deadRecords(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
-	return rowIDs(ctx, tx, `SELECT d.record FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run
+	return sqlite.RowIDs(ctx, tx, "look for dead letters", `SELECT d.record FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run
 		WHERE d.record > ?3 AND d.reason = 'poison' AND d.dropped_us IS NULL AND (?1 = '' OR b.tenant = ?1) AND (?2 = '' OR r.name = ?2)
 		ORDER BY d.record LIMIT ?4`, which.Tenant, which.Run, after.Row, operatorBatch)
 }

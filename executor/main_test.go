@@ -165,7 +165,7 @@ func (n *node) settle() {
 	for range 10_000 {
 		for more := true; more; {
 			var err error
-			if more, err = n.passOn(context.Background()); err != nil {
+			if more, err = n.router.passOn(context.Background()); err != nil {
 				n.t.Fatalf("pass on: %v", err)
 			}
 		}

@@ -135,23 +135,7 @@ func (s Selection) deadQuery() string {
 
 // deadRows is the next batch of a selection.
 func deadRows(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
-	return rowIDs(ctx, tx, which.deadQuery(), which.Tenant, which.Run, after.Row, after.Tenant, operatorBatch)
-}
-
-func rowIDs(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list []int64, err error) {
-	rows, err := tx.Query(ctx, query, args...)
-	if err != nil {
-		return nil, fmt.Errorf("look for dead letters: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var row int64
-		if err := rows.Scan(&row); err != nil {
-			return nil, fmt.Errorf("look for dead letters: %w", err)
-		}
-		list = append(list, row)
-	}
-	return list, rows.Err()
+	return sqlite.RowIDs(ctx, tx, "look for dead letters", which.deadQuery(), which.Tenant, which.Run, after.Row, after.Tenant, operatorBatch)
 }
 
 func checkReason(reason string) error {
@@ -197,13 +181,13 @@ func (k *kept) wellFormed() error {
 		return err
 	}
 	if k.hops > maxHops {
-		return &FieldError{"hops", fmt.Errorf("%d are too many", k.hops)}
+		return &FieldError{Field: "hops", Err: fmt.Errorf("%d are too many", k.hops)}
 	}
 	if err := checkID(k.id); err != nil {
-		return &FieldError{"id", err}
+		return &FieldError{Field: "id", Err: err}
 	}
 	if strings.HasPrefix(k.id, idPrefix) && !strings.HasPrefix(k.source, "/") && k.source != "timer" {
-		return &FieldError{"id", errors.New("is kept for agents' commands")}
+		return &FieldError{Field: "id", Err: errors.New("is kept for agents' commands")}
 	}
 	return nil
 }
@@ -268,7 +252,7 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 	k.hops = min(k.hops, maxHops-1)
 	h.NoExpiry = k.expires != 0 && k.expires <= tx.SteadyUS
 	_, _, err = tx.Exec(ctx, `UPDATE inbox SET run = ?2, ended_us = NULL, outcome = NULL, reason = NULL, attempts = 0, next_us = NULL, last_error = NULL,
-		expires_us = iif(expires_us <= ?3, NULL, expires_us), hops = ?4 WHERE id = ?1`, row, optionalUS(k.runID), tx.SteadyUS, k.hops)
+		expires_us = iif(expires_us <= ?3, NULL, expires_us), hops = ?4 WHERE id = ?1`, row, sqlite.NullIfZero(k.runID), tx.SteadyUS, k.hops)
 	if err != nil {
 		return h, fmt.Errorf("requeue input %d: %w", row, err)
 	}
@@ -332,7 +316,7 @@ func (k *kept) subject() string {
 
 // audit notes what an operator did.
 func audit(ctx context.Context, tx *sqlite.Tx, action, subject, detail string) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, ?, ?, ?)", tx.NowUS, action, subject, optional(detail))
+	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, ?, ?, ?)", tx.NowUS, action, subject, sqlite.NullIfZero(detail))
 	if err != nil {
 		return fmt.Errorf("note %s: %w", action, err)
 	}
@@ -408,7 +392,7 @@ func restart(ctx context.Context, tx *sqlite.Tx, tenant, name, action, reason st
 	if out.Was != from[0] && out.Was != from[len(from)-1] {
 		return Resumed{}, fmt.Errorf("%w: run %s is %s, not %s", ErrConflict, name, out.Was, from[0])
 	}
-	event := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: appendReason(nil, reason), Occurred: tx.NowUS, Correlation: correlation, Trace: trace}
+	event := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: appendReason(reason), Occurred: tx.NowUS, Correlation: correlation, Trace: trace}
 	if head, err = appendTo(ctx, tx, head, out.Step, []record.Record{event}); err != nil {
 		return Resumed{}, err
 	}

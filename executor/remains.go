@@ -39,7 +39,7 @@ func (t entry) add(ctx context.Context, tx *sqlite.Tx) error {
 // sweep removes one transaction's worth of what is left of the runs from first to last; worked is false when there was nothing.
 func sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked bool, removed int, err error) {
 	var list []*entry
-	err = query(ctx, store, "list what is left of runs", "SELECT run, what, row, low FROM remains WHERE run >= ? AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?",
+	err = sqlite.EachRow(ctx, store, "list what is left of runs", "SELECT run, what, row, low FROM remains WHERE run >= ? AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?",
 		[]any{first, last, batchRows}, func(rows *sql.Rows) error {
 			t := &entry{}
 			list = append(list, t)
@@ -87,7 +87,7 @@ const (
 // read chooses the next rows of an entry.
 func (t *entry) read(ctx context.Context, store *sqlite.Store, left *room) error {
 	q := map[int64]string{steps: remainingSteps, abandonedSteps: remainingSteps, inputsOnly: remainingSteps, records: remainingRecords, ofRun: remainingInputs}[t.what]
-	return query(ctx, store, "list what is left of a run", q, []any{t.row, t.low, left.rows + 1}, func(rows *sql.Rows) error {
+	return sqlite.EachRow(ctx, store, "list what is left of a run", q, []any{t.row, t.low, left.rows + 1}, func(rows *sql.Rows) error {
 		var id, size int64
 		if err := rows.Scan(&id, &size); err != nil {
 			return err
@@ -170,9 +170,9 @@ func removeStep(ctx context.Context, tx *sqlite.Tx, id, what int64) error {
 }
 
 // releaseBlocks lets records go that stayed for a dead letter, where nobody needs that any more.
-func (e *Executor) releaseBlocks(ctx context.Context) (more bool, err error) {
+func (c *Cleaner) releaseBlocks(ctx context.Context) (more bool, err error) {
 	var list []entry
-	err = query(ctx, e.store, "list records beside dead letters", `SELECT r.run, r.row, r.low FROM remains r LEFT JOIN outbox o ON o.id = r.row WHERE r.what = 4
+	err = sqlite.EachRow(ctx, c.store, "list records beside dead letters", `SELECT r.run, r.row, r.low FROM remains r LEFT JOIN outbox o ON o.id = r.row WHERE r.what = 4
 		AND NOT EXISTS (`+held("o.branch", "(o.lsn - 1) / 16 * 16", "(o.lsn + 15) / 16 * 16")+`) LIMIT ?`, []any{batchRows}, func(rows *sql.Rows) error {
 		t := entry{what: records}
 		err := rows.Scan(&t.run, &t.row, &t.low)
@@ -182,7 +182,7 @@ func (e *Executor) releaseBlocks(ctx context.Context) (more bool, err error) {
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
-	err = e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, t := range list {
 			n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = 4 AND row = ?", t.run, t.row)
 			if err == nil && n == 1 {
@@ -195,4 +195,39 @@ func (e *Executor) releaseBlocks(ctx context.Context) (more bool, err error) {
 		return nil
 	})
 	return err == nil, err
+}
+
+// QueueRun queues all checkpoints, records and inputs of a run for deletion by Sweep. The caller deletes the run and its
+// branches later in the same transaction. live and oldest are the run's columns of those names.
+func QueueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
+	// The bases of the oldest state are queued one by one, because no prev_id leads to them.
+	var branch, last, child, shipped int64
+	err := tx.Get(ctx, holderQuery, []any{live, oldest}, &branch, &last, &child, &shipped)
+	var own, chain []checkpoint
+	if err == nil {
+		own, err = ownSteps(ctx, tx, branch, oldest, oldest)
+	}
+	if err == nil && len(own) > 0 {
+		chain, err = chainOf(ctx, tx, own[0].id)
+	}
+	for i := 0; i < len(chain) && err == nil; i++ {
+		err = entry{run: run, what: steps, row: chain[i].id, low: chain[i].step - 1}.add(ctx, tx)
+	}
+	if err == nil {
+		err = entry{run: run, what: ofRun, row: run}.add(ctx, tx)
+	}
+	if err != nil {
+		return err
+	}
+	for _, q := range []string{
+		"UPDATE remains SET what = iif(what = 4, 3, 1) WHERE run = ? AND what IN (2, 4)",
+		`INSERT INTO remains (run, what, row, low) SELECT b.run, 1, c.id, -1 FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run = ?
+			ON CONFLICT DO UPDATE SET low = -1`,
+		"INSERT INTO remains (run, what, row, low) SELECT run, 3, tail_id, 0 FROM branch WHERE run = ? AND tail_id > 0 ON CONFLICT DO UPDATE SET low = 0",
+	} {
+		if _, _, err := tx.Exec(ctx, q, run); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -69,7 +69,7 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		(SELECT sum(max(b.exportable - b.shipped, 0)) FROM branch b WHERE b.run = r.id),
 		(SELECT count(*) FROM branch b JOIN dead d ON d.branch = b.id WHERE b.run = r.id AND `+undelivered+`),
 		(SELECT count(*) FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = r.id),
-		(SELECT count(*) FROM inbox i WHERE i.run = r.id `+andPending+`),
+		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND `+inputLive+`),
 		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead')
 		FROM run r JOIN branch l ON l.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`, []any{tenant, name, record.NodeRun},
 		&run, &out.Status, &live, &oldest, &out.Steps, &pending, &dead, &unreceipted, &out.Inputs, &out.DeadInputs)
@@ -85,29 +85,13 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 	case dead > 0:
 		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are dead letters", dead), "dead", nil}
 	case unreceipted > 0:
-		ids, err := rowIDs(ctx, tx, awaitedQuery, run)
+		ids, err := sqlite.RowIDs(ctx, tx, "list commands awaiting a receipt", awaitedQuery, run)
 		if err != nil {
 			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 		}
 		return out, 0, &Kept{name, fmt.Sprintf("of %d of its commands nobody has said yet what became of them", unreceipted), "", ids}
 	}
-	// What the state of its oldest step is stored upon: no prev_id leads there.
-	var branch, last, child, shipped int64
-	err = tx.Get(ctx, holderQuery, []any{live, oldest}, &branch, &last, &child, &shipped)
-	var own, chain []checkpoint
-	if err == nil {
-		own, err = ownSteps(ctx, tx, branch, oldest, oldest)
-	}
-	if err == nil && len(own) > 0 {
-		chain, err = chainOf(ctx, tx, own[0].id)
-	}
-	for i := 0; i < len(chain) && err == nil; i++ {
-		err = entry{run: run, what: steps, row: chain[i].id, low: chain[i].step - 1}.add(ctx, tx)
-	}
-	if err == nil {
-		err = entry{run: run, what: ofRun, row: run}.add(ctx, tx)
-	}
-	if err != nil {
+	if err := QueueRun(ctx, tx, run, live, oldest); err != nil {
 		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 	}
 	for _, q := range []string{
@@ -118,10 +102,6 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		`INSERT INTO removed_branch (tenant, run_name, ulid, gen, epoch, parent, fork_lsn, shipped, event_lsn, ship_seq)
 			SELECT r.tenant, r.name, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, b.exportable, iif(b.id = r.live, b.event_lsn, 0), b.ship_seq
 			FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent WHERE r.id = ? AND b.exportable > b.fork_lsn`,
-		"UPDATE remains SET what = iif(what = 4, 3, 1) WHERE run = ? AND what IN (2, 4)",
-		`INSERT INTO remains (run, what, row, low) SELECT b.run, 1, c.id, -1 FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run = ?
-			ON CONFLICT DO UPDATE SET low = -1`,
-		"INSERT INTO remains (run, what, row, low) SELECT run, 3, tail_id, 0 FROM branch WHERE run = ? AND tail_id > 0 ON CONFLICT DO UPDATE SET low = 0",
 		"DELETE FROM resend WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
 		"DELETE FROM resend_vain WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
 		"DELETE FROM receipt WHERE branch IN (SELECT id FROM branch WHERE run = ?)",

@@ -32,10 +32,13 @@ func (m *machine) clocks() sqlite.Clocks {
 		Uptime: func() time.Duration { return time.Since(testBegan) + time.Duration(m.up.Load()) }}
 }
 
+// newPass makes retention start from its first stage, with the current options.
+func (n *node) newPass() { n.cleaner = NewCleaner(n.store, n.o.retentionPolicy(), n.log) }
+
 // tidied does one whole pass of retention.
 func (n *node) tidied() {
 	n.t.Helper()
-	n.keep = retention{}
+	n.newPass()
 	for more := true; more; {
 		var err error
 		if more, err = purgeSeen(context.Background(), n.store, n.o.DedupWindow); err != nil {
@@ -44,7 +47,7 @@ func (n *node) tidied() {
 	}
 	for more, pieces := true, 0; more; pieces++ {
 		var err error
-		if more, err = n.retain(context.Background()); err != nil || pieces > 10_000 {
+		if more, err = n.cleaner.retain(context.Background()); err != nil || pieces > 10_000 {
 			n.t.Fatalf("retain, piece %d: %v", pieces, err)
 		}
 	}
@@ -395,9 +398,9 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			"time passes": func(t *rapid.T) { k.pass(rapid.IntRange(0, 3).Draw(t, "days")) },
 			"clock jumps": func(*rapid.T) { k.machine.wall.Add(int64(1000 * day)) },
 			"kill in a pass": func(t2 *rapid.T) {
-				k.some.keep = retention{}
+				k.some.newPass()
 				for range rapid.IntRange(0, 12).Draw(t2, "pieces") {
-					if _, err := k.some.retain(context.Background()); err != nil {
+					if _, err := k.some.cleaner.retain(context.Background()); err != nil {
 						t2.Fatal(err)
 					}
 				}

@@ -78,7 +78,7 @@ func openBranch(ctx context.Context, tx *sqlite.Tx, at branchStart, first ...rec
 	_, id, err := tx.Exec(ctx, `INSERT INTO branch (ulid, run, tenant, gen, epoch, parent, fork_step, fork_lsn, reason, opened_us,
 		head_step, head_lsn, event_lsn, head_id, tail_id, head_bytes, exportable, export_bytes, shipped, shipped_bytes, shipped_us, backlog_id)
 		VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?7, ?8, ?11, ?12, 0, 0, ?8, 0, ?8, 0, ?10, 0)`,
-		ulid.Make().String(), at.run, at.tenant, gen, epoch, parent, at.step, at.lsn, optional(at.reason), tx.NowUS, at.eventLSN, at.checkpoint)
+		ulid.Make().String(), at.run, at.tenant, gen, epoch, parent, at.step, at.lsn, sqlite.NullIfZero(at.reason), tx.NowUS, at.eventLSN, at.checkpoint)
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}

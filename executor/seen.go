@@ -56,7 +56,7 @@ func remember(ctx context.Context, tx *sqlite.Tx, a arrival, row int64, outcome 
 	_, _, err := tx.Exec(ctx, `INSERT INTO seen (tenant, run_name, input_id, hash, input, hops, outcome, at_us)
 		VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8 - (SELECT skip_us FROM meta WHERE id = 1))
 		ON CONFLICT DO UPDATE SET input = ?5, hops = ?6, outcome = ?7, at_us = excluded.at_us WHERE hash = ?4`,
-		a.tenant, a.run, a.id, a.hash(), row, a.hops, optional(outcome), tx.SteadyUS)
+		a.tenant, a.run, a.id, a.hash(), row, a.hops, sqlite.NullIfZero(outcome), tx.SteadyUS)
 	if err != nil {
 		return fmt.Errorf("remember input %s: %w", a.id, err)
 	}
@@ -83,8 +83,8 @@ func purgeSeen(ctx context.Context, store *sqlite.Store, window time.Duration) (
 		more = false
 		waits, _, err := tx.Exec(ctx, `UPDATE seen SET at_us = ?1 - (SELECT skip_us FROM meta WHERE id = 1) WHERE (tenant, run_name, input_id) IN (
 			SELECT s.tenant, s.run_name, s.input_id FROM (`+oldSeen+`) s
-			WHERE EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input `+andPending+`)
-			OR s.input IS NULL AND EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id WHERE r.tenant = s.tenant AND r.name = s.run_name AND i.input_id = s.input_id `+andPending+`))`,
+			WHERE EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+inputLive+`)
+			OR s.input IS NULL AND EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id WHERE r.tenant = s.tenant AND r.name = s.run_name AND i.input_id = s.input_id AND `+inputLive+`))`,
 			tx.SteadyUS, window.Microseconds(), purgeBatch)
 		if err != nil {
 			return fmt.Errorf("keep ids of inputs that wait: %w", err)
@@ -102,8 +102,6 @@ func purgeSeen(ctx context.Context, store *sqlite.Store, window time.Duration) (
 
 // oldSeen is the ?3 oldest ids of more than ?2 microseconds at steady time ?1, by index seen_age.
 const oldSeen = `SELECT tenant, run_name, input_id, input FROM seen WHERE at_us < ?1 - ?2 - (SELECT skip_us FROM meta WHERE id = 1) ORDER BY at_us LIMIT ?3`
-
-const andPending = "AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL"
 
 // noteLSN notes a record of another node, and says whether it is the first time. Neighbours become one range.
 func noteLSN(ctx context.Context, tx *sqlite.Tx, node string, key record.BranchKey, lsn int64) (fresh bool, err error) {

@@ -23,17 +23,17 @@ type shipment struct {
 // removeShipped removes the records that were shipped long enough ago, in the order in which they were shipped. Records that
 // are dead letters, or commands without a receipt, stay, and with them the others of their block of 16: they are found from the
 // mark at its end, down the chain.
-func (e *Executor) removeShipped(ctx context.Context) (more bool, err error) {
-	if e.o.KeepShipped == 0 {
+func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
+	if c.policy.KeepShipped == 0 {
 		return false, nil
 	}
-	old, err := e.old(ctx, e.o.KeepShipped)
+	old, err := c.old(ctx, c.policy.KeepShipped)
 	if err != nil {
 		return false, err
 	}
 	var list []*shipment
 	gone := map[int64]int64{} // by branch, with what goes now
-	err = query(ctx, e.store, "list what was shipped", `SELECT s.seq, COALESCE(b.id, 0), COALESCE(b.run, 0), COALESCE(max(b.gone_lsn, b.fork_lsn), 0), COALESCE(min(s.upto, b.shipped), 0)
+	err = sqlite.EachRow(ctx, c.store, "list what was shipped", `SELECT s.seq, COALESCE(b.id, 0), COALESCE(b.run, 0), COALESCE(max(b.gone_lsn, b.fork_lsn), 0), COALESCE(min(s.upto, b.shipped), 0)
 		FROM ship_log s LEFT JOIN branch b ON b.id = s.branch WHERE s.seq <= ? ORDER BY s.seq LIMIT ?`, []any{old.ship, batchRows}, func(rows *sql.Rows) error {
 		s := &shipment{}
 		list = append(list, s)
@@ -47,7 +47,7 @@ func (e *Executor) removeShipped(ctx context.Context) (more bool, err error) {
 		s.from = max(s.from, gone[s.branch])
 		s.to = s.from
 		for full := false; s.to < s.upto && !full; {
-			if full, err = s.read(ctx, e.store, &left); err != nil {
+			if full, err = s.read(ctx, c.store, &left); err != nil {
 				return false, err
 			}
 		}
@@ -57,7 +57,7 @@ func (e *Executor) removeShipped(ctx context.Context) (more bool, err error) {
 			break
 		}
 	}
-	err = e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, s := range list {
 			if moved, err := s.remove(ctx, tx); moved || err != nil {
 				return err
@@ -69,7 +69,7 @@ func (e *Executor) removeShipped(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	for _, s := range list {
-		e.keep.removed += len(s.records)
+		c.pass.removed += len(s.records)
 	}
 	return true, nil
 }
@@ -101,7 +101,7 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *room) (f
 		hi = aligned
 	}
 	blocks := map[int64]bool{}
-	err = query(ctx, store, "list dead letters", held("?1", "?2 / 16 * 16", markAt), []any{s.branch, lo, hi}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, store, "list dead letters", held("?1", "?2 / 16 * 16", markAt), []any{s.branch, lo, hi}, func(rows *sql.Rows) error {
 		var lsn int64
 		err := rows.Scan(&lsn)
 		blocks[(lsn-1)/16] = true
@@ -110,7 +110,7 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *room) (f
 	if err != nil {
 		return false, err
 	}
-	err = query(ctx, store, "list shipped records", recordsQuery, []any{s.branch, lo, hi}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, store, "list shipped records", recordsQuery, []any{s.branch, lo, hi}, func(rows *sql.Rows) error {
 		var id, lsn, size int64
 		if err := rows.Scan(&id, &lsn, &size); err != nil || full {
 			return err

@@ -28,20 +28,20 @@ type stub struct{ branch, keep int64 }
 
 // shorten has each run keep its newest KeepSteps steps and those of the last KeepFor, and any whose records are not all shipped.
 // What a rewind abandoned goes with the step it went back to.
-func (e *Executor) shorten(ctx context.Context) (more bool, err error) {
-	if e.o.KeepSteps == 0 && e.o.KeepFor == 0 {
+func (c *Cleaner) shorten(ctx context.Context) (more bool, err error) {
+	if c.policy.KeepSteps == 0 && c.policy.KeepFor == 0 {
 		return false, nil
 	}
 	old := ids{checkpoint: math.MaxInt64}
-	if e.o.KeepFor > 0 {
-		if old, err = e.old(ctx, e.o.KeepFor); err != nil {
+	if c.policy.KeepFor > 0 {
+		if old, err = c.old(ctx, c.policy.KeepFor); err != nil {
 			return false, err
 		}
 	}
 	// Steps without input go back to the last one that had one: it stays with them.
 	var list []*shortening
-	err = query(ctx, e.store, "look for runs with old steps", `SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues) FROM run r JOIN branch b ON b.id = r.live
-		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues) ORDER BY r.id LIMIT ?3`, []any{e.keep.run, max(1, e.o.KeepSteps), batchRows}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, c.store, "look for runs with old steps", `SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues) FROM run r JOIN branch b ON b.id = r.live
+		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues) ORDER BY r.id LIMIT ?3`, []any{c.pass.run, max(1, c.policy.KeepSteps), batchRows}, func(rows *sql.Rows) error {
 		s := &shortening{}
 		list = append(list, s)
 		return rows.Scan(&s.run, &s.live, &s.oldest, &s.limit)
@@ -52,7 +52,7 @@ func (e *Executor) shorten(ctx context.Context) (more bool, err error) {
 	next := list[len(list)-1].run
 	var plans []*shortening
 	for _, s := range list {
-		if err := s.plan(ctx, e.store, old.checkpoint); err != nil {
+		if err := s.plan(ctx, c.store, old.checkpoint); err != nil {
 			return false, fmt.Errorf("find old steps of run %d: %w", s.run, err)
 		}
 		if s.to == s.oldest && len(s.cut) == 0 {
@@ -64,7 +64,7 @@ func (e *Executor) shorten(ctx context.Context) (more bool, err error) {
 		}
 	}
 	if len(plans) > 0 {
-		err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		err := c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			for _, s := range plans {
 				if err := s.do(ctx, tx); err != nil {
 					return fmt.Errorf("move the oldest step of run %d: %w", s.run, err)
@@ -76,7 +76,7 @@ func (e *Executor) shorten(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
-	e.keep.run = next
+	c.pass.run = next
 	return true, nil
 }
 
@@ -122,7 +122,7 @@ func (s *shortening) plan(ctx context.Context, store *sqlite.Store, old int64) e
 	if n == 0 {
 		return nil
 	}
-	err = query(ctx, store, "list abandoned branches", abandonedQuery, []any{branch, child, s.oldest, first.step, last}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, store, "list abandoned branches", abandonedQuery, []any{branch, child, s.oldest, first.step, last}, func(rows *sql.Rows) error {
 		var a stub
 		err := rows.Scan(&a.branch, &a.keep)
 		s.cut = append(s.cut, a)
@@ -191,8 +191,8 @@ const ownStepsQuery = `WITH RECURSIVE walk (id, prev_id, step, lsn) AS (
 	UNION ALL SELECT c.id, c.prev_id, c.step, c.lsn FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
 	SELECT id, step, lsn FROM walk WHERE step >= ?2 AND step <= ?3 ORDER BY step`
 
-func ownSteps(ctx context.Context, from querier, branch, first, last int64) (list []checkpoint, err error) {
-	err = query(ctx, from, "list old steps", ownStepsQuery, []any{branch, first, last}, func(rows *sql.Rows) error {
+func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int64) (list []checkpoint, err error) {
+	err = sqlite.EachRow(ctx, from, "list old steps", ownStepsQuery, []any{branch, first, last}, func(rows *sql.Rows) error {
 		var c checkpoint
 		err := rows.Scan(&c.id, &c.step, &c.lsn)
 		list = append(list, c)
@@ -202,8 +202,8 @@ func ownSteps(ctx context.Context, from querier, branch, first, last int64) (lis
 }
 
 // chainOf lists what the state of a checkpoint is stored upon, itself first.
-func chainOf(ctx context.Context, from querier, id int64) (list []checkpoint, err error) {
-	err = query(ctx, from, "follow a stored state", withBases+"SELECT id, step FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id DESC", []any{id}, func(rows *sql.Rows) error {
+func chainOf(ctx context.Context, from sqlite.Querier, id int64) (list []checkpoint, err error) {
+	err = sqlite.EachRow(ctx, from, "follow a stored state", withBases+"SELECT id, step FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id DESC", []any{id}, func(rows *sql.Rows) error {
 		var c checkpoint
 		err := rows.Scan(&c.id, &c.step)
 		list = append(list, c)

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"postrider/internal/delta"
+	"postrider/internal/sqlite"
 )
 
 // A state is stored as what differs from that of an earlier step, its base, which may have a base itself, and so on to one
@@ -113,12 +114,12 @@ func (s *stored) basesWith(checkpoint, step int64) []base {
 
 // encode says how the state after c's step is best stored; nil is an unchanged one. With an error, which is that its base
 // could not be read, it is stored on its own.
-func (e *Executor) encode(ctx context.Context, c *claim, state []byte) (stored, error) {
+func encodeState(ctx context.Context, store *sqlite.Store, step int64, state, previous []byte, previousBases []base) (stored, error) {
 	if state == nil {
-		return stored{delta.Stored{Codec: delta.Same}, c.bases}, nil
+		return stored{delta.Stored{Codec: delta.Same}, previousBases}, nil
 	}
 	var err error
-	on, bases := c.state, basesOf(c.bases, c.step)
+	on, bases := previous, basesOf(previousBases, step)
 	size := int64(0)
 	for _, b := range bases {
 		size += b.size + perBase
@@ -126,8 +127,8 @@ func (e *Executor) encode(ctx context.Context, c *claim, state []byte) (stored, 
 	switch {
 	case len(state) < delta.Small || size > 2*int64(len(state)): // to begin anew costs little more, and saves who reads it a lot
 		on = nil
-	case len(bases) < len(c.bases):
-		on, _, err = readState(e.store.Query(ctx, stateQuery, bases[len(bases)-1].id))
+	case len(bases) < len(previousBases):
+		on, _, err = readState(store.Query(ctx, stateQuery, bases[len(bases)-1].id))
 	}
 	s := stored{delta.Encode(on, state), bases}
 	if !s.OnBase {
@@ -141,4 +142,9 @@ func basesOf(bases []base, step int64) []base {
 	top := bases[len(bases)-1].step
 	shift := (bits.Len64(uint64(step^top)) - 1) / blockBits * blockBits
 	return bases[:1+slices.IndexFunc(bases, func(b base) bool { return b.step>>shift == top>>shift })]
+}
+
+// encode chooses how to store the state that c's step returned. See history.EncodeState.
+func (e *Executor) encode(ctx context.Context, c *claim, state []byte) (stored, error) {
+	return encodeState(ctx, e.store, c.step, state, c.state, c.bases)
 }

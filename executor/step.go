@@ -83,7 +83,7 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 	}
 	c.ownHead = checkpointBranch == c.head.Branch
 	if c.state != nil {
-		c.bases = []base{{c.headID, c.step - 1, int64(len(c.state))}}
+		c.bases = []base{{id: c.headID, step: c.step - 1, size: int64(len(c.state))}}
 	}
 	if agent.Next(next) == agent.Continue {
 		if c.cause, err = lastCause(ctx, tx, c.headID); err != nil {
@@ -199,7 +199,7 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *effects, yield 
 			return nil, errFenced
 		}
 	}
-	if err := cancelCommands(ctx, tx, c, e.cancel); err != nil {
+	if err := cancelCommands(ctx, tx, c.run, c.head.Branch, c.step, e.cancel); err != nil {
 		return nil, err
 	}
 	records := slices.Clip(e.records) // the unit may run again
@@ -295,7 +295,7 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *effects, yield 
 // deliverLocal hands a command to a run of this node within the sender's step. What its run cannot take is a dead letter
 // of the receiver; the sender's step commits all the same.
 func deliverLocal(ctx context.Context, tx *sqlite.Tx, a arrival) error {
-	_, _, err := enqueue(ctx, tx, a)
+	_, _, err := enqueue(ctx, tx, a, place{})
 	if errors.Is(err, ErrConflict) {
 		return deadLetter(ctx, tx, a, err.Error())
 	}
@@ -337,29 +337,6 @@ func leaveAtOnce(ctx context.Context, tx *sqlite.Tx, a arrival, to place, record
 	return append(records, command(a, to.node, occurred)), nil
 }
 
-// cancelCommands withdraws the run's own commands by the ids it gave them, where they are still pending here. Their ids
-// are free again: a timer may be set anew, also in the same step.
-func cancelCommands(ctx context.Context, tx *sqlite.Tx, c *claim, ids []string) error {
-	for _, id := range ids {
-		list, err := trace(ctx, tx, `UPDATE inbox SET cancelled_branch = ?, cancelled_step = ?
-			WHERE command_id = ? AND created_branch IN (SELECT id FROM branch WHERE run = ?)
-			AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL RETURNING `+undoneColumns,
-			c.head.Branch, c.step, id, c.run)
-		if err != nil {
-			return fmt.Errorf("cancel command %s: %w", id, err)
-		}
-		for _, in := range list {
-			if err := letGo(ctx, tx, in.run, in.Row); err != nil {
-				return err
-			}
-			if err := forget(ctx, tx, in.Row); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // letGo frees a run from an input that was just withdrawn: the step in hand that was to consume it is fenced, a pause
 // after an error ends, and a run that was paused at it goes on and says so.
 func letGo(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
@@ -375,7 +352,7 @@ func letGo(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 		return fmt.Errorf("free run from input: %w", err)
 	}
 	if status == "paused" {
-		resumed := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: appendReason(nil, "its input was withdrawn"), Occurred: tx.NowUS}
+		resumed := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: appendReason("its input was withdrawn"), Occurred: tx.NowUS}
 		if _, err := appendTo(ctx, tx, head, step, []record.Record{resumed}); err != nil {
 			return err
 		}
@@ -393,7 +370,7 @@ func letGo(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 
 // pause stops a run until a person decides, and says so on its topic. detail, if any, stays here.
 func pause(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, step int64, reason, detail string) error {
-	paused := record.Record{Kind: record.Event, Type: record.TypeRunPaused, Data: appendReason(nil, reason), Occurred: tx.NowUS,
+	paused := record.Record{Kind: record.Event, Type: record.TypeRunPaused, Data: appendReason(reason), Occurred: tx.NowUS,
 		Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace}
 	if detail != "" {
 		reason = detail
@@ -456,4 +433,34 @@ func giveBack(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 		err = errFenced
 	}
 	return err
+}
+
+// cancelCommands withdraws a run's own commands by the IDs it gave them, if they are still pending on this node. The IDs
+// become free again, so a timer can be set anew in the same step. branch and step identify the cancelling step.
+func cancelCommands(ctx context.Context, tx *sqlite.Tx, run, branch, step int64, ids []string) error {
+	type input struct{ row, run int64 }
+	for _, id := range ids {
+		var cancelled []input
+		err := sqlite.EachRow(ctx, tx, "cancel command "+id, `UPDATE inbox SET cancelled_branch = ?, cancelled_step = ?
+			WHERE command_id = ? AND created_branch IN (SELECT id FROM branch WHERE run = ?)
+			AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL RETURNING id, COALESCE(run, 0)`,
+			[]any{branch, step, id, run}, func(rows *sql.Rows) error {
+				var in input
+				err := rows.Scan(&in.row, &in.run)
+				cancelled = append(cancelled, in)
+				return err
+			})
+		if err != nil {
+			return err
+		}
+		for _, in := range cancelled {
+			if err := letGo(ctx, tx, in.run, in.row); err != nil {
+				return err
+			}
+			if err := forget(ctx, tx, in.row); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

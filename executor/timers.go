@@ -23,8 +23,6 @@ func ParseTime(s string) (us int64, err error) {
 const (
 	// clockSet is by how much the wall clock has to depart from steady time before it counts as set, in microseconds.
 	clockSet = 500_000
-	// retimeBatch is how many timers one transaction looks at.
-	retimeBatch = 500
 	// seenEvery is how often a node commits something, so that its next process knows until when this one saw time pass.
 	// The time after it counts as downtime, and windows count of that a day at most.
 	seenEvery = time.Hour
@@ -47,7 +45,7 @@ func (e *Executor) watchClocks(ctx context.Context) error {
 		if !e.clocks.known {
 			since = e.store.FoundUS() // what came due while no process lived has not been due for anybody
 		}
-		moved, err := e.retime(ctx, since)
+		moved, err := retime(ctx, e.store, since)
 		if err != nil {
 			return fmt.Errorf("set timers by the wall clock: %w", err)
 		}
@@ -67,11 +65,11 @@ func (e *Executor) watchClocks(ctx context.Context) error {
 
 // retime gives the pending timers by the wall clock that were not due at steady time since their due time by the wall
 // clock as it is now, in bounded transactions, and wakes their runs then. It says how many have another one now.
-func (e *Executor) retime(ctx context.Context, since int64) (moved int64, err error) {
+func retime(ctx context.Context, store *sqlite.Store, since int64) (moved int64, err error) {
 	for after := int64(0); after < math.MaxInt64; {
 		var n int64
 		next := after
-		err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			n, next, err = retimeSome(ctx, tx, since, after)
 			return err
 		})
@@ -122,3 +120,6 @@ func retimeSome(ctx context.Context, tx *sqlite.Tx, since, after int64) (moved, 
 	}
 	return moved, next, nil
 }
+
+// retimeBatch is the number of timers that one transaction examines.
+const retimeBatch = 500
