@@ -41,7 +41,7 @@ func (n *node) inHand(t tester) *claim {
 		if err := tx.Get(ctx, "SELECT id FROM run WHERE name = 'r'", nil, &id); err != nil {
 			return err
 		}
-		c, err = claimStep(ctx, tx, id, n.hosted, n.hand())
+		c, err = claimStep(ctx, tx, id, n.hosted, n.claimInfo())
 		return err
 	})
 	if c == nil {
@@ -54,7 +54,7 @@ func (n *node) inHand(t tester) *claim {
 }
 
 // plan is what the agent of a claim answers.
-func (n *node) plan(c *claim) *effects {
+func (n *node) plan(c *claim) *stepPlan {
 	n.t.Helper()
 	step := agent.Step{Number: c.step, Attempt: c.attempt, State: c.state}
 	if c.input != nil {
@@ -64,9 +64,9 @@ func (n *node) plan(c *claim) *effects {
 	if err != nil {
 		n.t.Fatalf("%v", err)
 	}
-	plan, err := limits{node: "n1", routes: n.o.Routes, maxRecord: n.o.MaxRecord, hosted: n.hosted}.plan(c, answer, 1, 1)
+	plan, err := planner{node: "n1", routes: n.o.Routes, maxRecord: n.o.MaxRecord, hosted: n.hosted}.plan(c, answer, 1, 1)
 	if err == nil {
-		plan.stored, err = n.encode(context.Background(), c, plan.state)
+		plan.encoded, err = n.encode(context.Background(), c, plan.state)
 	}
 	if err != nil {
 		n.t.Fatalf("%v", err)
@@ -75,7 +75,7 @@ func (n *node) plan(c *claim) *effects {
 }
 
 // claimed takes the next step of run r in hand and plans what its agent answers.
-func (n *node) claimed(t tester) (*claim, *effects) {
+func (n *node) claimed(t tester) (*claim, *stepPlan) {
 	t.Helper()
 	c := n.inHand(t)
 	return c, n.plan(c)
@@ -86,7 +86,7 @@ func (n *node) paused() *claim {
 	n.t.Helper()
 	c, _ := n.claimed(n.t)
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		return failStep(ctx, tx, c, verdict{reason: "x", status: "paused", countsAsOf: 5})
+		return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
 	})
 	return c
 }
@@ -120,25 +120,25 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 		"failure, paused": func(n *node) sqlite.Unit {
 			c, _ := n.claimed(n.t)
 			return func(ctx context.Context, tx *sqlite.Tx) error {
-				return failStep(ctx, tx, c, verdict{reason: "x", status: "paused", countsAsOf: 5})
+				return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
 			}
 		},
 		"failure, dead letter": func(n *node) sqlite.Unit {
 			c, _ := n.claimed(n.t)
 			return func(ctx context.Context, tx *sqlite.Tx) error {
-				return failStep(ctx, tx, c, verdict{reason: "x", status: "dead", countsAsOf: 5})
+				return failStep(ctx, tx, c, failure{reason: "x", status: "dead", attempts: 5})
 			}
 		},
 		"first input of a run": func(n *node) sqlite.Unit {
 			return func(ctx context.Context, tx *sqlite.Tx) error {
-				err := deliverLocal(ctx, tx, arrival{tenant: "d", run: "fresh", agent: "a", id: "x", explicit: true, typ: "t", source: "cli", data: []byte("{}")})
+				err := deliverLocal(ctx, tx, arrival{tenant: "d", run: "fresh", agent: "a", id: "x", explicitID: true, typ: "t", source: "cli", data: []byte("{}")})
 				return err
 			}
 		},
 		"requeue": func(n *node) sqlite.Unit {
 			c, _ := n.claimed(n.t)
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-				return failStep(ctx, tx, c, verdict{reason: "x", status: "dead", countsAsOf: 5})
+				return failStep(ctx, tx, c, failure{reason: "x", status: "dead", attempts: 5})
 			})
 			return func(ctx context.Context, tx *sqlite.Tx) error {
 				_, err := requeue(ctx, tx, "d", c.input.row, "test")
@@ -307,8 +307,8 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	want := newNode(t, one(scripted), quick)
 	prepare(want)
 	want.claimed(t)
-	inHand := dump(t, want.store, true)
-	if err := want.recover(t.Context()); err != nil {
+	inFlight := dump(t, want.store, true)
+	if err := want.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	want.settle()
@@ -318,7 +318,7 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	prepare(template)
 	killAtEach(t, template, "step", func(n *node, when string) {
 		store := openStore(t, n.path, nil)
-		mustEqual(t, when, dump(t, store, true), inHand)
+		mustEqual(t, when, dump(t, store, true), inFlight)
 		if err := store.Close(); err != nil {
 			t.Fatal(err)
 		}

@@ -25,21 +25,21 @@ import (
 // An end in order never counts. One from outside (kill -9, the kernel short of memory) does when a step is alone in hand;
 // its next success resets the attempts.
 
-// hand is what a claim says of the moment it was made in.
-type hand struct {
+// claimInfo is what a claim says of the moment it was made in.
+type claimInfo struct {
 	alone bool   // nothing else was in hand in this process
 	boot  string // of the machine
 }
 
-// hand is that of a claim in a transaction that runs now, by a worker that is among the active ones.
-func (e *Executor) hand() hand {
+// claimInfo is that of a claim in a transaction that runs now, by a worker that is among the active ones.
+func (e *Executor) claimInfo() claimInfo {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return hand{alone: len(e.active) <= 1 && !e.ending.Load(), boot: e.boot}
+	return claimInfo{alone: len(e.active) <= 1 && !e.stopping.Load(), boot: e.boot}
 }
 
-// disclaim says of what is in hand that it is not alone: the process is about to end, and not by it.
-func (e *Executor) disclaim(ctx context.Context) {
+// markCleanShutdown says of what is in hand that it is not alone: the process is about to end, and not by it.
+func (e *Executor) markCleanShutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, e.o.Grace)
 	defer cancel()
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
@@ -51,34 +51,34 @@ func (e *Executor) disclaim(ctx context.Context) {
 	}
 }
 
-// turns is the time after an unclean end in which what was in hand gets its turns. Only Run's goroutine uses it.
-type turns struct {
-	on    bool
-	began time.Time
-	ends  time.Time // of the present turn, at the latest
+// isolation is the time after an unclean end in which what was in hand gets its turns. Only Run's goroutine uses it.
+type isolation struct {
+	active   bool
+	started  time.Time
+	deadline time.Time // of the present turn, at the latest
 }
 
-// errEnded counts against a step that was alone in hand when its process ended.
-var errEnded = errors.New("the node ended while this step was alone in hand")
+// errCrashed counts against a step that was alone in hand when its process ended.
+var errCrashed = errors.New("the node ended while this step was alone in hand")
 
-// recover registers the hosted agents and takes over what a former process had in hand: it finds out whether a step
+// recoverClaims registers the hosted agents and takes over what a former process had in hand: it finds out whether a step
 // ended that process, and has what was in hand wait for its turn alone, or, after another boot, returns it to the queue.
-func (e *Executor) recover(ctx context.Context) error {
+func (e *Executor) recoverClaims(ctx context.Context) error {
 	if err := e.forkCopy(ctx); err != nil {
 		return err
 	}
 	var ended *claim
-	var v verdict
+	var v failure
 	var wait int64
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if err := e.register(ctx, tx); err != nil {
 			return err
 		}
-		if ended, err = lastAlone(ctx, tx, e.boot); err != nil {
+		if ended, err = crashSuspect(ctx, tx, e.boot); err != nil {
 			return err
 		}
 		if ended != nil {
-			v = e.judge(ended, errEnded)
+			v = e.classify(ended, errCrashed)
 			if err := failStep(ctx, tx, ended, v); err != nil {
 				return err
 			}
@@ -102,10 +102,10 @@ func (e *Executor) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e.turns = turns{on: wait > 0, began: time.Now()}
+	e.isolation = isolation{active: wait > 0, started: time.Now()}
 	if ended != nil {
 		e.m.steps.WithLabelValues(ended.agent, v.status).Inc()
-		e.stepLog(ended).Warn("step failed", "err", errEnded, "then", v.status)
+		e.stepLog(ended).Warn("step failed", "err", errCrashed, "then", v.status)
 		if v.status == "paused" {
 			e.o.Notify()
 		}
@@ -116,16 +116,16 @@ func (e *Executor) recover(ctx context.Context) error {
 	return nil
 }
 
-// lastAlone is the claim that a former process of this boot had in hand when it ended, if it was the only one and was made
+// crashSuspect is the claim that a former process of this boot had in hand when it ended, if it was the only one and was made
 // alone; nil: there is no telling what ended that process.
-func lastAlone(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, error) {
+func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, error) {
 	var c claim
 	var input sql.NullInt64
 	err := tx.Get(ctx, `SELECT r.id, r.tenant, r.name, r.agent, r.claim, r.attempts + 1, r.claim_input,
 		b.id, b.head_step + 1, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes FROM run r JOIN branch b ON b.id = r.live
 		WHERE r.status = 'running' AND r.claim_alone = 1 AND r.claim_boot = ?
 		AND (SELECT count(*) FROM run WHERE status = 'running' AND claim_alone IS NOT NULL) = 1`, []any{boot},
-		&c.run, &c.tenant, &c.name, &c.agent, &c.no, &c.attempt, &input,
+		&c.run, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &input,
 		&c.head.Branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
@@ -139,32 +139,32 @@ func lastAlone(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, error) 
 	return &c, nil
 }
 
-// turnQuery finds whose turn alone it is.
-const turnQuery = "SELECT id, agent FROM run WHERE status = 'running' AND claim_alone IS NULL ORDER BY alone_us, id LIMIT 1"
+// nextIsolatedQuery finds whose turn alone it is.
+const nextIsolatedQuery = "SELECT id, agent FROM run WHERE status = 'running' AND claim_alone IS NULL ORDER BY alone_us, id LIMIT 1"
 
-// takeTurn gives the next run its turn when the one before is over, and ends the turns when there is none left or their
+// scheduleIsolated gives the next run its turn when the one before is over, and ends the turns when there is none left or their
 // time is. It says when to look again.
-func (e *Executor) takeTurn(ctx, steps context.Context, wg *sync.WaitGroup) (time.Duration, error) {
+func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGroup) (time.Duration, error) {
 	now := time.Now()
 	e.mu.Lock()
 	busy := len(e.active) > 0
 	e.mu.Unlock()
-	if busy && now.Before(e.turns.ends) {
-		return min(e.o.Poll, e.turns.ends.Sub(now)), nil
+	if busy && now.Before(e.isolation.deadline) {
+		return min(e.o.Poll, e.isolation.deadline.Sub(now)), nil
 	}
 	var run int64
 	var name string
-	err := e.store.Get(ctx, turnQuery, nil, &run, &name)
+	err := e.store.Get(ctx, nextIsolatedQuery, nil, &run, &name)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return e.o.Poll, fmt.Errorf("find whose turn it is: %w", err)
 	}
 	left := err == nil
-	if left && !busy && now.Sub(e.turns.began) < e.o.Alone {
+	if left && !busy && now.Sub(e.isolation.started) < e.o.Alone {
 		p := e.pools[name]
 		if p == nil {
 			p = e.unhosted
 		}
-		e.turns.ends = now.Add(e.o.Alone)
+		e.isolation.deadline = now.Add(e.o.Alone)
 		e.start(steps, run, p, wg)
 		return min(e.o.Poll, e.o.Alone), nil
 	}
@@ -178,7 +178,7 @@ func (e *Executor) takeTurn(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 			return e.o.Poll, fmt.Errorf("end turns alone: %w", err)
 		}
 	}
-	e.turns.on = false
-	e.log.Info("runs go on side by side", "took", now.Sub(e.turns.began))
+	e.isolation.active = false
+	e.log.Info("runs go on side by side", "took", now.Sub(e.isolation.started))
 	return 0, nil
 }

@@ -28,7 +28,7 @@ import (
 )
 
 // takeInHand claims the next step of a run under h, and leaves it there.
-func (n *node) takeInHand(run string, h hand) *claim {
+func (n *node) takeInHand(run string, h claimInfo) *claim {
 	n.t.Helper()
 	id, err := strconv.ParseInt(n.value("SELECT id FROM run WHERE name = ?", run), 10, 64)
 	if err != nil {
@@ -53,7 +53,7 @@ func (n *node) stands(run string) string {
 
 func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 	const alone, beside = true, false
-	boot := func(n *node, alone bool) hand { return hand{alone, n.boot} }
+	boot := func(n *node, alone bool) claimInfo { return claimInfo{alone, n.boot} }
 	for name, c := range map[string]struct {
 		before func(n *node)
 		a, b   string // how the runs stand then
@@ -61,23 +61,23 @@ func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 		"alone":            {func(n *node) { n.takeInHand("a", boot(n, alone)) }, "running, waits, 1", "ready, 0"},
 		"beside another":   {func(n *node) { n.takeInHand("a", boot(n, alone)); n.takeInHand("b", boot(n, beside)) }, "running, waits, 0", "running, waits, 0"},
 		"the other is out": {func(n *node) { n.takeInHand("a", boot(n, beside)) }, "running, waits, 0", "ready, 0"},
-		"another boot":     {func(n *node) { n.takeInHand("a", hand{alone, "before"}) }, "ready, 0", "ready, 0"},
+		"another boot":     {func(n *node) { n.takeInHand("a", claimInfo{alone, "before"}) }, "ready, 0", "ready, 0"},
 		"an old database": {func(n *node) {
 			n.takeInHand("a", boot(n, alone))
 			n.exec("UPDATE run SET claim_alone = NULL, claim_boot = NULL")
 		}, "ready, 0", "ready, 0"},
 		"given back": {func(n *node) {
 			c := n.takeInHand("a", boot(n, alone))
-			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return giveBack(ctx, tx, c) })
+			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 		}, "ready, 0", "ready, 0"},
 		"an end in order began": {func(n *node) {
 			n.takeInHand("a", boot(n, alone))
-			n.disclaim(context.Background())
+			n.markCleanShutdown(context.Background())
 		}, "running, waits, 0", "ready, 0"},
 		"in its turn, while another waits": {func(n *node) {
 			n.takeInHand("a", boot(n, alone))
 			n.takeInHand("b", boot(n, beside))
-			if err := n.recover(context.Background()); err != nil {
+			if err := n.recoverClaims(context.Background()); err != nil {
 				n.t.Fatalf("%v", err)
 			}
 			n.takeInHand("b", boot(n, alone))
@@ -85,7 +85,7 @@ func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 		"all wait, nothing is in hand": {func(n *node) {
 			n.takeInHand("a", boot(n, alone))
 			n.takeInHand("b", boot(n, beside))
-			if err := n.recover(context.Background()); err != nil {
+			if err := n.recoverClaims(context.Background()); err != nil {
 				n.t.Fatalf("%v", err)
 			}
 		}, "running, waits, 0", "running, waits, 0"},
@@ -97,7 +97,7 @@ func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 		"the next step of a run": {func(n *node) {
 			n.send("a", "a", "2", "{}")
 			c := n.takeInHand("a", boot(n, beside))
-			c.hand = boot(n, alone) // by now
+			c.claimInfo = boot(n, alone) // by now
 			n.commit(c, false)
 		}, "running, waits, 1", "ready, 0"},
 	} {
@@ -110,10 +110,10 @@ func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 			if a, b := n.stands("a"), n.stands("b"); a != c.a || b != c.b {
 				t.Errorf("a: %s, b: %s; want %s and %s", a, b, c.a, c.b)
 			}
-			if strings.HasSuffix(c.a, "1") && n.show("a").LastError != errEnded.Error() {
+			if strings.HasSuffix(c.a, "1") && n.show("a").LastError != errCrashed.Error() {
 				t.Errorf("last error: %q", n.show("a").LastError)
 			}
-			if got, want := n.turns.on, strings.Contains(c.a+c.b, "waits"); got != want {
+			if got, want := n.isolation.active, strings.Contains(c.a+c.b, "waits"); got != want {
 				t.Errorf("turns are taken: %v", got)
 			}
 			n.settle()
@@ -149,13 +149,13 @@ func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
 			n.send("a", "r", "1", `{"events": [{"type": "e"}], "next": "`+next+`"}`)
 			ends := 3
 			if c.first == "fail" {
-				cl := n.takeInHand("r", n.hand())
-				v := n.judge(cl, errors.New("broken"))
+				cl := n.takeInHand("r", n.claimInfo())
+				v := n.classify(cl, errors.New("broken"))
 				n.write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, cl, v) })
 				ends = 2
 			}
 			if c.first == "continue" {
-				n.commit(n.takeInHand("r", n.hand()), true)
+				n.commit(n.takeInHand("r", n.claimInfo()), true)
 			}
 			for range ends {
 				if !strings.Contains(n.stands("r"), "waits") && strings.HasPrefix(n.stands("r"), "running") {
@@ -164,7 +164,7 @@ func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
 				eventually(t, "the run can be claimed", func() bool {
 					return n.value("SELECT 1 FROM run WHERE name = 'r' AND (status = 'running' OR wake_us <= ?)", n.store.SteadyUS()) == "1"
 				})
-				n.takeInHand("r", n.hand())
+				n.takeInHand("r", n.claimInfo())
 				o.Metrics = prometheus.NewRegistry()
 				n.restart(t, n.agents, o)
 			}
@@ -172,7 +172,7 @@ func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
 				t.Errorf("the run is %s", got)
 			}
 			d := n.show("r")
-			if d.LastError != errEnded.Error() {
+			if d.LastError != errCrashed.Error() {
 				t.Errorf("last error: %q", d.LastError)
 			}
 			if paused := strings.HasPrefix(c.end, "paused"); paused != slices.ContainsFunc(n.exported("r"), func(s string) bool {
@@ -182,7 +182,7 @@ func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
 			}
 			want := ""
 			if c.deadLetter && c.first != "continue" {
-				want = "dead: " + errEnded.Error()
+				want = "dead: " + errCrashed.Error()
 			}
 			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE outcome IS NOT NULL"); got != want {
 				t.Errorf("the input is %q", got)
@@ -264,7 +264,7 @@ func suspected(t *testing.T, g *gauge, o Options, runs ...string) *node {
 	for _, run := range runs {
 		n.send("a", run, "1", "{}")
 		n.send("a", run, "2", "{}")
-		n.takeInHand(run, hand{false, n.boot})
+		n.takeInHand(run, claimInfo{false, n.boot})
 	}
 	n.restart(t, agents, o)
 	return n
@@ -358,12 +358,12 @@ func TestTurnsEndInTime(t *testing.T) {
 func TestNoTurnBeginsLate(t *testing.T) {
 	g := &gauge{}
 	n := suspected(t, g, Options{}, "r0", "r1", "r2")
-	n.turns.began = time.Now().Add(-time.Hour)
+	n.isolation.started = time.Now().Add(-time.Hour)
 	var wg sync.WaitGroup
-	pause, err := n.takeTurn(t.Context(), t.Context(), &wg)
+	delay, err := n.scheduleIsolated(t.Context(), t.Context(), &wg)
 	wg.Wait()
-	if err != nil || pause != 0 || n.turns.on {
-		t.Errorf("pause %s, error %v, turns go on: %v", pause, err, n.turns.on)
+	if err != nil || delay != 0 || n.isolation.active {
+		t.Errorf("pause %s, error %v, turns go on: %v", delay, err, n.isolation.active)
 	}
 	if got := n.value("SELECT group_concat(DISTINCT status) FROM run"); got != "ready" {
 		t.Errorf("runs are %s", got)
@@ -390,7 +390,7 @@ func TestWhoLeavesTheLineIsNotStuck(t *testing.T) {
 				if _, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = 1, outcome = 'dropped' WHERE id = ?", input); err != nil {
 					return err
 				}
-				return letGo(ctx, tx, run, input)
+				return releaseRun(ctx, tx, run, input)
 			})
 			if err != nil {
 				n.t.Fatalf("%v", err)
@@ -426,8 +426,8 @@ func TestWhoseAgentIsGoneIsNotStuck(t *testing.T) {
 	n.send("gone", "g", "1", "{}")
 	n.send("gone", "h", "1", "{}")
 	n.send("a", "r", "1", "{}")
-	n.takeInHand("g", hand{true, n.boot})
-	n.takeInHand("h", hand{false, n.boot})
+	n.takeInHand("g", claimInfo{true, n.boot})
+	n.takeInHand("h", claimInfo{false, n.boot})
 	n.restart(t, one(scripted), quick)
 	stop := n.start(t)
 	eventually(t, "the others go on", func() bool {
@@ -474,7 +474,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 func TestAClaimThatWaitsForItsTurnIsFenced(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
-	c := n.takeInHand("r", n.hand())
+	c := n.takeInHand("r", n.claimInfo())
 	plan := n.plan(c)
 	n.takeOver(t)
 	before := dump(t, n.store, false)
@@ -484,9 +484,9 @@ func TestAClaimThatWaitsForItsTurnIsFenced(t *testing.T) {
 			return err
 		},
 		"failure": func(ctx context.Context, tx *sqlite.Tx) error {
-			return failStep(ctx, tx, c, verdict{status: "waiting"})
+			return failStep(ctx, tx, c, failure{status: "waiting"})
 		},
-		"give back": func(ctx context.Context, tx *sqlite.Tx) error { return giveBack(ctx, tx, c) },
+		"give back": func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) },
 	} {
 		if err := n.store.Write(t.Context(), unit); !errors.Is(err, errFenced) {
 			t.Errorf("%s: %v", name, err)
@@ -500,7 +500,7 @@ func TestAClaimThatWaitsForItsTurnIsFenced(t *testing.T) {
 // takeOver is what the next process does first, while this one lives on.
 func (n *node) takeOver(t *testing.T) {
 	t.Helper()
-	if err := New(n.store, "n1", n.agents, quick).recover(t.Context()); err != nil {
+	if err := New(n.store, "n1", n.agents, quick).recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -576,12 +576,12 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 		o     Options
 		unit  func(n *node) error
 	}{
-		"recovery":             {false, quick, func(n *node) error { return n.recover(context.Background()) }},
-		"recovery that counts": {true, quick, func(n *node) error { return n.recover(context.Background()) }},
-		"recovery that pauses": {true, Options{MaxAttempts: 1}, func(n *node) error { return n.recover(context.Background()) }},
-		"recovery that buries": {true, Options{MaxAttempts: 1, DeadLetter: true}, func(n *node) error { return n.recover(context.Background()) }},
+		"recovery":             {false, quick, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery that counts": {true, quick, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery that pauses": {true, Options{MaxAttempts: 1}, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery that buries": {true, Options{MaxAttempts: 1, DeadLetter: true}, func(n *node) error { return n.recoverClaims(context.Background()) }},
 		"end of the turns": {false, Options{Alone: 1}, func(n *node) error {
-			_, err := n.takeTurn(context.Background(), context.Background(), nil)
+			_, err := n.scheduleIsolated(context.Background(), context.Background(), nil)
 			return err
 		}},
 	} {
@@ -589,13 +589,13 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 			n := newNode(t, one(scripted), act.o)
 			n.send("a", "r0", "1", "{}")
 			n.send("a", "r1", "1", "{}")
-			n.takeInHand("r0", hand{act.alone, n.boot})
+			n.takeInHand("r0", claimInfo{act.alone, n.boot})
 			if !act.alone {
-				n.takeInHand("r1", hand{false, n.boot})
+				n.takeInHand("r1", claimInfo{false, n.boot})
 			}
 			if strings.HasPrefix(name, "end") {
 				n.takeOver(t)
-				n.turns = turns{on: true, began: time.Now().Add(-time.Second)}
+				n.isolation = isolation{active: true, started: time.Now().Add(-time.Second)}
 			}
 			before := dump(t, n.store, false)
 			k := 1
@@ -665,12 +665,12 @@ func childNode(path string) {
 		return i
 	}
 	together, at := number("TOGETHER"), number("AT")
-	var inHand, statements atomic.Int64
+	var inFlight, statements atomic.Int64
 	all := make(chan struct{})
 	n := &node{t: failNow{}}
 	decide := agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if together > 0 {
-			if inHand.Add(1) == together {
+			if inFlight.Add(1) == together {
 				close(all)
 			}
 			<-all
@@ -746,9 +746,9 @@ func TestPoisonInputAmong64(t *testing.T) {
 		deaths                    int    // with all in hand, each attempt, and that one
 	}{
 		"paused":                             {"", "paused, 5", "", "", 6},
-		"dead letter":                        {"1", "idle, 0", "dead: " + errEnded.Error(), "", 6},
+		"dead letter":                        {"1", "idle, 0", "dead: " + errCrashed.Error(), "", 6},
 		"killed again between the turns":     {"", "paused, 5", "", "r20", 7},
-		"killed again by the last one":       {"1", "idle, 0", "dead: " + errEnded.Error(), "r63", 7},
+		"killed again by the last one":       {"1", "idle, 0", "dead: " + errCrashed.Error(), "r63", 7},
 		"killed again by the very first one": {"", "paused, 5", "", "r0", 7},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -774,7 +774,7 @@ func TestPoisonInputAmong64(t *testing.T) {
 			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE run_name = 'poison'"); got != c.input {
 				t.Errorf("its input is %q", got)
 			}
-			if got := n.show("poison").LastError; got != errEnded.Error() {
+			if got := n.show("poison").LastError; got != errCrashed.Error() {
 				t.Errorf("its last error is %q", got)
 			}
 			if n.child(t) {
@@ -818,7 +818,7 @@ func TestKillBetweenAnyTwoStatementsOfTheTurns(t *testing.T) {
 	template := newNode(t, one(scripted), quick)
 	for _, run := range []string{"r0", "r1", "r2"} {
 		template.send("a", run, "1", "{}")
-		template.takeInHand(run, hand{false, template.boot})
+		template.takeInHand(run, claimInfo{false, template.boot})
 	}
 	if err := template.store.Close(); err != nil { // which folds the WAL into the file
 		t.Fatal(err)
@@ -874,9 +874,9 @@ func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
 	} {
 		for _, attempt := range []int64{1, 5, 1e6} {
 			begin := n.store.SteadyUS()
-			v := n.judge(&claim{attempt: attempt}, fmt.Errorf("wrapped: %w", &agent.Error{Code: agent.Busy, RetryAfter: after}))
+			v := n.classify(&claim{attempt: attempt}, fmt.Errorf("wrapped: %w", &agent.Error{Code: agent.Busy, RetryAfter: after}))
 			end := n.store.SteadyUS()
-			if v.status != "waiting" || v.countsAsOf != attempt-1 || v.wakeUS < begin+want.Microseconds() || v.wakeUS > end+want.Microseconds() {
+			if v.status != "waiting" || v.attempts != attempt-1 || v.wakeUS < begin+want.Microseconds() || v.wakeUS > end+want.Microseconds() {
 				t.Errorf("retry after %s at attempt %d: %+v, want %s from %d", after, attempt, v, want, begin)
 			}
 		}

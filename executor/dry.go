@@ -33,15 +33,15 @@ func DryStep(ctx context.Context, a agent.Agent, name string, topics record.Topi
 	answer, err := a.Step(ctx, agent.Step{Tenant: c.tenant, Run: c.name, Branch: c.branch, Agent: name, Number: 1, Attempt: 1, Now: now, Deadline: now.Add(limit),
 		State: json.RawMessage("null"), Input: &agent.Input{ID: ulid.Make().String(), Type: "message", Data: json.RawMessage("null"), At: now, Source: "cli"}})
 	out := &Dry{Took: time.Since(now), Events: len(answer.Events), Commands: len(answer.Commands), Messages: len(answer.Messages)}
-	if said, ok := errors.AsType[*agent.Error](err); ok {
-		out.Said = cmp.Or(said.Message, string(said.Code))
+	if agentErr, ok := errors.AsType[*agent.Error](err); ok {
+		out.Said = cmp.Or(agentErr.Message, string(agentErr.Code))
 		return out, nil
 	}
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	if err == nil {
-		l := limits{node: "doctor", topics: topics, maxRecord: maxBytes, hosted: func(string) bool { return true }}
+		l := planner{node: "doctor", topics: topics, maxRecord: maxBytes, hosted: func(string) bool { return true }}
 		_, err = l.plan(c, answer, now.UnixMicro(), now.UnixMicro())
 	}
 	return out, err

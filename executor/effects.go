@@ -19,10 +19,10 @@ const (
 	maxBytes   = 8 << 20 // records of one step together
 )
 
-// effects is what a step asked for, checked and turned into what its transaction writes.
-type effects struct {
-	state    []byte // nil: unchanged
-	stored   stored // by Executor.encode
+// stepPlan is what a step asked for, checked and turned into what its transaction writes.
+type stepPlan struct {
+	state    []byte  // nil: unchanged
+	encoded  encoded // by Executor.encode
 	records  []record.Record
 	local    []arrival // commands: for runs here, or, routed, for elsewhere
 	occurred int64
@@ -30,8 +30,8 @@ type effects struct {
 	next     agent.Next
 }
 
-// limits are the bounds and routes that effects are checked against.
-type limits struct {
+// planner are the bounds and routes that effects are checked against.
+type planner struct {
 	node      string
 	routes    map[string]Route
 	topics    record.Topics
@@ -41,8 +41,8 @@ type limits struct {
 
 // plan checks everything a step asked for, before its transaction, and names the field that is wrong. occurred is when
 // the agent answered, in microseconds; steady is the same in steady time.
-func (l limits) plan(c *claim, e agent.Effects, occurred, steady int64) (*effects, error) {
-	p := &effects{state: bytes.Clone(e.State), next: e.Next, cancel: e.Cancel, occurred: occurred}
+func (l planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepPlan, error) {
+	p := &stepPlan{state: bytes.Clone(e.State), next: e.Next, cancel: e.Cancel, occurred: occurred}
 	switch p.next {
 	case "":
 		p.next = agent.Wait
@@ -77,7 +77,7 @@ func (l limits) plan(c *claim, e agent.Effects, occurred, steady int64) (*effect
 	}
 	for i, m := range e.Messages {
 		r := stamp
-		r.Kind, r.Topic, r.Retain, r.Data, r.Expires = record.Message, m.Topic, m.Retain, m.Payload, after(steady, m.ExpiresIn)
+		r.Kind, r.Topic, r.Retain, r.Data, r.Expires = record.Message, m.Topic, m.Retain, m.Payload, expiryTime(steady, m.ExpiresIn)
 		if err := l.topics.CheckTopic(m.Topic); err != nil {
 			return nil, fmt.Errorf("messages[%d].topic: %w", i, err)
 		}
@@ -111,7 +111,7 @@ func (l limits) plan(c *claim, e agent.Effects, occurred, steady int64) (*effect
 	return p, nil
 }
 
-func (l limits) event(r *record.Record) error {
+func (l planner) event(r *record.Record) error {
 	if err := checkType(r.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
@@ -132,7 +132,7 @@ func (l limits) event(r *record.Record) error {
 
 // command sends a command on the one of two ways: into an inbox of this node, within the step's own transaction, or as a
 // record to another node.
-func (l limits) command(c *claim, p *effects, stamp record.Record, i int, cmd agent.Command, steady int64) error {
+func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd agent.Command, steady int64) error {
 	name, node, remote := strings.Cut(cmd.Agent, "@")
 	if cmd.Agent == "" {
 		name = c.agent
@@ -190,15 +190,15 @@ func (l limits) command(c *claim, p *effects, stamp record.Record, i int, cmd ag
 	case !routed || route.Node == l.node:
 		return fmt.Errorf("agent: %s is not hosted here, and has no route and no node", name)
 	}
-	a := arrival{tenant: c.tenant, run: run, agent: name, node: node, id: id, explicit: cmd.ID != "", typ: cmd.Type,
+	a := arrival{tenant: c.tenant, run: run, agent: name, node: node, id: id, explicitID: cmd.ID != "", typ: cmd.Type,
 		source: "/" + l.node + "/" + c.tenant + "/" + c.name + "/" + c.branch, data: orNull(cmd.Data), in: cmd.In, atUS: atUS,
-		expires: after(steady, cmd.ExpiresIn), correlation: stamp.Correlation, causation: stamp.Causation,
+		expires: expiryTime(steady, cmd.ExpiresIn), correlation: stamp.Correlation, causation: stamp.Causation,
 		trace: stamp.Trace, createdBranch: c.head.Branch, createdStep: c.step, commandID: cmd.ID, routed: away || !l.hosted(name)}
 	if timer {
 		a.source = "timer"
 	}
 	if away && !timer {
-		p.records = append(p.records, command(a, node, stamp.Occurred))
+		p.records = append(p.records, commandRecord(a, node, stamp.Occurred))
 	} else {
 		p.local = append(p.local, a)
 	}
@@ -231,7 +231,7 @@ func checkExpiry(now int64, in time.Duration) error {
 	return nil
 }
 
-func after(now int64, d time.Duration) int64 {
+func expiryTime(now int64, d time.Duration) int64 {
 	if d <= 0 {
 		return 0
 	}
@@ -245,8 +245,8 @@ func orNull(b json.RawMessage) []byte {
 	return b
 }
 
-// appendReason writes {"reason": …}; the text may hold what an agent printed.
-func appendReason(reason string) []byte {
+// reasonData writes {"reason": …}; the text may hold what an agent printed.
+func reasonData(reason string) []byte {
 	b, err := json.Marshal(struct {
 		Reason string `json:"reason"`
 	}{strings.ToValidUTF8(cut(reason, 1024), "\uFFFD")})

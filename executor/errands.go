@@ -46,9 +46,9 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 	return nil
 }
 
-// runErrands routes unassigned inputs, expires input IDs and applies retention until ctx ends. Each task works in short
+// runMaintenance routes unassigned inputs, expires input IDs and applies retention until ctx ends. Each task works in short
 // transactions, so none delays a step for long. Retention runs only when the other two have no backlog.
-func (e *Executor) runErrands(ctx context.Context) {
+func (e *Executor) runMaintenance(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	e.idsExpired = time.Now()
@@ -57,7 +57,7 @@ func (e *Executor) runErrands(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-		case <-e.errand:
+		case <-e.wakeMaintenance:
 		}
 		timer.Reset(e.maintain(ctx))
 	}
@@ -65,12 +65,12 @@ func (e *Executor) runErrands(ctx context.Context) {
 
 // maintain runs one round of maintenance and returns the delay until the next.
 func (e *Executor) maintain(ctx context.Context) time.Duration {
-	if e.runTask(ctx, "inputs could not be passed on; they wait", e.router.passOn) ||
+	if e.runTask(ctx, "inputs could not be passed on; they wait", e.router.routeBatch) ||
 		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
 		return 0
 	}
 	start := time.Now()
-	if e.runTask(ctx, "retention failed; will retry", e.cleaner.retain) {
+	if e.runTask(ctx, "retention failed; will retry", e.cleaner.runBatch) {
 		return min(e.o.Poll, time.Since(start)) // retention gets at most half of the time
 	}
 	return e.o.Poll
@@ -81,7 +81,7 @@ func (e *Executor) expireIDs(ctx context.Context) (more bool, err error) {
 	if time.Since(e.idsExpired) < time.Minute {
 		return false, nil
 	}
-	if more, err = purgeSeen(ctx, e.store, e.o.DedupWindow); !more {
+	if more, err = expireIDs(ctx, e.store, e.o.DedupWindow); !more {
 		e.idsExpired = time.Now()
 	}
 	return more, err

@@ -52,11 +52,11 @@ type Options struct {
 
 // worker is a run in hand.
 type worker struct {
-	branch atomic.Int64 // that its steps belong to, always one; 0: no claim yet
-	claim  atomic.Int64 // that the agent is asked under; 0: it is not asked now
-	turn   bool         // it has one step, alone
-	cancel context.CancelCauseFunc
-	pool   *pool
+	branch   atomic.Int64 // that its steps belong to, always one; 0: no claim yet
+	claim    atomic.Int64 // that the agent is asked under; 0: it is not asked now
+	isolated bool         // it has one step, alone
+	cancel   context.CancelCauseFunc
+	pool     *pool
 }
 
 // New returns an executor for node's store that hosts agents by name.
@@ -81,7 +81,7 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	log := o.Logger.With("component", "executor")
 	e := &Executor{
 		store: store, node: node, boot: store.Boot(), agents: agents, o: o, log: log, m: newMetrics(o.Metrics, agents),
-		bell: make(chan struct{}, 1), errand: make(chan struct{}, 1),
+		wakeScheduler: make(chan struct{}, 1), wakeMaintenance: make(chan struct{}, 1),
 		router: NewRouter(store, o.Notify), cleaner: NewCleaner(store, o.retentionPolicy(), log),
 		pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{},
 	}
@@ -94,11 +94,11 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 // Wake has the executor look now, instead of at its next poll, for ready runs and for inputs to pass on. It may be called
 // from anywhere.
 func (e *Executor) Wake() {
-	ring(e.bell)
-	ring(e.errand)
+	signal(e.wakeScheduler)
+	signal(e.wakeMaintenance)
 }
 
-func ring(bell chan struct{}) {
+func signal(bell chan struct{}) {
 	select {
 	case bell <- struct{}{}:
 	default:
@@ -111,7 +111,7 @@ const stuckAfter = 10 * time.Second
 // Health fails when Run has not looked for runs for ten seconds: it did not start, the database cannot be read, or
 // scheduling hangs. Agents that fail or hang are no matter of it.
 func (e *Executor) Health() error {
-	at := e.looked.Load()
+	at := e.lastScan.Load()
 	if at == nil {
 		return errors.New("no run was looked for yet")
 	}
@@ -129,7 +129,7 @@ var errRewound = errors.New("the run was rewound, or its input withdrawn")
 // Run executes steps until ctx ends, then lets those in hand finish for the grace period, gives the rest back, and
 // returns nil. A fault of an agent never ends it; an error is the store's.
 func (e *Executor) Run(ctx context.Context) error {
-	if err := e.recover(ctx); err != nil {
+	if err := e.recoverClaims(ctx); err != nil {
 		return fmt.Errorf("start executor: %w", err)
 	}
 	if err := e.watchClocks(ctx); err != nil {
@@ -140,10 +140,10 @@ func (e *Executor) Run(ctx context.Context) error {
 	defer cancel(errStopped)
 	var wg sync.WaitGroup
 	defer func() {
-		e.ending.Store(true)
+		e.stopping.Store(true)
 		t := time.AfterFunc(e.o.Grace, func() { cancel(errStopped) })
 		defer t.Stop()
-		e.disclaim(context.WithoutCancel(ctx))
+		e.markCleanShutdown(context.WithoutCancel(ctx))
 		wg.Wait()
 	}()
 	box := outbox.New(e.store, e.node)
@@ -154,14 +154,14 @@ func (e *Executor) Run(ctx context.Context) error {
 	defer func() { watch.Close() }()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	wg.Go(func() { e.runErrands(ctx) })
+	wg.Go(func() { e.runMaintenance(ctx) })
 	fence := false
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
-		case <-e.bell:
+		case <-e.wakeScheduler:
 		}
 		rewound, err := watch.Rewound(ctx)
 		if err != nil && ctx.Err() == nil { // its connection may be broken
@@ -172,19 +172,19 @@ func (e *Executor) Run(ctx context.Context) error {
 		}
 		if fence = fence || rewound; fence {
 			var ferr error
-			fence, ferr = e.fence(ctx)
+			fence, ferr = e.cancelFenced(ctx)
 			err = errors.Join(err, ferr)
 		}
 		err = errors.Join(err, e.watchClocks(ctx))
-		e.watchIntake(ctx)
-		pause, serr := e.schedule(ctx, steps, &wg)
+		e.watchLimits(ctx)
+		delay, serr := e.schedule(ctx, steps, &wg)
 		if err = errors.Join(err, serr); err == nil {
 			now := time.Now()
-			e.looked.Store(&now)
+			e.lastScan.Store(&now)
 		} else if ctx.Err() == nil && e.throttle.Allow("scan") {
 			e.log.Error("database cannot be read; runs wait", "err", err)
 		}
-		timer.Reset(pause)
+		timer.Reset(delay)
 	}
 }
 
@@ -194,7 +194,7 @@ func (e *Executor) hosted(name string) bool { return e.agents[name] != nil }
 func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 	var c *claim
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		c, err = claimStep(ctx, tx, run, e.hosted, e.hand())
+		c, err = claimStep(ctx, tx, run, e.hosted, e.claimInfo())
 		return err
 	})
 	if err == nil && c != nil && c.state == nil {
@@ -218,11 +218,11 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 			return
 		}
 	}
-	e.release(ctx, run)
+	e.releaseRun(ctx, run)
 }
 
-// release returns a run to the queue whose claim has no worker any more, trying until the store takes it.
-func (e *Executor) release(ctx context.Context, run int64) {
+// releaseRun returns a run to the queue whose claim has no worker any more, trying until the store takes it.
+func (e *Executor) releaseRun(ctx context.Context, run int64) {
 	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	for failures := 0; ; failures++ {
 		err := e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
@@ -239,23 +239,23 @@ func (e *Executor) release(ctx context.Context, run int64) {
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
 	// The commit is not cancelled with the step: it is short, and its outcome counts.
 	commit := context.WithoutCancel(ctx)
-	w.claim.Store(c.no)
+	w.claim.Store(c.token)
 	var begin time.Time
 	var answer agent.Effects
 	var aerr error
-	w.pool.inSlot(ctx, func(waited bool) {
-		if !waited || !e.ending.Load() && !e.full.Load() {
+	w.pool.withSlot(ctx, func(waited bool) {
+		if !waited || !e.stopping.Load() && !e.diskLow.Load() {
 			begin = time.Now()
-			answer, aerr = e.ask(ctx, c, begin)
+			answer, aerr = e.invoke(ctx, c, begin)
 		}
 	})
 	w.claim.Store(0)
 	if begin.IsZero() { // the agent was not asked: this is no attempt
-		return nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return giveBack(ctx, tx, c) })
+		return nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 	}
-	var plan *effects
+	var plan *stepPlan
 	if aerr == nil {
-		l := limits{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
+		l := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
 		if plan, aerr = l.plan(c, answer, e.store.NowUS(), e.store.SteadyUS()); aerr != nil {
 			aerr = fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, aerr)
 		}
@@ -265,12 +265,12 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 	outcome := "ok"
 	switch {
 	case aerr == nil:
-		if plan.stored, err = e.encode(commit, c, plan.state); err != nil {
+		if plan.encoded, err = e.encode(commit, c, plan.state); err != nil {
 			e.stepLog(c).Warn("state is stored on its own: its base cannot be read", "err", err)
 		}
 		err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
-			c.hand = e.hand()
-			next, err = commitStep(tctx, tx, c, plan, w.turn || w.pool.hungry.Load() || e.ending.Load() || e.full.Load() || ctx.Err() != nil, e.o.MaxContinue)
+			c.claimInfo = e.claimInfo()
+			next, err = commitStep(tctx, tx, c, plan, w.isolated || w.pool.saturated.Load() || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil, e.o.MaxContinue)
 			return err
 		})
 		if err == nil && len(plan.records)+len(plan.local) > 0 { // a command may start a run, and that is a record
@@ -281,11 +281,11 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 		}
 	case errors.Is(context.Cause(ctx), errStopped):
 		outcome = "stopped"
-		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return giveBack(ctx, tx, c) })
+		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 	case errors.Is(context.Cause(ctx), errRewound):
 		err = errFenced
 	default:
-		v := e.judge(c, aerr)
+		v := e.classify(c, aerr)
 		outcome = v.status
 		e.stepLog(c).Warn("step failed", "err", aerr, "then", v.status)
 		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, v) })
@@ -307,8 +307,8 @@ func (e *Executor) stepLog(c *claim) *slog.Logger {
 	return e.log.With("tenant", c.tenant, "run", c.name, "agent", c.agent, "step", c.step, "attempt", c.attempt)
 }
 
-// ask calls the agent. A panic is a failed attempt.
-func (e *Executor) ask(ctx context.Context, c *claim, now time.Time) (_ agent.Effects, err error) {
+// invoke calls the agent. A panic is a failed attempt.
+func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent.Effects, err error) {
 	deadline := now.Add(e.o.StepDeadline)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -338,24 +338,24 @@ const (
 	busyMax = 24 * time.Hour
 )
 
-// judge turns an agent's error into what happens to its input.
-func (e *Executor) judge(c *claim, aerr error) verdict {
-	v := verdict{reason: cut(aerr.Error(), 4096), public: fmt.Sprintf("%d failed attempts", c.attempt), status: "waiting", countsAsOf: c.attempt}
+// classify turns an agent's error into what happens to its input.
+func (e *Executor) classify(c *claim, aerr error) failure {
+	v := failure{reason: cut(aerr.Error(), 4096), public: fmt.Sprintf("%d failed attempts", c.attempt), status: "waiting", attempts: c.attempt}
 	now := e.store.SteadyUS()
-	var said *agent.Error
-	if errors.As(aerr, &said) {
-		v.public = cut(said.Error(), 1024)
+	var agentErr *agent.Error
+	if errors.As(aerr, &agentErr) {
+		v.public = cut(agentErr.Error(), 1024)
 	}
 	switch {
-	case said != nil && said.Code == agent.Busy:
-		pause := said.RetryAfter
-		if pause <= 0 {
-			pause = e.o.BackoffMin
+	case agentErr != nil && agentErr.Code == agent.Busy:
+		delay := agentErr.RetryAfter
+		if delay <= 0 {
+			delay = e.o.BackoffMin
 		}
 		// Bounded at both ends: it never counts, so it might ask all the time, and for a time that never comes.
-		pause = min(max(pause, min(busyMin, e.o.BackoffMin)), busyMax)
-		v.wakeUS, v.countsAsOf = now+pause.Microseconds(), c.attempt-1
-	case said != nil && said.Code == agent.Terminal:
+		delay = min(max(delay, min(busyMin, e.o.BackoffMin)), busyMax)
+		v.wakeUS, v.attempts = now+delay.Microseconds(), c.attempt-1
+	case agentErr != nil && agentErr.Code == agent.Terminal:
 		v.status = "dead"
 	case c.attempt < int64(e.o.MaxAttempts):
 		v.wakeUS = now + retryDelay(e.o.BackoffMin, e.o.BackoffMax, c.attempt).Microseconds()
@@ -388,16 +388,16 @@ type Executor struct {
 	throttle retry.Throttle
 	m        *metrics
 
-	bell   chan struct{}
-	errand chan struct{}
-	ending atomic.Bool               // workers release their run after the current step
-	full   atomic.Bool               // likewise
-	looked atomic.Pointer[time.Time] // last successful scan for ready runs; nil: none yet
+	wakeScheduler   chan struct{}
+	wakeMaintenance chan struct{}
+	stopping        atomic.Bool               // workers release their run after the current step
+	diskLow         atomic.Bool               // likewise
+	lastScan        atomic.Pointer[time.Time] // last successful scan for ready runs; nil: none yet
 
 	// Used only by the scheduler loop in Run.
-	turn          int // rotates, so that no agent is always scheduled first
-	clocks        clocks
-	turns         turns
+	firstAgent    int // rotates, so that no agent is always scheduled first
+	clock         clockWatch
+	isolation     isolation
 	limitsChecked time.Time
 
 	// Used only by the maintenance loop.

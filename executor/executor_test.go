@@ -21,15 +21,15 @@ import (
 func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 	const runs, inputs = 100, 8
 	var mu sync.Mutex
-	inHand := map[string]bool{}
+	inFlight := map[string]bool{}
 	var now, most atomic.Int64
 	together := make(chan struct{})
 	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		mu.Lock()
-		if inHand[s.Run] {
+		if inFlight[s.Run] {
 			t.Errorf("two steps of run %s at once", s.Run)
 		}
-		inHand[s.Run] = true
+		inFlight[s.Run] = true
 		if k := now.Add(1); k > most.Load() {
 			most.Store(k)
 			if k == 64 {
@@ -46,7 +46,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 		}
 		now.Add(-1)
 		mu.Lock()
-		inHand[s.Run] = false
+		inFlight[s.Run] = false
 		mu.Unlock()
 		state := strings.Trim(string(s.State), `"`)
 		if state == "null" {
@@ -353,7 +353,7 @@ func shutdownEndsSteps(t *testing.T) {
 	receive(t, "a step", entered)
 	receive(t, "a step", entered)
 	cancel()
-	eventually(t, "Run notices", n.ending.Load)
+	eventually(t, "Run notices", n.stopping.Load)
 	close(leave)
 	if err := receive(t, "end of Run", done); err != nil {
 		t.Errorf("Run: %v", err)
@@ -394,11 +394,11 @@ func TestNextProcessTakesStepsThatWereInHand(t *testing.T) {
 		t.Errorf("late step: %v, want errFenced", err)
 	}
 	for name, unit := range map[string]sqlite.Unit{
-		"failure": func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, verdict{status: "paused"}) },
+		"failure": func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, failure{status: "paused"}) },
 		"retry": func(ctx context.Context, tx *sqlite.Tx) error {
-			return failStep(ctx, tx, c, verdict{status: "waiting", wakeUS: 1})
+			return failStep(ctx, tx, c, failure{status: "waiting", wakeUS: 1})
 		},
-		"give back": func(ctx context.Context, tx *sqlite.Tx) error { return giveBack(ctx, tx, c) },
+		"give back": func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) },
 	} {
 		if err := n.store.Write(t.Context(), unit); !errors.Is(err, errFenced) {
 			t.Errorf("late %s: %v, want errFenced", name, err)

@@ -105,7 +105,7 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 		}
 		n.newPass()
 		for more := true; more && err == nil; {
-			more, err = n.cleaner.retain(t.Context())
+			more, err = n.cleaner.runBatch(t.Context())
 		}
 		n.before = nil
 		if k > 0 && !errors.Is(err, killed) {
@@ -138,7 +138,7 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 // States are stored upon those of earlier steps, in chains. What a step that stays needs stays, and nothing else.
 func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
-	n.ending.Store(true)
+	n.stopping.Store(true)
 	const runs, last = 12, 40
 	random := rand.New(rand.NewPCG(1, 2))
 	for r := range runs {
@@ -190,14 +190,14 @@ func TestRewindBesideRetention(t *testing.T) {
 	n.rewind("r", 5)
 	n.steps("r", 11, 20)
 	n.shipped(1000, nil)
-	s := &shortening{run: 1, live: 2, limit: 12}
-	if err := s.plan(t.Context(), n.store, 1000); err != nil || len(s.cut) == 0 {
+	s := &prunePlan{run: 1, live: 2, limit: 12}
+	if err := s.plan(t.Context(), n.store, 1000); err != nil || len(s.truncate) == 0 {
 		t.Fatalf("%+v, %v", s, err)
 	}
 	n.rewind("r", 3)
 	n.settle()
 	before := dump(t, n.store, false)
-	n.write(s.do)
+	n.write(s.apply)
 	mustEqual(t, "after a rewind", dump(t, n.store, false), before)
 }
 

@@ -23,38 +23,38 @@ type Route struct {
 // maxHops bounds how often an input is handed over: nodes whose routes form a circle would pass it on for ever.
 const maxHops = 8
 
-// place is where an input belongs.
-type place struct {
+// destination is where an input belongs.
+type destination struct {
 	node       string // the other node; "": here
 	bestEffort bool
 	limit      int // bytes of data that may go there
 }
 
-func (p place) here() bool { return p.node == "" }
+func (p destination) local() bool { return p.node == "" }
 
-// placeOf decides where an input belongs. It leaves for another node only if it was addressed to that node, or a route
+// resolve decides where an input belongs. It leaves for another node only if it was addressed to that node, or a route
 // names it, the agent is not hosted here, and the agent's run has no step here. Everything else belongs here, and waits for its
 // agent if that is away; also what comes behind inputs that still wait at its run: they leave together, by detach.
 // ErrNotFound: the agent was never hosted here and has no route.
-func placeOf(ctx context.Context, tx *sqlite.Tx, a arrival) (place, error) {
-	to, err := routeOf(ctx, tx, a)
-	if err != nil || to.here() || a.node == to.node {
+func resolve(ctx context.Context, tx *sqlite.Tx, a arrival) (destination, error) {
+	to, err := resolveRoute(ctx, tx, a)
+	if err != nil || to.local() || a.node == to.node {
 		return to, err
 	}
 	var behind bool
 	err = tx.Get(ctx, `SELECT EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id WHERE r.tenant = ? AND r.name = ? AND r.agent = ?
 		AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL)`, []any{a.tenant, a.run, a.agent}, &behind)
 	if err != nil {
-		return place{}, fmt.Errorf("look up run %s: %w", a.run, err)
+		return destination{}, fmt.Errorf("look up run %s: %w", a.run, err)
 	}
 	if behind {
-		return place{}, nil
+		return destination{}, nil
 	}
 	return to, nil
 }
 
-// routeOf is placeOf without a look at what waits.
-func routeOf(ctx context.Context, tx *sqlite.Tx, a arrival) (place, error) {
+// resolveRoute is placeOf without a look at what waits.
+func resolveRoute(ctx context.Context, tx *sqlite.Tx, a arrival) (destination, error) {
 	var own, node string
 	var limit int
 	var known, hosted, bestEffort, began bool
@@ -62,57 +62,57 @@ func routeOf(ctx context.Context, tx *sqlite.Tx, a arrival) (place, error) {
 		FROM meta m LEFT JOIN agent g ON g.name = ?1 LEFT JOIN route t ON t.agent = ?1 WHERE m.id = 1`, []any{a.agent},
 		&own, &limit, &known, &hosted, &node, &bestEffort)
 	if err != nil {
-		return place{}, fmt.Errorf("look up agent %s: %w", a.agent, err)
+		return destination{}, fmt.Errorf("look up agent %s: %w", a.agent, err)
 	}
 	switch {
 	case a.node != "" && a.node != own:
-		return place{node: a.node, limit: limit}, nil
+		return destination{node: a.node, limit: limit}, nil
 	case hosted:
-		return place{}, nil
+		return destination{}, nil
 	case node == "" || node == own:
 		if !known {
-			return place{}, fmt.Errorf("%w: agent %s was never hosted here and has no route", ErrNotFound, a.agent)
+			return destination{}, fmt.Errorf("%w: agent %s was never hosted here and has no route", ErrNotFound, a.agent)
 		}
-		return place{}, nil
+		return destination{}, nil
 	}
 	err = tx.Get(ctx, `SELECT EXISTS (SELECT 1 FROM run r JOIN branch b ON b.run = r.id WHERE r.tenant = ? AND r.name = ? AND r.agent = ? AND b.head_step > 0)`,
 		[]any{a.tenant, a.run, a.agent}, &began)
 	if err != nil {
-		return place{}, fmt.Errorf("look up run %s: %w", a.run, err)
+		return destination{}, fmt.Errorf("look up run %s: %w", a.run, err)
 	}
 	if began {
-		return place{}, nil
+		return destination{}, nil
 	}
-	return place{node, bestEffort, limit}, nil
+	return destination{node, bestEffort, limit}, nil
 }
 
-// command is the one form in which an input leaves this node, on every path.
-func command(a arrival, node string, occurred int64) record.Record {
-	return record.Record{Kind: record.Command, Type: a.typ, Data: a.data, Occurred: occurred, Correlation: a.root(), Causation: a.causation, Trace: a.trace,
+// commandRecord is the one form in which an input leaves this node, on every path.
+func commandRecord(a arrival, node string, occurred int64) record.Record {
+	return record.Record{Kind: record.Command, Type: a.typ, Data: a.data, Occurred: occurred, Correlation: a.correlationID(), Causation: a.causation, Trace: a.trace,
 		ToNode: node, ToAgent: a.agent, ToRun: a.run, InputID: a.id, Hops: a.hops + 1, Expires: a.expires}
 }
 
-// way is how a command leaves this node.
-type way interface {
+// transport is how a command leaves this node.
+type transport interface {
 	// Send has a command go. Of a durable way it only rings a bell: what is stored goes.
 	Send(ctx context.Context, r *record.Record) error
 }
 
-// durable is a way with an outbox behind it. What it stored goes when there is a broker, whatever comes between, and so
+// durableTransport is a way with an outbox behind it. What it stored goes when there is a broker, whatever comes between, and so
 // an input may be retired before it is sent. Without Store, sending comes first.
-type durable interface {
-	way
+type durableTransport interface {
+	transport
 	// Store puts the command into the outbox; created says which step of this node made it, if one did.
 	Store(ctx context.Context, tx *sqlite.Tx, tenant string, r record.Record, created outbox.Creator) error
 }
 
-// outboxWay is the way of every plain route, and of inputs that are addressed to a node.
-type outboxWay struct{ notify func() }
+// outboxTransport is the way of every plain route, and of inputs that are addressed to a node.
+type outboxTransport struct{ notify func() }
 
-func (w outboxWay) Send(context.Context, *record.Record) error { w.notify(); return nil }
+func (w outboxTransport) Send(context.Context, *record.Record) error { w.notify(); return nil }
 
 // Store appends to the branch of the reserved run ~node, of which each tenant has one.
-func (outboxWay) Store(ctx context.Context, tx *sqlite.Tx, tenant string, r record.Record, created outbox.Creator) error {
+func (outboxTransport) Store(ctx context.Context, tx *sqlite.Tx, tenant string, r record.Record, created outbox.Creator) error {
 	head, err := nodeHead(ctx, tx, tenant)
 	if err != nil {
 		return err
@@ -140,39 +140,39 @@ func nodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, e
 	return openBranch(ctx, tx, branchStart{run: run, tenant: tenant})
 }
 
-// passOn gives each due input without a run to where it belongs: to its run here, or, stored in the outbox and retired
+// routeBatch gives each due input without a run to where it belongs: to its run here, or, stored in the outbox and retired
 // in one transaction, to another node. But for steps and best-effort routes (Forwarder) it is the only way out of the
 // inbox: due timers, requeued and received inputs and those whose agent is gone (detach) all come here. more says that
 // there may be others.
-func (r *Router) passOn(ctx context.Context) (more bool, err error) {
-	rows, err := r.look.strays(ctx, r.store, "NOT "+bestEffortOnly, strayBatch)
+func (r *Router) routeBatch(ctx context.Context) (more bool, err error) {
+	rows, err := r.cursor.next(ctx, r.store, "NOT "+bestEffortOnly, routeBatchSize)
 	if err != nil || len(rows) == 0 {
 		return false, err
 	}
-	w := outboxWay{r.notify}
+	w := outboxTransport{r.notify}
 	err = handOver(ctx, r.store, w, rows)
 	if sqlite.IsConstraint(err) { // one that the database refuses must not hold up the others
 		err = nil
 		for i := 0; i < len(rows) && err == nil; i++ {
 			if err = handOver(ctx, r.store, w, rows[i:i+1]); sqlite.IsConstraint(err) {
 				reason := "cannot be passed on: " + err.Error()
-				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return bury(ctx, tx, rows[i], reason) })
+				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return markDead(ctx, tx, rows[i], reason) })
 			}
 		}
 	}
 	if err != nil {
-		r.look = look{} // they are still there
+		r.cursor = cursor{} // they are still there
 	}
-	return err == nil && len(rows) == strayBatch, err
+	return err == nil && len(rows) == routeBatchSize, err
 }
 
 // handOver passes inputs on by a way: store, retire, send by a durable one, the first two in one transaction, and send,
 // retire by any other. What belongs here, since its agent is back, is given to its run.
-func handOver(ctx context.Context, store *sqlite.Store, w way, rows []int64) error {
-	d, stored := w.(durable)
+func handOver(ctx context.Context, store *sqlite.Store, w transport, rows []int64) error {
+	d, stored := w.(durableTransport)
 	if !stored {
 		for _, row := range rows {
-			if err := sendThenRetire(ctx, store, w, row); err != nil {
+			if err := sendThenMark(ctx, store, w, row); err != nil {
 				return err
 			}
 		}
@@ -182,7 +182,7 @@ func handOver(ctx context.Context, store *sqlite.Store, w way, rows []int64) err
 	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		sent = sent[:0]
 		for _, row := range rows {
-			s, r, err := leaving(ctx, tx, row, false)
+			s, r, err := prepareHandOver(ctx, tx, row, false)
 			if err != nil {
 				return err
 			}
@@ -192,7 +192,7 @@ func handOver(ctx context.Context, store *sqlite.Store, w way, rows []int64) err
 			if err := d.Store(ctx, tx, s.tenant, *r, outbox.Creator{Branch: s.createdBranch, Step: s.createdStep}); err != nil {
 				return fmt.Errorf("store input %s for node %s: %w", s.id, r.ToNode, err)
 			}
-			if err := retire(ctx, tx, s, r.ToNode); err != nil {
+			if err := markHandedOver(ctx, tx, s, r.ToNode); err != nil {
 				return err
 			}
 			sent = append(sent, *r)
@@ -210,11 +210,11 @@ func handOver(ctx context.Context, store *sqlite.Store, w way, rows []int64) err
 	return nil
 }
 
-func sendThenRetire(ctx context.Context, store *sqlite.Store, w way, row int64) error {
-	var s *stray
+func sendThenMark(ctx context.Context, store *sqlite.Store, w transport, row int64) error {
+	var s *unassigned
 	var r *record.Record
 	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		s, r, err = leaving(ctx, tx, row, true)
+		s, r, err = prepareHandOver(ctx, tx, row, true)
 		return err
 	})
 	if err != nil || r == nil {
@@ -232,54 +232,54 @@ func sendThenRetire(ctx context.Context, store *sqlite.Store, w way, row int64) 
 		return errors.Join(err, werr)
 	}
 	return store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error { // also when its session ends now
-		if again, err := strayAt(ctx, tx, row); err != nil || again == nil {
+		if again, err := readUnassigned(ctx, tx, row); err != nil || again == nil {
 			return err // cancelled, or its agent came back: it may be handled twice, as best effort says
 		}
-		return retire(ctx, tx, s, r.ToNode)
+		return markHandedOver(ctx, tx, s, r.ToNode)
 	})
 }
 
-// leaving decides what becomes of a stray: the command that it leaves as, or nil when it does not leave by this way,
+// prepareHandOver decides what becomes of a stray: the command that it leaves as, or nil when it does not leave by this way,
 // with all that comes of it done: it was given to its run, is a dead letter, or waits for somebody to know its agent.
-func leaving(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort bool) (*stray, *record.Record, error) {
-	s, err := strayAt(ctx, tx, row)
+func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort bool) (*unassigned, *record.Record, error) {
+	s, err := readUnassigned(ctx, tx, row)
 	if err != nil || s == nil {
 		return nil, nil, err
 	}
-	to, err := placeOf(ctx, tx, s.arrival)
+	to, err := resolve(ctx, tx, s.arrival)
 	switch {
 	case errors.Is(err, ErrNotFound):
-		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ?, last_error = ? WHERE id = ?", tx.SteadyUS+strayPause.Microseconds(),
+		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ?, last_error = ? WHERE id = ?", tx.SteadyUS+unroutableDelay.Microseconds(),
 			"agent "+s.agent+" is not hosted here, and has no route", row)
 		return nil, nil, err
 	case err != nil:
 		return nil, nil, err
 	case s.expires != 0 && s.expires <= tx.SteadyUS:
-		return nil, nil, bury(ctx, tx, row, "expired before it was handed over")
-	case to.here():
-		return nil, nil, adopt(ctx, tx, s)
+		return nil, nil, markDead(ctx, tx, row, "expired before it was handed over")
+	case to.local():
+		return nil, nil, assignToRun(ctx, tx, s)
 	case to.bestEffort != bestEffort:
 		return nil, nil, nil // the other way's
 	case s.hops >= maxHops:
-		return nil, nil, bury(ctx, tx, row, fmt.Sprintf("was handed over %d times; the routes of the nodes go round in a circle", s.hops))
+		return nil, nil, markDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the routes of the nodes go round in a circle", s.hops))
 	case len(s.data) > to.limit:
-		return nil, nil, bury(ctx, tx, row, tooLarge(s.arrival, to).Error())
+		return nil, nil, markDead(ctx, tx, row, tooLarge(s.arrival, to).Error())
 	}
-	r := command(s.arrival, to.node, tx.NowUS)
+	r := commandRecord(s.arrival, to.node, tx.NowUS)
 	r.Key.Tenant = s.tenant
 	return s, &r, nil
 }
 
 // tooLarge says why an input cannot leave for another node.
-func tooLarge(a arrival, to place) error {
+func tooLarge(a arrival, to destination) error {
 	return fmt.Errorf("has %d bytes; at most %d (--max-record) go to another node", len(a.data), to.limit)
 }
 
-// adopt gives a stray to its run here.
-func adopt(ctx context.Context, tx *sqlite.Tx, s *stray) error {
+// assignToRun gives a stray to its run here.
+func assignToRun(ctx context.Context, tx *sqlite.Tx, s *unassigned) error {
 	run, err := openRun(ctx, tx, s.arrival)
 	if errors.Is(err, ErrConflict) {
-		return bury(ctx, tx, s.row, err.Error())
+		return markDead(ctx, tx, s.row, err.Error())
 	}
 	if err != nil {
 		return err
@@ -290,8 +290,8 @@ func adopt(ctx context.Context, tx *sqlite.Tx, s *stray) error {
 	return wake(ctx, tx, run, tx.SteadyUS)
 }
 
-// bury makes a dead letter of a pending input.
-func bury(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
+// markDead makes a dead letter of a pending input.
+func markDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
 	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ? WHERE id = ?", tx.NowUS, reason, row)
 	if err != nil {
 		return fmt.Errorf("set input of row %d aside: %w", row, err)
@@ -299,21 +299,21 @@ func bury(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
 	return nil
 }
 
-// retire ends the inbox row of an input that left for another node. Row and id are the ones that it was stored under.
-func retire(ctx context.Context, tx *sqlite.Tx, s *stray, node string) error {
+// markHandedOver ends the inbox row of an input that left for another node. Row and id are the ones that it was stored under.
+func markHandedOver(ctx context.Context, tx *sqlite.Tx, s *unassigned, node string) error {
 	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'handed-over', reason = ?, next_us = NULL, last_error = NULL WHERE id = ?",
-		tx.NowUS, toNode+node, s.row)
+		tx.NowUS, handOverPrefix+node, s.row)
 	if err != nil {
 		return fmt.Errorf("retire input %s: %w", s.id, err)
 	}
-	return remember(ctx, tx, s.arrival, s.row, handedOver)
+	return rememberID(ctx, tx, s.arrival, s.row, handedOver)
 }
 
-// detach takes what waits from a run that never had a step and whose agent is at another node now, so that it is passed
+// unassignInputs takes what waits from a run that never had a step and whose agent is at another node now, so that it is passed
 // on; false when the run stays.
-func detach(ctx context.Context, tx *sqlite.Tx, run int64, a arrival) (bool, error) {
-	to, err := routeOf(ctx, tx, a)
-	if errors.Is(err, ErrNotFound) || err == nil && to.here() {
+func unassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a arrival) (bool, error) {
+	to, err := resolveRoute(ctx, tx, a)
+	if errors.Is(err, ErrNotFound) || err == nil && to.local() {
 		return false, nil
 	}
 	if err != nil {
@@ -337,7 +337,7 @@ type Forwarder struct {
 	branch string // of these commands' keys: no record of the outbox has it
 	epoch  int64
 	lsn    int64
-	look   look
+	cursor cursor
 }
 
 // NewForwarder returns the forwarder of a node's store. It is for one caller at a time.
@@ -348,16 +348,16 @@ func NewForwarder(store *sqlite.Store, id sqlite.Node) *Forwarder {
 // Forward calls send for each due input of a best-effort route, and retires it once send returned nil; n says how many
 // were. An error of send ends the round: they stay, and are sent again.
 func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error) {
-	rows, err := f.look.strays(ctx, f.store, bestEffortOnly, strayBatch)
+	rows, err := f.cursor.next(ctx, f.store, bestEffortOnly, routeBatchSize)
 	if err != nil {
 		return 0, err
 	}
 	defer func() {
 		if err != nil {
-			f.look = look{} // they are still there
+			f.cursor = cursor{} // they are still there
 		}
 	}()
-	w := lent{f, func(ctx context.Context, r *record.Record) error {
+	w := directTransport{f, func(ctx context.Context, r *record.Record) error {
 		err := send(ctx, r)
 		if err == nil {
 			n++
@@ -371,13 +371,13 @@ func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, 
 	return n, err
 }
 
-// lent is the way of a best-effort route. It has no Store.
-type lent struct {
+// directTransport is the way of a best-effort route. It has no Store.
+type directTransport struct {
 	f    *Forwarder
 	send func(ctx context.Context, r *record.Record) error
 }
 
-func (w lent) Send(ctx context.Context, r *record.Record) error {
+func (w directTransport) Send(ctx context.Context, r *record.Record) error {
 	w.f.lsn++
 	r.Node, r.Epoch, r.Gen, r.LSN, r.Recorded = w.f.node, w.f.epoch, 1, w.f.lsn, r.Occurred
 	r.Key = record.BranchKey{Tenant: r.Key.Tenant, Run: record.NodeRun, Branch: w.f.branch}
@@ -388,7 +388,7 @@ func (w lent) Send(ctx context.Context, r *record.Record) error {
 type Router struct {
 	store  *sqlite.Store
 	notify func()
-	look   look
+	cursor cursor
 }
 
 // NewRouter returns a Router that calls notify after it has committed a command to the outbox.

@@ -222,7 +222,7 @@ func TestHandOverOrder(t *testing.T) {
 	}
 	t.Run("plain", func(t *testing.T) {
 		n, tp, rows := begin(t)
-		if err := handOver(t.Context(), n.store, outboxWay{func() { tp.list = append(tp.list, "send") }}, rows[:1]); err != nil {
+		if err := handOver(t.Context(), n.store, outboxTransport{func() { tp.list = append(tp.list, "send") }}, rows[:1]); err != nil {
 			t.Fatal(err)
 		}
 		n.want("order", tp.list, []string{"store", "retire", "send"})
@@ -237,7 +237,7 @@ func TestHandOverOrder(t *testing.T) {
 	})
 	t.Run("neither takes the other's", func(t *testing.T) {
 		n, tp, rows := begin(t)
-		if err := errors.Join(handOver(t.Context(), n.store, outboxWay{func() {}}, rows[1:]), handOver(t.Context(), n.store, sends{tp}, rows[:1])); err != nil {
+		if err := errors.Join(handOver(t.Context(), n.store, outboxTransport{func() {}}, rows[1:]), handOver(t.Context(), n.store, sends{tp}, rows[:1])); err != nil {
 			t.Fatal(err)
 		}
 		n.want("order", tp.list, nil)
@@ -254,10 +254,10 @@ func TestHandOverOrder(t *testing.T) {
 			t.Errorf("attempts, last error and next try are %s", got)
 		}
 	})
-	if _, ok := any(outboxWay{}).(durable); !ok {
+	if _, ok := any(outboxTransport{}).(durableTransport); !ok {
 		t.Error("the way of plain routes is not durable")
 	}
-	if _, ok := any(lent{}).(durable); ok {
+	if _, ok := any(directTransport{}).(durableTransport); ok {
 		t.Error("the way of best-effort routes says it is durable")
 	}
 }
@@ -292,11 +292,11 @@ func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 // A crowd that waits for a best-effort route does not keep others from going.
 func TestBestEffortInputsAreInNobodysWay(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
-	for i := range strayBatch + 1 {
+	for i := range routeBatchSize + 1 {
 		n.send("b", "r", fmt.Sprint("b", i), "{}")
 	}
 	n.send("c", "r", "y", "{}")
-	if _, err := n.router.passOn(t.Context()); err != nil {
+	if _, err := n.router.routeBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1"})
@@ -335,7 +335,7 @@ func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
 			}
 			return nil
 		}
-		_, err := n.router.passOn(t.Context())
+		_, err := n.router.routeBatch(t.Context())
 		n.before = nil
 		if err == nil {
 			if k < 8 {
@@ -452,7 +452,7 @@ func TestSentIsRetiredWhenTheSessionEnds(t *testing.T) {
 // What belongs to nobody any more waits, and does not keep others from going.
 func TestStraysOfNobodyWait(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2", "c=n2"))
-	for i := range strayBatch + 1 {
+	for i := range routeBatchSize + 1 {
 		n.send("b", "r", fmt.Sprint("b", i), "{}")
 	}
 	n.send("c", "r", "c", "{}")
@@ -461,7 +461,7 @@ func TestStraysOfNobodyWait(t *testing.T) {
 	n.want("commands", n.commands(), []string{"~node 1: c@n2 r c {} hops 1"})
 	n.restart(t, map[string]agent.Agent{}, routed("b=n2"))
 	n.settle()
-	if got := len(n.commands()); got != strayBatch+2 {
+	if got := len(n.commands()); got != routeBatchSize+2 {
 		t.Errorf("%d commands after the route is back", got)
 	}
 }
@@ -551,7 +551,7 @@ func TestLookDuringAHandOverFindsTheInput(t *testing.T) {
 	looks := 0
 	look := func(string) error {
 		looks++
-		rows, err := new(look).strays(t.Context(), n.store, "true", 10)
+		rows, err := new(cursor).next(t.Context(), n.store, "true", 10)
 		if found := len(rows) + len(n.commands()); err != nil || found != 1 {
 			t.Errorf("look %d: the input is in %d places, %v", looks, found, err)
 		}
@@ -559,7 +559,7 @@ func TestLookDuringAHandOverFindsTheInput(t *testing.T) {
 	}
 	n.before = look
 	n.router = NewRouter(n.store, func() { _ = look("") })
-	if _, err := n.router.passOn(t.Context()); err != nil {
+	if _, err := n.router.routeBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	n.before = nil
@@ -591,10 +591,10 @@ func TestBestEffortMayBeTwiceAndIsNeverLost(t *testing.T) {
 func (n *node) restartBeside(t *testing.T, agents map[string]agent.Agent) {
 	t.Helper()
 	n.Executor = New(n.store, "n1", agents, quick)
-	if err := n.recover(t.Context()); err != nil {
+	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.router.passOn(t.Context()); err != nil {
+	if _, err := n.router.routeBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -714,7 +714,7 @@ func (n *node) claimRun(t *testing.T, run string) (c *claim) {
 		if err != nil {
 			return err
 		}
-		c, err = claimStep(ctx, tx, id, n.hosted, n.hand())
+		c, err = claimStep(ctx, tx, id, n.hosted, n.claimInfo())
 		return err
 	})
 	if c == nil {
@@ -728,14 +728,14 @@ func TestALookIsBounded(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", "{}")
 	n.exec(`WITH RECURSIVE k (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM k WHERE n < ?) INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
-		SELECT tenant, run_name || n, agent, input_id || n, type, source, arrived_us, due_us, data FROM inbox, k`, strayLook)
+		SELECT tenant, run_name || n, agent, input_id || n, type, source, arrived_us, due_us, data FROM inbox, k`, maxScanRows)
 	n.send("c", "r", "y", "{}")
 	looks := 0
 	for ; n.left() == ""; looks++ {
 		if looks == 10 {
 			t.Fatal("it does not get there")
 		}
-		if _, err := n.router.passOn(t.Context()); err != nil {
+		if _, err := n.router.routeBatch(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -747,7 +747,7 @@ func TestALookIsBounded(t *testing.T) {
 		if looks == 10 {
 			t.Fatal("it does not begin anew")
 		}
-		if _, err := n.router.passOn(t.Context()); err != nil {
+		if _, err := n.router.routeBatch(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -805,16 +805,16 @@ func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
 // After a failure the next look begins at the front again: what failed is the first to be tried.
 func TestAFailedBatchIsTheNextToBeTried(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
-	for i := range strayBatch + 1 {
+	for i := range routeBatchSize + 1 {
 		n.send("b", fmt.Sprint("r", i), fmt.Sprint("x", i), "{}")
 	}
 	fault := errors.New("fault")
 	n.before = func(string) error { return fault }
-	if _, err := n.router.passOn(t.Context()); !errors.Is(err, fault) {
+	if _, err := n.router.routeBatch(t.Context()); !errors.Is(err, fault) {
 		t.Fatal(err)
 	}
 	n.before = nil
-	if _, err := n.router.passOn(t.Context()); err != nil {
+	if _, err := n.router.routeBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := n.left(); !strings.HasPrefix(got, "x0 x1 ") {

@@ -31,8 +31,8 @@ const (
 var InputStates = []string{InputWaiting, InputPending, InputRunning, InputPaused, InputUnhosted, InputElsewhere,
 	InputConsumed, InputCancelled, InputDead, InputHanded, InputDropped}
 
-// toNode begins the reason of an input that was handed over; the node follows.
-const toNode = "to node "
+// handOverPrefix begins the reason of an input that was handed over; the node follows.
+const handOverPrefix = "to node "
 
 // LiveStates is how many of InputStates are not over.
 const LiveStates = 6
@@ -58,22 +58,22 @@ type InputInfo struct {
 }
 
 // inputQuery reads inputs with what became of them; ?1 is steady time, ?2 asks for data. The part after it chooses rows i.
-const inputQuery = `SELECT i.id, i.tenant, i.run_name, i.agent, COALESCE(i.node, t.node, ''), i.input_id, i.type, i.source, ` + inputState + `,
+const inputQuery = `SELECT i.id, i.tenant, i.run_name, i.agent, COALESCE(i.node, t.node, ''), i.input_id, i.type, i.source, ` + stateSQL + `,
 	i.arrived_us, i.due_us, COALESCE(i.next_us, 0), COALESCE(i.expires_us, 0), iif(r.claim_input = i.id, max(r.attempts, i.attempts), i.attempts), i.hops,
 	COALESCE(i.last_error, ''), COALESCE(i.reason, ''), COALESCE(b.ulid, ''), COALESCE(i.consumed_step, i.cancelled_step, 0), COALESCE(i.ended_us, 0),
 	COALESCE(i.correlation, ''), COALESCE(i.causation, ''), COALESCE(i.trace, ''), iif(?2, i.data, NULL), COALESCE(r.status, ''), COALESCE(r.claim_input, 0),
 	iif(t.best_effort, COALESCE(l.last_error, ''), ''), iif(t.best_effort, COALESCE(l.next_us, 0), 0)
-	FROM inbox i LEFT JOIN branch b ON b.id = COALESCE(i.consumed_branch, i.cancelled_branch) LEFT JOIN relay_lease l ON l.id = 1` + inputJoins
+	FROM inbox i LEFT JOIN branch b ON b.id = COALESCE(i.consumed_branch, i.cancelled_branch) LEFT JOIN relay_lease l ON l.id = 1` + stateJoinsSQL
 
 const (
 	// Where one without a run goes is decided as in placeOf: a run that has a step here, or inputs that go before this one,
 	// takes it.
-	inputJoins = ` LEFT JOIN run r ON r.id = i.run LEFT JOIN agent g ON i.run IS NULL AND g.name = i.agent
+	stateJoinsSQL = ` LEFT JOIN run r ON r.id = i.run LEFT JOIN agent g ON i.run IS NULL AND g.name = i.agent
 		LEFT JOIN route t ON i.run IS NULL AND i.node IS NULL AND i.ended_us IS NULL AND NOT COALESCE(g.hosted, 0) AND t.agent = i.agent AND NOT EXISTS (
 			SELECT 1 FROM run o WHERE o.tenant = i.tenant AND o.name = i.run_name AND o.agent = i.agent AND (
 				EXISTS (SELECT 1 FROM branch WHERE run = o.id AND head_step > 0)
 				OR EXISTS (SELECT 1 FROM inbox w WHERE w.run = o.id AND w.consumed_branch IS NULL AND w.cancelled_branch IS NULL AND w.ended_us IS NULL))) `
-	inputState = `CASE WHEN i.outcome IS NOT NULL THEN i.outcome
+	stateSQL = `CASE WHEN i.outcome IS NOT NULL THEN i.outcome
 		WHEN i.cancelled_branch IS NOT NULL THEN 'cancelled'
 		WHEN i.consumed_branch IS NOT NULL THEN 'consumed'
 		WHEN i.due_us > ?1 THEN 'waiting'
@@ -82,7 +82,7 @@ const (
 		WHEN r.status = 'unhosted' THEN 'unhosted'
 		WHEN r.claim_input = i.id AND (r.status = 'running' AND r.claim_alone IS NOT NULL OR r.status = 'paused') THEN r.status
 		ELSE 'pending' END`
-	inputLive = "i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL"
+	pendingSQL = "i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL"
 )
 
 func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err error) {
@@ -90,11 +90,11 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 	now := store.Wall(store.SteadyUS())
 	for rows.Next() {
 		var in InputInfo
-		var inHand, sessionUS int64
+		var inFlight, sessionUS int64
 		var noSession string // best effort: why the relay, which takes it from here, has no connection, and when it tries again
 		if err := rows.Scan(&in.Row, &in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.State,
 			&in.ArrivedUS, &in.DueUS, &in.NextUS, &in.ExpiresUS, &in.Attempts, &in.Hops, &in.LastError, &in.Reason, &in.Branch, &in.Step, &in.EndedUS,
-			&in.Correlation, &in.Causation, &in.Trace, &in.Data, &in.RunStatus, &inHand,
+			&in.Correlation, &in.Causation, &in.Trace, &in.Data, &in.RunStatus, &inFlight,
 			&noSession, &sessionUS); err != nil {
 			return nil, err
 		}
@@ -111,9 +111,9 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 		}
 		switch {
 		case in.Reason == "":
-			in.Reason = in.waitsFor(inHand, noSession)
+			in.Reason = in.waitsFor(inFlight, noSession)
 		case in.State == InputHanded && in.Node == "":
-			in.Node = strings.TrimPrefix(in.Reason, toNode)
+			in.Node = strings.TrimPrefix(in.Reason, handOverPrefix)
 		}
 		list = append(list, in)
 	}
@@ -121,15 +121,15 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 }
 
 // waitsFor says what keeps an input that is not over; "" when that is only its turn.
-func (in *InputInfo) waitsFor(inHand int64, noSession string) string {
+func (in *InputInfo) waitsFor(inFlight int64, noSession string) string {
 	if in.RunOver() {
 		return "its run is " + in.RunStatus
 	}
 	switch in.State {
 	case InputPending:
 		switch {
-		case in.RunStatus == "paused" && inHand != 0:
-			return fmt.Sprintf("its run is paused at input %d", inHand)
+		case in.RunStatus == "paused" && inFlight != 0:
+			return fmt.Sprintf("its run is paused at input %d", inFlight)
 		case in.RunStatus == "paused":
 			return "its run is paused"
 		}
@@ -220,8 +220,8 @@ func (f InputFilter) query() (query string, states []any) {
 		}
 	}
 	if wants(InputStates[:LiveStates]...) {
-		add("inbox_pending", inputLive)
-		without("inbox_stray", inputLive)
+		add("inbox_pending", pendingSQL)
+		without("inbox_stray", pendingSQL)
 	}
 	ended := slices.DeleteFunc([]string{InputDead, InputHanded, InputDropped}, func(s string) bool { return !slices.Contains(f.States, s) })
 	if i := slices.Index(ended, InputDead); i >= 0 && f.Run == "" {
@@ -247,9 +247,9 @@ func (f InputFilter) query() (query string, states []any) {
 		marks[i] = fmt.Sprint("?", 9+i)
 		states = append(states, s)
 	}
-	return "SELECT i.id FROM (" + strings.Join(from, " UNION ") + ") x JOIN inbox i ON i.id = x.id" + inputJoins + `
+	return "SELECT i.id FROM (" + strings.Join(from, " UNION ") + ") x JOIN inbox i ON i.id = x.id" + stateJoinsSQL + `
 		WHERE (?3 = '' OR i.tenant = ?3) AND (?5 = '' OR i.agent = ?5) AND (i.due_us, i.id) > (?6, ?7)
-		AND ` + inputState + " IN (" + strings.Join(marks, ", ") + ") ORDER BY i.due_us, i.id LIMIT ?8", states
+		AND ` + stateSQL + " IN (" + strings.Join(marks, ", ") + ") ORDER BY i.due_us, i.id LIMIT ?8", states
 }
 
 // ReadInput reads one input, with its data; ErrNotFound when there is none.
@@ -274,8 +274,8 @@ func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, 
 // input for that. What was handed over is not looked for: the node may have any number of those, and each has its id
 // remembered, as has a command that another run cancelled.
 var findQueries = []string{
-	"SELECT id FROM inbox i WHERE i.run = (" + runID + ") AND " + inputLive + " AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
-	"SELECT id FROM inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND " + inputLive + " AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
+	"SELECT id FROM inbox i WHERE i.run = (" + runID + ") AND " + pendingSQL + " AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
+	"SELECT id FROM inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND " + pendingSQL + " AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
 	"SELECT id FROM inbox i WHERE i.run = (" + runID + ") AND i.outcome IN ('dead', 'dropped') AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
 	`SELECT input FROM (WITH RECURSIVE walk (prev_id, input) AS (
 		SELECT * FROM (SELECT c.prev_id, c.input FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run = (` + runID + `) ORDER BY b.gen DESC)

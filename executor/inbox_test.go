@@ -35,7 +35,7 @@ func everyState(t *testing.T) (*node, map[string]string) {
 	if _, err := n.trySend("far", "f", "handed", "{}"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.router.passOn(t.Context()); err != nil {
+	if _, err := n.router.routeBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.trySend("far", "f", "elsewhere", "{}"); err != nil {

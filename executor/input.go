@@ -77,7 +77,7 @@ func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, erro
 	agent, node, _ := strings.Cut(in.Agent, "@")
 	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		out.Row, out.Duplicate, err = accept(ctx, tx, arrival{
-			tenant: in.Tenant, run: in.Run, agent: agent, node: node, id: in.ID, explicit: explicit, typ: in.Type, source: in.Source,
+			tenant: in.Tenant, run: in.Run, agent: agent, node: node, id: in.ID, explicitID: explicit, typ: in.Type, source: in.Source,
 			data: in.Data, in: in.In, atUS: in.AtUS, correlation: in.Correlation, causation: in.Causation, trace: in.Trace,
 		})
 		return err
@@ -179,7 +179,7 @@ type arrival struct {
 	tenant, run, agent string
 	node               string // an explicit @node
 	id                 string
-	explicit           bool // the id was chosen by somebody: it may come again
+	explicitID         bool // the id was chosen by somebody: it may come again
 	typ, source        string
 	data               []byte
 	in                 time.Duration // due after
@@ -203,8 +203,8 @@ func (a *arrival) due(tx *sqlite.Tx) int64 {
 	return tx.SteadyUS + max(0, a.in.Microseconds())
 }
 
-// root is what the input and all that comes of it are found by: the sender's correlation, or its own id.
-func (a *arrival) root() string {
+// correlationID is what the input and all that comes of it are found by: the sender's correlation, or its own id.
+func (a *arrival) correlationID() string {
 	if a.correlation == "" {
 		return a.id
 	}
@@ -239,31 +239,31 @@ func openRun(ctx context.Context, tx *sqlite.Tx, a arrival) (run int64, err erro
 	return run, nil
 }
 
-// deadLetter stores an input that nobody can take, at its run if there is one. The sender need not send it again; if it
+// insertDeadLetter stores an input that nobody can take, at its run if there is one. The sender need not send it again; if it
 // does, with an explicit id, nothing is changed.
-func deadLetter(ctx context.Context, tx *sqlite.Tx, a arrival, reason string) error {
+func insertDeadLetter(ctx context.Context, tx *sqlite.Tx, a arrival, reason string) error {
 	// The id may stand for another input. Its own mark among the ids is one that nobody can choose.
 	mark := a
 	mark.id += "\x00" + hex.EncodeToString(a.hash())
-	if fresh, err := lookUp(ctx, tx, mark); err != nil || !fresh {
+	if fresh, err := isNew(ctx, tx, mark); err != nil || !fresh {
 		return err
 	}
 	run, _, _, err := findRun(ctx, tx, a.tenant, a.run)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
-	row, err := insertInput(ctx, tx, run, a, reason)
+	row, err := insert(ctx, tx, run, a, reason)
 	if err != nil {
 		return err
 	}
-	if err := remember(ctx, tx, mark, row, ""); err != nil {
+	if err := rememberID(ctx, tx, mark, row, ""); err != nil {
 		return err
 	}
-	return remember(ctx, tx, a, row, "")
+	return rememberID(ctx, tx, a, row, "")
 }
 
-// insertInput adds the inbox row, with run 0 without a run; with a reason it is a dead letter from the start.
-func insertInput(ctx context.Context, tx *sqlite.Tx, run int64, a arrival, deadReason string) (row int64, err error) {
+// insert adds the inbox row, with run 0 without a run; with a reason it is a dead letter from the start.
+func insert(ctx context.Context, tx *sqlite.Tx, run int64, a arrival, deadReason string) (row int64, err error) {
 	var ended, outcome, reason any
 	if deadReason != "" {
 		ended, outcome, reason = tx.NowUS, "dead", deadReason
@@ -275,7 +275,7 @@ func insertInput(ctx context.Context, tx *sqlite.Tx, run int64, a arrival, deadR
 	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (run, tenant, run_name, agent, node, input_id, type, source, hops, correlation, causation, trace,
 		arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome, reason, data)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		sqlite.NullIfZero(run), a.tenant, a.run, a.agent, sqlite.NullIfZero(a.node), a.id, a.typ, a.source, a.hops, sqlite.NullIfZero(a.root()), sqlite.NullIfZero(a.causation), sqlite.NullIfZero(a.trace),
+		sqlite.NullIfZero(run), a.tenant, a.run, a.agent, sqlite.NullIfZero(a.node), a.id, a.typ, a.source, a.hops, sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.causation), sqlite.NullIfZero(a.trace),
 		tx.NowUS, a.due(tx), sqlite.NullIfZero(a.atUS), sqlite.NullIfZero(a.expires), branch, step, sqlite.NullIfZero(a.commandID), ended, outcome, reason, a.data)
 	if err != nil {
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.id, a.run, err)
@@ -297,11 +297,11 @@ func wake(ctx context.Context, tx *sqlite.Tx, run, due int64) error {
 // accept decides where an input belongs and stores it. Errors: ErrNotFound (the agent is unknown), ErrInvalid (the data is
 // too large for another node), and those of enqueue.
 func accept(ctx context.Context, tx *sqlite.Tx, a arrival) (row int64, duplicate bool, err error) {
-	to, err := placeOf(ctx, tx, a)
+	to, err := resolve(ctx, tx, a)
 	if err != nil {
 		return 0, false, err
 	}
-	if !to.here() && len(a.data) > to.limit {
+	if !to.local() && len(a.data) > to.limit {
 		return 0, false, &FieldError{Field: "data", Err: tooLarge(a, to)}
 	}
 	return enqueue(ctx, tx, a, to)
@@ -312,13 +312,13 @@ func accept(ctx context.Context, tx *sqlite.Tx, a arrival) (row int64, duplicate
 //
 // An input for another node is stored unassigned, without a run, until the Router hands it over. So is a local input that
 // would otherwise overtake unassigned inputs for the same run.
-func enqueue(ctx context.Context, tx *sqlite.Tx, a arrival, to place) (row int64, duplicate bool, err error) {
-	if fresh, err := lookUp(ctx, tx, a); err != nil || !fresh {
+func enqueue(ctx context.Context, tx *sqlite.Tx, a arrival, to destination) (row int64, duplicate bool, err error) {
+	if fresh, err := isNew(ctx, tx, a); err != nil || !fresh {
 		return 0, err == nil, err
 	}
 	var run int64 // 0: unassigned
-	if to.here() {
-		behind, err := straysBefore(ctx, tx, a)
+	if to.local() {
+		behind, err := hasUnassignedBefore(ctx, tx, a)
 		if err == nil && !behind {
 			run, err = openRun(ctx, tx, a)
 		}
@@ -326,10 +326,10 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a arrival, to place) (row int64
 			return 0, false, err
 		}
 	}
-	if row, err = insertInput(ctx, tx, run, a, ""); err != nil {
+	if row, err = insert(ctx, tx, run, a, ""); err != nil {
 		return 0, false, err
 	}
-	if err := remember(ctx, tx, a, row, ""); err != nil {
+	if err := rememberID(ctx, tx, a, row, ""); err != nil {
 		return 0, false, err
 	}
 	if run != 0 {

@@ -23,8 +23,8 @@ type Limits struct {
 	MaxWAL           int64 // bytes of the WAL, which nobody can empty while a reader stalls; 0: any number
 }
 
-// keep is how much of a disk is to be left.
-func (l Limits) keep(size float64) float64 {
+// reserve is how much of a disk is to be left.
+func (l Limits) reserve(size float64) float64 {
 	if size == 0 {
 		return 0
 	}
@@ -52,7 +52,7 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 	if err != nil {
 		return "", err
 	}
-	if keep := l.keep(size); left < 2*keep {
+	if keep := l.reserve(size); left < 2*keep {
 		say(left < keep, "%.1f MiB are left on the disk, and below %.1f MiB no input is taken", left/(1<<20), keep/(1<<20))
 	}
 	if most := l.MaxWAL; most > 0 {
@@ -85,21 +85,21 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 	return strings.Join(shown, "; "), nil
 }
 
-// cramped says whether so little is left on the disk that no step may begin: the rest is for acknowledgements, and for
+// checkDisk says whether so little is left on the disk that no step may begin: the rest is for acknowledgements, and for
 // removing old rows, which both need room to be committed. Those in hand let go of their run after their step.
-func (e *Executor) cramped() bool {
+func (e *Executor) checkDisk() bool {
 	if e.o.Limits.MinFree == 0 {
 		return false
 	}
 	left, size, err := e.store.Disk()
-	is := err == nil && left < e.o.Limits.keep(size)/4
-	e.full.Store(is)
+	is := err == nil && left < e.o.Limits.reserve(size)/4
+	e.diskLow.Store(is)
 	return is
 }
 
-// watchIntake looks at the limits, at most once a second, and says when one is near or reached, once a minute. It is for one
+// watchLimits looks at the limits, at most once a second, and says when one is near or reached, once a minute. It is for one
 // goroutine.
-func (e *Executor) watchIntake(ctx context.Context) {
+func (e *Executor) watchLimits(ctx context.Context) {
 	now := time.Now()
 	if e.o.Limits == (Limits{}) || now.Sub(e.limitsChecked) < time.Second {
 		return

@@ -38,7 +38,7 @@ func limited(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 		return agent.Effects{Events: []agent.Event{{Type: "done"}}}, nil
 	})
 	n = &node{t: t, path: path, Executor: New(store, "n1", map[string]agent.Agent{"a": one}, Options{Limits: l})}
-	if err := n.recover(t.Context()); err != nil {
+	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return n, left
@@ -93,7 +93,7 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 func TestLimitOfASmallDisk(t *testing.T) {
 	l := Limits{MinFree: 64 * mib}
 	for size, want := range map[float64]float64{0: 0, 32 * mib: 8 * mib, 256 * mib: 64 * mib, 1 << 40: 64 * mib} {
-		if got := l.keep(size); got != want {
+		if got := l.reserve(size); got != want {
 			t.Errorf("of %.0f MiB %.0f are kept, not %.0f", size/mib, got/mib, want/mib)
 		}
 	}
@@ -140,7 +140,7 @@ func TestLimitOfATenantIsToldAsItIs(t *testing.T) {
 	n.log = slog.New(slog.NewTextHandler(&log, nil))
 	n.send("a", "r", "", "1")
 	n.settle()
-	n.watchIntake(t.Context())
+	n.watchLimits(t.Context())
 	if got := log.String(); strings.Contains(got, "soon") || !strings.Contains(got, "its inputs are refused, except those over MQTT") {
 		t.Errorf("log: %s", got)
 	}

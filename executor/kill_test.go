@@ -67,7 +67,7 @@ func killedNode(path string) {
 		fmt.Sscan(string(n.show("r").State), &done)
 	}
 	armed = done == 0
-	if err := n.recover(context.Background()); err != nil {
+	if err := n.recoverClaims(context.Background()); err != nil {
 		panic(err)
 	}
 	for k := 1; k <= killInputs; k++ {

@@ -16,13 +16,13 @@ import (
 // RequeueRecords has the relay send dead letters of the outbox again, each under the key that it always had, alone, and after
 // all that is pending; Rows are outbox.ids. It stays a dead letter until the broker has confirmed it. Otherwise as Requeue.
 func RequeueRecords(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
-	return operate(ctx, store, which, reason, requeueRecord, deadRecords)
+	return applyToSelection(ctx, store, which, reason, requeueRecord, deadRecords)
 }
 
 // DropRecords gives up dead letters of the outbox, or the record at which a branch is held, which then goes on. Consumers keep
 // the mark of an event. Among Rows may be commands that wait for their receipt. Otherwise as Drop.
 func DropRecords(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
-	return operate(ctx, store, which, reason, dropRecord, deadRecords)
+	return applyToSelection(ctx, store, which, reason, dropRecord, deadRecords)
 }
 
 // deadRecords is the next batch of a selection.
@@ -32,8 +32,8 @@ func deadRecords(ctx context.Context, tx *sqlite.Tx, which Selection, after Hand
 		ORDER BY d.record LIMIT ?4`, which.Tenant, which.Run, after.Row, operatorBatch)
 }
 
-// letter is a record as an operator finds it.
-type letter struct {
+// storedRecord is a record as an operator finds it.
+type storedRecord struct {
 	Handled
 	branch, lsn int64
 	kind        record.Kind
@@ -44,10 +44,10 @@ type letter struct {
 	dead        bool // and not dropped; perhaps its branch has not passed it yet
 	requeued    bool
 	awaited     string // node whose receipt it waits for; "": none
-	why         string // last error
+	lastError   string // last error
 }
 
-func readLetter(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (l letter, err error) {
+func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (l storedRecord, err error) {
 	l.Row = row
 	err = tx.Get(ctx, `SELECT v.tenant, v.run, v.branch || '/' || v.lsn, o.branch, o.lsn, o.kind, o.type, v.state, COALESCE(o.expires_us <= ?1, 0),
 			o.lsn <= b.exportable AND o.withheld_us IS NULL, b.hold_us IS NOT NULL AND o.lsn = b.shipped + 1 AND o.lsn <= b.exportable,
@@ -55,7 +55,7 @@ func readLetter(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (l
 			COALESCE((SELECT receiver FROM unreceipted u WHERE u.branch = o.branch AND u.lsn = o.lsn), '')
 		FROM outbox o JOIN record_state v ON v.id = o.id JOIN branch b ON b.id = o.branch LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
 		WHERE o.id = ?2 AND (?3 = '' OR v.tenant = ?3)`, []any{tx.SteadyUS, row, tenant},
-		&l.Tenant, &l.Run, &l.ID, &l.branch, &l.lsn, &l.kind, &l.typ, &l.state, &l.expired, &l.exported, &l.held, &l.dead, &l.requeued, &l.why, &l.awaited)
+		&l.Tenant, &l.Run, &l.ID, &l.branch, &l.lsn, &l.kind, &l.typ, &l.state, &l.expired, &l.exported, &l.held, &l.dead, &l.requeued, &l.lastError, &l.awaited)
 	if errors.Is(err, sql.ErrNoRows) {
 		return l, fmt.Errorf("%w: there is no record %d", ErrNotFound, row)
 	}
@@ -65,16 +65,16 @@ func readLetter(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (l
 	return l, nil
 }
 
-func (l *letter) subject() string {
+func (l *storedRecord) subject() string {
 	return l.Tenant + "/" + l.Run + " record " + strconv.FormatInt(l.Row, 10) + " " + l.ID
 }
 
-func (l *letter) refuse(helps, format string, args ...any) (Handled, error) {
+func (l *storedRecord) refuse(helps, format string, args ...any) (Handled, error) {
 	return l.Handled, &Refusal{l.Row, fmt.Sprintf("record %d %s", l.Row, fmt.Sprintf(format, args...)), helps}
 }
 
 func requeueRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
-	l, err := readLetter(ctx, tx, tenant, row)
+	l, err := readRecord(ctx, tx, tenant, row)
 	switch {
 	case err != nil:
 		return l.Handled, err
@@ -97,13 +97,13 @@ func requeueRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64,
 }
 
 func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
-	l, err := readLetter(ctx, tx, tenant, row)
+	l, err := readRecord(ctx, tx, tenant, row)
 	switch {
 	case err != nil:
 		return l.Handled, err
 	case l.awaited != "" && !l.dead:
-		l.why = "no receipt from node " + l.awaited
-		err = outbox.GiveUp(ctx, tx, l.branch, l.lsn, row, l.why)
+		l.lastError = "no receipt from node " + l.awaited
+		err = outbox.GiveUp(ctx, tx, l.branch, l.lsn, row, l.lastError)
 	case l.state == "dropped":
 		return l.Handled, nil
 	case l.dead:
@@ -118,5 +118,5 @@ func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, re
 	if err != nil {
 		return l.Handled, fmt.Errorf("drop record %d: %w", row, err)
 	}
-	return l.Handled, audit(ctx, tx, "drop", l.subject(), cmp.Or(reason, "by an operator")+"; "+l.why)
+	return l.Handled, audit(ctx, tx, "drop", l.subject(), cmp.Or(reason, "by an operator")+"; "+l.lastError)
 }

@@ -80,7 +80,7 @@ func (n *node) open(t *testing.T, agents map[string]agent.Agent, o Options) {
 		}
 		return n.before(q)
 	}, n.clocks), "n1", agents, o)
-	if err := n.recover(t.Context()); err != nil {
+	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -165,7 +165,7 @@ func (n *node) settle() {
 	for range 10_000 {
 		for more := true; more; {
 			var err error
-			if more, err = n.router.passOn(context.Background()); err != nil {
+			if more, err = n.router.routeBatch(context.Background()); err != nil {
 				n.t.Fatalf("pass on: %v", err)
 			}
 		}

@@ -315,7 +315,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 	o := quick
 	o.MaxAttempts = 1e6 // ends of the process pause no run
 	n := newNode(t, agents, o)
-	n.ending.Store(true) // one step at a time
+	n.stopping.Store(true) // one step at a time
 	cases := 0
 	rapid.Check(t, func(t1 *rapid.T) {
 		n.t = t1
@@ -343,7 +343,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 		}
 		crash := func() {
 			n.restart(t, agents, o)
-			n.ending.Store(true)
+			n.stopping.Store(true)
 		}
 		t1.Repeat(map[string]func(*rapid.T){
 			"send": func(t *rapid.T) {
@@ -370,10 +370,10 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 			"crash": func(*rapid.T) { crash() },
 			"crash in steps": func(t *rapid.T) {
 				boot := rapid.SampledFrom([]string{n.boot, n.boot, "before"}).Draw(t, "boot")
-				var inHand []*mRun
+				var inFlight []*mRun
 				alone := false // the last one in hand
 				for _, r := range m.runs[:rapid.IntRange(1, 3).Draw(t, "in hand")] {
-					h := hand{rapid.Bool().Draw(t, "alone"), boot}
+					h := claimInfo{rapid.Bool().Draw(t, "alone"), boot}
 					id, err := runByName(n, r.name)
 					if err != nil {
 						t.Fatal(err)
@@ -384,11 +384,11 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 					})
 					if list := m.pending(r); len(list) > 0 && !list[0].timer {
 						r.claimed = list[0]
-						inHand, alone = append(inHand, r), h.alone
+						inFlight, alone = append(inFlight, r), h.alone
 					}
 				}
-				if len(inHand) == 1 && alone && boot == n.boot {
-					inHand[0].attempts++
+				if len(inFlight) == 1 && alone && boot == n.boot {
+					inFlight[0].attempts++
 				}
 				crash()
 			},

@@ -48,14 +48,14 @@ const operatorBatch = 200
 // time, and those that cannot be are left. Errors: ErrInvalid, ErrNotFound, ErrConflict (it is not dead or not well-formed,
 // its run is over or another agent's, or its id belongs to another input by now).
 func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
-	return operate(ctx, store, which, reason, requeue, deadRows)
+	return applyToSelection(ctx, store, which, reason, requeue, deadInputs)
 }
 
 // Drop gives up inputs that are dead or not over yet: they stay as dropped, with the reason, and their ids stay seen. The
 // step in hand with one is fenced, and a run that is paused at one goes on. Of Run and All, dead letters are meant. Errors:
 // ErrInvalid, ErrNotFound, ErrConflict (it is over otherwise).
 func Drop(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
-	return operate(ctx, store, which, reason, drop, deadRows)
+	return applyToSelection(ctx, store, which, reason, drop, deadInputs)
 }
 
 // operation handles one. With a Refusal it has changed nothing.
@@ -64,7 +64,7 @@ type operation func(ctx context.Context, tx *sqlite.Tx, tenant string, row int64
 // selector lists the next dead letters of a selection, at most operatorBatch.
 type selector func(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error)
 
-func operate(ctx context.Context, store *sqlite.Store, which Selection, reason string, do operation, dead selector) (all []Handled, err error) {
+func applyToSelection(ctx context.Context, store *sqlite.Store, which Selection, reason string, do operation, dead selector) (all []Handled, err error) {
 	if err := checkReason(reason); err != nil {
 		return nil, err
 	}
@@ -133,8 +133,8 @@ func (s Selection) deadQuery() string {
 	return dead + "run IN (SELECT id FROM run WHERE " + tenant + "name = ?2) UNION ALL " + dead + "run IS NULL AND " + tenant + "run_name = ?2 ORDER BY id LIMIT ?5"
 }
 
-// deadRows is the next batch of a selection.
-func deadRows(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
+// deadInputs is the next batch of a selection.
+func deadInputs(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
 	return sqlite.RowIDs(ctx, tx, "look for dead letters", which.deadQuery(), which.Tenant, which.Run, after.Row, after.Tenant, operatorBatch)
 }
 
@@ -145,8 +145,8 @@ func checkReason(reason string) error {
 	return nil
 }
 
-// kept is an input as it is stored, and how its run stands.
-type kept struct {
+// storedInput is an input as it is stored, and how its run stands.
+type storedInput struct {
 	arrival
 	row, runID          int64 // runID 0: none
 	state               string
@@ -155,27 +155,29 @@ type kept struct {
 	runAgent, runStatus string
 }
 
-func readKept(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (k kept, err error) {
-	k.row, k.explicit = row, true
+func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (k storedInput, err error) {
+	k.row, k.explicitID = row, true
 	err = tx.Get(ctx, `SELECT i.tenant, i.run_name, i.agent, COALESCE(i.node, ''), i.input_id, i.type, i.source, i.hops, COALESCE(i.expires_us, 0), i.due_us, i.data,
-		COALESCE(i.run, 0), COALESCE(r.agent, ''), COALESCE(r.status, ''), COALESCE(i.reason, ''), `+inputState+`
-		FROM inbox i `+inputJoins+` WHERE i.id = ?2 AND (?3 = '' OR i.tenant = ?3)`, []any{tx.SteadyUS, row, tenant},
+		COALESCE(i.run, 0), COALESCE(r.agent, ''), COALESCE(r.status, ''), COALESCE(i.reason, ''), `+stateSQL+`
+		FROM inbox i `+stateJoinsSQL+` WHERE i.id = ?2 AND (?3 = '' OR i.tenant = ?3)`, []any{tx.SteadyUS, row, tenant},
 		&k.tenant, &k.run, &k.agent, &k.node, &k.id, &k.typ, &k.source, &k.hops, &k.expires, &k.dueUS, &k.data,
 		&k.runID, &k.runAgent, &k.runStatus, &k.reason, &k.state)
 	if errors.Is(err, sql.ErrNoRows) {
-		return kept{}, fmt.Errorf("%w: there is no input %d", ErrNotFound, row)
+		return storedInput{}, fmt.Errorf("%w: there is no input %d", ErrNotFound, row)
 	}
 	if err != nil {
-		return kept{}, fmt.Errorf("read input %d: %w", row, err)
+		return storedInput{}, fmt.Errorf("read input %d: %w", row, err)
 	}
 	return k, nil
 }
 
-func (k *kept) handled() Handled { return Handled{Row: k.row, Tenant: k.tenant, Run: k.run, ID: k.id} }
+func (k *storedInput) handled() Handled {
+	return Handled{Row: k.row, Tenant: k.tenant, Run: k.run, ID: k.id}
+}
 
 // wellFormed says why an input cannot be given to any agent. What came as none has no id: what it said of itself stands
 // for nothing.
-func (k *kept) wellFormed() error {
+func (k *storedInput) wellFormed() error {
 	in := Input{Tenant: k.tenant, Agent: k.agent, Run: k.run, Type: k.typ, Data: k.data}
 	if err := in.check(); err != nil {
 		return err
@@ -193,7 +195,7 @@ func (k *kept) wellFormed() error {
 }
 
 func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
-	k, err := readKept(ctx, tx, tenant, row)
+	k, err := readInput(ctx, tx, tenant, row)
 	if err != nil {
 		return Handled{Row: row}, err
 	}
@@ -223,16 +225,16 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 	}
 	switch {
 	case k.runID == 0:
-		to, err := placeOf(ctx, tx, k.arrival)
+		to, err := resolve(ctx, tx, k.arrival)
 		if errors.Is(err, ErrNotFound) {
 			return refuse("", "has nowhere to go: agent %s was never hosted here and has no route", k.agent)
 		}
 		if err != nil {
 			return h, err
 		}
-		if to.here() {
+		if to.local() {
 			k.runID, err = openRun(ctx, tx, k.arrival)
-			if stray, serr := straysBefore(ctx, tx, k.arrival); err == nil && (stray || serr != nil) {
+			if behind, serr := hasUnassignedBefore(ctx, tx, k.arrival); err == nil && (behind || serr != nil) {
 				k.runID, err = 0, serr // it goes the same way as those before it
 			}
 		}
@@ -256,20 +258,20 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 	if err != nil {
 		return h, fmt.Errorf("requeue input %d: %w", row, err)
 	}
-	if err := remember(ctx, tx, k.arrival, row, ""); err != nil {
+	if err := rememberID(ctx, tx, k.arrival, row, ""); err != nil {
 		return h, err
 	}
 	if k.runID != 0 {
-		if err := wakeFor(ctx, tx, k.runID, k.dueUS, row); err != nil {
+		if err := wakeForRequeued(ctx, tx, k.runID, k.dueUS, row); err != nil {
 			return h, err
 		}
 	}
 	return h, audit(ctx, tx, "requeue", k.subject(), reason)
 }
 
-// wakeFor wakes a run for an input that was pending before and is again, at its old place in the order. It may come before the
+// wakeForRequeued wakes a run for an input that was pending before and is again, at its old place in the order. It may come before the
 // one that the run waits to try again, whose attempts are not its own.
-func wakeFor(ctx context.Context, tx *sqlite.Tx, run, due, row int64) error {
+func wakeForRequeued(ctx context.Context, tx *sqlite.Tx, run, due, row int64) error {
 	_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?4, claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL, updated_us = ?5
 		WHERE id = ?1 AND status = 'waiting' AND (SELECT (i.due_us, i.id) > (?2, ?3) FROM inbox i WHERE i.id = run.claim_input)`,
 		run, due, row, tx.SteadyUS, tx.NowUS)
@@ -280,7 +282,7 @@ func wakeFor(ctx context.Context, tx *sqlite.Tx, run, due, row int64) error {
 }
 
 func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
-	k, err := readKept(ctx, tx, tenant, row)
+	k, err := readInput(ctx, tx, tenant, row)
 	if err != nil {
 		return Handled{Row: row}, err
 	}
@@ -299,7 +301,7 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 		return h, fmt.Errorf("drop input %d: %w", row, err)
 	}
 	if k.runID != 0 {
-		if err := letGo(ctx, tx, k.runID, row); err != nil {
+		if err := releaseRun(ctx, tx, k.runID, row); err != nil {
 			return h, err
 		}
 	}
@@ -310,7 +312,7 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 }
 
 // subject names an input in the audit.
-func (k *kept) subject() string {
+func (k *storedInput) subject() string {
 	return k.tenant + "/" + k.run + " input " + strconv.FormatInt(k.row, 10) + " " + k.id
 }
 
@@ -336,16 +338,16 @@ type Resumed struct {
 // Resume has a paused run go on, with attempts and steps without input counted from 0, and says so on its topic. Errors:
 // ErrInvalid, ErrNotFound, ErrConflict (it is not paused).
 func Resume(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
-	return goOn(ctx, store, tenant, run, reason, resume)
+	return restartRun(ctx, store, tenant, run, reason, resume)
 }
 
 // Reopen has a run that is done or failed take inputs again, those among them that it left, and says so on its topic. A
 // rewind to the step that ended it ends it again. Errors: ErrInvalid, ErrNotFound, ErrConflict (it is not over).
 func Reopen(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
-	return goOn(ctx, store, tenant, run, reason, reopen)
+	return restartRun(ctx, store, tenant, run, reason, reopen)
 }
 
-func goOn(ctx context.Context, store *sqlite.Store, tenant, run, reason string,
+func restartRun(ctx context.Context, store *sqlite.Store, tenant, run, reason string,
 	do func(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error)) (out Resumed, err error) {
 	if err := checkReason(reason); err != nil {
 		return Resumed{}, err
@@ -392,7 +394,7 @@ func restart(ctx context.Context, tx *sqlite.Tx, tenant, name, action, reason st
 	if out.Was != from[0] && out.Was != from[len(from)-1] {
 		return Resumed{}, fmt.Errorf("%w: run %s is %s, not %s", ErrConflict, name, out.Was, from[0])
 	}
-	event := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: appendReason(reason), Occurred: tx.NowUS, Correlation: correlation, Trace: trace}
+	event := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: reasonData(reason), Occurred: tx.NowUS, Correlation: correlation, Trace: trace}
 	if head, err = appendTo(ctx, tx, head, out.Step, []record.Record{event}); err != nil {
 		return Resumed{}, err
 	}

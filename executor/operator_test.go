@@ -517,7 +517,7 @@ func TestDropFencesTheStepInHand(t *testing.T) {
 		t.Errorf("the late commit: %v", err)
 	}
 	if err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		return failStep(ctx, tx, c, verdict{reason: "x", status: "paused", countsAsOf: 5})
+		return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
 	}); !errors.Is(err, errFenced) {
 		t.Errorf("the late failure: %v", err)
 	}

@@ -39,14 +39,14 @@ func Runs(ctx context.Context, store *sqlite.Store, tenant string, afterTenant, 
 		if err := rows.Scan(r.dest()...); err != nil {
 			return nil, fmt.Errorf("list runs: %w", err)
 		}
-		r.read(store)
+		r.toWallClock(store)
 		list = append(list, r)
 	}
 	return list, rows.Err()
 }
 
-// read turns a time that the run is scheduled by into what people read.
-func (r *RunInfo) read(store *sqlite.Store) {
+// toWallClock turns a time that the run is scheduled by into what people read.
+func (r *RunInfo) toWallClock(store *sqlite.Store) {
 	if r.WakeUS != 0 {
 		r.WakeUS = store.Wall(r.WakeUS)
 	}
@@ -138,7 +138,7 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 	if err != nil {
 		return RunDetail{}, fmt.Errorf("show run %s: %w", run, err)
 	}
-	d.read(store)
+	d.toWallClock(store)
 	var head int64
 	err = tx.QueryRowContext(ctx, "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?", tenant, run).Scan(&head)
 	if err == nil {

@@ -25,7 +25,7 @@ func Receive(ctx context.Context, store *sqlite.Store, in []record.Inbound) ([]r
 	take := func(from, to int) error {
 		return store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			for i := from; i < to; i++ {
-				if out[i], err = takeIn(ctx, tx, &in[i]); err != nil {
+				if out[i], err = receiveOne(ctx, tx, &in[i]); err != nil {
 					return err
 				}
 			}
@@ -63,26 +63,26 @@ func Registered(ctx context.Context, store *sqlite.Store) error {
 	return nil
 }
 
-func takeIn(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.Outcome, error) {
-	a := arrival{tenant: in.Tenant, run: in.Run, agent: in.Agent, id: in.ID, explicit: in.ID != "", typ: in.Type, source: in.Source, data: in.Data,
+func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.Outcome, error) {
+	a := arrival{tenant: in.Tenant, run: in.Run, agent: in.Agent, id: in.ID, explicitID: in.ID != "", typ: in.Type, source: in.Source, data: in.Data,
 		hops: in.Hops, correlation: in.Correlation, causation: in.Causation, trace: in.Trace}
 	if a.data == nil {
 		a.data = []byte{}
 	}
 	if in.LSN != 0 {
-		if fresh, err := noteLSN(ctx, tx, in.FromNode, in.From, in.LSN); err != nil || !fresh {
+		if fresh, err := recordLSN(ctx, tx, in.FromNode, in.From, in.LSN); err != nil || !fresh {
 			return record.Duplicate, err
 		}
 	}
 	fault := in.Fault
 	if fault == "" {
-		fault = check(in)
+		fault = validateInbound(in)
 	}
 	if fault != "" {
-		_, err := insertInput(ctx, tx, 0, a, cut(fault, 1024))
+		_, err := insert(ctx, tx, 0, a, cut(fault, 1024))
 		return record.DeadInput, err
 	}
-	if !a.explicit {
+	if !a.explicitID {
 		a.id = ulid.Make().String()
 	}
 	if a.run == "" {
@@ -94,9 +94,9 @@ func takeIn(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.Outc
 	_, duplicate, err := accept(ctx, tx, a)
 	switch {
 	case errors.Is(err, ErrConflict):
-		return record.Conflict, deadLetter(ctx, tx, a, err.Error())
+		return record.Conflict, insertDeadLetter(ctx, tx, a, err.Error())
 	case errors.Is(err, ErrNotFound), errors.Is(err, ErrInvalid):
-		return record.DeadInput, deadLetter(ctx, tx, a, err.Error())
+		return record.DeadInput, insertDeadLetter(ctx, tx, a, err.Error())
 	case err != nil:
 		return "", err
 	case duplicate:
@@ -105,8 +105,8 @@ func takeIn(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.Outc
 	return record.Stored, nil
 }
 
-// check says what keeps a message from being an input, as Submit does for others.
-func check(in *record.Inbound) string {
+// validateInbound says what keeps a message from being an input, as Submit does for others.
+func validateInbound(in *record.Inbound) string {
 	i := Input{Tenant: in.Tenant, Agent: in.Agent, Run: in.Run, ID: in.ID, Type: in.Type, Data: in.Data, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace}
 	if strings.HasPrefix(in.ID, idPrefix) && in.LSN != 0 {
 		i.ID = strings.TrimPrefix(in.ID, idPrefix) // a node's commands have such ids

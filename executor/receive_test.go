@@ -202,7 +202,7 @@ func TestOneIDAtOnceIsOneInput(t *testing.T) {
 
 func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
-	const many = 3*purgeBatch + 50
+	const many = 3*expireBatch + 50
 	for i := range many {
 		n.send("a", fmt.Sprint("r", i%7), fmt.Sprint("id", i), "{}")
 	}
@@ -220,10 +220,10 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 		for more := true; more; rounds++ {
 			var err error
 			before := count()
-			if more, err = purgeSeen(t.Context(), n.store, time.Hour); err != nil {
+			if more, err = expireIDs(t.Context(), n.store, time.Hour); err != nil {
 				t.Fatal(err)
 			}
-			if gone := count() - before; gone < -purgeBatch || gone > 0 {
+			if gone := count() - before; gone < -expireBatch || gone > 0 {
 				t.Errorf("a round changed the ids by %d", gone)
 			}
 		}
@@ -234,7 +234,7 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 		t.Errorf("%d ids within the window, want %d", got, many+1)
 	}
 	n.exec("UPDATE seen SET at_us = at_us - 3601000000")
-	if rounds := purge(); rounds < many/purgeBatch {
+	if rounds := purge(); rounds < many/expireBatch {
 		t.Errorf("%d ids went in %d rounds", many, rounds)
 	}
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "waits" {
@@ -255,7 +255,7 @@ func TestNotedLSNsAreRanges(t *testing.T) {
 		known := map[int64]bool{}
 		for _, lsn := range rapid.SliceOfN(rapid.Int64Range(1, 30), 1, 60).Draw(t, "lsns") {
 			err := n.store.Write(context.Background(), func(ctx context.Context, tx *sqlite.Tx) error {
-				fresh, err := noteLSN(ctx, tx, "n2", key, lsn)
+				fresh, err := recordLSN(ctx, tx, "n2", key, lsn)
 				if fresh == known[lsn] {
 					t.Fatalf("LSN %d is fresh: %v", lsn, fresh)
 				}
@@ -365,7 +365,7 @@ func TestIDsOfTheFormerSchema(t *testing.T) {
 	n.send("a", "r", "1", step)
 	n.settle()
 	n.exec("UPDATE seen SET input = NULL, at_us = 1")
-	if _, err := purgeSeen(t.Context(), n.store, time.Hour); err != nil {
+	if _, err := expireIDs(t.Context(), n.store, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "pr:n1/d/r/k" {

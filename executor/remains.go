@@ -11,25 +11,25 @@ import (
 
 // The kinds of entries in table remains.
 const (
-	steps          = 1 // with the inputs that they consumed or cancelled
-	abandonedSteps = 2 // the same; but a step of another run may still be rewound that created such an input, and frees its id then
-	records        = 3
-	besideDead     = 4 // records that wait for a dead letter
-	ofRun          = 5 // inputs of a removed run, and ids that stand for them
-	inputsOnly     = 6 // those of steps that stay since later states are stored upon theirs
+	kindSteps          = 1 // with the inputs that they consumed or cancelled
+	kindAbandonedSteps = 2 // the same; but a step of another run may still be rewound that created such an input, and frees its id then
+	kindRecords        = 3
+	kindPinnedRecords  = 4 // records that wait for a dead letter
+	kindRunInputs      = 5 // inputs of a removed run, and ids that stand for them
+	kindStepInputs     = 6 // those of steps that stay since later states are stored upon theirs
 )
 
-// entry is a row of table remains.
-type entry struct {
-	run, what int64
+// pendingDelete is a row of table remains.
+type pendingDelete struct {
+	run, kind int64
 	row, low  int64
 
 	rows []int64 // that go now
 	next int64   // the row where it goes on; 0: this is all
 }
 
-func (t entry) add(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO remains (run, what, row, low) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET low = min(low, excluded.low)", t.run, t.what, t.row, t.low)
+func (t pendingDelete) queue(ctx context.Context, tx *sqlite.Tx) error {
+	_, _, err := tx.Exec(ctx, "INSERT INTO remains (run, what, row, low) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET low = min(low, excluded.low)", t.run, t.kind, t.row, t.low)
 	if err != nil {
 		return fmt.Errorf("note what is left of run %d: %w", t.run, err)
 	}
@@ -38,17 +38,17 @@ func (t entry) add(ctx context.Context, tx *sqlite.Tx) error {
 
 // sweep removes one transaction's worth of what is left of the runs from first to last; worked is false when there was nothing.
 func sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked bool, removed int, err error) {
-	var list []*entry
+	var list []*pendingDelete
 	err = sqlite.EachRow(ctx, store, "list what is left of runs", "SELECT run, what, row, low FROM remains WHERE run >= ? AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?",
 		[]any{first, last, batchRows}, func(rows *sql.Rows) error {
-			t := &entry{}
+			t := &pendingDelete{}
 			list = append(list, t)
-			return rows.Scan(&t.run, &t.what, &t.row, &t.low)
+			return rows.Scan(&t.run, &t.kind, &t.row, &t.low)
 		})
 	if err != nil || len(list) == 0 {
 		return false, 0, err
 	}
-	left := emptyRoom
+	left := fullBudget
 	for i, t := range list {
 		if err := t.read(ctx, store, &left); err != nil {
 			return false, 0, err
@@ -85,8 +85,8 @@ const (
 )
 
 // read chooses the next rows of an entry.
-func (t *entry) read(ctx context.Context, store *sqlite.Store, left *room) error {
-	q := map[int64]string{steps: remainingSteps, abandonedSteps: remainingSteps, inputsOnly: remainingSteps, records: remainingRecords, ofRun: remainingInputs}[t.what]
+func (t *pendingDelete) read(ctx context.Context, store *sqlite.Store, left *budget) error {
+	q := map[int64]string{kindSteps: remainingSteps, kindAbandonedSteps: remainingSteps, kindStepInputs: remainingSteps, kindRecords: remainingRecords, kindRunInputs: remainingInputs}[t.kind]
 	return sqlite.EachRow(ctx, store, "list what is left of a run", q, []any{t.row, t.low, left.rows + 1}, func(rows *sql.Rows) error {
 		var id, size int64
 		if err := rows.Scan(&id, &size); err != nil {
@@ -96,7 +96,7 @@ func (t *entry) read(ctx context.Context, store *sqlite.Store, left *room) error
 		case t.next != 0:
 		case left.take(size):
 			t.rows = append(t.rows, id)
-		case t.what == ofRun:
+		case t.kind == kindRunInputs:
 			t.next = t.row
 		default:
 			t.next = id
@@ -105,45 +105,45 @@ func (t *entry) read(ctx context.Context, store *sqlite.Store, left *room) error
 	})
 }
 
-func (t *entry) remove(ctx context.Context, tx *sqlite.Tx) error {
+func (t *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
 	for _, id := range t.rows {
 		var err error
-		switch t.what {
-		case records:
+		switch t.kind {
+		case kindRecords:
 			err = removeRecord(ctx, tx, id)
-		case ofRun:
+		case kindRunInputs:
 			_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE id = ?", id)
 		default:
-			err = removeStep(ctx, tx, id, t.what)
+			err = removeStep(ctx, tx, id, t.kind)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if t.what == ofRun && t.next == 0 {
+	if t.kind == kindRunInputs && t.next == 0 {
 		n, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name, input_id) IN (
 			SELECT s.tenant, s.run_name, s.input_id FROM tombstone t JOIN seen s ON s.tenant = t.tenant AND s.run_name = t.name LEFT JOIN inbox i ON i.id = s.input
-			WHERE t.run = ? AND `+freed+` LIMIT ?)`, t.row, batchRows)
+			WHERE t.run = ? AND `+freedIDSQL+` LIMIT ?)`, t.row, batchRows)
 		if err != nil || n == batchRows {
 			return err // there may be more
 		}
 	}
-	n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = ? AND row = ?", t.run, t.what, t.row)
+	n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = ? AND row = ?", t.run, t.kind, t.row)
 	if err != nil || n == 0 || t.next == 0 { // n = 0: another process did the same
 		return err
 	}
-	return entry{run: t.run, what: t.what, row: t.next, low: t.low}.add(ctx, tx)
+	return pendingDelete{run: t.run, kind: t.kind, row: t.next, low: t.low}.queue(ctx, tx)
 }
 
-// freed says of an id in seen s, with its input i if that is still there, and the tombstone t of its run's name, that it stands
+// freedIDSQL says of an id in seen s, with its input i if that is still there, and the tombstone t of its run's name, that it stands
 // for an input of the removed run. An input for another node may have an id under that name too: it is not the run's.
-const freed = "COALESCE(s.input, 0) <= t.input AND (i.id IS NULL OR i.run IS NOT NULL)"
+const freedIDSQL = "COALESCE(s.input, 0) <= t.input AND (i.id IS NULL OR i.run IS NOT NULL)"
 
 // removeStep removes a checkpoint, unless only its inputs go, with those that its step consumed or cancelled. One that was
 // given again belongs to another step by now.
 func removeStep(ctx context.Context, tx *sqlite.Tx, id, what int64) error {
 	q := "DELETE FROM checkpoint WHERE id = ? RETURNING branch, step, COALESCE(input, 0)"
-	if what == inputsOnly {
+	if what == kindStepInputs {
 		q = "SELECT branch, step, COALESCE(input, 0) FROM checkpoint WHERE id = ?"
 	}
 	var branch, step, input int64
@@ -151,7 +151,7 @@ func removeStep(ctx context.Context, tx *sqlite.Tx, id, what int64) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
-	if err == nil && input != 0 && what == abandonedSteps {
+	if err == nil && input != 0 && what == kindAbandonedSteps {
 		_, _, err = tx.Exec(ctx, `UPDATE inbox SET ended_us = ?4, outcome = 'withdrawn', reason = 'the step that consumed it was taken back, and is no longer kept'
 			WHERE id = ?1 AND consumed_branch = ?2 AND consumed_step = ?3 AND ended_us IS NULL AND (SELECT run FROM branch WHERE id = created_branch) <> run
 			AND EXISTS (SELECT 1 FROM seen s WHERE s.tenant = inbox.tenant AND s.run_name = inbox.run_name AND s.input_id = inbox.input_id AND s.input = inbox.id)`,
@@ -169,12 +169,12 @@ func removeStep(ctx context.Context, tx *sqlite.Tx, id, what int64) error {
 	return nil
 }
 
-// releaseBlocks lets records go that stayed for a dead letter, where nobody needs that any more.
-func (c *Cleaner) releaseBlocks(ctx context.Context) (more bool, err error) {
-	var list []entry
+// unpinRecords lets records go that stayed for a dead letter, where nobody needs that any more.
+func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
+	var list []pendingDelete
 	err = sqlite.EachRow(ctx, c.store, "list records beside dead letters", `SELECT r.run, r.row, r.low FROM remains r LEFT JOIN outbox o ON o.id = r.row WHERE r.what = 4
-		AND NOT EXISTS (`+held("o.branch", "(o.lsn - 1) / 16 * 16", "(o.lsn + 15) / 16 * 16")+`) LIMIT ?`, []any{batchRows}, func(rows *sql.Rows) error {
-		t := entry{what: records}
+		AND NOT EXISTS (`+neededRecordsSQL("o.branch", "(o.lsn - 1) / 16 * 16", "(o.lsn + 15) / 16 * 16")+`) LIMIT ?`, []any{batchRows}, func(rows *sql.Rows) error {
+		t := pendingDelete{kind: kindRecords}
 		err := rows.Scan(&t.run, &t.row, &t.low)
 		list = append(list, t)
 		return err
@@ -186,7 +186,7 @@ func (c *Cleaner) releaseBlocks(ctx context.Context) (more bool, err error) {
 		for _, t := range list {
 			n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = 4 AND row = ?", t.run, t.row)
 			if err == nil && n == 1 {
-				err = t.add(ctx, tx)
+				err = t.queue(ctx, tx)
 			}
 			if err != nil {
 				return fmt.Errorf("let go of records beside dead letters: %w", err)
@@ -202,19 +202,19 @@ func (c *Cleaner) releaseBlocks(ctx context.Context) (more bool, err error) {
 func QueueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
 	// The bases of the oldest state are queued one by one, because no prev_id leads to them.
 	var branch, last, child, shipped int64
-	err := tx.Get(ctx, holderQuery, []any{live, oldest}, &branch, &last, &child, &shipped)
+	err := tx.Get(ctx, stepBranchQuery, []any{live, oldest}, &branch, &last, &child, &shipped)
 	var own, chain []checkpoint
 	if err == nil {
 		own, err = ownSteps(ctx, tx, branch, oldest, oldest)
 	}
 	if err == nil && len(own) > 0 {
-		chain, err = chainOf(ctx, tx, own[0].id)
+		chain, err = stateBases(ctx, tx, own[0].id)
 	}
 	for i := 0; i < len(chain) && err == nil; i++ {
-		err = entry{run: run, what: steps, row: chain[i].id, low: chain[i].step - 1}.add(ctx, tx)
+		err = pendingDelete{run: run, kind: kindSteps, row: chain[i].id, low: chain[i].step - 1}.queue(ctx, tx)
 	}
 	if err == nil {
-		err = entry{run: run, what: ofRun, row: run}.add(ctx, tx)
+		err = pendingDelete{run: run, kind: kindRunInputs, row: run}.queue(ctx, tx)
 	}
 	if err != nil {
 		return err

@@ -67,9 +67,9 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 	var live, oldest, pending, dead, unreceipted int64
 	err = tx.Get(ctx, `SELECT r.id, r.status, r.live, r.oldest, l.head_step,
 		(SELECT sum(max(b.exportable - b.shipped, 0)) FROM branch b WHERE b.run = r.id),
-		(SELECT count(*) FROM branch b JOIN dead d ON d.branch = b.id WHERE b.run = r.id AND `+undelivered+`),
+		(SELECT count(*) FROM branch b JOIN dead d ON d.branch = b.id WHERE b.run = r.id AND `+undeliveredSQL+`),
 		(SELECT count(*) FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = r.id),
-		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND `+inputLive+`),
+		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND `+pendingSQL+`),
 		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead')
 		FROM run r JOIN branch l ON l.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`, []any{tenant, name, record.NodeRun},
 		&run, &out.Status, &live, &oldest, &out.Steps, &pending, &dead, &unreceipted, &out.Inputs, &out.DeadInputs)

@@ -35,7 +35,7 @@ func (e *Executor) forkCopy(ctx context.Context) error {
 // forkAll has every run, ~node too, go on in a new branch, which begins with branch.opened and then has first. It forks at the
 // head LSN and not at the last step's: whatever was committed stays and is exported, and the run rests or goes on as it did.
 func forkAll(ctx context.Context, tx *sqlite.Tx, reason string, first ...record.Record) error {
-	runs, err := heads(ctx, tx)
+	runs, err := liveHeads(ctx, tx)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ type liveHead struct {
 	ulid string
 }
 
-func heads(ctx context.Context, tx *sqlite.Tx) (list []liveHead, err error) {
+func liveHeads(ctx context.Context, tx *sqlite.Tx) (list []liveHead, err error) {
 	rows, err := tx.Query(ctx, `SELECT r.id, r.tenant, b.id, b.ulid, b.head_step, b.head_lsn, b.event_lsn, b.head_id
 		FROM run r JOIN branch b ON b.id = r.live ORDER BY r.id`)
 	if err != nil {

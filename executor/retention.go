@@ -12,19 +12,19 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// room is what still fits into a transaction.
-type room struct {
+// budget is what still fits into a transaction.
+type budget struct {
 	rows  int
 	bytes int64
 }
 
 const batchRows = 16
 
-var emptyRoom = room{batchRows, 64 << 10}
+var fullBudget = budget{batchRows, 64 << 10}
 
 // take says whether a row of size bytes fits, and has it take its place. The first one always does.
-func (r *room) take(size int64) bool {
-	if r.rows == 0 || size > r.bytes && *r != emptyRoom {
+func (r *budget) take(size int64) bool {
+	if r.rows == 0 || size > r.bytes && *r != fullBudget {
 		return false
 	}
 	r.rows--
@@ -32,13 +32,13 @@ func (r *room) take(size int64) bool {
 	return true
 }
 
-// retain does the next piece of a pass, a transaction or two, and says whether the pass goes on.
-func (c *Cleaner) retain(ctx context.Context) (more bool, err error) {
+// runBatch does the next piece of a pass, a transaction or two, and says whether the pass goes on.
+func (c *Cleaner) runBatch(ctx context.Context) (more bool, err error) {
 	p, begin := &c.pass, time.Now()
 	if begin.Before(p.next) {
 		return false, nil
 	}
-	stages := []func(context.Context) (more bool, err error){c.noteAge, c.removeShipped, c.shorten, c.removeEnded, c.releaseBlocks, c.removeRemains, c.shrink}
+	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps, c.removeEndedInputs, c.unpinRecords, c.sweepAll, c.vacuum}
 	more, err = stages[p.stage](ctx)
 	p.took += time.Since(begin)
 	if more && err == nil {
@@ -50,12 +50,12 @@ func (c *Cleaner) retain(ctx context.Context) (more bool, err error) {
 	if p.removed > 0 {
 		c.log.Debug("removed what is no longer kept", "rows", p.removed, "took", p.took)
 	}
-	*p = passState{next: time.Now().Add(max(min(time.Minute, c.shortest()/8), 20*p.took))}
+	*p = passState{next: time.Now().Add(max(min(time.Minute, c.shortestWindow()/8), 20*p.took))}
 	return false, err
 }
 
-// shortest is the shortest time that anything is kept.
-func (c *Cleaner) shortest() time.Duration {
+// shortestWindow is the shortest time that anything is kept.
+func (c *Cleaner) shortestWindow() time.Duration {
 	d := c.policy.DedupWindow
 	for _, keep := range []time.Duration{c.policy.KeepShipped, c.policy.KeepFor} {
 		if keep > 0 {
@@ -65,24 +65,24 @@ func (c *Cleaner) shortest() time.Duration {
 	return d
 }
 
-// seenNow is the time that processes saw pass until steady time ?1, as if a transaction had just counted it.
-const seenNow = "(SELECT ?1 - skip_us - max(0, ?1 - steady_us - 86400000000) FROM meta WHERE id = 1)"
+// observedNow is the time that processes saw pass until steady time ?1, as if a transaction had just counted it.
+const observedNow = "(SELECT ?1 - skip_us - max(0, ?1 - steady_us - 86400000000) FROM meta WHERE id = 1)"
 
-// noteAge writes down how far the big tables are: so often that rows stay little longer than they have to, and at least every
+// recordWatermarks writes down how far the big tables are: so often that rows stay little longer than they have to, and at least every
 // hour, since only transactions count the time that passes.
-func (c *Cleaner) noteAge(ctx context.Context) (bool, error) {
+func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 	const last = "COALESCE((SELECT seq FROM sqlite_sequence WHERE name = '%s'), 0)"
 	var noted bool
-	err := c.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM age WHERE seen_us > "+seenNow+" - ?2)", []any{c.store.SteadyUS(), min(time.Hour, c.shortest()/64).Microseconds()}, &noted)
+	err := c.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM age WHERE seen_us > "+observedNow+" - ?2)", []any{c.store.SteadyUS(), min(time.Hour, c.shortestWindow()/64).Microseconds()}, &noted)
 	if err == nil && !noted {
 		err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, fmt.Sprintf("INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+seenNow+", "+last+", "+last+", "+last,
+			_, _, err := tx.Exec(ctx, fmt.Sprintf("INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+observedNow+", "+last+", "+last+", "+last,
 				"checkpoint", "inbox", "ship_log"), tx.SteadyUS)
 			if err != nil {
 				return err
 			}
 			longest := max(c.policy.DedupWindow, c.policy.KeepShipped, c.policy.KeepFor).Microseconds()
-			_, _, err = tx.Exec(ctx, "DELETE FROM age WHERE seen_us < (SELECT max(seen_us) FROM age WHERE seen_us <= "+seenNow+" - ?2)", tx.SteadyUS, longest)
+			_, _, err = tx.Exec(ctx, "DELETE FROM age WHERE seen_us < (SELECT max(seen_us) FROM age WHERE seen_us <= "+observedNow+" - ?2)", tx.SteadyUS, longest)
 			return err
 		})
 	}
@@ -92,27 +92,27 @@ func (c *Cleaner) noteAge(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// ids are the highest of the big tables at some time.
-type ids struct{ checkpoint, input, ship int64 }
+// watermarks are the highest of the big tables at some time.
+type watermarks struct{ checkpoint, input, ship int64 }
 
-// old is what was there d ago.
-func (c *Cleaner) old(ctx context.Context, d time.Duration) (at ids, err error) {
-	err = c.store.Get(ctx, "SELECT checkpoint, input, ship_seq FROM age WHERE seen_us <= "+seenNow+" - ?2 ORDER BY seen_us DESC LIMIT 1",
+// watermarksAt is what was there d ago.
+func (c *Cleaner) watermarksAt(ctx context.Context, d time.Duration) (at watermarks, err error) {
+	err = c.store.Get(ctx, "SELECT checkpoint, input, ship_seq FROM age WHERE seen_us <= "+observedNow+" - ?2 ORDER BY seen_us DESC LIMIT 1",
 		[]any{c.store.SteadyUS(), d.Microseconds()}, &at.checkpoint, &at.input, &at.ship)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return ids{}, fmt.Errorf("find out what is old: %w", err)
+		return watermarks{}, fmt.Errorf("find out what is old: %w", err)
 	}
 	return at, nil
 }
 
-// removeEnded removes inputs that were handed over, dropped or withdrawn and are older than the window in which ids are
+// removeEndedInputs removes inputs that were handed over, dropped or withdrawn and are older than the window in which ids are
 // remembered. One that an id still stands for stays: by it, a rewind of its creator frees the id.
-func (c *Cleaner) removeEnded(ctx context.Context) (more bool, err error) {
-	old, err := c.old(ctx, c.policy.DedupWindow)
+func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) {
+	old, err := c.watermarksAt(ctx, c.policy.DedupWindow)
 	if err != nil {
 		return false, err
 	}
-	left, full := emptyRoom, false
+	left, full := fullBudget, false
 	var rows []int64
 	err = sqlite.EachRow(ctx, c.store, "list old inputs", `SELECT i.id, length(i.data) FROM inbox i INDEXED BY inbox_over WHERE i.outcome <> 'dead' AND i.id > ? AND i.id <= ?
 		AND NOT EXISTS (SELECT 1 FROM seen s WHERE s.tenant = i.tenant AND s.run_name = i.run_name AND s.input_id = i.input_id AND s.input = i.id) ORDER BY i.id LIMIT ?`,
@@ -145,7 +145,7 @@ func (c *Cleaner) removeEnded(ctx context.Context) (more bool, err error) {
 	return true, nil
 }
 
-func (c *Cleaner) removeRemains(ctx context.Context) (more bool, err error) {
+func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
 	worked, removed, err := sweep(ctx, c.store, 0, math.MaxInt64)
 	c.pass.removed += removed
 	return worked, err
@@ -156,8 +156,8 @@ const (
 	vacuumPages = 16  // of one transaction
 )
 
-// shrink gives free pages of the file back to the file system, some at a time.
-func (c *Cleaner) shrink(ctx context.Context) (more bool, err error) {
+// vacuum gives free pages of the file back to the file system, some at a time.
+func (c *Cleaner) vacuum(ctx context.Context) (more bool, err error) {
 	var free, pages, after int64
 	const count = "SELECT (SELECT freelist_count FROM pragma_freelist_count), (SELECT page_count FROM pragma_page_count)"
 	if err := c.store.Get(ctx, count, nil, &free, &pages); err != nil {

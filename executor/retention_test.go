@@ -41,13 +41,13 @@ func (n *node) tidied() {
 	n.newPass()
 	for more := true; more; {
 		var err error
-		if more, err = purgeSeen(context.Background(), n.store, n.o.DedupWindow); err != nil {
+		if more, err = expireIDs(context.Background(), n.store, n.o.DedupWindow); err != nil {
 			n.t.Fatalf("purge: %v", err)
 		}
 	}
 	for more, pieces := true, 0; more; pieces++ {
 		var err error
-		if more, err = n.cleaner.retain(context.Background()); err != nil || pieces > 10_000 {
+		if more, err = n.cleaner.runBatch(context.Background()); err != nil || pieces > 10_000 {
 			n.t.Fatalf("retain, piece %d: %v", pieces, err)
 		}
 	}
@@ -400,7 +400,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			"kill in a pass": func(t2 *rapid.T) {
 				k.some.newPass()
 				for range rapid.IntRange(0, 12).Draw(t2, "pieces") {
-					if _, err := k.some.cleaner.retain(context.Background()); err != nil {
+					if _, err := k.some.cleaner.runBatch(context.Background()); err != nil {
 						t2.Fatal(err)
 					}
 				}

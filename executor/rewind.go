@@ -47,8 +47,8 @@ type Rewound struct {
 	Inputs    []Undone      `json:"inputs"`    // those that abandoned steps touched, but for what they both made and consumed
 }
 
-// stretch is the part of one branch that a rewind abandons: steps (from, to], and the records after keep.
-type stretch struct {
+// abandonedRange is the part of one branch that a rewind abandons: steps (from, to], and the records after keep.
+type abandonedRange struct {
 	branch, from, to    int64
 	keep, keepBytes     int64 // LSN
 	exportable, shipped int64
@@ -122,7 +122,7 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 	case r.To < oldest:
 		return Rewound{}, fmt.Errorf("%w: step %d of run %s is no longer kept; the oldest is %d", ErrNotFound, r.To, r.Run, oldest)
 	}
-	gone, err := abandoned(ctx, tx, run, r.To)
+	gone, err := abandonedRanges(ctx, tx, run, r.To)
 	if err != nil {
 		return Rewound{}, err
 	}
@@ -143,7 +143,7 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 	if err := withhold(ctx, tx, gone, relaying, &out); err != nil {
 		return Rewound{}, err
 	}
-	if err := (&undo{run: run, to: r.To, gone: gone, all: r.AllInputs}).inboxes(ctx, tx, r.Inputs, &out); err != nil {
+	if err := (&inboxRewind{run: run, to: r.To, ranges: gone, all: r.AllInputs}).apply(ctx, tx, r.Inputs, &out); err != nil {
 		return Rewound{}, err
 	}
 
@@ -193,9 +193,9 @@ const stepQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
 	UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
 	SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes FROM walk w JOIN checkpoint c ON c.id = w.id WHERE w.step = ?2 AND c.branch = ?1`
 
-// abandoned lists what a rewind to a step abandons of a run's live lineage, from the live branch up to the one that holds
+// abandonedRanges lists what a rewind to a step abandons of a run's live lineage, from the live branch up to the one that holds
 // the step: the first that forked before it. What is older is not looked at.
-func abandoned(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []stretch, err error) {
+func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []abandonedRange, err error) {
 	rows, err := tx.Query(ctx, `WITH RECURSIVE walk (id, parent, fork_step, last) AS (
 		SELECT b.id, b.parent, b.fork_step, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?1
 		UNION ALL SELECT p.id, p.parent, p.fork_step, w.fork_step FROM walk w JOIN branch p ON p.id = w.parent WHERE w.fork_step >= ?2)
@@ -206,7 +206,7 @@ func abandoned(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []stretc
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var s stretch
+		var s abandonedRange
 		if err := rows.Scan(&s.branch, &s.from, &s.to, &s.keep, &s.exportable, &s.shipped, &s.gone, &s.unanswered); err != nil {
 			return nil, fmt.Errorf("read lineage: %w", err)
 		}
@@ -216,7 +216,7 @@ func abandoned(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []stretc
 }
 
 // withhold keeps the records of abandoned steps that were not shipped from being so, and says which were.
-func withhold(ctx context.Context, tx *sqlite.Tx, gone []stretch, relaying bool, out *Rewound) error {
+func withhold(ctx context.Context, tx *sqlite.Tx, gone []abandonedRange, relaying bool, out *Rewound) error {
 	for _, s := range gone {
 		window := int64(0)
 		if relaying || s.unanswered {
@@ -258,13 +258,13 @@ func withhold(ctx context.Context, tx *sqlite.Tx, gone []stretch, relaying bool,
 func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run int64) (id string, err error) {
 	a := arrival{tenant: r.Tenant, run: r.Run, id: ulid.Make().String(), typ: r.Inject.Type, source: r.Inject.Source, data: r.Inject.Data}
 	var first int64
-	err = tx.Get(ctx, `SELECT r.agent, min(?2, COALESCE((SELECT min(due_us) FROM inbox i WHERE i.run = r.id AND `+inputLive+`), ?2),
-		COALESCE((SELECT min(due_us) FROM inbox i INDEXED BY inbox_stray WHERE i.tenant = r.tenant AND i.run_name = r.name AND i.run IS NULL AND `+inputLive+`), ?2))
+	err = tx.Get(ctx, `SELECT r.agent, min(?2, COALESCE((SELECT min(due_us) FROM inbox i WHERE i.run = r.id AND `+pendingSQL+`), ?2),
+		COALESCE((SELECT min(due_us) FROM inbox i INDEXED BY inbox_stray WHERE i.tenant = r.tenant AND i.run_name = r.name AND i.run IS NULL AND `+pendingSQL+`), ?2))
 		FROM run r WHERE r.id = ?1`, []any{run, tx.SteadyUS}, &a.agent, &first)
 	if err != nil {
 		return "", fmt.Errorf("find first input: %w", err)
 	}
-	row, err := insertInput(ctx, tx, run, a, "")
+	row, err := insert(ctx, tx, run, a, "")
 	if err != nil {
 		return "", err
 	}

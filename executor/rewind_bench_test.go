@@ -28,7 +28,7 @@ func BenchmarkRewind(b *testing.B) {
 	n := &node{t: b, path: filepath.Join(b.TempDir(), "node.db")}
 	n.Executor = New(openBenchStore(b, n.path), "n1", map[string]agent.Agent{"a": agent.Func(watchdog), "idle": agent.Func(scripted)}, quick)
 	defer n.store.Close()
-	if err := n.recover(b.Context()); err != nil {
+	if err := n.recoverClaims(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 	rewind := func(by int64, dry bool) time.Duration {

@@ -36,7 +36,7 @@ func startRun(ctx context.Context, tx *sqlite.Tx, a arrival) (id int64, err erro
 		return 0, fmt.Errorf("start run %s: %w", name, err)
 	}
 	started := record.Record{Kind: record.Event, Type: record.TypeRunStarted, Data: []byte(`{"agent":"` + agentName + `"}`), Occurred: tx.NowUS,
-		Correlation: a.root(), Causation: a.id, Trace: a.trace}
+		Correlation: a.correlationID(), Causation: a.id, Trace: a.trace}
 	head, err := openBranch(ctx, tx, branchStart{run: id, tenant: tenant}, started)
 	if err != nil {
 		return 0, fmt.Errorf("start run %s: %w", name, err)

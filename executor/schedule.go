@@ -28,22 +28,22 @@ const (
 func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if e.cramped() {
+	if e.checkDisk() {
 		return e.o.Poll, nil
 	}
-	if e.turns.on {
-		if pause, err := e.takeTurn(ctx, steps, wg); err != nil || e.turns.on {
-			return pause, err
+	if e.isolation.active {
+		if delay, err := e.scheduleIsolated(ctx, steps, wg); err != nil || e.isolation.active {
+			return delay, err
 		}
 	}
-	names, err := e.known(ctx)
+	names, err := e.knownAgents(ctx)
 	if err != nil {
 		return e.o.Poll, err
 	}
-	pause := e.o.Poll
-	e.turn++
+	delay := e.o.Poll
+	e.firstAgent++
 	for i := range names {
-		name := names[(e.turn+i)%len(names)]
+		name := names[(e.firstAgent+i)%len(names)]
 		p := e.pools[name]
 		if p == nil {
 			p = e.unhosted // its worker only says so in the run's status
@@ -52,13 +52,13 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 		if err != nil {
 			return e.o.Poll, err
 		}
-		pause = min(pause, next)
+		delay = min(delay, next)
 	}
-	return pause, nil
+	return delay, nil
 }
 
-// known lists the agents that were ever hosted here: no run has another.
-func (e *Executor) known(ctx context.Context) (names []string, err error) {
+// knownAgents lists the agents that were ever hosted here: no run has another.
+func (e *Executor) knownAgents(ctx context.Context) (names []string, err error) {
 	rows, err := e.store.Query(ctx, agentsQuery)
 	if err != nil {
 		return nil, fmt.Errorf("list agents: %w", err)
@@ -75,28 +75,28 @@ func (e *Executor) known(ctx context.Context) (names []string, err error) {
 }
 
 func (e *Executor) scheduleAgent(ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup) (time.Duration, error) {
-	rows, err := e.store.Query(ctx, readyQuery, name, 2*p.room.Load()+1)
+	rows, err := e.store.Query(ctx, readyQuery, name, 2*p.capacity.Load()+1)
 	if err != nil {
 		return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
 	}
 	defer rows.Close()
-	pause, now := e.o.Poll, e.store.SteadyUS()
-	hungry := false
+	delay, now := e.o.Poll, e.store.SteadyUS()
+	saturated := false
 	for rows.Next() {
 		var id, wakeUS int64
 		if err := rows.Scan(&id, &wakeUS); err != nil {
 			return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
 		}
 		if wakeUS > now {
-			pause = min(pause, time.Duration(wakeUS-now)*time.Microsecond)
+			delay = min(delay, time.Duration(wakeUS-now)*time.Microsecond)
 			break
 		}
-		if hungry = !e.start(steps, id, p, wg); hungry {
+		if saturated = !e.start(steps, id, p, wg); saturated {
 			break
 		}
 	}
-	p.hungry.Store(hungry)
-	return pause, rows.Err()
+	p.saturated.Store(saturated)
+	return delay, rows.Err()
 }
 
 // start gives a run to a new worker; false when there is no room. A run in hand is left there.
@@ -106,11 +106,11 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 	if e.active[run] != nil {
 		return true
 	}
-	if !e.room(p) {
+	if !e.hasCapacity(p) {
 		return false
 	}
 	ctx, cancel := context.WithCancelCause(steps)
-	w := &worker{cancel: cancel, pool: p, turn: e.turns.on}
+	w := &worker{cancel: cancel, pool: p, isolated: e.isolation.active}
 	e.active[run] = w
 	p.active++
 	wg.Go(func() {
@@ -120,14 +120,14 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 				e.log.Error("step panicked", "run_id", run, "err", p, "stack", string(debug.Stack()))
 			}
 			if !ended {
-				e.release(ctx, run)
+				e.releaseRun(ctx, run)
 			}
 			cancel(nil)
 			e.mu.Lock()
 			delete(e.active, run)
 			p.active--
 			e.mu.Unlock()
-			ring(e.bell) // there is room again
+			signal(e.wakeScheduler) // there is room again
 		}()
 		e.work(ctx, run, w)
 		ended = true
@@ -135,9 +135,9 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 	return true
 }
 
-// room says whether one more run fits into a pool. A place is kept for every agent that has none in hand.
-func (e *Executor) room(p *pool) bool {
-	if p.active >= p.room.Load() {
+// hasCapacity says whether one more run fits into a pool. A place is kept for every agent that has none in hand.
+func (e *Executor) hasCapacity(p *pool) bool {
+	if p.active >= p.capacity.Load() {
 		return false
 	}
 	kept := 0
@@ -152,14 +152,14 @@ func (e *Executor) room(p *pool) bool {
 	return len(e.active)+kept < e.o.Workers
 }
 
-// fence cancels the steps in hand whose branch a rewind has abandoned, or whose input was taken away, by any process.
+// cancelFenced cancels the steps in hand whose branch a rewind has abandoned, or whose input was taken away, by any process.
 // Their commits would change nothing anyway; their agents need not go on. again asks for another look: a claim was on
 // its way.
-func (e *Executor) fence(ctx context.Context) (again bool, err error) {
+func (e *Executor) cancelFenced(ctx context.Context) (again bool, err error) {
 	e.mu.Lock()
-	inHand := maps.Clone(e.active)
+	inFlight := maps.Clone(e.active)
 	e.mu.Unlock()
-	for run, w := range inHand {
+	for run, w := range inFlight {
 		branch := w.branch.Load()
 		if branch == 0 {
 			again = true

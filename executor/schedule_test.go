@@ -30,10 +30,10 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 		"bounded":                    {func(f agent.Func) agent.Agent { return bounded{f, 2} }, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var inHand atomic.Int64
+			var inFlight atomic.Int64
 			leave := make(chan struct{})
 			hang := agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-				inHand.Add(1)
+				inFlight.Add(1)
 				select {
 				case <-leave:
 				case <-ctx.Done():
@@ -46,14 +46,14 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 				n.send("hang", fmt.Sprintf("h%d", i), "", "{}")
 			}
 			n.start(t)
-			eventually(t, "the agent hangs", func() bool { return inHand.Load() == c.want })
+			eventually(t, "the agent hangs", func() bool { return inFlight.Load() == c.want })
 			for i := range 20 {
 				n.send("quick", fmt.Sprintf("q%d", i), "", "{}")
 			}
 			eventually(t, "the other agent's runs go on", func() bool {
 				return n.value("SELECT count(*) FROM run WHERE agent = 'quick' AND status = 'idle'") == "20"
 			})
-			if got := inHand.Load(); got != c.want {
+			if got := inFlight.Load(); got != c.want {
 				t.Errorf("%d runs of the hanging agent are in hand, not %d", got, c.want)
 			}
 			close(leave)
@@ -156,7 +156,7 @@ func TestRunsWaitInHandOnlyForAQuickAgent(t *testing.T) {
 		are("running", "1")
 		answer <- struct{}{}
 		are("running", "4") // its share of the workers
-		<-time.After(2 * longestWait)
+		<-time.After(2 * maxSlotWait)
 		are("running", "1")
 		if got := n.value("SELECT count(*) FROM run a, run b WHERE a.id < b.id AND a.wake_us > b.wake_us"); got != "0" {
 			t.Errorf("runs that let go have lost %s places in the queue", got)

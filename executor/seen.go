@@ -14,17 +14,17 @@ import (
 // handedOver is the outcome of an input that left for another node, in inbox and seen.
 const handedOver = "handed-over"
 
-// lookUp says whether the explicit id of an input is new in its run. What was handed over to another node and comes back
+// isNew says whether the explicit id of an input is new in its run. What was handed over to another node and comes back
 // is: it has more hops than when it was here. ErrConflict: the id stands for other content.
-func lookUp(ctx context.Context, tx *sqlite.Tx, a arrival) (fresh bool, err error) {
-	if !a.explicit {
+func isNew(ctx context.Context, tx *sqlite.Tx, a arrival) (fresh bool, err error) {
+	if !a.explicitID {
 		return true, nil
 	}
 	var hash []byte
 	var hops int64
 	var outcome string
 	var elsewhere, removed bool
-	err = tx.Get(ctx, `SELECT s.hash, s.hops, COALESCE(s.outcome, ''), i.id IS NOT NULL AND NULLIF(i.node, m.node) IS NOT NULLIF(NULLIF(?4, ''), m.node), COALESCE(`+freed+`, 0)
+	err = tx.Get(ctx, `SELECT s.hash, s.hops, COALESCE(s.outcome, ''), i.id IS NOT NULL AND NULLIF(i.node, m.node) IS NOT NULLIF(NULLIF(?4, ''), m.node), COALESCE(`+freedIDSQL+`, 0)
 		FROM seen s JOIN meta m ON m.id = 1 LEFT JOIN inbox i ON i.id = s.input LEFT JOIN tombstone t ON t.tenant = s.tenant AND t.name = s.run_name
 		WHERE s.tenant = ?1 AND s.run_name = ?2 AND s.input_id = ?3`,
 		[]any{a.tenant, a.run, a.id, a.node}, &hash, &hops, &outcome, &elsewhere, &removed)
@@ -47,10 +47,10 @@ func lookUp(ctx context.Context, tx *sqlite.Tx, a arrival) (fresh bool, err erro
 	return false, nil
 }
 
-// remember notes the id of an input that the same transaction stored as row, or, with outcome handed-over, has leave.
+// rememberID notes the id of an input that the same transaction stored as row, or, with outcome handed-over, has leave.
 // Other content keeps an id that it has.
-func remember(ctx context.Context, tx *sqlite.Tx, a arrival, row int64, outcome string) error {
-	if !a.explicit && outcome == "" {
+func rememberID(ctx context.Context, tx *sqlite.Tx, a arrival, row int64, outcome string) error {
+	if !a.explicitID && outcome == "" {
 		return nil // nobody can send it again
 	}
 	_, _, err := tx.Exec(ctx, `INSERT INTO seen (tenant, run_name, input_id, hash, input, hops, outcome, at_us)
@@ -63,12 +63,12 @@ func remember(ctx context.Context, tx *sqlite.Tx, a arrival, row int64, outcome 
 	return nil
 }
 
-// purgeBatch is the number of IDs that one transaction examines, so that steps do not wait long for the writer.
-const purgeBatch = 200
+// expireBatch is the number of IDs that one transaction examines, so that steps do not wait long for the writer.
+const expireBatch = 200
 
-// purgeSeen forgets ids that are older than the window, a batch at a time, and says whether there may be more. Those of
+// expireIDs forgets ids that are older than the window, a batch at a time, and says whether there may be more. Those of
 // inputs that still wait get another window.
-func purgeSeen(ctx context.Context, store *sqlite.Store, window time.Duration) (more bool, err error) {
+func expireIDs(ctx context.Context, store *sqlite.Store, window time.Duration) (more bool, err error) {
 	// Looked for outside the transaction: mostly there is nothing.
 	var old int
 	before := store.SteadyUS() - window.Microseconds()
@@ -82,29 +82,29 @@ func purgeSeen(ctx context.Context, store *sqlite.Store, window time.Duration) (
 	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		more = false
 		waits, _, err := tx.Exec(ctx, `UPDATE seen SET at_us = ?1 - (SELECT skip_us FROM meta WHERE id = 1) WHERE (tenant, run_name, input_id) IN (
-			SELECT s.tenant, s.run_name, s.input_id FROM (`+oldSeen+`) s
-			WHERE EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+inputLive+`)
-			OR s.input IS NULL AND EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id WHERE r.tenant = s.tenant AND r.name = s.run_name AND i.input_id = s.input_id AND `+inputLive+`))`,
-			tx.SteadyUS, window.Microseconds(), purgeBatch)
+			SELECT s.tenant, s.run_name, s.input_id FROM (`+expiredIDs+`) s
+			WHERE EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+pendingSQL+`)
+			OR s.input IS NULL AND EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id WHERE r.tenant = s.tenant AND r.name = s.run_name AND i.input_id = s.input_id AND `+pendingSQL+`))`,
+			tx.SteadyUS, window.Microseconds(), expireBatch)
 		if err != nil {
 			return fmt.Errorf("keep ids of inputs that wait: %w", err)
 		}
-		gone, _, err := tx.Exec(ctx, "DELETE FROM seen WHERE (tenant, run_name, input_id) IN (SELECT tenant, run_name, input_id FROM ("+oldSeen+"))",
-			tx.SteadyUS, window.Microseconds(), purgeBatch)
+		gone, _, err := tx.Exec(ctx, "DELETE FROM seen WHERE (tenant, run_name, input_id) IN (SELECT tenant, run_name, input_id FROM ("+expiredIDs+"))",
+			tx.SteadyUS, window.Microseconds(), expireBatch)
 		if err != nil {
 			return fmt.Errorf("forget old input ids: %w", err)
 		}
-		more = waits+gone >= purgeBatch
+		more = waits+gone >= expireBatch
 		return nil
 	})
 	return more, err
 }
 
-// oldSeen is the ?3 oldest ids of more than ?2 microseconds at steady time ?1, by index seen_age.
-const oldSeen = `SELECT tenant, run_name, input_id, input FROM seen WHERE at_us < ?1 - ?2 - (SELECT skip_us FROM meta WHERE id = 1) ORDER BY at_us LIMIT ?3`
+// expiredIDs is the ?3 oldest ids of more than ?2 microseconds at steady time ?1, by index seen_age.
+const expiredIDs = `SELECT tenant, run_name, input_id, input FROM seen WHERE at_us < ?1 - ?2 - (SELECT skip_us FROM meta WHERE id = 1) ORDER BY at_us LIMIT ?3`
 
-// noteLSN notes a record of another node, and says whether it is the first time. Neighbours become one range.
-func noteLSN(ctx context.Context, tx *sqlite.Tx, node string, key record.BranchKey, lsn int64) (fresh bool, err error) {
+// recordLSN notes a record of another node, and says whether it is the first time. Neighbours become one range.
+func recordLSN(ctx context.Context, tx *sqlite.Tx, node string, key record.BranchKey, lsn int64) (fresh bool, err error) {
 	var lo, hi, next int64
 	of := []any{node, key.Tenant, key.Run, key.Branch, lsn}
 	err = tx.Get(ctx, `SELECT lo, hi FROM seen_lsn WHERE node = ? AND tenant = ? AND run_name = ? AND branch = ? AND lo <= ? ORDER BY lo DESC LIMIT 1`, of, &lo, &hi)

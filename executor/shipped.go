@@ -15,9 +15,9 @@ type shipment struct {
 	seq, branch, run int64 // branch 0: its run was removed
 	from, upto       int64
 
-	to      int64   // this time
-	records []int64 // that go
-	beside  []entry // what stays for a dead letter
+	to      int64           // this time
+	records []int64         // that go
+	pinned  []pendingDelete // what stays for a dead letter
 }
 
 // removeShipped removes the records that were shipped long enough ago, in the order in which they were shipped. Records that
@@ -27,7 +27,7 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepShipped == 0 {
 		return false, nil
 	}
-	old, err := c.old(ctx, c.policy.KeepShipped)
+	old, err := c.watermarksAt(ctx, c.policy.KeepShipped)
 	if err != nil {
 		return false, err
 	}
@@ -42,7 +42,7 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
-	left := emptyRoom
+	left := fullBudget
 	for i, s := range list {
 		s.from = max(s.from, gone[s.branch])
 		s.to = s.from
@@ -74,34 +74,34 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	return true, nil
 }
 
-// markAt is the LSN or step, at or above that of ?3, which the sparse indexes have.
-const markAt = "(?3 + 15) / 16 * 16"
+// nextIndexed is the LSN or step, at or above that of ?3, which the sparse indexes have.
+const nextIndexed = "(?3 + 15) / 16 * 16"
 
 // recordsQuery lists records (?2, ?3] of branch ?1, from the mark above them, or the newest, down the chain.
 const recordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = ` + markAt + ` AND lsn % 16 = 0),
-		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < ` + markAt + `))
+	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = ` + nextIndexed + ` AND lsn % 16 = 0),
+		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < ` + nextIndexed + `))
 	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)
 	SELECT o.id, o.lsn, length(o.data) FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn > ?2 AND w.lsn <= ?3 ORDER BY w.lsn`
 
-// held lists the records of a branch between two LSNs, the lower one left out, that somebody still needs although their time
+// neededRecordsSQL lists the records of a branch between two LSNs, the lower one left out, that somebody still needs although their time
 // is over.
-func held(branch, lo, hi string) string {
-	return fmt.Sprintf(`SELECT d.lsn FROM dead d WHERE d.branch = %[1]s AND d.lsn > %[2]s AND d.lsn <= %[3]s AND `+undelivered+`
+func neededRecordsSQL(branch, lo, hi string) string {
+	return fmt.Sprintf(`SELECT d.lsn FROM dead d WHERE d.branch = %[1]s AND d.lsn > %[2]s AND d.lsn <= %[3]s AND `+undeliveredSQL+`
 		UNION ALL SELECT u.lsn FROM unreceipted u WHERE u.branch = %[1]s AND u.lsn > %[2]s AND u.lsn <= %[3]s`, branch, lo, hi)
 }
 
-// undelivered says of a row d of table dead that its record may still be wanted.
-const undelivered = "d.reason = 'poison' AND d.dropped_us IS NULL"
+// undeliveredSQL says of a row d of table dead that its record may still be wanted.
+const undeliveredSQL = "d.reason = 'poison' AND d.dropped_us IS NULL"
 
 // read chooses the next records that go, or stay beside others, and moves to; full says that there is no room for more.
-func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *room) (full bool, err error) {
+func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) (full bool, err error) {
 	lo, hi := s.to, s.upto
 	if aligned := (lo + batchRows) / 16 * 16; hi > aligned { // where reading goes on by the index
 		hi = aligned
 	}
 	blocks := map[int64]bool{}
-	err = sqlite.EachRow(ctx, store, "list dead letters", held("?1", "?2 / 16 * 16", markAt), []any{s.branch, lo, hi}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, store, "list dead letters", neededRecordsSQL("?1", "?2 / 16 * 16", nextIndexed), []any{s.branch, lo, hi}, func(rows *sql.Rows) error {
 		var lsn int64
 		err := rows.Scan(&lsn)
 		blocks[(lsn-1)/16] = true
@@ -116,8 +116,8 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *room) (f
 			return err
 		}
 		stays := blocks[(lsn-1)/16]
-		if stays && s.to == lsn-1 && lsn%16 != 1 && len(s.beside) > 0 { // of the same block
-			s.beside[len(s.beside)-1].row = id
+		if stays && s.to == lsn-1 && lsn%16 != 1 && len(s.pinned) > 0 { // of the same block
+			s.pinned[len(s.pinned)-1].row = id
 			s.to = lsn
 			return nil
 		}
@@ -128,7 +128,7 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *room) (f
 			return nil
 		}
 		if s.to = lsn; stays {
-			s.beside = append(s.beside, entry{run: s.run, what: besideDead, row: id, low: lsn - 1})
+			s.pinned = append(s.pinned, pendingDelete{run: s.run, kind: kindPinnedRecords, row: id, low: lsn - 1})
 		} else {
 			s.records = append(s.records, id)
 		}
@@ -156,8 +156,8 @@ func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err e
 			return false, err
 		}
 	}
-	for _, b := range s.beside {
-		if err := b.add(ctx, tx); err != nil {
+	for _, b := range s.pinned {
+		if err := b.queue(ctx, tx); err != nil {
 			return false, err
 		}
 	}

@@ -11,38 +11,38 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// shortening is how a run loses old steps: first the branches that rewinds abandoned at them are cut back, then run.oldest
+// prunePlan is how a run loses old steps: first the branches that rewinds abandoned at them are cut back, then run.oldest
 // moves, and what nobody needs any more becomes remains.
-type shortening struct {
+type prunePlan struct {
 	run, live int64
 	oldest    int64
 	limit     int64 // no step from here on goes
 
-	to      int64 // the new oldest
-	entries []entry
-	cut     []stub
+	to       int64 // the new oldest
+	deletes  []pendingDelete
+	truncate []truncation
 }
 
-// stub is what stays of an abandoned branch: it ends with step keep.
-type stub struct{ branch, keep int64 }
+// truncation is what stays of an abandoned branch: it ends with step keep.
+type truncation struct{ branch, keep int64 }
 
-// shorten has each run keep its newest KeepSteps steps and those of the last KeepFor, and any whose records are not all shipped.
+// pruneSteps has each run keep its newest KeepSteps steps and those of the last KeepFor, and any whose records are not all shipped.
 // What a rewind abandoned goes with the step it went back to.
-func (c *Cleaner) shorten(ctx context.Context) (more bool, err error) {
+func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepSteps == 0 && c.policy.KeepFor == 0 {
 		return false, nil
 	}
-	old := ids{checkpoint: math.MaxInt64}
+	old := watermarks{checkpoint: math.MaxInt64}
 	if c.policy.KeepFor > 0 {
-		if old, err = c.old(ctx, c.policy.KeepFor); err != nil {
+		if old, err = c.watermarksAt(ctx, c.policy.KeepFor); err != nil {
 			return false, err
 		}
 	}
 	// Steps without input go back to the last one that had one: it stays with them.
-	var list []*shortening
+	var list []*prunePlan
 	err = sqlite.EachRow(ctx, c.store, "look for runs with old steps", `SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues) FROM run r JOIN branch b ON b.id = r.live
 		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues) ORDER BY r.id LIMIT ?3`, []any{c.pass.run, max(1, c.policy.KeepSteps), batchRows}, func(rows *sql.Rows) error {
-		s := &shortening{}
+		s := &prunePlan{}
 		list = append(list, s)
 		return rows.Scan(&s.run, &s.live, &s.oldest, &s.limit)
 	})
@@ -50,12 +50,12 @@ func (c *Cleaner) shorten(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	next := list[len(list)-1].run
-	var plans []*shortening
+	var plans []*prunePlan
 	for _, s := range list {
 		if err := s.plan(ctx, c.store, old.checkpoint); err != nil {
 			return false, fmt.Errorf("find old steps of run %d: %w", s.run, err)
 		}
-		if s.to == s.oldest && len(s.cut) == 0 {
+		if s.to == s.oldest && len(s.truncate) == 0 {
 			continue
 		}
 		next = min(next, s.run-1) // there may be more of it
@@ -66,7 +66,7 @@ func (c *Cleaner) shorten(ctx context.Context) (more bool, err error) {
 	if len(plans) > 0 {
 		err := c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			for _, s := range plans {
-				if err := s.do(ctx, tx); err != nil {
+				if err := s.apply(ctx, tx); err != nil {
 					return fmt.Errorf("move the oldest step of run %d: %w", s.run, err)
 				}
 			}
@@ -80,19 +80,19 @@ func (c *Cleaner) shorten(ctx context.Context) (more bool, err error) {
 	return true, nil
 }
 
-// holderQuery finds the branch that has step ?2 of the live lineage that ends with branch ?1, the last step of it that belongs
+// stepBranchQuery finds the branch that has step ?2 of the live lineage that ends with branch ?1, the last step of it that belongs
 // there, and the next branch; 0: it is the live one.
-const holderQuery = `WITH RECURSIVE up (id, parent, fork_step, last, child, n) AS (
+const stepBranchQuery = `WITH RECURSIVE up (id, parent, fork_step, last, child, n) AS (
 	SELECT id, parent, fork_step, head_step, 0, 0 FROM branch WHERE id = ?1
 	UNION ALL SELECT p.id, p.parent, p.fork_step, u.fork_step, u.id, u.n + 1 FROM up u JOIN branch p ON p.id = u.parent WHERE u.fork_step >= ?2)
 	SELECT b.id, u.last, u.child, b.shipped FROM up u JOIN branch b ON b.id = u.id ORDER BY u.n DESC LIMIT 1`
 
 // plan finds out how far the oldest step can move at once, at most to the next branch, and what goes then. If abandoned
 // branches go with it, they are first.
-func (s *shortening) plan(ctx context.Context, store *sqlite.Store, old int64) error {
+func (s *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) error {
 	s.to = s.oldest
 	var branch, last, child, shipped int64
-	err := store.Get(ctx, holderQuery, []any{s.live, s.oldest}, &branch, &last, &child, &shipped)
+	err := store.Get(ctx, stepBranchQuery, []any{s.live, s.oldest}, &branch, &last, &child, &shipped)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil // removed meanwhile
 	}
@@ -123,38 +123,38 @@ func (s *shortening) plan(ctx context.Context, store *sqlite.Store, old int64) e
 		return nil
 	}
 	err = sqlite.EachRow(ctx, store, "list abandoned branches", abandonedQuery, []any{branch, child, s.oldest, first.step, last}, func(rows *sql.Rows) error {
-		var a stub
+		var a truncation
 		err := rows.Scan(&a.branch, &a.keep)
-		s.cut = append(s.cut, a)
+		s.truncate = append(s.truncate, a)
 		return err
 	})
-	if err != nil || len(s.cut) > 0 {
+	if err != nil || len(s.truncate) > 0 {
 		return err
 	}
 	// A state is stored upon that of the step before it, or upon one that this is stored upon: so who keeps the first step, and
 	// what it is stored upon, can read all that follow.
-	goes, err := chainOf(ctx, store, own[0].id)
+	goes, err := stateBases(ctx, store, own[0].id)
 	if err != nil {
 		return err
 	}
-	needed, err := chainOf(ctx, store, first.id)
+	needed, err := stateBases(ctx, store, first.id)
 	if err != nil {
 		return err
 	}
 	slices.Reverse(goes)
 	before := int64(-1)
 	for _, c := range append(goes, own[1:n]...) {
-		what := int64(steps)
+		what := int64(kindSteps)
 		if slices.ContainsFunc(needed, func(b checkpoint) bool { return b.id == c.id }) {
 			if c.step < own[0].step {
 				continue // its inputs are gone
 			}
-			what = inputsOnly
+			what = kindStepInputs
 		}
-		if last := len(s.entries) - 1; c.step > own[0].step && before == c.step-1 && s.entries[last].what == what { // a neighbour in one branch
-			s.entries[last].row = c.id
+		if last := len(s.deletes) - 1; c.step > own[0].step && before == c.step-1 && s.deletes[last].kind == what { // a neighbour in one branch
+			s.deletes[last].row = c.id
 		} else {
-			s.entries = append(s.entries, entry{run: s.run, what: what, row: c.id, low: c.step - 1})
+			s.deletes = append(s.deletes, pendingDelete{run: s.run, kind: what, row: c.id, low: c.step - 1})
 		}
 		before = c.step
 	}
@@ -162,19 +162,19 @@ func (s *shortening) plan(ctx context.Context, store *sqlite.Store, old int64) e
 	return nil
 }
 
-// do does it, unless the run was rewound or removed since it was read.
-func (s *shortening) do(ctx context.Context, tx *sqlite.Tx) error {
+// apply does it, unless the run was rewound or removed since it was read.
+func (s *prunePlan) apply(ctx context.Context, tx *sqlite.Tx) error {
 	n, _, err := tx.Exec(ctx, "UPDATE run SET oldest = ? WHERE id = ? AND oldest = ? AND live = ?", s.to, s.run, s.oldest, s.live)
 	if err != nil || n == 0 {
 		return err
 	}
-	for _, a := range s.cut {
-		if err := a.cutBack(ctx, tx); err != nil {
+	for _, a := range s.truncate {
+		if err := a.apply(ctx, tx); err != nil {
 			return fmt.Errorf("cut back branch %d: %w", a.branch, err)
 		}
 	}
-	for _, t := range s.entries {
-		if err := t.add(ctx, tx); err != nil {
+	for _, t := range s.deletes {
+		if err := t.queue(ctx, tx); err != nil {
 			return err
 		}
 	}
@@ -186,8 +186,8 @@ type checkpoint struct{ id, step, lsn int64 }
 
 // ownStepsQuery lists steps ?2 to ?3 of branch ?1, found like records by recordsQuery.
 const ownStepsQuery = `WITH RECURSIVE walk (id, prev_id, step, lsn) AS (
-	SELECT id, prev_id, step, lsn FROM checkpoint WHERE branch = ?1 AND id = COALESCE((SELECT id FROM checkpoint WHERE branch = ?1 AND step = ` + markAt + ` AND step % 16 = 0),
-		(SELECT head_id FROM branch WHERE id = ?1 AND head_step < ` + markAt + `))
+	SELECT id, prev_id, step, lsn FROM checkpoint WHERE branch = ?1 AND id = COALESCE((SELECT id FROM checkpoint WHERE branch = ?1 AND step = ` + nextIndexed + ` AND step % 16 = 0),
+		(SELECT head_id FROM branch WHERE id = ?1 AND head_step < ` + nextIndexed + `))
 	UNION ALL SELECT c.id, c.prev_id, c.step, c.lsn FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
 	SELECT id, step, lsn FROM walk WHERE step >= ?2 AND step <= ?3 ORDER BY step`
 
@@ -201,8 +201,8 @@ func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int6
 	return list, err
 }
 
-// chainOf lists what the state of a checkpoint is stored upon, itself first.
-func chainOf(ctx context.Context, from sqlite.Querier, id int64) (list []checkpoint, err error) {
+// stateBases lists what the state of a checkpoint is stored upon, itself first.
+func stateBases(ctx context.Context, from sqlite.Querier, id int64) (list []checkpoint, err error) {
 	err = sqlite.EachRow(ctx, from, "follow a stored state", withBases+"SELECT id, step FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id DESC", []any{id}, func(rows *sql.Rows) error {
 		var c checkpoint
 		err := rows.Scan(&c.id, &c.step)
@@ -220,8 +220,8 @@ const abandonedQuery = `WITH RECURSIVE off (id, keep) AS (
 	SELECT b.id, o.keep FROM (SELECT id, keep FROM off UNION ALL SELECT ?1, ?5 WHERE ?4 > ?5) o JOIN branch b ON b.id = o.id
 	WHERE b.head_step > o.keep OR b.head_lsn > max(b.shipped, b.exportable) ORDER BY b.gen DESC LIMIT 8`
 
-// cutBack ends a branch with the last step that stays and with its last record that was shipped. The rest becomes remains.
-func (a stub) cutBack(ctx context.Context, tx *sqlite.Tx) error {
+// apply ends a branch with the last step that stays and with its last record that was shipped. The rest becomes remains.
+func (a truncation) apply(ctx context.Context, tx *sqlite.Tx) error {
 	var run, step, lsn, end, head, tail int64
 	err := tx.Get(ctx, "SELECT run, head_step, head_lsn, max(shipped, exportable), head_id, tail_id FROM branch WHERE id = ?", []any{a.branch}, &run, &step, &lsn, &end, &head, &tail)
 	if err != nil {
@@ -231,13 +231,13 @@ func (a stub) cutBack(ctx context.Context, tx *sqlite.Tx) error {
 		// What stays is found from the new tail: the mark above it goes too.
 		var before, event int64
 		err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = `+markAt+` AND lsn % 16 = 0), ?2)
+			SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = `+nextIndexed+` AND lsn % 16 = 0), ?2)
 			UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?3)
 			SELECT COALESCE(o.prev_id, 0), o.prevlsn FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?3`, []any{a.branch, tail, end + 1}, &before, &event)
 		if err != nil {
 			return fmt.Errorf("find record %d: %w", end+1, err)
 		}
-		if err := (entry{run: run, what: records, row: tail, low: end}).add(ctx, tx); err != nil {
+		if err := (pendingDelete{run: run, kind: kindRecords, row: tail, low: end}).queue(ctx, tx); err != nil {
 			return err
 		}
 		_, _, err = tx.Exec(ctx, `UPDATE branch SET tail_id = ?, event_lsn = ?, head_lsn = ?, head_bytes = iif(shipped > exportable, shipped_bytes, export_bytes) WHERE id = ?`,
@@ -249,13 +249,13 @@ func (a stub) cutBack(ctx context.Context, tx *sqlite.Tx) error {
 	if step > a.keep {
 		var before int64
 		err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, step) AS (
-			SELECT id, prev_id, step FROM checkpoint WHERE id = COALESCE((SELECT id FROM checkpoint WHERE branch = ?1 AND step = `+markAt+` AND step % 16 = 0), ?2)
+			SELECT id, prev_id, step FROM checkpoint WHERE id = COALESCE((SELECT id FROM checkpoint WHERE branch = ?1 AND step = `+nextIndexed+` AND step % 16 = 0), ?2)
 			UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?3)
 			SELECT COALESCE(prev_id, 0) FROM walk WHERE step = ?3`, []any{a.branch, head, a.keep + 1}, &before)
 		if err != nil {
 			return fmt.Errorf("find step %d: %w", a.keep+1, err)
 		}
-		if err := (entry{run: run, what: abandonedSteps, row: head, low: a.keep}).add(ctx, tx); err != nil {
+		if err := (pendingDelete{run: run, kind: kindAbandonedSteps, row: head, low: a.keep}).queue(ctx, tx); err != nil {
 			return err
 		}
 		if _, _, err := tx.Exec(ctx, "UPDATE branch SET head_id = ?, head_step = ? WHERE id = ?", before, a.keep, a.branch); err != nil {

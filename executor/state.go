@@ -21,8 +21,8 @@ import (
 // with its bases can read all that follow.
 
 const (
-	blockBits = 7
-	perBase   = 512 // bytes that take as long to read as it takes to find one more checkpoint, or less
+	blockBits    = 7
+	baseReadCost = 512 // bytes that take as long to read as it takes to find one more checkpoint, or less
 )
 
 // base is a checkpoint that a state is made of, and how many bytes it adds to what is read.
@@ -87,20 +87,20 @@ func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
 		return nil
 	}
 	var now int64
-	if gerr := e.store.Get(ctx, "SELECT claim FROM run WHERE id = ?", []any{c.run}, &now); errors.Is(gerr, sql.ErrNoRows) || gerr == nil && now != c.no {
+	if gerr := e.store.Get(ctx, "SELECT claim FROM run WHERE id = ?", []any{c.run}, &now); errors.Is(gerr, sql.ErrNoRows) || gerr == nil && now != c.token {
 		return errFenced
 	}
 	return fmt.Errorf("read state of run %s: %w", c.name, err)
 }
 
-// stored is what a checkpoint says of its state.
-type stored struct {
+// encoded is what a checkpoint says of its state.
+type encoded struct {
 	delta.Stored
 	bases []base // without itself
 }
 
-// on is the checkpoint that it builds on, or NULL.
-func (s *stored) on() any {
+// baseID is the checkpoint that it builds on, or NULL.
+func (s *encoded) baseID() any {
 	if len(s.bases) == 0 {
 		return nil
 	}
@@ -108,21 +108,21 @@ func (s *stored) on() any {
 }
 
 // basesWith are the bases of the states that build on it, once it is a checkpoint.
-func (s *stored) basesWith(checkpoint, step int64) []base {
+func (s *encoded) basesWith(checkpoint, step int64) []base {
 	return append(slices.Clip(s.bases), base{checkpoint, step, int64(s.Size)}) // clipped: the unit may run again
 }
 
 // encode says how the state after c's step is best stored; nil is an unchanged one. With an error, which is that its base
 // could not be read, it is stored on its own.
-func encodeState(ctx context.Context, store *sqlite.Store, step int64, state, previous []byte, previousBases []base) (stored, error) {
+func encodeState(ctx context.Context, store *sqlite.Store, step int64, state, previous []byte, previousBases []base) (encoded, error) {
 	if state == nil {
-		return stored{delta.Stored{Codec: delta.Same}, previousBases}, nil
+		return encoded{delta.Stored{Codec: delta.Same}, previousBases}, nil
 	}
 	var err error
 	on, bases := previous, basesOf(previousBases, step)
 	size := int64(0)
 	for _, b := range bases {
-		size += b.size + perBase
+		size += b.size + baseReadCost
 	}
 	switch {
 	case len(state) < delta.Small || size > 2*int64(len(state)): // to begin anew costs little more, and saves who reads it a lot
@@ -130,7 +130,7 @@ func encodeState(ctx context.Context, store *sqlite.Store, step int64, state, pr
 	case len(bases) < len(previousBases):
 		on, _, err = readState(store.Query(ctx, stateQuery, bases[len(bases)-1].id))
 	}
-	s := stored{delta.Encode(on, state), bases}
+	s := encoded{delta.Encode(on, state), bases}
 	if !s.OnBase {
 		s.bases = nil
 	}
@@ -145,6 +145,6 @@ func basesOf(bases []base, step int64) []base {
 }
 
 // encode chooses how to store the state that c's step returned. See history.EncodeState.
-func (e *Executor) encode(ctx context.Context, c *claim, state []byte) (stored, error) {
+func (e *Executor) encode(ctx context.Context, c *claim, state []byte) (encoded, error) {
 	return encodeState(ctx, e.store, c.step, state, c.state, c.bases)
 }

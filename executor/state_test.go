@@ -25,11 +25,11 @@ func (n *node) decide(steps int, next func(step int64, old []byte) []byte) {
 	for steps > 0 {
 		n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			for first := c.step; steps > 0 && c.step>>blockBits == first>>blockBits; steps-- { // the next block builds on what is committed
-				plan := &effects{state: next(c.step, c.state), next: agent.Continue}
+				plan := &stepPlan{state: next(c.step, c.state), next: agent.Continue}
 				if steps == 1 {
 					plan.next = agent.Wait
 				}
-				if plan.stored, err = n.encode(ctx, c, plan.state); err == nil {
+				if plan.encoded, err = n.encode(ctx, c, plan.state); err == nil {
 					c, err = commitStep(ctx, tx, c, plan, false, 1e9)
 				}
 				if err != nil {
@@ -184,8 +184,8 @@ func TestStateWhoseBaseCannotBeRead(t *testing.T) {
 	c := n.inHand(t)
 	n.exec("DELETE FROM checkpoint WHERE step = 1")
 	s, err := n.encode(t.Context(), c, state)
-	if !errors.Is(err, errGone) || s.on() != nil {
-		t.Errorf("error %v, stored on %v; want errGone and nothing", err, s.on())
+	if !errors.Is(err, errGone) || s.baseID() != nil {
+		t.Errorf("error %v, stored on %v; want errGone and nothing", err, s.baseID())
 	}
 }
 
@@ -204,7 +204,7 @@ func BenchmarkState(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/steps=%d", name, steps), func(b *testing.B) {
 				n := &node{t: b, Executor: New(openBenchStore(b, b.TempDir()+"/node.db"), "n1", one(scripted), quick)}
 				defer n.store.Close()
-				if err := n.recover(b.Context()); err != nil {
+				if err := n.recoverClaims(b.Context()); err != nil {
 					b.Fatal(err)
 				}
 				r := rand.New(rand.NewPCG(1, 2))

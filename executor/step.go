@@ -23,8 +23,8 @@ type claim struct {
 	run           int64
 	tenant, name  string
 	agent         string
-	no            int64 // run.claim
-	hand                // at the claim; while the step commits, at that of the next one
+	token         int64 // run.claim
+	claimInfo           // at the claim; while the step commits, at that of the next one
 	branch        string
 	step, attempt int64
 	state         []byte // nil: see Executor.loadState
@@ -32,7 +32,7 @@ type claim struct {
 	headID        int64  // the checkpoint before this step; its branch's if ownHead
 	ownHead       bool
 	head          outbox.Head
-	turn          bool          // after an unclean end, alone
+	isolated      bool          // after an unclean end, alone
 	input         *claimedInput // nil: a step after next: continue
 	cause         cause         // of what the step makes: its input, or the last one before it
 	continues     int64
@@ -56,8 +56,8 @@ type claimedInput struct {
 // claimStep takes the next step of a run in hand: a continue, or the first due input. No claim is returned when there
 // is nothing to do; the run then waits for its next timer, or is idle. hosted says whether its agent is here. A run that
 // waits for its turn alone may be claimed at any time: when that is, its caller knows.
-func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, h hand) (*claim, error) {
-	c := claim{run: run, hand: h}
+func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, h claimInfo) (*claim, error) {
+	c := claim{run: run, claimInfo: h}
 	var next string
 	var checkpointBranch int64
 	err := tx.Get(ctx, `SELECT r.tenant, r.name, r.agent, r.claim + 1, r.attempts + 1, r.continues, COALESCE(r.last_error, ''), r.status = 'running',
@@ -65,7 +65,7 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 		c.branch, c.next, iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL)
 		FROM run r JOIN branch b ON b.id = r.live JOIN checkpoint c ON c.id = b.head_id
 		WHERE r.id = ? AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`,
-		[]any{run, tx.SteadyUS}, &c.tenant, &c.name, &c.agent, &c.no, &c.attempt, &c.continues, &c.lastError, &c.turn,
+		[]any{run, tx.SteadyUS}, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated,
 		&c.readyUS, &c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
 		&checkpointBranch, &next, &c.state)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -75,7 +75,7 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 		return nil, fmt.Errorf("claim run %d: %w", run, err)
 	}
 	if !hosted(c.agent) {
-		if gone, err := detach(ctx, tx, run, arrival{tenant: c.tenant, run: c.name, agent: c.agent}); err != nil || gone {
+		if gone, err := unassignInputs(ctx, tx, run, arrival{tenant: c.tenant, run: c.name, agent: c.agent}); err != nil || gone {
 			return nil, err
 		}
 		_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?", tx.NowUS, run)
@@ -90,32 +90,32 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 			return nil, err
 		}
 	}
-	return take(ctx, tx, &c, agent.Next(next))
+	return recordClaim(ctx, tx, &c, agent.Next(next))
 }
 
-// take records what a run that rests does next: the claim of a step, or until when it goes on resting.
-func take(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (*claim, error) {
-	resting, wakeUS, err := follow(ctx, tx, c, next)
+// recordClaim records what a run that rests does next: the claim of a step, or until when it goes on resting.
+func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (*claim, error) {
+	restStatus, wakeUS, err := nextWork(ctx, tx, c, next)
 	if err != nil {
 		return nil, err
 	}
-	if resting != "" {
+	if restStatus != "" {
 		_, _, err := tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim_step = NULL, claim_input = NULL, updated_us = ? WHERE id = ?`,
-			resting, wakeUS, tx.NowUS, c.run)
+			restStatus, wakeUS, tx.NowUS, c.run)
 		return nil, err
 	}
 	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'running', claim = ?, claim_step = ?, claim_input = ?, claim_alone = ?, claim_boot = ?,
 		alone_us = iif(?, ?, alone_us), wake_us = NULL, updated_us = ? WHERE id = ?`,
-		c.no, c.step, c.inputRow(), c.alone, c.boot, c.turn, tx.SteadyUS, tx.NowUS, c.run)
+		c.token, c.step, c.inputRow(), c.alone, c.boot, c.isolated, tx.SteadyUS, tx.NowUS, c.run)
 	if err != nil {
 		return nil, fmt.Errorf("claim step %d of %s: %w", c.step, c.name, err)
 	}
 	return c, nil
 }
 
-// follow chooses what a run does after its head step: c's step, which gets its input and its start here, or, with a
+// nextWork chooses what a run does after its head step: c's step, which gets its input and its start here, or, with a
 // status, no step until wakeUS.
-func follow(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (resting string, wakeUS any, err error) {
+func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (restStatus string, wakeUS any, err error) {
 	c.input, c.startedUS = nil, tx.NowUS
 	if next == agent.Continue {
 		return "", nil, nil // for the same cause
@@ -187,7 +187,7 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 // commitStep is the step: in one transaction it consumes the input, stores the new state, hands local commands to their
 // runs, appends the records, moves the branch head and claims the next step (unless yield). Each guard is in a write's
 // WHERE; a step whose claim, branch, head or input is no longer the run's changes nothing: errFenced.
-func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *effects, yield bool, maxContinue int64) (next *claim, err error) {
+func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *stepPlan, yield bool, maxContinue int64) (next *claim, err error) {
 	if c.input != nil {
 		n, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?, consumed_step = ?, next_us = NULL
 			WHERE id = ? AND run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
@@ -208,7 +208,7 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *effects, yield 
 		case a.routed:
 			records, err = deliverRouted(ctx, tx, a, records, e.occurred)
 		case a.tenant == c.tenant && a.run == c.name && (e.next == agent.Done || e.next == agent.Fail):
-			err = deadLetter(ctx, tx, a, "the run ended with the step that sent it")
+			err = insertDeadLetter(ctx, tx, a, "the run ended with the step that sent it")
 		default:
 			err = deliverLocal(ctx, tx, a)
 		}
@@ -225,11 +225,11 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *effects, yield 
 		prev = c.headID
 	}
 	if e.state != nil {
-		state = e.stored.Bytes
+		state = e.encoded.Bytes
 	}
 	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (branch, step, prev_id, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id, state)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		c.head.Branch, c.step, prev, string(e.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes, c.startedUS, tx.NowUS, int64(e.stored.Codec), e.stored.on(), state)
+		c.head.Branch, c.step, prev, string(e.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes, c.startedUS, tx.NowUS, int64(e.encoded.Codec), e.encoded.baseID(), state)
 	if err != nil {
 		return nil, fmt.Errorf("store checkpoint: %w", err)
 	}
@@ -248,46 +248,46 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *effects, yield 
 	if e.next == agent.Continue {
 		continues = c.continues + 1
 	}
-	after := &claim{run: c.run, tenant: c.tenant, name: c.name, agent: c.agent, no: c.no + 1, hand: c.hand, branch: c.branch, step: c.step + 1, attempt: 1,
+	after := &claim{run: c.run, tenant: c.tenant, name: c.name, agent: c.agent, token: c.token + 1, claimInfo: c.claimInfo, branch: c.branch, step: c.step + 1, attempt: 1,
 		state: c.state, bases: c.bases, headID: checkpoint, ownHead: true, head: head, continues: continues, cause: c.cause, readyUS: tx.SteadyUS}
 	if e.state != nil {
-		after.state, after.bases = e.state, e.stored.basesWith(checkpoint, c.step)
+		after.state, after.bases = e.state, e.encoded.basesWith(checkpoint, c.step)
 	}
-	var resting string
+	var restStatus string
 	var wakeUS any
 	switch {
 	case e.next == agent.Done:
-		resting = "done"
+		restStatus = "done"
 	case e.next == agent.Fail:
-		resting = "failed"
+		restStatus = "failed"
 	case e.next == agent.Continue && continues >= maxContinue:
-		resting = "paused"
+		restStatus = "paused"
 	case yield:
-		resting, wakeUS = "ready", tx.SteadyUS
+		restStatus, wakeUS = "ready", tx.SteadyUS
 	default:
-		if resting, wakeUS, err = follow(ctx, tx, after, e.next); err != nil {
+		if restStatus, wakeUS, err = nextWork(ctx, tx, after, e.next); err != nil {
 			return nil, err
 		}
 	}
 	// One write ends the claim and records what follows. The guard is here, so that a fenced claim ends in this statement.
 	const guard = " WHERE id = ? AND live = ? AND claim = ? AND status = 'running'"
-	if resting == "" {
+	if restStatus == "" {
 		// Status, wake_us and claim_boot stay as they are for a run in hand: if they were named, SQLite would write its index entries anew.
 		n, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_step = ?, claim_input = ?, claim_alone = ?, attempts = 0, continues = ?, last_error = NULL, updated_us = ?"+guard,
-			after.step, after.inputRow(), after.alone, continues, tx.NowUS, c.run, c.head.Branch, c.no)
+			after.step, after.inputRow(), after.alone, continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	} else {
 		n, _, err = tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0, continues = ?,
-			last_error = NULL, updated_us = ?`+guard, resting, wakeUS, continues, tx.NowUS, c.run, c.head.Branch, c.no)
+			last_error = NULL, updated_us = ?`+guard, restStatus, wakeUS, continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	}
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("release claim: %w", err)
 	case n != 1:
 		return nil, errFenced
-	case resting == "":
+	case restStatus == "":
 		return after, nil
-	case resting == "paused":
-		return nil, pause(ctx, tx, c, head, c.step, fmt.Sprintf("%d steps in a row without input", continues), "")
+	case restStatus == "paused":
+		return nil, pauseRun(ctx, tx, c, head, c.step, fmt.Sprintf("%d steps in a row without input", continues), "")
 	}
 	return nil, nil
 }
@@ -295,9 +295,9 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *effects, yield 
 // deliverLocal hands a command to a run of this node within the sender's step. What its run cannot take is a dead letter
 // of the receiver; the sender's step commits all the same.
 func deliverLocal(ctx context.Context, tx *sqlite.Tx, a arrival) error {
-	_, _, err := enqueue(ctx, tx, a, place{})
+	_, _, err := enqueue(ctx, tx, a, destination{})
 	if errors.Is(err, ErrConflict) {
-		return deadLetter(ctx, tx, a, err.Error())
+		return insertDeadLetter(ctx, tx, a, err.Error())
 	}
 	return err
 }
@@ -306,40 +306,40 @@ func deliverLocal(ctx context.Context, tx *sqlite.Tx, a arrival) error {
 // where a plain route takes it; else it waits in the inbox, until it is due, or for the best-effort route, or, when its run
 // has steps here, for its agent.
 func deliverRouted(ctx context.Context, tx *sqlite.Tx, a arrival, records []record.Record, occurred int64) ([]record.Record, error) {
-	to, err := placeOf(ctx, tx, a)
-	if err == nil && !to.here() && !to.bestEffort && a.due(tx) <= tx.SteadyUS {
-		behind, err := straysBefore(ctx, tx, a)
+	to, err := resolve(ctx, tx, a)
+	if err == nil && !to.local() && !to.bestEffort && a.due(tx) <= tx.SteadyUS {
+		behind, err := hasUnassignedBefore(ctx, tx, a)
 		if err != nil {
 			return nil, err
 		}
 		if !behind {
-			return leaveAtOnce(ctx, tx, a, to, records, occurred)
+			return appendCommand(ctx, tx, a, to, records, occurred)
 		}
 	}
 	if err == nil {
 		_, _, err = accept(ctx, tx, a)
 	}
 	if errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrInvalid) {
-		err = deadLetter(ctx, tx, a, err.Error())
+		err = insertDeadLetter(ctx, tx, a, err.Error())
 	}
 	return records, err
 }
 
-// leaveAtOnce is deliverRouted for a command that nothing holds up. Its id may have been used while its agent was here.
-func leaveAtOnce(ctx context.Context, tx *sqlite.Tx, a arrival, to place, records []record.Record, occurred int64) ([]record.Record, error) {
-	fresh, err := lookUp(ctx, tx, a)
+// appendCommand is deliverRouted for a command that nothing holds up. Its id may have been used while its agent was here.
+func appendCommand(ctx context.Context, tx *sqlite.Tx, a arrival, to destination, records []record.Record, occurred int64) ([]record.Record, error) {
+	fresh, err := isNew(ctx, tx, a)
 	switch {
 	case errors.Is(err, ErrConflict):
-		return records, deadLetter(ctx, tx, a, err.Error())
+		return records, insertDeadLetter(ctx, tx, a, err.Error())
 	case err != nil || !fresh:
 		return records, err
 	}
-	return append(records, command(a, to.node, occurred)), nil
+	return append(records, commandRecord(a, to.node, occurred)), nil
 }
 
-// letGo frees a run from an input that was just withdrawn: the step in hand that was to consume it is fenced, a pause
+// releaseRun frees a run from an input that was just withdrawn: the step in hand that was to consume it is fenced, a pause
 // after an error ends, and a run that was paused at it goes on and says so.
-func letGo(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
+func releaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	var status string
 	var step int64
 	var head outbox.Head
@@ -352,7 +352,7 @@ func letGo(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 		return fmt.Errorf("free run from input: %w", err)
 	}
 	if status == "paused" {
-		resumed := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: appendReason("its input was withdrawn"), Occurred: tx.NowUS}
+		resumed := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: reasonData("its input was withdrawn"), Occurred: tx.NowUS}
 		if _, err := appendTo(ctx, tx, head, step, []record.Record{resumed}); err != nil {
 			return err
 		}
@@ -368,9 +368,9 @@ func letGo(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	return nil
 }
 
-// pause stops a run until a person decides, and says so on its topic. detail, if any, stays here.
-func pause(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, step int64, reason, detail string) error {
-	paused := record.Record{Kind: record.Event, Type: record.TypeRunPaused, Data: appendReason(reason), Occurred: tx.NowUS,
+// pauseRun stops a run until a person decides, and says so on its topic. detail, if any, stays here.
+func pauseRun(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, step int64, reason, detail string) error {
+	paused := record.Record{Kind: record.Event, Type: record.TypeRunPaused, Data: reasonData(reason), Occurred: tx.NowUS,
 		Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace}
 	if detail != "" {
 		reason = detail
@@ -382,19 +382,19 @@ func pause(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, step 
 	return err
 }
 
-// verdict is what a failed attempt leads to.
-type verdict struct {
-	reason     string // for this node's operator
-	public     string // for everybody: what else is known of a failure may hold an agent's state or its command's secrets
-	status     string // waiting, paused, or dead: the input is set aside
-	wakeUS     int64  // waiting
-	countsAsOf int64  // attempts after this one; a busy agent's stay as they were
+// failure is what a failed attempt leads to.
+type failure struct {
+	reason   string // for this node's operator
+	public   string // for everybody: what else is known of a failure may hold an agent's state or its command's secrets
+	status   string // waiting, paused, or dead: the input is set aside
+	wakeUS   int64  // waiting
+	attempts int64  // attempts after this one; a busy agent's stay as they were
 }
 
 // failStep records a failed attempt. The step has not happened; the run waits, is paused, or goes on without the input.
-func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, v verdict) error {
+func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, v failure) error {
 	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'waiting', wake_us = ?, attempts = ?, last_error = ?, updated_us = ?
-		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, v.wakeUS, v.countsAsOf, v.reason, tx.NowUS, c.run, c.head.Branch, c.no)
+		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, v.wakeUS, v.attempts, v.reason, tx.NowUS, c.run, c.head.Branch, c.token)
 	if err != nil {
 		return fmt.Errorf("record failed attempt: %w", err)
 	}
@@ -406,7 +406,7 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, v verdict) error {
 		if v.status == "waiting" {
 			next = v.wakeUS
 		}
-		_, _, err := tx.Exec(ctx, "UPDATE inbox SET attempts = ?, next_us = ?, last_error = ? WHERE id = ?", v.countsAsOf, next, v.reason, c.input.row)
+		_, _, err := tx.Exec(ctx, "UPDATE inbox SET attempts = ?, next_us = ?, last_error = ? WHERE id = ?", v.attempts, next, v.reason, c.input.row)
 		if err != nil {
 			return fmt.Errorf("record failed attempt: %w", err)
 		}
@@ -415,7 +415,7 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, v verdict) error {
 	case v.status == "waiting":
 		return nil
 	case v.status == "paused" || c.input == nil:
-		return pause(ctx, tx, c, c.head, c.step-1, v.public, v.reason)
+		return pauseRun(ctx, tx, c, c.head, c.step-1, v.public, v.reason)
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ? WHERE id = ?", tx.NowUS, v.reason, c.input.row); err != nil {
 		return fmt.Errorf("set input aside: %w", err)
@@ -425,10 +425,10 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, v verdict) error {
 	return err
 }
 
-// giveBack puts a claimed step back untouched, in its place: the process stops, or its agent has no slot free.
-func giveBack(ctx context.Context, tx *sqlite.Tx, c *claim) error {
+// releaseClaim puts a claimed step back untouched, in its place: the process stops, or its agent has no slot free.
+func releaseClaim(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
-		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.no)
+		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.token)
 	if err == nil && n != 1 {
 		err = errFenced
 	}
@@ -454,10 +454,10 @@ func cancelCommands(ctx context.Context, tx *sqlite.Tx, run, branch, step int64,
 			return err
 		}
 		for _, in := range cancelled {
-			if err := letGo(ctx, tx, in.run, in.row); err != nil {
+			if err := releaseRun(ctx, tx, in.run, in.row); err != nil {
 				return err
 			}
-			if err := forget(ctx, tx, in.row); err != nil {
+			if err := forgetID(ctx, tx, in.row); err != nil {
 				return err
 			}
 		}

@@ -195,7 +195,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 			}
 			for range 10 {
 				w := &worker{pool: newPool(nil, 1, 1)}
-				w.pool.hungry.Store(true)
+				w.pool.saturated.Store(true)
 				n.work(t.Context(), id, w)
 			}
 		},
@@ -240,7 +240,7 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 			n.send("a", "r", "y", "{}")
 			c := n.inHand(t)
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-				return failStep(ctx, tx, c, verdict{reason: "broken", status: "waiting", wakeUS: 1, countsAsOf: 1})
+				return failStep(ctx, tx, c, failure{reason: "broken", status: "waiting", wakeUS: 1, attempts: 1})
 			})
 			if d := n.show("r"); d.Attempts != 1 || d.LastError != "broken" {
 				t.Errorf("after the failure: %+v", d.RunInfo)
@@ -264,48 +264,48 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 // An agent may answer after its attempt was written off. Whatever became of the run meanwhile, and whatever the step would
 // lead to, the answer changes nothing, and the attempt that counts is free to commit.
 func TestLateAnswerChangesNothing(t *testing.T) {
-	fail := func(n *node, c *claim, v verdict) {
-		v.reason, v.countsAsOf = "silence", 1
+	fail := func(n *node, c *claim, v failure) {
+		v.reason, v.attempts = "silence", 1
 		n.write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, v) })
 	}
-	for name, meanwhile := range map[string]func(n *node, late *claim) (inHand *claim){
+	for name, meanwhile := range map[string]func(n *node, late *claim) (inFlight *claim){
 		"run waits": func(n *node, late *claim) *claim {
-			fail(n, late, verdict{status: "waiting", wakeUS: 1 << 60})
+			fail(n, late, failure{status: "waiting", wakeUS: 1 << 60})
 			return nil
 		},
 		"step was given back": func(n *node, late *claim) *claim {
-			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return giveBack(ctx, tx, late) })
+			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, late) })
 			return nil
 		},
 		"second attempt is in hand": func(n *node, late *claim) *claim {
-			fail(n, late, verdict{status: "waiting", wakeUS: 1})
+			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			return n.inHand(n.t)
 		},
 		"another branch is live": func(n *node, late *claim) *claim {
-			fail(n, late, verdict{status: "waiting", wakeUS: 1})
+			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
 			return nil
 		},
 		"another branch is in hand": func(n *node, late *claim) *claim {
-			fail(n, late, verdict{status: "waiting", wakeUS: 1})
+			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
 			return n.inHand(n.t)
 		},
 		// Numbers of claims do not come back; should they ever, the branch tells.
 		"another branch is in hand under the same number": func(n *node, late *claim) *claim {
-			fail(n, late, verdict{status: "waiting", wakeUS: 1})
+			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
 			c := n.inHand(n.t)
-			n.exec("UPDATE run SET claim = ? WHERE name = 'r'", late.no)
-			c.no = late.no
+			n.exec("UPDATE run SET claim = ? WHERE name = 'r'", late.token)
+			c.token = late.token
 			return c
 		},
 		"run is paused": func(n *node, late *claim) *claim {
-			fail(n, late, verdict{status: "paused"})
+			fail(n, late, failure{status: "paused"})
 			return nil
 		},
 		"input was set aside": func(n *node, late *claim) *claim {
-			fail(n, late, verdict{status: "dead"})
+			fail(n, late, failure{status: "dead"})
 			return nil
 		},
 	} {
@@ -313,7 +313,7 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 			n := newNode(t, one(scripted), quick)
 			prepare(n)
 			late, plan := n.claimed(t)
-			inHand := meanwhile(n, late)
+			inFlight := meanwhile(n, late)
 			before := dump(t, n.store, false)
 			for _, next := range []agent.Next{agent.Wait, agent.Continue, agent.Done} {
 				for _, yield := range []bool{false, true} {
@@ -328,10 +328,10 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 				}
 			}
 			mustEqual(t, "after the late answer", dump(t, n.store, false), before)
-			if inHand == nil {
+			if inFlight == nil {
 				return
 			}
-			n.commit(inHand, true)
+			n.commit(inFlight, true)
 			if d := n.show("r"); d.Step != 2 || d.Status != "ready" || d.Attempts != 0 {
 				t.Errorf("after the attempt that counts: %+v", d.RunInfo)
 			}
@@ -545,7 +545,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 		},
 		"in hand": func(n *node) {
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-				c, err := claimStep(ctx, tx, 2, n.hosted, n.hand())
+				c, err := claimStep(ctx, tx, 2, n.hosted, n.claimInfo())
 				if err == nil && c == nil {
 					err = fmt.Errorf("no step")
 				}

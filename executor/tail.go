@@ -65,7 +65,7 @@ func Tail(ctx context.Context, store *sqlite.Store, tenant, run string, after *T
 	if err := t.read(ctx, tx, id, after, limit, withData); err != nil {
 		return Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
-	t.RunInfo.read(store)
+	t.RunInfo.toWallClock(store)
 	return t, nil
 }
 

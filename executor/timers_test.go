@@ -334,7 +334,7 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 		}
 	}
 	hour := time.Now().Truncate(time.Millisecond).Add(time.Hour)
-	const many = 2*retimeBatch + 7
+	const many = 2*timerBatch + 7
 	for i := range many {
 		at("a", fmt.Sprintf("r%d", i%20), hour.Add(time.Duration(i%3)*time.Second))
 	}
@@ -596,7 +596,7 @@ func TestAbsurdTimesAreRefused(t *testing.T) {
 		"at: 1969 is not a year from 1970 to 9999":            {At: time.Date(1970, 1, 1, 0, 30, 0, 0, time.FixedZone("", 3600))},
 	} {
 		cmd.Type = "t"
-		_, err := limits{node: "n1", maxRecord: 1000, hosted: n.hosted}.plan(&claim{agent: "a", name: "r", tenant: "d"}, agent.Effects{Commands: []agent.Command{cmd}},
+		_, err := planner{node: "n1", maxRecord: 1000, hosted: n.hosted}.plan(&claim{agent: "a", name: "r", tenant: "d"}, agent.Effects{Commands: []agent.Command{cmd}},
 			late.UnixMicro(), late.UnixMicro())
 		if err == nil || err.Error() != "commands[0]."+want {
 			t.Errorf("%v, want %s", err, want)

@@ -9,7 +9,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// undo takes back what abandoned steps did to the inboxes of this node, so that what was pending at the step that a run goes
+// inboxRewind takes back what abandoned steps did to the inboxes of this node, so that what was pending at the step that a run goes
 // back to is pending again. This is the whole rule, and fate is its code; any other input stays as it is:
 //
 //	created by                          and by now                                 becomes
@@ -23,11 +23,11 @@ import (
 //	rewind took back since
 //
 // What is pending again has its old id and its old place in the order.
-type undo struct {
-	run, to int64
-	gone    []stretch
-	all     bool            // --inputs all
-	asked   map[string]bool // --inputs ID,…
+type inboxRewind struct {
+	run, to   int64
+	ranges    []abandonedRange
+	all       bool            // --inputs all
+	requested map[string]bool // --inputs ID,…
 }
 
 // What becomes of an input that abandoned steps touched.
@@ -52,18 +52,18 @@ type Undone struct {
 	creator, consumer struct{ run, branch, step int64 }
 }
 
-// standing is who created or consumed an input, as the rewind leaves it.
-type standing int
+// stepClass is who created or consumed an input, as the rewind leaves it.
+type stepClass int
 
 const (
-	byNobody standing = iota
-	byKept            // a step of this run
+	byNobody stepClass = iota
+	byKept             // a step of this run
 	byAbandoned
-	byLive      // a step of another run
-	byTakenBack // the same, rewound before
+	byLive    // a step of another run
+	byRewound // the same, rewound before
 )
 
-func (u *undo) fate(id string, creator, consumer standing) string {
+func (u *inboxRewind) outcome(id string, creator, consumer stepClass) string {
 	switch {
 	case creator == byAbandoned && consumer == byLive:
 		return Stands
@@ -71,27 +71,27 @@ func (u *undo) fate(id string, creator, consumer standing) string {
 		return Removed
 	case creator == byKept:
 		return PendingAgain
-	case creator != byTakenBack && (u.all || u.asked[id]):
+	case creator != byRewound && (u.all || u.requested[id]):
 		return GivenAgain
 	}
 	return LeftConsumed
 }
 
-// inboxes undoes the steps of u.gone, and notes each input that something is to be said of.
-func (u *undo) inboxes(ctx context.Context, tx *sqlite.Tx, ids []string, out *Rewound) error {
+// apply undoes the steps of u.gone, and notes each input that something is to be said of.
+func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, out *Rewound) error {
 	// Created by them. This comes first: it frees ids that those which are pending again may have had before.
-	for _, s := range u.gone {
-		created, err := trace(ctx, tx, "SELECT "+undoneColumns+" FROM inbox WHERE created_branch = ? AND created_step > ? AND created_step <= ? ORDER BY created_step, id",
+	for _, s := range u.ranges {
+		created, err := readUndone(ctx, tx, "SELECT "+undoneColumns+" FROM inbox WHERE created_branch = ? AND created_step > ? AND created_step <= ? ORDER BY created_step, id",
 			s.branch, s.from, s.to)
 		if err != nil {
 			return err
 		}
 		for _, in := range created {
-			consumer, err := u.standing(ctx, tx, in.consumer)
+			consumer, err := u.classify(ctx, tx, in.consumer)
 			if err != nil {
 				return err
 			}
-			if in.Becomes = u.fate(in.ID, byAbandoned, consumer); in.Becomes == Removed {
+			if in.Becomes = u.outcome(in.ID, byAbandoned, consumer); in.Becomes == Removed {
 				if err := u.remove(ctx, tx, in); err != nil {
 					return err
 				}
@@ -105,8 +105,8 @@ func (u *undo) inboxes(ctx context.Context, tx *sqlite.Tx, ids []string, out *Re
 	}
 	// Consumed by them.
 	var consumed, again []Undone
-	for _, s := range u.gone {
-		some, err := trace(ctx, tx, stepsBack+"SELECT "+undoneColumns+` FROM walk CROSS JOIN inbox ON id = input
+	for _, s := range u.ranges {
+		some, err := readUndone(ctx, tx, stepsBack+"SELECT "+undoneColumns+` FROM walk CROSS JOIN inbox ON id = input
 			WHERE step > ?2 AND step <= ?3 AND consumed_branch = ?1 AND consumed_step = step`, s.branch, s.from, s.to)
 		if err != nil {
 			return err
@@ -114,18 +114,18 @@ func (u *undo) inboxes(ctx context.Context, tx *sqlite.Tx, ids []string, out *Re
 		slices.Reverse(some)
 		consumed = append(consumed, some...)
 	}
-	if err := u.ask(consumed, ids); err != nil {
+	if err := u.resolveRequested(consumed, ids); err != nil {
 		return err
 	}
 	for _, in := range consumed {
-		creator, err := u.standing(ctx, tx, in.creator)
+		creator, err := u.classify(ctx, tx, in.creator)
 		if err != nil {
 			return err
 		}
-		if u.asked[in.ID] && (creator == byAbandoned || creator == byTakenBack) {
+		if u.requested[in.ID] && (creator == byAbandoned || creator == byRewound) {
 			return fmt.Errorf("%w: input %q cannot be given again: the step that sent it is taken back", ErrConflict, in.ID)
 		}
-		switch in.Becomes = u.fate(in.ID, creator, byAbandoned); in.Becomes {
+		switch in.Becomes = u.outcome(in.ID, creator, byAbandoned); in.Becomes {
 		case Removed: // above
 		case LeftConsumed:
 			out.Inputs = append(out.Inputs, in)
@@ -134,19 +134,19 @@ func (u *undo) inboxes(ctx context.Context, tx *sqlite.Tx, ids []string, out *Re
 		}
 	}
 	// Cancelled by them, which only the run that created it can. One whose id was set anew and counted is not given too.
-	for _, s := range u.gone {
-		cancelled, err := trace(ctx, tx, "SELECT "+undoneColumns+` FROM inbox i WHERE cancelled_branch = ? AND cancelled_step > ? AND cancelled_step <= ?
+	for _, s := range u.ranges {
+		cancelled, err := readUndone(ctx, tx, "SELECT "+undoneColumns+` FROM inbox i WHERE cancelled_branch = ? AND cancelled_step > ? AND cancelled_step <= ?
 			AND NOT EXISTS (SELECT 1 FROM seen s WHERE s.tenant = i.tenant AND s.run_name = i.run_name AND s.input_id = i.input_id) ORDER BY cancelled_step, id`, s.branch, s.from, s.to)
 		if err != nil {
 			return err
 		}
 		for _, in := range cancelled {
-			in.Becomes = u.fate(in.ID, byKept, byNobody)
+			in.Becomes = u.outcome(in.ID, byKept, byNobody)
 			again = append(again, in)
 		}
 	}
 	for _, in := range again {
-		if err := giveAgain(ctx, tx, in); err != nil {
+		if err := redeliver(ctx, tx, in); err != nil {
 			return err
 		}
 	}
@@ -155,9 +155,9 @@ func (u *undo) inboxes(ctx context.Context, tx *sqlite.Tx, ids []string, out *Re
 	return nil
 }
 
-// ask takes in what --inputs names. An id may have commas: only what is none as a whole is a list.
-func (u *undo) ask(consumed []Undone, ids []string) error {
-	u.asked = map[string]bool{}
+// resolveRequested takes in what --inputs names. An id may have commas: only what is none as a whole is a list.
+func (u *inboxRewind) resolveRequested(consumed []Undone, ids []string) error {
+	u.requested = map[string]bool{}
 	for _, value := range ids {
 		is := func(id string) bool {
 			return slices.ContainsFunc(consumed, func(in Undone) bool { return in.ID == id })
@@ -170,15 +170,15 @@ func (u *undo) ask(consumed []Undone, ids []string) error {
 			if !is(id) {
 				return fmt.Errorf("%w: no step after %d consumed an input %q", ErrNotFound, u.to, id)
 			}
-			u.asked[id] = true
+			u.requested[id] = true
 		}
 	}
 	return nil
 }
 
-// standing looks at the creator or consumer of an input that an abandoned step consumed or created. Within the run, steps
+// classify looks at the creator or consumer of an input that an abandoned step consumed or created. Within the run, steps
 // stood or fell together until now.
-func (u *undo) standing(ctx context.Context, tx *sqlite.Tx, by struct{ run, branch, step int64 }) (standing, error) {
+func (u *inboxRewind) classify(ctx context.Context, tx *sqlite.Tx, by struct{ run, branch, step int64 }) (stepClass, error) {
 	switch {
 	case by.branch == 0:
 		return byNobody, nil
@@ -200,7 +200,7 @@ func (u *undo) standing(ctx context.Context, tx *sqlite.Tx, by struct{ run, bran
 	if yes {
 		return byLive, nil
 	}
-	return byTakenBack, nil
+	return byRewound, nil
 }
 
 // undoneColumns are those of an Undone.
@@ -215,8 +215,8 @@ const stepsBack = `WITH RECURSIVE walk (prev_id, step, input) AS (
 		(SELECT head_id FROM branch WHERE id = ?1))
 	UNION ALL SELECT c.prev_id, c.step, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2 + 1) `
 
-// trace reads rows of undoneColumns.
-func trace(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list []Undone, err error) {
+// readUndone reads rows of undoneColumns.
+func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list []Undone, err error) {
 	rows, err := tx.Query(ctx, query, args...)
 	if err != nil {
 		return nil, fmt.Errorf("trace inputs: %w", err)
@@ -235,12 +235,12 @@ func trace(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list 
 
 // remove takes back an input that an abandoned step created. The row of one that was consumed stays for the history of those
 // steps.
-func (u *undo) remove(ctx context.Context, tx *sqlite.Tx, in Undone) error {
-	if err := forget(ctx, tx, in.Row); err != nil || in.consumer.branch != 0 {
+func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) error {
+	if err := forgetID(ctx, tx, in.Row); err != nil || in.consumer.branch != 0 {
 		return err
 	}
 	if in.run != u.run { // whose claim ends anyway
-		if err := letGo(ctx, tx, in.run, in.Row); err != nil {
+		if err := releaseRun(ctx, tx, in.run, in.Row); err != nil {
 			return err
 		}
 	}
@@ -250,32 +250,32 @@ func (u *undo) remove(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 	return nil
 }
 
-// giveAgain makes an input pending again. A timer by the wall clock may have missed that the clock was set. One that was
+// redeliver makes an input pending again. A timer by the wall clock may have missed that the clock was set. One that was
 // asked for does not expire: an operator wants it.
-func giveAgain(ctx context.Context, tx *sqlite.Tx, in Undone) error {
+func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 	_, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = NULL, consumed_step = NULL, cancelled_branch = NULL, cancelled_step = NULL,
-		attempts = 0, next_us = NULL, last_error = NULL, due_us = iif(at_us IS NULL, due_us, `+timeOfAt+`),
+		attempts = 0, next_us = NULL, last_error = NULL, due_us = iif(at_us IS NULL, due_us, `+wallTimerDueSQL+`),
 		expires_us = iif(?2 AND expires_us <= ?3, NULL, expires_us) WHERE id = ?1`,
 		in.Row, in.Becomes == GivenAgain, tx.SteadyUS, tx.WallUS)
 	if err != nil {
 		return fmt.Errorf("give input %s again: %w", in.ID, err)
 	}
-	a := arrival{explicit: true}
+	a := arrival{explicitID: true}
 	var due int64
 	err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data, hops, due_us FROM inbox WHERE id = ?", []any{in.Row},
 		&a.tenant, &a.run, &a.id, &a.agent, &a.typ, &a.data, &a.hops, &due)
 	if err == nil { // cancelled, or consumed long ago, it has let go of its id
-		err = remember(ctx, tx, a, in.Row, "")
+		err = rememberID(ctx, tx, a, in.Row, "")
 	}
 	if err != nil {
 		return fmt.Errorf("give input %s again: %w", in.ID, err)
 	}
-	return wakeFor(ctx, tx, in.run, due, in.Row)
+	return wakeForRequeued(ctx, tx, in.run, due, in.Row)
 }
 
-// forget makes the id of an input that is taken back, or cancelled, usable again, and the mark of a dead letter under it: see
+// forgetID makes the id of an input that is taken back, or cancelled, usable again, and the mark of a dead letter under it: see
 // deadLetter. What a dead letter has its id from stays.
-func forget(ctx context.Context, tx *sqlite.Tx, input int64) error {
+func forgetID(ctx context.Context, tx *sqlite.Tx, input int64) error {
 	n, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name) = (SELECT tenant, run_name FROM inbox WHERE id = ?1)
 		AND input_id >= (SELECT input_id FROM inbox WHERE id = ?1) AND input_id < (SELECT input_id || char(1) FROM inbox WHERE id = ?1) AND input = ?1`, input)
 	if err == nil && n == 0 { // before schema 2 an id was known by its content alone

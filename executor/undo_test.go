@@ -84,7 +84,7 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 				t.Errorf("%+v, and a dry run said %+v", did, would)
 			}
 			var ids []string
-			for _, id := range strings.Fields(n.value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + inputLive + ` ORDER BY due_us, i.id)`)) {
+			for _, id := range strings.Fields(n.value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + pendingSQL + ` ORDER BY due_us, i.id)`)) {
 				ids = append(ids, id[strings.LastIndex(id, "/")+1:])
 			}
 			if got := strings.Join(ids, " "); got != c.pending {
