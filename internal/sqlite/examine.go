@@ -53,7 +53,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 		return x, err
 	}
 	for _, o := range want {
-		if !slices.Contains(have, o) {
+		if !slices.ContainsFunc(have, o.equal) {
 			x.Differs = append(x.Differs, o.kind+" "+o.name)
 		}
 	}

@@ -20,6 +20,16 @@ type Fill map[string]string
 // FillClocks begins steady time in a file that had none: with recorded time.
 var FillClocks = Fill{"meta.up_us": ":up", "meta.wall_us": ":wall", "meta.steady_us": "max(clock_us, :wall)"}
 
+// covers reports whether f sets a column of table.
+func (f Fill) covers(table string) bool {
+	for column := range f {
+		if strings.HasPrefix(column, table+".") {
+			return true
+		}
+	}
+	return false
+}
+
 func with(a, b Fill) Fill {
 	all := maps.Clone(a)
 	maps.Copy(all, b)
@@ -43,10 +53,12 @@ type object struct{ kind, name, sql string }
 
 func (o object) quoted() string { return `"` + strings.ReplaceAll(o.name, `"`, `""`) + `"` }
 
-// upgrade brings an older file to the schema's own version in one transaction, or leaves it as it is; a second process
-// that came first wins. The schema's text is the truth: each table whose own differs from it is made anew and takes over
-// the rows; indexes, triggers and views are what the text has. A table that the text does not know stays. ErrLocked: a
-// process runs on it, which can only be one of an older version.
+// upgrade brings an older file to the schema's version in one transaction, or leaves it unchanged. If another process
+// upgrades the file first, that upgrade stands.
+//
+// A table is rebuilt with its rows if its definition differs from the schema text in more than comments and white space,
+// or if a Fill sets one of its columns. Indexes, triggers and views become those of the text. Tables that the text does
+// not define are kept. ErrLocked means that a process, necessarily of an older version, is running on the file.
 func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	want, err := fresh(ctx, schema.Text)
 	if err != nil {
@@ -177,12 +189,12 @@ func (u *upgrader) reshape(ctx context.Context, want []object, fill Fill) error 
 		return err
 	}
 	for _, o := range have {
-		if o.kind != "table" && !slices.Contains(want, o) {
+		if o.kind != "table" && !slices.ContainsFunc(want, o.equal) {
 			u.exec(ctx, "DROP "+o.kind+" "+o.quoted())
 		}
 	}
 	for _, o := range want {
-		if o.kind != "table" || slices.Contains(have, o) {
+		if o.kind != "table" || slices.ContainsFunc(have, o.equal) && !fill.covers(o.name) {
 			continue
 		}
 		if !slices.ContainsFunc(have, func(h object) bool { return h.kind == "table" && h.name == o.name }) {
@@ -200,7 +212,7 @@ func (u *upgrader) reshape(ctx context.Context, want []object, fill Fill) error 
 		return err
 	}
 	for _, o := range want { // the indexes of a table went with its old form
-		if !slices.Contains(have, o) {
+		if !slices.ContainsFunc(have, o.equal) {
 			u.exec(ctx, o.sql)
 		}
 	}
@@ -244,7 +256,7 @@ func (u *upgrader) remake(ctx context.Context, table object, fill Fill) error {
 		names = append(names, c)
 	}
 	u.exec(ctx, "INSERT INTO "+table.quoted()+" ("+strings.Join(names, ", ")+") SELECT "+strings.Join(values, ", ")+" FROM "+old.quoted())
-	if strings.Contains(table.sql, "AUTOINCREMENT") {
+	if table.hasKeyword("AUTOINCREMENT") {
 		u.exec(ctx, "DELETE FROM sqlite_sequence WHERE name = ?", table.name)
 		u.exec(ctx, "UPDATE sqlite_sequence SET name = ? WHERE name = ?", table.name, old.name)
 	}

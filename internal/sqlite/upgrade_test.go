@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -93,7 +94,7 @@ func version(t *testing.T, path string) int {
 	return n
 }
 
-// An upgraded file has the schema of a new one, byte for byte, and all its rows.
+// An upgraded file has the schema of a new one, apart from comments and white space, and all its rows.
 func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
 	for kind, schema := range kinds("") {
 		for old := range schema.Version - 1 {
@@ -120,7 +121,7 @@ func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
 					foreign(schema.Text)(t, fresh)
 					want, _ := inside(t, fresh)
 					got, after := inside(t, path)
-					if got != want {
+					if !slices.Equal(sqlTokens(got), sqlTokens(want)) {
 						t.Errorf("the schema became\n%s\nwant\n%s", got, want)
 					}
 					if v := version(t, path); v != schema.Version {
@@ -536,9 +537,9 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 
 // Files are upgraded by their number alone: with other tables under the same number they would be opened, and fail later.
 func TestChangedSchemaHasANewVersion(t *testing.T) {
-	known := map[string]uint32{"node 3": 0xf3d8a613, "fold 3": 0xa74f792}
+	known := map[string]uint32{"node 3": 0xc3f7c6fe, "fold 3": 0x36e17bff}
 	for kind, schema := range kinds("") {
-		words := regexp.MustCompile(`--.*|\s+`).ReplaceAllString(schema.Text, "")
+		words := strings.Join(sqlTokens(schema.Text), " ")
 		if name, sum := fmt.Sprint(kind, " ", schema.Version), crc32.ChecksumIEEE([]byte(words)); known[name] != sum {
 			t.Errorf("%s is %#x now: keep the old text in testdata/schema, raise the version, and add it here", name, sum)
 		}
