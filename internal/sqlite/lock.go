@@ -64,5 +64,7 @@ func Held(path string) bool {
 // locks on two files of one name.
 func (l *Lock) Release() error {
 	_ = l.f.Truncate(0) // words that stay only have Held say yes
+	// Close alone keeps the lock while a child process that is being started still has a copy of the descriptor.
+	_ = syscall.Flock(int(l.f.Fd()), syscall.LOCK_UN)
 	return l.f.Close()
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -179,5 +180,24 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 func TestEmbeddedSchemaIsCurrent(t *testing.T) {
 	if nodeSQL != schemaFile("schema.sql") {
 		t.Error("node.sql differs from schema.sql: run go generate ./internal/sqlite")
+	}
+}
+
+// Between fork and exec, a child process has a copy of every descriptor.
+func TestReleaseUnlocksWhileTheDescriptorIsShared(t *testing.T) {
+	path := newPath(t)
+	for range 2 {
+		l, err := TakeLock(path, "me")
+		if err != nil {
+			t.Fatal(err)
+		}
+		fd, err := syscall.Dup(int(l.f.Fd()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer syscall.Close(fd)
+		if err := l.Release(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
