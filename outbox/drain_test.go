@@ -11,6 +11,7 @@ import (
 )
 
 func TestDrainAscendsWithinEachBranch(t *testing.T) {
+	t.Parallel()
 	for _, limit := range []int{1, 7, 1000} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
 			b := newBox(t)
@@ -34,6 +35,7 @@ func TestDrainAscendsWithinEachBranch(t *testing.T) {
 }
 
 func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	big, small1, small2, other := b.root("t1"), b.root("t1"), b.root("t1"), b.root("t2")
 	b.fill(big, 1000)
@@ -66,6 +68,7 @@ func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
 }
 
 func TestDrainHandsOutNothingTwice(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.fill(branch, 100)
@@ -94,6 +97,7 @@ func TestDrainHandsOutNothingTwice(t *testing.T) {
 }
 
 func TestReturnedRecordsComeAgain(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	one, two := b.root("t"), b.root("t")
 	b.fill(one, 40)
@@ -114,6 +118,7 @@ func TestReturnedRecordsComeAgain(t *testing.T) {
 }
 
 func TestDrainNeverDelaysANewBacklog(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	big := b.root("t")
 	b.bulk(big, 100_000)
@@ -138,6 +143,7 @@ func TestDrainNeverDelaysANewBacklog(t *testing.T) {
 }
 
 func TestNewBacklogsDoNotStarveOldOnes(t *testing.T) {
+	t.Parallel()
 	for _, limit := range []int{1, 7, 100} {
 		for _, bytes := range []int{10, 300_000} {
 			t.Run(fmt.Sprintf("limit %d, %d bytes", limit, bytes), func(t *testing.T) {
@@ -146,11 +152,12 @@ func TestNewBacklogsDoNotStarveOldOnes(t *testing.T) {
 				b.bulk(big, 2_000)
 				c, fence := new(Cursor), b.lease()
 				drains, got := 20, 0
+				sample := event(string(make([]byte, bytes)))
 				for range drains {
 					fresh := b.root("t") // brings as much as one drain takes
 					records := make([]record.Record, min(limit, 1_000_000/bytes))
 					for i := range records {
-						records[i] = event(string(make([]byte, bytes)))
+						records[i] = sample
 					}
 					b.add(fresh, records...)
 					items := b.drain(c, limit)
@@ -172,6 +179,7 @@ func TestNewBacklogsDoNotStarveOldOnes(t *testing.T) {
 }
 
 func TestDrainBringsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
+	t.Parallel()
 	for _, limit := range []int{1, 7, 1000} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
 			b := newBox(t)
@@ -223,6 +231,7 @@ func TestDrainBringsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
 }
 
 func TestChildWaitsForWhatWasReturnedOfItsParent(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	root := b.root("t")
 	b.fill(root, 20)
@@ -237,6 +246,7 @@ func TestChildWaitsForWhatWasReturnedOfItsParent(t *testing.T) {
 }
 
 func TestAbandonedSuffixIsNeverDrained(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	root := b.root("t")
 	b.fill(root, 40)
@@ -256,6 +266,7 @@ func TestAbandonedSuffixIsNeverDrained(t *testing.T) {
 }
 
 func TestDrainIsBoundedInBytes(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	var branches []int64
 	for i := range 4 {
@@ -291,6 +302,7 @@ func TestDrainIsBoundedInBytes(t *testing.T) {
 }
 
 func TestHeldBranchWaitsAndNothingOvertakesIt(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	held, other := b.root("t"), b.root("t")
 	b.fill(held, 20)
@@ -309,6 +321,7 @@ func TestHeldBranchWaitsAndNothingOvertakesIt(t *testing.T) {
 
 // An error, too, hands out nothing that the caller did not get.
 func TestDrainReportsAHoleInABranch(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	good, holed := b.root("t"), b.root("u")
 	b.fill(good, 10)

@@ -58,6 +58,7 @@ func allHeads(t *testing.T, b *box, tenant string, after record.Cursor) (heads [
 
 // Heads say the last event that was shipped, of every branch that was shipped after the cursor, and nothing that was not.
 func TestHeads(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	live := func(branch int64) {
 		b.exec("UPDATE run SET live = ?1 WHERE id = (SELECT run FROM branch WHERE id = ?1)", branch)
@@ -103,6 +104,7 @@ func TestHeads(t *testing.T) {
 
 // However many branches there are, each is in one of the pages, and the cursor after them knows all.
 func TestHeadsComeInPages(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	const runs = 5*headsMost/2 + 1
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
@@ -137,6 +139,7 @@ func TestHeadsComeInPages(t *testing.T) {
 
 // An answer has the events of the range that were exported, in order, as they were sent at first; a hole for what is gone.
 func TestAnswer(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	root := b.root("a")
 	for i := range 100 {

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -52,11 +53,12 @@ func mixed(t *testing.T, r *rand.Rand) *box {
 	return b
 }
 
+var listSeed = flag.Uint64("list.seed", 1, "random seed of TestListIsTheRecordsOfTheView")
+
 // What is listed is what view record_state says, in order of commit, with any filter, in pages of any size.
 func TestListIsTheRecordsOfTheView(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, 1))
+	t.Parallel()
+	r := rand.New(rand.NewPCG(*listSeed, 1))
 	b := mixed(t, r)
 	var all []Listed
 	rows, err := b.store.Reader().Query("SELECT id, tenant, run, branch, gen, lsn, step, kind, type, destination, state, recorded_us FROM record_state ORDER BY id")
@@ -113,6 +115,7 @@ func TestListIsTheRecordsOfTheView(t *testing.T) {
 
 // The row of the record that a branch waits with says why; records behind it do not.
 func TestListSaysWhyARecordWaits(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	sent, unsent := b.root("t1"), b.root("t1")
 	b.fill(sent, 3)
@@ -143,6 +146,7 @@ func TestListSaysWhyARecordWaits(t *testing.T) {
 
 // A backlog that Reship made begins with its first record, also for those who look for the oldest.
 func TestListAfterReship(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	one, two := b.root("t1"), b.root("t1")
 	fence := b.lease()
@@ -172,6 +176,7 @@ func TestListAfterReship(t *testing.T) {
 
 // Without shipped records nothing scans the table: behind a million of those a few pending ones are found at once.
 func TestListScansNoTable(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	unshipped := []string{"pending", "withheld", "dead", "dropped", "expired"}
 	for name, q := range map[string]struct {

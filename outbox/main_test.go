@@ -2,20 +2,21 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
-	"path/filepath"
 	"testing"
 
 	"go.uber.org/goleak"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
-	// Each case commits some dozens of times; -rapid.checks on the command line asks for more of them.
-	if err := flag.Set("rapid.checks", "10"); err != nil {
+	// These are defaults; the command line overrides them. Each case commits dozens of times.
+	if err := errors.Join(flag.Set("rapid.checks", "10"), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)
@@ -24,40 +25,16 @@ func TestMain(m *testing.M) {
 // box is an outbox on a real database, with runs and branches made directly: what executor does, without its steps.
 type box struct {
 	*Outbox
-	t     fataler
+	t     testkit.T
 	store *sqlite.Store
-	path  string
 	heads map[int64]Head
 	n     int // branches made
 }
 
-// fataler is a *testing.T or a *rapid.T.
-type fataler interface {
-	Helper()
-	Fatalf(format string, args ...any)
-}
-
 func newBox(t *testing.T) *box {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "node.db")
-	b := &box{t: t, path: path, heads: map[int64]Head{}}
-	b.store = openStore(t, path)
-	b.Outbox = New(b.store, "n1")
-	return b
-}
-
-func openStore(t *testing.T, path string) *sqlite.Store {
-	t.Helper()
-	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return s
+	store := testkit.NewStore(t, sqlite.Options{})
+	return &box{Outbox: New(store, "n1"), t: t, store: store, heads: map[int64]Head{}}
 }
 
 func (b *box) write(unit sqlite.Unit) {

@@ -203,6 +203,7 @@ func (m *model) check(t *rapid.T) {
 // Whatever is appended, rewound, drained, returned, acknowledged or lost with its session: each record that may be
 // exported is handed out once a session, in order, and in the end all of them are shipped and no other.
 func TestOutboxAgreesWithItsModel(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	rapid.Check(t, func(t *rapid.T) {
 		// One database for all cases: opening one takes longer than a case. What the last case left is shipped.

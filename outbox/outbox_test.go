@@ -10,9 +10,11 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 func TestAppendRollsBackWithItsStep(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.fill(branch, 2)
@@ -36,6 +38,7 @@ func TestAppendRollsBackWithItsStep(t *testing.T) {
 }
 
 func TestAppendGivesDenseLSNsAndLinksEvents(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.add(branch, event1("first"))
@@ -72,6 +75,7 @@ func TestAppendGivesDenseLSNsAndLinksEvents(t *testing.T) {
 }
 
 func TestAppendKeepsEveryFieldAndByte(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	want := record.Record{Kind: record.Message, Topic: "a/b", Retain: true, Data: []byte(" {\"a\":1.0,\"a\":-0.0}\n"), Occurred: 42,
@@ -93,6 +97,7 @@ func TestAppendKeepsEveryFieldAndByte(t *testing.T) {
 }
 
 func TestAckNeverMovesBack(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.fill(branch, 10)
@@ -122,6 +127,7 @@ func TestAckNeverMovesBack(t *testing.T) {
 }
 
 func TestAckBeyondTheHeadChangesNothing(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.fill(branch, 3)
@@ -137,6 +143,7 @@ func TestAckBeyondTheHeadChangesNothing(t *testing.T) {
 }
 
 func TestAckBeyondExportableOfAnAbandonedBranchIsAccepted(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.fill(branch, 10)
@@ -158,6 +165,7 @@ func TestAckBeyondExportableOfAnAbandonedBranchIsAccepted(t *testing.T) {
 }
 
 func TestAckUnderAnOlderLeaseChangesNothing(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	one, two := b.root("t"), b.root("t")
 	b.fill(one, 3)
@@ -193,6 +201,7 @@ func TestAckUnderAnOlderLeaseChangesNothing(t *testing.T) {
 }
 
 func TestFailedAckRedelivers(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.fill(branch, 5)
@@ -213,6 +222,7 @@ func TestFailedAckRedelivers(t *testing.T) {
 }
 
 func TestFailedSessionIsRecordedAndNotHeldAgainstRecords(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	waiting, empty := b.root("t"), b.root("t")
 	b.fill(waiting, 2)
@@ -247,6 +257,7 @@ func TestFailedSessionIsRecordedAndNotHeldAgainstRecords(t *testing.T) {
 }
 
 func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.fill(branch, 3)
@@ -281,7 +292,7 @@ func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 	if rewound() {
 		t.Error("one rewind is reported twice")
 	}
-	other := &box{t: t, store: openStore(t, b.path), heads: b.heads, n: b.n}
+	other := &box{t: t, store: testkit.OpenStore(t, b.store.Path(), "n1", sqlite.Options{}), heads: b.heads, n: b.n}
 	other.fill(branch, 1)
 	if rewound() {
 		t.Error("another process's step is reported as a rewind")

@@ -49,6 +49,7 @@ func (b *box) states(branch int64) (list []string) {
 
 // An event that is dead leaves its mark, a command or message nothing; the branch goes on with both.
 func TestDeadRecordIsReplaced(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	ctx := t.Context()
 	branch := b.root("t")
@@ -118,6 +119,7 @@ func TestDeadRecordIsReplaced(t *testing.T) {
 
 // The runtime's own events wait for ever: what a consumer must know of a run is in them.
 func TestRuntimeEventsNeverDie(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	branch := b.root("t")
 	b.add(branch, event1(record.TypeBranchOpened))
@@ -134,6 +136,7 @@ func TestRuntimeEventsNeverDie(t *testing.T) {
 
 // What waits longest for its next trial comes first, and none before its time.
 func TestSuspectsTakeTurns(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	fence := b.lease()
 	for range 3 {

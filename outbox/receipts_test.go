@@ -23,6 +23,7 @@ func (b *box) shipAll(t *testing.T, fence int64) {
 }
 
 func TestUnreceiptedCommands(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	root := b.root("a")
 	late := command("r")

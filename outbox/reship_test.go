@@ -9,6 +9,7 @@ import (
 )
 
 func TestReshipStartsAtTheFirstEventThatDidNotArrive(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	whole, tail, messages, nothing, never := b.root("t1"), b.root("t1"), b.root("t2"), b.root("t2"), b.root("t2")
 	for _, branch := range []int64{whole, tail, nothing, never} {

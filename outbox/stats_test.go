@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
 func TestStatsAreOfOneTenantOrAll(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	one, two := b.root("t1"), b.root("t2")
 	b.fill(one, 5)
@@ -43,25 +45,27 @@ func TestStatsAreOfOneTenantOrAll(t *testing.T) {
 }
 
 func TestBacklogIsAMetricPerTenant(t *testing.T) {
-	b := newBox(t)
-	one, two := b.root("t1"), b.root("t2")
-	b.fill(one, 5)
-	b.fill(two, 20)
-	b.rewind(two, 3)
-	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(b)
-	problems, err := testutil.GatherAndLint(reg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range problems {
-		t.Errorf("%s: %s", p.Metric, p.Text)
-	}
-	s, err := b.Stats(t.Context(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := fmt.Sprintf(`
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBox(t)
+		one, two := b.root("t1"), b.root("t2")
+		b.fill(one, 5)
+		b.fill(two, 20)
+		b.rewind(two, 3)
+		reg := prometheus.NewPedanticRegistry()
+		reg.MustRegister(b)
+		problems, err := testutil.GatherAndLint(reg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range problems {
+			t.Errorf("%s: %s", p.Metric, p.Text)
+		}
+		s, err := b.Stats(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := fmt.Sprintf(`
 # HELP postrider_outbox_dead_records Dead letters of the outbox.
 # TYPE postrider_outbox_dead_records gauge
 postrider_outbox_dead_records 0
@@ -76,33 +80,35 @@ postrider_outbox_pending_records{tenant="t2"} 4
 # TYPE postrider_outbox_withheld_records gauge
 postrider_outbox_withheld_records 17
 `, s.PendingBytes)
-	err = testutil.GatherAndCompare(reg, strings.NewReader(want), "postrider_outbox_dead_records", "postrider_outbox_pending_bytes",
-		"postrider_outbox_pending_records", "postrider_outbox_withheld_records")
-	if err != nil {
-		t.Error(err)
-	}
-	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	oldest := 0.0
-	for _, f := range families {
-		if f.GetName() == "postrider_outbox_oldest_pending_timestamp_seconds" {
-			for _, m := range f.GetMetric() {
-				if m.GetLabel()[0].GetValue() == "t1" {
-					oldest = m.GetGauge().GetValue()
+		err = testutil.GatherAndCompare(reg, strings.NewReader(want), "postrider_outbox_dead_records", "postrider_outbox_pending_bytes",
+			"postrider_outbox_pending_records", "postrider_outbox_withheld_records")
+		if err != nil {
+			t.Error(err)
+		}
+		families, err := reg.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		oldest := 0.0
+		for _, f := range families {
+			if f.GetName() == "postrider_outbox_oldest_pending_timestamp_seconds" {
+				for _, m := range f.GetMetric() {
+					if m.GetLabel()[0].GetValue() == "t1" {
+						oldest = m.GetGauge().GetValue()
+					}
 				}
 			}
 		}
-	}
-	at := b.number("SELECT min(recorded_us) FROM outbox WHERE branch = ?", one)
-	if d := oldest - float64(at)/1e6; d > 1e-3 || d < -1e-3 {
-		t.Errorf("oldest pending of t1 at %f s, want %d µs", oldest, at)
-	}
+		at := b.number("SELECT min(recorded_us) FROM outbox WHERE branch = ?", one)
+		if d := oldest - float64(at)/1e6; d > 1e-3 || d < -1e-3 {
+			t.Errorf("oldest pending of t1 at %f s, want %d µs", oldest, at)
+		}
+	})
 }
 
 // The hot queries look rows up by an index and sort nothing, however big the tables are.
 func TestHotQueriesScanNoTable(t *testing.T) {
+	t.Parallel()
 	b := newBox(t)
 	for name, query := range map[string]string{"backlogged": backloggedQuery, "newest": newestQuery, "candidates": candidatesQuery, "walk": walkQuery,
 		"beyond": beyondQuery, "held": heldQuery, "requeued": requeuedQuery} {

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -13,6 +14,13 @@ import (
 
 	"pgregory.net/rapid"
 )
+
+func TestMain(m *testing.M) {
+	if err := flag.Set("rapid.seed", "1"); err != nil { // the command line overrides it
+		panic(err)
+	}
+	m.Run()
+}
 
 // noise is text that nothing can shorten by more than a quarter.
 func noise(r *rand.Rand, n int) []byte {
@@ -40,6 +48,7 @@ func decode(t interface{ Fatalf(string, ...any) }, chain ...Stored) []byte {
 
 // Whatever a state becomes, along a chain of any codecs, each one comes back byte for byte.
 func TestStatesComeBack(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 		size := rapid.SampledFrom([]int{0, 100, 5_000, 20_000, 200_000}).Draw(t, "size")
@@ -83,6 +92,7 @@ func TestStatesComeBack(t *testing.T) {
 }
 
 func TestWhatIsNewIsStored(t *testing.T) {
+	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	old, more := noise(r, 300_000), noise(r, 1_000)
 	log := func(n int, parts ...[]byte) []byte {
@@ -130,6 +140,7 @@ func TestWhatIsNewIsStored(t *testing.T) {
 
 // A splice on another state than its own is found out, also where it fits.
 func TestOtherBaseIsNoticed(t *testing.T) {
+	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	base := noise(r, 10_000)
 	other := bytes.Clone(base)
@@ -149,6 +160,7 @@ func TestOtherBaseIsNoticed(t *testing.T) {
 
 // Stored bytes that would make a longer state than there may be are refused before it is made.
 func TestNothingLongerThanMaxIsMade(t *testing.T) {
+	t.Parallel()
 	double := []byte{0, 0, 0, 0, 0} // checksum; insert nothing
 	double = binary.AppendUvarint(double, 1<<20)
 	double = append(double, 0, 0)

@@ -7,17 +7,20 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"postrider/internal/testkit"
 )
 
 // The agent neither reads nor minds its stdin: only the kernel can tell it that the node is dead.
 func TestAKilledNodeLeavesNoAgentBehind(t *testing.T) {
+	t.Parallel()
 	hold := newHolder(t)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM=node", "HOLD="+hold.path, "NODE_COMMAND="+odd("silent"))
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := hold.r.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := hold.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	line := waitHeld(t, hold)
@@ -37,10 +40,10 @@ func TestAKilledNodeLeavesNoAgentBehind(t *testing.T) {
 func waitHeld(t *testing.T, h holder) string {
 	t.Helper()
 	b := make([]byte, 5)
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
-		if n, err := h.r.Read(b); n > 0 || os.IsTimeout(err) {
-			return string(b[:n])
-		}
-	}
-	return ""
+	var n int
+	testkit.Eventually(t, "the agent to open the fifo", func() bool {
+		n, _ = h.r.Read(b)
+		return n > 0
+	})
+	return string(b[:n])
 }

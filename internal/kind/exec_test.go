@@ -3,9 +3,11 @@ package kind
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -16,12 +18,12 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/testkit"
 )
-
-const patience = 20 * time.Second // for what must happen; nothing waits that long when it does
 
 var when = time.Date(2026, 2, 3, 4, 5, 6, 7_000, time.UTC)
 
@@ -45,18 +47,21 @@ func odd(mode ...string) string {
 type host struct {
 	*Exec
 	t   *testing.T
-	log *logLines
+	log testkit.Log
 
 	ready func() // if set, a step does not end before it has returned
 }
 
 func newHost(t *testing.T, command string, o ExecOptions) *host {
 	t.Helper()
-	h := &host{t: t, log: &logLines{more: make(chan struct{}, 1)}}
+	h := &host{t: t}
 	if o.Procs == 0 {
 		o.Procs = 1
 	}
-	o.Logger = slog.New(slog.NewTextHandler(h.log, nil))
+	for _, timeout := range []*time.Duration{&o.StepTimeout, &o.CloseGrace, &o.KillGrace} {
+		*timeout = cmp.Or(*timeout, 2*testkit.Timeout) // only the timeout under test may expire
+	}
+	o.Logger = h.log.Logger()
 	h.Exec = NewExec("a", command, o)
 	t.Cleanup(func() { _ = h.Close(t.Context()) }) // t's context is over by then: no grace
 	return h
@@ -80,7 +85,7 @@ func (c heldBack) Done() <-chan struct{} {
 }
 
 // notBefore lets no step end before the log has s n times.
-func (h *host) notBefore(s string, n int) { h.ready = func() { h.log.wait(h.t, s, n) } }
+func (h *host) notBefore(s string, n int) { h.ready = func() { h.waitLog(s, n) } }
 
 // pid has one step decided by an agent that answers with its process id.
 func (h *host) pid(input string) int {
@@ -115,43 +120,10 @@ func checkError(t *testing.T, err error, want ...string) {
 	}
 }
 
-type logLines struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-	more chan struct{}
-}
-
-func (l *logLines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	select {
-	case l.more <- struct{}{}:
-	default:
-	}
-	return l.text.Write(b)
-}
-
-func (l *logLines) count(s string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), s)
-}
-
-func (l *logLines) all() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
-func (l *logLines) wait(t *testing.T, s string, n int) {
-	t.Helper()
-	for deadline := time.After(patience); l.count(s) < n; {
-		select {
-		case <-l.more:
-		case <-deadline:
-			t.Fatalf("the log does not have %q %d times:\n%s", s, n, l.text.String())
-		}
-	}
+// waitLog waits until the log has s n times.
+func (h *host) waitLog(s string, n int) {
+	h.t.Helper()
+	testkit.Eventually(h.t, fmt.Sprintf("%q %d times in the log", s, n), func() bool { return h.log.Count(s) >= n })
 }
 
 // holder is a fifo that an agent and all it starts keep open.
@@ -178,7 +150,7 @@ func newHolder(t *testing.T) holder {
 // nobodyLeft fails unless everybody who held the fifo is dead. Somebody must have held it.
 func (h holder) nobodyLeft() {
 	h.t.Helper()
-	if err := h.r.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := h.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		h.t.Fatal(err)
 	}
 	if b, err := io.ReadAll(h.r); err != nil || !strings.HasPrefix(string(b), "held\n") {
@@ -187,9 +159,10 @@ func (h holder) nobodyLeft() {
 }
 
 func TestCounterCountsAcrossStepsInOneProcess(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, "exec sh ../../testdata/agents/counter.sh", ExecOptions{})
 	testCounter(t, h)
-	if n := h.log.count("agent process started"); n != 1 {
+	if n := h.log.Count("agent process started"); n != 1 {
 		t.Errorf("%d processes for strictly sequential steps", n)
 	}
 }
@@ -219,6 +192,7 @@ func testCounter(t *testing.T, a agent.Agent) {
 }
 
 func TestRequestIsWrittenAroundTheBytes(t *testing.T) {
+	t.Parallel()
 	s := step(`i"1`)
 	s.State = json.RawMessage("{\"n\": 9007199254740993,\r\n \"x\":\"\\ud800\\n<\", \"input\":0.10}")
 	s.Input.Data = json.RawMessage("[-0.0,\n{\"a\":1,\"a\":2}]")
@@ -242,6 +216,7 @@ func TestRequestIsWrittenAroundTheBytes(t *testing.T) {
 }
 
 func TestStateAndDataSurviveTheRoundTrip(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, program("echo"), ExecOptions{})
 	s := step("x")
 	s.State = json.RawMessage(`{"n": 9007199254740993, "x":"\ud800\u00e9é<", "input":0.10}`)
@@ -274,6 +249,7 @@ func TestFramesOfTheLimitPassAndLongerOnesDoNot(t *testing.T) {
 }
 
 func TestTheAgentsOwnVerdictsArriveAsTheyAre(t *testing.T) {
+	t.Parallel()
 	for reply, want := range map[string]agent.Error{
 		`"error":{"code":"terminal","message":"no such invoice"}`:           {Code: agent.Terminal, Message: "no such invoice"},
 		`"error":{"code":"busy","message":"later","retry_after":"3s"}`:      {Code: agent.Busy, Message: "later", RetryAfter: 3 * time.Second},
@@ -287,13 +263,14 @@ func TestTheAgentsOwnVerdictsArriveAsTheyAre(t *testing.T) {
 				t.Errorf("%s: %#v", reply, err)
 			}
 		}
-		if n := h.log.count("agent process started"); n != 1 {
+		if n := h.log.Count("agent process started"); n != 1 {
 			t.Errorf("%d processes", n)
 		}
 	}
 }
 
 func TestInvalidEffectsFailTheStepAndKeepTheProcess(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("say", `"events":[{"type":"x","foo":1}]`), ExecOptions{})
 	for range 2 {
 		h.fails("x", `invalid effects: events[0].foo: unknown field in the line "{\"id\":\"t/r/b/1/x\",`)
@@ -301,7 +278,7 @@ func TestInvalidEffectsFailTheStepAndKeepTheProcess(t *testing.T) {
 	if _, err := h.step("x"); errors.As(err, new(*agent.Error)) {
 		t.Error("not the agent's verdict")
 	}
-	if n := h.log.count("agent process started"); n != 1 {
+	if n := h.log.Count("agent process started"); n != 1 {
 		t.Errorf("%d processes", n)
 	}
 }
@@ -309,22 +286,24 @@ func TestInvalidEffectsFailTheStepAndKeepTheProcess(t *testing.T) {
 func TestASilentProcessIsKilledAndTheNextStepGetsAFreshOne(t *testing.T) {
 	t.Parallel()
 	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("forks-silent"), ExecOptions{StepTimeout: 200 * time.Millisecond})
+	h := newHost(t, "HOLD="+hold.path+" "+odd("forks-silent"), ExecOptions{StepTimeout: 20 * time.Millisecond})
 	h.notBefore("in hand", 1)
-	h.fails("x", "the process was silent for 200ms")
+	h.fails("x", "the process was silent for 20ms")
 	hold.nobodyLeft()
 	h.notBefore("in hand", 2)
-	h.fails("y", "the process was silent for 200ms")
+	h.fails("y", "the process was silent for 20ms")
 	hold.nobodyLeft()
-	if n := h.log.count("in hand"); n != 2 {
+	if n := h.log.Count("in hand"); n != 2 {
 		t.Errorf("%d processes had a step in hand", n)
 	}
 }
 
 func TestARetryAfterSilenceSucceeds(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, odd("flaky"), ExecOptions{StepTimeout: 2 * time.Second})
+	h := newHost(t, odd("flaky"), ExecOptions{StepTimeout: 20 * time.Millisecond})
+	h.notBefore("in hand", 1)
 	h.fails("x", "silent")
+	h.o.StepTimeout = testkit.Timeout
 	s := step("x")
 	s.Attempt = 2
 	if _, err := h.Step(t.Context(), s); err != nil {
@@ -334,17 +313,17 @@ func TestARetryAfterSilenceSucceeds(t *testing.T) {
 
 func TestAProcessThatNeverReadsIsSilent(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, odd("deaf"), ExecOptions{StepTimeout: 200 * time.Millisecond})
+	h := newHost(t, odd("deaf"), ExecOptions{StepTimeout: 20 * time.Millisecond})
 	s := step("x")
 	s.State = json.RawMessage(`"` + strings.Repeat("s", 1<<20) + `"`) // more than a pipe holds
 	_, err := h.Step(t.Context(), s)
-	checkError(t, err, "silent for 200ms")
+	checkError(t, err, "silent for 20ms")
 }
 
 func TestAStoppedProcessIsKilled(t *testing.T) {
 	t.Parallel()
 	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("stopped"), ExecOptions{StepTimeout: 200 * time.Millisecond, KillGrace: 50 * time.Millisecond})
+	h := newHost(t, "HOLD="+hold.path+" "+odd("stopped"), ExecOptions{StepTimeout: 20 * time.Millisecond, KillGrace: 50 * time.Millisecond})
 	h.notBefore("in hand", 1)
 	h.fails("x", "silent")
 	hold.nobodyLeft()
@@ -359,34 +338,73 @@ func TestALateAnswerOfAStoppedProcessChangesNothing(t *testing.T) {
 		`while :; do sleep 0.02; done) >&- & ` +
 		`trap "" TERM; read -r line; if test -e ` + said + `; then echo '{"id":"t/r/b/1/x","state":"fresh"}'; read -r line; exit; fi; ` +
 		`echo "trap is set" >&2; kill -STOP $$; echo '{"id":"t/r/b/1/x","state":"late"}' && echo said >` + said
-	h := newHost(t, command, ExecOptions{StepTimeout: 300 * time.Millisecond, KillGrace: patience})
+	h := newHost(t, command, ExecOptions{StepTimeout: 20 * time.Millisecond})
 	h.notBefore("trap is set", 2)
-	h.fails("x", "the process was silent for 300ms")
+	h.fails("x", "the process was silent for 20ms")
 	if _, err := os.Stat(said); err != nil {
 		t.Errorf("the agent gave no late answer: %v", err)
 	}
-	h.o.StepTimeout = patience
+	h.o.StepTimeout = testkit.Timeout
 	eff, err := h.step("x") // the same id: the next attempt
 	if err != nil || string(eff.State) != `"fresh"` {
 		t.Errorf("state %s, error %v", eff.State, err)
 	}
 }
 
+// The agent sends 14 heartbeats one second apart, and the step timeout is two seconds.
 func TestHeartbeatsKeepAStepAlive(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, odd("beats", "14"), ExecOptions{StepTimeout: 2 * time.Second}) // 3.5 s
-	if _, err := h.step("x"); err != nil {
-		t.Error(err)
+	for _, c := range []struct {
+		name, last     string // the line that follows the heartbeats
+		deadline, want time.Duration
+		wantErr        string
+	}{
+		{"until the reply", `{"id":"x"}`, time.Hour, 14 * time.Second, "<nil>"},
+		{"until they stop", `{"log":"busy"}`, time.Hour, 15 * time.Second, "silent for 2s"},
+		{"until the deadline", `{"id":"x"}`, 5 * time.Second, 5 * time.Second, "deadline exceeded"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, w := io.Pipe()
+			pending := &call{id: "x", answer: make(chan answer, 1), beat: make(chan struct{}, 1)}
+			p := &process{stdout: r, call: pending, log: slog.New(slog.DiscardHandler)}
+			var running sync.WaitGroup
+			defer running.Wait()
+			running.Go(p.readStdout)
+			running.Go(func() {
+				defer w.Close()
+				for range 14 {
+					fmt.Fprintln(w, `{"id":"x","heartbeat":true}`)
+					<-time.After(time.Second)
+				}
+				fmt.Fprintln(w, c.last)
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
+			defer cancel()
+			start := time.Now()
+			a := p.await(ctx, pending, nil, 2*time.Second)
+			if took := time.Since(start); took != c.want || a.err != nil || !strings.Contains(fmt.Sprint(a.fault), c.wantErr) {
+				t.Errorf("%s: after %v: %+v", c.name, took, a)
+			}
+		})
 	}
+}
+
+func TestAHeartbeatIsNotAReply(t *testing.T) {
+	t.Parallel()
+	newHost(t, odd("beats", "1"), ExecOptions{}).pid("x")
 }
 
 func TestHeartbeatsDoNotMoveTheDeadline(t *testing.T) {
 	t.Parallel()
 	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("beats", "9999"), ExecOptions{})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err := h.Step(ctx, step("x"))
+	h := newHost(t, `exec 9>`+hold.path+`; echo held >&9; read -r line; `+
+		`while :; do echo '{"id":"t/r/b/1/x","heartbeat":true}'; echo '{"log":"beat"}'; sleep 0.02; done`, ExecOptions{})
+	ctx, expire := context.WithCancelCause(t.Context())
+	h.ready = func() {
+		h.waitLog("text=beat", 3)
+		expire(context.DeadlineExceeded)
+	}
+	_, err := h.Step(heldBack{ctx, h}, step("x"))
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
@@ -395,19 +413,21 @@ func TestHeartbeatsDoNotMoveTheDeadline(t *testing.T) {
 }
 
 func TestACancelledStepLosesItsProcessAndNamesTheCause(t *testing.T) {
+	t.Parallel()
 	hold := newHolder(t)
 	h := newHost(t, "HOLD="+hold.path+" "+odd("forks-silent"), ExecOptions{})
 	ctx, cancel := context.WithCancelCause(t.Context())
-	go func() {
-		h.log.wait(t, "in hand", 1)
+	h.ready = func() {
+		h.waitLog("in hand", 1)
 		cancel(errors.New("rewound"))
-	}()
-	_, err := h.Step(ctx, step("x"))
+	}
+	_, err := h.Step(heldBack{ctx, h}, step("x"))
 	checkError(t, err, "rewound")
 	hold.nobodyLeft()
 }
 
 func TestAnythingElseOnStdoutIsAProtocolErrorThatQuotesIt(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("garbage"), ExecOptions{})
 	for range 2 { // the second has a fresh process
 		h.fails("x", `protocol error: not JSON: `, `in the line "Traceback (most recent \"call\" last)"`)
@@ -421,11 +441,13 @@ func TestAnythingElseOnStdoutIsAProtocolErrorThatQuotesIt(t *testing.T) {
 }
 
 func TestALongLineIsAProtocolErrorAndNotBuffered(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("long"), ExecOptions{})
 	h.fails("x", `protocol error: a line longer than 33554432 bytes: "`+strings.Repeat("x", maxQuote)+`"…`)
 }
 
 func TestALineMayBeAsLongAsTheLimit(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		in, line string
 		err      error
@@ -443,6 +465,7 @@ func TestALineMayBeAsLongAsTheLimit(t *testing.T) {
 }
 
 func TestAnExitBeforeTheReplyTellsStatusAndLastWords(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("crash"), ExecOptions{})
 	for range 2 {
 		h.fails("x", `ended before its reply: exit status 3`, `last on stderr "boom: it \"broke\""`)
@@ -456,6 +479,7 @@ func TestAnExitBeforeTheReplyTellsStatusAndLastWords(t *testing.T) {
 }
 
 func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("stale"), ExecOptions{})
 	first := h.pid("x")
 	if second := h.pid("y"); second != first {
@@ -470,6 +494,7 @@ func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
 }
 
 func TestWhatHappensBetweenStepsCostsNoStepAnAttempt(t *testing.T) {
+	t.Parallel()
 	for after, seen := range map[string]string{
 		`echo garbage`:  "agent process will be replaced",
 		`exit 7`:        "status=\"exit status 7\"",
@@ -477,7 +502,7 @@ func TestWhatHappensBetweenStepsCostsNoStepAnAttempt(t *testing.T) {
 	} {
 		h := newHost(t, odd("then", after), ExecOptions{})
 		first := h.pid("x")
-		h.log.wait(t, seen, 1)
+		h.waitLog(seen, 1)
 		if second := h.pid("y"); second == first {
 			t.Errorf("%s: the process was kept", after)
 		}
@@ -485,6 +510,7 @@ func TestWhatHappensBetweenStepsCostsNoStepAnAttempt(t *testing.T) {
 }
 
 func TestAnAgentMayServeOneStepAndLeave(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("once"), ExecOptions{})
 	seen := make(map[int]bool)
 	for range 20 { // without a pause: its end races with the next request
@@ -496,6 +522,7 @@ func TestAnAgentMayServeOneStepAndLeave(t *testing.T) {
 }
 
 func TestAnAnswerCountsThoughItsProcessIsGone(t *testing.T) {
+	t.Parallel()
 	p := &process{gone: make(chan struct{})}
 	close(p.gone)
 	for range 50 { // select picks at random
@@ -508,6 +535,7 @@ func TestAnAnswerCountsThoughItsProcessIsGone(t *testing.T) {
 }
 
 func TestFloodsBlockNobody(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("floods"), ExecOptions{})
 	s := step("x")
 	s.State = json.RawMessage(`"` + strings.Repeat("s", 100_000) + `"`) // more than a pipe holds
@@ -516,16 +544,16 @@ func TestFloodsBlockNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h.log.wait(t, "text="+strings.Repeat("e", maxLogLine)+"\n", 1) // cut
+	h.waitLog("text="+strings.Repeat("e", maxLogLine)+"\n", 1) // cut
 	if err := h.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	// All are in the log or counted as left out: three floods of 20,000 lines, and as many lines of stderr.
-	sum := h.log.count("text=flood") + h.log.count("text=eee")
+	sum := h.log.Count("text=flood") + h.log.Count("text=eee")
 	if sum > 30_000 { // by far too many, however slow the machine
 		t.Errorf("%d lines are in the log", sum)
 	}
-	for _, m := range regexp.MustCompile(`some are left out" .*lines=([0-9]+)`).FindAllStringSubmatch(h.log.all(), -1) {
+	for _, m := range regexp.MustCompile(`some are left out" .*lines=([0-9]+)`).FindAllStringSubmatch(h.log.String(), -1) {
 		n, err := strconv.Atoi(m[1])
 		if err != nil {
 			t.Fatal(err)
@@ -541,29 +569,30 @@ func TestFloodsBlockNobody(t *testing.T) {
 func TestAgentsDoNotGetTheNodesSettings(t *testing.T) {
 	t.Setenv("POSTRIDER_BROKER", "tcp://u:secret@broker")
 	t.Setenv("OTHER", "stays")
-	h := newHost(t, `echo "broker=$POSTRIDER_BROKER other=$OTHER" >&2; exec cat >/dev/null`, ExecOptions{StepTimeout: 10 * time.Second})
+	h := newHost(t, `echo "broker=$POSTRIDER_BROKER other=$OTHER" >&2; exec cat >/dev/null`, ExecOptions{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	done := make(chan struct{})
 	go func() { _, _ = h.Step(ctx, step("x")); close(done) }()
-	h.log.wait(t, `broker= other=stays`, 1)
+	h.waitLog(`broker= other=stays`, 1)
 	cancel()
 	<-done
 }
 
 func TestProcessesAreBoundedAndAWaitHonoursItsContext(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("silent"), ExecOptions{Procs: 2})
 	ctx, cancel := context.WithCancel(t.Context())
 	var inHand sync.WaitGroup
 	for _, id := range []string{"x", "y"} {
 		inHand.Go(func() { _, _ = h.Step(ctx, step(id)) })
 	}
-	h.log.wait(t, "in hand", 2)
+	h.waitLog("in hand", 2)
 	short, stop := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer stop()
 	_, err := h.Step(short, step("z"))
 	checkError(t, err, "agent a, step t/r/b/1/z: wait for a free process: context deadline exceeded")
-	if n := h.log.count("agent process started"); n != 2 {
+	if n := h.log.Count("agent process started"); n != 2 {
 		t.Errorf("%d processes", n)
 	}
 	cancel()
@@ -571,6 +600,7 @@ func TestProcessesAreBoundedAndAWaitHonoursItsContext(t *testing.T) {
 }
 
 func TestCloseEndsStdinAndWaits(t *testing.T) {
+	t.Parallel()
 	hold := newHolder(t)
 	h := newHost(t, "HOLD="+hold.path+" "+odd("forks"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
 	h.pid("x")
@@ -578,7 +608,7 @@ func TestCloseEndsStdinAndWaits(t *testing.T) {
 		t.Error(err)
 	}
 	hold.nobodyLeft()
-	h.log.wait(t, "agent process ended", 1)
+	h.waitLog("agent process ended", 1)
 	if _, err := h.step("y"); !errors.Is(err, errClosed) {
 		t.Error(err)
 	}
@@ -588,34 +618,37 @@ func TestCloseEndsStdinAndWaits(t *testing.T) {
 }
 
 func TestCloseSendsTermAndThenKill(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("polite"), ExecOptions{CloseGrace: 20 * time.Millisecond, KillGrace: time.Hour})
 	h.pid("x")
 	_ = h.Close(context.Background())
-	h.log.wait(t, "text=TERM", 1)
+	h.waitLog("text=TERM", 1)
 
 	hold := newHolder(t)
 	h = newHost(t, "HOLD="+hold.path+" "+odd("stubborn"), ExecOptions{CloseGrace: 20 * time.Millisecond, KillGrace: 20 * time.Millisecond})
 	h.pid("x")
-	h.log.wait(t, "ignoring", 1)
+	h.waitLog("ignoring", 1)
 	_ = h.Close(context.Background())
 	hold.nobodyLeft()
-	h.log.wait(t, `status="signal: killed"`, 1)
+	h.waitLog(`status="signal: killed"`, 1)
 }
 
 func TestCloseKillsWhatTheChildLeftBehind(t *testing.T) {
+	t.Parallel()
 	hold := newHolder(t)
 	h := newHost(t, "HOLD="+hold.path+" "+odd("forks-stubborn"), ExecOptions{KillGrace: 20 * time.Millisecond})
 	h.pid("x")
-	h.log.wait(t, "ignoring", 1)
+	h.waitLog("ignoring", 1)
 	_ = h.Close(context.Background())
 	hold.nobodyLeft()
 }
 
 func TestTheEndOfItsContextMakesCloseImpatient(t *testing.T) {
+	t.Parallel()
 	hold := newHolder(t)
 	h := newHost(t, "HOLD="+hold.path+" "+odd("stubborn"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
 	h.pid("x")
-	h.log.wait(t, "ignoring", 1)
+	h.waitLog("ignoring", 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_ = h.Close(ctx)
@@ -623,48 +656,46 @@ func TestTheEndOfItsContextMakesCloseImpatient(t *testing.T) {
 }
 
 func TestCloseEndsStepsInHandAndStepsThatWait(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("silent"), ExecOptions{CloseGrace: 20 * time.Millisecond})
 	errs := make(chan error, 2)
 	for _, id := range []string{"x", "y"} {
 		go func() { _, err := h.step(id); errs <- err }()
 	}
-	h.log.wait(t, "in hand", 1)
+	h.waitLog("in hand", 1)
 	_ = h.Close(context.Background())
 	for range 2 {
-		select {
-		case err := <-errs:
-			if err == nil {
-				t.Error("decided")
-			}
-		case <-time.After(patience):
-			t.Fatal("a step hangs")
+		if testkit.Receive(t, "the step to end", errs) == nil {
+			t.Error("the step succeeded")
 		}
 	}
-	if n := h.log.count("agent process started"); n != 1 {
+	if n := h.log.Count("agent process started"); n != 1 {
 		t.Errorf("%d processes", n)
 	}
 }
 
 func TestAClosedAgentStartsNoFreshProcess(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("leaves"), ExecOptions{CloseGrace: time.Hour})
 	h.pid("x")
 	done := make(chan error, 1)
 	go func() { _, err := h.step("y"); done <- err }()
-	h.log.wait(t, "in hand", 1)
+	h.waitLog("in hand", 1)
 	_ = h.Close(context.Background()) // the process ends with status 0, as one that is used up
 	if err := <-done; !errors.Is(err, errClosed) {
 		t.Error(err)
 	}
-	if n := h.log.count("agent process started"); n != 1 {
+	if n := h.log.Count("agent process started"); n != 1 {
 		t.Errorf("%d processes", n)
 	}
 }
 
 func TestAStepInHandMayAnswerWhileClosing(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("last"), ExecOptions{CloseGrace: time.Hour})
 	done := make(chan error, 1)
 	go func() { _, err := h.step("x"); done <- err }()
-	h.log.wait(t, "in hand", 1)
+	h.waitLog("in hand", 1)
 	_ = h.Close(context.Background())
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -677,22 +708,29 @@ func TestSomebodyWhoLeftTheGroupDoesNotHoldUpAnything(t *testing.T) {
 	if _, err := h.step("x"); err != nil {
 		t.Fatal(err)
 	}
-	h.log.wait(t, "escaped", 1)
-	start := time.Now()
-	_ = h.Close(context.Background())
-	if took := time.Since(start); took > 3*time.Second {
-		t.Errorf("Close took %v", took)
+	h.waitLog("escaped", 1)
+	pid, err := strconv.Atoi(regexp.MustCompile(`escaped (\d+)`).FindStringSubmatch(h.log.String())[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- h.Close(context.Background()) }()
+	testkit.Receive(t, "Close to return", closed)
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+		t.Errorf("the escaped process did not outlive Close: %v", err)
 	}
 }
 
 func TestUnusedAgentStartsNothing(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, odd("ok"), ExecOptions{})
-	if err := h.Close(t.Context()); err != nil || h.log.count("") != 1 {
-		t.Error(err, h.log.text.String())
+	if err := h.Close(t.Context()); err != nil || h.log.Count("") != 1 {
+		t.Error(err, h.log.String())
 	}
 }
 
 func TestStepsRunInParallel(t *testing.T) {
+	t.Parallel()
 	e := NewExec("a", odd("ok"), ExecOptions{}) // the zero value works
 	var all sync.WaitGroup
 	for i := range 40 {
@@ -710,6 +748,7 @@ func TestStepsRunInParallel(t *testing.T) {
 
 // A command may hold a secret; what is said of its failure is seen by more people than the node's command line.
 func TestErrorsDoNotRepeatTheCommand(t *testing.T) {
+	t.Parallel()
 	h := newHost(t, "DBPASS=hunter2 sh -c 'exit 3'", ExecOptions{})
 	_, err := h.Step(t.Context(), step("x"))
 	if err == nil || strings.Contains(err.Error(), "hunter2") {
@@ -718,6 +757,7 @@ func TestErrorsDoNotRepeatTheCommand(t *testing.T) {
 }
 
 func TestASimpleCommandBecomesItsProgram(t *testing.T) {
+	t.Parallel()
 	for command, want := range map[string]bool{
 		"python3 agent.py":              true,
 		"/usr/bin/env python3 -u a.py":  true,
@@ -739,7 +779,8 @@ func TestASimpleCommandBecomesItsProgram(t *testing.T) {
 }
 
 func TestAReplyWithAWrongIDIsNamedWhenTheSilenceEnds(t *testing.T) {
-	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 300 * time.Millisecond})
+	t.Parallel()
+	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 20 * time.Millisecond})
 	h.notBefore("text=replied", 1)
 	_, err := h.step("x")
 	if err == nil || !strings.Contains(err.Error(), "silent") || !strings.Contains(err.Error(), "not this step's") {

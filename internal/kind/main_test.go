@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"postrider/agent"
+	"postrider/internal/testkit"
 )
 
 // TestMain also lets the test binary be the programs that sh is too slow or too weak for.
@@ -67,8 +68,8 @@ func escape() {
 	if _, err := syscall.Setsid(); err != nil {
 		fmt.Println(err)
 	}
-	fmt.Println(`{"log":"escaped"}`)
-	<-time.After(4 * time.Second)
+	fmt.Printf(`{"log":"escaped %d"}`+"\n", os.Getpid())
+	<-time.After(2 * testkit.Timeout) // the test kills it
 }
 
 // node hosts an agent and waits to be killed in the middle of a step.

@@ -62,6 +62,7 @@ func actions(t *testing.T, path string) string {
 
 // A file with the name of the backup is all of it, on the disk: its content is synced before the name is given, and the name after.
 func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	audited(t, mustOpenNode(t, path), "a") // and the node goes on
 	folder := t.TempDir()
@@ -110,10 +111,7 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 	if left := names(t, folder); !slices.Equal(left, []string{"b"}) {
 		t.Errorf("beside the backup: %q", left)
 	}
-	before, err := os.ReadFile(to)
-	if err != nil {
-		t.Fatal(err)
-	}
+	before := readBytes(t, to)
 	if _, err := Backup(t.Context(), path, to, nil); !errors.Is(err, ErrExists) {
 		t.Errorf("a second one of that name: %v", err)
 	}
@@ -136,6 +134,7 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 
 // Each transaction writes two rows; no copy has one without the other, and none lacks what was there when it began.
 func TestBackupIsOneMomentOfABusyNode(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s := mustOpenNode(t, path)
 	ctx, stop := context.WithCancel(t.Context())
@@ -184,6 +183,7 @@ func TestBackupIsOneMomentOfABusyNode(t *testing.T) {
 }
 
 func TestBackupThatIsInterruptedLeavesNothing(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	audited(t, mustOpenNode(t, path), "a")
 	folder := t.TempDir()

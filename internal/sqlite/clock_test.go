@@ -63,6 +63,7 @@ func times(t *testing.T, s *Store) (m moment) {
 // Whatever is done to the wall clock, steady time goes on at the machine's pace, for every process of a boot, and between
 // boots by what the wall clock saw pass, if it did.
 func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
+	t.Parallel()
 	m, path := newMachine(), newPath(t)
 	s := open(t, path, Options{Create: true, Clocks: m.clocks()})
 	steady, recorded := noon, noon
@@ -157,6 +158,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 
 // What windows count is the time that a process saw pass, and a day of each time that none did.
 func TestSkippedTime(t *testing.T) {
+	t.Parallel()
 	m, path := newMachine(), newPath(t)
 	skip := int64(0)
 	for _, c := range []struct {
@@ -188,6 +190,7 @@ func TestSkippedTime(t *testing.T) {
 
 // A process that stands still between its looks at the two clocks takes none of them for the other's.
 func TestClocksAreReadAsOfOneMoment(t *testing.T) {
+	t.Parallel()
 	m := newMachine()
 	c := m.clocks()
 	stops := 3
@@ -206,6 +209,7 @@ func TestClocksAreReadAsOfOneMoment(t *testing.T) {
 // What is told again and again does not change by the microseconds between two looks at the clocks, and follows the wall
 // clock when that is set.
 func TestWallDoesNotTremble(t *testing.T) {
+	t.Parallel()
 	m := newMachine()
 	s := open(t, newPath(t), Options{Create: true, Clocks: m.clocks()})
 	due := s.SteadyUS() + hour
@@ -227,6 +231,7 @@ func TestWallDoesNotTremble(t *testing.T) {
 
 // The machine's own clocks: steady time goes on between transactions, and two processes agree on it.
 func TestSteadyTimeOfTheMachine(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s := open(t, path, Options{Create: true})
 	if bootID() == "" || uptime() <= 0 {
@@ -244,13 +249,14 @@ func TestSteadyTimeOfTheMachine(t *testing.T) {
 			t.Errorf("%+v: %d is not between %d and %d, after %d", o, b, a, c, inside)
 		}
 	}
-	if d := s.Wall(s.SteadyUS()) - time.Now().UnixMicro(); d < -second || d > second {
-		t.Errorf("now is %d µs from the wall clock", d)
+	if from, now, to := time.Now().UnixMicro(), s.Wall(s.SteadyUS()), time.Now().UnixMicro(); now < from-second || now > to+second {
+		t.Errorf("now is %d, the wall clock went from %d to %d", now, from, to)
 	}
 }
 
 // Without a boot to go by, the wall clock says what passed between processes.
 func TestUnknownBootGoesByTheWallClock(t *testing.T) {
+	t.Parallel()
 	m, path := newMachine(), newPath(t)
 	m.boot = "no boot"
 	s := open(t, path, Options{Create: true, Clocks: m.clocks()})

@@ -10,6 +10,7 @@ import (
 )
 
 func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	schema := NodeSchema("n1", path)
 	s, err := Open(t.Context(), path, schema, Options{Create: true})
@@ -20,10 +21,7 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	sound, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	sound := readBytes(t, path)
 	const overwrite = "-- the first page of a table"
 	for _, c := range []struct {
 		name  string
@@ -49,10 +47,7 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 			} else {
 				foreign(c.harm)(t, path)
 			}
-			before, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			before := readBytes(t, path)
 			s, err := Open(t.Context(), path, schema, Options{ReadOnly: true})
 			if err != nil {
 				t.Fatal(err)
@@ -77,6 +72,7 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 }
 
 func TestHolderOfALock(t *testing.T) {
+	t.Parallel()
 	db := filepath.Join(t.TempDir(), "test.db")
 	want := func(when, who string, runs bool) {
 		t.Helper()
@@ -104,6 +100,7 @@ func TestHolderOfALock(t *testing.T) {
 }
 
 func TestFileSystemsThatAreNotFit(t *testing.T) {
+	t.Parallel()
 	for magic, want := range map[uint32]string{
 		0x6969: "NFS", 0xff534d42: "SMB", 0xfe534d42: "SMB", 0x517b: "SMB", 0x01021997: "9p", 0x65735546: "FUSE", 0x4d44: "FAT", 0x2011bab0: "FAT",
 		0xef53: "", 0x9123683e: "", 0x01021994: "", 0x794c7630: "", 0x58465342: "", 0xf2f52010: "", // ext4, btrfs, tmpfs, overlay, XFS, F2FS

@@ -16,6 +16,7 @@ import (
 
 // A commit that does not come to its end is seen as such after a while, and no longer once it ended.
 func TestHealthNoticesACommitThatHangs(t *testing.T) {
+	t.Parallel()
 	var ahead atomic.Int64
 	start := time.Now() // and the clock stands still
 	s := open(t, newPath(t), Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return start.Add(time.Duration(ahead.Load())) }}})
@@ -50,20 +51,11 @@ func TestHealthNoticesACommitThatHangs(t *testing.T) {
 // healthyAgain waits until the writer has let go of its last group: it answers a little earlier.
 func healthyAgain(t *testing.T, s *Store) {
 	t.Helper()
-	again := time.NewTicker(time.Millisecond)
-	defer again.Stop()
-	for deadline := time.Now().Add(30 * time.Second); ; <-again.C {
-		err := s.Health(t.Context())
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+	eventually(t, "the store is healthy", func() bool { return s.Health(t.Context()) == nil })
 }
 
 func TestHealthNoticesThatTheFileIsGone(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s := open(t, path, Options{Create: true})
 	if err := os.Rename(path, path+".away"); err != nil {
@@ -75,6 +67,7 @@ func TestHealthNoticesThatTheFileIsGone(t *testing.T) {
 }
 
 func TestHealthOfAReaderIsThatItReads(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	if err := open(t, path, Options{Create: true}).Health(t.Context()); err != nil {
 		t.Fatal(err)
@@ -92,6 +85,7 @@ func TestHealthOfAReaderIsThatItReads(t *testing.T) {
 
 // A full disk is the store's fault and lasts until something is committed again; what a unit does wrong is its own.
 func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
+	t.Parallel()
 	var ahead atomic.Int64
 	start := time.Now() // and the clock stands still
 	s := open(t, newPath(t), Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return start.Add(time.Duration(ahead.Load())) }}})
@@ -129,6 +123,7 @@ func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 }
 
 func TestRoomThatIsLeft(t *testing.T) {
+	t.Parallel()
 	disk := unix.Statfs_t{Bsize: 4096, Blocks: 100, Bfree: 10, Bavail: 5}
 	for _, c := range []struct {
 		disk      unix.Statfs_t

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -16,6 +17,9 @@ import (
 
 	"go.uber.org/goleak"
 )
+
+// testTimeout turns a hang into a failure. It and eventually stand in for internal/testkit, which imports this package.
+const testTimeout = 2 * time.Minute
 
 // TestMain also lets the test binary be the other processes, which print one line for each thing that happened.
 func TestMain(m *testing.M) {
@@ -35,9 +39,10 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// command is one of those programs, to be run with path.
+// command returns the command that runs one of those programs on path. Tests that use it are not parallel: between fork
+// and exec a child shares the descriptors, and so the file locks, of every running test.
 func command(t *testing.T, program, path string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM="+program, "POSTRIDER_TEST_PATH="+path)
@@ -104,7 +109,10 @@ func killAt(point string) {
 func writeRows(path string) error {
 	ctx := context.Background()
 	connects := 0
-	s, err := Open(ctx, path, rowsSchema, Options{BusyTimeout: 20 * time.Second, fault: func(point string) error {
+	s, err := Open(ctx, path, rowsSchema, Options{BusyTimeout: testTimeout, fault: func(point string) error {
+		if point == "begin" {
+			runtime.LockOSThread() // strace counts system calls per thread
+		}
 		if point == "connect" {
 			if connects++; connects == 2 {
 				killAt("reconnect")
@@ -167,7 +175,7 @@ func createNode(path string) error {
 	fmt.Println("ready")
 	untilStdinEnds()
 	ctx := context.Background()
-	s, err := Open(ctx, path, NodeSchema("n1", path), Options{Create: true})
+	s, err := Open(ctx, path, NodeSchema("n1", path), Options{Create: true, BusyTimeout: testTimeout})
 	if err != nil {
 		return err
 	}
@@ -287,10 +295,10 @@ func number(t testing.TB, s *Store, query string, args ...any) (n int64) {
 	return n
 }
 
-// eventually waits for what no channel tells.
+// eventually polls until cond is true, and fails the test after testTimeout.
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !cond(); {
+	for deadline := time.Now().Add(testTimeout); !cond(); {
 		if time.Now().After(deadline) {
 			t.Fatalf("never happened: %s", what)
 		}

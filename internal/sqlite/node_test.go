@@ -30,6 +30,7 @@ func nodeOf(t *testing.T, path string) Node {
 }
 
 func TestEpochNeverComesBack(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	start := time.Now().Unix()
 	first := nodeOf(t, path)
@@ -65,6 +66,7 @@ func TestEpochNeverComesBack(t *testing.T) {
 }
 
 func TestCorruptEpochFileIsAClearError(t *testing.T) {
+	t.Parallel()
 	for _, content := range []string{"", "{}", "12", "{\"epoch\":", `{"epoch":-1,"instance":"x"}`, `{"epoch":9223372036854775807,"instance":"x"}`, `{"epoch":5}`, "\x00\x00"} {
 		path := newPath(t)
 		writeBytes(t, path+".epoch", []byte(content))
@@ -82,6 +84,7 @@ func TestCorruptEpochFileIsAClearError(t *testing.T) {
 }
 
 func TestDatabaseNeedsItsEpochOnDiskFirst(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	if err := os.Mkdir(path+".epoch", 0o700); err != nil { // cannot be replaced by a file
 		t.Fatal(err)
@@ -116,6 +119,7 @@ func TestDatabaseNeedsItsEpochOnDiskFirst(t *testing.T) {
 }
 
 func TestReadNodeOfAnotherKindFails(t *testing.T) {
+	t.Parallel()
 	if _, err := ReadNode(t.Context(), newStore(t, Options{})); err == nil {
 		t.Error("no error")
 	}
@@ -178,6 +182,7 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 }
 
 func TestEmbeddedSchemaIsCurrent(t *testing.T) {
+	t.Parallel()
 	if nodeSQL != schemaFile("schema.sql") {
 		t.Error("node.sql differs from schema.sql: run go generate ./internal/sqlite")
 	}
@@ -185,6 +190,7 @@ func TestEmbeddedSchemaIsCurrent(t *testing.T) {
 
 // Between fork and exec, a child process has a copy of every descriptor.
 func TestReleaseUnlocksWhileTheDescriptorIsShared(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	for range 2 {
 		l, err := TakeLock(path, "me")

@@ -25,6 +25,15 @@ func writeBytes(t *testing.T, path string, b []byte) {
 	}
 }
 
+func readBytes(t *testing.T, path string) []byte {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
 // foreign makes somebody else's database.
 func foreign(statements ...string) func(t *testing.T, path string) {
 	return func(t *testing.T, path string) {
@@ -45,6 +54,7 @@ func foreign(statements ...string) func(t *testing.T, path string) {
 }
 
 func TestOpenRefusesUntouched(t *testing.T) {
+	t.Parallel()
 	ours := fmt.Sprintf("PRAGMA application_id = %d", rowsSchema.AppID)
 	for _, c := range []struct {
 		name string
@@ -111,6 +121,7 @@ func snapshot(t *testing.T, dir string) string {
 }
 
 func TestOpenOfNothingMakesNothing(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	there := filepath.Join(dir, "empty.db")
 	writeBytes(t, there, nil)
@@ -177,6 +188,7 @@ func TestOpenTakesAnyFileName(t *testing.T) {
 
 // Locks are named after the file: it must not have two names.
 func TestSymbolicLinksLeadToOneName(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
@@ -263,6 +275,7 @@ func TestProcessesThatCreateOneFileAtOnceAgree(t *testing.T) {
 }
 
 func TestFileFilledByAnotherKindMeanwhileIsRefused(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	_, err := Open(t.Context(), path, rowsSchema, Options{Create: true, fault: func(point string) error {
 		if point != "made" {
@@ -280,6 +293,7 @@ func TestFileFilledByAnotherKindMeanwhileIsRefused(t *testing.T) {
 }
 
 func TestConnectionsAreAsTheyMustBe(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
 		for pragma, want := range map[string]string{"journal_mode": "wal", "synchronous": "2", "foreign_keys": "1", "query_only": "0", "auto_vacuum": "2"} {
@@ -328,6 +342,7 @@ func TestConnectionsAreAsTheyMustBe(t *testing.T) {
 }
 
 func TestReadersSeeOnlyWhatIsCommitted(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
 		if err := insert(1)(ctx, tx); err != nil {
@@ -344,6 +359,7 @@ func TestReadersSeeOnlyWhatIsCommitted(t *testing.T) {
 }
 
 func TestOpenForReadingChangesNothing(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
 	if err != nil {
@@ -352,10 +368,7 @@ func TestOpenForReadingChangesNothing(t *testing.T) {
 	if err := errors.Join(s.Write(t.Context(), insert(1)), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	before, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	before := readBytes(t, path)
 	r := open(t, path, Options{ReadOnly: true})
 	if !has(t, r, 1) {
 		t.Error("the row is missing")
@@ -370,6 +383,7 @@ func TestOpenForReadingChangesNothing(t *testing.T) {
 }
 
 func TestCloseLeavesOneFile(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
 	if err != nil {
@@ -402,6 +416,7 @@ func TestStrayCloseKeepsTheLocks(t *testing.T) {
 }
 
 func TestOpenGivesUpWithItsContext(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := Open(ctx, newPath(t), rowsSchema, Options{Create: true}); !errors.Is(err, context.Canceled) {
@@ -410,6 +425,7 @@ func TestOpenGivesUpWithItsContext(t *testing.T) {
 }
 
 func TestSchemaThatDoesNotFitFailsOpen(t *testing.T) {
+	t.Parallel()
 	bad := rowsSchema
 	bad.Text = "CREATE TABLE meta (id INTEGER PRIMARY KEY) STRICT"
 	bad.Init = nil
@@ -427,6 +443,7 @@ func TestSchemaThatDoesNotFitFailsOpen(t *testing.T) {
 }
 
 func TestSQLiteHasNoWALResetBug(t *testing.T) {
+	t.Parallel()
 	if sqliteVersion() < minVersion {
 		t.Errorf("SQLite %d", sqliteVersion())
 	}
@@ -474,6 +491,7 @@ func TestLibcIsTheDriversOwn(t *testing.T) {
 }
 
 func TestCheckNoticesThatTheFileIsGone(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s := open(t, path, Options{Create: true})
 	if err := s.Check(); err != nil {
@@ -500,15 +518,13 @@ func TestCheckNoticesThatTheFileIsGone(t *testing.T) {
 }
 
 func TestDamagedFileCannotBeUsed(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s := open(t, path, Options{Create: true})
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := readBytes(t, path)
 	for i := 100; i < len(b); i++ { // all but the header
 		b[i] = 0xa5
 	}

@@ -8,6 +8,7 @@ import (
 )
 
 func TestStatementsAreCompiledOnce(t *testing.T) {
+	t.Parallel()
 	compiled := 0
 	count := func(action sqlite.AuthorizerActionCode, _, _, _, _ string) sqlite.AuthorizerReturnCode {
 		if action == sqlite.AuthSelect {

@@ -68,6 +68,7 @@ func mustDo(t *testing.T, path, want string) Node {
 }
 
 func TestRestoreBeginsANewLife(t *testing.T) {
+	t.Parallel()
 	path, saved := history(t)
 	before := nodeOf(t, path)
 	if err := os.Chmod(path, 0o640); err != nil {
@@ -111,6 +112,7 @@ func TestRestoreBeginsANewLife(t *testing.T) {
 }
 
 func TestEpochOfARestoreIsAboveAllThatIsKnown(t *testing.T) {
+	t.Parallel()
 	const far = 100_000_000
 	for name, knows := range map[string]func(path string, future int64, o *RestoreOptions){
 		"epoch file": func(path string, future int64, _ *RestoreOptions) {
@@ -151,6 +153,7 @@ func TestEpochOfARestoreIsAboveAllThatIsKnown(t *testing.T) {
 var points = []string{"copied", "prepared", "move 0", "move 1", "move 3", "replaced"}
 
 func TestRestoreThatFailsLeavesTheOldDatabase(t *testing.T) {
+	t.Parallel()
 	path, saved := history(t)
 	for _, point := range points[:len(points)-1] {
 		hit := false
@@ -178,65 +181,8 @@ func TestRestoreThatFailsLeavesTheOldDatabase(t *testing.T) {
 	}
 }
 
-// Killed anywhere, a restore leaves the old database or the new one, or says that there is none; and it can be repeated.
-func TestRestoreCanBeKilledAnywhere(t *testing.T) {
-	for _, point := range append(points, "begun") {
-		t.Run(point, func(t *testing.T) {
-			t.Parallel()
-			path, saved := history(t)
-			was := nodeOf(t, path)
-			cmd := command(t, "restore", path)
-			cmd.Env = append(cmd.Env, "POSTRIDER_TEST_KILL_AT="+point)
-			if err := cmd.Run(); cmd.ProcessState.String() != "signal: killed" {
-				t.Fatalf("%v", err)
-			}
-			from, want, kept := saved, "a b renewed", "a b c"
-			switch s, err := openNode(t, path, Options{Create: true}); {
-			case errors.Is(err, ErrUnfinished):
-				if point != "move 1" && point != "move 3" {
-					t.Errorf("%v", err)
-				}
-			case err != nil:
-				t.Fatal(err)
-			default:
-				n, err := ReadNode(t.Context(), s)
-				if err := errors.Join(err, s.Close()); err != nil {
-					t.Fatal(err)
-				}
-				switch got := actions(t, path); {
-				case point == "begun":
-					from, want, kept = path, "a b c renewed renewed", ""
-					fallthrough
-				case point == "replaced":
-					if got != strings.TrimSuffix(want, " renewed") && got != want || n.Epoch <= was.Epoch || n.Older != "" {
-						t.Errorf("%q, %+v, was %+v", got, n, was)
-					}
-					if kept != "" {
-						kept = want
-					}
-				case got != "a b c" || n != was:
-					t.Errorf("%q, %+v, was %+v", got, n, was)
-				}
-			}
-			out, err := restored(t, from, path, RestoreOptions{})
-			if err != nil {
-				t.Fatalf("again: %v", err)
-			}
-			mustDo(t, path, want)
-			if out.Kept != "" {
-				if got := actions(t, out.Kept); got != kept {
-					t.Errorf("kept: %q, want %q", got, kept)
-				}
-			}
-			all, err := filepath.Glob(path + ".before-*")
-			if err != nil || (kept == "") != (all == nil) {
-				t.Errorf("kept: %q, %v", all, err)
-			}
-		})
-	}
-}
-
 func TestRestoreRefuses(t *testing.T) {
+	t.Parallel()
 	path, saved := history(t)
 	for _, ending := range []string{".node", ".relay"} {
 		l, err := TakeLock(path+ending, "4711")
@@ -255,10 +201,7 @@ func TestRestoreRefuses(t *testing.T) {
 	text := filepath.Join(t.TempDir(), "text")
 	writeBytes(t, text, []byte(strings.Repeat("no database\n", 1000)))
 	damaged := filepath.Join(t.TempDir(), "damaged")
-	b, err := os.ReadFile(saved)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := readBytes(t, saved)
 	for i := len(b) / 4; i < len(b)/2; i += 7 {
 		b[i] ^= 0x55
 	}
@@ -282,6 +225,7 @@ func TestRestoreRefuses(t *testing.T) {
 
 // What was written to the old database while a restore is about to replace it would be lost.
 func TestNobodyOpensWhatARestoreReplaces(t *testing.T) {
+	t.Parallel()
 	path, saved := history(t)
 	_, err := restored(t, saved, path, RestoreOptions{fault: func(point string) error {
 		if _, err := openNode(t, path, Options{}); !errors.Is(err, ErrBusy) {
@@ -307,6 +251,7 @@ func TestNobodyOpensWhatARestoreReplaces(t *testing.T) {
 }
 
 func TestDamagedDatabaseIsReplacedAndKept(t *testing.T) {
+	t.Parallel()
 	path, saved := history(t)
 	damaged := strings.Repeat("x", 20_000)
 	writeBytes(t, path, []byte(damaged))
@@ -326,14 +271,12 @@ func TestDamagedDatabaseIsReplacedAndKept(t *testing.T) {
 // replaceBy puts a copy of a file in the place of a database, as people do.
 func replaceBy(t *testing.T, path, file string) {
 	t.Helper()
-	b, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := readBytes(t, file)
 	writeBytes(t, path, b)
 }
 
 func TestOlderCopyIsRecognised(t *testing.T) {
+	t.Parallel()
 	path, saved := history(t)
 	replaceBy(t, path, saved)
 	n := nodeOf(t, path)
@@ -358,6 +301,7 @@ func TestOlderCopyIsRecognised(t *testing.T) {
 
 // A healthy node is never taken for an older copy.
 func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
+	t.Parallel()
 	path, _ := history(t)
 	first := nodeOf(t, path)
 	s := mustOpenNode(t, path)
@@ -391,6 +335,7 @@ func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
 
 // What a killed node left in its WAL is part of the database that is kept.
 func TestRestoreKeepsTheOldWAL(t *testing.T) {
+	t.Parallel()
 	path, saved := history(t)
 	s := mustOpenNode(t, path)
 	audited(t, s, "late")

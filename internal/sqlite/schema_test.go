@@ -55,6 +55,7 @@ func compareWith(t *testing.T, path string, schema Schema, text string) (differs
 }
 
 func TestSchemaComparisonIgnoresComments(t *testing.T) {
+	t.Parallel()
 	for name, edit := range map[string]func(string) string{
 		"removed":        func(s string) string { return regexp.MustCompile("(?m)^([^'\"`\n]*?) *--.*").ReplaceAllString(s, "$1") },
 		"line comments":  strings.NewReplacer(" ON ", " -- it's /* on\nON ", " AS ", " AS--\"\n", ") STRICT", "-- end\n) STRICT").Replace,
@@ -81,6 +82,7 @@ func TestSchemaComparisonIgnoresComments(t *testing.T) {
 }
 
 func TestSchemaComparisonFindsRealChanges(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ old, new, want string }{
 		{"-- one", "-- 1", "table note"},
 		{"-- two", "-- 2", "view note_view"},
@@ -104,11 +106,13 @@ func TestSchemaComparisonFindsRealChanges(t *testing.T) {
 
 // The schema has no AUTOINCREMENT table, so there is no sqlite_sequence for the upgrade to update.
 func TestUpgradeIgnoresKeywordsInComments(t *testing.T) {
+	t.Parallel()
 	compareWith(t, newPath(t), rowsSchema, strings.Replace(rowsSchema.Text, "data ANY,", "data ANY, more ANY, -- no AUTOINCREMENT\n", 1))
 }
 
 // A version may change what a column means and nothing but its comment.
 func TestUpgradeFillsATableWhoseDefinitionIsUnchanged(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	if err := errors.Join(s.Write(t.Context(), insert(1)), s.Close()); err != nil {
 		t.Fatal(err)
@@ -143,6 +147,7 @@ var tokenCases = map[string]string{
 }
 
 func TestSQLTokens(t *testing.T) {
+	t.Parallel()
 	for text, want := range tokenCases {
 		if got := strings.Join(sqlTokens(text), "·"); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)

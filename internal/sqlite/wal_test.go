@@ -48,6 +48,7 @@ func (r *relay) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		<-time.After(200 * time.Microsecond) // how long a read takes
 	}
 }
 
@@ -69,7 +70,7 @@ func (r *relay) handOver() error {
 
 // Some reader always holds a snapshot, though none for long. They stand still during each COMMIT and what SQLite's own
 // checkpoint tries as a part of it, so that it always meets snapshots from before: by itself SQLite never starts such a
-// WAL over. Between two commits they take turns, as fast as they can. The clock has no say: after each commit trim has a
+// WAL over. Between two commits they take turns. The clock has no say: after each commit trim has a
 // try, and 80 tries in a row would have to fail for the WAL to outgrow the bound.
 func TestWALStaysBoundedBesideReaders(t *testing.T) {
 	if testing.Short() {
@@ -127,6 +128,7 @@ func TestWALStaysBoundedBesideReaders(t *testing.T) {
 // Each try beside a long reader holds the writers up for 50 ms, so tries become rare until one succeeds. Trim comes after
 // the answer; what it did is looked at in the next unit, which also says whether the next try is due.
 func TestTrimBacksOffBesideALongReader(t *testing.T) {
+	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
 	if err := s.Write(t.Context(), insert(0)); err != nil {

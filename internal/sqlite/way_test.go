@@ -9,6 +9,7 @@ import (
 )
 
 func TestBulkGivesWayAndIsNotStarved(t *testing.T) {
+	t.Parallel()
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name               string
@@ -24,7 +25,7 @@ func TestBulkGivesWayAndIsNotStarved(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				path := newPath(t)
-				s, err := Open(t.Context(), path, kinds(path)["node"], Options{Create: true})
+				s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -51,6 +52,7 @@ func TestBulkGivesWayAndIsNotStarved(t *testing.T) {
 }
 
 func TestWritesThatNeverPauseGetNoNewWay(t *testing.T) {
+	t.Parallel()
 	for _, overlapping := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var w way

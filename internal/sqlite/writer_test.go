@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -65,6 +66,7 @@ func limit(t *testing.T, s *Store, pages int64) {
 }
 
 func TestFailingUnitNeverFailsItsNeighbours(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	before := commitSeq(t, s)
 	errs := group(t, s,
@@ -101,6 +103,7 @@ func TestFailingUnitNeverFailsItsNeighbours(t *testing.T) {
 }
 
 func TestWritesShareACommit(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{MaxGroup: 64})
 	before := commitSeq(t, s)
 	var units []Unit
@@ -118,6 +121,7 @@ func TestWritesShareACommit(t *testing.T) {
 }
 
 func TestAnswersComeAfterTheCommit(t *testing.T) {
+	t.Parallel()
 	var ran []int64
 	var committed sync.Map
 	s := newStore(t, Options{fault: func(point string) error {
@@ -151,6 +155,7 @@ func TestAnswersComeAfterTheCommit(t *testing.T) {
 }
 
 func TestCancelledWhileQueuedNeverRuns(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	inHand, release := make(chan struct{}), make(chan struct{})
 	holder := make(chan error, 1)
@@ -186,35 +191,40 @@ func TestCancelledWhileQueuedNeverRuns(t *testing.T) {
 }
 
 func TestCancelledWhileTakenWaitsForTheTruth(t *testing.T) {
-	s := newStore(t, Options{})
-	ctx, cancel := context.WithCancel(t.Context())
-	inHand, release := make(chan struct{}), make(chan struct{})
-	taken := make(chan error, 1)
-	go func() {
-		taken <- s.Write(ctx, func(inner context.Context, tx *Tx) error {
-			close(inHand)
-			<-release
-			// Not even a unit that uses the wrong context takes the transaction with it.
-			return errors.Join(inner.Err(), insert(1)(ctx, tx))
-		})
-	}()
-	<-inHand
-	cancel()
-	select {
-	case err := <-taken:
-		t.Fatalf("answered %v while the unit ran", err)
-	case <-time.After(20 * time.Millisecond):
-	}
-	close(release)
-	if err := <-taken; err != nil {
-		t.Error(err)
-	}
-	if !has(t, s, 1) {
-		t.Error("the row is missing")
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t, Options{})
+		ctx, cancel := context.WithCancel(t.Context())
+		inHand, release := make(chan struct{}), make(chan struct{})
+		taken := make(chan error, 1)
+		go func() {
+			taken <- s.Write(ctx, func(inner context.Context, tx *Tx) error {
+				close(inHand)
+				<-release
+				// Not even a unit that uses the wrong context takes the transaction with it.
+				return errors.Join(inner.Err(), insert(1)(ctx, tx))
+			})
+		}()
+		<-inHand
+		cancel()
+		synctest.Wait()
+		select {
+		case err := <-taken:
+			t.Fatalf("answered %v while the unit ran", err)
+		default:
+		}
+		close(release)
+		if err := <-taken; err != nil {
+			t.Error(err)
+		}
+		if !has(t, s, 1) {
+			t.Error("the row is missing")
+		}
+	})
 }
 
 func TestCloseEndsTheGroupInHandAndAnswersTheRest(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
 	if err != nil {
@@ -266,6 +276,7 @@ func TestCloseEndsTheGroupInHandAndAnswersTheRest(t *testing.T) {
 }
 
 func TestWriteRacingCloseNeitherHangsNorLies(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	newStoreAt := func(create bool) *Store {
 		s, err := Open(t.Context(), path, rowsSchema, Options{Create: create, MaxGroup: 4})
@@ -309,6 +320,7 @@ func TestWriteRacingCloseNeitherHangsNorLies(t *testing.T) {
 }
 
 func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	limit(t, s, 3)
 	before := commitSeq(t, s)
@@ -334,6 +346,7 @@ func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
 
 // A's rows made B a duplicate and left C no room; then A's transaction went down, and A changed its mind.
 func TestUnitsThatMetALostNeighbourRunAgain(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	limit(t, s, 6)
 	runs := 0
@@ -354,6 +367,7 @@ func TestUnitsThatMetALostNeighbourRunAgain(t *testing.T) {
 
 // Whatever ends the transaction under a unit, the neighbours run again.
 func TestTransactionLostInOneUnitSparesTheOthers(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	lose := func(ctx context.Context, tx *Tx) error {
 		_, _, _ = tx.Exec(ctx, "INSERT OR ROLLBACK INTO row (id) VALUES (1)") // which is there; the unit keeps that to itself
@@ -368,6 +382,7 @@ func TestTransactionLostInOneUnitSparesTheOthers(t *testing.T) {
 }
 
 func TestCommitRefusedForOneUnitSparesTheOthers(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	errs := group(t, s, insert(1), func(ctx context.Context, tx *Tx) error {
 		_, _, err := tx.Exec(ctx, "INSERT INTO child (row) VALUES (999)") // checked by COMMIT
@@ -380,6 +395,7 @@ func TestCommitRefusedForOneUnitSparesTheOthers(t *testing.T) {
 }
 
 func TestRowsLeftOpenEndWithTheirUnit(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	for i := range int64(10) {
 		if err := s.Write(t.Context(), insert(i+1)); err != nil {
@@ -410,6 +426,7 @@ func TestRowsLeftOpenEndWithTheirUnit(t *testing.T) {
 }
 
 func TestUnitThatQueriesOftenKeepsNoRows(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
 		open, err := tx.Query(ctx, "SELECT 1 UNION SELECT 2") // stays open throughout
@@ -489,6 +506,7 @@ func newFaults() *faults {
 }
 
 func TestFailedCommitIsResolved(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		set  func(*faults)
@@ -536,6 +554,7 @@ func TestFailedCommitIsResolved(t *testing.T) {
 }
 
 func TestRefusedUnitOfAFailedCommitKeepsItsAnswer(t *testing.T) {
+	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
 	commits := 0
@@ -551,93 +570,103 @@ func TestRefusedUnitOfAFailedCommitKeepsItsAnswer(t *testing.T) {
 }
 
 func TestNobodyIsAnsweredWhileACommitIsUnknown(t *testing.T) {
-	f := newFaults()
-	s := newStore(t, Options{fault: f.at})
-	f.set("commit", 1)
-	f.set("connect", math.MaxInt)
-	answers := make(chan error, 3)
-	for i := range int64(3) {
-		go func() { answers <- s.Write(context.Background(), insert(i+1)) }()
-	}
-	was := f.hit("connect")
-	eventually(t, "the writer tries again and again", func() bool { return f.hit("connect") > was+4 })
-	select {
-	case err := <-answers:
-		t.Fatalf("answered %v", err)
-	default:
-	}
-	f.set("connect", 0)
-	failed := 0
-	for range 3 {
-		if err := <-answers; err != nil {
-			failed++
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFaults()
+		s := newStore(t, Options{fault: f.at})
+		f.set("commit", 1)
+		f.set("connect", math.MaxInt)
+		answers := make(chan error, 3)
+		for i := range int64(3) {
+			go func() { answers <- s.Write(context.Background(), insert(i+1)) }()
 		}
-	}
-	if n := number(t, s, "SELECT count(*) FROM row"); n != int64(3-failed) || failed == 0 {
-		t.Errorf("%d rows, %d units failed", n, failed)
-	}
+		was := f.hit("connect")
+		eventually(t, "the writer tries again and again", func() bool { return f.hit("connect") > was+4 })
+		select {
+		case err := <-answers:
+			t.Fatalf("answered %v", err)
+		default:
+		}
+		f.set("connect", 0)
+		failed := 0
+		for range 3 {
+			if err := <-answers; err != nil {
+				failed++
+			}
+		}
+		if n := number(t, s, "SELECT count(*) FROM row"); n != int64(3-failed) || failed == 0 {
+			t.Errorf("%d rows, %d units failed", n, failed)
+		}
+	})
 }
 
 func TestCloseWhileACommitIsUnknownSaysSo(t *testing.T) {
-	f := newFaults()
-	path := newPath(t)
-	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true, fault: f.at})
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.set("committed", 1)
-	f.set("checkpoint", math.MaxInt)
-	answer := make(chan error, 1)
-	go func() { answer <- s.Write(context.Background(), insert(1)) }()
-	was := f.hit("checkpoint")
-	eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > was+2 })
-	if err := s.Close(); err != nil {
-		t.Error(err)
-	}
-	if err := <-answer; !errors.Is(err, ErrUnknown) {
-		t.Errorf("answered %v", err)
-	}
-	if s = open(t, path, Options{}); !has(t, s, 1) {
-		t.Error("the next process does not see what was in")
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFaults()
+		path := newPath(t)
+		s, err := Open(t.Context(), path, rowsSchema, Options{Create: true, fault: f.at})
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.set("committed", 1)
+		f.set("checkpoint", math.MaxInt)
+		answer := make(chan error, 1)
+		go func() { answer <- s.Write(context.Background(), insert(1)) }()
+		was := f.hit("checkpoint")
+		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > was+2 })
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+		if err := <-answer; !errors.Is(err, ErrUnknown) {
+			t.Errorf("answered %v", err)
+		}
+		if s = open(t, path, Options{}); !has(t, s, 1) {
+			t.Error("the next process does not see what was in")
+		}
+	})
 }
 
 // A COMMIT that is in although it failed may stand on pages that the kernel holds as clean: its answer waits until they
 // are in the main file, which a reader of the WAL delays.
 func TestUnknownCommitThatIsInWaitsForReaders(t *testing.T) {
-	f := newFaults()
-	s := newStore(t, Options{fault: f.at})
-	if err := s.Write(t.Context(), insert(1)); err != nil {
-		t.Fatal(err)
-	}
-	rows, err := s.Reader().QueryContext(t.Context(), "SELECT id FROM row UNION ALL SELECT id FROM row")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer rows.Close()
-	if !rows.Next() {
-		t.Fatal(rows.Err())
-	}
-	f.set("committed", 1)
-	answer := make(chan error, 1)
-	go func() { answer <- s.Write(context.Background(), insert(2)) }()
-	was := f.hit("checkpoint")
-	eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > was+3 })
-	select {
-	case err := <-answer:
-		t.Fatalf("answered %v", err)
-	default:
-	}
-	if err := rows.Close(); err != nil {
-		t.Error(err)
-	}
-	if err := <-answer; err != nil || !has(t, s, 2) {
-		t.Errorf("answered %v", err)
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFaults()
+		s := newStore(t, Options{fault: f.at})
+		if err := s.Write(t.Context(), insert(1)); err != nil {
+			t.Fatal(err)
+		}
+		rows, err := s.Reader().QueryContext(t.Context(), "SELECT id FROM row UNION ALL SELECT id FROM row")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rows.Close()
+		if !rows.Next() {
+			t.Fatal(rows.Err())
+		}
+		f.set("committed", 1)
+		answer := make(chan error, 1)
+		go func() { answer <- s.Write(context.Background(), insert(2)) }()
+		was := f.hit("checkpoint")
+		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > was+3 })
+		select {
+		case err := <-answer:
+			t.Fatalf("answered %v", err)
+		default:
+		}
+		if err := rows.Close(); err != nil {
+			t.Error(err)
+		}
+		if err := <-answer; err != nil || !has(t, s, 2) {
+			t.Errorf("answered %v", err)
+		}
+	})
 }
 
 // While the fate of a COMMIT is unknown another process commits, and the common commit_seq passes the number in doubt.
 func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
+	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
 	other := open(t, s.Path(), Options{})
@@ -659,6 +688,7 @@ func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
 }
 
 func TestBrokenConnectionIsReplaced(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, Options{})
 	breaks := func(_ context.Context, tx *Tx) error { return tx.conn.Close() }
 	if err := s.Write(t.Context(), breaks); err == nil || errors.Is(err, ErrUnknown) {
@@ -671,6 +701,7 @@ func TestBrokenConnectionIsReplaced(t *testing.T) {
 }
 
 func TestFailedBeginChangesNothing(t *testing.T) {
+	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
 	before := commitSeq(t, s)
@@ -687,6 +718,7 @@ func TestFailedBeginChangesNothing(t *testing.T) {
 }
 
 func TestGoexitInAUnitEndsTheStore(t *testing.T) {
+	t.Parallel()
 	path := newPath(t)
 	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
 	if err != nil {
@@ -712,6 +744,7 @@ func TestGoexitInAUnitEndsTheStore(t *testing.T) {
 }
 
 func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
+	t.Parallel()
 	wall := time.Now()
 	o := Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return wall }}}
 	path := newPath(t)
@@ -745,12 +778,9 @@ func TestBusyWriterFailsWithoutAChange(t *testing.T) {
 	s := open(t, path, Options{Create: true, BusyTimeout: 30 * time.Millisecond, fault: f.at})
 	lines, cmd, goOn := started(t, "hold", path)
 	wantLine(t, lines, "holding")
-	before, start := commitSeq(t, s), time.Now()
+	before := commitSeq(t, s)
 	if err := s.Write(t.Context(), insert(1)); !errors.Is(err, ErrBusy) {
 		t.Errorf("answered %v", err)
-	}
-	if took := time.Since(start); took < 30*time.Millisecond || took > 4*time.Second {
-		t.Errorf("gave up after %v", took)
 	}
 	if _, err := Open(t.Context(), path, rowsSchema, Options{BusyTimeout: time.Millisecond}); !errors.Is(err, ErrBusy) {
 		t.Errorf("Open: %v", err)
@@ -789,8 +819,22 @@ func TestBusyWriterFailsWithoutAChange(t *testing.T) {
 	}
 }
 
+func TestBusyWriterWaitsForTheBusyTimeout(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 30 * time.Millisecond
+		s := newStore(t, Options{BusyTimeout: timeout})
+		other := open(t, s.Path(), Options{})
+		start := time.Now()
+		err := other.Write(t.Context(), func(ctx context.Context, _ *Tx) error { return s.Write(ctx, insert(1)) })
+		if took := time.Since(start); !errors.Is(err, ErrBusy) || took < timeout || took > timeout+2*time.Millisecond {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
 func TestTwoProcessesWriteTheSameFile(t *testing.T) {
-	s := newStore(t, Options{})
+	s := newStore(t, Options{BusyTimeout: testTimeout})
 	type process struct {
 		in  int
 		err error
@@ -827,41 +871,45 @@ func TestTwoProcessesWriteTheSameFile(t *testing.T) {
 }
 
 func TestMetricsLastAsLongAsTheStore(t *testing.T) {
-	reg := prometheus.NewPedanticRegistry()
-	for range 2 {
-		s, err := Open(t.Context(), newPath(t), rowsSchema, Options{Create: true, Metrics: reg})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := Open(t.Context(), newPath(t), rowsSchema, Options{Create: true, Metrics: reg}); err == nil {
-			t.Error("two stores under one name")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		reg := prometheus.NewPedanticRegistry()
+		for range 2 {
+			s, err := Open(t.Context(), newPath(t), rowsSchema, Options{Create: true, Metrics: reg})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := Open(t.Context(), newPath(t), rowsSchema, Options{Create: true, Metrics: reg}); err == nil {
+				t.Error("two stores under one name")
+			}
+			families, err := reg.Gather()
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := map[string]float64{}
+			for _, f := range families {
+				m := f.GetMetric()[0]
+				got[f.GetName()] = m.GetGauge().GetValue() + float64(m.GetHistogram().GetSampleCount())
+			}
+			if len(got) != 5 || got["postrider_commit_duration_seconds"] != 1 || got["postrider_commit_units"] != 1 ||
+				got["postrider_store_bytes"] < 4096 || got["postrider_store_wal_bytes"] < 4096 || got["postrider_store_free_bytes"] < 4096 {
+				t.Errorf("gathered %v", got)
+			}
+			if err := s.Close(); err != nil {
+				t.Error(err)
+			}
 		}
 		families, err := reg.Gather()
-		if err != nil {
-			t.Fatal(err)
+		if err != nil || len(families) != 0 {
+			t.Errorf("after Close: %v, %v", families, err)
 		}
-		got := map[string]float64{}
-		for _, f := range families {
-			m := f.GetMetric()[0]
-			got[f.GetName()] = m.GetGauge().GetValue() + float64(m.GetHistogram().GetSampleCount())
-		}
-		if len(got) != 5 || got["postrider_commit_duration_seconds"] != 1 || got["postrider_commit_units"] != 1 ||
-			got["postrider_store_bytes"] < 4096 || got["postrider_store_wal_bytes"] < 4096 || got["postrider_store_free_bytes"] < 4096 {
-			t.Errorf("gathered %v", got)
-		}
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	}
-	families, err := reg.Gather()
-	if err != nil || len(families) != 0 {
-		t.Errorf("after Close: %v, %v", families, err)
-	}
+	})
 }
 
 // What comes while a group runs shares its commit, as far as there are places, and is given no time from before it came. When it
 // fails, those before it do not.
 func TestLateUnitsJoinTheGroup(t *testing.T) {
+	t.Parallel()
 	refusal := errors.New("no")
 	for _, c := range []struct {
 		places  int
@@ -898,6 +946,7 @@ func TestLateUnitsJoinTheGroup(t *testing.T) {
 
 // A COMMIT that is in is found to be, also when another process has put its own name into meta since.
 func TestUnknownCommitIsFoundBehindAnotherProcesses(t *testing.T) {
+	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
 	other := open(t, s.Path(), Options{})
