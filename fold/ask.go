@@ -11,6 +11,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 )
 
 // The last mile. A broker's PUBACK says nothing of a consumer: it may drop what waits for one, and forget it. So a fold looks for
@@ -26,8 +27,8 @@ import (
 // What still does not come after some answers is asked for as marks.
 
 const (
-	askedAtOnce = 100 // ranges in one question
-	patience    = 4   // doublings of the pause between two questions for the same event
+	askedAtOnce    = 100 // ranges in one question
+	maxDelayFactor = 16  // the delay between requests for the same event grows to this multiple of AskEvery
 )
 
 // present is what the nodes' births say.
@@ -104,7 +105,7 @@ func (s *Subscriber) ask(ctx context.Context, conn *mqtt.Subscriber) {
 	look := time.NewTicker(max(s.o.AskEvery/60, time.Millisecond))
 	defer look.Stop()
 	var heads time.Time
-	var quiet quiet
+	var throttle retry.Throttle
 	for {
 		select {
 		case <-look.C:
@@ -119,7 +120,7 @@ func (s *Subscriber) ask(ctx context.Context, conn *mqtt.Subscriber) {
 			heads, a.mended = time.Now(), false
 			err = a.askHeads(ctx)
 		}
-		if err != nil && ctx.Err() == nil && conn.Err() == nil && quiet.allow(time.Now()) {
+		if err != nil && ctx.Err() == nil && conn.Err() == nil && throttle.Allow("request") {
 			s.log.Warn("what is missing cannot be asked for", "err", err)
 		}
 	}
@@ -251,7 +252,8 @@ func (a *asker) due(m missing) bool {
 	if now.Before(at.next) || known && !node.Online {
 		return false
 	}
-	at.next = now.Add(a.s.o.AskEvery << min(at.times, patience))
+	backoff := retry.Backoff{Min: a.s.o.AskEvery, Max: maxDelayFactor * a.s.o.AskEvery}
+	at.next = now.Add(backoff.Limit(at.times))
 	at.times++
 	return true
 }

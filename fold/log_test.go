@@ -1,9 +1,13 @@
 package fold
 
 import (
+	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"postrider/internal/mqtttest"
+	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 )
 
@@ -24,4 +28,21 @@ func TestSessionsThatEndAreOneLine(t *testing.T) {
 	if log.Count("session ended") != 1 {
 		t.Errorf("log: %s", log)
 	}
+}
+
+func TestMalformedMessagesAreLoggedOnceAMinute(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log testkit.Log
+		f := openNew(t, Options{Logger: log.Logger(), Store: sqlite.Options{Clocks: new(testkit.Clock).Clocks()}})
+		for i, want := range []int{1, 1, 1, 2} {
+			if _, err := f.Apply(t.Context(), []Arrived{{Err: errors.New("not JSON")}}); err != nil {
+				t.Fatal(err)
+			}
+			if got := log.Count("level=WARN"); got != want {
+				t.Errorf("after %d s: %d warnings, want %d", 25*i, got, want)
+			}
+			<-time.After(25 * time.Second)
+		}
+	})
 }

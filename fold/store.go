@@ -11,11 +11,11 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
 
@@ -50,10 +50,10 @@ type Fold struct {
 	clientID string
 	log      *slog.Logger
 	metrics  *metrics
+	throttle retry.Throttle
 
 	mu     sync.Mutex
 	cached map[branchName]branchRow // committed rows
-	aside  quiet
 }
 
 type branchName struct {
@@ -228,9 +228,8 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	for name, row := range b.branches {
 		f.cached[name] = *row
 	}
-	tell := b.result.Malformed > 0 && f.aside.allow(time.Now())
 	f.mu.Unlock()
-	if tell {
+	if b.result.Malformed > 0 && f.throttle.Allow("malformed") {
 		f.log.Warn("messages were set aside: no events of their topic", "malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
 	}
 	f.metrics.count(b.result)

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"runtime/debug"
 	"sync"
 	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 )
 
 const (
@@ -37,12 +37,13 @@ type SubscriberOptions struct {
 
 // Subscriber carries events from a broker into a Fold.
 type Subscriber struct {
-	fold *Fold
-	o    SubscriberOptions
-	log  *slog.Logger
-	sub  mqtt.Subscription
-	c    condition
+	fold    *Fold
+	o       SubscriberOptions
+	log     *slog.Logger
+	sub     mqtt.Subscription
+	backoff retry.Backoff
 
+	c       condition
 	present present
 }
 
@@ -86,7 +87,7 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	}
 	o.Broker.ClientID = cmp.Or(o.Broker.ClientID, f.clientID)
 	return &Subscriber{
-		fold: f, o: o, log: log,
+		fold: f, o: o, log: log, backoff: retry.Backoff{Min: o.MinBackoff, Max: o.MaxBackoff},
 		sub: mqtt.Subscription{
 			Filters:  append(o.Topics.EventsFilters(o.Tenant, o.Partitions), o.Topics.ResendFilters(o.Tenant, f.name, o.Partitions)...),
 			Fleeting: append(o.Topics.HeadsFilters(o.Tenant, o.Partitions), o.Topics.NodeStateFilter()),
@@ -109,45 +110,30 @@ func (s *Subscriber) Announce(ctx context.Context) error {
 // Run keeps one session at a time until ctx ends, whatever goes wrong in it, and returns nil then. It must run only once
 // at a time.
 func (s *Subscriber) Run(ctx context.Context) error {
-	backoff := backoff{min: s.o.MinBackoff, max: s.o.MaxBackoff}
-	var warned, alarmed quiet
-	for {
+	var throttle retry.Throttle
+	for failures := 0; ; failures++ {
 		s.c.turn()
 		progress, err := s.guarded(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if progress {
-			backoff.reset()
+			failures = 0
 		}
-		pause := backoff.next()
-		s.c.ended(err, progress, pause)
-		level, quiet := slog.LevelWarn, &warned // brokers come back
+		delay := s.backoff.Delay(failures)
+		s.c.ended(err, progress, delay)
+		level := slog.LevelWarn // brokers come back
 		if f := (*fault)(nil); errors.As(err, &f) {
-			level, quiet = slog.LevelError, &alarmed
+			level = slog.LevelError
 		}
-		if quiet.allow(time.Now()) {
-			s.log.Log(ctx, level, "session ended; a new one follows", "err", err, "next_in", pause.Round(time.Millisecond))
+		if throttle.Allow(level.String()) {
+			s.log.Log(ctx, level, "session ended; a new one follows", "err", err, "next_in", delay.Round(time.Millisecond))
 		}
-		wait := time.NewTimer(pause)
-		select {
-		case <-wait.C:
-		case <-ctx.Done():
-			wait.Stop()
+		if !retry.Sleep(ctx, delay) {
 			return nil
 		}
 	}
 }
-
-// backoff gives pauses with full jitter.
-type backoff struct{ min, max, limit time.Duration }
-
-func (b *backoff) next() time.Duration {
-	b.limit = min(max(2*b.limit, b.min), b.max)
-	return rand.N(b.limit)
-}
-
-func (b *backoff) reset() { b.limit = 0 }
 
 // fault is an error that needs a person: a panic, or a database that does not take what came.
 type fault struct{ err error }

@@ -450,26 +450,15 @@ func TestSubscriberTriesOnQuietly(t *testing.T) {
 	}
 }
 
-func TestBackoffHasFullJitterAndALimit(t *testing.T) {
+func TestDefaultReconnectBackoff(t *testing.T) {
 	t.Parallel()
-	b := backoff{min: 200 * time.Millisecond, max: 30 * time.Second}
-	for range 20 {
-		for _, ms := range []int64{200, 400, 800, 1600, 3200, 6400, 12800, 25600, 30000, 30000} {
-			if p := b.next(); p < 0 || p >= b.limit || b.limit.Milliseconds() != ms {
-				t.Fatalf("pause %s of a limit of %s, want %d ms", p, b.limit, ms)
-			}
-		}
-		b.reset()
+	s, err := NewSubscriber(&Fold{}, SubscriberOptions{})
+	if err != nil {
+		t.Fatal(err)
 	}
-}
-
-func TestQuietLetsOneLineAMinuteThrough(t *testing.T) {
-	t.Parallel()
-	var q quiet
-	now := time.Unix(1e9, 0)
-	for i, want := range []bool{true, false, false, true} {
-		if got := q.allow(now.Add(time.Duration(i) * 25 * time.Second)); got != want {
-			t.Errorf("after %d s: %v", 25*i, got)
+	for failures, ms := range []int64{200, 400, 800, 1600, 3200, 6400, 12800, 25600, 30000, 30000} {
+		if delay, limit := s.backoff.Delay(failures), s.backoff.Limit(failures); delay <= 0 || delay > limit || limit.Milliseconds() != ms {
+			t.Errorf("after %d failures: delay %s with limit %s, want a limit of %d ms", failures, delay, limit, ms)
 		}
 	}
 }

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
+
+	"postrider/internal/retry"
 
 	mochi "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
@@ -30,13 +31,13 @@ import (
 //     a PUBLISH ends the delivery with the same id.)
 type sessions struct {
 	mochi.HookBase
-	server  *mochi.Server
-	log     *slog.Logger
-	counter atomic.Int64
-	handing sync.RWMutex // read: a publish is under way; write: a session is handed over
-	warning sync.Mutex
-	warned  time.Time
-	dropped int64 // at the last warning
+	server   *mochi.Server
+	log      *slog.Logger
+	counter  atomic.Int64
+	handing  sync.RWMutex // read: a publish is under way; write: a session is handed over
+	warning  sync.Mutex
+	throttle retry.Throttle
+	dropped  int64 // at the last warning
 }
 
 func (h *sessions) ID() string { return "sessions" }
@@ -157,8 +158,8 @@ func (h *sessions) total() int64 {
 func (h *sessions) warn() {
 	h.warning.Lock()
 	defer h.warning.Unlock()
-	if dropped := h.total(); dropped != h.dropped && time.Since(h.warned) >= time.Minute {
+	if dropped := h.total(); dropped != h.dropped && h.throttle.Allow("dropped") {
 		h.log.Warn("broker dropped acknowledged messages, a receiver has too many waiting", "messages", dropped-h.dropped)
-		h.dropped, h.warned = dropped, time.Now()
+		h.dropped = dropped
 	}
 }
