@@ -3,8 +3,6 @@ package mqtt
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -196,68 +194,6 @@ func (c *conn) flush() {
 	}
 }
 
-// keepAlive sends pings and ends a connection on which nothing moves. It returns at the end of the connection.
-func (c *conn) keepAlive() {
-	defer c.tasks.Done()
-	tick := time.NewTicker(max(min(c.o.KeepAlive, c.o.PingTimeout)/4, time.Millisecond))
-	defer tick.Stop()
-	var asked, confirmed time.Time // when a ping went out that nothing has answered; when TCP last confirmed bytes
-	queue := -1
-	for {
-		select {
-		case <-c.done:
-			return
-		case <-tick.C:
-		}
-		now, received := time.Now(), c.began.Add(time.Duration(c.received.Load()))
-		if received.After(asked) {
-			asked = time.Time{} // whatever came, the broker lives
-		}
-		c.mu.Lock()
-		sent, moved, queued, inFlight := c.sent, c.moved, c.queued, c.flight.bytes
-		c.mu.Unlock()
-		q := c.tcp.sendQueue()
-		if q >= 0 && q < queue {
-			confirmed = now
-		}
-		queue = q
-		// While paho does not read, the consumer is slow: the answer may lie unread, and the broker still wants pings.
-		reading := c.reading.Load()
-		if idle := now.Sub(sent) >= c.o.KeepAlive; idle && reading == 0 || asked.IsZero() && (idle || now.Sub(received) >= c.o.KeepAlive) {
-			if asked.IsZero() {
-				asked = now
-			}
-			if _, err := c.Write([]byte{packetPingreq << 4, 0}); err != nil {
-				return
-			}
-			continue
-		}
-		if asked.IsZero() || reading == 0 || queued > 0 {
-			continue // nothing to judge, or the flusher's to judge
-		}
-		quiet := now.Sub(latest(asked, moved, confirmed, c.began.Add(time.Duration(reading))))
-		if limit := c.o.PingTimeout + time.Duration(inFlight)*time.Second/slowestLink; quiet >= limit {
-			c.end(fmt.Errorf("%w: no answer to a ping for %s", ErrTimeout, limit), true)
-			return
-		}
-	}
-}
-
-func latest(first time.Time, more ...time.Time) time.Time {
-	for _, t := range more {
-		if t.After(first) {
-			first = t
-		}
-	}
-	return first
-}
-
-// startKeepAlive is called once, after the CONNACK.
-func (c *conn) startKeepAlive() {
-	c.tasks.Add(1)
-	go c.keepAlive()
-}
-
 // shutdown sends a DISCONNECT after all that was written, says that nothing follows, and lets the broker hang up. (To
 // close first would reset the connection when something unread has come, and the broker would lose the last packets.)
 // ctx bounds it.
@@ -314,82 +250,4 @@ func (c *conn) end(reason error, report bool) error {
 		}
 	}
 	return reason
-}
-
-const (
-	packetConnect    = 1
-	packetConnack    = 2
-	packetPublish    = 3
-	packetPuback     = 4
-	packetPingreq    = 12
-	packetDisconnect = 14
-)
-
-// setKeepAlive writes the interval into a CONNECT. paho is told none, which keeps it from sending pings of its own.
-func setKeepAlive(connect []byte, interval time.Duration) {
-	_, n := binary.Uvarint(connect[1:]) // the same encoding
-	at := 1 + n
-	at += 2 + int(binary.BigEndian.Uint16(connect[at:])) + 2 // protocol name, level, flags
-	binary.BigEndian.PutUint16(connect[at:], uint16(min((interval+time.Second-1)/time.Second, 65535)))
-}
-
-// frames walks through a stream of packets.
-type frames struct {
-	kind   byte // of the current packet; 0: at the boundary
-	shift  uint // 0 … 28 within the length, then bodyState
-	length int
-	at     int
-}
-
-const bodyState = 99
-
-// scan counts the PUBACKs that end in p, and keeps the code of a CONNACK.
-func (f *frames) scan(p []byte, connack *atomic.Int32) (pubacks int) {
-	for len(p) > 0 {
-		switch {
-		case f.kind == 0:
-			*f = frames{kind: max(p[0]>>4, 1)}
-			p = p[1:]
-			continue
-		case f.shift != bodyState:
-			f.length |= int(p[0]&0x7f) << f.shift
-			if f.shift += 7; p[0]&0x80 == 0 || f.shift > 21 {
-				f.shift = bodyState
-			}
-			p = p[1:]
-		default:
-			n := min(len(p), f.length-f.at)
-			if f.kind == packetConnack && f.at <= 1 && f.at+n > 1 {
-				connack.Store(int32(p[1-f.at]) + 1)
-			}
-			f.at += n
-			p = p[n:]
-		}
-		if f.shift == bodyState && f.at == f.length {
-			if f.kind == packetPuback {
-				pubacks++
-			}
-			f.kind = 0
-		}
-	}
-	return pubacks
-}
-
-// flight adds up the bytes of the PUBLISH packets that wait for a PUBACK. Brokers answer in order;
-// one that does not spoils only the time that a ping is given.
-type flight struct {
-	sizes []int
-	bytes int
-}
-
-func (f *flight) sent(n int) {
-	f.sizes = append(f.sizes, n)
-	f.bytes += n
-}
-
-func (f *flight) acked(n int) {
-	for _, size := range f.sizes[:min(n, len(f.sizes))] {
-		f.bytes -= size
-	}
-	f.sizes = f.sizes[min(n, len(f.sizes)):]
 }

@@ -340,26 +340,6 @@ func ParseReceipt(b []byte) (Receipt, error) {
 	return m, c.err
 }
 
-func appendString(dst []byte, s string) []byte { return appendField(dst, "", s) }
-
-func appendBool(dst []byte, name string, v bool) []byte {
-	if v {
-		return append(append(dst, name...), "true"...)
-	}
-	return append(append(dst, name...), "false"...)
-}
-
-func appendList[T any](dst []byte, name string, list []T, one func([]byte, T) []byte) []byte {
-	dst = append(append(dst, name...), '[')
-	for i, v := range list {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = one(dst, v)
-	}
-	return append(dst, ']')
-}
-
 // checker keeps the first thing that is wrong with a control message.
 type checker struct {
 	what string

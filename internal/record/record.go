@@ -3,6 +3,12 @@
 // bytes that came; the envelope is written around it.
 package record
 
+import (
+	"errors"
+	"fmt"
+	"unicode/utf8"
+)
+
 // Kind is what a record is for.
 type Kind int64
 
@@ -48,3 +54,90 @@ func (r *Record) Source() string {
 // IsMark says that the record is not the one that was committed at its LSN but stands in its place, because that one is
 // dead or was never delivered.
 func (r *Record) IsMark() bool { return r.Kind == Event && r.Type == TypeRecordDead }
+
+// Check says what keeps an event or a command from the wire, naming the attribute. What passes survives
+// AppendCloudEvent and ParseCloudEvent unchanged, but for ToNode.
+func (r *Record) Check() error {
+	if r.Kind != Event && r.Kind != Command {
+		return fmt.Errorf("kind %d is neither event nor command", r.Kind)
+	}
+	for _, f := range [...]struct{ name, s string }{
+		{"type", r.Type}, {"subject", r.Subject}, {"correlationid", r.Correlation}, {"causationid", r.Causation},
+		{"traceparent", r.Trace}, {"inputid", r.InputID},
+	} {
+		if !utf8.ValidString(f.s) {
+			return fmt.Errorf("%s %.40q is not UTF-8", f.name, f.s)
+		}
+	}
+	for _, f := range [...]struct {
+		name string
+		us   int64
+	}{{"time", r.Occurred}, {"recordedtime", r.Recorded}, {"expirytime", r.Expires}} {
+		if f.us < minTime || f.us > maxTime {
+			return fmt.Errorf("%s is not in the years 0 to 9999", f.name)
+		}
+	}
+	if !utf8.Valid(r.Data) {
+		return errors.New("data is not UTF-8")
+	}
+	if len(r.Data) == 0 || isSpace(r.Data[0]) {
+		return errors.New("data has no value at its first byte")
+	}
+	end, err := skipValue(r.Data, 0)
+	if err != nil {
+		return fmt.Errorf("data: %w", err)
+	}
+	if end != len(r.Data) {
+		return errors.New("data goes on after its value")
+	}
+	return r.checkFields()
+}
+
+// checkFields is the part of Check that the form of the wire does not already ensure.
+func (r *Record) checkFields() error {
+	if err := CheckName(r.Node); err != nil {
+		return fmt.Errorf("source: node %w", err)
+	}
+	if err := CheckName(r.Key.Tenant); err != nil {
+		return fmt.Errorf("source: tenant %w", err)
+	}
+	if err := CheckRun(r.Key.Run); err != nil {
+		return fmt.Errorf("source: run %w", err)
+	}
+	if err := CheckBranch(r.Key.Branch); err != nil {
+		return fmt.Errorf("source: branch %w", err)
+	}
+	switch {
+	case r.LSN < 1:
+		return fmt.Errorf("id %d is not a positive number", r.LSN)
+	case r.PrevLSN < 0 || r.PrevLSN >= r.LSN:
+		return fmt.Errorf("prevlsn %d is not in 0 to %d, before its own LSN", r.PrevLSN, r.LSN-1)
+	case r.Gen < 1:
+		return fmt.Errorf("branchgen %d is not a positive number", r.Gen)
+	case r.Epoch < 0:
+		return fmt.Errorf("nodeepoch %d is negative", r.Epoch)
+	case r.Step < 0:
+		return fmt.Errorf("step %d is negative", r.Step)
+	case r.Type == "":
+		return errors.New("type is empty")
+	}
+	if r.Kind != Command {
+		if r.ToAgent != "" || r.ToRun != "" || r.InputID != "" || r.Hops != 0 || r.Expires != 0 {
+			return errors.New("an event has attributes of a command")
+		}
+		return nil
+	}
+	if err := CheckName(r.ToAgent); err != nil {
+		return fmt.Errorf("toagent %w", err)
+	}
+	if err := CheckName(r.ToRun); err != nil {
+		return fmt.Errorf("torun %w", err)
+	}
+	if r.InputID == "" {
+		return errors.New("inputid is empty")
+	}
+	if r.Hops < 0 {
+		return fmt.Errorf("hops %d is negative", r.Hops)
+	}
+	return nil
+}

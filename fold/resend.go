@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
-	"sync"
 	"time"
 
 	"postrider/internal/mqtt"
@@ -30,47 +29,6 @@ const (
 	askedAtOnce    = 100 // ranges in one question
 	maxDelayFactor = 16  // the delay between requests for the same event grows to this multiple of AskEvery
 )
-
-// present is what the nodes' births say.
-type present struct {
-	mu    sync.Mutex
-	nodes map[string]presence
-}
-
-type presence struct {
-	record.Birth
-	times int // that it came
-}
-
-func (p *present) hear(b *record.Birth) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	old := p.nodes[b.Node]
-	now := presence{*b, old.times}
-	if b.Online && (!old.Online || old.Epoch != b.Epoch || old.Instance != b.Instance) {
-		now.times++
-	}
-	if p.nodes == nil {
-		p.nodes = map[string]presence{}
-	}
-	p.nodes[b.Node] = now
-}
-
-func (p *present) of(node string) (at presence, known bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	at, known = p.nodes[node]
-	return at, known
-}
-
-func (p *present) tenants() (list []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, n := range p.nodes {
-		list = append(list, n.Tenants...)
-	}
-	return list
-}
 
 // asked is when an event was asked for.
 type asked struct {

@@ -1,0 +1,95 @@
+package fold
+
+import (
+	"context"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// hear takes in what a node says.
+func hear(ctx context.Context, tx *sqlite.Tx, t *told) error {
+	switch {
+	case t.birth != nil:
+		_, err := nodeOf(ctx, tx, t.birth.Node, t.birth.Epoch)
+		return err
+	case t.heads != nil:
+		return hearHeads(ctx, tx, t.where, t.heads)
+	case t.hole != nil:
+		return hearHole(ctx, tx, t.where, t.hole)
+	case t.answered != nil:
+		return vain(ctx, tx, t.where, t.answered)
+	}
+	return nil
+}
+
+// hearHeads takes in which branches a node has shipped, and how far. All folds get the answer to any one's question: this one's
+// cursor moves when nothing lies between them.
+func hearHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Heads) error {
+	node, err := nodeOf(ctx, tx, h.Node, h.Epoch)
+	if err != nil {
+		return err
+	}
+	for _, head := range h.Runs {
+		run, err := runOf(ctx, tx, where.Tenant, head.Run, node)
+		if err != nil {
+			return err
+		}
+		id, err := know(ctx, tx, run, head)
+		if err != nil {
+			return err
+		}
+		if err := hearHead(ctx, tx, id, h, head); err != nil {
+			return err
+		}
+		var held bool
+		if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)", []any{id, head.EventLSN}, &held); err != nil {
+			return err
+		}
+		if !held && head.EventLSN > 0 {
+			if err := doubt(ctx, tx, run); err != nil {
+				return err
+			}
+		}
+	}
+	_, _, err = tx.Exec(ctx, `INSERT INTO cursor (tenant, part, node, epoch, seq) SELECT ?1, ?2, ?3, ?4, ?5 WHERE ?6 = 0
+			OR EXISTS (SELECT 1 FROM cursor WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND seq >= ?6)
+		ON CONFLICT DO UPDATE SET epoch = excluded.epoch, seq = excluded.seq WHERE (excluded.epoch, excluded.seq) > (epoch, seq)`,
+		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After)
+	return err
+}
+
+// hearHead takes in what heads say of one branch, unless later ones have come. When it is news that an event was requeued,
+// all marks of the branch are asked for.
+func hearHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads, head record.Head) error {
+	n, _, err := tx.Exec(ctx, `UPDATE branch SET kept_epoch = ?1, heads_seq = ?2, heads_live = ?3, heads_lsn = ?4, requeue_seq = iif(kept_epoch = ?1, requeue_seq, 0)
+		WHERE id = ?5 AND (kept_epoch IS NULL OR (kept_epoch, heads_seq) < (?1, ?2))`, h.Epoch, h.Seq, bit(head.Live), head.EventLSN, branch)
+	if err != nil || n == 0 || head.RequeueSeq == 0 {
+		return err
+	}
+	n, _, err = tx.Exec(ctx, "UPDATE branch SET requeue_seq = ?1 WHERE id = ?2 AND requeue_seq < ?1", head.RequeueSeq, branch)
+	if err == nil && n > 0 {
+		_, _, err = tx.Exec(ctx, retryMarks+" AND branch = ? ON CONFLICT DO UPDATE SET times = 0", branch)
+	}
+	return err
+}
+
+// hearHole takes in which events of a branch will never come. A hole only grows.
+func hearHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Hole) error {
+	node, err := nodeOf(ctx, tx, where.Node, 0)
+	if err != nil {
+		return err
+	}
+	run, err := runOf(ctx, tx, where.Tenant, where.Run, node)
+	if err != nil {
+		return err
+	}
+	branch, err := know(ctx, tx, run, record.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
+	}
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "INSERT INTO hole (branch, lo, hi, at_us) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING", branch, h.From, h.To, tx.NowUS)
+	}
+	return err
+}

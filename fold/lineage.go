@@ -1,0 +1,50 @@
+package fold
+
+import (
+	"context"
+	"database/sql"
+)
+
+// piece is the part (lo, hi] of a branch.
+type piece struct {
+	branch int64
+	ulid   string
+	lo, hi int64
+}
+
+// lineage walks view lineage for one run's live branch, root first: SQLite cannot look for one run in a recursive view
+// without making it for all. The property test holds the two together.
+func lineage(ctx context.Context, tx *sql.Tx, run int64) ([]piece, error) {
+	rows, err := tx.QueryContext(ctx, `WITH RECURSIVE chain (depth, branch, ulid, lo, hi) AS (
+			SELECT 0, b.id, b.ulid, b.fork_lsn, 9223372036854775807 FROM live v JOIN branch b ON b.id = v.branch WHERE v.run = ?
+			UNION ALL
+			SELECT c.depth + 1, p.id, p.ulid, p.fork_lsn, min(c.lo, c.hi)
+			FROM chain c JOIN branch b ON b.id = c.branch JOIN branch p ON p.id = b.parent AND p.gen < b.gen)
+		SELECT branch, ulid, lo, hi FROM chain ORDER BY depth DESC`, run)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var pieces []piece
+	for rows.Next() {
+		var p piece
+		if err := rows.Scan(&p.branch, &p.ulid, &p.lo, &p.hi); err != nil {
+			return nil, err
+		}
+		pieces = append(pieces, p)
+	}
+	return pieces, rows.Err()
+}
+
+func inHole(ctx context.Context, tx *sql.Tx, pieces []piece, lsn int64) (in bool, err error) {
+	for _, p := range pieces {
+		if lsn <= p.lo || lsn > p.hi {
+			continue
+		}
+		err = tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM hole WHERE branch = ? AND ? BETWEEN lo AND hi)", p.branch, lsn).Scan(&in)
+		if err != nil || in {
+			return in, err
+		}
+	}
+	return false, nil
+}

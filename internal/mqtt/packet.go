@@ -1,0 +1,66 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	packetConnect    = 1
+	packetConnack    = 2
+	packetPublish    = 3
+	packetPuback     = 4
+	packetPingreq    = 12
+	packetDisconnect = 14
+)
+
+// setKeepAlive writes the interval into a CONNECT. paho is told none, which keeps it from sending pings of its own.
+func setKeepAlive(connect []byte, interval time.Duration) {
+	_, n := binary.Uvarint(connect[1:]) // the same encoding
+	at := 1 + n
+	at += 2 + int(binary.BigEndian.Uint16(connect[at:])) + 2 // protocol name, level, flags
+	binary.BigEndian.PutUint16(connect[at:], uint16(min((interval+time.Second-1)/time.Second, 65535)))
+}
+
+// frames walks through a stream of packets.
+type frames struct {
+	kind   byte // of the current packet; 0: at the boundary
+	shift  uint // 0 … 28 within the length, then bodyState
+	length int
+	at     int
+}
+
+// scan counts the PUBACKs that end in p, and keeps the code of a CONNACK.
+func (f *frames) scan(p []byte, connack *atomic.Int32) (pubacks int) {
+	for len(p) > 0 {
+		switch {
+		case f.kind == 0:
+			*f = frames{kind: max(p[0]>>4, 1)}
+			p = p[1:]
+			continue
+		case f.shift != bodyState:
+			f.length |= int(p[0]&0x7f) << f.shift
+			if f.shift += 7; p[0]&0x80 == 0 || f.shift > 21 {
+				f.shift = bodyState
+			}
+			p = p[1:]
+		default:
+			n := min(len(p), f.length-f.at)
+			if f.kind == packetConnack && f.at <= 1 && f.at+n > 1 {
+				connack.Store(int32(p[1-f.at]) + 1)
+			}
+			f.at += n
+			p = p[n:]
+		}
+		if f.shift == bodyState && f.at == f.length {
+			if f.kind == packetPuback {
+				pubacks++
+			}
+			f.kind = 0
+		}
+	}
+	return pubacks
+}
+
+const bodyState = 99

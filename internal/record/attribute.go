@@ -1,0 +1,92 @@
+package record
+
+// attr numbers the attributes that ParseCloudEvent knows.
+type attr int
+
+const (
+	aSpecversion attr = iota
+	aID
+	aSource
+	aType
+	aSubject
+	aTime
+	aDatacontenttype
+	aSequence
+	aPartitionkey
+	aPrevlsn
+	aBranchgen
+	aNodeepoch
+	aStep
+	aCorrelationid
+	aCausationid
+	aTraceparent
+	aRecordedtime
+	aToagent
+	aTorun
+	aInputid
+	aHops
+	aExpirytime
+	aDataBase64
+	aData // not in envelope.text
+	attrs
+)
+
+var attrNames = [attrs]string{
+	"specversion", "id", "source", "type", "subject", "time", "datacontenttype", "sequence", "partitionkey", "prevlsn",
+	"branchgen", "nodeepoch", "step", "correlationid", "causationid", "traceparent", "recordedtime", "toagent", "torun",
+	"inputid", "hops", "expirytime", "data_base64", "data",
+}
+
+func attrOf(name []byte) (attr, bool) {
+	switch string(name) {
+	case "specversion":
+		return aSpecversion, true
+	case "id":
+		return aID, true
+	case "source":
+		return aSource, true
+	case "type":
+		return aType, true
+	case "subject":
+		return aSubject, true
+	case "time":
+		return aTime, true
+	case "datacontenttype":
+		return aDatacontenttype, true
+	case "sequence":
+		return aSequence, true
+	case "partitionkey":
+		return aPartitionkey, true
+	case "prevlsn":
+		return aPrevlsn, true
+	case "branchgen":
+		return aBranchgen, true
+	case "nodeepoch":
+		return aNodeepoch, true
+	case "step":
+		return aStep, true
+	case "correlationid":
+		return aCorrelationid, true
+	case "causationid":
+		return aCausationid, true
+	case "traceparent":
+		return aTraceparent, true
+	case "recordedtime":
+		return aRecordedtime, true
+	case "toagent":
+		return aToagent, true
+	case "torun":
+		return aTorun, true
+	case "inputid":
+		return aInputid, true
+	case "hops":
+		return aHops, true
+	case "expirytime":
+		return aExpirytime, true
+	case "data_base64":
+		return aDataBase64, true
+	case "data":
+		return aData, true
+	}
+	return 0, false
+}

@@ -1,0 +1,168 @@
+package record
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+)
+
+// loose is the top level of a JSON object that anybody may have written. Attributes that inputs do not need may hold anything.
+type loose struct {
+	present uint32        // attributes that are there and not null
+	seen    uint32        // that are there
+	text    [aData][]byte // of those that must be strings
+	data    []byte
+	err     error // the first thing that no CloudEvent may have
+}
+
+func (e *loose) has(a attr) bool { return e.present&(1<<a) != 0 }
+
+func (e *loose) note(format string, args ...any) {
+	if e.err == nil {
+		e.err = fmt.Errorf(format, args...)
+	}
+}
+
+// scan reads an object; its error says why b is none.
+func (e *loose) scan(b []byte) error {
+	i := skipSpace(b, 0)
+	if i >= len(b) || b[i] != '{' {
+		return errors.New("not a JSON object")
+	}
+	i = skipSpace(b, i+1)
+	for first := true; !first || i >= len(b) || b[i] != '}'; first = false {
+		end, escaped, err := skipString(b, i)
+		if err != nil {
+			return err
+		}
+		name := b[i+1 : end-1]
+		if escaped {
+			if name, err = unescape(name); err != nil {
+				e.note("attribute name: %w", err)
+			}
+		}
+		if i, err = skipColon(b, end); err != nil {
+			return err
+		}
+		i = skipSpace(b, i)
+		if end, err = skipValue(b, i); err != nil {
+			return err
+		}
+		if a, known := attrOf(name); known {
+			e.take(a, b[i:end:end])
+		}
+		i = skipSpace(b, end)
+		if i >= len(b) {
+			return errEnd
+		}
+		if b[i] == '}' {
+			break
+		}
+		if b[i] != ',' {
+			return unexpected(b, i)
+		}
+		i = skipSpace(b, i+1)
+	}
+	if i = skipSpace(b, i+1); i < len(b) {
+		return fmt.Errorf("goes on after its object: %w", unexpected(b, i))
+	}
+	return nil
+}
+
+func (e *loose) take(a attr, value []byte) {
+	if e.seen&(1<<a) != 0 {
+		e.note("attribute %s is there twice", attrNames[a])
+		return
+	}
+	e.seen |= 1 << a
+	if a == aData {
+		e.data = value
+	}
+	if string(value) == "null" {
+		return
+	}
+	e.present |= 1 << a
+	switch a {
+	case aSpecversion, aID, aSource, aType, aDatacontenttype, aCorrelationid, aCausationid, aTraceparent, aToagent, aTorun, aInputid,
+		aExpirytime, aDataBase64:
+		text, _, err := stringAt(value, 0)
+		if err != nil {
+			e.note("%s: %w", attrNames[a], err)
+		}
+		e.text[a] = text
+	}
+}
+
+// check finds what is wrong with a CloudEvent beyond its structure.
+func (e *loose) check(b []byte) {
+	if !utf8.Valid(b) {
+		e.err = errors.New("not UTF-8") // first of all: texts of errors quote attributes
+		return
+	}
+	if v := e.text[aSpecversion]; string(v) != "1.0" {
+		e.note("specversion %.40q is not 1.0", v)
+	}
+	for a, v := range e.text {
+		if e.has(attr(a)) && v != nil && len(v) == 0 && attr(a) != aDataBase64 {
+			e.note("%s is empty", attrNames[a])
+		}
+	}
+	if e.has(aDataBase64) && e.data != nil {
+		e.note("data and data_base64 are both there")
+	}
+}
+
+// ofNode says whether the source is one that only nodes have, /<node>/<tenant>/<run>/<branch>.
+func (e *loose) ofNode() bool {
+	_, key, ok := splitSource(string(e.text[aSource]))
+	return ok && CheckBranch(key.Branch) == nil
+}
+
+// name is an attribute that names an agent or a run; "": it is absent.
+func (e *loose) name(a attr) (string, error) {
+	if e.err != nil || !e.has(a) {
+		return "", e.err
+	}
+	s := string(e.text[a])
+	if err := CheckName(s); err != nil {
+		return "", fmt.Errorf("%s %w", attrNames[a], err)
+	}
+	return s, nil
+}
+
+// value is the data of an input.
+func (e *loose) value() ([]byte, error) {
+	if !e.has(aDataBase64) {
+		if e.data == nil {
+			return []byte("null"), nil
+		}
+		return e.data, nil
+	}
+	data, err := base64.StdEncoding.Strict().DecodeString(string(e.text[aDataBase64]))
+	if err != nil {
+		return nil, fmt.Errorf("data_base64: %w", err)
+	}
+	typ := string(e.text[aDatacontenttype])
+	media, _, _ := strings.Cut(typ, ";")
+	media = strings.ToLower(strings.TrimSpace(media))
+	declared := media == "application/json" || media == "text/json" || strings.HasSuffix(media, "+json")
+	if declared || typ == "" {
+		end, err := skipValue(data, 0)
+		if err == nil && (skipSpace(data, end) != len(data) || !utf8.Valid(data)) {
+			err = errors.New("not one value in UTF-8")
+		}
+		if err == nil {
+			return trimSpace(data), nil
+		}
+		if declared {
+			return nil, fmt.Errorf("data_base64 is not the JSON that datacontenttype says: %w", err)
+		}
+	}
+	out := []byte{'{'}
+	if typ != "" {
+		out = append(appendField(out, `"datacontenttype":`, typ), ',')
+	}
+	return append(appendField(out, `"base64":`, string(e.text[aDataBase64])), '}'), nil
+}

@@ -1,0 +1,59 @@
+package record
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+func checkFilter(s string) error {
+	switch {
+	case s == "":
+		return errors.New("is empty")
+	case len(s) > maxTopic:
+		return fmt.Errorf("%.40q… is longer than %d bytes", s, maxTopic)
+	case s[0] == '$':
+		return fmt.Errorf("%.40q starts with $", s)
+	}
+	if err := CheckText(s); err != nil {
+		return err
+	}
+	for rest, more := s, true; more; {
+		var level string
+		level, rest, more = strings.Cut(rest, "/")
+		if level == "#" && !more || level == "+" || !strings.ContainsAny(level, "+#") {
+			continue
+		}
+		return fmt.Errorf("%.80q: + stands for a whole level, # for all that are left", s)
+	}
+	return nil
+}
+
+// overlap says whether some topic matches both filters.
+func overlap(a, b string) bool {
+	for {
+		x, restX, moreX := strings.Cut(a, "/")
+		y, restY, moreY := strings.Cut(b, "/")
+		switch {
+		case x == "#" || y == "#":
+			return true
+		case x != "+" && y != "+" && x != y:
+			return false
+		case !moreX && !moreY:
+			return true
+		case !moreX:
+			return restY == "#" // it also stands for no level
+		case !moreY:
+			return restX == "#"
+		}
+		a, b = restX, restY
+	}
+}
+
+// matches says whether a filter without $ takes a topic.
+func matches(filter, topic string) bool {
+	if filter == "" || topic == "" || topic[0] == '$' {
+		return false
+	}
+	return overlap(filter, topic)
+}

@@ -1,0 +1,70 @@
+package record
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Partitions is how many parts the runs of a tenant are spread over; consumers scale out by them.
+const Partitions = 16
+
+// Partition is the part of a run: FNV-1a 32 over tenant, a zero byte, run; mod 16. It is in every topic of the run, so it
+// can never change.
+func Partition(tenant, run string) int {
+	const offset, prime = 2166136261, 16777619
+	h := uint32(offset)
+	for i := range len(tenant) {
+		h = (h ^ uint32(tenant[i])) * prime
+	}
+	h *= prime // the zero byte
+	for i := range len(run) {
+		h = (h ^ uint32(run[i])) * prime
+	}
+	return int(h % Partitions)
+}
+
+// ParsePartitions reads a list such as "0-3,7" into ascending numbers without repetition.
+func ParsePartitions(s string) ([]int, error) {
+	var has [Partitions]bool
+	for item := range strings.SplitSeq(s, ",") {
+		item = strings.TrimSpace(item)
+		first, last, isRange := strings.Cut(item, "-")
+		lo, err := parsePartition(strings.TrimSpace(first))
+		hi := lo
+		if err == nil && isRange {
+			hi, err = parsePartition(strings.TrimSpace(last))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("partitions %.40q: %w", s, err)
+		}
+		if lo > hi {
+			return nil, fmt.Errorf("partitions %.40q: %q goes down", s, item)
+		}
+		for p := lo; p <= hi; p++ {
+			has[p] = true
+		}
+	}
+	var parts []int
+	for p, ok := range has {
+		if ok {
+			parts = append(parts, p)
+		}
+	}
+	return parts, nil
+}
+
+func parsePartition(s string) (int, error) {
+	if s == "" {
+		return 0, errors.New("a number is missing")
+	}
+	n, err := strconv.ParseUint(s, 10, 31)
+	if err != nil && !errors.Is(err, strconv.ErrRange) {
+		return 0, fmt.Errorf("%.20q is not a number", s)
+	}
+	if err != nil || n >= Partitions {
+		return 0, fmt.Errorf("%.20s is not in 0-%d", s, Partitions-1)
+	}
+	return int(n), nil
+}

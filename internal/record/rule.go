@@ -1,0 +1,82 @@
+package record
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Rule makes inputs of what comes on other people's topics.
+type Rule struct {
+	Filter string // of MQTT
+	Agent  string
+	Run    string // "": as Inlets says; {n} stands for level n of the topic, counted from 0
+}
+
+func (r *Rule) check() error {
+	if err := checkFilter(r.Filter); err != nil {
+		return fmt.Errorf("filter %w", err)
+	}
+	if err := CheckName(r.Agent); err != nil {
+		return fmt.Errorf("agent %w", err)
+	}
+	if r.Run == "" {
+		return nil
+	}
+	levels := strings.Split(r.Filter, "/")
+	if n := len(levels) - 1; levels[n] == "#" {
+		levels = levels[:n] // it may stand for no level at all
+	}
+	for i := range levels {
+		if levels[i] == "+" {
+			levels[i] = "x" // what any name may have
+		}
+	}
+	run, err := fillIn(r.Run, levels)
+	if err != nil {
+		return fmt.Errorf("run %w", err)
+	}
+	if err := CheckName(run); err != nil {
+		return fmt.Errorf("run %w", err)
+	}
+	return nil
+}
+
+// ParseRule reads FILTER=AGENT[/RUN]. The last = counts: filters may have some.
+func ParseRule(s string) (Rule, error) {
+	i := strings.LastIndexByte(s, '=')
+	if i < 0 {
+		return Rule{}, fmt.Errorf("%.80q is not FILTER=AGENT or FILTER=AGENT/RUN", s)
+	}
+	r := Rule{Filter: s[:i]}
+	var hasRun bool
+	r.Agent, r.Run, hasRun = strings.Cut(s[i+1:], "/")
+	if hasRun && r.Run == "" {
+		return Rule{}, fmt.Errorf("%.80q has no run after the slash", s)
+	}
+	if err := r.check(); err != nil {
+		return Rule{}, fmt.Errorf("%.80q: %w", s, err)
+	}
+	return r, nil
+}
+
+// fillIn replaces each {n} by levels[n].
+func fillIn(run string, levels []string) (string, error) {
+	var b strings.Builder
+	for rest := run; ; {
+		before, after, found := strings.Cut(rest, "{")
+		b.WriteString(before)
+		if !found {
+			return b.String(), nil
+		}
+		number, after, found := strings.Cut(after, "}")
+		n, ok := parseDecimal([]byte(number))
+		if !found || !ok {
+			return "", fmt.Errorf("%.80q: in braces stands the number of a level", run)
+		}
+		if n >= int64(len(levels)) {
+			return "", fmt.Errorf("%.80q: every topic of the filter has levels 0 to %d, not {%s}", run, len(levels)-1, number)
+		}
+		b.WriteString(levels[n])
+		rest = after
+	}
+}
