@@ -81,12 +81,12 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 	all := &Branches{Tenant: tenant, Run: run}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
 		s := &Shown{Tenant: tenant, Run: run}
-		id, err := find(ctx, tx, s, node)
+		id, err := findRun(ctx, tx, s, node)
 		if err != nil {
 			return err
 		}
 		all.Node = s.Node
-		pieces, err := s.readLineage(ctx, tx, id)
+		segments, err := s.readLineage(ctx, tx, id)
 		if err != nil {
 			return err
 		}
@@ -105,8 +105,8 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 				return err
 			}
 			b.Live = b.Branch == s.Branch
-			own := piece{lo: 0, hi: 0} // of the live lineage
-			for _, p := range pieces {
+			own := segment{lo: 0, hi: 0} // of the live lineage
+			for _, p := range segments {
 				if p.branch == branch {
 					own = p
 				}

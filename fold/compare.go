@@ -39,16 +39,16 @@ type Difference struct {
 	Detail string `json:"detail"`
 }
 
-// Compare compares what is held of one node with what that node has made, of which tell tells the Comparer: outbox.History
-// does. Both are read as streams, so that memory does not grow with them. takes says which runs this fold takes. On a node
-// that goes on shipping, what is on its way is missing.
-func (f *Fold) Compare(ctx context.Context, takes func(tenant, run string) bool, tell func(c *Comparer) error) (*Comparison, error) {
-	c := &Comparer{Comparison: Comparison{Differences: []Difference{}}, ctx: ctx, takes: takes}
+// Compare compares the stored events of one node with that node's history, which visit feeds to the Comparer, as
+// outbox.History does. Both sides are streamed, so memory use does not grow with them. includes selects the runs that this
+// fold subscribes to. If the node is still shipping, events in flight count as missing.
+func (f *Fold) Compare(ctx context.Context, includes func(tenant, run string) bool, visit func(c *Comparer) error) (*Comparison, error) {
+	c := &Comparer{Comparison: Comparison{Differences: []Difference{}}, ctx: ctx, includes: includes}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
 		c.tx = tx
-		err := tell(c)
+		err := visit(c)
 		if err == nil {
-			err = c.passBranches(func(record.BranchKey) bool { return true })
+			err = c.skipBranches(func(record.BranchKey) bool { return true })
 		}
 		return errors.Join(err, c.close())
 	})
@@ -62,23 +62,23 @@ func (f *Fold) Compare(ctx context.Context, takes func(tenant, run string) bool,
 // a branch from the newest event down. Its methods are those of outbox.Witness, which says when they are called.
 type Comparer struct {
 	Comparison
-	ctx     context.Context // of Compare, which outlives it
-	takes   func(tenant, run string) bool
-	tx      *sql.Tx
-	epoch   int64         // the node's
-	removed record.Branch // the removed run that came last
+	ctx      context.Context // of Compare, which outlives it
+	includes func(tenant, run string) bool
+	tx       *sql.Tx
+	epoch    int64         // the node's
+	removed  record.Branch // the removed run that came last
 
 	// What is held, each as far as it was walked: the next one, which is nil when there are no more.
-	branches *sql.Rows
-	branch   *heldBranch
-	eventsOf *sql.Stmt
-	events   *sql.Rows
-	event    *record.Record
+	branches   *sql.Rows
+	branch     *storedBranch
+	eventsStmt *sql.Stmt
+	events     *sql.Rows
+	event      *record.Record
 
-	made *record.Branch // the node's branch that events is compared with; nil: the node has none
+	nodeBranch *record.Branch // the node's branch that events is compared with; nil: the node has none
 }
 
-type heldBranch struct {
+type storedBranch struct {
 	id     int64
 	known  bool
 	record record.Branch // without what only the node knows
@@ -87,7 +87,7 @@ type heldBranch struct {
 // Begin begins the snapshot of what is held.
 func (c *Comparer) Begin(node string, epoch int64) (err error) {
 	c.Node, c.epoch = node, epoch
-	c.eventsOf, err = c.tx.PrepareContext(c.ctx, "SELECT lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn DESC")
+	c.eventsStmt, err = c.tx.PrepareContext(c.ctx, "SELECT lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn DESC")
 	if err != nil {
 		return err
 	}
@@ -111,8 +111,8 @@ func (c *Comparer) close() error {
 	if c.branches != nil {
 		errs = append(errs, c.branches.Close())
 	}
-	if c.eventsOf != nil {
-		errs = append(errs, c.eventsOf.Close())
+	if c.eventsStmt != nil {
+		errs = append(errs, c.eventsStmt.Close())
 	}
 	return errors.Join(errs...)
 }
@@ -121,7 +121,7 @@ func (c *Comparer) nextBranch() error {
 	if c.branch = nil; !c.branches.Next() {
 		return c.branches.Err()
 	}
-	h := &heldBranch{}
+	h := &storedBranch{}
 	c.branch = h
 	b := &h.record
 	return c.branches.Scan(&h.id, &h.known, &b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live)
@@ -136,27 +136,27 @@ func (c *Comparer) nextEvent() error {
 	return c.events.Scan(&r.LSN, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data)
 }
 
-// takeBranch goes on from the next branch that is held to its events.
-func (c *Comparer) takeBranch() (h *heldBranch, err error) {
+// enterBranch starts reading the events of the next stored branch.
+func (c *Comparer) enterBranch() (h *storedBranch, err error) {
 	h = c.branch
-	if c.events, err = c.eventsOf.QueryContext(c.ctx, h.id); err != nil { //nolint:rowserrcheck // nextEvent does
+	if c.events, err = c.eventsStmt.QueryContext(c.ctx, h.id); err != nil { //nolint:rowserrcheck // nextEvent does
 		return nil, err
 	}
 	return h, errors.Join(c.nextEvent(), c.nextBranch())
 }
 
-// passBranches ends the branch in hand and goes over those that only this side has.
-func (c *Comparer) passBranches(before func(record.BranchKey) bool) error {
-	if c.made != nil {
-		if err := c.passEvents(c.made, 0); err != nil {
+// skipBranches finishes the current branch, then accounts for the branches that only the fold has.
+func (c *Comparer) skipBranches(before func(record.BranchKey) bool) error {
+	if c.nodeBranch != nil {
+		if err := c.skipEvents(c.nodeBranch, 0); err != nil {
 			return err
 		}
-		c.made = nil
+		c.nodeBranch = nil
 	}
 	for c.branch != nil && before(c.branch.record.Key) {
-		h, err := c.takeBranch()
+		h, err := c.enterBranch()
 		if err == nil {
-			err = c.passEvents(&h.record, 0)
+			err = c.skipEvents(&h.record, 0)
 		}
 		if err != nil {
 			return err
@@ -165,17 +165,17 @@ func (c *Comparer) passBranches(before func(record.BranchKey) bool) error {
 	return nil
 }
 
-// passEvents goes over those events of a branch after lsn that only this side has.
-func (c *Comparer) passEvents(b *record.Branch, lsn int64) error {
+// skipEvents accounts for the events of a branch after lsn that only the fold has.
+func (c *Comparer) skipEvents(b *record.Branch, lsn int64) error {
 	for c.event != nil && c.event.LSN > lsn {
-		gone := c.made == nil && c.removed.Key.Tenant == b.Key.Tenant && c.removed.Key.Run == b.Key.Run && b.Gen <= c.removed.Gen
+		gone := c.nodeBranch == nil && c.removed.Key.Tenant == b.Key.Tenant && c.removed.Key.Run == b.Key.Run && b.Gen <= c.removed.Gen
 		switch {
 		case gone, c.event.LSN <= b.Gone, b.Cut && c.event.LSN > b.HeadLSN:
 			c.Removed++
 		case b.Epoch < c.epoch && c.event.LSN > b.HeadLSN:
 			c.Undone++
 		default:
-			c.differ("extra", b.Key, c.event.LSN, "")
+			c.addDifference("extra", b.Key, c.event.LSN, "")
 		}
 		if err := c.nextEvent(); err != nil {
 			return err
@@ -186,7 +186,7 @@ func (c *Comparer) passEvents(b *record.Branch, lsn int64) error {
 
 // Branch compares a branch of the node, after those that come before it and that only this side has.
 func (c *Comparer) Branch(b *record.Branch) error {
-	err := c.passBranches(func(held record.BranchKey) bool {
+	err := c.skipBranches(func(held record.BranchKey) bool {
 		return cmp.Or(cmp.Compare(held.Tenant, b.Key.Tenant), cmp.Compare(held.Run, b.Key.Run), cmp.Compare(held.Branch, b.Key.Branch)) < 0
 	})
 	if err != nil {
@@ -196,48 +196,48 @@ func (c *Comparer) Branch(b *record.Branch) error {
 		c.removed = *b
 		return nil
 	}
-	if !c.takes(b.Key.Tenant, b.Key.Run) {
+	if !c.includes(b.Key.Tenant, b.Key.Run) {
 		if c.branch != nil && c.branch.record.Key == b.Key {
 			return c.nextBranch()
 		}
 		return nil
 	}
-	c.made = b
+	c.nodeBranch = b
 	var held record.Branch
 	if c.branch != nil && c.branch.record.Key == b.Key {
-		h, err := c.takeBranch()
+		h, err := c.enterBranch()
 		if err != nil {
 			return err
 		}
 		held = h.record
 		if h.known && (held.Parent != b.Parent || held.ForkLSN != b.ForkLSN) {
-			c.differ("lineage", b.Key, 0, "fork")
+			c.addDifference("lineage", b.Key, 0, "fork")
 		}
 		if held.Gen != b.Gen || held.Epoch != b.Epoch {
-			c.differ("lineage", b.Key, 0, "generation")
+			c.addDifference("lineage", b.Key, 0, "generation")
 		}
 	}
 	// The first record of a branch is an event, and says that the branch is live.
 	if b.Live && b.Shipped > b.ForkLSN && !held.Live {
-		c.differ("lineage", b.Key, 0, "another branch is live")
+		c.addDifference("lineage", b.Key, 0, "another branch is live")
 	}
 	return nil
 }
 
-// Event compares an event of the node's branch in hand.
+// Event compares an event of the node's current branch.
 func (c *Comparer) Event(r *record.Record, dead bool) error {
-	if c.made == nil {
+	if c.nodeBranch == nil {
 		return nil
 	}
-	if err := c.passEvents(c.made, r.LSN); err != nil {
+	if err := c.skipEvents(c.nodeBranch, r.LSN); err != nil {
 		return err
 	}
 	if c.event == nil || c.event.LSN < r.LSN {
 		switch {
-		case r.LSN > c.made.Exportable: // also if it was shipped before the rewind: the node does not send it again
+		case r.LSN > c.nodeBranch.Exportable: // also if it was shipped before the rewind: the node does not send it again
 			c.Withheld++
-		case r.LSN <= c.made.Shipped:
-			c.differ("missing", r.Key, r.LSN, "")
+		case r.LSN <= c.nodeBranch.Shipped:
+			c.addDifference("missing", r.Key, r.LSN, "")
 		default:
 			c.Pending++
 		}
@@ -246,21 +246,21 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 	held := c.event
 	switch {
 	case held.PrevLSN != r.PrevLSN:
-		c.differ("lineage", r.Key, r.LSN, "prevlsn")
+		c.addDifference("lineage", r.Key, r.LSN, "prevlsn")
 	case record.ContentHash(held) == record.ContentHash(r):
 		c.Same++
 	case held.IsMark() && dead:
 		c.Marks++
 	case held.IsMark():
-		c.differ("missing", r.Key, r.LSN, "a mark stands in its place")
+		c.addDifference("missing", r.Key, r.LSN, "a mark stands in its place")
 	default:
-		c.differ("content", r.Key, r.LSN, difference(held, r))
+		c.addDifference("content", r.Key, r.LSN, differingField(held, r))
 	}
 	return c.nextEvent()
 }
 
-// difference names what of two contents differs.
-func difference(a, b *record.Record) string {
+// differingField names the first field in which two records differ.
+func differingField(a, b *record.Record) string {
 	switch {
 	case a.Type != b.Type:
 		return "type"
@@ -272,7 +272,7 @@ func difference(a, b *record.Record) string {
 	return "data"
 }
 
-func (c *Comparer) differ(kind string, key record.BranchKey, lsn int64, detail string) {
+func (c *Comparer) addDifference(kind string, key record.BranchKey, lsn int64, detail string) {
 	if c.Faults++; len(c.Differences) < maxFindings {
 		c.Differences = append(c.Differences, Difference{kind, key.Tenant, key.Run, key.Branch, lsn, detail})
 	}

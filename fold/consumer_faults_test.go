@@ -185,9 +185,9 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 		{"a mark, then its record", []record.Record{started, poison, second}, `"lsn":2,"type":"counted"`, 0},
 		{"a record, then its mark", []record.Record{started, second, poison}, `"lsn":2,"type":"counted"`, 0},
 		{"two marks", []record.Record{started, poison, mark(second, "lost")}, `"type":"postrider.record.dead"`, 0},
-		{"a conflict", []record.Record{started, second, later(second), second, later(second)}, `"lsn":2,"type":"counted"`, 1},
+		{"a conflict", []record.Record{started, second, conflicting(second), second, conflicting(second)}, `"lsn":2,"type":"counted"`, 1},
 		{"a conflict in place and time only", []record.Record{started, second, ev("A", 2, 0), ev("A", 2, 1, func(r *record.Record) { r.Occurred++ })}, "", 2},
-		{"a conflict beside a mark", []record.Record{started, poison, later(second), second}, `"lsn":2,"type":"counted"`, 1},
+		{"a conflict beside a mark", []record.Record{started, poison, conflicting(second), second}, `"lsn":2,"type":"counted"`, 1},
 		{"a subject is content", []record.Record{started, second, ev("A", 2, 1, func(r *record.Record) { r.Subject = "s" })}, "", 1},
 		{"data as it came", []record.Record{ev("A", 1, 0, data(`{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }`))}, `"data":{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }}`, 0},
 	} {
@@ -264,7 +264,7 @@ func TestExampleConsumerComesToTheSame(t *testing.T) {
 	x, dir := startExample(t), t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		h := newHistory(t, "n1")
-		list, _ := spoil(t, h.sent())
+		list, _ := addMarksAndConflicts(t, h.sent())
 		list = rapid.Permutation(withDuplicates(t, list)).Draw(t, "order")
 		list = list[:rapid.IntRange(0, len(list)).Draw(t, "arrived")]
 

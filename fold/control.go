@@ -7,39 +7,39 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// hear takes in what a node says.
-func hear(ctx context.Context, tx *sqlite.Tx, t *told) error {
+// applyControl stores what a control message reports.
+func applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessage) error {
 	switch {
 	case t.birth != nil:
-		_, err := nodeOf(ctx, tx, t.birth.Node, t.birth.Epoch)
+		_, err := upsertNode(ctx, tx, t.birth.Node, t.birth.Epoch)
 		return err
 	case t.heads != nil:
-		return hearHeads(ctx, tx, t.where, t.heads)
+		return applyHeads(ctx, tx, t.topic, t.heads)
 	case t.hole != nil:
-		return hearHole(ctx, tx, t.where, t.hole)
+		return applyHole(ctx, tx, t.topic, t.hole)
 	case t.answered != nil:
-		return vain(ctx, tx, t.where, t.answered)
+		return countFailedResend(ctx, tx, t.topic, t.answered)
 	}
 	return nil
 }
 
-// hearHeads takes in which branches a node has shipped, and how far. All folds get the answer to any one's question: this one's
-// cursor moves when nothing lies between them.
-func hearHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Heads) error {
-	node, err := nodeOf(ctx, tx, h.Node, h.Epoch)
+// applyHeads records which branches a node has shipped, and how far. Every fold receives the reply to any fold's request,
+// so the cursor advances only if the reply starts at or before it.
+func applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Heads) error {
+	node, err := upsertNode(ctx, tx, h.Node, h.Epoch)
 	if err != nil {
 		return err
 	}
 	for _, head := range h.Runs {
-		run, err := runOf(ctx, tx, where.Tenant, head.Run, node)
+		run, err := upsertRun(ctx, tx, where.Tenant, head.Run, node)
 		if err != nil {
 			return err
 		}
-		id, err := know(ctx, tx, run, head)
+		id, err := linkBranchFromHead(ctx, tx, run, head)
 		if err != nil {
 			return err
 		}
-		if err := hearHead(ctx, tx, id, h, head); err != nil {
+		if err := applyHead(ctx, tx, id, h, head); err != nil {
 			return err
 		}
 		var held bool
@@ -47,7 +47,7 @@ func hearHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record
 			return err
 		}
 		if !held && head.EventLSN > 0 {
-			if err := doubt(ctx, tx, run); err != nil {
+			if err := queueGapCheck(ctx, tx, run); err != nil {
 				return err
 			}
 		}
@@ -59,9 +59,9 @@ func hearHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record
 	return err
 }
 
-// hearHead takes in what heads say of one branch, unless later ones have come. When it is news that an event was requeued,
-// all marks of the branch are asked for.
-func hearHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads, head record.Head) error {
+// applyHead records the head of one branch, unless a newer head is stored. If the head reports a new requeue, the events
+// of all marks on the branch are requested.
+func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads, head record.Head) error {
 	n, _, err := tx.Exec(ctx, `UPDATE branch SET kept_epoch = ?1, heads_seq = ?2, heads_live = ?3, heads_lsn = ?4, requeue_seq = iif(kept_epoch = ?1, requeue_seq, 0)
 		WHERE id = ?5 AND (kept_epoch IS NULL OR (kept_epoch, heads_seq) < (?1, ?2))`, h.Epoch, h.Seq, bit(head.Live), head.EventLSN, branch)
 	if err != nil || n == 0 || head.RequeueSeq == 0 {
@@ -74,17 +74,17 @@ func hearHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads,
 	return err
 }
 
-// hearHole takes in which events of a branch will never come. A hole only grows.
-func hearHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Hole) error {
-	node, err := nodeOf(ctx, tx, where.Node, 0)
+// applyHole records which events of a branch will never arrive. A hole only grows.
+func applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Hole) error {
+	node, err := upsertNode(ctx, tx, where.Node, 0)
 	if err != nil {
 		return err
 	}
-	run, err := runOf(ctx, tx, where.Tenant, where.Run, node)
+	run, err := upsertRun(ctx, tx, where.Tenant, where.Run, node)
 	if err != nil {
 		return err
 	}
-	branch, err := know(ctx, tx, run, record.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
+	branch, err := linkBranchFromHead(ctx, tx, run, record.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
 	}

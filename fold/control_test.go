@@ -14,11 +14,11 @@ func TestMarkBehindTheNewsOfItsRequeueIsAskedFor(t *testing.T) {
 	heads := record.Heads{Node: e.Node, Epoch: e.Epoch, Seq: 2, Runs: []record.Head{
 		{Run: e.Key.Run, Branch: e.Key.Branch, Gen: e.Gen, Epoch: e.Epoch, Live: true, EventLSN: e.LSN, RequeueSeq: 2},
 	}}
-	told := Arrive(topics, topics.Heads(e.Key.Tenant, record.Partition(e.Key.Tenant, e.Key.Run)), heads.Append(nil))
-	if _, err := f.Apply(t.Context(), []Arrived{told, {Record: mark}}); err != nil {
+	control := Arrive(topics, topics.Heads(e.Key.Tenant, record.Partition(e.Key.Tenant, e.Key.Run)), heads.Append(nil))
+	if _, err := f.Apply(t.Context(), []Arrived{control, {Record: mark}}); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := f.retries(t.Context()); err != nil || len(list) != 1 || list[0].To != e.LSN {
+	if list, err := f.markRetries(t.Context()); err != nil || len(list) != 1 || list[0].To != e.LSN {
 		t.Errorf("%+v, %v", list, err)
 	}
 }

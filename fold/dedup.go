@@ -17,7 +17,7 @@ func (b *batch) insert(ctx context.Context, tx *sqlite.Tx, branch int64, r *reco
 		b.result.Stored++
 		return true, nil
 	}
-	return b.beside(ctx, tx, branch, r)
+	return b.insertVersion(ctx, tx, branch, r)
 }
 
 const insertRecord = `INSERT INTO record
@@ -40,15 +40,15 @@ func bit(v bool) int64 {
 	return 0
 }
 
-// standing orders the contents of one key: the least of all that came is shown. A record stands before a mark. Content
-// is what the hash says and the place in the lineage, which the hash does not cover.
-type standing struct {
+// rank orders the versions stored under one key; the lowest is shown. An event ranks before a mark. A version is
+// identified by its content hash and its position in the lineage, which the hash does not cover.
+type rank struct {
 	mark    bool
 	hash    [32]byte
 	prevLSN int64
 }
 
-func (s standing) before(t standing) bool {
+func (s rank) before(t rank) bool {
 	if s.mark != t.mark {
 		return t.mark
 	}
@@ -58,19 +58,20 @@ func (s standing) before(t standing) bool {
 	return s.prevLSN < t.prevLSN
 }
 
-func standingOf(r *record.Record) standing {
-	return standing{r.IsMark(), record.ContentHash(r), r.PrevLSN}
+func rankOf(r *record.Record) rank {
+	return rank{r.IsMark(), record.ContentHash(r), r.PrevLSN}
 }
 
-// beside handles a key that is taken: a duplicate adds nothing; anything else is kept, and what stands first is shown.
-func (b *batch) beside(ctx context.Context, tx *sqlite.Tx, branch int64, r *record.Record) (added bool, err error) {
-	there, shownID, err := contents(ctx, tx, branch, r.LSN)
+// insertVersion handles a key that already exists. A duplicate adds nothing. Any other version is stored, and the one with
+// the lowest rank is shown.
+func (b *batch) insertVersion(ctx context.Context, tx *sqlite.Tx, branch int64, r *record.Record) (added bool, err error) {
+	stored, shownID, err := storedRanks(ctx, tx, branch, r.LSN)
 	if err != nil {
 		return false, err
 	}
-	own := standingOf(r)
+	own := rankOf(r)
 	first, records := true, 0
-	for _, s := range there {
+	for _, s := range stored {
 		if s == own {
 			b.result.Duplicates++
 			return false, nil
@@ -95,8 +96,8 @@ func (b *batch) beside(ctx context.Context, tx *sqlite.Tx, branch int64, r *reco
 	return true, nil
 }
 
-// contents reads everything that is stored under one key.
-func contents(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (list []standing, shownID int64, err error) {
+// storedRanks returns the ranks of all versions stored under one key.
+func storedRanks(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (list []rank, shownID int64, err error) {
 	rows, err := tx.Query(ctx, `SELECT id, shown, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ?1 AND lsn = ?2 AND shown = 1
 		UNION ALL SELECT id, shown, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ?1 AND lsn = ?2 AND shown = 0`, branch, lsn)
 	if err != nil {
@@ -112,7 +113,7 @@ func contents(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (list []sta
 		if shown == 1 {
 			shownID = id
 		}
-		list = append(list, standingOf(&r))
+		list = append(list, rankOf(&r))
 	}
 	return list, shownID, rows.Err()
 }

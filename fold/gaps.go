@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	looks   = 500 // runs in doubt that are looked through at once
-	maxGaps = 64  // of a piece of a run, found at once; the next look finds more
+	scanLimit = 500 // runs or marks checked per query
+	maxGaps   = 64  // per segment and scan; the next scan finds more
 )
 
-// missing is a range of which the last event is known to exist and is not here.
-type missing struct {
+// missingRange is a range whose last event is known to exist but has not arrived.
+type missingRange struct {
 	tenant string
 	branch int64 // row id
 	record.Range
 }
 
-// inDoubt is a run that is looked through.
-type inDoubt struct {
+// gapCheck is a run queued for a scan: a row of the doubt table.
+type gapCheck struct {
 	run, times         int64
 	tenant, node, name string
 }
 
-// doubtOld has the runs looked through that came before anybody kept table doubt.
-func (f *Fold) doubtOld(ctx context.Context) error {
+// backfillGapChecks queues a gap check, once, for the runs stored before the doubt table existed.
+func (f *Fold) backfillGapChecks(ctx context.Context) error {
 	var done bool
 	if err := f.store.Get(ctx, "SELECT doubted FROM meta WHERE id = 1", nil, &done); done || err != nil {
 		return err
@@ -42,38 +42,38 @@ func (f *Fold) doubtOld(ctx context.Context) error {
 	})
 }
 
-// missing looks through some of the runs in doubt after row id after, those that the fold takes, and lists what they lack. The
-// others are in doubt no more. more says from where to go on; 0: that was the last one.
-func (f *Fold) missing(ctx context.Context, after int64, takes func(tenant, run string) bool) (list []missing, more int64, err error) {
-	var clear []inDoubt
+// scanGaps checks a page of queued runs, those with a row ID above after that includes accepts, and returns their missing
+// ranges. Complete runs leave the queue. more is the value of after for the next page, or 0 on the last page.
+func (f *Fold) scanGaps(ctx context.Context, after int64, includes func(tenant, run string) bool) (list []missingRange, more int64, err error) {
+	var complete []gapCheck
 	err = f.snapshot(ctx, func(tx *sql.Tx) error {
-		runs, err := listDoubts(ctx, tx, after)
+		runs, err := listGapChecks(ctx, tx, after)
 		if err != nil {
 			return err
 		}
-		if len(runs) == looks {
-			more = runs[looks-1].run
+		if len(runs) == scanLimit {
+			more = runs[scanLimit-1].run
 		}
 		for _, d := range runs {
-			if !takes(d.tenant, d.name) {
+			if !includes(d.tenant, d.name) {
 				continue
 			}
-			lacks, err := d.lacks(ctx, tx)
+			ranges, err := d.findMissing(ctx, tx)
 			if err != nil {
 				return fmt.Errorf("look through run %s of tenant %s: %w", d.name, d.tenant, err)
 			}
-			if len(lacks) == 0 {
-				clear = append(clear, d)
+			if len(ranges) == 0 {
+				complete = append(complete, d)
 			}
-			list = append(list, lacks...)
+			list = append(list, ranges...)
 		}
 		return nil
 	})
-	if err != nil || len(clear) == 0 {
+	if err != nil || len(complete) == 0 {
 		return list, more, err
 	}
 	err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for _, d := range clear {
+		for _, d := range complete {
 			if _, _, err := tx.Exec(ctx, "DELETE FROM doubt WHERE run = ? AND times = ?", d.run, d.times); err != nil {
 				return err
 			}
@@ -83,15 +83,15 @@ func (f *Fold) missing(ctx context.Context, after int64, takes func(tenant, run 
 	return list, more, err
 }
 
-func listDoubts(ctx context.Context, tx *sql.Tx, after int64) (list []inDoubt, err error) {
+func listGapChecks(ctx context.Context, tx *sql.Tx, after int64) (list []gapCheck, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT d.run, d.times, r.tenant, n.name, r.name FROM doubt d JOIN run r ON r.id = d.run JOIN node n ON n.id = r.node
-		WHERE d.run > ? ORDER BY d.run LIMIT ?`, after, looks)
+		WHERE d.run > ? ORDER BY d.run LIMIT ?`, after, scanLimit)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var d inDoubt
+		var d gapCheck
 		if err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name); err != nil {
 			return nil, err
 		}
@@ -100,28 +100,28 @@ func listDoubts(ctx context.Context, tx *sql.Tx, after int64) (list []inDoubt, e
 	return list, rows.Err()
 }
 
-// lacks is view gap for one run, as ranges to ask for.
-func (d *inDoubt) lacks(ctx context.Context, tx *sql.Tx) (list []missing, err error) {
+// findMissing evaluates the gap view for one run, and returns the ranges to request.
+func (d *gapCheck) findMissing(ctx context.Context, tx *sql.Tx) (list []missingRange, err error) {
 	add := func(branch int64, ulid string, from, to int64) {
-		list = append(list, missing{tenant: d.tenant, branch: branch, Range: record.Range{Node: d.node, Run: d.name, Branch: ulid, From: from, To: to}})
+		list = append(list, missingRange{tenant: d.tenant, branch: branch, Range: record.Range{Node: d.node, Run: d.name, Branch: ulid, From: from, To: to}})
 	}
-	pieces, err := lineage(ctx, tx, d.run)
+	segments, err := lineage(ctx, tx, d.run)
 	if err != nil {
 		return nil, err
 	}
 	last := int64(0)
-	for _, p := range pieces {
+	for _, p := range segments {
 		gaps, err := p.gaps(ctx, tx, last)
 		if err != nil {
 			return nil, err
 		}
 		for _, g := range gaps {
-			if in, err := inHole(ctx, tx, pieces, g.missing); err != nil {
+			if in, err := inHole(ctx, tx, segments, g.missing); err != nil {
 				return nil, err
 			} else if in {
 				continue
 			}
-			for _, q := range pieces {
+			for _, q := range segments {
 				if from := max(g.after, q.lo) + 1; g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
 					add(q.branch, q.ulid, from, g.missing)
 				}
@@ -133,15 +133,15 @@ func (d *inDoubt) lacks(ctx context.Context, tx *sql.Tx) (list []missing, err er
 		}
 		last = max(last, newest)
 	}
-	if len(pieces) > 0 {
+	if len(segments) > 0 {
 		// The end may be on its way. Only its last event is asked for: it comes behind what waits at the broker, and shows what is
 		// missing before it.
-		live := pieces[len(pieces)-1]
+		live := segments[len(segments)-1]
 		var end int64
 		if err := tx.QueryRowContext(ctx, "SELECT coalesce(heads_lsn, 0) FROM branch WHERE id = ?", live.branch).Scan(&end); err != nil {
 			return nil, err
 		}
-		in, err := inHole(ctx, tx, pieces, end)
+		in, err := inHole(ctx, tx, segments, end)
 		if err != nil {
 			return nil, err
 		}
@@ -170,10 +170,10 @@ func (d *inDoubt) lacks(ctx context.Context, tx *sql.Tx) (list []missing, err er
 	return list, rows.Err()
 }
 
-type hiatus struct{ after, missing int64 }
+type gap struct{ after, missing int64 }
 
-// gaps lists where events of a piece do not follow each other; last is the one before the piece.
-func (p *piece) gaps(ctx context.Context, tx *sql.Tx, last int64) (list []hiatus, err error) {
+// gaps lists the breaks in the segment's chain of events. last is the LSN of the event before the segment.
+func (p *segment) gaps(ctx context.Context, tx *sql.Tx, last int64) (list []gap, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT before, prevlsn FROM (
 			SELECT lsn, prevlsn, lag(lsn, 1, ?) OVER (ORDER BY lsn) AS before FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?)
 		WHERE prevlsn <> before ORDER BY lsn LIMIT ?`, last, p.branch, p.lo, p.hi, maxGaps)
@@ -182,7 +182,7 @@ func (p *piece) gaps(ctx context.Context, tx *sql.Tx, last int64) (list []hiatus
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var h hiatus
+		var h gap
 		if err := rows.Scan(&h.after, &h.missing); err != nil {
 			return nil, err
 		}
@@ -191,8 +191,8 @@ func (p *piece) gaps(ctx context.Context, tx *sql.Tx, last int64) (list []hiatus
 	return list, rows.Err()
 }
 
-// doubt has a run looked through.
-func doubt(ctx context.Context, tx *sqlite.Tx, run int64) error {
+// queueGapCheck schedules a scan of the run for missing events.
+func queueGapCheck(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO doubt (run, times) VALUES (?, 1) ON CONFLICT DO UPDATE SET times = times + 1", run)
 	return err
 }

@@ -10,63 +10,63 @@ import (
 	"time"
 )
 
-// stuckAfter is how long Run may go without a turn: it pauses for half a minute at most, and a session turns once a second
-// and after every batch.
-const stuckAfter = time.Minute
+// heartbeatTimeout is how long Run may go without a heartbeat. Its reconnect delay is at most half a minute by default,
+// and a session records a heartbeat once a second.
+const heartbeatTimeout = time.Minute
 
-// condition is how a Subscriber is doing, for Health.
-type condition struct {
-	turned atomic.Pointer[time.Time] // nil: Run was not called
+// healthState is the state of a Subscriber that Health reports.
+type healthState struct {
+	lastHeartbeat atomic.Pointer[time.Time] // nil: Run was not called
 
-	mu     sync.Mutex
-	up     bool  // subscribed
-	failed error // why the last session ended
-	since  time.Time
-	next   time.Time // when the next one begins
+	mu      sync.Mutex
+	up      bool  // subscribed
+	lastErr error // why the last session ended
+	since   time.Time
+	next    time.Time // when the next one begins
 }
 
-func (c *condition) turn() {
+func (c *healthState) heartbeat() {
 	now := time.Now()
-	c.turned.Store(&now)
+	c.lastHeartbeat.Store(&now)
 }
 
-func (c *condition) connected() {
+func (c *healthState) connected() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.up = true
 }
 
-// ended notes that a session is over, and why. Progress forgets the failures before.
-func (c *condition) ended(err error, progress bool, pause time.Duration) {
+// disconnected records why a session ended. A session that subscribed or made progress starts a new outage.
+func (c *healthState) disconnected(err error, progress bool, delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if c.failed == nil || progress || c.up {
+	if c.lastErr == nil || progress || c.up {
 		c.since = now
 	}
-	c.up, c.failed, c.next = false, err, now.Add(pause)
+	c.up, c.lastErr, c.next = false, err, now.Add(delay)
 }
 
 // Health says in one line why nothing can arrive, "" if it can, and fails when Run itself does not go on. A broker that is
 // away is trouble and no failure.
 func (s *Subscriber) Health() (trouble string, err error) {
-	at := s.c.turned.Load()
+	at := s.health.lastHeartbeat.Load()
 	if at == nil {
 		return "", errors.New("the fold did not subscribe yet")
 	}
-	if ago := time.Since(*at); ago > stuckAfter {
+	if ago := time.Since(*at); ago > heartbeatTimeout {
 		return "", fmt.Errorf("the fold did nothing for %s", ago.Round(time.Second))
 	}
-	s.c.mu.Lock()
-	defer s.c.mu.Unlock()
+	s.health.mu.Lock()
+	defer s.health.mu.Unlock()
 	switch {
-	case s.c.up:
+	case s.health.up:
 		return "", nil
-	case s.c.failed == nil:
+	case s.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}
-	why, _, _ := strings.Cut(s.c.failed.Error(), "\n") // a panic has its stack behind it
-	return fmt.Sprintf("not subscribed since %s: %s; next try %s", s.c.since.UTC().Format(time.RFC3339), why, s.c.next.UTC().Format(time.RFC3339)), nil
+	why, _, _ := strings.Cut(s.health.lastErr.Error(), "\n") // a panic has its stack behind it
+	return fmt.Sprintf("not subscribed since %s: %s; next try %s", s.health.since.UTC().Format(time.RFC3339), why, s.health.next.UTC().Format(time.RFC3339)), nil
 }
 
 // Check fails when the path no longer leads to the database that was opened: what is written goes nowhere then.

@@ -15,7 +15,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})
-	o := broker(b.URL())
+	o := subscriberOptions(b.URL())
 	o.MinBackoff, o.MaxBackoff = time.Millisecond, 20*time.Millisecond
 	s, err := NewSubscriber(f, o)
 	if err != nil {
@@ -34,8 +34,8 @@ func TestHealthOfASubscriber(t *testing.T) {
 	}
 	fine := func(trouble string) bool { return trouble == "" }
 	says("subscribed", fine)
-	before := s.c.turned.Load()
-	testkit.Eventually(t, "an idle subscriber turns", func() bool { return s.c.turned.Load() != before })
+	before := s.health.lastHeartbeat.Load()
+	testkit.Eventually(t, "an idle subscriber records a heartbeat", func() bool { return s.health.lastHeartbeat.Load() != before })
 	b.Down()
 	says("not subscribed", func(trouble string) bool {
 		return strings.HasPrefix(trouble, "not subscribed since 20") && strings.Contains(trouble, "; next try 20") && !strings.Contains(trouble, "\n")
@@ -53,25 +53,25 @@ func TestHealthTellsAStandstillFromABrokerThatIsAway(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s Subscriber
-		s.c.turn()
+		s.health.heartbeat()
 		if trouble, err := s.Health(); err != nil || trouble != "not subscribed yet" {
 			t.Errorf("%q, %v", trouble, err)
 		}
 		for range 3 {
 			<-time.After(30 * time.Second) // of the bubble
-			s.c.turn()
-			s.c.ended(mqtt.ErrUnreachable, false, 30*time.Second)
+			s.health.heartbeat()
+			s.health.disconnected(mqtt.ErrUnreachable, false, 30*time.Second)
 		}
 		want := "not subscribed since 2000-01-01T00:00:30Z: broker unreachable; next try 2000-01-01T00:02:00Z"
 		if trouble, err := s.Health(); err != nil || trouble != want {
 			t.Errorf("%q, %v", trouble, err)
 		}
-		s.c.connected()
-		<-time.After(stuckAfter) // of the bubble
+		s.health.connected()
+		<-time.After(heartbeatTimeout) // of the bubble
 		if trouble, err := s.Health(); err != nil || trouble != "" {
 			t.Errorf("%q, %v", trouble, err)
 		}
-		s.c.ended(errors.New("later"), false, 0)
+		s.health.disconnected(errors.New("later"), false, 0)
 		if trouble, _ := s.Health(); !strings.HasPrefix(trouble, "not subscribed since 2000-01-01T00:02:30Z: later") {
 			t.Errorf("%q", trouble)
 		}

@@ -15,9 +15,9 @@ type history struct {
 	node   string
 	epoch  int64
 	serial int
-	all    []*line         // every branch that ever was, also of lives that a restore undid
-	runs   map[string]run1 // this life's
-	backup map[string]run1
+	all    []*historyBranch    // every branch that ever was, also of lives that a restore undid
+	runs   map[string]runState // this life's
+	backup map[string]runState
 }
 
 func (h *history) draw(n int, what string) int { return rapid.IntRange(0, n-1).Draw(h.t, what) }
@@ -27,14 +27,14 @@ func (h *history) ulid() string {
 	return fmt.Sprintf("01%04d%020d", h.draw(1000, "ulid"), h.serial)
 }
 
-func (h *history) branch(run string, gen int64, parent *line, fork place) *line {
-	l := &line{key: record.BranchKey{Tenant: "acme", Run: run, Branch: h.ulid()}, gen: gen, epoch: h.epoch, parent: parent, fork: fork}
+func (h *history) branch(run string, gen int64, parent *historyBranch, fork checkpoint) *historyBranch {
+	l := &historyBranch{key: record.BranchKey{Tenant: "acme", Run: run, Branch: h.ulid()}, gen: gen, epoch: h.epoch, parent: parent, fork: fork}
 	h.all = append(h.all, l)
 	return l
 }
 
-func (h *history) event(l *line, at place, typ, data string) place {
-	next := place{at.lsn + 1, at.lsn + 1}
+func (h *history) event(l *historyBranch, at checkpoint, typ, data string) checkpoint {
+	next := checkpoint{at.lsn + 1, at.lsn + 1}
 	l.events = append(l.events, record.Record{
 		Node: h.node, Key: l.key, LSN: next.lsn, PrevLSN: at.event, Gen: l.gen, Epoch: l.epoch, Kind: record.Event,
 		Type: typ, Data: []byte(data), Occurred: int64(h.serial), Recorded: 1,
@@ -42,18 +42,18 @@ func (h *history) event(l *line, at place, typ, data string) place {
 	return next
 }
 
-func (h *history) open(run string, parent *line, fork place, gens int64) run1 {
+func (h *history) open(run string, parent *historyBranch, fork checkpoint, gens int64) runState {
 	l := h.branch(run, gens+1, parent, fork)
 	o := record.BranchOpened{Parent: parent.key.Branch, ForkLSN: fork.lsn, Reason: "x"}
-	return run1{l, h.event(l, fork, record.TypeBranchOpened, string(o.AppendData(nil))), gens + 1}
+	return runState{l, h.event(l, fork, record.TypeBranchOpened, string(o.AppendData(nil))), gens + 1}
 }
 
 func (h *history) step(name string) {
 	r, ok := h.runs[name]
 	if !ok {
-		l := h.branch(name, 1, nil, place{})
-		r = run1{l, h.event(l, place{}, record.TypeRunStarted, "null"), 1}
-		l.places = append(l.places, r.head)
+		l := h.branch(name, 1, nil, checkpoint{})
+		r = runState{l, h.event(l, checkpoint{}, record.TypeRunStarted, "null"), 1}
+		l.checkpoints = append(l.checkpoints, r.head)
 	}
 	for range h.draw(4, "records") {
 		if h.draw(3, "kind") == 0 {
@@ -63,7 +63,7 @@ func (h *history) step(name string) {
 		h.serial++
 		r.head = h.event(r.live, r.head, "counted", fmt.Sprint(h.serial))
 	}
-	r.live.places = append(r.live.places, r.head)
+	r.live.checkpoints = append(r.live.checkpoints, r.head)
 	h.runs[name] = r
 }
 
@@ -74,14 +74,14 @@ func (h *history) rewind(name string) {
 	}
 	lines, cuts := r.lineage()
 	i := h.draw(len(lines), "ancestor")
-	var places []place
-	for _, p := range lines[i].places {
+	var checkpoints []checkpoint
+	for _, p := range lines[i].checkpoints {
 		if p.lsn <= cuts[i] {
-			places = append(places, p)
+			checkpoints = append(checkpoints, p)
 		}
 	}
-	if len(places) > 0 {
-		h.runs[name] = h.open(name, lines[i], places[h.draw(len(places), "step")], r.gens)
+	if len(checkpoints) > 0 {
+		h.runs[name] = h.open(name, lines[i], checkpoints[h.draw(len(checkpoints), "step")], r.gens)
 	}
 }
 
@@ -90,7 +90,7 @@ func (h *history) restore() {
 		return
 	}
 	h.epoch += int64(1 + h.draw(12, "epoch"))
-	h.runs = map[string]run1{}
+	h.runs = map[string]runState{}
 	for _, name := range sortedKeys(h.backup) {
 		b := h.backup[name]
 		h.runs[name] = h.open(name, b.live, b.head, b.gens)
@@ -100,7 +100,7 @@ func (h *history) restore() {
 // sent is what was sent of everything: the live lineages whole, of what was undone a part, and a parent's kept prefix
 // with each child.
 func (h *history) sent() (list []record.Record) {
-	upto := map[*line]int64{}
+	upto := map[*historyBranch]int64{}
 	for _, r := range h.runs {
 		upto[r.live] = r.head.lsn
 	}
@@ -122,15 +122,15 @@ func (h *history) sent() (list []record.Record) {
 	return list
 }
 
-// run1 is a run as a backup holds it.
-type run1 struct {
-	live *line
-	head place
+// runState is a run as a backup holds it.
+type runState struct {
+	live *historyBranch
+	head checkpoint
 	gens int64
 }
 
-// lineage is the pieces of a run, root first, with where each is cut.
-func (r run1) lineage() (lines []*line, cuts []int64) {
+// lineage is the segments of a run, root first, with where each is cut.
+func (r runState) lineage() (lines []*historyBranch, cuts []int64) {
 	cut := r.head.lsn
 	for l := r.live; l != nil; l = l.parent {
 		lines, cuts = append(lines, l), append(cuts, cut)
@@ -141,7 +141,7 @@ func (r run1) lineage() (lines []*line, cuts []int64) {
 	return lines, cuts
 }
 
-func (r run1) events() (list []record.Record) {
+func (r runState) events() (list []record.Record) {
 	lines, cuts := r.lineage()
 	for i, l := range lines {
 		for _, e := range l.events {
@@ -153,21 +153,21 @@ func (r run1) events() (list []record.Record) {
 	return list
 }
 
-// place is a checkpoint.
-type place struct{ lsn, event int64 }
+// checkpoint is a position that a run can be rewound to.
+type checkpoint struct{ lsn, event int64 }
 
-type line struct {
-	key    record.BranchKey
-	gen    int64
-	epoch  int64
-	parent *line
-	fork   place
-	events []record.Record
-	places []place
+type historyBranch struct {
+	key         record.BranchKey
+	gen         int64
+	epoch       int64
+	parent      *historyBranch
+	fork        checkpoint
+	events      []record.Record
+	checkpoints []checkpoint
 }
 
 func newHistory(t *rapid.T, node string) *history {
-	h := &history{t: t, node: node, epoch: 7, runs: map[string]run1{}}
+	h := &history{t: t, node: node, epoch: 7, runs: map[string]runState{}}
 	for range rapid.IntRange(1, 14).Draw(t, "acts") {
 		name := []string{"r1", "r2"}[h.draw(2, "run")]
 		switch h.draw(10, "act") {
@@ -176,7 +176,7 @@ func newHistory(t *rapid.T, node string) *history {
 		case 2:
 			h.restore()
 		case 3:
-			h.backup = map[string]run1{}
+			h.backup = map[string]runState{}
 			for k, v := range h.runs {
 				h.backup[k] = v
 			}
@@ -196,8 +196,8 @@ func sortedKeys[V any](m map[string]V) []string {
 	return keys
 }
 
-// spoil adds marks, puts marks in the place of records, and adds other contents.
-func spoil(t *rapid.T, sent []record.Record) (list []record.Record, conflicts map[string]bool) {
+// addMarksAndConflicts adds marks, replaces records with marks, and adds conflicting versions.
+func addMarksAndConflicts(t *rapid.T, sent []record.Record) (list []record.Record, conflicts map[string]bool) {
 	conflicts = map[string]bool{}
 	for _, r := range sent {
 		what := 9
@@ -212,7 +212,7 @@ func spoil(t *rapid.T, sent []record.Record) (list []record.Record, conflicts ma
 		case 2:
 			list = append(list, mark(r, "poison"), mark(r, "lost"))
 		case 3:
-			list = append(list, r, later(r))
+			list = append(list, r, conflicting(r))
 			conflicts[keyOf(r)] = true
 		default:
 			list = append(list, r)

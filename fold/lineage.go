@@ -5,8 +5,8 @@ import (
 	"database/sql"
 )
 
-// piece is the part (lo, hi] of a branch.
-type piece struct {
+// segment is the part (lo, hi] of a branch.
+type segment struct {
 	branch int64
 	ulid   string
 	lo, hi int64
@@ -14,7 +14,7 @@ type piece struct {
 
 // lineage walks view lineage for one run's live branch, root first: SQLite cannot look for one run in a recursive view
 // without making it for all. The property test holds the two together.
-func lineage(ctx context.Context, tx *sql.Tx, run int64) ([]piece, error) {
+func lineage(ctx context.Context, tx *sql.Tx, run int64) ([]segment, error) {
 	rows, err := tx.QueryContext(ctx, `WITH RECURSIVE chain (depth, branch, ulid, lo, hi) AS (
 			SELECT 0, b.id, b.ulid, b.fork_lsn, 9223372036854775807 FROM live v JOIN branch b ON b.id = v.branch WHERE v.run = ?
 			UNION ALL
@@ -25,19 +25,19 @@ func lineage(ctx context.Context, tx *sql.Tx, run int64) ([]piece, error) {
 		return nil, err
 	}
 	defer rows.Close()
-	var pieces []piece
+	var segments []segment
 	for rows.Next() {
-		var p piece
+		var p segment
 		if err := rows.Scan(&p.branch, &p.ulid, &p.lo, &p.hi); err != nil {
 			return nil, err
 		}
-		pieces = append(pieces, p)
+		segments = append(segments, p)
 	}
-	return pieces, rows.Err()
+	return segments, rows.Err()
 }
 
-func inHole(ctx context.Context, tx *sql.Tx, pieces []piece, lsn int64) (in bool, err error) {
-	for _, p := range pieces {
+func inHole(ctx context.Context, tx *sql.Tx, segments []segment, lsn int64) (in bool, err error) {
+	for _, p := range segments {
 		if lsn <= p.lo || lsn > p.hi {
 			continue
 		}

@@ -16,7 +16,7 @@ func TestSessionsThatEndAreOneLine(t *testing.T) {
 	t.Parallel()
 	b, f, log := startBroker(t), openNew(t, Options{}), &testkit.Log{}
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	o := broker(proxy.URL())
+	o := subscriberOptions(proxy.URL())
 	o.Logger = log.Logger()
 	subscribe(t, f, o)
 	for i, e := range events(3) {

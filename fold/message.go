@@ -9,8 +9,8 @@ import (
 
 // Arrived is one message: an event, what a node says of its events, or what could not be read.
 type Arrived struct {
-	Record record.Record // as record.ParseCloudEvent gives it; of Kind Event
-	told   *told         // instead of a Record
+	Record  record.Record   // as record.ParseCloudEvent gives it; of Kind Event
+	control *controlMessage // instead of a Record
 	// Err says why there is no record. Then Topic and Payload are kept, the latter cut.
 	Err     error
 	Topic   string
@@ -22,9 +22,9 @@ func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 	a := Arrived{Topic: topic, Payload: payload}
 	where, err := topics.Parse(topic)
 	if err == nil && where.Kind != record.EventsTopic {
-		a.told, err = readTold(where, payload)
+		a.control, err = parseControl(where, payload)
 	}
-	if a.told != nil {
+	if a.control != nil {
 		a.Err = err
 		return a
 	}
@@ -38,19 +38,19 @@ func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 	return a
 }
 
-// told is what a node says of its records, instead of sending them. One field is set.
-type told struct {
-	where    record.Topic
+// controlMessage is a node's message about its records or its state. At most one of the pointers is set.
+type controlMessage struct {
+	topic    record.Topic
 	birth    *record.Birth
 	heads    *record.Heads
 	hole     *record.Hole
 	answered *record.Answered
 }
 
-// readTold reads a message that is no event; nil: it is one. What is retained of a node and cannot be read is nothing at all:
-// it would come again with each connection.
-func readTold(where record.Topic, payload []byte) (t *told, err error) {
-	t = &told{where: where}
+// parseControl parses a control message, or returns nil if the payload is an event. An unreadable node state is ignored:
+// it is retained, so it would be counted as malformed again on every connection.
+func parseControl(where record.Topic, payload []byte) (t *controlMessage, err error) {
+	t = &controlMessage{topic: where}
 	switch {
 	case where.Kind == record.NodeStateTopic:
 		if b, err := record.ParseBirth(payload); err == nil && b.Node == where.Node {
@@ -79,8 +79,8 @@ func readTold(where record.Topic, payload []byte) (t *told, err error) {
 	return t, nil
 }
 
-// check refuses what the codec cannot know to be wrong. opened is set for a branch.opened only.
-func check(r *record.Record) (opened record.BranchOpened, err error) {
+// validateEvent rejects errors that the codec cannot detect. opened is set only for a branch.opened event.
+func validateEvent(r *record.Record) (opened record.BranchOpened, err error) {
 	if r.Kind != record.Event {
 		return opened, errors.New("not an event")
 	}

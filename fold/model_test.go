@@ -12,7 +12,7 @@ import (
 	"postrider/internal/record"
 )
 
-// What follows is the fold rule once more, from what was delivered, as plainly as possible.
+// The model is a second, simple implementation of the fold rule over the delivered records.
 
 type modelBranch struct {
 	ulid       string

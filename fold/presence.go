@@ -6,19 +6,19 @@ import (
 	"postrider/internal/record"
 )
 
-// present is what the nodes' births say.
-type present struct {
+// presenceTable holds the latest birth message or will of each node.
+type presenceTable struct {
 	mu    sync.Mutex
 	nodes map[string]presence
 }
 
-func (p *present) hear(b *record.Birth) {
+func (p *presenceTable) update(b *record.Birth) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old := p.nodes[b.Node]
-	now := presence{*b, old.times}
+	now := presence{*b, old.connects}
 	if b.Online && (!old.Online || old.Epoch != b.Epoch || old.Instance != b.Instance) {
-		now.times++
+		now.connects++
 	}
 	if p.nodes == nil {
 		p.nodes = map[string]presence{}
@@ -26,14 +26,14 @@ func (p *present) hear(b *record.Birth) {
 	p.nodes[b.Node] = now
 }
 
-func (p *present) of(node string) (at presence, known bool) {
+func (p *presenceTable) get(node string) (at presence, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at, known = p.nodes[node]
 	return at, known
 }
 
-func (p *present) tenants() (list []string) {
+func (p *presenceTable) tenants() (list []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, n := range p.nodes {
@@ -44,5 +44,5 @@ func (p *present) tenants() (list []string) {
 
 type presence struct {
 	record.Birth
-	times int // that it came
+	connects int // how often the node has come online
 }

@@ -27,7 +27,7 @@ func TestOrderNeverMatters(t *testing.T) {
 		for _, h := range nodes {
 			sent = append(sent, h.sent()...)
 		}
-		list, conflicts := spoil(t, sent)
+		list, conflicts := addMarksAndConflicts(t, sent)
 
 		inOrder := tempFold(t, dir)
 		defer inOrder.remove()
@@ -52,7 +52,7 @@ func TestOrderNeverMatters(t *testing.T) {
 			if i < len(shuffled) && rapid.IntRange(0, 9).Draw(t, "look") == 0 {
 				checkModel(t, f.Fold, shuffled[:i])
 				f.dump(t) // holds the branches to what verify says
-				f.checkDoubts(t)
+				f.checkGapQueue(t)
 				f.reopen(t)
 			}
 		}
@@ -149,12 +149,13 @@ func (f *rapidFold) dump(t *rapid.T) string {
 	return b.String() + dumpOf(t, f.Fold)
 }
 
-// checkDoubts: each run with a gap is in doubt, and what it lacks is found; looking through the runs clears only the others.
-func (f *rapidFold) checkDoubts(t *rapid.T) {
+// checkGapQueue verifies that each run with a gap is queued, that a scan finds its missing events, and that the scan
+// dequeues only complete runs.
+func (f *rapidFold) checkGapQueue(t *rapid.T) {
 	ctx := context.Background()
 	found := map[string]bool{}
 	for range 2 {
-		list, _, err := f.missing(ctx, 0, func(string, string) bool { return true })
+		list, _, err := f.scanGaps(ctx, 0, func(string, string) bool { return true })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -172,12 +173,12 @@ func (f *rapidFold) checkDoubts(t *rapid.T) {
 	defer rows.Close()
 	for rows.Next() {
 		var run string
-		var doubted bool
-		if err := rows.Scan(&run, &doubted); err != nil {
+		var queued bool
+		if err := rows.Scan(&run, &queued); err != nil {
 			t.Fatal(err)
 		}
-		if !doubted || !found[run] {
-			t.Fatalf("%s has a gap; in doubt: %v, found: %v", run, doubted, found[run])
+		if !queued || !found[run] {
+			t.Fatalf("%s has a gap; queued: %v, found: %v", run, queued, found[run])
 		}
 	}
 	if err := rows.Err(); err != nil {

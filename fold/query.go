@@ -106,13 +106,13 @@ func appendString(dst []byte, s string) []byte {
 func (f *Fold) Show(ctx context.Context, tenant, run, node string) (*Shown, error) {
 	s := &Shown{Tenant: tenant, Run: run}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
-		id, err := find(ctx, tx, s, node)
+		id, err := findRun(ctx, tx, s, node)
 		if err != nil {
 			return err
 		}
-		pieces, err := s.readLineage(ctx, tx, id)
-		for i := 0; i < len(pieces) && err == nil; i++ {
-			err = s.readHoles(ctx, tx, pieces[i])
+		segments, err := s.readLineage(ctx, tx, id)
+		for i := 0; i < len(segments) && err == nil; i++ {
+			err = s.readHoles(ctx, tx, segments[i])
 		}
 		return err
 	})
@@ -123,18 +123,18 @@ func (f *Fold) Show(ctx context.Context, tenant, run, node string) (*Shown, erro
 }
 
 // readLineage fills in what is shown of a run, and gives all of its live lineage, root first.
-func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, run int64) ([]piece, error) {
-	pieces, err := lineage(ctx, tx, run)
-	if err != nil || len(pieces) == 0 {
+func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, run int64) ([]segment, error) {
+	segments, err := lineage(ctx, tx, run)
+	if err != nil || len(segments) == 0 {
 		return nil, err
 	}
-	s.Branch = pieces[len(pieces)-1].ulid
-	for i := range pieces {
-		if more, err := s.read(ctx, tx, pieces, i); err != nil || !more {
-			return pieces, err
+	s.Branch = segments[len(segments)-1].ulid
+	for i := range segments {
+		if more, err := s.readSegment(ctx, tx, segments, i); err != nil || !more {
+			return segments, err
 		}
 	}
-	return pieces, nil
+	return segments, nil
 }
 
 // RunNames lists the names, each once, of a tenant's runs that begin with prefix.
@@ -155,8 +155,8 @@ func (f *Fold) RunNames(ctx context.Context, tenant, prefix string, limit int) (
 	return names, rows.Err()
 }
 
-// find fills in the node and gives the run's row.
-func find(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, err error) {
+// findRun sets s.Node and returns the run's row ID.
+func findRun(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT r.id, n.name FROM run r JOIN node n ON n.id = r.node
 		WHERE r.tenant = ? AND r.name = ? AND (? = '' OR n.name = ?) ORDER BY n.name LIMIT 100`, s.Tenant, s.Run, node, node)
 	if err != nil {
@@ -182,9 +182,9 @@ func find(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, err
 	return 0, &AmbiguousError{Tenant: s.Tenant, Run: s.Run, Nodes: nodes}
 }
 
-// read adds the records of pieces[i]; more is false at a gap.
-func (s *Shown) read(ctx context.Context, tx *sql.Tx, pieces []piece, i int) (more bool, err error) {
-	p := pieces[i]
+// readSegment adds the records of segments[i]; more is false at a gap.
+func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment, i int) (more bool, err error) {
+	p := segments[i]
 	rows, err := tx.QueryContext(ctx, `SELECT lsn, prevlsn, type, data FROM record
 		WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn`, p.branch, p.lo, p.hi)
 	if err != nil {
@@ -198,7 +198,7 @@ func (s *Shown) read(ctx context.Context, tx *sql.Tx, pieces []piece, i int) (mo
 			return false, err
 		}
 		if prev != s.LSN {
-			in, err := inHole(ctx, tx, pieces, prev)
+			in, err := inHole(ctx, tx, segments, prev)
 			if err != nil || !in {
 				return false, err
 			}
@@ -209,8 +209,8 @@ func (s *Shown) read(ctx context.Context, tx *sql.Tx, pieces []piece, i int) (mo
 	return true, rows.Err()
 }
 
-// readHoles adds the holes of the next piece; those that touch are one.
-func (s *Shown) readHoles(ctx context.Context, tx *sql.Tx, p piece) error {
+// readHoles adds the holes of the next segment, and merges those that touch.
+func (s *Shown) readHoles(ctx context.Context, tx *sql.Tx, p segment) error {
 	rows, err := tx.QueryContext(ctx, "SELECT max(lo, ?2 + 1) AS a, min(hi, ?3) AS z FROM hole WHERE branch = ?1 AND a <= z ORDER BY lo", p.branch, p.lo, p.hi)
 	if err != nil {
 		return err

@@ -13,70 +13,68 @@ import (
 	"postrider/internal/retry"
 )
 
-// The last mile. A broker's PUBACK says nothing of a consumer: it may drop what waits for one, and forget it. So a fold looks for
-// what is missing, and has its node send it again:
+// A broker's PUBACK does not mean that a consumer received the message: the broker may still drop it. So the fold looks for
+// missing events and requests them from their node:
 //
-//	every minute, at once of a new tenant, and after a repair,
-//	for each part of each tenant                    "what was shipped after my cursors?"   ─▶ nodes
-//	                          nodes, if there is any  ─▶ heads: how far each branch was shipped
-//	an event that names one that is not here,
-//	or a head beyond what is here                    "send me these again"                  ─▶ its node
-//	        the node, behind its live records         ─▶ the events · a hole for what it has removed · "answered"
+//  1. For each partition of each tenant, the fold asks what was shipped after its cursors. It does so every AskEvery, when
+//     a new tenant appears, and after a repair. Nodes that have shipped more reply with the head of each branch.
+//  2. If an event or a head refers to an event that has not arrived, the fold requests that range.
+//  3. After its live records, the node sends the events, a hole for those it has removed, and an "answered" message.
 //
-// What still does not come after some answers is asked for as marks.
+// After maxFailedResends replies without the event, the fold requests a mark instead.
 
 const (
-	askedAtOnce    = 100 // ranges in one question
-	maxDelayFactor = 16  // the delay between requests for the same event grows to this multiple of AskEvery
+	maxRequestRanges = 100 // ranges per request
+	maxDelayFactor   = 16  // the delay between requests for the same event grows to this multiple of AskEvery
 )
 
-// asked is when an event was asked for.
-type asked struct {
-	times int
-	next  time.Time // not again before
-	node  int       // presence.times of its node then: a node that comes back is asked at once
-	round int       // in which it was missing last
-	from  int64     // where its range began then
+// requestState tracks the resend requests for one missing event.
+type requestState struct {
+	attempts     int
+	notBefore    time.Time // earliest time of the next request
+	nodeConnects int       // presence.connects of its node; a reconnect resets the backoff
+	lastScan     int       // the last scan that found the event missing
+	from         int64     // where its range began then
 }
 
 type eventKey struct{ branch, lsn int64 }
 
-// asker asks on one connection.
-type asker struct {
-	s      *Subscriber
-	conn   *mqtt.Subscriber
-	asked  map[eventKey]*asked
-	round  int
-	mended bool // something came that was asked for, since the last question for heads
+// requester requests heads and missing events on one connection.
+type requester struct {
+	s        *Subscriber
+	conn     *mqtt.Subscriber
+	pending  map[eventKey]*requestState
+	scan     int
+	repaired bool // a requested event has arrived since the last heads request
 
-	tenants []string // that were asked about last
+	tenants []string // covered by the last heads request
 }
 
-// ask goes on until the end of ctx or of the connection. What goes wrong is tried again.
-func (s *Subscriber) ask(ctx context.Context, conn *mqtt.Subscriber) {
+// runRequester runs until ctx or the connection ends. A failed scan is retried on the next tick.
+func (s *Subscriber) runRequester(ctx context.Context, conn *mqtt.Subscriber) {
 	defer func() {
 		if p := recover(); p != nil {
 			s.log.Error("what is missing is not asked for until the next session", "err", fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
 		}
 	}()
-	a := &asker{s: s, conn: conn, asked: map[eventKey]*asked{}}
-	look := time.NewTicker(max(s.o.AskEvery/60, time.Millisecond))
-	defer look.Stop()
+	r := &requester{s: s, conn: conn, pending: map[eventKey]*requestState{}}
+	ticker := time.NewTicker(max(s.o.AskEvery/60, time.Millisecond))
+	defer ticker.Stop()
 	var heads time.Time
 	var throttle retry.Throttle
 	for {
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-conn.Lost():
 			return
 		case <-ctx.Done():
 			return
 		}
-		err := a.askRanges(ctx)
+		err := r.requestMissing(ctx)
 		// A broker that has left gaps has likely dropped the ends of runs too. TestGapHasTheFoldAskForLostEnds.
-		if err == nil && (time.Since(heads) >= s.o.AskEvery || a.strangers() || a.mended && len(a.asked) == 0) {
-			heads, a.mended = time.Now(), false
-			err = a.askHeads(ctx)
+		if err == nil && (time.Since(heads) >= s.o.AskEvery || r.hasNewTenants() || r.repaired && len(r.pending) == 0) {
+			heads, r.repaired = time.Now(), false
+			err = r.requestHeads(ctx)
 		}
 		if err != nil && ctx.Err() == nil && conn.Err() == nil && throttle.Allow("request") {
 			s.log.Warn("what is missing cannot be asked for", "err", err)
@@ -84,38 +82,38 @@ func (s *Subscriber) ask(ctx context.Context, conn *mqtt.Subscriber) {
 	}
 }
 
-// strangers says whether a node has tenants that nobody was asked about.
-func (a *asker) strangers() bool {
-	return a.s.o.Tenant == "" && slices.ContainsFunc(a.s.present.tenants(), func(t string) bool { return !slices.Contains(a.tenants, t) })
+// hasNewTenants reports whether a node has tenants that the last heads request did not cover.
+func (r *requester) hasNewTenants() bool {
+	return r.s.o.Tenant == "" && slices.ContainsFunc(r.s.presence.tenants(), func(t string) bool { return !slices.Contains(r.tenants, t) })
 }
 
-func (a *asker) say(tenant string, part int, m record.Sync) error {
-	m.Fold = a.s.fold.name
-	return a.conn.Say(a.s.o.Topics.Sync(tenant, part), m.Append(nil))
+func (r *requester) send(tenant string, part int, m record.Sync) error {
+	m.Fold = r.s.fold.name
+	return r.conn.Say(r.s.o.Topics.Sync(tenant, part), m.Append(nil))
 }
 
-// askHeads asks how far was shipped, all tenants that are known by events or by births.
-func (a *asker) askHeads(ctx context.Context) error {
-	type place struct {
+// requestHeads asks the nodes how far they have shipped, for every tenant known from events or birth messages.
+func (r *requester) requestHeads(ctx context.Context) error {
+	type partition struct {
 		tenant string
 		part   int
 	}
-	cursors := map[place][]record.Cursor{}
-	tenants, err := a.s.fold.tenants(ctx, func(tenant string, part int, c record.Cursor) {
-		cursors[place{tenant, part}] = append(cursors[place{tenant, part}], c)
+	cursors := map[partition][]record.Cursor{}
+	tenants, err := r.s.fold.listCursors(ctx, func(tenant string, part int, c record.Cursor) {
+		cursors[partition{tenant, part}] = append(cursors[partition{tenant, part}], c)
 	})
 	if err != nil {
 		return err
 	}
-	tenants = append(tenants, a.s.present.tenants()...)
-	if own := a.s.o.Tenant; own != "" {
+	tenants = append(tenants, r.s.presence.tenants()...)
+	if own := r.s.o.Tenant; own != "" {
 		tenants = []string{own}
 	}
 	slices.Sort(tenants)
-	a.tenants = slices.Compact(tenants)
-	for _, t := range a.tenants {
-		for _, part := range a.s.o.Partitions {
-			if err := a.say(t, part, record.Sync{After: cursors[place{t, part}]}); err != nil {
+	r.tenants = slices.Compact(tenants)
+	for _, t := range r.tenants {
+		for _, part := range r.s.o.Partitions {
+			if err := r.send(t, part, record.Sync{After: cursors[partition{t, part}]}); err != nil {
 				return err
 			}
 		}
@@ -123,8 +121,8 @@ func (a *asker) askHeads(ctx context.Context) error {
 	return nil
 }
 
-// tenants lists those of which anything has come, and tells all cursors.
-func (f *Fold) tenants(ctx context.Context, tell func(tenant string, part int, c record.Cursor)) (list []string, err error) {
+// listCursors calls visit for every cursor, and returns the tenants that have runs.
+func (f *Fold) listCursors(ctx context.Context, visit func(tenant string, part int, c record.Cursor)) (list []string, err error) {
 	rows, err := f.store.Query(ctx, `SELECT c.tenant, c.part, n.name, c.epoch, c.seq FROM cursor c JOIN node n ON n.id = c.node
 		UNION ALL SELECT tenant, -1, '', 0, 0 FROM (SELECT DISTINCT tenant FROM run)`)
 	if err != nil {
@@ -141,115 +139,116 @@ func (f *Fold) tenants(ctx context.Context, tell func(tenant string, part int, c
 		if part < 0 {
 			list = append(list, tenant)
 		} else {
-			tell(tenant, part, c)
+			visit(tenant, part, c)
 		}
 	}
 	return list, rows.Err()
 }
 
-// askRanges looks for missing events and asks for those whose time has come.
-func (a *asker) askRanges(ctx context.Context) error {
-	a.round++
-	questions := questions{a: a}
-	takes := func(tenant, run string) bool {
-		return (a.s.o.Tenant == "" || a.s.o.Tenant == tenant) && slices.Contains(a.s.o.Partitions, record.Partition(tenant, run))
+// requestMissing scans for missing events and requests those that are due.
+func (r *requester) requestMissing(ctx context.Context) error {
+	r.scan++
+	requests := requestBatcher{requester: r}
+	includes := func(tenant, run string) bool {
+		return (r.s.o.Tenant == "" || r.s.o.Tenant == tenant) && slices.Contains(r.s.o.Partitions, record.Partition(tenant, run))
 	}
 	for after, first := int64(0), true; first || after > 0; first = false {
-		list, more, err := a.s.fold.missing(ctx, after, takes)
+		list, more, err := r.s.fold.scanGaps(ctx, after, includes)
 		if err != nil {
 			return err
 		}
 		if first {
-			retries, err := a.s.fold.retries(ctx)
+			retries, err := r.s.fold.markRetries(ctx)
 			if err != nil {
 				return err
 			}
 			for _, m := range retries {
-				if takes(m.tenant, m.Run) {
+				if includes(m.tenant, m.Run) {
 					list = append(list, m)
 				}
 			}
 		}
 		for _, m := range list {
-			if !a.due(m) {
+			if !r.due(m) {
 				continue
 			}
-			times, err := a.s.fold.tried(ctx, m.branch, m.To)
+			times, err := r.s.fold.failedResends(ctx, m.branch, m.To)
 			if err != nil {
 				return err
 			}
-			m.Mark = times >= vainTimes
-			if err := questions.add(m); err != nil {
+			m.Mark = times >= maxFailedResends
+			if err := requests.add(m); err != nil {
 				return err
 			}
 		}
 		after = more
 	}
-	for key, at := range a.asked {
-		if at.round != a.round { // it came
-			delete(a.asked, key)
-			a.mended = a.mended || at.times > 0
+	for key, state := range r.pending {
+		if state.lastScan != r.scan { // it came
+			delete(r.pending, key)
+			r.repaired = r.repaired || state.attempts > 0
 		}
 	}
-	return questions.end()
+	return requests.flush()
 }
 
-// due says whether to ask now: not on the first look, since it may be on its way, nor when its node is away, nor all the time.
-func (a *asker) due(m missing) bool {
-	node, known := a.s.present.of(m.Node)
+// due reports whether to request m now, and if so schedules the next request. It skips the first scan, because the event
+// may be in flight, and waits while the node is offline.
+func (r *requester) due(m missingRange) bool {
+	node, known := r.s.presence.get(m.Node)
 	key, now := eventKey{m.branch, m.To}, time.Now()
-	at := a.asked[key]
-	if at == nil || at.node != node.times {
-		a.asked[key] = &asked{next: now, node: node.times, round: a.round, from: m.From}
+	state := r.pending[key]
+	if state == nil || state.nodeConnects != node.connects {
+		r.pending[key] = &requestState{notBefore: now, nodeConnects: node.connects, lastScan: r.scan, from: m.From}
 		return false
 	}
-	at.round = a.round
-	if at.from != m.From { // an answer is coming in
-		at.from, at.next = m.From, now.Add(a.s.o.AskEvery)
+	state.lastScan = r.scan
+	if state.from != m.From { // an answer is coming in
+		state.from, state.notBefore = m.From, now.Add(r.s.o.AskEvery)
 	}
-	if now.Before(at.next) || known && !node.Online {
+	if now.Before(state.notBefore) || known && !node.Online {
 		return false
 	}
-	backoff := retry.Backoff{Min: a.s.o.AskEvery, Max: maxDelayFactor * a.s.o.AskEvery}
-	at.next = now.Add(backoff.Limit(at.times))
-	at.times++
+	backoff := retry.Backoff{Min: r.s.o.AskEvery, Max: maxDelayFactor * r.s.o.AskEvery}
+	state.notBefore = now.Add(backoff.Limit(state.attempts))
+	state.attempts++
 	return true
 }
 
-// questions gathers ranges by topic.
-type questions struct {
-	a    *asker
-	open map[string]*question
+// requestBatcher groups ranges into requests by topic.
+type requestBatcher struct {
+	requester *requester
+	open      map[string]*rangeRequest
 }
 
-type question struct {
+type rangeRequest struct {
 	tenant string
 	part   int
 	ranges []record.Range
 }
 
-func (q *questions) add(m missing) error {
+func (b *requestBatcher) add(m missingRange) error {
 	part := record.Partition(m.tenant, m.Run)
-	topic := q.a.s.o.Topics.Sync(m.tenant, part)
-	one := q.open[topic]
-	if one == nil {
-		if q.open == nil {
-			q.open = map[string]*question{}
+	topic := b.requester.s.o.Topics.Sync(m.tenant, part)
+	request := b.open[topic]
+	if request == nil {
+		if b.open == nil {
+			b.open = map[string]*rangeRequest{}
 		}
-		one = &question{tenant: m.tenant, part: part}
-		q.open[topic] = one
+		request = &rangeRequest{tenant: m.tenant, part: part}
+		b.open[topic] = request
 	}
-	one.ranges = append(one.ranges, m.Range)
-	if len(one.ranges) < askedAtOnce {
+	request.ranges = append(request.ranges, m.Range)
+	if len(request.ranges) < maxRequestRanges {
 		return nil
 	}
-	delete(q.open, topic)
-	return q.a.say(one.tenant, one.part, record.Sync{Ranges: one.ranges})
+	delete(b.open, topic)
+	return b.requester.send(request.tenant, request.part, record.Sync{Ranges: request.ranges})
 }
 
-func (q *questions) end() (err error) {
-	for _, one := range q.open {
-		err = errors.Join(err, q.a.say(one.tenant, one.part, record.Sync{Ranges: one.ranges}))
+func (b *requestBatcher) flush() (err error) {
+	for _, request := range b.open {
+		err = errors.Join(err, b.requester.send(request.tenant, request.part, record.Sync{Ranges: request.ranges}))
 	}
 	return err
 }

@@ -22,7 +22,7 @@ func countsOf(v *Verification) counts {
 	return counts{v.Gaps, v.Parked, v.Conflicts, v.Holes, v.Abandoned}
 }
 
-func later(r record.Record) record.Record {
+func conflicting(r record.Record) record.Record {
 	r.Data = []byte(`{"other": true}`)
 	return r
 }
@@ -137,14 +137,14 @@ func TestRule(t *testing.T) {
 			[]record.Record{started, mark(ev("A", 2, 1), "poison"), mark(ev("A", 2, 1), "lost")}, "A 2: A.1 A.2", counts{},
 		}, {
 			"other content under the same key is a conflict, however often",
-			[]record.Record{started, ev("A", 2, 1), later(ev("A", 2, 1)), ev("A", 2, 1, data("3"))},
+			[]record.Record{started, ev("A", 2, 1), conflicting(ev("A", 2, 1)), ev("A", 2, 1, data("3"))},
 			"A 2: A.1 A.2", counts{conflicts: 1},
 		}, {
 			"another place in the lineage is a conflict too",
 			[]record.Record{started, ev("A", 2, 1), ev("A", 3, 2), ev("A", 3, 1)}, "", counts{conflicts: 1},
 		}, {
 			"a conflict on an abandoned branch is told as well",
-			[]record.Record{started, ev("A", 2, 1), later(ev("A", 2, 1)), opened("B", "A", 1, 1, gen(2, 1))},
+			[]record.Record{started, ev("A", 2, 1), conflicting(ev("A", 2, 1)), opened("B", "A", 1, 1, gen(2, 1))},
 			"B 2: A.1 B.2", counts{conflicts: 1, abandoned: 1},
 		}, {
 			"of two openings the smaller hash counts",
@@ -187,7 +187,7 @@ func TestRule(t *testing.T) {
 func TestRedeliveryChangesNothingButItsCounter(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
-	batch := []record.Record{ev("A", 1, 0), ev("A", 2, 1), mark(ev("A", 3, 2), "poison"), ev("A", 3, 2), later(ev("A", 2, 1))}
+	batch := []record.Record{ev("A", 1, 0), ev("A", 2, 1), mark(ev("A", 3, 2), "poison"), ev("A", 3, 2), conflicting(ev("A", 2, 1))}
 	apply(t, f, batch...)
 	before := dump(t, f)
 	if res := apply(t, f, append(batch, batch...)...); res != (Result{Duplicates: 10}) {
@@ -214,7 +214,7 @@ func TestContentIsWhatTheHashCovers(t *testing.T) {
 
 func TestShownContentDoesNotDependOnOrder(t *testing.T) {
 	t.Parallel()
-	a, b := ev("A", 2, 1), later(ev("A", 2, 1))
+	a, b := ev("A", 2, 1), conflicting(ev("A", 2, 1))
 	m1, m2 := mark(a, "poison"), mark(a, "lost")
 	least := func(x, y record.Record) record.Record {
 		hx, hy := record.ContentHash(&x), record.ContentHash(&y)
@@ -264,8 +264,8 @@ func TestConflictIsReported(t *testing.T) {
 	if verify(t, f).OK() != true || lines.Len() > 0 {
 		t.Fatalf("reported too early: %s", lines.String())
 	}
-	apply(t, f, later(ev("A", 2, 1)))
-	apply(t, f, later(ev("A", 2, 1))) // a redelivery of what is known
+	apply(t, f, conflicting(ev("A", 2, 1)))
+	apply(t, f, conflicting(ev("A", 2, 1))) // a redelivery of what is known
 	v := verify(t, f)
 	want := Finding{What: "conflict", Tenant: "acme", Node: "n1", Run: "r1", Branch: ulid("A"), LSN: 2, Contents: 2}
 	if v.OK() || v.Conflicts != 1 || len(v.Findings) != 1 || v.Findings[0] != want {

@@ -95,18 +95,18 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 		a := &arrived[i]
 		var opened record.BranchOpened
 		err := a.Err
-		if err == nil && a.told != nil {
-			if err := hear(ctx, tx, a.told); err != nil {
+		if err == nil && a.control != nil {
+			if err := applyControl(ctx, tx, a.control); err != nil {
 				return fmt.Errorf("take in what came on %s: %w", a.Topic, err)
 			}
 			b.result.Told++
 			continue
 		}
 		if err == nil {
-			opened, err = check(&a.Record)
+			opened, err = validateEvent(&a.Record)
 		}
 		if err != nil {
-			if err := b.setAside(ctx, tx, a, err); err != nil {
+			if err := b.storeMalformed(ctx, tx, a, err); err != nil {
 				return fmt.Errorf("set aside a message on %s: %w", a.Topic, err)
 			}
 			continue
@@ -135,19 +135,19 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, r *record.Record, open
 	case r.LSN == 1:
 		_, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ?", branch.id)
 	case opened.Parent != "":
-		err = open(ctx, tx, branch.id, r, opened)
+		err = linkBranchFromEvent(ctx, tx, branch.id, r, opened)
 	}
 	if err == nil && r.IsMark() {
-		err = lateMark(ctx, tx, branch.id, r.LSN)
+		err = retryLateMark(ctx, tx, branch.id, r.LSN)
 	}
 	if err == nil {
-		err = b.follow(ctx, tx, branch, r)
+		err = b.checkPredecessor(ctx, tx, branch, r)
 	}
 	return err
 }
 
-// follow has the run looked through, unless the event before r is held in the same branch.
-func (b *batch) follow(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) error {
+// checkPredecessor queues a gap check unless the event before r is stored on the same branch.
+func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) error {
 	held := r.PrevLSN == 0 || r.PrevLSN == branch.last
 	if !held {
 		err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)", []any{branch.id, r.PrevLSN}, &held)
@@ -159,7 +159,7 @@ func (b *batch) follow(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r 
 	if held {
 		return nil
 	}
-	return doubt(ctx, tx, branch.run)
+	return queueGapCheck(ctx, tx, branch.run)
 }
 
 // branch finds or makes the row of a record's branch and raises its epoch and gen, and the node's epoch, to the record's.
@@ -173,14 +173,14 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record) (*b
 		row = &known
 	}
 	if row.id == 0 || r.Epoch > row.epoch || r.Gen > row.gen {
-		node, err := nodeOf(ctx, tx, r.Node, r.Epoch)
+		node, err := upsertNode(ctx, tx, r.Node, r.Epoch)
 		if err != nil {
 			return nil, err
 		}
-		if row.run, err = runOf(ctx, tx, r.Key.Tenant, r.Key.Run, node); err != nil {
+		if row.run, err = upsertRun(ctx, tx, r.Key.Tenant, r.Key.Run, node); err != nil {
 			return nil, err
 		}
-		if row.id, err = branchOf(ctx, tx, row.run, r.Key.Branch, r.Epoch, r.Gen); err != nil {
+		if row.id, err = upsertBranch(ctx, tx, row.run, r.Key.Branch, r.Epoch, r.Gen); err != nil {
 			return nil, err
 		}
 		row.epoch, row.gen = max(row.epoch, r.Epoch), max(row.gen, r.Gen)
@@ -189,8 +189,9 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record) (*b
 	return row, nil
 }
 
-// setAside keeps what is no event. It is acknowledged like the others: the next delivery would not be better.
-func (b *batch) setAside(ctx context.Context, tx *sqlite.Tx, a *Arrived, reason error) error {
+// storeMalformed keeps a message that is not a valid event. It is acknowledged like the others, because a redelivery would
+// fail in the same way.
+func (b *batch) storeMalformed(ctx context.Context, tx *sqlite.Tx, a *Arrived, reason error) error {
 	if b.result.Malformed++; b.reason == nil {
 		b.topic, b.reason = a.Topic, reason
 	}

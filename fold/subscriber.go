@@ -43,8 +43,8 @@ type Subscriber struct {
 	sub     mqtt.Subscription
 	backoff retry.Backoff
 
-	c       condition
-	present present
+	health   healthState
+	presence presenceTable
 }
 
 // NewSubscriber checks and stores; Run does the work.
@@ -112,8 +112,8 @@ func (s *Subscriber) Announce(ctx context.Context) error {
 func (s *Subscriber) Run(ctx context.Context) error {
 	var throttle retry.Throttle
 	for failures := 0; ; failures++ {
-		s.c.turn()
-		progress, err := s.guarded(ctx)
+		s.health.heartbeat()
+		progress, err := s.recoverSession(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -121,9 +121,9 @@ func (s *Subscriber) Run(ctx context.Context) error {
 			failures = 0
 		}
 		delay := s.backoff.Delay(failures)
-		s.c.ended(err, progress, delay)
+		s.health.disconnected(err, progress, delay)
 		level := slog.LevelWarn // brokers come back
-		if f := (*fault)(nil); errors.As(err, &f) {
+		if f := (*internalError)(nil); errors.As(err, &f) {
 			level = slog.LevelError
 		}
 		if throttle.Allow(level.String()) {
@@ -135,17 +135,17 @@ func (s *Subscriber) Run(ctx context.Context) error {
 	}
 }
 
-// fault is an error that needs a person: a panic, or a database that does not take what came.
-type fault struct{ err error }
+// internalError needs an operator: it is a panic or a failed database write.
+type internalError struct{ err error }
 
-func (f *fault) Error() string { return f.err.Error() }
-func (f *fault) Unwrap() error { return f.err }
+func (f *internalError) Error() string { return f.err.Error() }
+func (f *internalError) Unwrap() error { return f.err }
 
-// guarded turns a panic into the session's error: one bug must not end the fold.
-func (s *Subscriber) guarded(ctx context.Context) (progress bool, err error) {
+// recoverSession runs a session and turns a panic into its error, so that one bug does not stop the fold.
+func (s *Subscriber) recoverSession(ctx context.Context) (progress bool, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = &fault{fmt.Errorf("panic: %v\n%s", p, debug.Stack())}
+			err = &internalError{fmt.Errorf("panic: %v\n%s", p, debug.Stack())}
 		}
 	}()
 	err = s.session(ctx, &progress)
@@ -168,21 +168,21 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	s.fold.metrics.connected.Set(1)
 	defer s.fold.metrics.connected.Set(0)
 	s.log.Info("subscribed", "client_id", s.o.Broker.ClientID, "session_kept", conn.SessionPresent())
-	s.c.connected()
-	if err := s.fold.doubtOld(ctx); err != nil {
-		return &fault{err}
+	s.health.connected()
+	if err := s.fold.backfillGapChecks(ctx); err != nil {
+		return &internalError{err}
 	}
-	asking, cancel := context.WithCancel(ctx)
+	requestCtx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.ask(asking, conn) })
+	tasks.Go(func() { s.runRequester(requestCtx, conn) })
 	defer func() { cancel(); tasks.Wait() }()
-	turn := time.NewTicker(time.Second)
-	defer turn.Stop()
-	b := inbound{topics: s.o.Topics}
+	heartbeat := time.NewTicker(time.Second)
+	defer heartbeat.Stop()
+	b := receiveBatch{topics: s.o.Topics}
 	for {
 		select {
-		case <-turn.C:
-			s.c.turn()
+		case <-heartbeat.C:
+			s.health.heartbeat()
 			continue
 		case m := <-conn.C():
 			b.start(m)
@@ -193,11 +193,11 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		}
 		b.fill(conn.C())
 		if _, err := s.fold.Apply(ctx, b.arrived); err != nil {
-			return &fault{err}
+			return &internalError{err}
 		}
 		for i, ack := range b.acks {
-			if t := b.arrived[i].told; t != nil && t.birth != nil {
-				s.present.hear(t.birth)
+			if t := b.arrived[i].control; t != nil && t.birth != nil {
+				s.presence.update(t.birth)
 			}
 			ack()
 		}
@@ -205,29 +205,29 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	}
 }
 
-// inbound is a batch and the acknowledgements it owes.
-type inbound struct {
+// receiveBatch holds received messages and their pending acknowledgements.
+type receiveBatch struct {
 	topics  record.Topics
 	arrived []Arrived
 	acks    []func()
 	bytes   int
 }
 
-func (b *inbound) start(m mqtt.Message) {
+func (b *receiveBatch) start(m mqtt.Message) {
 	clear(b.arrived) // lets go of the payloads
 	clear(b.acks)
 	b.arrived, b.acks, b.bytes = b.arrived[:0], b.acks[:0], 0
 	b.add(m)
 }
 
-func (b *inbound) add(m mqtt.Message) {
+func (b *receiveBatch) add(m mqtt.Message) {
 	b.arrived = append(b.arrived, Arrive(b.topics, m.Topic, m.Payload))
 	b.acks = append(b.acks, m.Ack)
 	b.bytes += len(m.Payload)
 }
 
 // fill takes what has come meanwhile and waits for nothing: the commit of one batch is the time in which the next comes.
-func (b *inbound) fill(c <-chan mqtt.Message) {
+func (b *receiveBatch) fill(c <-chan mqtt.Message) {
 	for len(b.arrived) < maxBatch && b.bytes < maxBatchBytes {
 		select {
 		case m := <-c:

@@ -128,15 +128,15 @@ func clientOptions(url, clientID string) mqtt.Options {
 	return mqtt.Options{Broker: url, ClientID: clientID, ConnectTimeout: long, KeepAlive: long, PingTimeout: long, WriteTimeout: long}
 }
 
-// broker returns options for a subscriber that sends no resend requests, since no node would answer them.
-func broker(url string) SubscriberOptions {
+// subscriberOptions returns options for a subscriber that sends no resend requests, since no node would answer them.
+func subscriberOptions(url string) SubscriberOptions {
 	return SubscriberOptions{Broker: clientOptions(url, ""), AskEvery: 24 * time.Hour}
 }
 
 // reconnectOptions is for tests that may cut the connection while the subscriber is subscribing, which blocks it for
 // WriteTimeout. A spurious timeout only causes another reconnect.
 func reconnectOptions(url string) SubscriberOptions {
-	o := broker(url)
+	o := subscriberOptions(url)
 	o.Broker.WriteTimeout = 200 * time.Millisecond
 	return o
 }
@@ -154,7 +154,7 @@ func TestAnnouncedFoldMissesNothingBeforeItRuns(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})
-	s, err := NewSubscriber(f, broker(b.URL()))
+	s, err := NewSubscriber(f, subscriberOptions(b.URL()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +176,7 @@ func TestSubscriberReceivesWhatWasPublishedWhileItWasAway(t *testing.T) {
 	b := startBroker(t)
 	path := t.TempDir() + "/fold.db"
 	f := openAt(t, path, Options{})
-	stop := subscribe(t, f, broker(b.URL()))
+	stop := subscribe(t, f, subscriberOptions(b.URL()))
 	list := events(600)
 	publishRecords(t, b, list[:100]...)
 	awaitRecords(t, f, 100)
@@ -189,7 +189,7 @@ func TestSubscriberReceivesWhatWasPublishedWhileItWasAway(t *testing.T) {
 	publishRecords(t, b, list[100:]...)
 	f = openAt(t, path, Options{})
 	defer f.Close()
-	defer subscribe(t, f, broker(b.URL()))()
+	defer subscribe(t, f, subscriberOptions(b.URL()))()
 	awaitRecords(t, f, 600)
 	if v := verify(t, f); !v.OK() || v.Records != 600 || v.Malformed != 0 {
 		t.Errorf("%+v", v)
@@ -207,7 +207,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 			before, after := startBroker(t), startBroker(t)
 			proxy := mqtttest.NewProxy(t, before.Addr())
 			f := openNew(t, Options{})
-			subscribe(t, f, broker(proxy.URL()))
+			subscribe(t, f, subscriberOptions(proxy.URL()))
 			proxy.Await("the fleeting filters are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
 			var cut atomic.Bool
 			proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Verdict {
@@ -251,7 +251,7 @@ func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
 	}
 	broken.Store(true)
 	f := openNew(t, o)
-	subscribe(t, f, broker(proxy.URL()))
+	subscribe(t, f, subscriberOptions(proxy.URL()))
 	publishRecords(t, b, events(50)...)
 	proxy.Await("all is delivered again and again", func(c mqtttest.Counts) bool { return c.Redelivered >= 200 && c.Connects >= 4 })
 	if n := proxy.Counts().ClientPubacks; n > 0 || early.Load() > 0 {
@@ -282,7 +282,7 @@ func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 		return nil
 	}
 	f := openNew(t, o)
-	subscribe(t, f, broker(proxy.URL()))
+	subscribe(t, f, subscriberOptions(proxy.URL()))
 	publishRecords(t, b, events(50)...)
 	testkit.Eventually(t, "a batch is committed", func() bool { return countRecords(t, f) > 0 })
 	stored := countRecords(t, f)
@@ -344,7 +344,7 @@ func TestReceiveWindowOfOne(t *testing.T) {
 	t.Parallel()
 	fake := mqtttest.NewFake(t)
 	f := openNew(t, Options{})
-	subscribe(t, f, broker(fake.URL()))
+	subscribe(t, f, subscriberOptions(fake.URL()))
 	list := events(50)
 	topic := record.Topics{}.Of(&list[0])
 	for i, r := range list {
@@ -365,7 +365,7 @@ func TestMalformedMessagesDoNotBlock(t *testing.T) {
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	reg := prometheus.NewRegistry()
 	f := openNew(t, Options{Metrics: reg})
-	subscribe(t, f, broker(proxy.URL()))
+	subscribe(t, f, subscriberOptions(proxy.URL()))
 	list := events(3)
 	topic := record.Topics{}.Of(&list[0])
 	foreign := ev("A", 2, 1, run("r2"))
@@ -386,7 +386,7 @@ func TestSubscriberTakesItsPartitionsAndTenantOnly(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})
-	o := broker(b.URL())
+	o := subscriberOptions(b.URL())
 	o.Tenant, o.Partitions = "acme", []int{record.Partition("acme", "r1")}
 	subscribe(t, f, o)
 	other := "r2"
@@ -407,7 +407,7 @@ func TestSubscriberSurvivesAPanic(t *testing.T) {
 	b := startBroker(t)
 	lines := &testkit.Log{}
 	f := openNew(t, Options{})
-	o := broker(b.URL())
+	o := subscriberOptions(b.URL())
 	o.Logger = slog.New(&panicOnce{Handler: lines.Logger().Handler()})
 	startSubscriber(t, f, o)
 	testkit.Eventually(t, "a second session", func() bool { return strings.Contains(lines.String(), "msg=subscribed") })
@@ -440,7 +440,7 @@ func TestSubscriberTriesOnQuietly(t *testing.T) {
 	fake.OnConnect(func(int) int { tries.Add(1); return 5 })
 	lines := &testkit.Log{}
 	f := openNew(t, Options{})
-	o := broker(fake.URL())
+	o := subscriberOptions(fake.URL())
 	o.Logger = lines.Logger()
 	stop := startSubscriber(t, f, o)
 	testkit.Eventually(t, "ten tries", func() bool { return tries.Load() >= 10 })

@@ -26,7 +26,7 @@ import (
 type Broker struct {
 	server   *mochi.Server
 	sessions *sessions
-	gate     *gate
+	listener *listener
 	close    sync.Once
 }
 
@@ -64,7 +64,7 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 	}
 	// server.Serve is not called: its listeners race, and its event loop stops the world every second for $SYS and sorts
 	// all that waits in all sessions.
-	b.gate = newGate(net.JoinHostPort(host, port), func(c net.Conn) { _ = server.EstablishConnection("gate", c) })
+	b.listener = newListener(net.JoinHostPort(host, port), func(c net.Conn) { _ = server.EstablishConnection("gate", c) })
 	if err := b.Up(); err != nil {
 		b.Close()
 		return nil, err
@@ -77,20 +77,20 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 }
 
 // Addr is host:port, also while down.
-func (b *Broker) Addr() string { return b.gate.address() }
+func (b *Broker) Addr() string { return b.listener.address() }
 
 // URL is the address as clients take it.
 func (b *Broker) URL() string { return "tcp://" + b.Addr() }
 
 // Dropped counts the messages that were acknowledged to their sender and dropped for a receiver.
-func (b *Broker) Dropped() int64 { return b.sessions.total() }
+func (b *Broker) Dropped() int64 { return b.sessions.droppedTotal() }
 
 // Down refuses new connections and cuts all there are. Kept sessions stay. It returns when nothing is served any more.
-func (b *Broker) Down() { b.gate.down(false) }
+func (b *Broker) Down() { b.listener.down(false) }
 
 // Up listens on the same port again.
 func (b *Broker) Up() error {
-	err := b.gate.up()
+	err := b.listener.up()
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("broker: %s is taken by another program: %w", b.Addr(), err)
 	}
@@ -103,7 +103,7 @@ func (b *Broker) Up() error {
 // Close ends the broker and forgets its sessions. Closing again is fine.
 func (b *Broker) Close() {
 	b.close.Do(func() {
-		b.gate.down(true) // mochi's own way panics when clients come meanwhile, and hangs on one that does not read
+		b.listener.down(true) // mochi's own way panics when clients come meanwhile, and hangs on one that does not read
 		_ = b.server.Close()
 	})
 }

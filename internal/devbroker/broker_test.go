@@ -107,9 +107,9 @@ func expect(t testing.TB, s *mqtt.Subscriber, from, to int) {
 	}
 }
 
-// leave takes the rest of the messages without acknowledging them, and closes when the broker has read the PUBACKs of those
+// drainAndClose takes the rest of the messages without acknowledging them, and closes when the broker has read the PUBACKs of those
 // before: Close waits for that only a moment.
-func leave(t testing.TB, s *mqtt.Subscriber, rest int) {
+func drainAndClose(t testing.TB, s *mqtt.Subscriber, rest int) {
 	t.Helper()
 	for range rest {
 		receive(t, s)
@@ -129,7 +129,7 @@ func TestOfflineSessionGetsEverythingInOrder(t *testing.T) {
 	publish(t, c, 0, 10_000)
 	s := subscribe(t, b.URL(), "s")
 	expect(t, s, 0, 5_000)
-	leave(t, s, 5_000)
+	drainAndClose(t, s, 5_000)
 	publish(t, c, 10_000, 11_000)
 	expect(t, subscribe(t, b.URL(), "s"), 5_000, 11_000)
 	if n := b.Dropped(); n != 0 {
@@ -236,7 +236,7 @@ func TestDownKeepsSessionsAndThePort(t *testing.T) {
 	c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"})
 	publish(t, c, 0, 10)
 	expect(t, s, 0, 5)
-	leave(t, s, 5)
+	drainAndClose(t, s, 5)
 	b.Down()
 	testkit.Receive(t, "the connection is lost", c.Lost())
 	if _, err := mqtt.Dial(t.Context(), withTestTimeouts(mqtt.Options{Broker: b.URL(), ClientID: "c"})); !errors.Is(err, syscall.ECONNREFUSED) {

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// writeLimit disconnects a client that reads nothing for this long. Only tests change it.
-var writeLimit = 30 * time.Second
+// writeTimeout disconnects a client that reads nothing for this long. Only tests change it.
+var writeTimeout = 30 * time.Second
 
 const (
-	closeLimit = time.Second // for what is still to be written when mochi closes a connection
-	writeChunk = 64 << 10
-	maxQueue   = 256 << 20 // bytes; more wait in mochi, and with them whoever publishes to this client
+	closeTimeout = time.Second // for what is still to be written when mochi closes a connection
+	writeChunk   = 64 << 10
+	maxQueue     = 256 << 20 // bytes; more wait in mochi, and with them whoever publishes to this client
 )
 
 // conn is one client's connection. Its Write does not wait for the network: mochi holds a lock while it writes, which
@@ -22,16 +22,16 @@ type conn struct {
 	flushed chan struct{} // closed when nothing will be written any more
 	ended   chan struct{} // closed when mochi is done with the connection
 
-	mu      sync.Mutex
-	change  *sync.Cond
-	queue   []byte
-	closing bool        // close when the queue is empty
-	late    *time.Timer // or when this has run out
-	err     error
+	mu         sync.Mutex
+	change     *sync.Cond
+	queue      []byte
+	closing    bool        // close when the queue is empty
+	closeTimer *time.Timer // or when this has run out
+	err        error
 
 	// What the hooks keep for it, on its own goroutine only.
-	held      func() // unlocks what they have locked
-	subscribe uint16 // packet id of the SUBSCRIBE in hand
+	unlock      func() // releases the lock that a hook holds
+	subscribeID uint16 // packet ID of the SUBSCRIBE being processed
 }
 
 func newConn(c net.Conn) *conn {
@@ -69,8 +69,8 @@ func (c *conn) flush() {
 			c.change.Wait()
 		}
 		if len(c.queue) == 0 || c.err != nil {
-			if c.late != nil {
-				c.late.Stop()
+			if c.closeTimer != nil {
+				c.closeTimer.Stop()
 			}
 			c.queue = nil // mochi keeps the connection with the session
 			return
@@ -94,7 +94,7 @@ func (c *conn) flush() {
 
 func write(c net.Conn, p []byte) error {
 	for len(p) > 0 {
-		if err := c.SetWriteDeadline(time.Now().Add(writeLimit)); err != nil {
+		if err := c.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 			return err
 		}
 		n, err := c.Write(p[:min(len(p), writeChunk)])
@@ -114,13 +114,13 @@ func (c *conn) Close() error {
 		c.closing = true
 		c.change.Broadcast()
 		_ = c.Conn.SetReadDeadline(time.Unix(1, 0))
-		c.late = time.AfterFunc(closeLimit, func() { c.Conn.Close() })
+		c.closeTimer = time.AfterFunc(closeTimeout, func() { c.Conn.Close() })
 	}
 	return nil
 }
 
-// cut ends everything now.
-func (c *conn) cut() {
+// abort closes the connection at once, without flushing.
+func (c *conn) abort() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
@@ -141,11 +141,11 @@ func (c *conn) SetDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-func (c *conn) hold(unlock func()) { c.held = unlock }
+func (c *conn) hold(unlock func()) { c.unlock = unlock }
 
 func (c *conn) release() {
-	if c.held != nil {
-		c.held()
-		c.held = nil
+	if c.unlock != nil {
+		c.unlock()
+		c.unlock = nil
 	}
 }

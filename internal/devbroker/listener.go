@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// gate stands for mochi's listener. mochi sees connections only; when they begin and end is decided here.
-type gate struct {
+// listener replaces mochi's listener. It accepts and closes connections itself, and mochi only serves them.
+type listener struct {
 	establish func(net.Conn) // serves a connection to its end
 
 	mu     sync.Mutex
@@ -19,80 +19,80 @@ type gate struct {
 	served sync.WaitGroup // accept loop and connections
 }
 
-func newGate(addr string, establish func(net.Conn)) *gate {
-	return &gate{addr: addr, establish: establish, conns: map[*conn]struct{}{}}
+func newListener(addr string, establish func(net.Conn)) *listener {
+	return &listener{addr: addr, establish: establish, conns: map[*conn]struct{}{}}
 }
 
-func (g *gate) address() string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.addr
+func (ln *listener) address() string {
+	ln.mu.Lock()
+	defer ln.mu.Unlock()
+	return ln.addr
 }
 
-func (g *gate) up() error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.closed {
+func (ln *listener) up() error {
+	ln.mu.Lock()
+	defer ln.mu.Unlock()
+	if ln.closed {
 		return net.ErrClosed
 	}
-	if g.l != nil {
+	if ln.l != nil {
 		return nil
 	}
-	l, err := net.Listen("tcp", g.addr)
+	l, err := net.Listen("tcp", ln.addr)
 	if err != nil {
 		return err
 	}
-	g.l, g.addr = l, l.Addr().String()
-	g.served.Go(func() { g.accept(l) })
+	ln.l, ln.addr = l, l.Addr().String()
+	ln.served.Go(func() { ln.accept(l) })
 	return nil
 }
 
-func (g *gate) accept(l net.Listener) {
+func (ln *listener) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil { // out of file descriptors, say
-			<-time.After(50 * time.Millisecond) // then Accept tells whether the gate is closed
+			<-time.After(50 * time.Millisecond) // then Accept tells whether the listener is closed
 			continue
 		}
 		client := newConn(c)
-		g.mu.Lock()
-		if g.l != l { // down since a moment
-			g.mu.Unlock()
+		ln.mu.Lock()
+		if ln.l != l { // down since a moment
+			ln.mu.Unlock()
 			c.Close()
 			return
 		}
-		g.conns[client] = struct{}{}
-		g.served.Go(client.flush)
-		g.served.Go(func() { g.serve(client) })
-		g.mu.Unlock()
+		ln.conns[client] = struct{}{}
+		ln.served.Go(client.flush)
+		ln.served.Go(func() { ln.serve(client) })
+		ln.mu.Unlock()
 	}
 }
 
-func (g *gate) serve(c *conn) {
-	g.establish(c)
+func (ln *listener) serve(c *conn) {
+	ln.establish(c)
 	c.release()
 	c.Close()
 	<-c.flushed
 	close(c.ended)
-	g.mu.Lock()
-	delete(g.conns, c)
-	g.mu.Unlock()
+	ln.mu.Lock()
+	delete(ln.conns, c)
+	ln.mu.Unlock()
 }
 
 // down returns when the last connection is served. After down(true), up fails.
-func (g *gate) down(forever bool) {
-	g.mu.Lock()
-	g.closed = g.closed || forever
-	if g.l != nil {
-		g.l.Close()
-		g.l = nil
+func (ln *listener) down(forever bool) {
+	ln.mu.Lock()
+	ln.closed = ln.closed || forever
+	if ln.l != nil {
+		ln.l.Close()
+		ln.l = nil
 	}
-	for c := range g.conns {
-		c.cut()
+	for c := range ln.conns {
+		c.abort()
 	}
-	g.mu.Unlock()
-	g.served.Wait()
+	ln.mu.Unlock()
+	ln.served.Wait()
 }

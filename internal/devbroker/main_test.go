@@ -9,6 +9,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	writeLimit = 2 * testkit.Timeout // code that waits for a stuck reader must fail its test instead of outlasting the reader
+	writeTimeout = 2 * testkit.Timeout // code that waits for a stuck reader must fail its test instead of outlasting the reader
 	goleak.VerifyTestMain(m)
 }

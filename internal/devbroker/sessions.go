@@ -9,10 +9,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"postrider/internal/retry"
-
 	mochi "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
+
+	"postrider/internal/retry"
 )
 
 // sessions repairs how mochi keeps and hands over sessions. Five things go wrong in v2.7.9:
@@ -34,8 +34,8 @@ type sessions struct {
 	server   *mochi.Server
 	log      *slog.Logger
 	counter  atomic.Int64
-	handing  sync.RWMutex // read: a publish is under way; write: a session is handed over
-	warning  sync.Mutex
+	takeover sync.RWMutex // read: a publish is under way; write: a session is handed over
+	warnMu   sync.Mutex
 	throttle retry.Throttle
 	dropped  int64 // at the last warning
 }
@@ -59,24 +59,25 @@ func (h *sessions) OnSessionEstablish(cl *mochi.Client, pk packets.Packet) {
 		old, _ = h.server.Clients.Get(cl.ID)
 		if old != nil {
 			c := old.Net.Conn.(*conn)
-			c.cut() // not old.Stop: that may pass for a DISCONNECT, which withholds the will
+			c.abort() // not old.Stop: that may pass for a DISCONNECT, which withholds the will
 			<-c.ended
 		}
-		h.handing.Lock()
+		h.takeover.Lock()
 		if now, _ := h.server.Clients.Get(cl.ID); now == old || now == nil {
 			old = now
 			break
 		}
-		h.handing.Unlock() // another connection with this id was faster
+		h.takeover.Unlock() // another connection with this id was faster
 	}
-	cl.Net.Conn.(*conn).hold(h.handing.Unlock)
+	cl.Net.Conn.(*conn).hold(h.takeover.Unlock)
 	if old != nil && !old.Properties.Clean && !pk.Connect.Clean {
-		handOver(old.State.Inflight, cl.State.Inflight)
+		moveInflight(old.State.Inflight, cl.State.Inflight)
 	}
 }
 
-// handOver moves what waits, and numbers it. mochi would copy it, and sort it to delete it: seconds before the CONNACK.
-func handOver(from, to *mochi.Inflight) {
+// moveInflight moves a session's queued messages and renumbers them. mochi would copy them and sort them for deletion,
+// which delays the CONNACK by seconds.
+func moveInflight(from, to *mochi.Inflight) {
 	if from.Len() == 0 {
 		return
 	}
@@ -109,8 +110,8 @@ func (h *sessions) OnPacketSent(cl *mochi.Client, pk packets.Packet, _ []byte) {
 
 // OnPublish and OnPacketProcessed run around the handing out of a message, on the sender's goroutine.
 func (h *sessions) OnPublish(cl *mochi.Client, pk packets.Packet) (packets.Packet, error) {
-	h.handing.RLock()
-	cl.Net.Conn.(*conn).hold(h.handing.RUnlock)
+	h.takeover.RLock()
+	cl.Net.Conn.(*conn).hold(h.takeover.RUnlock)
 	pk.Created = 1<<16 + h.counter.Add(1)
 	return pk, nil
 }
@@ -118,7 +119,7 @@ func (h *sessions) OnPublish(cl *mochi.Client, pk packets.Packet) (packets.Packe
 func (h *sessions) OnPacketProcessed(cl *mochi.Client, pk packets.Packet, _ error) {
 	if pk.FixedHeader.Type == packets.Publish {
 		cl.Net.Conn.(*conn).release()
-		if h.total() > 0 {
+		if h.droppedTotal() > 0 {
 			h.warn()
 		}
 	}
@@ -126,7 +127,7 @@ func (h *sessions) OnPacketProcessed(cl *mochi.Client, pk packets.Packet, _ erro
 
 // OnSubscribe and OnPacketEncode run before and after the look-up of the packet id.
 func (h *sessions) OnSubscribe(cl *mochi.Client, pk packets.Packet) packets.Packet {
-	cl.Net.Conn.(*conn).subscribe, pk.PacketID = pk.PacketID, 0
+	cl.Net.Conn.(*conn).subscribeID, pk.PacketID = pk.PacketID, 0
 	return pk
 }
 
@@ -145,20 +146,20 @@ func (h *sessions) OnUnsubscribe(cl *mochi.Client, pk packets.Packet) packets.Pa
 
 func (h *sessions) OnPacketEncode(cl *mochi.Client, pk packets.Packet) packets.Packet {
 	if pk.FixedHeader.Type == packets.Suback {
-		pk.PacketID = cl.Net.Conn.(*conn).subscribe
+		pk.PacketID = cl.Net.Conn.(*conn).subscribeID
 	}
 	return pk
 }
 
-func (h *sessions) total() int64 {
+func (h *sessions) droppedTotal() int64 {
 	return atomic.LoadInt64(&h.server.Info.InflightDropped) + atomic.LoadInt64(&h.server.Info.MessagesDropped)
 }
 
 // warn says once a minute how much was dropped.
 func (h *sessions) warn() {
-	h.warning.Lock()
-	defer h.warning.Unlock()
-	if dropped := h.total(); dropped != h.dropped && h.throttle.Allow("dropped") {
+	h.warnMu.Lock()
+	defer h.warnMu.Unlock()
+	if dropped := h.droppedTotal(); dropped != h.dropped && h.throttle.Allow("dropped") {
 		h.log.Warn("broker dropped acknowledged messages, a receiver has too many waiting", "messages", dropped-h.dropped)
 		h.dropped = dropped
 	}

@@ -37,20 +37,20 @@ type Delivery interface {
 // the caller's to limit; the 65,536th fails with ErrNoPacketID. Topics are not checked but for their length.
 func (c *Client) Publish(topic string, retain bool, payload []byte) Delivery {
 	if topic == "" || len(topic) > maxString {
-		return failed{fmt.Errorf("publish: a topic has 1 to %d bytes, not %d", maxString, len(topic))}
+		return failedDelivery{fmt.Errorf("publish: a topic has 1 to %d bytes, not %d", maxString, len(topic))}
 	}
 	if len(topic)+len(payload) > maxPacket {
-		return failed{fmt.Errorf("publish: %d bytes are more than a packet holds", len(payload))}
+		return failedDelivery{fmt.Errorf("publish: %d bytes are more than a packet holds", len(payload))}
 	}
 	if err := c.conn.admit(); err != nil {
 		if reason := c.Err(); reason != nil {
 			err = reason
 		}
-		return failed{fmt.Errorf("publish: %w", err)}
+		return failedDelivery{fmt.Errorf("publish: %w", err)}
 	}
 	d := &delivery{c.session, c.paho.Publish(topic, 1, retain, payload)}
 	if err := d.token.Error(); err != nil {
-		c.conn.withdraw()
+		c.conn.cancelAdmit()
 	}
 	return d
 }
@@ -78,7 +78,7 @@ func (d *delivery) Error() error {
 		return fmt.Errorf("publish: %w", ErrNoPacketID)
 	}
 	// Tokens fail before paho tells why, if it was paho who gave up.
-	reason := time.NewTimer(settleTime)
+	reason := time.NewTimer(pahoStopTimeout)
 	defer reason.Stop()
 	select {
 	case <-d.s.lost:
@@ -88,9 +88,9 @@ func (d *delivery) Error() error {
 	}
 }
 
-type failed struct{ err error }
+type failedDelivery struct{ err error }
 
-func (f failed) Error() error        { return f.err }
-func (failed) Done() <-chan struct{} { return closed }
+func (f failedDelivery) Error() error        { return f.err }
+func (failedDelivery) Done() <-chan struct{} { return closedChan }
 
-var closed = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
+var closedChan = func() chan struct{} { c := make(chan struct{}); close(c); return c }()

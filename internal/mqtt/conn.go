@@ -13,10 +13,10 @@ const (
 	writeChunk  = 16 << 10  // one write(2), one TLS record
 	writeBuffer = 256 << 10 // Publish waits while more than this is not written yet
 	spareBuffer = 1 << 20   // a buffer that one huge message has grown beyond this is not kept
-	slowestLink = 7 << 10   // bytes per second that a ping grants a link for what is in flight before it: less than 64 kbit/s
+	minLinkRate = 7 << 10   // bytes per second, below 64 kbit/s; extends the ping timeout for the data in flight
 
-	stream    = 4                // so many messages without their PUBACK are one
-	lingerFor = time.Millisecond // in a stream, less than a chunk waits so long for company
+	lingerInFlight = 4                // writes are coalesced once this many messages are in flight
+	lingerDelay    = time.Millisecond // how long a partial chunk then waits for more data
 )
 
 // conn is the connection that paho reads and writes. It buffers reads and joins writes, since paho does three reads and a
@@ -24,44 +24,44 @@ const (
 //
 //   - Write never blocks, so no goroutine of paho ever waits for the network: admit holds the publisher back instead, and
 //     the flusher notices the stall. (In paho a blocked write blocks the ping that should notice it.)
-//   - Pings are sent and judged here. paho waits a fixed time for the answer; behind a full window on a slow link, or
+//   - Pings are sent and timed here. paho waits a fixed time for the answer; behind a full window on a slow link, or
 //     while the consumer does not take messages, that kills a healthy connection.
 //
-// The first reason for the end wins, and failed is told it, before any token of paho fails.
+// The first reason for the end wins, and is passed to onFailure before any token of paho fails.
 type conn struct {
-	*link
-	o      Options
-	failed func(error)
-	in     *bufio.Reader
-	done   chan struct{}  // closed at the end
-	tasks  sync.WaitGroup // flusher, pinger
+	*transport
+	o         Options
+	onFailure func(error)
+	in        *bufio.Reader
+	done      chan struct{}  // closed at the end
+	tasks     sync.WaitGroup // flusher, pinger
 
-	mu     sync.Mutex
-	work   *sync.Cond // the flusher waits for something to write
-	room   *sync.Cond // admit waits for the flusher
-	buf    []byte     // not yet handed to the flusher
-	spare  []byte
-	queued int  // not yet written, in buf or in the flusher's hands
-	handed int  // messages that admit let pass and paho has not written yet
-	drain  bool // close after the last byte
-	err    error
-	sent   time.Time // when paho or the pinger last wrote
-	moved  time.Time // when the flusher last wrote
-	flight flight
+	mu          sync.Mutex
+	hasData     *sync.Cond // the flusher waits for something to write
+	hasCapacity *sync.Cond // admit waits for the flusher
+	buf         []byte     // not yet handed to the flusher
+	spare       []byte
+	queued      int  // bytes not yet written, in buf or held by the flusher
+	admitted    int  // messages that admit let pass and paho has not written yet
+	draining    bool // close after the last byte
+	err         error
+	lastSend    time.Time // when paho or the pinger last wrote
+	lastFlush   time.Time // when the flusher last wrote
+	inFlight    inFlightPackets
 
-	began    time.Time
-	received atomic.Int64 // when the network was last read, in nanoseconds since began
-	reading  atomic.Int64 // since when paho waits for the network, likewise; 0: it is busy with what it has
-	connack  atomic.Int32 // return code + 1 of the CONNACK
-	frames   frames       // used by the reader only
+	started      time.Time
+	lastRead     atomic.Int64  // time of the last network read, in nanoseconds since started
+	readingSince atomic.Int64  // when paho began to wait for the network, likewise; 0: it is not waiting
+	connack      atomic.Int32  // return code + 1 of the CONNACK
+	scanner      packetScanner // used by the reader only
 }
 
-func newConn(l *link, o Options, failed func(error)) *conn {
-	c := &conn{link: l, o: o, failed: failed, done: make(chan struct{})}
-	c.work, c.room = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
-	c.in = bufio.NewReaderSize(source{c}, readBuffer)
-	c.began = time.Now()
-	c.sent, c.moved = c.began, c.began
+func newConn(l *transport, o Options, failed func(error)) *conn {
+	c := &conn{transport: l, o: o, onFailure: failed, done: make(chan struct{})}
+	c.hasData, c.hasCapacity = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
+	c.in = bufio.NewReaderSize(networkReader{c}, readBuffer)
+	c.started = time.Now()
+	c.lastSend, c.lastFlush = c.started, c.started
 	c.tasks.Add(1)
 	go c.flush()
 	return c
@@ -76,18 +76,18 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// source is the network below the read buffer.
-type source struct{ c *conn }
+// networkReader is the network below the read buffer.
+type networkReader struct{ c *conn }
 
-func (s source) Read(p []byte) (int, error) {
-	s.c.reading.Store(int64(time.Since(s.c.began)))
-	n, err := s.c.link.Read(p)
-	s.c.reading.Store(0)
+func (s networkReader) Read(p []byte) (int, error) {
+	s.c.readingSince.Store(int64(time.Since(s.c.started)))
+	n, err := s.c.transport.Read(p)
+	s.c.readingSince.Store(0)
 	if n > 0 {
-		s.c.received.Store(int64(time.Since(s.c.began)))
-		pubacks := s.c.frames.scan(p[:n], &s.c.connack)
+		s.c.lastRead.Store(int64(time.Since(s.c.started)))
+		pubacks := s.c.scanner.scan(p[:n], &s.c.connack)
 		s.c.mu.Lock()
-		s.c.flight.acked(pubacks)
+		s.c.inFlight.acked(pubacks)
 		s.c.mu.Unlock()
 	}
 	return n, err
@@ -100,7 +100,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	if c.err != nil {
 		return 0, c.err
 	}
-	if c.drain {
+	if c.draining {
 		return len(p), nil // nothing follows a DISCONNECT
 	}
 	start := len(c.buf)
@@ -110,39 +110,39 @@ func (c *conn) Write(p []byte) (int, error) {
 		setKeepAlive(c.buf[start:], c.o.KeepAlive)
 	case packetPublish:
 		if p[0]&6 != 0 { // at QoS 0 there is no PUBACK
-			c.flight.sent(len(p))
+			c.inFlight.sent(len(p))
 		}
-		c.handed--
-		c.room.Broadcast()
+		c.admitted--
+		c.hasCapacity.Broadcast()
 	}
 	c.queued += len(p)
-	c.sent = time.Now()
+	c.lastSend = time.Now()
 	if start == 0 || start < writeChunk && len(c.buf) >= writeChunk {
-		c.work.Signal()
+		c.hasData.Signal()
 	}
 	return len(p), nil
 }
 
-// admit waits until the link has room for another message, or has ended.
+// admit waits until the write buffer has capacity for another message, or the connection has ended.
 func (c *conn) admit() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.queued > writeBuffer && c.err == nil && !c.drain {
-		c.room.Wait()
+	for c.queued > writeBuffer && c.err == nil && !c.draining {
+		c.hasCapacity.Wait()
 	}
-	if c.drain && c.err == nil {
+	if c.draining && c.err == nil {
 		return ErrClosed
 	}
-	c.handed++
+	c.admitted++
 	return c.err
 }
 
-// withdraw takes an admission back, of a message that paho did not take.
-func (c *conn) withdraw() {
+// cancelAdmit undoes admit for a message that paho rejected.
+func (c *conn) cancelAdmit() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.handed--
-	c.room.Broadcast()
+	c.admitted--
+	c.hasCapacity.Broadcast()
 }
 
 func (c *conn) flush() {
@@ -150,13 +150,13 @@ func (c *conn) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for {
-		for len(c.buf) == 0 && c.err == nil && !c.drain {
-			c.work.Wait()
+		for len(c.buf) == 0 && c.err == nil && !c.draining {
+			c.hasData.Wait()
 		}
-		// In a stream more is about to come, and a write(2) for every few messages costs a tenth of a relay's rate.
-		if len(c.flight.sizes) >= stream && len(c.buf) < writeChunk && c.err == nil && !c.drain {
-			limit := time.AfterFunc(lingerFor, func() { c.mu.Lock(); c.work.Signal(); c.mu.Unlock() })
-			c.work.Wait()
+		// With several messages in flight more are likely to follow, and a write(2) for every few messages costs a tenth of a relay's rate.
+		if len(c.inFlight.sizes) >= lingerInFlight && len(c.buf) < writeChunk && c.err == nil && !c.draining {
+			limit := time.AfterFunc(lingerDelay, func() { c.mu.Lock(); c.hasData.Signal(); c.mu.Unlock() })
+			c.hasData.Wait()
 			limit.Stop()
 		}
 		if c.err != nil {
@@ -164,7 +164,7 @@ func (c *conn) flush() {
 		}
 		if len(c.buf) == 0 { // drained
 			c.mu.Unlock()
-			c.finish() // the peer closes now, and paho's reader sees it; shutdown bounds the wait
+			c.closeWrite() // the peer closes now, and paho's reader sees it; shutdown bounds the wait
 			c.mu.Lock()
 			return
 		}
@@ -173,7 +173,7 @@ func (c *conn) flush() {
 		for rest := b; len(rest) > 0; {
 			n := min(len(rest), writeChunk)
 			c.mu.Unlock()
-			_, err := c.link.Write(rest[:n])
+			_, err := c.transport.Write(rest[:n])
 			if err != nil {
 				err = c.end(classify("write", err), true)
 			}
@@ -183,9 +183,9 @@ func (c *conn) flush() {
 			}
 			rest = rest[n:]
 			c.queued -= n
-			c.moved = time.Now()
+			c.lastFlush = time.Now()
 			if c.queued <= writeBuffer {
-				c.room.Broadcast()
+				c.hasCapacity.Broadcast()
 			}
 		}
 		if c.spare = b; cap(b) > spareBuffer {
@@ -200,16 +200,16 @@ func (c *conn) flush() {
 func (c *conn) shutdown(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { c.end(ErrClosed, false) })()
 	c.mu.Lock()
-	for c.handed > 0 && c.err == nil {
-		c.room.Wait()
+	for c.admitted > 0 && c.err == nil {
+		c.hasCapacity.Wait()
 	}
 	if c.err == nil {
 		c.buf = append(c.buf, packetDisconnect<<4, 0)
 		c.queued += 2
-		c.drain = true
+		c.draining = true
 	}
-	c.work.Signal()
-	c.room.Broadcast()
+	c.hasData.Signal()
+	c.hasCapacity.Broadcast()
 	c.mu.Unlock()
 	<-c.done
 	c.tasks.Wait()
@@ -230,8 +230,8 @@ func (c *conn) Close() error {
 
 func (c *conn) SetWriteDeadline(time.Time) error { return nil }
 
-// end ends the connection once, for the first reason given, which it returns. The socket is closed after the reason is
-// set, so that paho's reader wakes up to the reason and not to the text of a closed socket.
+// end closes the connection and returns the first reason that it was given. The reason is set before the socket closes, so
+// that paho's reader sees it instead of a closed-socket error.
 func (c *conn) end(reason error, report bool) error {
 	c.mu.Lock()
 	first := c.err == nil
@@ -240,13 +240,13 @@ func (c *conn) end(reason error, report bool) error {
 		close(c.done)
 	}
 	reason = c.err
-	c.work.Broadcast()
-	c.room.Broadcast()
+	c.hasData.Broadcast()
+	c.hasCapacity.Broadcast()
 	c.mu.Unlock()
 	if first {
 		_ = c.tcp.Close()
 		if report {
-			c.failed(reason)
+			c.onFailure(reason)
 		}
 	}
 	return reason

@@ -38,7 +38,7 @@ func tcpPair(t testing.TB) (*conn, net.Conn, <-chan error) {
 
 func openConn(t testing.TB, o Options) (*conn, <-chan error) {
 	t.Helper()
-	link, err := open(t.Context(), &url.URL{Scheme: "tcp", Host: o.Broker}, o.withDefaults())
+	link, err := openTransport(t.Context(), &url.URL{Scheme: "tcp", Host: o.Broker}, o.withDefaults())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestWriteNeverBlocksAndAdmitDoes(t *testing.T) {
 func TestAdmitEndsWithTheConnection(t *testing.T) {
 	t.Parallel()
 	c, _, failed := tcpPair(t)
-	c.tcp.limit = 200 * time.Millisecond
+	c.tcp.timeout = 200 * time.Millisecond
 	if err := c.tcp.socket.(tcpSocket).SetWriteBuffer(64 << 10); err != nil {
 		t.Fatal(err)
 	}

@@ -21,9 +21,9 @@ var ErrCredentials = errors.New("credentials cannot be used")
 // maxKey bounds the file of a key, which may have certificates beside it.
 const maxKey = 1 << 20
 
-// credentials reads what the files of o have now. It is done anew for every connection, so that a new password or a renewed
-// certificate is taken without a restart.
-func (o *Options) credentials(u *url.URL) error {
+// loadCredentials reads the files named in o. It runs for every connection, so a new password or a renewed certificate
+// takes effect without a restart.
+func (o *Options) loadCredentials(u *url.URL) error {
 	for _, path := range []string{o.PasswordFile, o.CAFile, o.CertFile, o.KeyFile} {
 		if path == "" {
 			continue

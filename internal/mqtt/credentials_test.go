@@ -19,10 +19,10 @@ import (
 // serverTLS is what a broker of that name needs.
 func serverTLS(t testing.TB, ca *mqtttest.Authority, host string) *tls.Config {
 	t.Helper()
-	return issued(t, ca, host, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+	return serverTLSBetween(t, ca, host, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 }
 
-func issued(t testing.TB, ca *mqtttest.Authority, host string, from, to time.Time) *tls.Config {
+func serverTLSBetween(t testing.TB, ca *mqtttest.Authority, host string, from, to time.Time) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(ca.Issue(host, from, to))
 	if err != nil {
@@ -130,8 +130,8 @@ func TestWhyTLSFails(t *testing.T) {
 		want   string
 		is     error
 	}{
-		{"not yet valid, as with a clock that says 1970", issued(t, ca, "127.0.0.1", now.Add(time.Hour), now.Add(2*time.Hour)), ca.File, "this machine's clock says 2", mqtt.ErrUnreachable},
-		{"expired", issued(t, ca, "127.0.0.1", now.Add(-2*time.Hour), now.Add(-time.Hour)), ca.File, "was valid until", mqtt.ErrUnreachable},
+		{"not yet valid, as with a clock that says 1970", serverTLSBetween(t, ca, "127.0.0.1", now.Add(time.Hour), now.Add(2*time.Hour)), ca.File, "this machine's clock says 2", mqtt.ErrUnreachable},
+		{"expired", serverTLSBetween(t, ca, "127.0.0.1", now.Add(-2*time.Hour), now.Add(-time.Hour)), ca.File, "was valid until", mqtt.ErrUnreachable},
 		{"another host's", serverTLS(t, ca, "broker.example.org"), ca.File, "127.0.0.1", mqtt.ErrUnreachable},
 		{"nobody vouches for it", serverTLS(t, ca, "127.0.0.1"), "", "nothing here vouches", mqtt.ErrUnreachable},
 		{"another authority's", serverTLS(t, ca, "127.0.0.1"), mqtttest.NewAuthority(t).File, "nothing here vouches", mqtt.ErrUnreachable},

@@ -6,8 +6,4 @@
 //
 // A [Client] publishes with a clean session. A [Subscriber] receives with a kept session and acknowledges when its
 // consumer says so. They never share a client id: packet ids of the two directions would collide in the broker.
-//
-// Files: options.go the address and the settings · credentials.go what is read from files · open.go TCP, TLS, websocket ·
-// conn.go buffering, write progress, keepalive · session.go the life of a connection · client.go publishing · subscriber.go
-// receiving · errors.go.
 package mqtt

@@ -61,7 +61,7 @@ func (e *SubscribeError) Error() string {
 
 // classify adds to an error of an open connection who ended it. The text of a locally closed socket is never passed on:
 // paho swallows errors with that text and would not notice that the connection is gone.
-func classify(doing string, err error) error {
+func classify(op string, err error) error {
 	var closed *websocket.CloseError
 	var timeout net.Error
 	var alert *net.OpError // of TLS: a client's certificate is refused after the handshake
@@ -76,7 +76,7 @@ func classify(doing string, err error) error {
 		errors.As(err, &alert) && alert.Op == "remote error":
 		return fmt.Errorf("%w: %w", ErrPeerClosed, err)
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return fmt.Errorf("%w: %s: %w", ErrTimeout, doing, err)
+		return fmt.Errorf("%w: %s: %w", ErrTimeout, op, err)
 	}
-	return fmt.Errorf("%s: %w", doing, err)
+	return fmt.Errorf("%s: %w", op, err)
 }

@@ -16,7 +16,7 @@ func (c *conn) keepAlive() {
 	defer c.tasks.Done()
 	tick := time.NewTicker(max(min(c.o.KeepAlive, c.o.PingTimeout)/4, time.Millisecond))
 	defer tick.Stop()
-	var asked, confirmed time.Time // when a ping went out that nothing has answered; when TCP last confirmed bytes
+	var pingSent, confirmed time.Time // when a ping went out that nothing has answered; when TCP last confirmed bytes
 	queue := -1
 	for {
 		select {
@@ -24,12 +24,12 @@ func (c *conn) keepAlive() {
 			return
 		case <-tick.C:
 		}
-		now, received := time.Now(), c.began.Add(time.Duration(c.received.Load()))
-		if received.After(asked) {
-			asked = time.Time{} // whatever came, the broker lives
+		now, received := time.Now(), c.started.Add(time.Duration(c.lastRead.Load()))
+		if received.After(pingSent) {
+			pingSent = time.Time{} // whatever came, the broker lives
 		}
 		c.mu.Lock()
-		sent, moved, queued, inFlight := c.sent, c.moved, c.queued, c.flight.bytes
+		sent, lastProgress, queued, inFlight := c.lastSend, c.lastFlush, c.queued, c.inFlight.bytes
 		c.mu.Unlock()
 		q := c.tcp.sendQueue()
 		if q >= 0 && q < queue {
@@ -37,21 +37,21 @@ func (c *conn) keepAlive() {
 		}
 		queue = q
 		// While paho does not read, the consumer is slow: the answer may lie unread, and the broker still wants pings.
-		reading := c.reading.Load()
-		if idle := now.Sub(sent) >= c.o.KeepAlive; idle && reading == 0 || asked.IsZero() && (idle || now.Sub(received) >= c.o.KeepAlive) {
-			if asked.IsZero() {
-				asked = now
+		reading := c.readingSince.Load()
+		if idle := now.Sub(sent) >= c.o.KeepAlive; idle && reading == 0 || pingSent.IsZero() && (idle || now.Sub(received) >= c.o.KeepAlive) {
+			if pingSent.IsZero() {
+				pingSent = now
 			}
 			if _, err := c.Write([]byte{packetPingreq << 4, 0}); err != nil {
 				return
 			}
 			continue
 		}
-		if asked.IsZero() || reading == 0 || queued > 0 {
-			continue // nothing to judge, or the flusher's to judge
+		if pingSent.IsZero() || reading == 0 || queued > 0 {
+			continue // no ping to time out, or the write timeout applies
 		}
-		quiet := now.Sub(latest(asked, moved, confirmed, c.began.Add(time.Duration(reading))))
-		if limit := c.o.PingTimeout + time.Duration(inFlight)*time.Second/slowestLink; quiet >= limit {
+		silence := now.Sub(latest(pingSent, lastProgress, confirmed, c.started.Add(time.Duration(reading))))
+		if limit := c.o.PingTimeout + time.Duration(inFlight)*time.Second/minLinkRate; silence >= limit {
 			c.end(fmt.Errorf("%w: no answer to a ping for %s", ErrTimeout, limit), true)
 			return
 		}
@@ -67,19 +67,19 @@ func latest(first time.Time, more ...time.Time) time.Time {
 	return first
 }
 
-// flight adds up the bytes of the PUBLISH packets that wait for a PUBACK. Brokers answer in order;
-// one that does not spoils only the time that a ping is given.
-type flight struct {
+// inFlightPackets sums the sizes of the PUBLISH packets that await a PUBACK. Brokers acknowledge in order; if one does
+// not, only the ping timeout is affected.
+type inFlightPackets struct {
 	sizes []int
 	bytes int
 }
 
-func (f *flight) sent(n int) {
+func (f *inFlightPackets) sent(n int) {
 	f.sizes = append(f.sizes, n)
 	f.bytes += n
 }
 
-func (f *flight) acked(n int) {
+func (f *inFlightPackets) acked(n int) {
 	for _, size := range f.sizes[:min(n, len(f.sizes))] {
 		f.bytes -= size
 	}

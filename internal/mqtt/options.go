@@ -75,7 +75,7 @@ func (o *Options) prepare() (*url.URL, error) {
 		o.Username, o.Password = cmp.Or(o.Username, u.User.Username()), cmp.Or(o.Password, password)
 		u.User = nil
 	}
-	if err := o.credentials(u); err != nil {
+	if err := o.loadCredentials(u); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCredentials, err)
 	}
 	if o.Password != "" && o.Username == "" {

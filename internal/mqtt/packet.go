@@ -23,8 +23,8 @@ func setKeepAlive(connect []byte, interval time.Duration) {
 	binary.BigEndian.PutUint16(connect[at:], uint16(min((interval+time.Second-1)/time.Second, 65535)))
 }
 
-// frames walks through a stream of packets.
-type frames struct {
+// packetScanner finds the packet boundaries in a byte stream.
+type packetScanner struct {
 	kind   byte // of the current packet; 0: at the boundary
 	shift  uint // 0 … 28 within the length, then bodyState
 	length int
@@ -32,11 +32,11 @@ type frames struct {
 }
 
 // scan counts the PUBACKs that end in p, and keeps the code of a CONNACK.
-func (f *frames) scan(p []byte, connack *atomic.Int32) (pubacks int) {
+func (f *packetScanner) scan(p []byte, connack *atomic.Int32) (pubacks int) {
 	for len(p) > 0 {
 		switch {
 		case f.kind == 0:
-			*f = frames{kind: max(p[0]>>4, 1)}
+			*f = packetScanner{kind: max(p[0]>>4, 1)}
 			p = p[1:]
 			continue
 		case f.shift != bodyState:

@@ -51,7 +51,7 @@ func TestFramesAreFoundHoweverTheStreamIsCut(t *testing.T) {
 		}
 	}
 	for range 200 {
-		var f frames
+		var f packetScanner
 		var connack atomic.Int32
 		got := 0
 		for rest := stream; len(rest) > 0; {
@@ -69,7 +69,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add([]byte{0x20, 2, 0, 0, 0x40, 2, 0, 1}, 3)
 	f.Add([]byte{0x30, 0xff, 0xff, 0xff, 0xff, 0xff}, 1)
 	f.Fuzz(func(t *testing.T, stream []byte, cut int) {
-		var whole, parts frames
+		var whole, parts packetScanner
 		var connack atomic.Int32
 		cut = max(0, min(cut, len(stream)))
 		a := whole.scan(stream, &connack)

@@ -24,10 +24,10 @@ const probe = `{"probe":`
 // after the subscription. Options.Will is left out. Errors are those of Dial, ErrMute, and *SubscribeError.
 func Retained(ctx context.Context, o Options, topic string) (payload []byte, err error) {
 	o.Will = nil
-	came := make(chan []byte, 16)
+	received := make(chan []byte, 16)
 	s, err := dial(ctx, o, true, nil, func(s *session, m paho.Message) {
 		select {
-		case came <- m.Payload():
+		case received <- m.Payload():
 		case <-s.lost:
 		}
 	})
@@ -35,14 +35,14 @@ func Retained(ctx context.Context, o Options, topic string) (payload []byte, err
 		return nil, err
 	}
 	defer s.Close()
-	patience := o.withDefaults().ConnectTimeout
-	limit, cancel := context.WithTimeoutCause(ctx, 3*patience, ErrTimeout) // for SUBACK, PUBACK and the message
+	timeout := o.withDefaults().ConnectTimeout
+	limit, cancel := context.WithTimeoutCause(ctx, 3*timeout, ErrTimeout) // for SUBACK, PUBACK and the message
 	defer cancel()
 	fail := func(err error) ([]byte, error) { return nil, fmt.Errorf("read %s at %s: %w", topic, s.host, err) }
 	token := s.paho.Subscribe(topic, 0, nil).(*paho.SubscribeToken) // at QoS 0 the broker needs no packet ids
-	own := []byte(probe + `"` + rand.Text() + `"}`)
+	ownProbe := []byte(probe + `"` + rand.Text() + `"}`)
 	var sent Delivery
-	granted, acked, mute := token.Done(), (<-chan struct{})(nil), (<-chan time.Time)(nil)
+	granted, acked, echoTimeout := token.Done(), (<-chan struct{})(nil), (<-chan time.Time)(nil)
 	for {
 		select {
 		case <-granted:
@@ -55,25 +55,25 @@ func Retained(ctx context.Context, o Options, topic string) (payload []byte, err
 			if code := token.Result()[topic]; code > 2 {
 				return fail(&SubscribeError{Filter: topic, Code: code})
 			}
-			sent = (&Client{s}).Publish(topic, false, own)
+			sent = (&Client{s}).Publish(topic, false, ownProbe)
 			granted, acked = nil, sent.Done()
 		case <-acked:
 			if err := sent.Error(); err != nil {
 				return fail(err)
 			}
-			acked, mute = nil, time.After(patience)
-		case m := <-came:
+			acked, echoTimeout = nil, time.After(timeout)
+		case m := <-received:
 			switch {
-			case bytes.Equal(m, own):
+			case bytes.Equal(m, ownProbe):
 				return payload, nil
 			case !bytes.HasPrefix(m, []byte(probe)):
 				payload = m // the newest counts; somebody may publish at this very moment
 			}
-		case <-mute:
-			if len(came) == 0 {
+		case <-echoTimeout:
+			if len(received) == 0 {
 				return fail(ErrMute)
 			}
-			mute = time.After(patience) // it was this side that was slow
+			echoTimeout = time.After(timeout) // it was this side that was slow
 		case <-s.lost:
 			return fail(s.Err())
 		case <-limit.Done():

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	closeTime  = 300 * time.Millisecond // for the DISCONNECT and the broker's hanging up
-	settleTime = 200 * time.Millisecond // for paho's goroutines after the socket is closed
-	maxString  = 65535                  // bytes; paho cuts a longer one off and publishes on the wrong topic
+	closeTimeout    = 300 * time.Millisecond // for the DISCONNECT and the broker's hanging up
+	pahoStopTimeout = 200 * time.Millisecond // for paho's goroutines after the socket is closed
+	maxString       = 65535                  // bytes; paho cuts a longer one off and publishes on the wrong topic
 )
 
 // session is one connection and the one paho client that lives on it. The order of its end: conn ends with a reason; lost
@@ -63,7 +63,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 		}
 		return err
 	}
-	l, err := open(ctx, u, o)
+	l, err := openTransport(ctx, u, o)
 	if err != nil {
 		if timeout := net.Error(nil); !errors.As(err, &timeout) || !timeout.Timeout() {
 			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
@@ -80,7 +80,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	}
 	s := &session{host: u.Host, stopped: make(chan struct{}), lost: make(chan struct{})}
 	s.conn = newConn(l, o, s.fail)
-	s.paho = paho.NewClient(s.settings(u, o, clean, deliver))
+	s.paho = paho.NewClient(s.pahoOptions(u, o, clean, deliver))
 	token := s.paho.Connect().(*paho.ConnectToken)
 	select {
 	case <-token.Done():
@@ -100,7 +100,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	switch {
 	case err != nil:
 		s.conn.abort()
-		if errors.Is(err, ErrPeerClosed) && s.conn.received.Load() == 0 { // often without a reason: a reset may come before it
+		if errors.Is(err, ErrPeerClosed) && s.conn.lastRead.Load() == 0 { // often without a reason: a reset may come before it
 			why := "this port speaks TLS (tls://)"
 			if encrypted(u) {
 				why = "it wants another certificate of this client"
@@ -117,8 +117,8 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	return s, nil
 }
 
-// settings: each of these was measured; each other value loses data or hangs somewhere.
-func (s *session) settings(u *url.URL, o Options, clean bool, deliver func(*session, paho.Message)) *paho.ClientOptions {
+// pahoOptions configures paho. Each setting was measured: other values lose data or hang.
+func (s *session) pahoOptions(u *url.URL, o Options, clean bool, deliver func(*session, paho.Message)) *paho.ClientOptions {
 	p := paho.NewClientOptions()
 	p.Servers = []*url.URL{u}
 	p.SetClientID(o.ClientID).SetUsername(o.Username).SetPassword(o.Password)
@@ -169,7 +169,7 @@ func (s *session) Err() error {
 func (s *session) Close() {
 	s.closing.Do(func() {
 		s.fail(ErrClosed)
-		timeout := closeTime
+		timeout := closeTimeout
 		if hooks := s.conn.o.hooks; hooks != nil {
 			timeout = cmp.Or(hooks.closeTimeout, timeout)
 		}
@@ -177,19 +177,19 @@ func (s *session) Close() {
 		defer cancel()
 		s.conn.shutdown(ctx)
 	})
-	s.settle()
+	s.waitForPaho()
 }
 
 // Kill cuts the connection at once; what is not sent yet never will be. The broker publishes the will.
 func (s *session) Kill() {
 	s.fail(ErrClosed)
 	s.conn.abort()
-	s.settle()
+	s.waitForPaho()
 }
 
-// settle waits until paho has no goroutine left. The time limit only guards against a paho that does not stop.
-func (s *session) settle() {
-	limit := time.NewTimer(settleTime)
+// waitForPaho waits until paho has no goroutine left. The time limit only guards against a paho that does not stop.
+func (s *session) waitForPaho() {
+	limit := time.NewTimer(pahoStopTimeout)
 	defer limit.Stop()
 	select {
 	case <-s.stopped:

@@ -86,7 +86,7 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	token := session.paho.SubscribeMultiple(qos(1, sub.Filters), nil).(*paho.SubscribeToken)
 	granted := make(chan error, 1)
 	session.conn.tasks.Go(func() {
-		err := session.granted(token)
+		err := session.awaitSuback(token)
 		s.confirmed.Store(err == nil)
 		granted <- err
 	})
@@ -148,8 +148,8 @@ func (s *Subscriber) Say(topic string, payload []byte) error {
 	return nil
 }
 
-// granted waits for the SUBACK and ends the connection if it does not grant everything.
-func (s *session) granted(token *paho.SubscribeToken) error {
+// awaitSuback waits for the SUBACK and ends the connection if it does not grant everything.
+func (s *session) awaitSuback(token *paho.SubscribeToken) error {
 	select {
 	case <-token.Done():
 	case <-s.lost:

@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// link is an open network connection before MQTT: TCP, and TLS or a websocket over it.
-type link struct {
-	net.Conn // what MQTT is spoken through
-	tcp      *stallConn
-	finish   func() // says orderly that nothing more will be written
+// transport is an open network connection before MQTT: TCP, and TLS or a websocket over it.
+type transport struct {
+	net.Conn   // what MQTT is spoken through
+	tcp        *stallConn
+	closeWrite func() // tells the peer that nothing more will be written
 }
 
-// open dials and shakes hands. ctx ends every part of it.
-func open(ctx context.Context, u *url.URL, o Options) (*link, error) {
+// openTransport dials and performs the TLS and websocket handshakes. ctx cancels all of them.
+func openTransport(ctx context.Context, u *url.URL, o Options) (*transport, error) {
 	if u.Scheme == "ws" || u.Scheme == "wss" {
 		return openWebsocket(ctx, u, o)
 	}
@@ -28,25 +28,25 @@ func open(ctx context.Context, u *url.URL, o Options) (*link, error) {
 		return nil, err
 	}
 	if u.Scheme == "tcp" {
-		return &link{Conn: tcp, tcp: tcp, finish: func() { _ = tcp.CloseWrite() }}, nil
+		return &transport{Conn: tcp, tcp: tcp, closeWrite: func() { _ = tcp.CloseWrite() }}, nil
 	}
 	c := tls.Client(tcp, o.tls)
 	if err := c.HandshakeContext(ctx); err != nil {
 		tcp.Close()
 		return nil, handshakeError(err)
 	}
-	return &link{Conn: c, tcp: tcp, finish: func() { _, _ = c.CloseWrite(), tcp.CloseWrite() }}, nil
+	return &transport{Conn: c, tcp: tcp, closeWrite: func() { _, _ = c.CloseWrite(), tcp.CloseWrite() }}, nil
 }
 
 func dialTCP(ctx context.Context, addr string, o Options) (*stallConn, error) {
 	if o.hooks != nil && o.hooks.dial != nil {
-		return &stallConn{socket: o.hooks.dial(), limit: o.WriteTimeout}, nil
+		return &stallConn{socket: o.hooks.dial(), timeout: o.WriteTimeout}, nil
 	}
 	c, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	return &stallConn{socket: tcpSocket{c.(*net.TCPConn)}, limit: o.WriteTimeout}, nil
+	return &stallConn{socket: tcpSocket{c.(*net.TCPConn)}, timeout: o.WriteTimeout}, nil
 }
 
 // socket is a TCP connection, or an in-memory one in tests.
@@ -61,19 +61,19 @@ type socket interface {
 
 type tcpSocket struct{ *net.TCPConn }
 
-// stallConn gives every write a deadline that moves along with its progress: it fails when for limit not one byte was
-// taken and not one was confirmed. So a slow link never fails, however large the write, and a stalled one does within
-// limit. It sits below TLS and the websocket, whose state does not survive a write that timed out half way.
+// stallConn fails a write only if no byte was accepted or acknowledged for timeout. So a slow link never fails, however
+// large the write, and a stalled link does. It sits below TLS and the websocket, whose state does not survive a partial
+// write that timed out.
 type stallConn struct {
 	socket
-	limit time.Duration
+	timeout time.Duration
 }
 
 func (c *stallConn) Write(p []byte) (int, error) {
-	moved, queue, done := time.Now(), -1, 0
+	lastProgress, queue, done := time.Now(), -1, 0
 	for {
 		// In slices: a deadline ends a write without saying what the kernel has sent meanwhile.
-		if err := c.socket.SetWriteDeadline(time.Now().Add(c.limit / 4)); err != nil {
+		if err := c.socket.SetWriteDeadline(time.Now().Add(c.timeout / 4)); err != nil {
 			return done, err
 		}
 		n, err := c.socket.Write(p[done:])
@@ -83,11 +83,11 @@ func (c *stallConn) Write(p []byte) (int, error) {
 		}
 		q := c.sendQueue()
 		if n > 0 || q >= 0 && queue >= 0 && q < queue {
-			moved = time.Now()
+			lastProgress = time.Now()
 		}
 		queue = q
-		if time.Since(moved) >= c.limit {
-			return done, fmt.Errorf("%w: a write made no progress for %s", ErrTimeout, c.limit)
+		if time.Since(lastProgress) >= c.timeout {
+			return done, fmt.Errorf("%w: a write made no progress for %s", ErrTimeout, c.timeout)
 		}
 	}
 }

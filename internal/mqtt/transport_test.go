@@ -15,7 +15,7 @@ import (
 	"postrider/internal/mqtttest"
 )
 
-var quiet = log.New(io.Discard, "", 0)
+var discardLog = log.New(io.Discard, "", 0)
 
 // stream is the server's side of an MQTT websocket.
 type stream struct {
@@ -58,7 +58,7 @@ func TestEveryTransportCarriesBothDirections(t *testing.T) {
 	})
 	ca := mqtttest.NewAuthority(t)
 	plain, secure := httptest.NewServer(web), httptest.NewUnstartedServer(web)
-	secure.Config.ErrorLog = quiet
+	secure.Config.ErrorLog = discardLog
 	secure.TLS = serverTLS(t, ca, "127.0.0.1")
 	secure.StartTLS()
 	t.Cleanup(plain.Close)

@@ -14,7 +14,7 @@ import (
 	"github.com/gorilla/websocket"
 )
 
-func openWebsocket(ctx context.Context, u *url.URL, o Options) (*link, error) {
+func openWebsocket(ctx context.Context, u *url.URL, o Options) (*transport, error) {
 	var tcp *stallConn
 	unhook := func() bool { return true }
 	d := websocket.Dialer{
@@ -41,9 +41,9 @@ func openWebsocket(ctx context.Context, u *url.URL, o Options) (*link, error) {
 		}
 		return nil, err
 	}
-	return &link{Conn: &wsConn{Conn: ws}, tcp: tcp, finish: func() {
-		goodbye := websocket.FormatCloseMessage(websocket.CloseNormalClosure, "")
-		_ = ws.WriteControl(websocket.CloseMessage, goodbye, time.Now().Add(o.WriteTimeout))
+	return &transport{Conn: &wsConn{Conn: ws}, tcp: tcp, closeWrite: func() {
+		closeFrame := websocket.FormatCloseMessage(websocket.CloseNormalClosure, "")
+		_ = ws.WriteControl(websocket.CloseMessage, closeFrame, time.Now().Add(o.WriteTimeout))
 	}}, nil
 }
 

@@ -15,15 +15,15 @@ type Fake struct {
 	server
 
 	// guarded by server.mu
-	connack   func(conn int) int
-	login     func(user, password string) bool
-	publish   func(FakePublish) Answer
-	suback    byte
-	deaf      bool
-	conns     int
-	published []FakePublish
-	acked     []uint16
-	live      map[int]*fakeConn
+	connack     func(conn int) int
+	login       func(user, password string) bool
+	publish     func(FakePublish) Answer
+	suback      byte
+	ignorePings bool
+	conns       int
+	published   []FakePublish
+	acked       []uint16
+	live        map[int]*fakeConn
 }
 
 // FakePublish is one PUBLISH that a Fake has seen.
@@ -54,7 +54,7 @@ const NoConnack = -1
 type fakeConn struct {
 	*peer
 	write  sync.Mutex
-	topics []string // subscribed to; talk's
+	topics []string // subscribed topics; used only by serveConn
 }
 
 func (c *fakeConn) send(b ...byte) {
@@ -66,14 +66,14 @@ func (c *fakeConn) send(b ...byte) {
 // NewFake listens on 127.0.0.1.
 func NewFake(t testing.TB) *Fake {
 	f := &Fake{suback: 1, live: map[int]*fakeConn{}}
-	f.start(t, f.talk)
+	f.start(t, f.serveConn)
 	return f
 }
 
 // NewMemoryFake returns a Fake that opens no socket, so it works inside a synctest bubble. Connect to it with Serve.
 func NewMemoryFake(t testing.TB) *Fake {
 	f := &Fake{suback: 1, live: map[int]*fakeConn{}}
-	f.init(t, f.talk)
+	f.init(t, f.serveConn)
 	return f
 }
 
@@ -93,7 +93,7 @@ func (f *Fake) OnPublish(decide func(FakePublish) Answer) { f.set(func() { f.pub
 func (f *Fake) Suback(code byte) { f.set(func() { f.suback = code }) }
 
 // Deaf lets pings go unanswered.
-func (f *Fake) Deaf(deaf bool) { f.set(func() { f.deaf = deaf }) }
+func (f *Fake) Deaf(deaf bool) { f.set(func() { f.ignorePings = deaf }) }
 
 // Send sends raw bytes to the connection with that number, if it is open.
 func (f *Fake) Send(conn int, raw ...byte) {
@@ -125,23 +125,23 @@ func (f *Fake) Await(what string, ok func([]FakePublish) bool) {
 	f.await(what, func() bool { return ok(f.published) })
 }
 
-func (f *Fake) talk(p *peer) {
+func (f *Fake) serveConn(p *peer) {
 	c := &fakeConn{peer: p}
 	var n int
 	f.set(func() { f.conns++; n = f.conns; f.live[n] = c })
 	defer f.set(func() { delete(f.live, n) })
 	for r := bufio.NewReader(p); ; {
 		packet, err := ReadPacket(r)
-		if err != nil || !f.answer(c, n, packet) {
+		if err != nil || !f.handlePacket(c, n, packet) {
 			return
 		}
 	}
 }
 
-// answer reports whether to go on.
-func (f *Fake) answer(c *fakeConn, n int, packet Packet) bool {
+// handlePacket replies to a packet and reports whether to keep the connection.
+func (f *Fake) handlePacket(c *fakeConn, n int, packet Packet) bool {
 	f.mu.Lock()
-	connack, login, publish, suback, deaf := f.connack, f.login, f.publish, f.suback, f.deaf
+	connack, login, publish, suback, deaf := f.connack, f.login, f.publish, f.suback, f.ignorePings
 	f.mu.Unlock()
 	id := packet.ID()
 	hi, lo := byte(id>>8), byte(id)

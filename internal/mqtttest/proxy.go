@@ -14,15 +14,15 @@ type Proxy struct {
 	server
 
 	// guarded by server.mu
-	counts  Counts
-	target  string
-	drop    int // PUBACKs still to be dropped; -1: all
-	cutAt   int // counts.Publishes at which to cut; 0: never
-	stalled bool
-	delay   time.Duration
-	rate    int
-	decide  func(Packet) Verdict
-	every   func(packet Packet, up bool) Verdict
+	counts    Counts
+	target    string
+	drop      int // PUBACKs still to be dropped; -1: all
+	cutAt     int // counts.Publishes at which to cut; 0: never
+	stalled   bool
+	delay     time.Duration
+	rate      int
+	onPublish func(Packet) Verdict
+	onPacket  func(packet Packet, up bool) Verdict
 }
 
 // Counts is what a Proxy has seen since it was made.
@@ -60,13 +60,13 @@ const (
 	Split
 )
 
-// splitPause keeps TCP from joining the halves again.
-const splitPause = 2 * time.Millisecond
+// splitDelay keeps TCP from joining the halves again.
+const splitDelay = 2 * time.Millisecond
 
 // NewProxy listens on 127.0.0.1 for clients of the broker at target (host:port).
 func NewProxy(t testing.TB, target string) *Proxy {
 	p := &Proxy{target: target}
-	p.start(t, p.relay)
+	p.start(t, p.serveConn)
 	return p
 }
 
@@ -92,12 +92,12 @@ func (p *Proxy) Delay(d time.Duration) { p.set(func() { p.delay = d }) }
 func (p *Proxy) Throttle(rate int) { p.set(func() { p.rate = rate }) }
 
 // OnPublish asks decide about every PUBLISH of a client, one at a time; nil: all pass. decide must not call the Proxy.
-func (p *Proxy) OnPublish(decide func(Packet) Verdict) { p.set(func() { p.decide = decide }) }
+func (p *Proxy) OnPublish(decide func(Packet) Verdict) { p.set(func() { p.onPublish = decide }) }
 
 // OnPacket asks decide about every packet, up to the broker and down to clients, one at a time; nil: all pass. What else is
 // set goes first. decide must not call the Proxy.
 func (p *Proxy) OnPacket(decide func(packet Packet, up bool) Verdict) {
-	p.set(func() { p.every = decide })
+	p.set(func() { p.onPacket = decide })
 }
 
 // Target is the broker's host:port.
@@ -123,7 +123,7 @@ func (p *Proxy) Await(what string, ok func(Counts) bool) {
 	p.await(what, func() bool { return ok(p.counts) })
 }
 
-func (p *Proxy) relay(client *peer) {
+func (p *Proxy) serveConn(client *peer) {
 	p.set(func() { p.counts.Connections++; p.counts.Open++ })
 	defer p.set(func() { p.counts.Open-- })
 	broker, err := net.Dial("tcp", p.Target())
@@ -147,13 +147,13 @@ func (p *Proxy) relay(client *peer) {
 	close(ended)
 }
 
-type timed struct {
+type delayedPacket struct {
 	due   time.Time
 	raw   []byte
 	split bool
 }
 
-func (t timed) write(to io.Writer) error {
+func (t delayedPacket) write(to io.Writer) error {
 	rest := t.raw
 	if t.split {
 		n, err := to.Write(rest[:len(rest)/2])
@@ -161,7 +161,7 @@ func (t timed) write(to io.Writer) error {
 			return err
 		}
 		rest = rest[n:]
-		<-time.After(splitPause)
+		<-time.After(splitDelay)
 	}
 	_, err := to.Write(rest)
 	return err
@@ -170,17 +170,17 @@ func (t timed) write(to io.Writer) error {
 // forward reads packets from one side and hands them to a writer for the other, which waits out the delay. When the side
 // has no more to say, the other is told so; any other end is the end of the whole connection.
 func (p *Proxy) forward(client *peer, from, to net.Conn, up bool) {
-	line, written := make(chan timed, 4096), make(chan struct{})
+	queue, written := make(chan delayedPacket, 4096), make(chan struct{})
 	p.tasks.Go(func() {
 		defer close(written)
-		for item := range line {
+		for item := range queue {
 			if wait := time.Until(item.due); wait > 0 {
 				select {
 				case <-client.done:
 				case <-time.After(wait):
 				}
 			}
-			if !p.ready(client) {
+			if !p.waitWhileStalled(client) {
 				continue
 			}
 			if err := item.write(to); err != nil {
@@ -188,12 +188,12 @@ func (p *Proxy) forward(client *peer, from, to net.Conn, up bool) {
 			}
 		}
 	})
-	r := bufio.NewReaderSize(&throttled{from, p, client, up}, 4<<10)
+	r := bufio.NewReaderSize(&throttledReader{from, p, client, up}, 4<<10)
 	var err error
 	for err == nil {
-		err = p.pass(client, r, from, line, up)
+		err = p.forwardPacket(client, r, from, queue, up)
 	}
-	close(line)
+	close(queue)
 	<-written
 	if tcp, ok := to.(*net.TCPConn); ok && err == io.EOF {
 		_ = tcp.CloseWrite()
@@ -202,15 +202,15 @@ func (p *Proxy) forward(client *peer, from, to net.Conn, up bool) {
 	client.end()
 }
 
-func (p *Proxy) pass(client *peer, r *bufio.Reader, from io.Writer, line chan<- timed, up bool) error {
+func (p *Proxy) forwardPacket(client *peer, r *bufio.Reader, from io.Writer, queue chan<- delayedPacket, up bool) error {
 	packet, err := ReadPacket(r)
 	if err != nil {
 		return err
 	}
-	if !p.ready(client) {
+	if !p.waitWhileStalled(client) {
 		return net.ErrClosed
 	}
-	verdict, delay := p.judge(packet, up)
+	verdict, delay := p.classify(packet, up)
 	switch verdict {
 	case Drop:
 		return nil
@@ -226,7 +226,7 @@ func (p *Proxy) pass(client *peer, r *bufio.Reader, from io.Writer, line chan<- 
 		packet.Raw = packet.Raw[:len(packet.Raw)/2]
 	}
 	select {
-	case line <- timed{time.Now().Add(delay), packet.Raw, verdict == Split}:
+	case queue <- delayedPacket{time.Now().Add(delay), packet.Raw, verdict == Split}:
 	case <-client.done:
 		return net.ErrClosed
 	}
@@ -236,8 +236,8 @@ func (p *Proxy) pass(client *peer, r *bufio.Reader, from io.Writer, line chan<- 
 	return nil
 }
 
-// ready waits out a stall and reports whether the connection is still there.
-func (p *Proxy) ready(client *peer) bool {
+// waitWhileStalled blocks during a stall and reports whether the connection is still open.
+func (p *Proxy) waitWhileStalled(client *peer) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for {
@@ -253,8 +253,8 @@ func (p *Proxy) ready(client *peer) bool {
 	}
 }
 
-// judge counts a packet and decides about it.
-func (p *Proxy) judge(packet Packet, up bool) (verdict Verdict, delay time.Duration) {
+// classify counts a packet and decides what to do with it.
+func (p *Proxy) classify(packet Packet, up bool) (verdict Verdict, delay time.Duration) {
 	p.set(func() {
 		delay = p.delay
 		c := &p.counts
@@ -263,8 +263,8 @@ func (p *Proxy) judge(packet Packet, up bool) (verdict Verdict, delay time.Durat
 			c.Connects++
 		case up && packet.Type == Publish:
 			c.Publishes++
-			if p.decide != nil {
-				verdict = p.decide(packet)
+			if p.onPublish != nil {
+				verdict = p.onPublish(packet)
 			}
 			if p.cutAt == c.Publishes && verdict == Pass {
 				verdict, p.cutAt = CutAfter, 0
@@ -295,22 +295,22 @@ func (p *Proxy) judge(packet Packet, up bool) (verdict Verdict, delay time.Durat
 				c.DroppedPubacks++
 			}
 		}
-		if p.every != nil && verdict == Pass {
-			verdict = p.every(packet, up)
+		if p.onPacket != nil && verdict == Pass {
+			verdict = p.onPacket(packet, up)
 		}
 	})
 	return verdict, delay
 }
 
-// throttled reads no faster than the rate, a twentieth of a second's worth at a time.
-type throttled struct {
+// throttledReader reads no faster than the rate, a twentieth of a second's worth at a time.
+type throttledReader struct {
 	io.Reader
 	p      *Proxy
 	client *peer
 	up     bool
 }
 
-func (r *throttled) Read(b []byte) (int, error) {
+func (r *throttledReader) Read(b []byte) (int, error) {
 	r.p.mu.Lock()
 	rate := r.p.rate
 	r.p.mu.Unlock()

@@ -74,7 +74,7 @@ func (s *server) set(change func()) {
 }
 
 func (s *server) listen() error {
-	l, err := (&net.ListenConfig{Control: small}).Listen(context.Background(), "tcp", s.addr)
+	l, err := (&net.ListenConfig{Control: limitSocketBuffers}).Listen(context.Background(), "tcp", s.addr)
 	if err != nil {
 		return err
 	}
@@ -83,9 +83,9 @@ func (s *server) listen() error {
 	return nil
 }
 
-// small makes the kernel hold little, in segments as networks have them, not of the 64 KiB of a loopback: else a Stall and
-// a Throttle are noticed late, or move in jumps.
-func small(_, _ string, c syscall.RawConn) error {
+// limitSocketBuffers sets a small receive buffer and a typical segment size instead of loopback's 64 KiB. Otherwise a
+// client would notice Stall late, and Throttle would deliver in bursts.
+func limitSocketBuffers(_, _ string, c syscall.RawConn) error {
 	var size, segment error
 	err := c.Control(func(fd uintptr) {
 		size = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 32<<10)
@@ -159,11 +159,11 @@ func (s *server) Cut() {
 // await waits for a condition over what mu guards.
 func (s *server) await(what string, ok func() bool) {
 	s.t.Helper()
-	late := false
-	timer := time.AfterFunc(testkit.Timeout, func() { s.set(func() { late = true }) })
+	timedOut := false
+	timer := time.AfterFunc(testkit.Timeout, func() { s.set(func() { timedOut = true }) })
 	defer timer.Stop()
 	s.mu.Lock()
-	for !ok() && !late {
+	for !ok() && !timedOut {
 		s.change.Wait()
 	}
 	failed := !ok()

@@ -22,10 +22,10 @@ import (
 type Authority struct {
 	File string
 
-	t    testing.TB
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	last int64
+	t      testing.TB
+	cert   *x509.Certificate
+	key    *ecdsa.PrivateKey
+	serial int64
 }
 
 // NewAuthority makes one that nobody trusts yet.
@@ -46,8 +46,8 @@ func (a *Authority) Issue(name string, from, to time.Time) (certFile, keyFile st
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	a.last++
-	c := &x509.Certificate{SerialNumber: big.NewInt(a.last), Subject: pkix.Name{CommonName: name}, NotBefore: from, NotAfter: to, DNSNames: []string{name}}
+	a.serial++
+	c := &x509.Certificate{SerialNumber: big.NewInt(a.serial), Subject: pkix.Name{CommonName: name}, NotBefore: from, NotAfter: to, DNSNames: []string{name}}
 	if ip := net.ParseIP(name); ip != nil {
 		c.DNSNames, c.IPAddresses = nil, []net.IP{ip}
 	}

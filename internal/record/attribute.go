@@ -28,10 +28,10 @@ const (
 	aExpirytime
 	aDataBase64
 	aData // not in envelope.text
-	attrs
+	numAttrs
 )
 
-var attrNames = [attrs]string{
+var attrNames = [numAttrs]string{
 	"specversion", "id", "source", "type", "subject", "time", "datacontenttype", "sequence", "partitionkey", "prevlsn",
 	"branchgen", "nodeepoch", "step", "correlationid", "causationid", "traceparent", "recordedtime", "toagent", "torun",
 	"inputid", "hops", "expirytime", "data_base64", "data",

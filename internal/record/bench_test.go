@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// sized is a full event with 300 bytes of data.
-func sized() Record {
+// benchRecord is a full event with 300 bytes of data.
+func benchRecord() Record {
 	r := full()
 	r.Data = []byte(`{"reading":{"line":"line-1","temperature":21.75,"tags":["a","b"]},"note":"`)
 	r.Data = append(r.Data, strings.Repeat("x", 300-len(r.Data)-2)+`"}`...)
@@ -15,7 +15,7 @@ func sized() Record {
 }
 
 func BenchmarkAppendCloudEvent(b *testing.B) {
-	r := sized()
+	r := benchRecord()
 	dst := r.AppendCloudEvent(nil)
 	b.SetBytes(int64(len(dst)))
 	b.ReportAllocs()
@@ -26,7 +26,7 @@ func BenchmarkAppendCloudEvent(b *testing.B) {
 
 // The two readings of the same bytes; encoding/json's alone is what a decoder on top of it would start from.
 func BenchmarkParseCloudEvent(b *testing.B) {
-	r := sized()
+	r := benchRecord()
 	in := r.AppendCloudEvent(nil)
 	b.Run("postrider", func(b *testing.B) {
 		b.SetBytes(int64(len(in)))
@@ -50,7 +50,7 @@ func BenchmarkParseCloudEvent(b *testing.B) {
 }
 
 func BenchmarkContentHash(b *testing.B) {
-	r := sized()
+	r := benchRecord()
 	b.ReportAllocs()
 	for b.Loop() {
 		ContentHash(&r)

@@ -126,7 +126,7 @@ func (e *envelope) scan(b []byte) error {
 				e.data = b[i:end:end]
 			}
 		case i < len(b) && b[i] == 'n':
-			end, err = skipWord(b, i, "null")
+			end, err = skipLiteral(b, i, "null")
 		default:
 			e.text[a], end, err = stringAt(b, i)
 		}
@@ -139,7 +139,7 @@ func (e *envelope) scan(b []byte) error {
 
 		i = skipSpace(b, end)
 		if i >= len(b) {
-			return errEnd
+			return errTruncated
 		}
 		if b[i] == '}' {
 			break

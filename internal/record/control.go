@@ -112,7 +112,7 @@ func ParseSync(b []byte) (Sync, error) {
 		c.name("ranges.node", g.Node)
 		c.run("ranges.run", g.Run)
 		c.branch("ranges.branch", g.Branch)
-		c.span("ranges", g.From, g.To)
+		c.lsnRange("ranges", g.From, g.To)
 	}
 	return m, c.err
 }
@@ -214,7 +214,7 @@ func ParseHole(b []byte) (Hole, error) {
 	}
 	m := *w.Hole
 	c.lineage("hole", m.Branch, m.Gen, m.Epoch, m.Parent, m.ForkLSN)
-	c.span("hole", m.From, m.To)
+	c.lsnRange("hole", m.From, m.To)
 	if m.From <= m.ForkLSN {
 		c.fail("hole.from", fmt.Errorf("%d is not after the fork", m.From))
 	}
@@ -243,15 +243,15 @@ func ParseAnswered(b []byte) (Answered, error) {
 	}
 	c := unmarshal("answered", b, &w)
 	c.branch("branch", w.Answered.Branch)
-	c.span("answered", w.Answered.From, w.Answered.To)
+	c.lsnRange("answered", w.Answered.From, w.Answered.To)
 	return w.Answered, c.err
 }
 
 // IsHole and IsAnswered tell apart what comes on a resend topic, by its first name; the rest are events.
-func IsHole(b []byte) bool     { return begins(b, `"hole"`) }
-func IsAnswered(b []byte) bool { return begins(b, `"answered"`) }
+func IsHole(b []byte) bool     { return hasFirstKey(b, `"hole"`) }
+func IsAnswered(b []byte) bool { return hasFirstKey(b, `"answered"`) }
 
-func begins(b []byte, name string) bool {
+func hasFirstKey(b []byte, name string) bool {
 	i := skipSpace(b, 0)
 	if i >= len(b) || b[i] != '{' {
 		return false
@@ -332,7 +332,7 @@ func ParseReceipt(b []byte) (Receipt, error) {
 				c.fail("items.ranges", fmt.Errorf("has a range of %d numbers", len(g)))
 				break
 			}
-			c.span("items.ranges", g[0], g[1])
+			c.lsnRange("items.ranges", g[0], g[1])
 			item.Ranges = append(item.Ranges, [2]int64{g[0], g[1]})
 		}
 		m.Items = append(m.Items, item)
@@ -377,7 +377,7 @@ func (c *checker) atLeast(field string, n, least int64) {
 	}
 }
 
-func (c *checker) span(field string, from, to int64) {
+func (c *checker) lsnRange(field string, from, to int64) {
 	if from < 1 || to < from {
 		c.fail(field, fmt.Errorf("%d to %d is no range of LSNs", from, to))
 	}

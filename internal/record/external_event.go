@@ -8,8 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// loose is the top level of a JSON object that anybody may have written. Attributes that inputs do not need may hold anything.
-type loose struct {
+// externalEvent is the top level of a JSON object from any publisher. Attributes that inputs do not use may have any
+// value.
+type externalEvent struct {
 	present uint32        // attributes that are there and not null
 	seen    uint32        // that are there
 	text    [aData][]byte // of those that must be strings
@@ -17,16 +18,16 @@ type loose struct {
 	err     error // the first thing that no CloudEvent may have
 }
 
-func (e *loose) has(a attr) bool { return e.present&(1<<a) != 0 }
+func (e *externalEvent) has(a attr) bool { return e.present&(1<<a) != 0 }
 
-func (e *loose) note(format string, args ...any) {
+func (e *externalEvent) fail(format string, args ...any) {
 	if e.err == nil {
 		e.err = fmt.Errorf(format, args...)
 	}
 }
 
 // scan reads an object; its error says why b is none.
-func (e *loose) scan(b []byte) error {
+func (e *externalEvent) scan(b []byte) error {
 	i := skipSpace(b, 0)
 	if i >= len(b) || b[i] != '{' {
 		return errors.New("not a JSON object")
@@ -40,7 +41,7 @@ func (e *loose) scan(b []byte) error {
 		name := b[i+1 : end-1]
 		if escaped {
 			if name, err = unescape(name); err != nil {
-				e.note("attribute name: %w", err)
+				e.fail("attribute name: %w", err)
 			}
 		}
 		if i, err = skipColon(b, end); err != nil {
@@ -51,11 +52,11 @@ func (e *loose) scan(b []byte) error {
 			return err
 		}
 		if a, known := attrOf(name); known {
-			e.take(a, b[i:end:end])
+			e.setAttribute(a, b[i:end:end])
 		}
 		i = skipSpace(b, end)
 		if i >= len(b) {
-			return errEnd
+			return errTruncated
 		}
 		if b[i] == '}' {
 			break
@@ -71,9 +72,9 @@ func (e *loose) scan(b []byte) error {
 	return nil
 }
 
-func (e *loose) take(a attr, value []byte) {
+func (e *externalEvent) setAttribute(a attr, value []byte) {
 	if e.seen&(1<<a) != 0 {
-		e.note("attribute %s is there twice", attrNames[a])
+		e.fail("attribute %s is there twice", attrNames[a])
 		return
 	}
 	e.seen |= 1 << a
@@ -89,39 +90,39 @@ func (e *loose) take(a attr, value []byte) {
 		aExpirytime, aDataBase64:
 		text, _, err := stringAt(value, 0)
 		if err != nil {
-			e.note("%s: %w", attrNames[a], err)
+			e.fail("%s: %w", attrNames[a], err)
 		}
 		e.text[a] = text
 	}
 }
 
 // check finds what is wrong with a CloudEvent beyond its structure.
-func (e *loose) check(b []byte) {
+func (e *externalEvent) check(b []byte) {
 	if !utf8.Valid(b) {
 		e.err = errors.New("not UTF-8") // first of all: texts of errors quote attributes
 		return
 	}
 	if v := e.text[aSpecversion]; string(v) != "1.0" {
-		e.note("specversion %.40q is not 1.0", v)
+		e.fail("specversion %.40q is not 1.0", v)
 	}
 	for a, v := range e.text {
 		if e.has(attr(a)) && v != nil && len(v) == 0 && attr(a) != aDataBase64 {
-			e.note("%s is empty", attrNames[a])
+			e.fail("%s is empty", attrNames[a])
 		}
 	}
 	if e.has(aDataBase64) && e.data != nil {
-		e.note("data and data_base64 are both there")
+		e.fail("data and data_base64 are both there")
 	}
 }
 
-// ofNode says whether the source is one that only nodes have, /<node>/<tenant>/<run>/<branch>.
-func (e *loose) ofNode() bool {
+// isFromNode reports whether the source has the form reserved for nodes, /<node>/<tenant>/<run>/<branch>.
+func (e *externalEvent) isFromNode() bool {
 	_, key, ok := splitSource(string(e.text[aSource]))
 	return ok && CheckBranch(key.Branch) == nil
 }
 
 // name is an attribute that names an agent or a run; "": it is absent.
-func (e *loose) name(a attr) (string, error) {
+func (e *externalEvent) name(a attr) (string, error) {
 	if e.err != nil || !e.has(a) {
 		return "", e.err
 	}
@@ -132,8 +133,8 @@ func (e *loose) name(a attr) (string, error) {
 	return s, nil
 }
 
-// value is the data of an input.
-func (e *loose) value() ([]byte, error) {
+// inputData returns the event's data as JSON.
+func (e *externalEvent) inputData() ([]byte, error) {
 	if !e.has(aDataBase64) {
 		if e.data == nil {
 			return []byte("null"), nil

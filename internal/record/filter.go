@@ -29,8 +29,8 @@ func checkFilter(s string) error {
 	return nil
 }
 
-// overlap says whether some topic matches both filters.
-func overlap(a, b string) bool {
+// filtersOverlap reports whether some topic matches both filters.
+func filtersOverlap(a, b string) bool {
 	for {
 		x, restX, moreX := strings.Cut(a, "/")
 		y, restY, moreY := strings.Cut(b, "/")
@@ -50,10 +50,10 @@ func overlap(a, b string) bool {
 	}
 }
 
-// matches says whether a filter without $ takes a topic.
-func matches(filter, topic string) bool {
+// filterMatches reports whether topic matches a filter that does not start with $.
+func filterMatches(filter, topic string) bool {
 	if filter == "" || topic == "" || topic[0] == '$' {
 		return false
 	}
-	return overlap(filter, topic)
+	return filtersOverlap(filter, topic)
 }

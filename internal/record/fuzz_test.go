@@ -82,20 +82,20 @@ func FuzzParseControl(f *testing.F) {
 	f.Add((&NodeRestored{Epoch: 2, BackupEpoch: 1}).AppendData(nil))
 	f.Add((&Dead{Type: "t", Attempts: 3, Reason: "poison"}).AppendData(nil))
 	f.Fuzz(func(t *testing.T, in []byte) {
-		again(t, in, ParseBirth, func(m *Birth) []byte { return m.Append(nil) })
-		again(t, in, ParseSync, func(m *Sync) []byte { return m.Append(nil) })
-		again(t, in, ParseHeads, func(m *Heads) []byte { return m.Append(nil) })
-		again(t, in, ParseHole, func(m *Hole) []byte { return m.Append(nil) })
-		again(t, in, ParseReceipt, func(m *Receipt) []byte { return m.Append(nil) })
-		again(t, in, ParseBranchOpened, func(m *BranchOpened) []byte { return m.AppendData(nil) })
-		again(t, in, ParseNodeRestored, func(m *NodeRestored) []byte { return m.AppendData(nil) })
-		again(t, in, ParseDead, func(m *Dead) []byte { return m.AppendData(nil) })
-		again(t, in, ParseAnswered, func(m *Answered) []byte { return m.Append(nil) })
+		checkRoundTrip(t, in, ParseBirth, func(m *Birth) []byte { return m.Append(nil) })
+		checkRoundTrip(t, in, ParseSync, func(m *Sync) []byte { return m.Append(nil) })
+		checkRoundTrip(t, in, ParseHeads, func(m *Heads) []byte { return m.Append(nil) })
+		checkRoundTrip(t, in, ParseHole, func(m *Hole) []byte { return m.Append(nil) })
+		checkRoundTrip(t, in, ParseReceipt, func(m *Receipt) []byte { return m.Append(nil) })
+		checkRoundTrip(t, in, ParseBranchOpened, func(m *BranchOpened) []byte { return m.AppendData(nil) })
+		checkRoundTrip(t, in, ParseNodeRestored, func(m *NodeRestored) []byte { return m.AppendData(nil) })
+		checkRoundTrip(t, in, ParseDead, func(m *Dead) []byte { return m.AppendData(nil) })
+		checkRoundTrip(t, in, ParseAnswered, func(m *Answered) []byte { return m.Append(nil) })
 		IsHole(in)
 	})
 }
 
-func again[T any](t *testing.T, in []byte, parse func([]byte) (T, error), write func(*T) []byte) {
+func checkRoundTrip[T any](t *testing.T, in []byte, parse func([]byte) (T, error), write func(*T) []byte) {
 	m, err := parse(in)
 	if err != nil {
 		return

@@ -76,20 +76,20 @@ func events() map[string]Record {
 // controls are the other golden files: the message, and how it is read back.
 func controls() map[string]control {
 	return map[string]control{
-		"birth.json":      of(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme", "default"}, Public: []string{"billing"}}, ParseBirth),
-		"will.json":       of(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Tenants: []string{}, Public: []string{}}, ParseBirth),
-		"sync-all.json":   of(&Sync{Fold: "wall", Ranges: []Range{}}, ParseSync),
-		"sync-after.json": of(&Sync{Fold: "wall", After: []Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}}, Ranges: []Range{}}, ParseSync),
-		"sync-ranges.json": of(&Sync{Fold: "wall", Ranges: []Range{
+		"birth.json":      controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme", "default"}, Public: []string{"billing"}}, ParseBirth),
+		"will.json":       controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Tenants: []string{}, Public: []string{}}, ParseBirth),
+		"sync-all.json":   controlCase(&Sync{Fold: "wall", Ranges: []Range{}}, ParseSync),
+		"sync-after.json": controlCase(&Sync{Fold: "wall", After: []Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}}, Ranges: []Range{}}, ParseSync),
+		"sync-ranges.json": controlCase(&Sync{Fold: "wall", Ranges: []Range{
 			{Node: "edge-1", Run: "order-9", Branch: ulid1, From: 2, To: 5}, {Node: "edge-1", Run: NodeRun, Branch: ulid2, From: 7, To: 7, Mark: true},
 		}}, ParseSync),
-		"heads.json": of(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 812, Runs: []Head{
+		"heads.json": controlCase(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 812, Runs: []Head{
 			{Run: "order-9", Branch: ulid1, Gen: 1, Epoch: 1767225600, EventLSN: 5},
 			{Run: "order-9", Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, Live: true, EventLSN: 4, RequeueSeq: 811},
 		}}, ParseHeads),
-		"answered.json": of(&Answered{Branch: ulid2, From: 3, To: 9}, ParseAnswered),
-		"hole.json":     of(&Hole{Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, From: 3, To: 9}, ParseHole),
-		"receipt.json": of(&Receipt{From: "hq", Epoch: 1767225700, Items: []ReceiptItem{
+		"answered.json": controlCase(&Answered{Branch: ulid2, From: 3, To: 9}, ParseAnswered),
+		"hole.json":     controlCase(&Hole{Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, From: 3, To: 9}, ParseHole),
+		"receipt.json": controlCase(&Receipt{From: "hq", Epoch: 1767225700, Items: []ReceiptItem{
 			{Tenant: "default", Run: "order-9", Branch: ulid1, Ranges: [][2]int64{{4, 4}, {7, 9}}, Outcome: Stored},
 			{Tenant: "default", Run: NodeRun, Branch: ulid2, Ranges: [][2]int64{{1, 1}}, Outcome: Conflict},
 		}}, ParseReceipt),
@@ -102,7 +102,7 @@ type control struct {
 	parse   func([]byte) (any, error) // gives a pointer too
 }
 
-func of[T any, P interface {
+func controlCase[T any, P interface {
 	*T
 	Append([]byte) []byte
 }](m P, parse func([]byte) (T, error)) control {

@@ -11,8 +11,8 @@ import (
 // its length as 8 bytes big-endian. The destination of an event is empty, of a command it is toagent NUL torun NUL
 // inputid, of a message its topic. A message's data counts whole.
 func ContentHash(r *Record) [32]byte {
-	var room [1024]byte
-	b := appendSized(room[:0], r.Type)
+	var buf [1024]byte
+	b := appendSized(buf[:0], r.Type)
 	b = appendSized(b, r.Subject)
 	var number [20]byte
 	b = appendSized(b, strconv.AppendInt(number[:0], r.Occurred, 10))

@@ -43,24 +43,24 @@ const (
 	maxAttribute = 1024 // other attributes that go along, such as the source
 )
 
-// faultKept is how much of a payload over MaxInput its dead letter keeps.
-const faultKept = 64 << 10
+// maxOversizePrefix is how many bytes a dead letter keeps of a payload larger than MaxInput.
+const maxOversizePrefix = 64 << 10
 
 // inputPrefix starts the ids that nodes make, and no other.
 const inputPrefix = "pr:"
 
-// arrived is a message, and what was found out about it.
-type arrived struct {
+// inboundMessage is an MQTT message with the cached result of parsing it.
+type inboundMessage struct {
 	topic    string
 	payload  []byte
 	retained bool
-	looked   bool
-	event    *loose // nil: it is no CloudEvent
-	no       error  // why
+	parsed   bool
+	event    *externalEvent // nil: it is no CloudEvent
+	parseErr error          // why event is nil
 }
 
-// fault is what becomes of a message that breaks a rule. to has where it should have gone, as far as that is known.
-func (m *arrived) fault(to Inbound, err error) Inbound {
+// deadLetter converts an invalid message. to is its destination, as far as that is known.
+func (m *inboundMessage) deadLetter(to Inbound, err error) Inbound {
 	// A topic that CheckText refuses is only seen here, for people.
 	topic := strings.Map(func(c rune) rune {
 		if isControl(c) || isNonCharacter(c) {
@@ -70,64 +70,64 @@ func (m *arrived) fault(to Inbound, err error) Inbound {
 	}, strings.ToValidUTF8(m.topic, "\ufffd"))
 	f := Inbound{Tenant: to.Tenant, Agent: to.Agent, Run: to.Run, Type: TypeRaw, Source: "mqtt:" + topic, Data: m.payload, Fault: err.Error()}
 	if n := len(m.payload); n > MaxInput {
-		f.Data = slices.Clone(m.payload[:faultKept]) // not the array behind it
-		f.Fault += fmt.Sprintf(" (the first %d of %d bytes are kept)", faultKept, n)
+		f.Data = slices.Clone(m.payload[:maxOversizePrefix]) // not the array behind it
+		f.Fault += fmt.Sprintf(" (the first %d of %d bytes are kept)", maxOversizePrefix, n)
 	}
 	return f
 }
 
-func (m *arrived) byRule(r Rule) Inbound {
+func (m *inboundMessage) ruleInput(r Rule) Inbound {
 	to := Inbound{Tenant: DefaultTenant, Agent: r.Agent}
 	if r.Run != "" {
-		run, err := fillIn(r.Run, strings.Split(m.topic, "/"))
+		run, err := expandTemplate(r.Run, strings.Split(m.topic, "/"))
 		if err == nil {
 			err = CheckName(run)
 		}
 		if err != nil {
-			return m.fault(to, fmt.Errorf("run %s of the topic %w", r.Run, err))
+			return m.deadLetter(to, fmt.Errorf("run %s of the topic %w", r.Run, err))
 		}
 		to.Run = run
 	}
 	if !m.isEvent() {
-		return m.raw(to)
+		return m.rawInput(to)
 	}
-	return m.take(to)
+	return m.eventInput(to)
 }
 
-// addressed takes a CloudEvent whose sender may name the run.
-func (m *arrived) addressed(to Inbound) Inbound {
+// addressedInput converts a CloudEvent whose sender may name the run.
+func (m *inboundMessage) addressedInput(to Inbound) Inbound {
 	run, err := m.event.name(aTorun)
 	if err != nil {
-		return m.fault(to, err)
+		return m.deadLetter(to, err)
 	}
 	to.Run = run
-	return m.take(to)
+	return m.eventInput(to)
 }
 
-// take makes an input of a CloudEvent that is no node's.
-func (m *arrived) take(to Inbound) Inbound {
+// eventInput converts a CloudEvent that no node sent.
+func (m *inboundMessage) eventInput(to Inbound) Inbound {
 	e, i := m.event, to
 	if e.err != nil {
-		return m.fault(to, e.err)
+		return m.deadLetter(to, e.err)
 	}
 	i.Type, i.Source, i.ID = string(e.text[aType]), string(e.text[aSource]), string(e.text[aInputid])
 	switch {
 	case e.has(aInputid):
 	case strings.Contains(i.Source, " "):
-		return m.fault(to, fmt.Errorf("source %.40q has a space, and is no URI reference", i.Source))
+		return m.deadLetter(to, fmt.Errorf("source %.40q has a space, and is no URI reference", i.Source))
 	default:
 		i.ID = i.Source + " " + string(e.text[aID])
 	}
 	var err error
-	if i.Data, err = e.value(); err != nil {
-		return m.fault(to, err)
+	if i.Data, err = e.inputData(); err != nil {
+		return m.deadLetter(to, err)
 	}
 	i.Correlation, i.Causation, i.Trace = string(e.text[aCorrelationid]), string(e.text[aCausationid]), string(e.text[aTraceparent])
 	if err := checkInput(i.Type, i.ID, i.Data); err != nil {
-		return m.fault(to, err)
+		return m.deadLetter(to, err)
 	}
 	if strings.HasPrefix(i.ID, inputPrefix) {
-		return m.fault(to, fmt.Errorf("input id %.40q starts with %s, which is kept for nodes", i.ID, inputPrefix))
+		return m.deadLetter(to, fmt.Errorf("input id %.40q starts with %s, which is kept for nodes", i.ID, inputPrefix))
 	}
 	for _, a := range [...]struct {
 		name string
@@ -138,26 +138,26 @@ func (m *arrived) take(to Inbound) Inbound {
 		{"traceparent", i.Trace, maxInputID},
 	} {
 		if err := checkAttribute(a.s, 0, a.most); err != nil {
-			return m.fault(to, fmt.Errorf("%s %w", a.name, err))
+			return m.deadLetter(to, fmt.Errorf("%s %w", a.name, err))
 		}
 	}
 	if e.has(aExpirytime) {
 		at, err := time.Parse(time.RFC3339, string(e.text[aExpirytime]))
 		if err != nil {
-			return m.fault(to, fmt.Errorf("expirytime %.40q is not a time such as 2006-01-02T15:04:05Z", e.text[aExpirytime]))
+			return m.deadLetter(to, fmt.Errorf("expirytime %.40q is not a time such as 2006-01-02T15:04:05Z", e.text[aExpirytime]))
 		}
 		if i.Expires = at.UnixMicro(); i.Expires == 0 {
 			i.Expires = 1 // 0 is never
 		}
 	}
 	if i.Run == "" {
-		i.Run = runOf(i.Agent, i.ID)
+		i.Run = derivedRunName(i.Agent, i.ID)
 	}
 	return i
 }
 
-// runOf names the run of an input whose sender named none: the same one for the same input.
-func runOf(agent, id string) string {
+// derivedRunName names the run of an input whose sender named none. The same input always gets the same run.
+func derivedRunName(agent, id string) string {
 	sum := sha256.Sum256([]byte(agent + "\x00" + id))
 	return "ce-" + hex.EncodeToString(sum[:16])
 }
@@ -182,13 +182,13 @@ func checkAttribute(s string, least, most int) error {
 	return CheckText(s)
 }
 
-// raw makes an input of what is no CloudEvent.
-func (m *arrived) raw(to Inbound) Inbound {
+// rawInput converts a payload that is not a CloudEvent.
+func (m *inboundMessage) rawInput(to Inbound) Inbound {
 	if len(m.payload) > MaxInput {
-		return m.fault(to, fmt.Errorf("payload has %d bytes; at most %d are allowed", len(m.payload), MaxInput))
+		return m.deadLetter(to, fmt.Errorf("payload has %d bytes; at most %d are allowed", len(m.payload), MaxInput))
 	}
 	if err := CheckText(m.topic); err != nil {
-		return m.fault(to, fmt.Errorf("topic %w", err))
+		return m.deadLetter(to, fmt.Errorf("topic %w", err))
 	}
 	i := to
 	i.Type, i.Source = TypeRaw, "mqtt:"+m.topic
@@ -196,9 +196,9 @@ func (m *arrived) raw(to Inbound) Inbound {
 	text := utf8.Valid(m.payload)
 	end, err := skipValue(m.payload, 0)
 	switch {
-	case text && errors.Is(err, errDeep), text && err == nil && skipSpace(m.payload, end) == len(m.payload) && depth(m.payload) == maxDepth:
+	case text && errors.Is(err, errTooDeep), text && err == nil && skipSpace(m.payload, end) == len(m.payload) && depth(m.payload) == maxDepth:
 		// Whether something this deep would have been a CloudEvent is not known. Around other payloads there is one level more.
-		return m.fault(to, fmt.Errorf("payload nests deeper than %d, or the data of a CloudEvent deeper than %d", maxDepth-1, maxDepth))
+		return m.deadLetter(to, fmt.Errorf("payload nests deeper than %d, or the data of a CloudEvent deeper than %d", maxDepth-1, maxDepth))
 	case text && err == nil && skipSpace(m.payload, end) == len(m.payload):
 		data = append(append(data, `,"json":`...), m.payload...)
 	case text:
@@ -207,24 +207,24 @@ func (m *arrived) raw(to Inbound) Inbound {
 		data = append(base64.StdEncoding.AppendEncode(append(data, `,"base64":"`...), m.payload), '"')
 	}
 	if i.Data = fmt.Appendf(data, `,"retained":%t}`, m.retained); len(i.Data) > MaxInput {
-		return m.fault(to, fmt.Errorf("payload becomes data of %d bytes; at most %d are allowed", len(i.Data), MaxInput))
+		return m.deadLetter(to, fmt.Errorf("payload becomes data of %d bytes; at most %d are allowed", len(i.Data), MaxInput))
 	}
 	return i
 }
 
 // isEvent says whether the payload is a CloudEvent by its structure. One that is broken beyond that has an err.
-func (m *arrived) isEvent() bool {
-	if m.looked {
+func (m *inboundMessage) isEvent() bool {
+	if m.parsed {
 		return m.event != nil
 	}
-	m.looked = true
-	var e loose
-	if m.no = e.scan(m.payload); m.no != nil {
+	m.parsed = true
+	var e externalEvent
+	if m.parseErr = e.scan(m.payload); m.parseErr != nil {
 		return false
 	}
 	for _, a := range [...]attr{aSpecversion, aID, aSource, aType} {
 		if !e.has(a) {
-			m.no = fmt.Errorf("%s is missing", attrNames[a])
+			m.parseErr = fmt.Errorf("%s is missing", attrNames[a])
 			return false
 		}
 	}

@@ -17,7 +17,7 @@ const (
 	agentInbox = "postrider/v1/acme/agents/counter/inbox"
 )
 
-func inlets(t testing.TB, rules ...string) *Inlets {
+func newIngress(t testing.TB, rules ...string) *Inlets {
 	t.Helper()
 	in := &Inlets{Node: "edge-1", Public: []string{"counter"}}
 	for _, s := range rules {
@@ -33,8 +33,8 @@ func inlets(t testing.TB, rules ...string) *Inlets {
 	return in
 }
 
-// one decodes what one inlet takes.
-func one(t testing.TB, in *Inlets, topic, payload string) Inbound {
+// decodeOne decodes a message that must become exactly one input.
+func decodeOne(t testing.TB, in *Inlets, topic, payload string) Inbound {
 	t.Helper()
 	list := in.Decode(topic, []byte(payload), false)
 	if len(list) != 1 {
@@ -49,23 +49,23 @@ func event(more string) string {
 
 func TestInboundFromNodes(t *testing.T) {
 	t.Parallel()
-	in := inlets(t)
+	in := newIngress(t)
 	r := command()
 	r.Key.Tenant, r.Correlation, r.Causation, r.Trace = "acme", "c", "d", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	want := Inbound{
 		Tenant: "acme", Agent: "billing", Run: "inv-7", ID: "pr:edge-1/default/order-9/c-1", Type: "charge", Source: r.Source(), Data: r.Data,
 		Correlation: r.Correlation, Causation: r.Causation, Trace: r.Trace, Hops: 1, Expires: r.Expires, FromNode: r.Node, From: r.Key, LSN: r.LSN,
 	}
-	if got := one(t, in, nodeInbox, string(r.AppendCloudEvent(nil))); !reflect.DeepEqual(got, want) {
+	if got := decodeOne(t, in, nodeInbox, string(r.AppendCloudEvent(nil))); !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
 	// The run that carries what was handed over is a sender as any other.
 	r.Key.Run = NodeRun
-	if got := one(t, in, nodeInbox, string(r.AppendCloudEvent(nil))); got.Fault != "" || got.From.Run != NodeRun {
+	if got := decodeOne(t, in, nodeInbox, string(r.AppendCloudEvent(nil))); got.Fault != "" || got.From.Run != NodeRun {
 		t.Errorf("%+v", got)
 	}
 	// Only on a node's inbox, where only nodes may send, is a node believed to be one.
-	if got := one(t, in, agentInbox, strings.Replace(string(r.AppendCloudEvent(nil)), `"billing"`, `"counter"`, 1)); !strings.Contains(got.Fault, "kept for nodes") {
+	if got := decodeOne(t, in, agentInbox, strings.Replace(string(r.AppendCloudEvent(nil)), `"billing"`, `"counter"`, 1)); !strings.Contains(got.Fault, "kept for nodes") {
 		t.Errorf("%+v", got)
 	}
 	for name, spoil := range map[string]func(*Record){
@@ -79,7 +79,7 @@ func TestInboundFromNodes(t *testing.T) {
 		spoil(&bad)
 		// What is truly a node's has a sender that waits for a receipt.
 		sent := bad.Kind == Command && bad.Key == r.Key
-		if got := one(t, in, nodeInbox, string(bad.AppendCloudEvent(nil))); got.Fault == "" || got.ID != "" || (got.LSN == r.LSN && got.From == r.Key && got.FromNode == r.Node) != sent {
+		if got := decodeOne(t, in, nodeInbox, string(bad.AppendCloudEvent(nil))); got.Fault == "" || got.ID != "" || (got.LSN == r.LSN && got.From == r.Key && got.FromNode == r.Node) != sent {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -87,7 +87,7 @@ func TestInboundFromNodes(t *testing.T) {
 
 func TestInboundCloudEvents(t *testing.T) {
 	t.Parallel()
-	in := inlets(t, "plant/+/temp=thermostat/{1}", "any/#=logger")
+	in := newIngress(t, "plant/+/temp=thermostat/{1}", "any/#=logger")
 	const id = "/press/3 7"
 	for _, c := range []struct {
 		name, topic, payload string
@@ -95,14 +95,14 @@ func TestInboundCloudEvents(t *testing.T) {
 	}{
 		{"node inbox", nodeInbox, event(`,"toagent":"a","torun":"r","data":{"n":1.10}`),
 			Inbound{Tenant: "acme", Agent: "a", Run: "r", ID: id, Data: []byte(`{"n":1.10}`)}},
-		{"node inbox without run", nodeInbox, event(`,"toagent":"a"`), Inbound{Tenant: "acme", Agent: "a", Run: runOf("a", id), ID: id, Data: []byte("null")}},
+		{"node inbox without run", nodeInbox, event(`,"toagent":"a"`), Inbound{Tenant: "acme", Agent: "a", Run: derivedRunName("a", id), ID: id, Data: []byte("null")}},
 		{"public", agentInbox, event(`,"torun":"r"`), Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte("null")}},
-		{"public without run", agentInbox, event(``), Inbound{Tenant: "acme", Agent: "counter", Run: runOf("counter", id), ID: id, Data: []byte("null")}},
+		{"public without run", agentInbox, event(``), Inbound{Tenant: "acme", Agent: "counter", Run: derivedRunName("counter", id), ID: id, Data: []byte("null")}},
 		{"input id", agentInbox, event(`,"inputid":"order 9","toagent":"counter"`),
-			Inbound{Tenant: "acme", Agent: "counter", Run: runOf("counter", "order 9"), ID: "order 9", Data: []byte("null")}},
+			Inbound{Tenant: "acme", Agent: "counter", Run: derivedRunName("counter", "order 9"), ID: "order 9", Data: []byte("null")}},
 		{"rule", "plant/press-3/temp", event(`,"torun":"ignored","toagent":"ignored","data":[]`),
 			Inbound{Tenant: "default", Agent: "thermostat", Run: "press-3", ID: id, Data: []byte("[]")}},
-		{"rule without run", "any", event(`,"torun":"ignored"`), Inbound{Tenant: "default", Agent: "logger", Run: runOf("logger", id), ID: id, Data: []byte("null")}},
+		{"rule without run", "any", event(`,"torun":"ignored"`), Inbound{Tenant: "default", Agent: "logger", Run: derivedRunName("logger", id), ID: id, Data: []byte("null")}},
 		{"what goes along", agentInbox, event(`,"torun":"r","correlationid":"a","causationid":"b","traceparent":"c","expirytime":"2026-01-01T01:00:00+01:00"`),
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte("null"), Correlation: "a", Causation: "b", Trace: "c", Expires: 1767225600_000000}},
 		{"others' attributes", agentInbox, event(`,"torun":"r","step":3,"hops":{},"sequence":null,"subject":"","x":"1","x":2,"inputid":null`),
@@ -120,7 +120,7 @@ func TestInboundCloudEvents(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.want.Type, c.want.Source = "hot", "/press/3"
-			if got := one(t, in, c.topic, c.payload); !reflect.DeepEqual(got, c.want) {
+			if got := decodeOne(t, in, c.topic, c.payload); !reflect.DeepEqual(got, c.want) {
 				t.Errorf("got  %+v\nwant %+v", got, c.want)
 			}
 		})
@@ -130,7 +130,7 @@ func TestInboundCloudEvents(t *testing.T) {
 // An event that several agents get is an input of each, in a run of its own: a run has one agent.
 func TestRunsNobodyNamedAreOfOneAgent(t *testing.T) {
 	t.Parallel()
-	list := inlets(t, "a=x", "a=y").Decode("a", []byte(event(``)), false)
+	list := newIngress(t, "a=x", "a=y").Decode("a", []byte(event(``)), false)
 	if len(list) != 2 || list[0].Run == list[1].Run || list[0].ID != list[1].ID {
 		t.Errorf("%+v", list)
 	}
@@ -139,17 +139,17 @@ func TestRunsNobodyNamedAreOfOneAgent(t *testing.T) {
 // The id of a CloudEvent without inputid is its source and its id, and no two pairs make one.
 func TestInputIDTellsPairsApart(t *testing.T) {
 	t.Parallel()
-	in := inlets(t)
+	in := newIngress(t)
 	ids := map[string]string{}
 	for _, source := range []string{"a", "a/", "b", "a%20", "a%20b"} {
 		for _, id := range []string{"a", "b a", " a", "/a", "20b a", "a "} {
 			payload := fmt.Sprintf(`{"specversion":"1.0","id":%q,"source":%q,"type":"t"}`, id, source)
-			got := one(t, in, agentInbox, payload)
+			got := decodeOne(t, in, agentInbox, payload)
 			if got.Fault != "" || ids[got.ID] != "" {
 				t.Errorf("%s: %s after %s, %s", payload, got.ID, ids[got.ID], got.Fault)
 			}
 			ids[got.ID] = payload
-			if again := one(t, in, agentInbox, payload); again.Run != got.Run || again.Run == "" {
+			if again := decodeOne(t, in, agentInbox, payload); again.Run != got.Run || again.Run == "" {
 				t.Errorf("%s came to run %q, then to %q", payload, got.Run, again.Run)
 			}
 		}
@@ -158,7 +158,7 @@ func TestInputIDTellsPairsApart(t *testing.T) {
 
 func TestInboundFaults(t *testing.T) {
 	t.Parallel()
-	in := inlets(t, "plant/+/temp=thermostat/{1}")
+	in := newIngress(t, "plant/+/temp=thermostat/{1}")
 	for _, c := range []struct{ name, topic, payload, want string }{
 		{"raw at a node", nodeInbox, `{"n":1}`, "not a CloudEvent: specversion is missing"},
 		{"text at a node", nodeInbox, `hello`, "not a CloudEvent: not a JSON object"},
@@ -200,7 +200,7 @@ func TestInboundFaults(t *testing.T) {
 		{"topic that is not UTF-8", "plant/\xff/temp", `1`, "character other than"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := one(t, in, c.topic, c.payload)
+			got := decodeOne(t, in, c.topic, c.payload)
 			if !strings.Contains(got.Fault, c.want) {
 				t.Errorf("fault %q, want %q", got.Fault, c.want)
 			}
@@ -211,8 +211,8 @@ func TestInboundFaults(t *testing.T) {
 	}
 }
 
-// difficult are payloads that a careless hand changes on the way.
-var difficult = map[string]string{
+// fragilePayloads are easily altered by decoding and re-encoding.
+var fragilePayloads = map[string]string{
 	"large integer": `9007199254740993`, "trailing zero": `0.10`, "negative zero": `-0.0`, "half a surrogate": `"\ud800"`,
 	"duplicate names": `{"a":1,"a":2}`, "white space": " {\"a\" :\t1}\r\n", "HTML": `"<b>&\u003c"`, "line separators": "\"\u2028\"",
 	"depth": strings.Repeat("[", maxDepth-1) + strings.Repeat("]", maxDepth-1), "no CloudEvent": `{"specversion":"1.0","id":null,"source":"a","type":"t"}`,
@@ -221,7 +221,7 @@ var difficult = map[string]string{
 
 func TestRawPayloadsSurvive(t *testing.T) {
 	t.Parallel()
-	in := inlets(t, `odd "topic"/\/+=x`, "plant/+/temp=thermostat/line-{1}-{0}")
+	in := newIngress(t, `odd "topic"/\/+=x`, "plant/+/temp=thermostat/line-{1}-{0}")
 	check := func(got Inbound, key, value string) {
 		t.Helper()
 		if got.Fault != "" || got.ID != "" || got.Type != TypeRaw {
@@ -238,27 +238,27 @@ func TestRawPayloadsSurvive(t *testing.T) {
 			t.Errorf("topic %q of %s", back.Topic, got.Source)
 		}
 	}
-	for name, payload := range difficult {
+	for name, payload := range fragilePayloads {
 		t.Run(name, func(t *testing.T) {
-			got := one(t, in, "plant/press-3/temp", payload)
+			got := decodeOne(t, in, "plant/press-3/temp", payload)
 			check(got, "json", payload)
 			if got.Run != "line-press-3-plant" || got.Agent != "thermostat" || got.Tenant != "default" || got.Source != "mqtt:plant/press-3/temp" {
 				t.Errorf("%+v", got)
 			}
-			if event := one(t, in, agentInbox, event(`,"data":`+payload)); event.Fault != "" || string(event.Data) != strings.Trim(payload, " \r\n") {
+			if event := decodeOne(t, in, agentInbox, event(`,"data":`+payload)); event.Fault != "" || string(event.Data) != strings.Trim(payload, " \r\n") {
 				t.Errorf("as data of a CloudEvent: %.100q, %s", event.Data, event.Fault)
 			}
 		})
 	}
-	if got := one(t, in, `odd "topic"/\/x`, "1"); string(got.Data) != `{"topic":"odd \"topic\"/\\/x","json":1,"retained":false}` {
+	if got := decodeOne(t, in, `odd "topic"/\/x`, "1"); string(got.Data) != `{"topic":"odd \"topic\"/\\/x","json":1,"retained":false}` {
 		t.Errorf("%s", got.Data)
 	}
-	check(one(t, in, agentInbox, ""), "text", `""`)
-	check(one(t, in, agentInbox, "on\n\x00"), "text", `"on\n\u0000"`)
-	check(one(t, in, agentInbox, "{1} {2}"), "text", `"{1} {2}"`)
-	check(one(t, in, agentInbox, "1 2"), "text", `"1 2"`)
-	check(one(t, in, agentInbox, "\"\xff\""), "base64", `"`+base64.StdEncoding.EncodeToString([]byte("\"\xff\""))+`"`)
-	if got := one(t, in, `postrider/v1/acme/agents/counter/inbox`, "1"); got.Run != "" {
+	check(decodeOne(t, in, agentInbox, ""), "text", `""`)
+	check(decodeOne(t, in, agentInbox, "on\n\x00"), "text", `"on\n\u0000"`)
+	check(decodeOne(t, in, agentInbox, "{1} {2}"), "text", `"{1} {2}"`)
+	check(decodeOne(t, in, agentInbox, "1 2"), "text", `"1 2"`)
+	check(decodeOne(t, in, agentInbox, "\"\xff\""), "base64", `"`+base64.StdEncoding.EncodeToString([]byte("\"\xff\""))+`"`)
+	if got := decodeOne(t, in, `postrider/v1/acme/agents/counter/inbox`, "1"); got.Run != "" {
 		t.Errorf("run %q of what may come again as another input", got.Run)
 	}
 	if got := in.Decode("plant/a/temp", []byte("1"), true)[0]; string(got.Data) != `{"topic":"plant/a/temp","json":1,"retained":true}` {
@@ -269,7 +269,7 @@ func TestRawPayloadsSurvive(t *testing.T) {
 // What is too much is refused whole, and not kept whole.
 func TestTooMuchIsRefused(t *testing.T) {
 	t.Parallel()
-	in := inlets(t, "plant/+/temp=thermostat/{1}")
+	in := newIngress(t, "plant/+/temp=thermostat/{1}")
 	deep := strings.Repeat("[", maxDepth) + strings.Repeat("]", maxDepth)
 	for name, payload := range map[string]string{
 		"10 MB":            `"` + strings.Repeat("x", 10<<20) + `"`,
@@ -279,22 +279,22 @@ func TestTooMuchIsRefused(t *testing.T) {
 		"depth":            deep,
 		"too deep to know": "[" + deep + "]",
 	} {
-		got := one(t, in, "plant/a/temp", payload)
-		if got.Fault == "" || len(got.Data) > MaxInput || len(payload) > MaxInput && (len(got.Data) != faultKept || cap(got.Data) > 2*faultKept) {
+		got := decodeOne(t, in, "plant/a/temp", payload)
+		if got.Fault == "" || len(got.Data) > MaxInput || len(payload) > MaxInput && (len(got.Data) != maxOversizePrefix || cap(got.Data) > 2*maxOversizePrefix) {
 			t.Errorf("%s: %d bytes, fault %q", name, len(got.Data), got.Fault)
 		}
 		if !strings.HasPrefix(payload, string(got.Data)) {
 			t.Errorf("%s: the payload was changed", name)
 		}
 	}
-	if got := one(t, in, agentInbox, event(`,"data":`+deep)); got.Fault != "" || string(got.Data) != deep {
+	if got := decodeOne(t, in, agentInbox, event(`,"data":`+deep)); got.Fault != "" || string(got.Data) != deep {
 		t.Errorf("depth %d as data: %s", maxDepth, got.Fault)
 	}
 }
 
 func TestTopicsMatchRules(t *testing.T) {
 	t.Parallel()
-	in := inlets(t, "a/+/c=x", "a/#=y/{0}", "+/b/+=z", "a/b/c=w", "+=v")
+	in := newIngress(t, "a/+/c=x", "a/#=y/{0}", "+/b/+=z", "a/b/c=w", "+=v")
 	for topic, want := range map[string]string{
 		"a/b/c": "x y z w", "a/q/c": "x y", "a": "y v", "a/": "y", "a/b": "y", "a/b/c/d": "y", "q/b/": "z", "": "", "$a": "", "$SYS/b/c": "", "/b/c": "z", "b/c": "",
 		"a/+/c": "", "#": "", "postrider/b/c": "z", "postrider/v1/acme/agents/other/inbox": "", "postrider/v1/acme/nodes/other/inbox": "",
@@ -307,7 +307,7 @@ func TestTopicsMatchRules(t *testing.T) {
 			t.Errorf("%q comes to %v, want %s", topic, got, want)
 		}
 	}
-	if got, want := strings.Join(inlets(t, "a=x", "a=y", "b=x").Filters(), " "), "postrider/v1/+/nodes/edge-1/inbox postrider/v1/+/agents/counter/inbox a b"; got != want {
+	if got, want := strings.Join(newIngress(t, "a=x", "a=y", "b=x").Filters(), " "), "postrider/v1/+/nodes/edge-1/inbox postrider/v1/+/agents/counter/inbox a b"; got != want {
 		t.Errorf("filters %s", got)
 	}
 }
@@ -348,7 +348,7 @@ func TestRulesAreChecked(t *testing.T) {
 // What the official SDK writes arrives as what was put in.
 func TestInboundReadsTheOfficialSDK(t *testing.T) {
 	t.Parallel()
-	in := inlets(t)
+	in := newIngress(t)
 	send := func(contentType string, data any) Inbound {
 		t.Helper()
 		e := ce.New("1.0")
@@ -365,7 +365,7 @@ func TestInboundReadsTheOfficialSDK(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return one(t, in, agentInbox, string(payload))
+		return decodeOne(t, in, agentInbox, string(payload))
 	}
 	for _, c := range []struct {
 		contentType string
@@ -392,7 +392,7 @@ func FuzzInbound(f *testing.F) {
 	for _, r := range []Record{command(), sample(), full()} {
 		f.Add(nodeInbox, r.AppendCloudEvent(nil))
 	}
-	for _, payload := range difficult {
+	for _, payload := range fragilePayloads {
 		f.Add("plant/a/temp", []byte(payload))
 	}
 	for _, more := range []string{``, `,"toagent":"counter","torun":"r"`, `,"inputid":"x","data":{}`, `,"data_base64":"AP/+"`, `,"expirytime":"1970-01-01T00:00:00Z"`} {
@@ -401,7 +401,7 @@ func FuzzInbound(f *testing.F) {
 	}
 	f.Add("plant/\xff/temp", []byte("\xff"))
 	f.Add("postrider/v1/+/nodes/edge-1/inbox", []byte("{"))
-	in := inlets(f, "plant/+/temp=thermostat/{1}", "plant/#=logger", "+/x=other/r")
+	in := newIngress(f, "plant/+/temp=thermostat/{1}", "plant/#=logger", "+/x=other/r")
 	f.Fuzz(func(t *testing.T, topic string, payload []byte) {
 		before := string(payload)
 		for _, i := range in.Decode(topic, payload, true) {

@@ -58,7 +58,7 @@ func (in *Inlets) Check() error {
 		if slices.Contains(in.Rules[:i], r) {
 			return fmt.Errorf("subscription to %.80q for %s is given twice", r.Filter, r.Agent)
 		}
-		if r.Filter == root || strings.HasPrefix(r.Filter, root+"/") || overlap(r.Filter, root+"/v1/+/+/+/#") {
+		if r.Filter == root || strings.HasPrefix(r.Filter, root+"/") || filtersOverlap(r.Filter, root+"/v1/+/+/+/#") {
 			return fmt.Errorf("subscription to %.80q takes in topics under %s, which are Postrider's own", r.Filter, root)
 		}
 	}
@@ -83,47 +83,47 @@ func (in *Inlets) Filters() []string {
 // Decode makes inputs of a message, one for each inlet that takes its topic; none when no inlet does. It never fails: what is
 // wrong with a message is its Fault. Data may be part of payload, which must not be changed while the inputs are in use.
 func (in *Inlets) Decode(topic string, payload []byte, retained bool) []Inbound {
-	m := arrived{topic: topic, payload: payload, retained: retained}
+	m := inboundMessage{topic: topic, payload: payload, retained: retained}
 	if strings.ContainsAny(topic, "+#") { // no topic, and would match as a filter does
 		return nil
 	}
-	if matches(in.Topics.NodeInboxFilter("", in.Node), topic) {
+	if filterMatches(in.Topics.NodeInboxFilter("", in.Node), topic) {
 		return []Inbound{in.fromNodeInbox(&m)}
 	}
 	for _, agent := range in.Public {
-		if matches(in.Topics.AgentInboxFilter("", agent), topic) {
+		if filterMatches(in.Topics.AgentInboxFilter("", agent), topic) {
 			return []Inbound{in.fromAgentInbox(&m)}
 		}
 	}
 	var list []Inbound
 	for _, r := range in.Rules {
-		if matches(r.Filter, topic) {
-			list = append(list, m.byRule(r))
+		if filterMatches(r.Filter, topic) {
+			list = append(list, m.ruleInput(r))
 		}
 	}
 	return list
 }
 
-func (in *Inlets) fromNodeInbox(m *arrived) Inbound {
+func (in *Inlets) fromNodeInbox(m *inboundMessage) Inbound {
 	var to Inbound
 	p, err := in.Topics.Parse(m.topic)
 	if err != nil {
-		return m.fault(to, err)
+		return m.deadLetter(to, err)
 	}
 	to.Tenant = p.Tenant
 	if !m.isEvent() {
-		return m.fault(to, fmt.Errorf("not a CloudEvent: %w", m.no))
+		return m.deadLetter(to, fmt.Errorf("not a CloudEvent: %w", m.parseErr))
 	}
-	if m.event.ofNode() {
+	if m.event.isFromNode() {
 		r, err := ParseCloudEvent(m.payload)
 		if err == nil {
 			err = p.Carries(&r)
 		}
 		if err != nil {
-			return m.fault(to, err)
+			return m.deadLetter(to, err)
 		}
 		if err := checkInput(r.Type, r.InputID, r.Data); err != nil {
-			dead := m.fault(to, err)
+			dead := m.deadLetter(to, err)
 			dead.FromNode, dead.From, dead.LSN = r.Node, r.Key, r.LSN // who waits for a receipt
 			return dead
 		}
@@ -137,27 +137,27 @@ func (in *Inlets) fromNodeInbox(m *arrived) Inbound {
 		err = errors.New("toagent is missing")
 	}
 	if err != nil {
-		return m.fault(to, err)
+		return m.deadLetter(to, err)
 	}
-	return m.addressed(to)
+	return m.addressedInput(to)
 }
 
-func (in *Inlets) fromAgentInbox(m *arrived) Inbound {
+func (in *Inlets) fromAgentInbox(m *inboundMessage) Inbound {
 	var to Inbound
 	p, err := in.Topics.Parse(m.topic)
 	if err != nil {
-		return m.fault(to, err)
+		return m.deadLetter(to, err)
 	}
 	to.Tenant, to.Agent = p.Tenant, p.Agent
 	if !m.isEvent() {
-		return m.raw(to)
+		return m.rawInput(to)
 	}
 	agent, err := m.event.name(aToagent)
 	if err == nil && agent != "" && agent != p.Agent {
 		err = fmt.Errorf("toagent %q is not the topic's, %s", agent, p.Agent)
 	}
 	if err != nil {
-		return m.fault(to, err)
+		return m.deadLetter(to, err)
 	}
-	return m.addressed(to)
+	return m.addressedInput(to)
 }

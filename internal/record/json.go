@@ -14,8 +14,8 @@ import (
 const maxDepth = 10_000
 
 var (
-	errEnd  = errors.New("ends in the middle")
-	errDeep = fmt.Errorf("nests deeper than %d", maxDepth)
+	errTruncated = errors.New("ends in the middle")
+	errTooDeep   = fmt.Errorf("nests deeper than %d", maxDepth)
 )
 
 // IsJSON is encoding/json's Valid, several times as fast. UTF-8 is the caller's to check.
@@ -27,18 +27,18 @@ func IsJSON(b []byte) bool {
 // skipValue returns the index after the JSON value that starts at b[i]. It accepts exactly what encoding/json's Valid
 // accepts; UTF-8 is the caller's to check. FuzzSkipValue.
 func skipValue(b []byte, i int) (int, error) {
-	var room [64]byte
-	open := room[:0] // the closing byte of each array and object that is open
+	var buf [64]byte
+	open := buf[:0] // the closing byte of each array and object that is open
 	var err error
 	for {
 		i = skipSpace(b, i)
 		if i >= len(b) {
-			return 0, errEnd
+			return 0, errTruncated
 		}
 		switch c := b[i]; c {
 		case '{', '[':
 			if len(open) == maxDepth {
-				return 0, errDeep
+				return 0, errTooDeep
 			}
 			open = append(open, c+2) // in ASCII, } and ] follow { and [ by two
 			i = skipSpace(b, i+1)
@@ -59,11 +59,11 @@ func skipValue(b []byte, i int) (int, error) {
 		case '-', '0', '1', '2', '3', '4', '5', '6', '7', '8', '9':
 			i, err = skipNumber(b, i)
 		case 't':
-			i, err = skipWord(b, i, "true")
+			i, err = skipLiteral(b, i, "true")
 		case 'f':
-			i, err = skipWord(b, i, "false")
+			i, err = skipLiteral(b, i, "false")
 		case 'n':
-			i, err = skipWord(b, i, "null")
+			i, err = skipLiteral(b, i, "null")
 		default:
 			err = unexpected(b, i)
 		}
@@ -76,7 +76,7 @@ func skipValue(b []byte, i int) (int, error) {
 			}
 			i = skipSpace(b, i)
 			if i >= len(b) {
-				return 0, errEnd
+				return 0, errTruncated
 			}
 			end := open[len(open)-1]
 			if b[i] == end {
@@ -110,7 +110,7 @@ func skipName(b []byte, i int) (int, error) {
 func skipColon(b []byte, i int) (int, error) {
 	i = skipSpace(b, i)
 	if i >= len(b) {
-		return 0, errEnd
+		return 0, errTruncated
 	}
 	if b[i] != ':' {
 		return 0, unexpected(b, i)
@@ -121,7 +121,7 @@ func skipColon(b []byte, i int) (int, error) {
 // skipString returns the index after the string at b[i], and whether it has escapes.
 func skipString(b []byte, i int) (end int, escaped bool, err error) {
 	if i >= len(b) {
-		return 0, false, errEnd
+		return 0, false, errTruncated
 	}
 	if b[i] != '"' {
 		return 0, false, unexpected(b, i)
@@ -153,7 +153,7 @@ func skipString(b []byte, i int) (end int, escaped bool, err error) {
 			return 0, false, unexpected(b, i)
 		}
 	}
-	return 0, false, errEnd
+	return 0, false, errTruncated
 }
 
 func skipNumber(b []byte, i int) (int, error) {
@@ -191,7 +191,7 @@ func skipDigits(b []byte, i int) int {
 	return i
 }
 
-func skipWord(b []byte, i int, word string) (int, error) {
+func skipLiteral(b []byte, i int, word string) (int, error) {
 	if len(b)-i < len(word) || string(b[i:i+len(word)]) != word {
 		return 0, unexpected(b, i)
 	}
@@ -209,7 +209,7 @@ func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' || c == '\
 
 func unexpected(b []byte, i int) error {
 	if i >= len(b) {
-		return errEnd
+		return errTruncated
 	}
 	return fmt.Errorf("unexpected %q at byte %d", b[i], i)
 }

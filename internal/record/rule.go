@@ -31,7 +31,7 @@ func (r *Rule) check() error {
 			levels[i] = "x" // what any name may have
 		}
 	}
-	run, err := fillIn(r.Run, levels)
+	run, err := expandTemplate(r.Run, levels)
 	if err != nil {
 		return fmt.Errorf("run %w", err)
 	}
@@ -59,8 +59,8 @@ func ParseRule(s string) (Rule, error) {
 	return r, nil
 }
 
-// fillIn replaces each {n} by levels[n].
-func fillIn(run string, levels []string) (string, error) {
+// expandTemplate replaces each {n} by levels[n].
+func expandTemplate(run string, levels []string) (string, error) {
 	var b strings.Builder
 	for rest := run; ; {
 		before, after, found := strings.Cut(rest, "{")

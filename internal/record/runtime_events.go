@@ -95,15 +95,15 @@ const maxMarkText = 256
 
 // AppendData appends the mark's data. Each text is cut to 256 bytes.
 func (d *Dead) AppendData(dst []byte) []byte {
-	dst = appendField(dst, `{"type":`, cut(d.Type))
+	dst = appendField(dst, `{"type":`, truncateMarkText(d.Type))
 	dst = appendNumber(dst, `,"attempts":`, d.Attempts)
-	dst = appendField(dst, `,"reason":`, cut(d.Reason))
-	dst = appendField(dst, `,"first_error":`, cut(d.FirstError))
-	return append(appendField(dst, `,"last_error":`, cut(d.LastError)), '}')
+	dst = appendField(dst, `,"reason":`, truncateMarkText(d.Reason))
+	dst = appendField(dst, `,"first_error":`, truncateMarkText(d.FirstError))
+	return append(appendField(dst, `,"last_error":`, truncateMarkText(d.LastError)), '}')
 }
 
-// cut shortens s to maxMarkText bytes at a character's start.
-func cut(s string) string {
+// truncateMarkText shortens s to maxMarkText bytes at a character's start.
+func truncateMarkText(s string) string {
 	if len(s) <= maxMarkText {
 		return s
 	}

@@ -164,8 +164,8 @@ func (t Topics) Parse(s string) (Topic, error) {
 		return Topic{}, fmt.Errorf("topic %.80q is not under %s", s, t.base())
 	}
 	// One more than the longest, so that a longer topic matches nothing.
-	var room [7]string
-	l := room[:0]
+	var buf [7]string
+	l := buf[:0]
 	for more := true; more && len(l) < cap(l); {
 		var level string
 		level, rest, more = strings.Cut(rest, "/")
