@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"flag"
 	"fmt"
 	"go/importer"
 	"go/token"
@@ -14,32 +13,15 @@ import (
 	"testing"
 )
 
-var pin = flag.String("pin", "", "rewrite the files in testdata/compat from the release checked out in this `directory`")
-
 // releasedPackages are the packages that other modules could import at the release.
 var releasedPackages = []string{"postrider/executor", "postrider/fold", "postrider/outbox", "postrider/relay"}
 
 func TestGoAPI(t *testing.T) {
 	t.Parallel()
-	const file = "../../testdata/compat/api.txt"
-	if *pin != "" {
-		if err := os.WriteFile(file, []byte(strings.Join(exportedAPI(t, *pin), "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	released, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	current := exportedAPI(t, "../..")
-	for line := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
-		if _, ok := slices.BinarySearch(current, line); !ok {
-			t.Errorf("removed or changed: %s", line)
-		}
-	}
+	checkPins(t, "api.txt", exportedAPI(t, sourceDir(t)))
 }
 
-// exportedAPI compiles the module in dir and describes each export in one sorted line. Internal types that appear in an
+// exportedAPI compiles the module in dir and describes each export in one line. Internal types that appear in an
 // exported signature are included: another module cannot name them, but it can use their fields and methods.
 func exportedAPI(t *testing.T, dir string) []string {
 	t.Helper()
@@ -70,7 +52,6 @@ func exportedAPI(t *testing.T, dir string) []string {
 			a.describe(o.Type())
 		}
 	}
-	slices.Sort(a.lines)
 	return a.lines
 }
 

@@ -1,4 +1,12 @@
 // Package compat contains only tests. They check that programs, scripts and databases that worked with the released
-// commit ff44241 still work. The files in testdata/compat record what that commit offers. A later version may add to
-// them, but may not remove or change anything.
+// commit ff44241 still work. The files in testdata/compat record what that commit offers, one fact a line. A later
+// version may offer more, but may not remove or change anything.
+//
+// After extending a test, regenerate those files from a checkout of the release:
+//
+//	go test -tags faults ./internal/compat -pin /path/to/checkout
+//
+// Add -fixtures to also have the release write new version 3 databases to testdata/schema.
+//
+// With the faults tag, the tests build the release from git history and run it together with the current code.
 package compat

@@ -1,0 +1,109 @@
+package compat
+
+import (
+	"cmp"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const repoRoot = "../.."
+
+var pin = flag.String("pin", "", "rewrite the files in testdata/compat from the release checked out in this `directory`")
+
+// sourceDir returns the module under test: this one, or the release with -pin.
+//
+// Go's test cache does not see the files that a child process such as go build reads. It does record the size and
+// modification time of every file in a directory that the test lists, so listing them all prevents a stale pass.
+func sourceDir(t *testing.T) string {
+	t.Helper()
+	must(t, filepath.WalkDir(repoRoot, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && path != repoRoot && strings.HasPrefix(d.Name(), ".") {
+			return fs.SkipDir
+		}
+		return err
+	}))
+	return cmp.Or(*pin, repoRoot)
+}
+
+// checkPins fails the test for each line of testdata/compat/name that is missing from facts.
+func checkPins(t *testing.T, name string, facts []string) {
+	t.Helper()
+	file := filepath.Join(repoRoot, "testdata/compat", name)
+	slices.Sort(facts)
+	if facts = slices.Compact(facts); *pin != "" {
+		writeFile(t, file, strings.Join(facts, "\n")+"\n")
+	}
+	for line := range strings.SplitSeq(strings.TrimSpace(readFile(t, file)), "\n") {
+		if _, ok := slices.BinarySearch(facts, line); !ok {
+			t.Errorf("removed or changed: %s", line)
+		}
+	}
+}
+
+// facts collects the lines for checkPins.
+type facts []string
+
+func (f *facts) add(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
+
+// addJSON adds the path and type of every value in a sequence of JSON documents.
+func (f *facts) addJSON(t *testing.T, label, text string) {
+	t.Helper()
+	for d := json.NewDecoder(strings.NewReader(text)); d.More(); {
+		var v any
+		if err := d.Decode(&v); err != nil {
+			t.Fatalf("%s: %v in %s", label, err, text)
+		}
+		f.addValue(label+": $", v)
+	}
+}
+
+func (f *facts) addValue(path string, v any) {
+	switch v := v.(type) {
+	case map[string]any:
+		for _, key := range []string{"kind", "check", "name"} { // scripts select objects by these values
+			if value, ok := v[key].(string); ok {
+				path += "(" + value + ")"
+			}
+		}
+		for key, value := range v {
+			f.addValue(path+"."+key, value)
+		}
+	case []any:
+		f.add("%s array", path)
+		for _, value := range v {
+			f.addValue(path+"[]", value)
+		}
+	case float64:
+		f.add("%s number", path)
+	case nil:
+		f.add("%s null", path)
+	default:
+		f.add("%s %T", path, v)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	must(t, err)
+	return string(b)
+}
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+}

@@ -1,0 +1,116 @@
+//go:build faults
+
+package compat
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+)
+
+const releaseCommit = "ff44241bedc14bb0da0539f9aa2ff3487fcfa130"
+
+var releaseBuild build
+
+// release returns the released binary, built from git history.
+func release(t *testing.T, dir string) binary {
+	return releaseBuild.in(t, dir, func(t *testing.T) string {
+		source := t.TempDir()
+		if err := runTool(repoRoot, "git", "archive", "-o", filepath.Join(source, "release.tar"), releaseCommit); err != nil {
+			t.Fatalf("this test needs commit %.7s in the git history; in a shallow clone, run git fetch --unshallow\n%v", releaseCommit, err)
+		}
+		must(t, runTool(source, "tar", "-xf", "release.tar"))
+		return source
+	})
+}
+
+// bothWays runs a test twice, with the two versions in each order. The versions share a directory.
+func bothWays(t *testing.T, test func(t *testing.T, first, second binary)) {
+	t.Run("release first", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		test(t, release(t, dir), current(t, dir))
+	})
+	t.Run("current first", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		test(t, current(t, dir), release(t, dir))
+	})
+}
+
+func TestNodeAndFoldOfDifferentVersions(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, node, fold binary) {
+		broker := startBroker(t)
+		node.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+		node.emit("early", "one", "undone")
+		node.awaitShipped()
+		node.run("rewind early --to 1")
+		node.emit("early", "two")
+		node.awaitShipped()
+
+		// The broker had no subscriber and dropped those events, so the fold must request a resend.
+		fold.start("fold --broker " + broker)
+		fold.awaitFolded()
+		fold.expectHistory("early", "one", "two")
+
+		node.emit("live", "one", "undone")
+		fold.awaitFolded()
+		fold.expectHistory("live", "one", "undone")
+		node.run("rewind live --to 1")
+		node.emit("live", "two")
+		fold.verifyFold()
+		fold.expectHistory("live", "one", "two")
+	})
+}
+
+func TestCommandsBetweenVersions(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, sender, receiver binary) {
+		receiver.dir = t.TempDir()
+		broker := startBroker(t)
+		sender.start("serve --node n1 --agent a=exec:agent.sh --route counter=n2 --broker " + broker)
+		receiver.start("serve --node n2 --agent counter=go:counter --broker " + broker)
+		sender.run(`send a r --data {"commands":[{"agent":"counter@n2","run":"r","type":"command","data":9007199254740993}]}`)
+		sender.run(`send counter r --type routed`)
+		receiver.awaitStep("r", 2)
+		sender.awaitSQL(`SELECT count(*) = 2 AND NOT EXISTS (SELECT 1 FROM unreceipted) FROM receipt WHERE outcome IN ('stored', 'duplicate')`)
+		receiver.expect("runs steps r -o jsonl", `"input_type":"command"`, `"input_type":"routed"`)
+		receiver.awaitSQL(`SELECT CAST(data AS TEXT) = '9007199254740993' FROM inbox`)
+		receiver.expect("runs show r -o json", `"state":{"n":2}`)
+	})
+}
+
+func TestVersionsContinueOnEachOthersDatabases(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, first, second binary) {
+		const serve = "serve --node n1 --agent a=exec:agent.sh "
+		broker := startBroker(t)
+		var history []string
+		for turn, b := range []binary{first, second, first} {
+			fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
+			online, offline := fmt.Sprint("online-", turn), fmt.Sprint("offline-", turn)
+			b.emit("r", online)
+			b.verifyFold()
+			b.expectHistory("r", append(history, online)...)
+			node.stop()
+			fold.stop()
+
+			// Leave a backlog and a rewind for the other version.
+			node = b.start(serve + "--no-relay")
+			b.emit("r", offline, "withheld")
+			node.stop()
+			history = append(history, online, offline)
+			b.run(fmt.Sprint("rewind r --to ", len(history)))
+			b.expectHealthyFile()
+		}
+	})
+}
+
+// The demo takes ten seconds, which is too long for TestJSONOutput.
+func TestDemoJSONOutput(t *testing.T) {
+	t.Parallel()
+	var f facts
+	f.addJSON(t, "demo", current(t, t.TempDir()).run("demo --keep -o json"))
+	checkPins(t, "output-demo.txt", f)
+}
