@@ -7,6 +7,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 )
 
 // Forward calls send for each input that is due and leaves the node by a route without an outbox behind it, and says how
@@ -56,9 +57,9 @@ func (s *session) forward(ctx context.Context) error {
 		case sent > 1: // all but the last were retired; the same one again and again is no progress
 			f.failures = 0
 		}
-		f.next = time.Now().Add(backoff(s.r.o.BackoffMin, s.r.o.BackoffMax, f.failures))
+		f.next = time.Now().Add(retry.Backoff{Min: s.r.o.BackoffMin, Max: s.r.o.BackoffMax}.Delay(f.failures))
 		f.failures++
-		if ctx.Err() == nil && s.r.said.due("forward") {
+		if ctx.Err() == nil && s.r.throttle.Allow("forward") {
 			s.r.log.Warn("inputs of a best-effort route are not forwarded; they wait", "err", err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
@@ -178,7 +179,8 @@ func (r *Relay) judge(ctx context.Context, end ended) error {
 	}
 	p.ends = 0
 	log := r.log.With("tenant", t.Key.Tenant, "run", t.Key.Run, "branch", t.Key.Branch, "lsn", t.LSN)
-	o := outbox.Trial{Cause: cut(end.err.Error()), Pause: min(r.o.BackoffMin<<min(t.Deliveries, 16), r.o.BackoffMax)}
+	backoff := retry.Backoff{Min: r.o.BackoffMin, Max: r.o.BackoffMax}
+	o := outbox.Trial{Cause: cut(end.err.Error()), Pause: backoff.Limit(int(min(t.Deliveries, 16)))}
 	switch {
 	case t.ignored:
 		o.Cause, o.Strike = causeIgnores, true
@@ -188,7 +190,7 @@ func (r *Relay) judge(ctx context.Context, end ended) error {
 	if o.Strike && !p.confirmed[t.Kind] {
 		o.Strike = false
 		o.Cause += fmt.Sprintf(causeRefused, kinds[t.Kind])
-		if r.said.due("refused record") {
+		if r.throttle.Allow("refused record") {
 			log.Error("record is refused and waits, with what comes after it in its branch", "err", o.Cause)
 		}
 	}
@@ -196,7 +198,7 @@ func (r *Relay) judge(ctx context.Context, end ended) error {
 		o.Limit = strikesToDie
 	}
 	dead, err := r.box.Tried(ctx, end.fence, t.Item, o)
-	if dead && r.said.due("dead record") {
+	if dead && r.throttle.Allow("dead record") {
 		log.Error("record is a dead letter; its branch goes on", "err", o.Cause)
 	}
 	return err

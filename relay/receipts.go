@@ -38,7 +38,7 @@ func (s *session) repeat(ctx context.Context) error {
 		if err != nil && s.conn.Err() != nil {
 			s.r.rest.begin(goodSession)
 		}
-		if err != nil && s.r.said.due("repeat") {
+		if err != nil && s.r.throttle.Allow("repeat") {
 			s.r.log.Warn("commands without a receipt are not sent again", "err", err)
 		}
 	}
@@ -168,7 +168,7 @@ func (v *Receiver) hear(ctx context.Context, where record.Topic, payload []byte)
 			v.log.Info("a node began a new life: its commands are sent again", "receiver", b.Node, "epoch", b.Epoch, "commands", again)
 		}
 	}
-	if err != nil && v.said.due("receipt") {
+	if err != nil && v.throttle.Allow("receipt") {
 		v.log.Warn("what a node says of this one's commands is not taken in; they are sent again", "from", where.Node, "err", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
@@ -21,9 +22,10 @@ const (
 	inboundBuffer = 128     // messages between network and commit; each may be as large as the broker lets through
 	inboundBatch  = 256     // messages of one commit
 	inboundBytes  = 8 << 20 // of payloads, but for the last one
-	firstPause    = 20 * time.Millisecond
-	longestPause  = time.Second
 )
+
+// storeBackoff spaces the retries of a database write that may succeed later.
+var storeBackoff = retry.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 
 // Receive takes inputs in, all or none, and says what became of each. After nil they are durable and may be acknowledged;
 // an error is for what may succeed later: what can be no input is a dead letter.
@@ -50,20 +52,20 @@ type ReceiverOptions struct {
 // come again. A broker that is away is no reason; one that ends a connection instead of answering the CONNECT is, since it
 // may have made an empty session of it.
 type Receiver struct {
-	box     *outbox.Outbox
-	inlets  *record.Inlets
-	broker  mqtt.Options
-	receive Receive
-	o       ReceiverOptions
-	log     *slog.Logger
-	sub     mqtt.Subscription
-	host    string                                   // of the broker, and Session: the key of table subscription
-	dropped []string                                 // filters that the kept session may still have
-	known   bool                                     // dropped was read
-	asked   func(where record.Topic, payload []byte) // by a fold; the Relay's
-	lives   map[string]int64                         // epochs of other nodes
-	said    saidOnce
-	c       inboundCondition
+	box      *outbox.Outbox
+	inlets   *record.Inlets
+	broker   mqtt.Options
+	receive  Receive
+	o        ReceiverOptions
+	log      *slog.Logger
+	sub      mqtt.Subscription
+	host     string                                   // of the broker, and Session: the key of table subscription
+	dropped  []string                                 // filters that the kept session may still have
+	known    bool                                     // dropped was read
+	asked    func(where record.Topic, payload []byte) // by a fold; the Relay's
+	lives    map[string]int64                         // epochs of other nodes
+	throttle retry.Throttle
+	c        inboundCondition
 
 	connected prometheus.Gauge
 	messages  *prometheus.CounterVec
@@ -141,21 +143,16 @@ func (v *Receiver) run(ctx context.Context) {
 		if progress {
 			failures = 0
 		}
-		pause := backoff(v.o.BackoffMin, v.o.BackoffMax, failures)
+		pause := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
 		v.c.ended(err, progress, pause)
-		if reason := reasonOf(err); v.said.due(reason) {
+		if reason := reasonOf(err); v.throttle.Allow(reason) {
 			level := slog.LevelWarn // brokers come back
 			if errors.Is(err, errPanic) || errors.Is(err, errStore) {
 				level = slog.LevelError
 			}
 			v.log.Log(ctx, level, "inputs are not received; they wait at the broker", "reason", reason, "err", err, "next_in", pause.Round(time.Millisecond))
 		}
-		t := time.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-		case <-t.C:
-		}
-		t.Stop()
+		retry.Sleep(ctx, pause)
 	}
 }
 
@@ -195,7 +192,7 @@ func (v *Receiver) session(ctx context.Context, progress *bool) error {
 			return err
 		}
 	}
-	if resume && !conn.SessionPresent() && v.said.due("session lost") {
+	if resume && !conn.SessionPresent() && v.throttle.Allow("session lost") {
 		v.log.Warn("the broker did not keep the session of this node's inputs; what was sent meanwhile is lost")
 	}
 	v.log.Info("inputs are subscribed", "client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
@@ -314,7 +311,7 @@ func (b *arrivals) add(v *Receiver, m mqtt.Message) {
 	in := v.inlets.Decode(m.Topic, m.Payload, m.Retained)
 	if len(in) == 0 { // of a filter that another configuration left behind
 		v.unmatched.Inc()
-		if v.said.due("unmatched") {
+		if v.throttle.Allow("unmatched") {
 			v.log.Warn("a message came on a topic that nobody subscribed to; it is dropped", "topic", cut(m.Topic))
 		}
 	}
@@ -362,7 +359,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 		}
 	})()
 	began, from := time.Now(), senders(in)
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for failures := 0; ; failures++ {
 		v.c.turned.set()
 		outcomes, err := v.receive(working, in)
 		if err == nil {
@@ -370,7 +367,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 			for _, o := range outcomes {
 				v.messages.WithLabelValues(string(o)).Inc()
 			}
-			if err := v.say(working, conn, from, outcomes); err != nil && v.said.due("say") {
+			if err := v.say(working, conn, from, outcomes); err != nil && v.throttle.Allow("say") {
 				v.log.Warn("senders are not told what became of their commands; they will send them again", "err", err)
 			}
 			return nil
@@ -382,10 +379,10 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 		if time.Since(began) > v.o.KeepFor {
 			return fmt.Errorf("%w: %w", errStore, err)
 		}
-		if v.said.due("store") {
+		if v.throttle.Allow("store") {
 			v.log.Warn("inputs cannot be stored; they are kept and tried again", "inputs", len(in), "err", err)
 		}
-		again := time.After(pause)
+		again := time.After(storeBackoff.Limit(failures))
 		for over := false; !over; {
 			more := conn.C()
 			if next.full() {

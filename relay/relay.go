@@ -11,15 +11,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"os"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
@@ -64,7 +63,7 @@ type Relay struct {
 	patience  time.Duration   // without any PUBACK; doubles with every session that ended for that and saw none
 	sent      map[int64]int64 // per branch, the highest LSN that ended sessions published and did not see acknowledged
 	probation probation
-	said      saidOnce
+	throttle  retry.Throttle
 	forwards  forwards
 	c         condition
 
@@ -165,7 +164,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		if reason == "locked" { // to look costs nothing, and records wait when its holder has died
 			most = min(most, lockedMost)
 		}
-		pause := backoff(r.o.BackoffMin, most, failures)
+		pause := retry.Backoff{Min: r.o.BackoffMin, Max: most}.Delay(failures)
 		r.c.ended(end, reason == "other" || reason == "panic", pause)
 		switch {
 		case end.progress:
@@ -177,7 +176,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		r.m.restarts.WithLabelValues(reason).Inc()
 		log := r.log.With("reason", reason, "err", end.err, "next_in", pause.Round(time.Millisecond))
 		switch {
-		case !r.said.due(reason):
+		case !r.throttle.Allow(reason):
 		case reason == "locked":
 			r.log.Info("another relay ships the records of this database; this one waits", "err", end.err)
 		case reason == "copy":
@@ -187,7 +186,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		default:
 			log.Warn("no session with the broker; records wait in the outbox")
 		}
-		if r.c.countCut(end, r.probation.trial != nil) && r.said.due("cuts") {
+		if r.c.countCut(end, r.probation.trial != nil) && r.throttle.Allow("cuts") {
 			r.log.Warn(cutOff)
 		}
 		if end.fence != 0 {
@@ -195,16 +194,11 @@ func (r *Relay) Run(ctx context.Context) error {
 			if err == nil && end.connected {
 				err = r.judge(ctx, end)
 			}
-			if err != nil && ctx.Err() == nil && r.said.due("record failure") {
+			if err != nil && ctx.Err() == nil && r.throttle.Allow("record failure") {
 				r.log.Warn("failure could not be recorded", "err", err)
 			}
 		}
-		t := time.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-		case <-t.C:
-		}
-		t.Stop()
+		retry.Sleep(ctx, pause)
 	}
 	return nil
 }
@@ -234,34 +228,6 @@ const goodSession = 5 * time.Second
 
 // lockedMost is the longest pause between two looks at a lock that another relay holds.
 const lockedMost = 2 * time.Second
-
-// backoff doubles from least with the failures so far (from 0) up to most, with full jitter.
-func backoff(least, most time.Duration, failures int) time.Duration {
-	d := most
-	if failures < 32 && least<<failures > 0 {
-		d = min(most, least<<failures)
-	}
-	return rand.N(d) + 1
-}
-
-// saidOnce lets one log line a minute through for what repeats.
-type saidOnce struct {
-	mu sync.Mutex
-	at map[string]time.Time
-}
-
-func (s *saidOnce) due(what string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if time.Since(s.at[what]) < time.Minute {
-		return false
-	}
-	if s.at == nil {
-		s.at = map[string]time.Time{}
-	}
-	s.at[what] = time.Now()
-	return true
-}
 
 // cut bounds what a broker's or a driver's words may take in the database.
 func cut(s string) string {

@@ -581,17 +581,17 @@ func (b *batch) flush(ctx context.Context) error {
 // store commits acknowledgements. While the database takes nothing, a full disk say, it tries again for as long as the
 // session lasts, and the window fills: were the session to end for that, all in it would be sent again, time after time.
 func (b *batch) store(ctx context.Context, list []outbox.Shipped) error {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for failures := 0; ; failures++ {
 		within, cancel := context.WithTimeout(ctx, 10*time.Second)
 		err := b.s.r.box.Ack(within, b.s.fence, list)
 		cancel()
 		if !errors.Is(err, outbox.ErrNotNow) {
 			return err
 		}
-		if b.s.r.said.due("ack") {
+		if b.s.r.throttle.Allow("ack") {
 			b.s.r.log.Warn("acknowledgements cannot be stored; nothing more is shipped until they are", "err", err)
 		}
-		t := time.NewTimer(pause)
+		t := time.NewTimer(storeBackoff.Limit(failures))
 		select {
 		case <-t.C:
 			b.s.r.c.turned.set()

@@ -2,9 +2,9 @@ package relay
 
 import (
 	"context"
-	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/retry"
 )
 
 // Folds ask what was shipped, and for events that did not reach them. The answers go out behind the live records, a little at a
@@ -32,7 +32,7 @@ type question struct {
 func (r *Relay) ask(where record.Topic, payload []byte) {
 	m, err := record.ParseSync(payload)
 	if err != nil {
-		if r.said.due("sync") {
+		if r.throttle.Allow("sync") {
 			r.log.Warn("a fold's question cannot be read", "tenant", where.Tenant, "err", err)
 		}
 		return
@@ -49,10 +49,7 @@ func (r *Relay) put(q question) {
 
 // answer answers folds until ctx ends. Whatever becomes of that, the session goes on shipping.
 func (s *session) answer(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(s.r.rest.left()):
-	}
+	retry.Sleep(ctx, s.r.rest.left())
 	for {
 		if ctx.Err() != nil || s.conn.Err() != nil { // the other questions are the next session's
 			<-ctx.Done()
@@ -69,7 +66,7 @@ func (s *session) answer(ctx context.Context) error {
 			if err != nil && s.conn.Err() != nil {
 				s.r.rest.begin(goodSession)
 			}
-			if err != nil && s.r.said.due("answer") {
+			if err != nil && s.r.throttle.Allow("answer") {
 				s.r.log.Warn("a fold gets no answer; it will ask again", "fold", one.Fold, "tenant", one.tenant, "err", err)
 			}
 		}
