@@ -2,10 +2,8 @@ package relay
 
 import (
 	"context"
-	"fmt"
 	"time"
 
-	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 )
@@ -68,31 +66,4 @@ func (s *session) forward(ctx context.Context) error {
 // sendOne publishes a command and waits for its PUBACK.
 func (s *session) sendOne(ctx context.Context, r *record.Record) error {
 	return s.deliver(ctx, wire{s.r.topics.Of(r), r.AppendCloudEvent(make([]byte, 0, len(r.Data)+768))})
-}
-
-// await waits for a PUBACK as long as its patience lasts; at the end of ctx for the grace period. One that came is never
-// called an error: what it is for would be sent again.
-func (s *session) await(ctx context.Context, d mqtt.Delivery, patience time.Duration) error {
-	limit := time.NewTimer(patience)
-	defer limit.Stop()
-	err := error(nil)
-	select {
-	case <-d.Done():
-	case <-limit.C:
-		err = fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, patience)
-	case <-ctx.Done():
-		grace := time.NewTimer(s.r.o.Grace)
-		defer grace.Stop()
-		select {
-		case <-d.Done():
-		case <-grace.C:
-			err = context.Cause(ctx)
-		}
-	}
-	select {
-	case <-d.Done():
-		return d.Error()
-	default:
-		return err
-	}
 }

@@ -3,10 +3,8 @@ package relay
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/oklog/run"
@@ -17,15 +15,6 @@ import (
 	"postrider/internal/retry"
 	"postrider/outbox"
 )
-
-const (
-	inboundBuffer = 128     // messages between network and commit; each may be as large as the broker lets through
-	inboundBatch  = 256     // messages of one commit
-	inboundBytes  = 8 << 20 // of payloads, but for the last one
-)
-
-// storeBackoff spaces the retries of a database write that may succeed later.
-var storeBackoff = retry.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 
 // Receive takes inputs in, all or none, and says what became of each. After nil they are durable and may be acknowledged;
 // an error is for what may succeed later: what can be no input is a dead letter.
@@ -122,9 +111,6 @@ func NewReceiver(box *outbox.Outbox, inlets *record.Inlets, broker mqtt.Options,
 	}
 	return v
 }
-
-// errStore is a commit that did not succeed for KeepFor: of this side, no broker's fault.
-var errStore = errors.New("inputs cannot be stored")
 
 // run keeps one session at a time until ctx ends, whatever goes wrong in it.
 func (v *Receiver) run(ctx context.Context) {
@@ -237,240 +223,4 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 	v.log.Info("subscriptions are dropped", "filters", len(v.dropped))
 	v.dropped = nil
 	return nil
-}
-
-// consume commits what comes in batches, and acknowledges each after its commit. An error leaves what is not acknowledged
-// to be sent again.
-func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress *bool) error {
-	turn := time.NewTicker(time.Second)
-	defer turn.Stop()
-	var next arrivals // came while the commit before failed
-	for {
-		b := next
-		next = arrivals{}
-		if len(b.acks) == 0 {
-			select {
-			case <-turn.C:
-				v.c.turned.set()
-				continue
-			case m := <-conn.C():
-				b.add(v, m)
-			case <-conn.Lost():
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-		}
-		select {
-		case <-conn.Lost(): // what was taken comes again: without an id, as another input
-			return conn.Err()
-		default:
-		}
-		b.fill(v, conn.C())
-		b.hear(ctx, v)
-		if len(b.in) > 0 {
-			if err := v.commit(ctx, conn, b.in, &next); err != nil {
-				return err
-			}
-		}
-		for _, ack := range b.acks {
-			ack()
-		}
-		*progress = true
-	}
-}
-
-// arrivals is a batch and the acknowledgements it owes.
-type arrivals struct {
-	in    []record.Inbound
-	said  []said
-	acks  []func()
-	bytes int
-}
-
-// said is what another node says of itself, or of this one's commands.
-type said struct {
-	where   record.Topic
-	payload []byte
-}
-
-func (b *arrivals) add(v *Receiver, m mqtt.Message) {
-	if where, err := v.inlets.Topics.Parse(m.Topic); err == nil {
-		switch where.Kind {
-		case record.SyncTopic:
-			v.asked(where, m.Payload)
-		case record.ReceiptsTopic, record.NodeStateTopic:
-			b.said = append(b.said, said{where, m.Payload})
-		default:
-			where.Kind = 0
-		}
-		if where.Kind != 0 {
-			b.acks = append(b.acks, m.Ack)
-			return
-		}
-	}
-	in := v.inlets.Decode(m.Topic, m.Payload, m.Retained)
-	if len(in) == 0 { // of a filter that another configuration left behind
-		v.unmatched.Inc()
-		if v.throttle.Allow("unmatched") {
-			v.log.Warn("a message came on a topic that nobody subscribed to; it is dropped", "topic", cut(m.Topic))
-		}
-	}
-	b.in = append(b.in, in...)
-	b.acks = append(b.acks, m.Ack)
-	b.bytes += len(m.Payload)
-}
-
-// full says that no more belongs into one commit.
-func (b *arrivals) full() bool { return len(b.acks) >= inboundBatch || b.bytes >= inboundBytes }
-
-// hear takes in what others said.
-func (b *arrivals) hear(ctx context.Context, v *Receiver) {
-	for _, s := range b.said {
-		v.hear(ctx, s.where, s.payload)
-	}
-	b.said = nil
-}
-
-// fill takes what has come meanwhile and waits for nothing: the commit of one batch is the time in which the next comes.
-func (b *arrivals) fill(v *Receiver, c <-chan mqtt.Message) {
-	for !b.full() {
-		select {
-		case m := <-c:
-			b.add(v, m)
-		default:
-			return
-		}
-	}
-}
-
-// commit hands inputs to Receive until it takes them, for KeepFor at most: a lock is given back, a disk may get room. The end
-// of ctx leaves it Grace: raw inputs that are committed and not acknowledged come twice. While it pauses, folds and other
-// nodes are heard; inputs that come between go into next, until that is full.
-func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []record.Inbound, next *arrivals) error {
-	working, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() {
-		grace := time.NewTimer(v.o.Grace)
-		defer grace.Stop()
-		select {
-		case <-working.Done():
-		case <-grace.C:
-			cancel()
-		}
-	})()
-	began, from := time.Now(), senders(in)
-	for failures := 0; ; failures++ {
-		v.c.turned.set()
-		outcomes, err := v.receive(working, in)
-		if err == nil {
-			v.c.stored(nil)
-			for _, o := range outcomes {
-				v.messages.WithLabelValues(string(o)).Inc()
-			}
-			if err := v.say(working, conn, from, outcomes); err != nil && v.throttle.Allow("say") {
-				v.log.Warn("senders are not told what became of their commands; they will send them again", "err", err)
-			}
-			return nil
-		}
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		v.c.stored(err)
-		if time.Since(began) > v.o.KeepFor {
-			return fmt.Errorf("%w: %w", errStore, err)
-		}
-		if v.throttle.Allow("store") {
-			v.log.Warn("inputs cannot be stored; they are kept and tried again", "inputs", len(in), "err", err)
-		}
-		again := time.After(storeBackoff.Limit(failures))
-		for over := false; !over; {
-			more := conn.C()
-			if next.full() {
-				more = nil
-			}
-			select {
-			case <-again:
-				over = true
-			case m := <-more:
-				next.add(v, m)
-				next.hear(ctx, v)
-			case <-conn.Lost():
-				return conn.Err()
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-		}
-	}
-}
-
-// inboundCondition is how a Receiver is doing, for Health.
-type inboundCondition struct {
-	turned stamp
-
-	mu      sync.Mutex
-	running bool
-	up      bool  // subscribed
-	refused error // why the commit in hand fails; nil: it does not
-	failed  error // why the last session ended
-	since   time.Time
-	next    time.Time // when the next one begins
-}
-
-func (c *inboundCondition) set(change func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	change()
-}
-
-func (c *inboundCondition) run(on bool) { c.set(func() { c.running = on }) }
-func (c *inboundCondition) connected()  { c.set(func() { c.up = true }) }
-
-// stored notes that a commit failed, or succeeded.
-func (c *inboundCondition) stored(err error) {
-	c.set(func() {
-		switch {
-		case err == nil:
-			c.failed = nil
-		case c.refused == nil && !errors.Is(c.failed, errStore):
-			c.since = time.Now()
-		}
-		c.refused = err
-	})
-}
-
-// ended notes that a session is over, and why. Progress forgets the failures before.
-func (c *inboundCondition) ended(err error, progress bool, pause time.Duration) {
-	c.set(func() {
-		now := time.Now()
-		if c.failed == nil && c.refused == nil || progress || c.up && !errors.Is(err, errStore) {
-			c.since = now
-		}
-		c.up, c.refused, c.failed, c.next = false, nil, err, now.Add(pause)
-	})
-}
-
-// Health says in one line why inputs do not come in, "" if they do, and fails when the receiver itself does not go on. A
-// broker that is away and a database that takes nothing are trouble and no failure: the inputs wait at the broker.
-func (v *Receiver) Health() (trouble string, err error) {
-	v.c.mu.Lock()
-	defer v.c.mu.Unlock()
-	line := func(what string, since time.Time, err error) string {
-		why, _, _ := strings.Cut(err.Error(), "\n") // a panic has its stack behind it
-		return fmt.Sprintf("%s since %s: %s", what, since.UTC().Format(time.RFC3339), cut(why))
-	}
-	switch still := v.c.turned.age(); {
-	case !v.c.running:
-		return "not subscribed: this process does not hold the lock of the relay", nil
-	case still > stuckAfter:
-		return "", fmt.Errorf("the receiver did nothing for %s", still.Round(time.Second))
-	case v.c.refused != nil:
-		return line("inputs cannot be stored", v.c.since, v.c.refused), nil
-	case v.c.up && errors.Is(v.c.failed, errStore):
-		return line("no input was stored", v.c.since, v.c.failed), nil
-	case v.c.up:
-		return "", nil
-	case v.c.failed == nil:
-		return "not subscribed yet", nil
-	}
-	return line("not subscribed", v.c.since, v.c.failed) + "; next try " + v.c.next.UTC().Format(time.RFC3339), nil
 }

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -82,4 +83,31 @@ func (p *period) left() time.Duration {
 		return max(time.Until(*end), 0)
 	}
 	return 0
+}
+
+// await waits for a PUBACK as long as its patience lasts; at the end of ctx for the grace period. One that came is never
+// called an error: what it is for would be sent again.
+func (s *session) await(ctx context.Context, d mqtt.Delivery, patience time.Duration) error {
+	limit := time.NewTimer(patience)
+	defer limit.Stop()
+	err := error(nil)
+	select {
+	case <-d.Done():
+	case <-limit.C:
+		err = fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, patience)
+	case <-ctx.Done():
+		grace := time.NewTimer(s.r.o.Grace)
+		defer grace.Stop()
+		select {
+		case <-d.Done():
+		case <-grace.C:
+			err = context.Cause(ctx)
+		}
+	}
+	select {
+	case <-d.Done():
+		return d.Error()
+	default:
+		return err
+	}
 }
