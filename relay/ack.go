@@ -10,29 +10,29 @@ import (
 	"postrider/outbox"
 )
 
-// flushAfter is how long acknowledgements are batched before they are committed.
-const flushAfter = 10 * time.Millisecond
+// ackFlushInterval is how long acknowledgements are batched before they are committed.
+const ackFlushInterval = 10 * time.Millisecond
 
-// settle waits for the PUBACKs in the order of publishing and acknowledges the contiguous prefix, in batches: one is
-// flushed when it is full, and when its oldest acknowledgement has waited a while. It ends with the first record that has
-// no PUBACK; what was acknowledged before is flushed all the same.
-func (s *session) settle(ctx context.Context, stop <-chan struct{}) (err error) {
-	b := batch{s: s, stop: stop, marks: map[int64]outbox.Shipped{}}
+// ackLoop waits for PUBACKs in publish order and commits the acknowledged prefix in batches. A batch is flushed when it is
+// full and every ackFlushInterval. The loop ends at the first record that gets no PUBACK, and still flushes the earlier
+// ones.
+func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error) {
+	b := ackBatch{s: s, stop: stop, marks: map[int64]outbox.Shipped{}}
 	defer func() { err = errors.Join(err, b.flush(ctx)) }()
-	flush := time.NewTicker(flushAfter)
+	flush := time.NewTicker(ackFlushInterval)
 	defer flush.Stop()
-	pace := pace{last: time.Now()}
+	rate := ackRate{lastAck: time.Now()}
 	var grace <-chan time.Time
-	end := func() { // told to stop: what is in flight gets the grace period
+	end := func() { // records in flight get the grace period
 		stop = nil
 		grace = time.After(s.r.o.Grace)
 	}
 	for {
-		var f flight
+		var f inFlightRecord
 		var open bool
 		for f.delivery == nil {
 			select {
-			case f, open = <-s.flights:
+			case f, open = <-s.inFlight:
 				if !open { // the publisher is ending: its reason goes first
 					if stop != nil {
 						<-stop
@@ -40,7 +40,7 @@ func (s *session) settle(ctx context.Context, stop <-chan struct{}) (err error) 
 					return nil
 				}
 			case <-flush.C:
-				s.r.c.turned.set()
+				s.r.health.supervisor.beat()
 				if err := b.flush(ctx); err != nil {
 					return err
 				}
@@ -61,43 +61,43 @@ func (s *session) settle(ctx context.Context, stop <-chan struct{}) (err error) 
 			case <-f.delivery.Done():
 				done = true
 			case <-flush.C:
-				s.r.c.turned.set()
-				now := time.Now() // what the database takes is no silence of the broker
+				s.r.health.supervisor.beat()
+				now := time.Now() // before the flush, so that a slow commit does not cause a PUBACK timeout
 				if err := b.flush(ctx); err != nil {
-					s.unsettled(f)
+					s.markUnacked(f)
 					return err
 				}
 				if s.behindBurst(&f) {
-					pace.last = now
+					rate.lastAck = now
 				}
-				if limit := pace.limit(s.bytes.Load(), s.r.patience); now.Sub(later(pace.last, f.at)) > limit {
-					s.unsettled(f)
+				if limit := rate.timeout(s.inFlightBytes.Load(), s.r.ackTimeout); now.Sub(later(rate.lastAck, f.sentAt)) > limit {
+					s.markUnacked(f)
 					s.conn.Kill()
 					return fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, limit.Round(time.Millisecond))
 				}
 			case <-stop:
 				end()
 			case <-grace:
-				s.unsettled(f)
+				s.markUnacked(f)
 				return nil
 			}
 		}
 		if err := f.delivery.Error(); err != nil {
-			s.unsettled(f)
+			s.markUnacked(f)
 			return err
 		}
-		if _, passed := f.delivery.(unsent); !passed {
+		if _, skipped := f.delivery.(skippedDelivery); !skipped {
 			s.r.probation.confirmed[f.kind] = true
 		}
-		pace.acked(f.size)
-		if len(s.flights) == 0 {
-			pace.since = time.Time{} // idle time is not slowness
+		rate.acked(f.size)
+		if len(s.inFlight) == 0 {
+			rate.sampleStart = time.Time{} // idle time is not slowness
 		}
-		s.bytes.Add(-f.size)
-		s.window.Store(min(s.window.Load()+f.size, mostBytes))
+		s.inFlightBytes.Add(-f.size)
+		s.windowBytes.Store(min(s.windowBytes.Load()+f.size, maxWindowBytes))
 		<-s.slots
 		select {
-		case s.room <- struct{}{}:
+		case s.windowFreed <- struct{}{}:
 		default:
 		}
 		if err := b.add(ctx, f.shipped); err != nil {
@@ -106,23 +106,23 @@ func (s *session) settle(ctx context.Context, stop <-chan struct{}) (err error) 
 	}
 }
 
-// unsettled notes a record whose PUBACK this session does not wait for any more. It is used by one goroutine at a time.
-func (s *session) unsettled(f flight) {
-	if s.leftFirst == nil {
-		s.leftFirst = &f
+// markUnacked records that the session has stopped waiting for the PUBACK of f. It is not safe for concurrent use.
+func (s *session) markUnacked(f inFlightRecord) {
+	if s.firstUnacked == nil {
+		s.firstUnacked = &f
 	}
-	s.left[f.shipped.Branch] = max(s.left[f.shipped.Branch], f.shipped.LSN)
+	s.unacked[f.shipped.Branch] = max(s.unacked[f.shipped.Branch], f.shipped.LSN)
 }
 
-// batch gathers acknowledgements for one transaction.
-type batch struct {
+// ackBatch gathers acknowledgements for one transaction.
+type ackBatch struct {
 	s     *session
 	stop  <-chan struct{} // the session ends
 	marks map[int64]outbox.Shipped
 	n     int
 }
 
-func (b *batch) add(ctx context.Context, shipped outbox.Shipped) error {
+func (b *ackBatch) add(ctx context.Context, shipped outbox.Shipped) error {
 	shipped.Expired = append(b.marks[shipped.Branch].Expired, shipped.Expired...)
 	shipped.Commands = append(b.marks[shipped.Branch].Commands, shipped.Commands...)
 	b.marks[shipped.Branch] = shipped
@@ -133,7 +133,7 @@ func (b *batch) add(ctx context.Context, shipped outbox.Shipped) error {
 	return b.flush(ctx)
 }
 
-func (b *batch) flush(ctx context.Context) error {
+func (b *ackBatch) flush(ctx context.Context) error {
 	if b.n == 0 {
 		return nil
 	}
@@ -146,27 +146,27 @@ func (b *batch) flush(ctx context.Context) error {
 	b.n = 0
 	if err := b.store(ctx, list); err != nil {
 		for _, m := range list {
-			b.s.left[m.Branch] = max(b.s.left[m.Branch], m.LSN)
+			b.s.unacked[m.Branch] = max(b.s.unacked[m.Branch], m.LSN)
 		}
 		return err
 	}
 	b.s.acked.Store(true)
-	b.s.r.m.acked.Add(float64(n))
-	b.s.r.m.lastAck.SetToCurrentTime()
+	b.s.r.metrics.acked.Add(float64(n))
+	b.s.r.metrics.lastAck.SetToCurrentTime()
 	b.s.mu.Lock()
 	defer b.s.mu.Unlock()
 	for _, m := range list {
-		b.s.settled[m.Branch] = m.LSN
+		b.s.committed[m.Branch] = m.LSN
 	}
 	return nil
 }
 
-// store commits acknowledgements. While the database takes nothing, a full disk say, it tries again for as long as the
-// session lasts, and the window fills: were the session to end for that, all in it would be sent again, time after time.
-func (b *batch) store(ctx context.Context, list []outbox.Shipped) error {
+// store commits acknowledgements. It retries temporary failures, such as a full disk, for as long as the session lasts,
+// and the window fills up meanwhile. Ending the session instead would resend the same records over and over.
+func (b *ackBatch) store(ctx context.Context, list []outbox.Shipped) error {
 	for failures := 0; ; failures++ {
-		within, cancel := context.WithTimeout(ctx, 10*time.Second)
-		err := b.s.r.box.Ack(within, b.s.fence, list)
+		attemptCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		err := b.s.r.box.Ack(attemptCtx, b.s.fence, list)
 		cancel()
 		if !errors.Is(err, outbox.ErrNotNow) {
 			return err
@@ -177,7 +177,7 @@ func (b *batch) store(ctx context.Context, list []outbox.Shipped) error {
 		t := time.NewTimer(storeBackoff.Limit(failures))
 		select {
 		case <-t.C:
-			b.s.r.c.turned.set()
+			b.s.r.health.supervisor.beat()
 		case <-b.stop:
 			t.Stop()
 			return err
@@ -185,38 +185,38 @@ func (b *batch) store(ctx context.Context, list []outbox.Shipped) error {
 	}
 }
 
-// pace measures how fast PUBACKs come, to tell a slow link from a silent broker.
-type pace struct {
-	last  time.Time // PUBACK
-	since time.Time // of the present sample
-	bytes int64     // in it
-	rate  float64   // bytes per second; 0: not measured yet
+// ackRate measures how fast PUBACKs come, to tell a slow link from a silent broker.
+type ackRate struct {
+	lastAck        time.Time
+	sampleStart    time.Time
+	bytes          int64   // in the current sample
+	bytesPerSecond float64 // 0: not measured yet
 }
 
-func (p *pace) acked(n int64) {
+func (p *ackRate) acked(n int64) {
 	now := time.Now()
-	p.last = now
-	if p.since.IsZero() {
-		p.since = now
+	p.lastAck = now
+	if p.sampleStart.IsZero() {
+		p.sampleStart = now
 		return
 	}
 	p.bytes += n
-	if d := now.Sub(p.since); d > 100*time.Millisecond {
+	if d := now.Sub(p.sampleStart); d > 100*time.Millisecond {
 		sample := float64(p.bytes) / d.Seconds()
-		if p.rate == 0 {
-			p.rate = sample
+		if p.bytesPerSecond == 0 {
+			p.bytesPerSecond = sample
 		}
-		p.rate = 0.7*p.rate + 0.3*sample
-		p.since, p.bytes = now, 0
+		p.bytesPerSecond = 0.7*p.bytesPerSecond + 0.3*sample
+		p.sampleStart, p.bytes = now, 0
 	}
 }
 
-// limit is how long no PUBACK at all may come with that many bytes in flight.
-func (p *pace) limit(inFlight int64, least time.Duration) time.Duration {
-	if p.rate == 0 {
-		return least
+// timeout returns how long to wait for the next PUBACK with that many bytes in flight.
+func (p *ackRate) timeout(inFlight int64, minimum time.Duration) time.Duration {
+	if p.bytesPerSecond == 0 {
+		return minimum
 	}
-	return max(least, time.Duration(4*float64(inFlight)/p.rate*float64(time.Second)))
+	return max(minimum, time.Duration(4*float64(inFlight)/p.bytesPerSecond*float64(time.Second)))
 }
 
 func later(a, b time.Time) time.Time {

@@ -18,19 +18,19 @@ func TestBatchesAreBounded(t *testing.T) {
 		bytes         int // of each
 		taken, ofThem int
 	}{
-		{"large", 40, 1 << 20, inboundBytes >> 20, 8},
-		{"larger than the bound", 3, inboundBytes + 1, 1, 1},
-		{"just below the bound", 3, inboundBytes - 1, 2, 2},
-		{"small", 2 * inboundBatch, 1, inboundBatch, inboundBatch},
+		{"large", 40, 1 << 20, maxBatchBytes >> 20, 8},
+		{"larger than the bound", 3, maxBatchBytes + 1, 1, 1},
+		{"just below the bound", 3, maxBatchBytes - 1, 2, 2},
+		{"small", 2 * maxBatchMessages, 1, maxBatchMessages, maxBatchMessages},
 		{"few", 3, 1, 3, 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			v := &Receiver{inlets: &record.Inlets{Node: "n1"}, log: slog.New(slog.DiscardHandler), unmatched: prometheus.NewCounter(prometheus.CounterOpts{Name: "n_total", Help: "n"})}
+			v := &Receiver{ingress: &record.Inlets{Node: "n1"}, log: slog.New(slog.DiscardHandler), unmatched: prometheus.NewCounter(prometheus.CounterOpts{Name: "n_total", Help: "n"})}
 			line := make(chan mqtt.Message, c.messages)
 			for range c.messages {
 				line <- mqtt.Message{Topic: "t", Payload: make([]byte, c.bytes), Ack: func() {}}
 			}
-			var b arrivals
+			var b inboundBatch
 			b.add(v, <-line)
 			b.fill(v, line)
 			if len(b.acks) != c.taken || len(line) != c.messages-c.taken {

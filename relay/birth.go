@@ -14,17 +14,17 @@ import (
 	"postrider/outbox"
 )
 
-// errCopy: another database of this node's name has shipped what this one does not know of, or ships now. Under the LSNs
-// that come next here, the world may have other records.
-var errCopy = errors.New("this is not the newest copy of the node's database; postrider restore begins a new life of it")
+// errStaleCopy means that another database with this node's name is shipping, or has shipped records unknown to this one.
+// Consumers may already hold different records under this database's next LSNs.
+var errStaleCopy = errors.New("this is not the newest copy of the node's database; postrider restore begins a new life of it")
 
 const (
-	tellEvery   = time.Minute     // how often a node says anew how far it has shipped, if it has
-	tenantsSeen = 2 * time.Second // after which a new tenant is told of, so that folds ask for its events
+	announceInterval   = time.Minute     // how often the node announces a changed ship sequence
+	tenantPollInterval = 2 * time.Second // how soon it announces a new tenant, so that folds request its events
 )
 
-// looks is how many in a row may fail before a session begins without one.
-const looks = 3
+// maxCheckFailures is the number of consecutive failed state checks after which a session starts unchecked.
+const maxCheckFailures = 3
 
 // Copy is what stands beside a database, and tells it from its copies.
 type Copy struct {
@@ -54,45 +54,45 @@ type Birth struct {
 	public []string
 	log    *slog.Logger
 
-	will   *mqtt.Will // of the session that comes next; nil: the topic is of no use
-	failed int        // looks in a row
-	blind  error      // why nothing can be known from the topic
-	warned bool
+	will          *mqtt.Will // for the next session; nil if the state topic is unusable
+	checkFailures int        // consecutive
+	topicErr      error      // why the state topic is unusable
+	warned        bool
 
-	first  sync.Once
-	told   atomic.Int64          // ship sequence that was said last
-	whose  atomic.Int64          // and how many tenants
-	looked chan struct{}         // closed by the first look
-	newer  atomic.Pointer[error] // what the last one found; nil: no newer copy
+	firstCheck       sync.Once
+	announcedSeq     atomic.Int64          // ship sequence in the last announcement
+	announcedTenants atomic.Int64          // number of tenants in it
+	checked          chan struct{}         // closed after the first check
+	copyErr          atomic.Pointer[error] // result of the last conclusive check; nil if there is no newer copy
 }
 
 // NewBirth returns the state of box's node; public are the agents that anybody may send to. broker says how to look at what
 // is retained, with a client id of its own.
 func NewBirth(box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger) *Birth {
 	return &Birth{box: box, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
-		log: log.With("component", "relay"), looked: make(chan struct{})}
+		log: log.With("component", "relay"), checked: make(chan struct{})}
 }
 
 // Will is the last will of the session that comes next: the broker says that the node is gone. nil: none.
 func (b *Birth) Will() *mqtt.Will { return b.will }
 
-// look finds out whether this database may ship, errCopy if not. A broker that does not let the topic be used is no reason
-// not to; only a copy beside the same epoch file is noticed then.
-func (b *Birth) look(ctx context.Context) (err error) {
+// check reads the retained state and returns errStaleCopy if this database must not ship. A broker that forbids the state
+// topic does not stop shipping; only copies that share the epoch file are detected then.
+func (b *Birth) check(ctx context.Context) (err error) {
 	defer func() {
-		if found := err; errors.Is(found, errCopy) {
-			b.newer.Store(&found)
+		if found := err; errors.Is(found, errStaleCopy) {
+			b.copyErr.Store(&found)
 		} else if found == nil {
-			b.newer.Store(nil)
+			b.copyErr.Store(nil)
 		}
-		b.first.Do(func() { close(b.looked) })
+		b.firstCheck.Do(func() { close(b.checked) })
 	}()
-	b.will, b.blind = nil, nil
+	b.will, b.topicErr = nil, nil
 	if b.copy.Older != "" {
-		return fmt.Errorf("%w: %s", errCopy, b.copy.Older)
+		return fmt.Errorf("%w: %s", errStaleCopy, b.copy.Older)
 	}
 	if b.copy.Instance == "" {
-		b.blind = errors.New("the epoch file beside the database cannot be read")
+		b.topicErr = errors.New("the epoch file beside the database cannot be read")
 		return nil
 	}
 	retained, err := mqtt.Retained(ctx, b.broker, b.topic)
@@ -101,17 +101,17 @@ func (b *Birth) look(ctx context.Context) (err error) {
 	case err == nil:
 	case ctx.Err() != nil, errors.Is(err, mqtt.ErrUnreachable), errors.Is(err, mqtt.ErrCredentials):
 		return err
-	case errors.As(err, &refused) && (refused.Code == 3 || refused.Code == 4): // no server, a wrong password: the session's trouble too
+	case errors.As(err, &refused) && (refused.Code == 3 || refused.Code == 4): // server unavailable or bad password: the session would fail too
 		return err
-	default: // a client id, a subscription or a message that is forbidden; some brokers say so by hanging up, others not at all
-		b.failed++
-		if b.failed < looks && !errors.Is(err, mqtt.ErrMute) {
+	default: // a forbidden client ID, subscription or message; some brokers disconnect, others stay silent
+		b.checkFailures++
+		if b.checkFailures < maxCheckFailures && !errors.Is(err, mqtt.ErrMute) {
 			return err
 		}
-		b.blind = err
+		b.topicErr = err
 		return nil
 	}
-	b.failed = 0
+	b.checkFailures = 0
 	own, err := b.box.Standing(ctx)
 	if err == nil {
 		err = b.compare(retained, own)
@@ -123,27 +123,28 @@ func (b *Birth) look(ctx context.Context) (err error) {
 	return nil
 }
 
-// alone fails with errCopy as long as there is a newer copy: what comes for the node is that one's to take. At first it waits
-// for a look, for a while.
-func (b *Birth) alone(ctx context.Context) error {
-	limit := time.NewTimer(goodSession)
+// awaitCheck waits a limited time for the first check. It returns errStaleCopy while a newer copy exists, because that
+// copy must receive the node's inputs.
+func (b *Birth) awaitCheck(ctx context.Context) error {
+	limit := time.NewTimer(stableSessionAge)
 	defer limit.Stop()
 	select {
-	case <-b.looked:
+	case <-b.checked:
 	case <-limit.C:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if err := b.newer.Load(); err != nil {
+	if err := b.copyErr.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// warn is for sessions that ship without a look. Where none comes about, as with a wrong password, it is not the topic.
-func (b *Birth) warn() {
+// warnUnchecked logs once that the node ships without the state check. It is called only after a session has connected:
+// until then the cause may be a wrong password instead of the topic.
+func (b *Birth) warnUnchecked() {
 	if !b.warned {
-		b.log.Warn("a second copy of the node's database would not be noticed: its state cannot be kept at the broker", "topic", b.topic, "err", b.blind)
+		b.log.Warn("a second copy of the node's database would not be noticed: its state cannot be kept at the broker", "topic", b.topic, "err", b.topicErr)
 	}
 	b.warned = true
 }
@@ -161,10 +162,10 @@ func (b *Birth) compare(retained []byte, own outbox.Standing) error {
 		b.log.Warn("what the broker retains is no state of this node, and is replaced", "topic", b.topic, "err", err)
 	case last.Instance == b.copy.Origin && !last.Online && last.Epoch == own.Epoch && last.ShipSeq <= own.ShipSeq:
 	case last.Instance != b.copy.Instance && last.Epoch >= own.Epoch:
-		b.copy.Origin = "" // which may only be away for a moment when it is looked for again
-		return fmt.Errorf("%w: the broker knows another database of node %s, of epoch %d; this one is of epoch %d", errCopy, last.Node, last.Epoch, own.Epoch)
+		b.copy.Origin = "" // at the next check the origin may be offline only briefly
+		return fmt.Errorf("%w: the broker knows another database of node %s, of epoch %d; this one is of epoch %d", errStaleCopy, last.Node, last.Epoch, own.Epoch)
 	case last.Instance == b.copy.Instance && (last.Epoch > own.Epoch || last.Epoch == own.Epoch && last.ShipSeq > own.ShipSeq):
-		return fmt.Errorf("%w: the broker knows of shipment %d in epoch %d, this one of %d in epoch %d", errCopy, last.ShipSeq, last.Epoch, own.ShipSeq, own.Epoch)
+		return fmt.Errorf("%w: the broker knows of shipment %d in epoch %d, this one of %d in epoch %d", errStaleCopy, last.ShipSeq, last.Epoch, own.ShipSeq, own.Epoch)
 	}
 	return nil
 }
@@ -177,35 +178,35 @@ func (b *Birth) message(own outbox.Standing, online bool) []byte {
 	return m.Append(nil)
 }
 
-// say has the broker retain the node's present state; nil: it cannot.
-func (b *Birth) say(ctx context.Context, conn Conn, online bool) (mqtt.Delivery, error) {
+// announce publishes the node's current state as a retained message. The delivery is nil if the state topic is unusable.
+func (b *Birth) announce(ctx context.Context, conn Conn, online bool) (mqtt.Delivery, error) {
 	if b.will == nil {
-		b.warn()
+		b.warnUnchecked()
 		return nil, nil
 	}
 	own, err := b.box.Standing(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b.told.Store(own.ShipSeq)
-	b.whose.Store(int64(len(own.Tenants)))
+	b.announcedSeq.Store(own.ShipSeq)
+	b.announcedTenants.Store(int64(len(own.Tenants)))
 	return conn.Publish(b.topic, true, b.message(own, online)), nil
 }
 
-// goOn says the state when there is a new tenant, and now and then, if more was shipped, until ctx ends.
-func (b *Birth) goOn(ctx context.Context, conn Conn) error {
-	tick := time.NewTicker(tenantsSeen)
+// announceLoop announces the state when a tenant is added, and periodically while records are shipped, until ctx ends.
+func (b *Birth) announceLoop(ctx context.Context, conn Conn) error {
+	tick := time.NewTicker(tenantPollInterval)
 	defer tick.Stop()
-	for said := time.Now(); ; {
+	for announcedAt := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
 		own, err := b.box.Standing(ctx)
-		if err == nil && (int64(len(own.Tenants)) != b.whose.Load() || own.ShipSeq != b.told.Load() && time.Since(said) >= tellEvery) {
-			said = time.Now()
-			_, err = b.say(ctx, conn, true)
+		if err == nil && (int64(len(own.Tenants)) != b.announcedTenants.Load() || own.ShipSeq != b.announcedSeq.Load() && time.Since(announcedAt) >= announceInterval) {
+			announcedAt = time.Now()
+			_, err = b.announce(ctx, conn, true)
 		}
 		if err != nil && ctx.Err() == nil {
 			return err
@@ -213,16 +214,16 @@ func (b *Birth) goOn(ctx context.Context, conn Conn) error {
 	}
 }
 
-// end says that the node is gone, as the will would, and how far it came. It waits for the PUBACK if the broker answers,
-// at most for limit.
-func (b *Birth) end(ctx context.Context, conn Conn, answers bool, limit time.Duration) {
+// announceOffline publishes the offline state, like the last will but with the current ship sequence. With waitForAck it
+// waits for the PUBACK, at most for limit.
+func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	d, err := b.say(ctx, conn, false)
+	d, err := b.announce(ctx, conn, false)
 	if err != nil {
 		b.log.Warn("the node's end could not be told", "err", err)
 	}
-	if d == nil || !answers {
+	if d == nil || !waitForAck {
 		return
 	}
 	select {

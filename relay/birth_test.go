@@ -59,7 +59,7 @@ func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 		"the same, gone after it went on":                         {birth("origin", 7, 101, false), true},
 	} {
 		b.copy.Origin = "origin"
-		if err := b.compare([]byte(c.retained), own); errors.Is(err, errCopy) != c.refuse || (err == nil) == c.refuse {
+		if err := b.compare([]byte(c.retained), own); errors.Is(err, errStaleCopy) != c.refuse || (err == nil) == c.refuse {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -69,19 +69,19 @@ func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 func TestCopyReceivesNothing(t *testing.T) {
 	b, _ := newBirth(t, mqtttest.NewFake(t).URL(), Copy{Instance: "own"})
 	first := make(chan error, 1)
-	go func() { first <- b.alone(t.Context()) }()
-	if err := b.look(t.Context()); err != nil {
+	go func() { first <- b.awaitCheck(t.Context()) }()
+	if err := b.check(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-first; err != nil {
 		t.Errorf("a healthy node: %v", err)
 	}
 	b.copy.Older = "it has fewer commits"
-	if err := b.look(t.Context()); !errors.Is(err, errCopy) || !errors.Is(b.alone(t.Context()), errCopy) {
-		t.Errorf("an older copy: %v, %v", err, b.alone(t.Context()))
+	if err := b.check(t.Context()); !errors.Is(err, errStaleCopy) || !errors.Is(b.awaitCheck(t.Context()), errStaleCopy) {
+		t.Errorf("an older copy: %v, %v", err, b.awaitCheck(t.Context()))
 	}
 	b.copy.Older = ""
-	if err := errors.Join(b.look(t.Context()), b.alone(t.Context())); err != nil {
+	if err := errors.Join(b.check(t.Context()), b.awaitCheck(t.Context())); err != nil {
 		t.Errorf("healthy again: %v", err)
 	}
 }
@@ -103,20 +103,20 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 			f := mqtttest.NewFake(t)
 			forbid(f)
 			b, log := newBirth(t, f.URL(), Copy{Instance: "own"})
-			failed, began := 0, false
+			failed, start := 0, false
 			for range 2 { // sessions that began
-				for b.look(t.Context()) != nil {
-					if failed++; failed == looks {
+				for b.check(t.Context()) != nil {
+					if failed++; failed == maxCheckFailures {
 						t.Fatalf("no session after %d looks", failed)
 					}
 				}
-				if strings.Contains(log.String(), "would not") && !began { // a wrong password looks the same until here
+				if strings.Contains(log.String(), "would not") && !start { // a wrong password looks the same until here
 					t.Error("a warning before there is a session")
 				}
-				if d, err := b.say(t.Context(), nil, true); b.Will() != nil || d != nil || err != nil {
+				if d, err := b.announce(t.Context(), nil, true); b.Will() != nil || d != nil || err != nil {
 					t.Errorf("a topic that is forbidden is used: %v", err)
 				}
-				began = true
+				start = true
 			}
 			if n := strings.Count(log.String(), "would not be noticed"); n != 1 {
 				t.Errorf("%d warnings:\n%s", n, log)
@@ -124,33 +124,33 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 		})
 	}
 	b, _ := newBirth(t, "127.0.0.1:1", Copy{Instance: "own"})
-	for range 2 * looks { // nobody is there, so nothing is known
-		if err := b.look(t.Context()); !errors.Is(err, mqtt.ErrUnreachable) {
+	for range 2 * maxCheckFailures { // nobody is there, so nothing is known
+		if err := b.check(t.Context()); !errors.Is(err, mqtt.ErrUnreachable) {
 			t.Fatalf("no broker: %v", err)
 		}
 	}
 	f := mqtttest.NewFake(t)
 	f.OnConnect(func(int) int { return 4 })
 	b, _ = newBirth(t, f.URL(), Copy{Instance: "own"})
-	for range 2 * looks { // it may be put right before the session is tried
-		if err := b.look(t.Context()); !errors.As(err, new(*mqtt.RefusedError)) {
+	for range 2 * maxCheckFailures { // it may be put right before the session is tried
+		if err := b.check(t.Context()); !errors.As(err, new(*mqtt.RefusedError)) {
 			t.Fatalf("a wrong password: %v", err)
 		}
 	}
 	b.broker.PasswordFile = "none"
-	for range 2 * looks {
-		if err := b.look(t.Context()); !errors.Is(err, mqtt.ErrCredentials) {
+	for range 2 * maxCheckFailures {
+		if err := b.check(t.Context()); !errors.Is(err, mqtt.ErrCredentials) {
 			t.Fatalf("no password: %v", err)
 		}
 	}
 	b, _ = newBirth(t, "127.0.0.1:1", Copy{}) // the epoch file is another user's
-	if err := b.look(t.Context()); err != nil {
+	if err := b.check(t.Context()); err != nil {
 		t.Errorf("no instance: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	b, _ = newBirth(t, mqtttest.NewFake(t).URL(), Copy{Instance: "own"})
-	if err := b.look(ctx); !errors.Is(err, context.Canceled) {
+	if err := b.check(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("told to end: %v", err)
 	}
 }

@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// A PUBACK does not say that a command has arrived. Its receiver does, by a receipt, and until then it is sent again, with
-// growing pauses: the receiver knows its LSN and counts it once.
+// A PUBACK does not prove that a command has arrived; only a receipt from the receiving node does. Until then the command
+// is retried with backoff, and the receiver deduplicates it by LSN.
 //
 //	sender                                                      receiver
 //	outbox ─▶ command ─▶ PUBACK ─▶ unreceipted ──(again)──────▶ inbox, one commit
 //	                                   retired ◀── receipt ◀── what became of it
 
-// repeatEvery is how often it is looked for commands without a receipt.
-const repeatEvery = time.Second
+// commandRetryInterval is how often the outbox is polled for commands without a receipt.
+const commandRetryInterval = time.Second
 
-// answerBatch is how many commands are looked up at once.
-const answerBatch = 64
+// commandRetryBatch is how many commands are looked up at once.
+const commandRetryBatch = 64
 
-// singlyFor is longer than any command waits for its next turn.
-const singlyFor = 2 * time.Hour
+// isolationPeriod is how long commands are retried one at a time. It exceeds the longest retry delay of a command.
+const isolationPeriod = 2 * time.Hour
 
-// repeat sends commands again until ctx ends.
-func (s *session) repeat(ctx context.Context) error {
-	tick := time.NewTicker(repeatEvery)
+// retryCommandsLoop retries commands without a receipt until ctx ends.
+func (s *session) retryCommandsLoop(ctx context.Context) error {
+	tick := time.NewTicker(commandRetryInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -31,15 +31,15 @@ func (s *session) repeat(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		if s.r.rest.left() > 0 {
+		if s.r.resendPause.remaining() > 0 {
 			continue
 		}
-		err := guard(func() error { return s.repeatDue(ctx) })()
+		err := recovering(func() error { return s.retryDueCommands(ctx) })()
 		if ctx.Err() != nil && s.conn.Err() == nil {
 			return nil
 		}
 		if err != nil && s.conn.Err() != nil {
-			s.r.rest.begin(goodSession)
+			s.r.resendPause.start(stableSessionAge)
 		}
 		if err != nil && s.r.throttle.Allow("repeat") {
 			s.r.log.Warn("commands without a receipt are not sent again", "err", err)
@@ -47,37 +47,37 @@ func (s *session) repeat(ctx context.Context) error {
 	}
 }
 
-// repeatDue sends a burst at a time, each as it is then: on a slow link the next may have expired meanwhile.
-func (s *session) repeatDue(ctx context.Context) error {
-	for most := answerBatch; ; {
-		if s.r.singly.left() > 0 { // else those behind one that the broker hangs up over would lose their turn with it, each time
-			most = 1
+// retryDueCommands reads and sends one burst at a time, because on a slow link later commands may expire meanwhile.
+func (s *session) retryDueCommands(ctx context.Context) error {
+	for limit := commandRetryBatch; ; {
+		if s.r.isolateCommands.remaining() > 0 { // otherwise a poison command would always take the rest of its burst with it
+			limit = 1
 		}
-		list, err := s.r.box.Unreceipted(ctx, most)
+		list, err := s.r.box.Unreceipted(ctx, limit)
 		if err != nil || len(list) == 0 {
 			return err
 		}
-		var messages []wire
+		var messages []message
 		for i := range list {
 			if u := &list[i]; !u.Over {
-				messages = append(messages, wire{s.r.topics.Of(&u.Record), u.AppendCloudEvent(nil)})
+				messages = append(messages, message{s.r.topics.Of(&u.Record), u.AppendCloudEvent(nil)})
 			}
-			if n := burst(messages); n < len(messages) {
+			if n := burstLen(messages); n < len(messages) {
 				list, messages = list[:i], messages[:n]
 				break
 			}
 		}
-		if most == answerBatch { // not for each of many small bursts
+		if limit == commandRetryBatch { // not for each of many small bursts
 			s.yield(ctx)
 		}
-		most = min(2*len(list), answerBatch)
-		// Noted first: were it after, a disk that takes nothing would have all of them sent with every look.
+		limit = min(2*len(list), commandRetryBatch)
+		// Record the attempt first. Otherwise a full disk would cause all commands to be resent on every poll.
 		if err := s.r.box.SentAgain(ctx, s.fence, list); err != nil {
 			return err
 		}
-		if err := s.deliver(ctx, messages...); err != nil {
-			if notTaken(err) {
-				s.r.singly.begin(singlyFor)
+		if err := s.sendBurst(ctx, messages...); err != nil {
+			if possiblyRejected(err) {
+				s.r.isolateCommands.start(isolationPeriod)
 			}
 			return err
 		}

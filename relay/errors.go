@@ -15,8 +15,8 @@ var (
 	errEnded = errors.New("session ended by itself")
 )
 
-// guard turns an actor's panic into its error: it ends the session, not the process.
-func guard(actor func() error) func() error {
+// recovering turns an actor's panic into its error: it ends the session, not the process.
+func recovering(actor func() error) func() error {
 	return func() (err error) {
 		defer func() {
 			if p := recover(); p != nil {
@@ -27,16 +27,16 @@ func guard(actor func() error) func() error {
 	}
 }
 
-// cut bounds what a broker's or a driver's words may take in the database.
-func cut(s string) string {
+// truncate limits the length of broker and driver text that is stored or reported.
+func truncate(s string) string {
 	if len(s) > 1024 {
 		return s[:1024]
 	}
 	return s
 }
 
-// reasonOf sorts the ends of sessions into the closed set of a metric's label.
-func reasonOf(err error) string {
+// restartReason maps a session's error to one of the fixed values of the reason label.
+func restartReason(err error) string {
 	var refused *mqtt.RefusedError
 	switch {
 	case errors.As(err, &refused):
@@ -47,7 +47,7 @@ func reasonOf(err error) string {
 		return "locked"
 	case errors.Is(err, outbox.ErrFenced):
 		return "fenced"
-	case errors.Is(err, errCopy):
+	case errors.Is(err, errStaleCopy):
 		return "copy"
 	case errors.Is(err, mqtt.ErrCredentials):
 		return "credentials"

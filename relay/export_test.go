@@ -4,5 +4,5 @@ import "postrider/internal/record"
 
 // Ask gives the relay a fold's question, as its receiver would.
 func (r *Relay) Ask(tenant string, part int, m record.Sync) {
-	r.ask(record.Topic{Tenant: tenant, Part: part}, m.Append(nil))
+	r.handleSync(record.Topic{Tenant: tenant, Part: part}, m.Append(nil))
 }

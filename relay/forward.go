@@ -13,34 +13,34 @@ import (
 // has returned. The end of ctx is the session's.
 type Forward func(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error)
 
-// forwards is what outlives a session of its attempts to forward.
-type forwards struct {
-	bell     chan struct{}
-	failures int       // in a row
-	next     time.Time // not before
+// forwardState is the forwarder's retry state, which outlasts sessions.
+type forwardState struct {
+	wake     chan struct{}
+	failures int // consecutive
+	retryAt  time.Time
 }
 
-// forward calls Forward with every Notify and poll until ctx ends. Whatever becomes of that, an error or a panic, the session
-// goes on shipping; and what broke a connection is not sent again on the next one before shipping had its turn.
-func (s *session) forward(ctx context.Context) error {
-	f := &s.r.forwards
+// forwardLoop calls Forward after every Notify and poll until ctx ends. Its errors and panics do not end the session. The
+// backoff carries over, so that records are shipped before an input that broke the last connection is retried.
+func (s *session) forwardLoop(ctx context.Context) error {
+	f := &s.r.forward
 	poll := time.NewTicker(s.r.o.Poll)
 	defer poll.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-f.bell:
+		case <-f.wake:
 		case <-poll.C:
 		}
-		if time.Now().Before(f.next) {
+		if time.Now().Before(f.retryAt) {
 			continue
 		}
 		sent, taken := 0, 0
-		err := guard(func() error {
+		err := recovering(func() error {
 			_, err := s.r.o.Forward(ctx, func(ctx context.Context, r *record.Record) error {
 				sent++
-				err := s.sendOne(ctx, r)
+				err := s.sendCommand(ctx, r)
 				if err == nil {
 					taken++
 				}
@@ -52,10 +52,10 @@ func (s *session) forward(ctx context.Context) error {
 		case err == nil, ctx.Err() != nil && taken == sent:
 			f.failures = 0
 			continue
-		case sent > 1: // all but the last were retired; the same one again and again is no progress
+		case sent > 1: // all but the last were delivered, which is progress
 			f.failures = 0
 		}
-		f.next = time.Now().Add(retry.Backoff{Min: s.r.o.BackoffMin, Max: s.r.o.BackoffMax}.Delay(f.failures))
+		f.retryAt = time.Now().Add(retry.Backoff{Min: s.r.o.BackoffMin, Max: s.r.o.BackoffMax}.Delay(f.failures))
 		f.failures++
 		if ctx.Err() == nil && s.r.throttle.Allow("forward") {
 			s.r.log.Warn("inputs of a best-effort route are not forwarded; they wait", "err", err)
@@ -63,7 +63,7 @@ func (s *session) forward(ctx context.Context) error {
 	}
 }
 
-// sendOne publishes a command and waits for its PUBACK.
-func (s *session) sendOne(ctx context.Context, r *record.Record) error {
-	return s.deliver(ctx, wire{s.r.topics.Of(r), r.AppendCloudEvent(make([]byte, 0, len(r.Data)+768))})
+// sendCommand publishes a command and waits for its PUBACK.
+func (s *session) sendCommand(ctx context.Context, r *record.Record) error {
+	return s.sendBurst(ctx, message{s.r.topics.Of(r), r.AppendCloudEvent(make([]byte, 0, len(r.Data)+768))})
 }

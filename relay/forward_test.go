@@ -41,7 +41,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		send := func() chan error {
 			answer := make(chan error, 1)
-			go func() { answer <- s.sendOne(ctx, &record.Record{Kind: record.Command}) }()
+			go func() { answer <- s.sendCommand(ctx, &record.Record{Kind: record.Command}) }()
 			return answer
 		}
 		want := func(answer chan error, want error) {
@@ -68,9 +68,9 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 		close(d.done)
 		want(answer, mqtt.ErrPeerClosed)
 
-		began := time.Now()
+		start := time.Now()
 		want(send(), mqtt.ErrTimeout)
-		if took := time.Since(began); took != 3*time.Second {
+		if took := time.Since(start); took != 3*time.Second {
 			t.Errorf("gave up after %s", took)
 		}
 		<-c.sent
@@ -98,10 +98,10 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 		}
 		answer = send()
 		<-c.sent
-		began = time.Now()
+		start = time.Now()
 		cancel(over)
 		want(answer, over)
-		if took := time.Since(began); took != time.Second {
+		if took := time.Since(start); took != time.Second {
 			t.Errorf("waited for %s after the end", took)
 		}
 		want(send(), over)
@@ -115,9 +115,9 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 func TestForwardPausesAfterFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var at []time.Duration
-		began, fails := time.Now(), true
+		start, fails := time.Now(), true
 		r := New(nil, record.Topics{}, nil, Options{Poll: 100 * time.Millisecond, Forward: func(context.Context, func(context.Context, *record.Record) error) (int, error) {
-			at = append(at, time.Since(began))
+			at = append(at, time.Since(start))
 			if fails {
 				return 0, errors.New("broken")
 			}
@@ -126,7 +126,7 @@ func TestForwardPausesAfterFailures(t *testing.T) {
 		run := func(d time.Duration) {
 			ctx, cancel := context.WithTimeout(t.Context(), d)
 			defer cancel()
-			if err := (&session{r: r}).forward(ctx); err != nil {
+			if err := (&session{r: r}).forwardLoop(ctx); err != nil {
 				t.Error(err)
 			}
 		}

@@ -12,78 +12,79 @@ import (
 	"postrider/outbox"
 )
 
-// stuckAfter is how long Run, a session's settler or its publisher may go without a turn: Run pauses for half a minute at
-// most, and the other two turn all the time.
-const stuckAfter = time.Minute
+// stallTimeout is how long a loop may go without a heartbeat. The default backoff between sessions is at most 30 s, and
+// the loops of a session run continuously.
+const stallTimeout = time.Minute
 
-// stamp is when something turned last, without the cost of an allocation: it is set for every record.
-type stamp struct{ since atomic.Int64 } // nanoseconds after began; 0: never
+// heartbeat records when a loop last ran. It does not allocate, because it is updated for every record.
+type heartbeat struct{ last atomic.Int64 } // nanoseconds since processStart; 0: never
 
-var began = time.Now()
+var processStart = time.Now()
 
-func (s *stamp) set() { s.since.Store(int64(time.Since(began))) }
+func (s *heartbeat) beat() { s.last.Store(int64(time.Since(processStart))) }
 
-// age is negative if it was never set.
-func (s *stamp) age() time.Duration {
-	at := s.since.Load()
+// age returns the time since the last beat, or a negative value if there was none.
+func (s *heartbeat) age() time.Duration {
+	at := s.last.Load()
 	if at == 0 {
 		return -1
 	}
-	return time.Since(began) - time.Duration(at)
+	return time.Since(processStart) - time.Duration(at)
 }
 
-// condition is how Run is doing, for Health.
-type condition struct {
-	turned    stamp       // Run, or its session's settler
-	published stamp       // the session's publisher
-	waits     atomic.Bool // for room in the window, which is the settler's business
+// relayHealth is the state that Relay.Health reports.
+type relayHealth struct {
+	supervisor     heartbeat   // of Run, or of ackLoop during a session
+	publisher      heartbeat   // of publishLoop
+	waitingForAcks atomic.Bool // publishLoop is waiting for PUBACKs, which is not a stall
 
-	mu      sync.Mutex
-	session *session // nil: none is connected
-	failed  error    // why the last one ended, while none has made progress since; nil: no reason to complain
-	own     bool     // and no broker is to blame for that
-	since   time.Time
-	next    time.Time // when the next one begins
-	cuts    int       // sessions in a row that the broker took and soon closed
+	mu            sync.Mutex
+	session       *session // nil: none is connected
+	lastErr       error    // why the last session ended; nil if none has
+	localFault    bool     // lastErr was not caused by the broker
+	since         time.Time
+	retryAt       time.Time
+	shortSessions int // consecutive connections that the broker accepted and soon closed
 }
 
-// MQTT 3.1.1 does not tell a client that another took its id: all that shows is a row of short sessions.
+// MQTT 3.1.1 does not tell a client that another one took its ID. The only symptom is a series of short sessions.
 const (
-	cutsToTell = 3
-	cutOff     = "the broker closes each connection soon after taking it: it has another client with this client id, or keeps restarting"
+	flappingThreshold = 3
+	flappingMessage   = "the broker closes each connection soon after taking it: it has another client with this client id, or keeps restarting"
 )
 
-// countCut says whether the end of a session makes such a row. One of which a record may be the cause is no part of it.
-func (c *condition) countCut(end ended, onTrial bool) bool {
+// countShortSession counts an ended session and reports whether the connection is flapping. Sessions that a record may
+// have ended do not count.
+func (c *relayHealth) countShortSession(end sessionResult, onTrial bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case onTrial, !end.connected, end.age > goodSession, !errors.Is(end.err, mqtt.ErrPeerClosed):
-		c.cuts = 0
-	case end.progress, len(end.inFlight) == 0:
-		c.cuts++
+	case onTrial, !end.connected, end.age > stableSessionAge, !errors.Is(end.err, mqtt.ErrPeerClosed):
+		c.shortSessions = 0
+	case end.progress, len(end.unackedBranches) == 0:
+		c.shortSessions++
 	}
-	return c.cuts >= cutsToTell
+	return c.shortSessions >= flappingThreshold
 }
 
-// connected notes that a session began; ended that it is over, and why. Progress forgets the failures before, and so does a
-// session that had nothing to ship.
-func (c *condition) connected(s *session) {
-	c.published.set()
-	c.waits.Store(false)
+// connected records the start of a session.
+func (c *relayHealth) connected(s *session) {
+	c.publisher.beat()
+	c.waitingForAcks.Store(false)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.session = s
 }
 
-func (c *condition) ended(end ended, own bool, pause time.Duration) {
+// ended records the end of a session. Progress resets the start of the outage, and so does a session with nothing to ship.
+func (c *relayHealth) ended(end sessionResult, localFault bool, delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if c.failed == nil || end.progress || end.connected && len(end.inFlight) == 0 {
+	if c.lastErr == nil || end.progress || end.connected && len(end.unackedBranches) == 0 {
 		c.since = now
 	}
-	c.session, c.failed, c.own, c.next = nil, end.err, own, now.Add(pause)
+	c.session, c.lastErr, c.localFault, c.retryAt = nil, end.err, localFault, now.Add(delay)
 }
 
 // Health says in one line what keeps records from being shipped, "" if nothing does, and fails when Run itself does not
@@ -91,23 +92,23 @@ func (c *condition) ended(end ended, own bool, pause time.Duration) {
 // broker that is away is trouble and no failure. It counts what sessions achieve: a connection on which no PUBACK
 // comes for what is in flight does not end the trouble that was before it.
 func (r *Relay) Health() (trouble string, err error) {
-	r.c.mu.Lock()
-	defer r.c.mu.Unlock()
-	s, failed := r.c.session, r.c.failed
-	still := r.c.turned.age()
-	if still < 0 {
+	r.health.mu.Lock()
+	defer r.health.mu.Unlock()
+	s, failed := r.health.session, r.health.lastErr
+	idle := r.health.supervisor.age()
+	if idle < 0 {
 		return "", errors.New("the relay did not start yet")
 	}
-	if s != nil && !r.c.waits.Load() {
-		still = max(still, r.c.published.age())
+	if s != nil && !r.health.waitingForAcks.Load() {
+		idle = max(idle, r.health.publisher.age())
 	}
-	if still > stuckAfter {
-		return "", fmt.Errorf("the relay did nothing for %s", still.Round(time.Second))
+	if idle > stallTimeout {
+		return "", fmt.Errorf("the relay did nothing for %s", idle.Round(time.Second))
 	}
-	if r.c.cuts >= cutsToTell && (s == nil || time.Since(s.began) <= goodSession) {
-		return cutOff, nil
+	if r.health.shortSessions >= flappingThreshold && (s == nil || time.Since(s.connectedAt) <= stableSessionAge) {
+		return flappingMessage, nil
 	}
-	if s != nil && (failed == nil || s.acked.Load() || s.bytes.Load() == 0) {
+	if s != nil && (failed == nil || s.acked.Load() || s.inFlightBytes.Load() == 0) {
 		return "", nil
 	}
 	if failed == nil {
@@ -116,13 +117,13 @@ func (r *Relay) Health() (trouble string, err error) {
 	if errors.Is(failed, outbox.ErrLocked) {
 		return "another relay ships the records of this database: " + failed.Error(), nil
 	}
-	why, _, _ := strings.Cut(failed.Error(), "\n") // a panic has its stack behind it
-	trouble = fmt.Sprintf("nothing is shipped since %s: %s", r.c.since.UTC().Format(time.RFC3339), cut(why))
+	cause, _, _ := strings.Cut(failed.Error(), "\n") // a panic has its stack behind it
+	trouble = fmt.Sprintf("nothing is shipped since %s: %s", r.health.since.UTC().Format(time.RFC3339), truncate(cause))
 	if s != nil {
 		return trouble + "; connected again, no PUBACK came yet", nil
 	}
-	if r.c.own {
+	if r.health.localFault {
 		return "", errors.New(trouble)
 	}
-	return trouble + "; next try " + r.c.next.UTC().Format(time.RFC3339), nil
+	return trouble + "; next try " + r.health.retryAt.UTC().Format(time.RFC3339), nil
 }

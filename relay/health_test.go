@@ -33,47 +33,47 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 		}
 		flying := []int64{1}
 		stuck("before Run", "the relay did not start yet")
-		r.c.turned.set()
+		r.health.supervisor.beat()
 		says("the first session begins", "not connected yet")
 		s := &session{}
-		r.c.connected(s)
+		r.health.connected(s)
 		says("connected", "")
-		s.bytes.Store(100)
+		s.inFlightBytes.Store(100)
 		says("records in flight, and nothing went wrong before", "")
 
-		r.c.ended(ended{err: errors.New("closed\nstack"), inFlight: flying}, false, 10*time.Second)
+		r.health.ended(sessionResult{err: errors.New("closed\nstack"), unackedBranches: flying}, false, 10*time.Second)
 		says("ended", "nothing is shipped since 2000-01-01T00:00:00Z: closed; next try 2000-01-01T00:00:10Z")
 		<-time.After(20 * time.Second) // of the bubble
-		r.c.ended(ended{err: errors.New("refused")}, false, 10*time.Second)
+		r.health.ended(sessionResult{err: errors.New("refused")}, false, 10*time.Second)
 		says("ended again", "nothing is shipped since 2000-01-01T00:00:00Z: refused; next try 2000-01-01T00:00:30Z")
 
 		s = &session{}
-		r.c.connected(s)
+		r.health.connected(s)
 		says("connected again, nothing to ship", "")
-		s.bytes.Store(100)
+		s.inFlightBytes.Store(100)
 		says("no PUBACK comes", "nothing is shipped since 2000-01-01T00:00:00Z: refused; connected again, no PUBACK came yet")
 		s.acked.Store(true)
 		says("a PUBACK came", "")
-		r.c.ended(ended{err: errors.New("closed"), connected: true, progress: true, inFlight: flying}, false, time.Second)
+		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, progress: true, unackedBranches: flying}, false, time.Second)
 		says("ended after progress", "nothing is shipped since 2000-01-01T00:00:20Z: closed; next try 2000-01-01T00:00:21Z")
 
-		r.c.connected(&session{})
+		r.health.connected(&session{})
 		<-time.After(5 * time.Second) // of the bubble
-		r.c.ended(ended{err: errors.New("closed"), connected: true, inFlight: flying}, false, time.Second)
+		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, unackedBranches: flying}, false, time.Second)
 		says("ended with records in flight, and no PUBACK", "nothing is shipped since 2000-01-01T00:00:20Z: closed")
-		r.c.ended(ended{err: errors.New("closed"), connected: true}, false, time.Second)
+		r.health.ended(sessionResult{err: errors.New("closed"), connected: true}, false, time.Second)
 		says("ended, and there was nothing to ship", "nothing is shipped since 2000-01-01T00:00:25Z: closed")
-		r.c.ended(ended{err: errors.New("disk is full")}, true, time.Second)
+		r.health.ended(sessionResult{err: errors.New("disk is full")}, true, time.Second)
 		stuck("no broker is to blame", "nothing is shipped since 2000-01-01T00:00:25Z: disk is full")
-		r.c.connected(&session{})
+		r.health.connected(&session{})
 		says("it goes on", "")
-		r.c.ended(ended{err: errors.New("closed")}, false, time.Second)
+		r.health.ended(sessionResult{err: errors.New("closed")}, false, time.Second)
 
-		<-time.After(stuckAfter - 25*time.Second) // of the bubble
+		<-time.After(stallTimeout - 25*time.Second) // of the bubble
 		says("at the limit", "nothing is shipped")
 		<-time.After(time.Second) // of the bubble
 		stuck("no turn for too long", "the relay did nothing for 1m1s")
-		r.c.turned.set()
+		r.health.supervisor.beat()
 		says("it turns again", "nothing is shipped")
 	})
 }
@@ -88,7 +88,7 @@ func TestReasonsThatAreOnesOwn(t *testing.T) {
 		{mqtt.ErrPeerClosed, "closed"}, {mqtt.ErrProtocol, "protocol"}, {outbox.ErrLocked, "locked"}, {outbox.ErrFenced, "fenced"},
 		{errPanic, "panic"}, {errors.New("disk is full"), "other"},
 	} {
-		if got := reasonOf(fmt.Errorf("session: %w", c.err)); got != c.want {
+		if got := restartReason(fmt.Errorf("session: %w", c.err)); got != c.want {
 			t.Errorf("%v: %s, not %s", c.err, got, c.want)
 		}
 	}
@@ -98,15 +98,15 @@ func TestReasonsThatAreOnesOwn(t *testing.T) {
 func TestHealthOfARowOfShortSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, nil, Options{})
-		r.c.turned.set()
+		r.health.supervisor.beat()
 		for i, onTrial := range []bool{false, false, true, false, false, false} {
-			r.c.countCut(ended{err: mqtt.ErrPeerClosed, connected: true}, onTrial)
-			r.c.connected(&session{began: time.Now()})
-			if trouble, err := r.Health(); err != nil || (trouble == cutOff) != (i == 5) {
+			r.health.countShortSession(sessionResult{err: mqtt.ErrPeerClosed, connected: true}, onTrial)
+			r.health.connected(&session{connectedAt: time.Now()})
+			if trouble, err := r.Health(); err != nil || (trouble == flappingMessage) != (i == 5) {
 				t.Errorf("after end %d: %q, %v", i, trouble, err)
 			}
 		}
-		<-time.After(goodSession + time.Second) // of the bubble
+		<-time.After(stableSessionAge + time.Second) // of the bubble
 		if trouble, err := r.Health(); err != nil || trouble != "" {
 			t.Errorf("a session lasts: %q, %v", trouble, err)
 		}

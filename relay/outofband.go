@@ -10,16 +10,16 @@ import (
 	"postrider/internal/mqtt"
 )
 
-// Answers to folds, repeated commands and forwarded inputs go beside the live records: on their connection, outside their
-// window, one burst at a time.
+// Replies to folds, retried commands and forwarded inputs are sent out of band: on the same connection as the live
+// records, but outside their window and one burst at a time.
 
 const (
-	burstBytes = 64 << 10    // what a live record may have to wait for, or one message
-	yieldFor   = time.Second // an answer waits this long for the live records, at the most
+	burstBytes = 64 << 10    // bounds the wait of a live record; a larger message is a burst by itself
+	maxYield   = time.Second // the longest that a resend waits for the live records
 )
 
-// burst is how many of the messages go at once.
-func burst(messages []wire) int {
+// burstLen returns how many of the leading messages fit into one burst.
+func burstLen(messages []message) int {
 	size := 0
 	for i, m := range messages {
 		if size += len(m.payload); size > burstBytes && i > 0 {
@@ -29,72 +29,73 @@ func burst(messages []wire) int {
 	return len(messages)
 }
 
-// yield waits a little for a moment when no live record is in flight.
+// yield waits until no live record is in flight, at most for maxYield.
 func (s *session) yield(ctx context.Context) {
-	look := time.NewTicker(gatherFor)
-	defer look.Stop()
-	for began := time.Now(); s.bytes.Load() > 0 && time.Since(began) < yieldFor && ctx.Err() == nil; {
-		<-look.C
+	poll := time.NewTicker(lingerInterval)
+	defer poll.Stop()
+	for start := time.Now(); s.inFlightBytes.Load() > 0 && time.Since(start) < maxYield && ctx.Err() == nil; {
+		<-poll.C
 	}
 }
 
-// deliver publishes a burst and waits for its PUBACKs, as long as the slowest link takes for it and for what is before it.
-func (s *session) deliver(ctx context.Context, messages ...wire) error {
-	s.beside.Lock()
-	defer s.beside.Unlock()
+// sendBurst publishes messages and waits for their PUBACKs. The timeout allows for sending them, and the records already
+// in flight, at minLinkRate.
+func (s *session) sendBurst(ctx context.Context, messages ...message) error {
+	s.outOfBand.Lock()
+	defer s.outOfBand.Unlock()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	s.burstAt.Store(new(time.Now()))
 	defer s.burstAt.Store(nil)
-	size := s.bytes.Load()
+	size := s.inFlightBytes.Load()
 	deliveries := make([]mqtt.Delivery, 0, len(messages))
 	for _, m := range messages {
 		size += int64(len(m.topic) + len(m.payload))
 		deliveries = append(deliveries, s.conn.Publish(m.topic, false, m.payload))
 	}
 	for _, d := range deliveries {
-		if err := s.await(ctx, d, s.r.patience+time.Duration(size/slowest)*time.Second); err != nil {
+		if err := s.awaitPuback(ctx, d, s.r.ackTimeout+time.Duration(size/minLinkRate)*time.Second); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// behindBurst says that a record cannot have its PUBACK yet, and that this is no silence of the broker: a burst is before it
-// on the link. TestLargestRecordsOnASlowLink.
-func (s *session) behindBurst(f *flight) bool {
+// behindBurst reports whether f is queued on the link behind a burst. The wait for that burst does not count towards the
+// PUBACK timeout of f. TestLargestRecordsOnASlowLink.
+func (s *session) behindBurst(f *inFlightRecord) bool {
 	at := s.burstAt.Load()
-	return at != nil && !at.After(f.at)
+	return at != nil && !at.After(f.sentAt)
 }
 
-// notTaken says whether an error of deliver may be what the broker thinks of one of the messages.
-func notTaken(err error) bool {
+// possiblyRejected reports whether an error of sendBurst may mean that the broker rejects one of the messages.
+func possiblyRejected(err error) bool {
 	return errors.Is(err, mqtt.ErrPeerClosed) || errors.Is(err, mqtt.ErrTimeout)
 }
 
-// period is a stretch of time that outlives sessions; the zero value is over.
-type period struct{ end atomic.Pointer[time.Time] }
+// cooldown is a period that outlasts sessions. The zero value has expired.
+type cooldown struct{ end atomic.Pointer[time.Time] }
 
-func (p *period) begin(d time.Duration) { p.end.Store(new(time.Now().Add(d))) }
+func (p *cooldown) start(d time.Duration) { p.end.Store(new(time.Now().Add(d))) }
 
-func (p *period) left() time.Duration {
+func (p *cooldown) remaining() time.Duration {
 	if end := p.end.Load(); end != nil {
 		return max(time.Until(*end), 0)
 	}
 	return 0
 }
 
-// await waits for a PUBACK as long as its patience lasts; at the end of ctx for the grace period. One that came is never
-// called an error: what it is for would be sent again.
-func (s *session) await(ctx context.Context, d mqtt.Delivery, patience time.Duration) error {
-	limit := time.NewTimer(patience)
+// awaitPuback waits for a PUBACK until the timeout, or for the grace period once ctx ends. A PUBACK that has arrived
+// always wins, because an error would cause the message to be sent again.
+func (s *session) awaitPuback(ctx context.Context, d mqtt.Delivery, timeout time.Duration) error {
+	limit := time.NewTimer(timeout)
 	defer limit.Stop()
 	err := error(nil)
 	select {
 	case <-d.Done():
 	case <-limit.C:
-		err = fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, patience)
+		err = fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, timeout)
 	case <-ctx.Done():
 		grace := time.NewTimer(s.r.o.Grace)
 		defer grace.Stop()

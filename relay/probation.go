@@ -12,10 +12,10 @@ import (
 	"postrider/outbox"
 )
 
-// A record may drive the broker away, and a broker may go away by itself. MQTT 3.1.1 has no word for the difference, so it is
-// found by trial. The record that was the first in flight when two connections in a row ended is on probation: its branch
-// is held, the others ship on, and now and then it is sent alone, between two probes. A probe is the node's state, which the
-// broker retains anyway.
+// A broker may disconnect because of a poison record or because of an outage, and MQTT 3.1.1 does not say which. The relay
+// finds out by trial. A record that was first in flight when two consecutive connections ended is put on probation: its
+// branch is held, the others keep shipping, and the record is periodically retried in isolation between two probes. A
+// probe is the node's state message, which the broker retains anyway.
 //
 //	probe before   record                 probe after   what it was
 //	lost           –                      –             an outage
@@ -24,18 +24,18 @@ import (
 //	confirmed      lost                   confirmed     a strike
 //	confirmed      lost: anything else    lost          an outage
 //
-// After strikesToDie it is a dead letter, and its branch goes on. But a strike does not count while the broker has confirmed
-// no record of that kind since the relay started: perhaps the node may not send them. Such a record is refused, and waits.
-// A dead letter that was requeued is sent in the same way, after all that is pending.
+// After maxStrikes the record becomes a dead letter and its branch continues. Strikes do not count until the broker has
+// acknowledged a record of the same kind since the relay started, because the node may lack permission for that kind. Such
+// a record is reported as refused and waits. Requeued dead letters are sent in the same way, after all pending records.
 
 const (
-	endsToProbation = 2
-	strikesToDie    = 3
-	// A trial begins when the connection is older than the last one became without a trial, so that a broker that closes each
-	// after a while strikes nobody; but never later than this.
-	trialAge = 5 * time.Second
-	// A record on trial gets the time that it takes at this pace: others wait, and it may be a slow link, and no silence.
-	slowest = 4 << 10 // bytes per second
+	failuresBeforeProbation = 2
+	maxStrikes              = 3
+	// A trial waits until the connection has outlived the last one without a trial, so that a broker that closes every
+	// connection after a while causes no strikes. maxTrialDelay caps that wait.
+	maxTrialDelay = 5 * time.Second
+	// minLinkRate is the slowest link that the timeouts of trials and bursts allow for.
+	minLinkRate = 4 << 10 // bytes per second
 )
 
 // Causes of strikes are always the same words, so that dead letters can be grouped by them.
@@ -45,44 +45,45 @@ const (
 	causeRefused = "; it has confirmed no %s since the relay started: perhaps the node may not send any"
 )
 
-var kinds = map[record.Kind]string{record.Event: "event", record.Command: "command", record.Message: "message"}
+var kindNames = map[record.Kind]string{record.Event: "event", record.Command: "command", record.Message: "message"}
 
-// probation is what a session leaves to those after it. It belongs to the publisher, and between sessions to Run.
+// probation is the state of poison detection, which outlasts sessions. It is owned by publishLoop, and by Run between
+// sessions.
 type probation struct {
 	branch, lsn int64                    // first in flight when the last connection ended
-	ends        int                      // in a row, with that one
-	age         time.Duration            // of the last connection without a trial, if the broker closed it
-	trial       *trial                   // under way
-	confirmed   [record.Message + 1]bool // by kind; the settler's
+	failures    int                      // consecutive connections that ended with that record first
+	connAge     time.Duration            // of the last connection without a trial, if the broker closed it
+	trial       *trial                   // in progress
+	confirmed   [record.Message + 1]bool // whether the broker has acknowledged a record of each kind; also written by ackLoop
 }
 
 type trial struct {
 	*outbox.Item
 	probed  bool          // the probe before was confirmed
-	age     time.Duration // of the connection when the record was sent
+	connAge time.Duration // of the connection when the record was sent
 	ignored bool          // the probe after was confirmed, and the record was not
 }
 
-// try sends the next record on probation, if there is one, and waits for what comes of it. With nothing else to do it takes
-// also what was requeued. Nothing else is in flight meanwhile.
-func (s *session) try(ctx context.Context, idle bool) (tried bool, err error) {
+// runTrial sends the next record on probation, if any, and waits for the result. When idle, it also takes requeued dead
+// letters. Nothing else is in flight meanwhile.
+func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err error) {
 	p := &s.r.probation
-	if time.Since(s.began) < min(2*p.age, trialAge) || !s.beside.TryLock() {
+	if time.Since(s.connectedAt) < min(2*p.connAge, maxTrialDelay) || !s.outOfBand.TryLock() {
 		return false, nil
 	}
-	defer s.beside.Unlock()
+	defer s.outOfBand.Unlock()
 	it, err := s.r.box.Suspect(ctx, idle)
 	if it == nil || err != nil {
 		return false, err
 	}
-	s.r.c.waits.Store(true)
-	defer func() { s.r.c.published.set(); s.r.c.waits.Store(false) }()
-	if !s.waitWhile(ctx, func() bool { return s.bytes.Load() > 0 }) {
+	s.r.health.waitingForAcks.Store(true)
+	defer func() { s.r.health.publisher.beat(); s.r.health.waitingForAcks.Store(false) }()
+	if !s.waitWhile(ctx, func() bool { return s.inFlightBytes.Load() > 0 }) {
 		return true, nil
 	}
 	probe, err := s.probe(ctx)
 	if probe != nil && err == nil {
-		err = s.await(ctx, probe, s.r.patience)
+		err = s.awaitPuback(ctx, probe, s.r.ackTimeout)
 	}
 	if err != nil {
 		return true, err
@@ -92,8 +93,8 @@ func (s *session) try(ctx context.Context, idle bool) (tried bool, err error) {
 	}
 	expired := s.r.box.Expired(&it.Record)
 	if !expired && !it.Withheld {
-		p.trial = &trial{Item: it, probed: probe != nil, age: time.Since(s.began)}
-		if err := s.sendAlone(ctx, p.trial); err != nil {
+		p.trial = &trial{Item: it, probed: probe != nil, connAge: time.Since(s.connectedAt)}
+		if err := s.sendIsolated(ctx, p.trial); err != nil {
 			return true, err
 		}
 		p.trial, p.confirmed[it.Kind] = nil, true
@@ -114,27 +115,28 @@ func (s *session) try(ctx context.Context, idle bool) (tried bool, err error) {
 	}
 	if err == nil {
 		s.acked.Store(true)
-		s.r.m.acked.Inc()
-		s.r.m.lastAck.SetToCurrentTime()
+		s.r.metrics.acked.Inc()
+		s.r.metrics.lastAck.SetToCurrentTime()
 	}
 	return true, err
 }
 
-// probe has the broker confirm something that it takes; nil: there is no such thing, and then nobody is struck.
+// probe publishes a message that the broker is known to accept. It returns nil if there is none; no strikes are given
+// then.
 func (s *session) probe(ctx context.Context) (mqtt.Delivery, error) {
 	if s.r.o.Birth == nil {
 		return nil, nil
 	}
-	return s.r.o.Birth.say(ctx, s.conn, true)
+	return s.r.o.Birth.announce(ctx, s.conn, true)
 }
 
-// sendAlone returns nil only when the record is confirmed.
-func (s *session) sendAlone(ctx context.Context, t *trial) error {
-	one := drained{items: []outbox.Item{*t.Item}}
+// sendIsolated returns nil only when the record is confirmed.
+func (s *session) sendIsolated(ctx context.Context, t *trial) error {
+	one := outboundBatch{items: []outbox.Item{*t.Item}}
 	one.encode(s.r.topics)
-	w := one.wire[0]
+	w := one.messages[0]
 	sent := s.conn.Publish(w.topic, t.Kind == record.Message && t.Retain, w.payload)
-	s.r.m.published.Inc()
+	s.r.metrics.published.Inc()
 	probe, err := s.probe(ctx)
 	if err != nil {
 		return err
@@ -143,7 +145,7 @@ func (s *session) sendAlone(ctx context.Context, t *trial) error {
 	if probe != nil {
 		after = probe.Done()
 	}
-	limit := time.After(s.r.o.AckTimeout + time.Duration(len(w.payload))*time.Second/slowest)
+	limit := time.After(s.r.o.AckTimeout + time.Duration(len(w.payload))*time.Second/minLinkRate)
 	for err == nil {
 		select {
 		case <-sent.Done():
@@ -166,36 +168,36 @@ func (s *session) sendAlone(ctx context.Context, t *trial) error {
 	}
 }
 
-// judge draws the conclusions from the end of a connection.
-func (r *Relay) judge(ctx context.Context, end ended) error {
+// classifyFailure decides whether a lost connection counts against a record, and stores the result.
+func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 	p := &r.probation
 	t, closed := p.trial, errors.Is(end.err, mqtt.ErrPeerClosed)
 	p.trial = nil
 	if t == nil {
-		if p.age = 0; closed {
-			p.age = end.age
+		if p.connAge = 0; closed {
+			p.connAge = end.age
 		}
-		return r.suspect(ctx, end)
+		return r.trackSuspect(ctx, end)
 	}
-	p.ends = 0
+	p.failures = 0
 	log := r.log.With("tenant", t.Key.Tenant, "run", t.Key.Run, "branch", t.Key.Branch, "lsn", t.LSN)
 	backoff := retry.Backoff{Min: r.o.BackoffMin, Max: r.o.BackoffMax}
-	o := outbox.Trial{Cause: cut(end.err.Error()), Pause: backoff.Limit(int(min(t.Deliveries, 16)))}
+	o := outbox.Trial{Cause: truncate(end.err.Error()), Pause: backoff.Limit(int(min(t.Deliveries, 16)))}
 	switch {
 	case t.ignored:
 		o.Cause, o.Strike = causeIgnores, true
-	case closed && t.probed && t.age > end.age-t.age:
+	case closed && t.probed && t.connAge > end.age-t.connAge:
 		o.Cause, o.Strike = causeCloses, true
 	}
 	if o.Strike && !p.confirmed[t.Kind] {
 		o.Strike = false
-		o.Cause += fmt.Sprintf(causeRefused, kinds[t.Kind])
+		o.Cause += fmt.Sprintf(causeRefused, kindNames[t.Kind])
 		if r.throttle.Allow("refused record") {
 			log.Error("record is refused and waits, with what comes after it in its branch", "err", o.Cause)
 		}
 	}
 	if !r.o.HoldPoison {
-		o.Limit = strikesToDie
+		o.Limit = maxStrikes
 	}
 	dead, err := r.box.Tried(ctx, end.fence, t.Item, o)
 	if dead && r.throttle.Allow("dead record") {
@@ -204,20 +206,20 @@ func (r *Relay) judge(ctx context.Context, end ended) error {
 	return err
 }
 
-// suspect puts the first record in flight on probation when it was that one for the second time.
-func (r *Relay) suspect(ctx context.Context, end ended) error {
+// trackSuspect puts a record on probation once it has been first in flight at the end of enough consecutive connections.
+func (r *Relay) trackSuspect(ctx context.Context, end sessionResult) error {
 	p := &r.probation
-	f := end.first
+	f := end.firstUnacked
 	if f == nil {
-		p.ends = 0
+		p.failures = 0
 		return nil
 	}
-	if p.ends == 0 || f.shipped.Branch != p.branch || f.shipped.LSN != p.lsn {
-		p.branch, p.lsn, p.ends = f.shipped.Branch, f.shipped.LSN, 0
+	if p.failures == 0 || f.shipped.Branch != p.branch || f.shipped.LSN != p.lsn {
+		p.branch, p.lsn, p.failures = f.shipped.Branch, f.shipped.LSN, 0
 	}
-	if p.ends++; p.ends < endsToProbation {
+	if p.failures++; p.failures < failuresBeforeProbation {
 		return nil
 	}
-	p.ends = 0
+	p.failures = 0
 	return r.box.Hold(ctx, end.fence, p.branch, p.lsn)
 }

@@ -11,59 +11,59 @@ import (
 )
 
 const (
-	drainLimit = 512      // records per read of the outbox
-	firstBytes = 64 << 10 // the byte window of a new session; it grows with each PUBACK
-	mostBytes  = 8 << 20
-	gatherFor  = 4 * time.Millisecond // minimum time between reads of an outbox that was just empty
+	drainLimit         = 512      // records per read of the outbox
+	initialWindowBytes = 64 << 10 // the byte window of a new session; it grows with each PUBACK
+	maxWindowBytes     = 8 << 20
+	lingerInterval     = 4 * time.Millisecond // minimum time between reads of an outbox that was just empty
 )
 
-// flight is a record under way.
-type flight struct {
+// inFlightRecord is a record that was published and awaits its PUBACK.
+type inFlightRecord struct {
 	shipped  outbox.Shipped
 	kind     record.Kind
 	key      record.BranchKey
 	size     int64
-	at       time.Time
+	sentAt   time.Time
 	delivery mqtt.Delivery
 }
 
-// String describes the record for the log: perhaps the broker does not take it.
-func (f *flight) String() string {
+// String describes the record for the log, in case the broker rejects it.
+func (f *inFlightRecord) String() string {
 	if f == nil {
 		return ""
 	}
 	return fmt.Sprintf("%s/%s record %d, %d bytes", f.key.Tenant, f.key.Run, f.shipped.LSN, f.size)
 }
 
-// unsent is the delivery of a record that expired or was withheld in its row: nobody waits for its PUBACK.
-type unsent struct{}
+// skippedDelivery stands in for an expired or withheld record, which is not published and needs no PUBACK.
+type skippedDelivery struct{}
 
-func (unsent) Done() <-chan struct{} { return alreadyDone }
+func (skippedDelivery) Done() <-chan struct{} { return alreadyDone }
 
-func (unsent) Error() error { return nil }
+func (skippedDelivery) Error() error { return nil }
 
 var alreadyDone = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// publish hands pending records to the client, reading one batch ahead. When a rewind has passed, what was read and not
-// handed over is given back and read again.
-func (s *session) publish(ctx context.Context) error {
+// publishLoop publishes pending records, reading one batch ahead. After a rewind, records that were read but not published
+// are returned to the cursor and read again.
+func (s *session) publishLoop(ctx context.Context) error {
 	var cursor outbox.Cursor
-	ahead := make(chan drained, 1)
+	ahead := make(chan outboundBatch, 1)
 	reading := false // one batch ahead; the cursor belongs to that goroutine then
 	fetch := func() {
-		s.forget(&cursor)
+		s.pruneCursor(&cursor)
 		reading = true
 		go func() {
-			var d drained
-			d.err = guard(func() (err error) {
+			var d outboundBatch
+			d.err = recovering(func() (err error) {
 				d.items, err = s.r.box.Drain(ctx, "", &cursor, drainLimit)
-				d.encode(s.r.topics) // here, beside the publisher, whose time is what limits the throughput
+				d.encode(s.r.topics) // off the publishing goroutine, which limits the throughput
 				return err
 			})()
 			ahead <- d
 		}()
 	}
-	wait := func() drained { reading = false; return <-ahead }
+	wait := func() outboundBatch { reading = false; return <-ahead }
 	defer func() {
 		if reading {
 			wait()
@@ -71,20 +71,20 @@ func (s *session) publish(ctx context.Context) error {
 	}()
 	poll := time.NewTicker(s.r.o.Poll)
 	defer poll.Stop()
-	// A trickle is read in batches: a look at the outbox for every single commit would take the steps' processor time.
-	gather := time.NewTicker(gatherFor)
-	defer gather.Stop()
+	// Linger after a wake-up: reading the outbox for every commit would take CPU time from the steps.
+	linger := time.NewTicker(lingerInterval)
+	defer linger.Stop()
 	fetch()
 	for tried := true; ; {
-		s.r.c.published.set()
+		s.r.health.publisher.beat()
 		batch := wait()
 		if batch.err != nil {
 			return batch.err
 		}
 		idle := len(batch.items) == 0
-		if tried = !tried || idle; tried { // records on probation, in turn with the others, which begin
+		if tried = !tried || idle; tried { // trials alternate with ordinary batches, which go first
 			var err error
-			if tried, err = s.try(ctx, idle); err != nil || ctx.Err() != nil {
+			if tried, err = s.runTrial(ctx, idle); err != nil || ctx.Err() != nil {
 				return err
 			}
 		}
@@ -97,11 +97,11 @@ func (s *session) publish(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-s.r.bell:
+			case <-s.r.wake:
 				select {
 				case <-ctx.Done():
 					return nil
-				case <-gather.C:
+				case <-linger.C:
 				}
 			case <-poll.C:
 			}
@@ -109,7 +109,7 @@ func (s *session) publish(ctx context.Context) error {
 			continue
 		}
 		fetch()
-		sent, err := s.send(ctx, batch)
+		sent, err := s.publishBatch(ctx, batch)
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
@@ -124,22 +124,22 @@ func (s *session) publish(ctx context.Context) error {
 	}
 }
 
-// drained is one answer of Drain, ready to be sent.
-type drained struct {
-	items []outbox.Item
-	wire  []wire // of each item
-	err   error
+// outboundBatch is one result of Drain, encoded for publishing.
+type outboundBatch struct {
+	items    []outbox.Item
+	messages []message // of each item
+	err      error
 }
 
-type wire struct {
+type message struct {
 	topic   string
 	payload []byte
 }
 
-func (d *drained) encode(topics record.Topics) {
-	d.wire = make([]wire, len(d.items))
+func (d *outboundBatch) encode(topics record.Topics) {
+	d.messages = make([]message, len(d.items))
 	for i := range d.items {
-		it, w := &d.items[i], &d.wire[i]
+		it, w := &d.items[i], &d.messages[i]
 		w.topic = topics.Of(&it.Record)
 		if it.Kind == record.Message {
 			w.payload = it.Data
@@ -149,22 +149,21 @@ func (d *drained) encode(topics record.Topics) {
 	}
 }
 
-// send hands a batch to the client, each record when the window has room, and says how many. It stops early at the end of
-// ctx, and before the first record that it would hand over after a rewind was committed: at most the one being handed over
-// passes.
-func (s *session) send(ctx context.Context, batch drained) (sent int, err error) {
+// publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends or
+// a rewind has been committed, so at most the record being published escapes a rewind.
+func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
 	for i := range batch.items {
-		it, topic, payload := &batch.items[i], batch.wire[i].topic, batch.wire[i].payload
+		it, topic, payload := &batch.items[i], batch.messages[i].topic, batch.messages[i].payload
 		size := int64(len(payload) + len(topic))
 		if i%16 == 15 {
 			s.r.box.GiveWay() // paho and this loop hand the processor to each other, and steps would wait for it
 		}
-		s.r.c.published.set()
-		if !s.waitForRoom(ctx, size) {
+		s.r.health.publisher.beat()
+		if !s.acquireWindow(ctx, size) {
 			return i, nil
 		}
 		// Acknowledging moves a mark over everything below it, so nothing may ever be left out.
-		if last, ok := s.handed[it.Branch]; ok && it.LSN != last+1 {
+		if last, ok := s.lastPublished[it.Branch]; ok && it.LSN != last+1 {
 			<-s.slots
 			return i, fmt.Errorf("record %d of branch %s does not follow record %d", it.LSN, it.Key.Branch, last)
 		}
@@ -176,37 +175,37 @@ func (s *session) send(ctx context.Context, batch drained) (sent int, err error)
 			<-s.slots
 			return i, nil
 		}
-		if last, again := s.r.sent[it.Branch]; again {
+		if last, again := s.r.unacked[it.Branch]; again {
 			if it.LSN <= last {
-				s.r.m.redelivered.Inc()
+				s.r.metrics.redelivered.Inc()
 			}
 			if it.LSN >= last {
-				delete(s.r.sent, it.Branch)
+				delete(s.r.unacked, it.Branch)
 			}
 		}
-		s.bytes.Add(size)
-		s.handed[it.Branch] = it.LSN
-		f := flight{shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}, kind: it.Kind, key: it.Key, size: size, at: time.Now()}
+		s.inFlightBytes.Add(size)
+		s.lastPublished[it.Branch] = it.LSN
+		f := inFlightRecord{shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}, kind: it.Kind, key: it.Key, size: size, sentAt: time.Now()}
 		switch {
 		case it.Withheld:
-			f.delivery = unsent{}
+			f.delivery = skippedDelivery{}
 		case s.r.box.Expired(&it.Record):
-			f.shipped.Expired, f.delivery = []int64{it.LSN}, unsent{}
+			f.shipped.Expired, f.delivery = []int64{it.LSN}, skippedDelivery{}
 		default:
 			f.delivery = s.conn.Publish(topic, it.Kind == record.Message && it.Retain, payload)
 			if it.Kind == record.Command {
 				f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
 			}
-			s.r.m.published.Inc()
+			s.r.metrics.published.Inc()
 		}
-		s.flights <- f // has as many places as there are slots
+		s.inFlight <- f // never blocks: its capacity equals that of slots
 	}
 	return len(batch.items), nil
 }
 
-// waitForRoom takes a place in the window, and waits until size bytes more fit into it. It is false at the end of ctx.
-func (s *session) waitForRoom(ctx context.Context, size int64) bool {
-	full := func() bool { n := s.bytes.Load(); return n > 0 && n+size > s.window.Load() }
+// acquireWindow takes a slot and waits until size more bytes fit into the window. It returns false if ctx ends first.
+func (s *session) acquireWindow(ctx context.Context, size int64) bool {
+	full := func() bool { n := s.inFlightBytes.Load(); return n > 0 && n+size > s.windowBytes.Load() }
 	taken := false
 	select {
 	case s.slots <- struct{}{}:
@@ -216,8 +215,8 @@ func (s *session) waitForRoom(ctx context.Context, size int64) bool {
 	if taken && !full() {
 		return true
 	}
-	s.r.c.waits.Store(true)
-	defer func() { s.r.c.published.set(); s.r.c.waits.Store(false) }()
+	s.r.health.waitingForAcks.Store(true)
+	defer func() { s.r.health.publisher.beat(); s.r.health.waitingForAcks.Store(false) }()
 	if !taken {
 		select {
 		case s.slots <- struct{}{}:
@@ -228,11 +227,11 @@ func (s *session) waitForRoom(ctx context.Context, size int64) bool {
 	return s.waitWhile(ctx, full)
 }
 
-// waitWhile waits for the settler to change it. It is false at the end of ctx.
-func (s *session) waitWhile(ctx context.Context, so func() bool) bool {
-	for so() {
+// waitWhile waits until a PUBACK makes blocked false. It returns false if ctx ends first.
+func (s *session) waitWhile(ctx context.Context, blocked func() bool) bool {
+	for blocked() {
 		select {
-		case <-s.room:
+		case <-s.windowFreed:
 		case <-ctx.Done():
 			return false
 		}
@@ -240,12 +239,12 @@ func (s *session) waitWhile(ctx context.Context, so func() bool) bool {
 	return true
 }
 
-// forget drops the cursor's positions that the shipped marks have reached.
-func (s *session) forget(cursor *outbox.Cursor) {
+// pruneCursor drops the cursor's positions that the shipped marks have reached.
+func (s *session) pruneCursor(cursor *outbox.Cursor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for branch, lsn := range s.settled {
+	for branch, lsn := range s.committed {
 		cursor.Settle(branch, lsn)
 	}
-	clear(s.settled)
+	clear(s.committed)
 }

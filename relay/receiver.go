@@ -22,10 +22,10 @@ type Receive func(ctx context.Context, in []record.Inbound) ([]record.Outcome, e
 
 // ReceiverOptions of NewReceiver; the zero value works.
 type ReceiverOptions struct {
-	KeepFor    time.Duration // how long a failing commit is tried again before the connection is renewed; 0: 10 min
+	KeepFor    time.Duration // how long a failing commit is retried before reconnecting; 0: 10 min
 	BackoffMin time.Duration // between sessions; 0: 0.2 s
 	BackoffMax time.Duration // 0: 30 s
-	Grace      time.Duration // at the end, for the commit in hand; 0: 1 s
+	Grace      time.Duration // at shutdown, for the commit in flight; 0: 1 s
 	Session    string        // tells apart, in the database, the kept sessions of several client ids at one broker
 	Logger     *slog.Logger
 	Metrics    prometheus.Registerer // nil: none
@@ -41,20 +41,20 @@ type ReceiverOptions struct {
 // come again. A broker that is away is no reason; one that ends a connection instead of answering the CONNECT is, since it
 // may have made an empty session of it.
 type Receiver struct {
-	box      *outbox.Outbox
-	inlets   *record.Inlets
-	broker   mqtt.Options
-	receive  Receive
-	o        ReceiverOptions
-	log      *slog.Logger
-	sub      mqtt.Subscription
-	host     string                                   // of the broker, and Session: the key of table subscription
-	dropped  []string                                 // filters that the kept session may still have
-	known    bool                                     // dropped was read
-	asked    func(where record.Topic, payload []byte) // by a fold; the Relay's
-	lives    map[string]int64                         // epochs of other nodes
-	throttle retry.Throttle
-	c        inboundCondition
+	box           *outbox.Outbox
+	ingress       *record.Inlets
+	broker        mqtt.Options
+	receive       Receive
+	o             ReceiverOptions
+	log           *slog.Logger
+	sub           mqtt.Subscription
+	sessionKey    string                                   // broker host and Session: the key in the subscription table
+	staleFilters  []string                                 // no longer configured, but possibly still in the broker's session
+	filtersLoaded bool                                     // staleFilters has been read from the database
+	onSync        func(topic record.Topic, payload []byte) // passes a fold's request to the Relay
+	peerEpochs    map[string]int64                         // by node name
+	throttle      retry.Throttle
+	health        receiverHealth
 
 	connected prometheus.Gauge
 	messages  *prometheus.CounterVec
@@ -84,15 +84,15 @@ func NewReceiver(box *outbox.Outbox, inlets *record.Inlets, broker mqtt.Options,
 		host = strings.TrimSpace(u.Host + " " + o.Session)
 	}
 	v := &Receiver{
-		host: host,
-		box:  box, inlets: inlets, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
+		sessionKey: host,
+		box:        box, ingress: inlets, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
 		sub: mqtt.Subscription{
 			Filters:  inlets.Filters(),
 			Fleeting: []string{inlets.Topics.SyncFilter(""), inlets.Topics.Receipts(box.Node()), inlets.Topics.NodeStateFilter()},
 			Buffer:   inboundBuffer,
 		},
-		lives:     map[string]int64{},
-		connected: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected", Help: "1 while inputs are subscribed at the broker."}),
+		peerEpochs: map[string]int64{},
+		connected:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected", Help: "1 while inputs are subscribed at the broker."}),
 		messages: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "postrider_inbound_messages_total",
 			Help: "Inputs made of messages, once for each agent that gets one, by what became of them; unmatched: of none, the message was dropped.",
@@ -114,12 +114,12 @@ func NewReceiver(box *outbox.Outbox, inlets *record.Inlets, broker mqtt.Options,
 
 // run keeps one session at a time until ctx ends, whatever goes wrong in it.
 func (v *Receiver) run(ctx context.Context) {
-	v.c.run(true)
-	defer v.c.run(false)
+	v.health.setRunning(true)
+	defer v.health.setRunning(false)
 	for failures := 0; ctx.Err() == nil; failures++ {
-		v.c.turned.set()
+		v.health.loop.beat()
 		progress := false
-		err := guard(func() error { return v.session(ctx, &progress) })()
+		err := recovering(func() error { return v.runSession(ctx, &progress) })()
 		if ctx.Err() != nil {
 			return
 		}
@@ -129,38 +129,38 @@ func (v *Receiver) run(ctx context.Context) {
 		if progress {
 			failures = 0
 		}
-		pause := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
-		v.c.ended(err, progress, pause)
-		if reason := reasonOf(err); v.throttle.Allow(reason) {
+		delay := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
+		v.health.ended(err, progress, delay)
+		if reason := restartReason(err); v.throttle.Allow(reason) {
 			level := slog.LevelWarn // brokers come back
 			if errors.Is(err, errPanic) || errors.Is(err, errStore) {
 				level = slog.LevelError
 			}
-			v.log.Log(ctx, level, "inputs are not received; they wait at the broker", "reason", reason, "err", err, "next_in", pause.Round(time.Millisecond))
+			v.log.Log(ctx, level, "inputs are not received; they wait at the broker", "reason", reason, "err", err, "next_in", delay.Round(time.Millisecond))
 		}
-		retry.Sleep(ctx, pause)
+		retry.Sleep(ctx, delay)
 	}
 }
 
-// session is one connection.
-func (v *Receiver) session(ctx context.Context, progress *bool) error {
+// runSession connects, subscribes and consumes until the connection or ctx ends.
+func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	if v.o.Birth != nil {
-		if err := v.o.Birth.alone(ctx); err != nil {
+		if err := v.o.Birth.awaitCheck(ctx); err != nil {
 			return err
 		}
 	}
-	if !v.known {
-		dropped, granted, err := v.box.Subscribing(ctx, v.host, v.sub.Filters)
+	if !v.filtersLoaded {
+		dropped, granted, err := v.box.Subscribing(ctx, v.sessionKey, v.sub.Filters)
 		if err != nil {
 			return err
 		}
-		v.dropped, v.known, v.sub.Resume = dropped, true, granted
+		v.staleFilters, v.filtersLoaded, v.sub.Resume = dropped, true, granted
 	}
 	resume := v.sub.Resume
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
 	if refused := (*mqtt.RefusedError)(nil); resume && errors.As(err, &refused) { // the broker looked at no session
 		v.sub.Resume = true
-		return errors.Join(err, v.subscribed(ctx))
+		return errors.Join(err, v.recordSubscribed(ctx))
 	}
 	if err != nil {
 		return err
@@ -170,11 +170,11 @@ func (v *Receiver) session(ctx context.Context, progress *bool) error {
 	defer func() { v.sub.Resume = conn.Confirmed() }()
 	v.connected.Set(1)
 	defer v.connected.Set(0)
-	up := time.Now()
-	defer func() { *progress = *progress || time.Since(up) > goodSession }()
-	v.c.connected()
+	connectedAt := time.Now()
+	defer func() { *progress = *progress || time.Since(connectedAt) > stableSessionAge }()
+	v.health.connected()
 	if conn.Confirmed() {
-		if err := v.subscribed(ctx); err != nil {
+		if err := v.recordSubscribed(ctx); err != nil {
 			return err
 		}
 	}
@@ -184,13 +184,13 @@ func (v *Receiver) session(ctx context.Context, progress *bool) error {
 	v.log.Info("inputs are subscribed", "client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
 
 	var g run.Group
-	{ // takes in what comes
+	{ // consumer
 		ctx, cancel := context.WithCancel(ctx)
-		g.Add(guard(func() error { return v.consume(ctx, conn, progress) }), func(error) { cancel() })
+		g.Add(recovering(func() error { return v.consume(ctx, conn, progress) }), func(error) { cancel() })
 	}
-	{ // drops what is not wanted any more: the answer comes behind messages, which somebody must take meanwhile
+	{ // removes stale filters; the UNSUBACK queues behind messages, so the consumer must run meanwhile
 		ctx, cancel := context.WithCancel(ctx)
-		g.Add(guard(func() error {
+		g.Add(recovering(func() error {
 			err := v.unsubscribe(ctx, conn)
 			if err == nil {
 				<-ctx.Done()
@@ -201,26 +201,27 @@ func (v *Receiver) session(ctx context.Context, progress *bool) error {
 	return g.Run()
 }
 
-// subscribed records that the session has all filters, also at the end of ctx: else the next process subscribes again.
-func (v *Receiver) subscribed(ctx context.Context) error {
+// recordSubscribed stores that the broker's session has all filters. It ignores cancellation, because otherwise the next
+// process would subscribe again.
+func (v *Receiver) recordSubscribed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	return v.box.Subscribed(ctx, v.host, v.sub.Filters)
+	return v.box.Subscribed(ctx, v.sessionKey, v.sub.Filters)
 }
 
 func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error {
-	if len(v.dropped) == 0 {
+	if len(v.staleFilters) == 0 {
 		return nil
 	}
 	if conn.SessionPresent() {
-		if err := conn.Unsubscribe(ctx, v.dropped...); err != nil {
+		if err := conn.Unsubscribe(ctx, v.staleFilters...); err != nil {
 			return err
 		}
 	}
-	if err := v.box.Unsubscribed(ctx, v.host, v.dropped); err != nil {
+	if err := v.box.Unsubscribed(ctx, v.sessionKey, v.staleFilters); err != nil {
 		return err
 	}
-	v.log.Info("subscriptions are dropped", "filters", len(v.dropped))
-	v.dropped = nil
+	v.log.Info("subscriptions are dropped", "filters", len(v.staleFilters))
+	v.staleFilters = nil
 	return nil
 }

@@ -12,30 +12,30 @@ import (
 )
 
 const (
-	inboundBuffer = 128     // messages between network and commit; each may be as large as the broker lets through
-	inboundBatch  = 256     // messages of one commit
-	inboundBytes  = 8 << 20 // of payloads, but for the last one
+	inboundBuffer    = 128     // messages between network and commit; each may be as large as the broker lets through
+	maxBatchMessages = 256     // per commit
+	maxBatchBytes    = 8 << 20 // of payload per commit; the last message may exceed it
 )
 
 // storeBackoff spaces the retries of a database write that may succeed later.
 var storeBackoff = retry.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 
-// errStore is a commit that did not succeed for KeepFor: of this side, no broker's fault.
+// errStore means that a commit kept failing for KeepFor. It is a local fault, not the broker's.
 var errStore = errors.New("inputs cannot be stored")
 
-// consume commits what comes in batches, and acknowledges each after its commit. An error leaves what is not acknowledged
-// to be sent again.
+// consume commits messages in batches and acknowledges each batch after its commit. After an error the broker redelivers
+// the unacknowledged messages.
 func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress *bool) error {
-	turn := time.NewTicker(time.Second)
-	defer turn.Stop()
-	var next arrivals // came while the commit before failed
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	var next inboundBatch // arrived while the previous commit was being retried
 	for {
 		b := next
-		next = arrivals{}
+		next = inboundBatch{}
 		if len(b.acks) == 0 {
 			select {
-			case <-turn.C:
-				v.c.turned.set()
+			case <-tick.C:
+				v.health.loop.beat()
 				continue
 			case m := <-conn.C():
 				b.add(v, m)
@@ -45,14 +45,14 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 			}
 		}
 		select {
-		case <-conn.Lost(): // what was taken comes again: without an id, as another input
+		case <-conn.Lost(): // the batch will be redelivered; committing it would duplicate inputs without an ID
 			return conn.Err()
 		default:
 		}
 		b.fill(v, conn.C())
-		b.hear(ctx, v)
-		if len(b.in) > 0 {
-			if err := v.commit(ctx, conn, b.in, &next); err != nil {
+		b.applyControl(ctx, v)
+		if len(b.inputs) > 0 {
+			if err := v.commit(ctx, conn, b.inputs, &next); err != nil {
 				return err
 			}
 		}
@@ -63,60 +63,62 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 	}
 }
 
-// arrivals is a batch and the acknowledgements it owes.
-type arrivals struct {
-	in    []record.Inbound
-	said  []said
-	acks  []func()
-	bytes int
+// inboundBatch holds the messages of one commit and their pending acknowledgements.
+type inboundBatch struct {
+	inputs  []record.Inbound
+	control []controlMessage
+	acks    []func()
+	bytes   int
 }
 
-// said is what another node says of itself, or of this one's commands.
-type said struct {
-	where   record.Topic
+// controlMessage is a receipt or a state message from another node.
+type controlMessage struct {
+	topic   record.Topic
 	payload []byte
 }
 
-func (b *arrivals) add(v *Receiver, m mqtt.Message) {
-	if where, err := v.inlets.Topics.Parse(m.Topic); err == nil {
-		switch where.Kind {
+func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
+	if topic, err := v.ingress.Topics.Parse(m.Topic); err == nil {
+		switch topic.Kind {
 		case record.SyncTopic:
-			v.asked(where, m.Payload)
+			v.onSync(topic, m.Payload)
 		case record.ReceiptsTopic, record.NodeStateTopic:
-			b.said = append(b.said, said{where, m.Payload})
+			b.control = append(b.control, controlMessage{topic, m.Payload})
 		default:
-			where.Kind = 0
+			topic.Kind = 0
 		}
-		if where.Kind != 0 {
+		if topic.Kind != 0 {
 			b.acks = append(b.acks, m.Ack)
 			return
 		}
 	}
-	in := v.inlets.Decode(m.Topic, m.Payload, m.Retained)
+	in := v.ingress.Decode(m.Topic, m.Payload, m.Retained)
 	if len(in) == 0 { // of a filter that another configuration left behind
 		v.unmatched.Inc()
 		if v.throttle.Allow("unmatched") {
-			v.log.Warn("a message came on a topic that nobody subscribed to; it is dropped", "topic", cut(m.Topic))
+			v.log.Warn("a message came on a topic that nobody subscribed to; it is dropped", "topic", truncate(m.Topic))
 		}
 	}
-	b.in = append(b.in, in...)
+	b.inputs = append(b.inputs, in...)
 	b.acks = append(b.acks, m.Ack)
 	b.bytes += len(m.Payload)
 }
 
-// full says that no more belongs into one commit.
-func (b *arrivals) full() bool { return len(b.acks) >= inboundBatch || b.bytes >= inboundBytes }
-
-// hear takes in what others said.
-func (b *arrivals) hear(ctx context.Context, v *Receiver) {
-	for _, s := range b.said {
-		v.hear(ctx, s.where, s.payload)
-	}
-	b.said = nil
+// full reports whether the batch has reached a limit.
+func (b *inboundBatch) full() bool {
+	return len(b.acks) >= maxBatchMessages || b.bytes >= maxBatchBytes
 }
 
-// fill takes what has come meanwhile and waits for nothing: the commit of one batch is the time in which the next comes.
-func (b *arrivals) fill(v *Receiver, c <-chan mqtt.Message) {
+// applyControl applies and removes the batch's control messages.
+func (b *inboundBatch) applyControl(ctx context.Context, v *Receiver) {
+	for _, s := range b.control {
+		v.applyControl(ctx, s.topic, s.payload)
+	}
+	b.control = nil
+}
+
+// fill adds the buffered messages without waiting: the next batch accumulates during this one's commit.
+func (b *inboundBatch) fill(v *Receiver, c <-chan mqtt.Message) {
 	for !b.full() {
 		select {
 		case m := <-c:
@@ -127,31 +129,32 @@ func (b *arrivals) fill(v *Receiver, c <-chan mqtt.Message) {
 	}
 }
 
-// commit hands inputs to Receive until it takes them, for KeepFor at most: a lock is given back, a disk may get room. The end
-// of ctx leaves it Grace: raw inputs that are committed and not acknowledged come twice. While it pauses, folds and other
-// nodes are heard; inputs that come between go into next, until that is full.
-func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []record.Inbound, next *arrivals) error {
-	working, cancel := context.WithCancel(context.WithoutCancel(ctx))
+// commit calls Receive until it succeeds, at most for KeepFor, since a lock or a full disk may be temporary. When ctx
+// ends, the call in flight gets Grace to finish, because raw inputs that are committed but not acknowledged are
+// duplicated. Between retries, sync requests and control messages are still handled, and new inputs go into next until it
+// is full.
+func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []record.Inbound, next *inboundBatch) error {
+	commitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		grace := time.NewTimer(v.o.Grace)
 		defer grace.Stop()
 		select {
-		case <-working.Done():
+		case <-commitCtx.Done():
 		case <-grace.C:
 			cancel()
 		}
 	})()
-	began, from := time.Now(), senders(in)
+	start, from := time.Now(), commandSources(in)
 	for failures := 0; ; failures++ {
-		v.c.turned.set()
-		outcomes, err := v.receive(working, in)
+		v.health.loop.beat()
+		outcomes, err := v.receive(commitCtx, in)
 		if err == nil {
-			v.c.stored(nil)
+			v.health.committed(nil)
 			for _, o := range outcomes {
 				v.messages.WithLabelValues(string(o)).Inc()
 			}
-			if err := v.say(working, conn, from, outcomes); err != nil && v.throttle.Allow("say") {
+			if err := v.sendReceipts(commitCtx, conn, from, outcomes); err != nil && v.throttle.Allow("say") {
 				v.log.Warn("senders are not told what became of their commands; they will send them again", "err", err)
 			}
 			return nil
@@ -159,8 +162,8 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		v.c.stored(err)
-		if time.Since(began) > v.o.KeepFor {
+		v.health.committed(err)
+		if time.Since(start) > v.o.KeepFor {
 			return fmt.Errorf("%w: %w", errStore, err)
 		}
 		if v.throttle.Allow("store") {
@@ -177,7 +180,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 				over = true
 			case m := <-more:
 				next.add(v, m)
-				next.hear(ctx, v)
+				next.applyControl(ctx, v)
 			case <-conn.Lost():
 				return conn.Err()
 			case <-ctx.Done():

@@ -8,75 +8,75 @@ import (
 	"time"
 )
 
-// inboundCondition is how a Receiver is doing, for Health.
-type inboundCondition struct {
-	turned stamp
+// receiverHealth is the state that Receiver.Health reports.
+type receiverHealth struct {
+	loop heartbeat
 
-	mu      sync.Mutex
-	running bool
-	up      bool  // subscribed
-	refused error // why the commit in hand fails; nil: it does not
-	failed  error // why the last session ended
-	since   time.Time
-	next    time.Time // when the next one begins
+	mu         sync.Mutex
+	running    bool
+	subscribed bool
+	commitErr  error // why the current commit is failing; nil if it is not
+	lastErr    error // why the last session ended
+	since      time.Time
+	retryAt    time.Time
 }
 
-func (c *inboundCondition) set(change func()) {
+func (c *receiverHealth) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change()
 }
 
-func (c *inboundCondition) run(on bool) { c.set(func() { c.running = on }) }
+func (c *receiverHealth) setRunning(on bool) { c.update(func() { c.running = on }) }
 
-func (c *inboundCondition) connected() { c.set(func() { c.up = true }) }
+func (c *receiverHealth) connected() { c.update(func() { c.subscribed = true }) }
 
-// stored notes that a commit failed, or succeeded.
-func (c *inboundCondition) stored(err error) {
-	c.set(func() {
+// committed records the result of a commit.
+func (c *receiverHealth) committed(err error) {
+	c.update(func() {
 		switch {
 		case err == nil:
-			c.failed = nil
-		case c.refused == nil && !errors.Is(c.failed, errStore):
+			c.lastErr = nil
+		case c.commitErr == nil && !errors.Is(c.lastErr, errStore):
 			c.since = time.Now()
 		}
-		c.refused = err
+		c.commitErr = err
 	})
 }
 
-// ended notes that a session is over, and why. Progress forgets the failures before.
-func (c *inboundCondition) ended(err error, progress bool, pause time.Duration) {
-	c.set(func() {
+// ended records the end of a session. Progress resets the start of the outage.
+func (c *receiverHealth) ended(err error, progress bool, delay time.Duration) {
+	c.update(func() {
 		now := time.Now()
-		if c.failed == nil && c.refused == nil || progress || c.up && !errors.Is(err, errStore) {
+		if c.lastErr == nil && c.commitErr == nil || progress || c.subscribed && !errors.Is(err, errStore) {
 			c.since = now
 		}
-		c.up, c.refused, c.failed, c.next = false, nil, err, now.Add(pause)
+		c.subscribed, c.commitErr, c.lastErr, c.retryAt = false, nil, err, now.Add(delay)
 	})
 }
 
 // Health says in one line why inputs do not come in, "" if they do, and fails when the receiver itself does not go on. A
 // broker that is away and a database that takes nothing are trouble and no failure: the inputs wait at the broker.
 func (v *Receiver) Health() (trouble string, err error) {
-	v.c.mu.Lock()
-	defer v.c.mu.Unlock()
+	v.health.mu.Lock()
+	defer v.health.mu.Unlock()
 	line := func(what string, since time.Time, err error) string {
-		why, _, _ := strings.Cut(err.Error(), "\n") // a panic has its stack behind it
-		return fmt.Sprintf("%s since %s: %s", what, since.UTC().Format(time.RFC3339), cut(why))
+		cause, _, _ := strings.Cut(err.Error(), "\n") // a panic has its stack behind it
+		return fmt.Sprintf("%s since %s: %s", what, since.UTC().Format(time.RFC3339), truncate(cause))
 	}
-	switch still := v.c.turned.age(); {
-	case !v.c.running:
+	switch idle := v.health.loop.age(); {
+	case !v.health.running:
 		return "not subscribed: this process does not hold the lock of the relay", nil
-	case still > stuckAfter:
-		return "", fmt.Errorf("the receiver did nothing for %s", still.Round(time.Second))
-	case v.c.refused != nil:
-		return line("inputs cannot be stored", v.c.since, v.c.refused), nil
-	case v.c.up && errors.Is(v.c.failed, errStore):
-		return line("no input was stored", v.c.since, v.c.failed), nil
-	case v.c.up:
+	case idle > stallTimeout:
+		return "", fmt.Errorf("the receiver did nothing for %s", idle.Round(time.Second))
+	case v.health.commitErr != nil:
+		return line("inputs cannot be stored", v.health.since, v.health.commitErr), nil
+	case v.health.subscribed && errors.Is(v.health.lastErr, errStore):
+		return line("no input was stored", v.health.since, v.health.lastErr), nil
+	case v.health.subscribed:
 		return "", nil
-	case v.c.failed == nil:
+	case v.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}
-	return line("not subscribed", v.c.since, v.c.failed) + "; next try " + v.c.next.UTC().Format(time.RFC3339), nil
+	return line("not subscribed", v.health.since, v.health.lastErr) + "; next try " + v.health.retryAt.UTC().Format(time.RFC3339), nil
 }

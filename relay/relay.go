@@ -1,6 +1,6 @@
 // Package relay ships committed records from the outbox to the broker, at least once and in order. Run supervises one
-// session at a time: it ends on any error or panic and starts again after a pause, and nothing of that reaches the
-// executor, which only rings Notify. A session is one connection: it drains the outbox, publishes within a window, and
+// session at a time: it ends on any error or panic and starts again after a delay, and nothing of that reaches the
+// executor, which only calls Notify. A session is one connection: it drains the outbox, publishes within a window, and
 // moves the shipped marks only for records whose PUBACK came on this very connection. The outbox is the only queue, the
 // supervisor the only reconnector. Exclusion is an OS lock on a file beside the database; every write names the fence of
 // the session's lease, so that a stale relay changes nothing.
@@ -50,24 +50,24 @@ type Options struct {
 
 // Relay is the relay of one database.
 type Relay struct {
-	box       *outbox.Outbox
-	topics    record.Topics
-	dial      func(context.Context) (Conn, error)
-	o         Options
-	log       *slog.Logger
-	m         *metrics
-	bell      chan struct{}
-	patience  time.Duration   // without any PUBACK; doubles with every session that ended for that and saw none
-	sent      map[int64]int64 // per branch, the highest LSN that ended sessions published and did not see acknowledged
-	probation probation
-	throttle  retry.Throttle
-	forwards  forwards
-	c         condition
+	box        *outbox.Outbox
+	topics     record.Topics
+	dial       func(context.Context) (Conn, error)
+	o          Options
+	log        *slog.Logger
+	metrics    *metrics
+	wake       chan struct{}
+	ackTimeout time.Duration   // doubles with every session that timed out without progress
+	unacked    map[int64]int64 // per branch, the highest LSN that ended sessions published and did not see acknowledged
+	probation  probation
+	throttle   retry.Throttle
+	forward    forwardState
+	health     relayHealth
 
-	questions chan question // that no session has answered yet
-	rest      period        // of answers and repeats, after the connection ended over one: the live records have the next to themselves
-	noHeads   period        // after the broker did not take some
-	singly    period        // in which commands are repeated one by one, after the broker did not take some
+	syncRequests    chan syncRequest // not answered yet
+	resendPause     cooldown         // no resends or command retries after one lost the connection, so that live records get through
+	headsPause      cooldown         // no heads are sent after the broker rejected some
+	isolateCommands cooldown         // commands are retried one at a time after the broker rejected a burst
 }
 
 // New returns a relay that ships box's records over connections made by dial, while it keeps other relays away.
@@ -100,10 +100,10 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	r := &Relay{box: box, topics: topics, dial: dial, o: o, log: o.Logger.With("component", "relay"),
-		m: newMetrics(o.Metrics), bell: make(chan struct{}, 1), patience: o.AckTimeout, sent: map[int64]int64{},
-		forwards: forwards{bell: make(chan struct{}, 1)}, questions: make(chan question, waiting)}
+		metrics: newMetrics(o.Metrics), wake: make(chan struct{}, 1), ackTimeout: o.AckTimeout, unacked: map[int64]int64{},
+		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: make(chan syncRequest, maxQueuedSyncs)}
 	if o.Receiver != nil {
-		o.Receiver.asked = r.ask
+		o.Receiver.onSync = r.handleSync
 	}
 	return r
 }
@@ -111,9 +111,9 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 // Notify has the relay look at the outbox, and at what is to be forwarded, now. It does no I/O, never blocks, and may be
 // lost: the poll alone suffices.
 func (r *Relay) Notify() {
-	for _, bell := range [...]chan struct{}{r.bell, r.forwards.bell} {
+	for _, wake := range [...]chan struct{}{r.wake, r.forward.wake} {
 		select {
-		case bell <- struct{}{}:
+		case wake <- struct{}{}:
 		default:
 		}
 	}

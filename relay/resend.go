@@ -7,73 +7,74 @@ import (
 	"postrider/internal/retry"
 )
 
-// Folds ask what was shipped, and for events that did not reach them. The answers go out behind the live records, a little at a
-// time, and nothing of it is written down: who does not get one asks again.
+// Folds send sync requests for the branch heads and for missing events. Replies yield to live records and are sent in
+// small bursts. Requests are not stored: a fold that gets no reply asks again.
 //
-// When the broker does not take a burst, the rest of its range comes behind the other questions, one event at a time. An event
-// that is not taken alone is left out. For the fold that is as if the broker had dropped it: after some times it asks for a mark.
+// When the broker rejects a burst, the rest of its range is queued behind the other requests and sent one event at a time.
+// An event that is rejected in isolation is skipped. The fold treats it as dropped, and requests a mark after several
+// attempts.
 
 const (
-	waiting   = 256  // questions, at the most; more are dropped
-	longestGo = 1024 // records of one answer before the next one's turn
+	maxQueuedSyncs   = 256  // further requests are dropped
+	maxResendPerTurn = 1024 // records resent for one request before the next request is served
 )
 
-// question is what a fold has asked of all nodes of a tenant, about one part.
-type question struct {
+// syncRequest is a fold's request to all nodes of a tenant about one partition.
+type syncRequest struct {
 	tenant string
 	part   int
 	record.Sync
 
-	singly  bool  // the broker did not take a burst of the answer
-	without int64 // nor the event with this LSN alone
+	isolated bool  // send one event at a time, because the broker rejected a burst
+	skipLSN  int64 // the event that the broker also rejected in isolation
 }
 
-// ask takes in what came on a sync topic.
-func (r *Relay) ask(where record.Topic, payload []byte) {
+// handleSync parses and queues a message from a sync topic.
+func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 	m, err := record.ParseSync(payload)
 	if err != nil {
 		if r.throttle.Allow("sync") {
-			r.log.Warn("a fold's question cannot be read", "tenant", where.Tenant, "err", err)
+			r.log.Warn("a fold's question cannot be read", "tenant", topic.Tenant, "err", err)
 		}
 		return
 	}
-	r.put(question{tenant: where.Tenant, part: where.Part, Sync: m})
+	r.enqueueSync(syncRequest{tenant: topic.Tenant, part: topic.Part, Sync: m})
 }
 
-func (r *Relay) put(q question) {
+func (r *Relay) enqueueSync(q syncRequest) {
 	select {
-	case r.questions <- q:
+	case r.syncRequests <- q:
 	default:
 	}
 }
 
-// answer answers folds until ctx ends. Whatever becomes of that, the session goes on shipping.
-func (s *session) answer(ctx context.Context) error {
-	retry.Sleep(ctx, s.r.rest.left())
+// syncLoop replies to sync requests until ctx ends. Its errors and panics do not end the session.
+func (s *session) syncLoop(ctx context.Context) error {
+	retry.Sleep(ctx, s.r.resendPause.remaining())
 	for {
-		if ctx.Err() != nil || s.conn.Err() != nil { // the other questions are the next session's
+		if ctx.Err() != nil || s.conn.Err() != nil { // leave the queued requests to the next session
 			<-ctx.Done()
 			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case one := <-s.r.questions:
-			err := guard(func() error { return s.reply(ctx, one) })()
+		case q := <-s.r.syncRequests:
+			err := recovering(func() error { return s.reply(ctx, q) })()
 			if ctx.Err() != nil && s.conn.Err() == nil {
 				return nil
 			}
 			if err != nil && s.conn.Err() != nil {
-				s.r.rest.begin(goodSession)
+				s.r.resendPause.start(stableSessionAge)
 			}
 			if err != nil && s.r.throttle.Allow("answer") {
-				s.r.log.Warn("a fold gets no answer; it will ask again", "fold", one.Fold, "tenant", one.tenant, "err", err)
+				s.r.log.Warn("a fold gets no answer; it will ask again", "fold", q.Fold, "tenant", q.tenant, "err", err)
 			}
 		}
 	}
 }
 
-func (s *session) reply(ctx context.Context, q question) error {
+func (s *session) reply(ctx context.Context, q syncRequest) error {
 	if len(q.Ranges) == 0 {
 		return s.replyHeads(ctx, q)
 	}
@@ -81,28 +82,28 @@ func (s *session) reply(ctx context.Context, q question) error {
 		if g.Node != s.r.box.Node() || record.Partition(q.tenant, g.Run) != q.part {
 			continue
 		}
-		again, err := s.resend(ctx, q, g)
+		next, err := s.resend(ctx, q, g)
 		if err != nil {
 			if q.Ranges = q.Ranges[i+1:]; len(q.Ranges) > 0 {
-				s.r.put(q)
+				s.r.enqueueSync(q)
 			}
-			if again != nil {
-				s.r.put(*again)
+			if next != nil {
+				s.r.enqueueSync(*next)
 			}
 			return err
 		}
-		if again != nil { // the others' turn
-			again.Ranges = append(again.Ranges, q.Ranges[i+1:]...)
-			s.r.put(*again)
+		if next != nil { // serve the other requests first
+			next.Ranges = append(next.Ranges, q.Ranges[i+1:]...)
+			s.r.enqueueSync(*next)
 			return nil
 		}
 	}
 	return nil
 }
 
-// replyHeads tells all folds how far was shipped since what one of them knows of.
-func (s *session) replyHeads(ctx context.Context, q question) error {
-	if s.r.noHeads.left() > 0 {
+// replyHeads publishes, to all folds, the heads of the branches shipped after the request's cursor.
+func (s *session) replyHeads(ctx context.Context, q syncRequest) error {
+	if s.r.headsPause.remaining() > 0 {
 		return nil
 	}
 	var after record.Cursor
@@ -118,9 +119,9 @@ func (s *session) replyHeads(ctx context.Context, q question) error {
 			return err
 		}
 		s.yield(ctx)
-		if err := s.deliver(ctx, wire{s.r.topics.Heads(q.tenant, q.part), h.Append(nil)}); err != nil {
-			if notTaken(err) { // the questions about the other parts came with this one, and each would cost a connection
-				s.r.noHeads.begin(2 * goodSession)
+		if err := s.sendBurst(ctx, message{s.r.topics.Heads(q.tenant, q.part), h.Append(nil)}); err != nil {
+			if possiblyRejected(err) { // requests for the other partitions are queued too, and each would cost a connection
+				s.r.headsPause.start(2 * stableSessionAge)
 			}
 			return err
 		}
@@ -129,26 +130,27 @@ func (s *session) replyHeads(ctx context.Context, q question) error {
 	return nil
 }
 
-// resend sends the events of a range, or the first of them. again asks for the rest, also after an error; nil: there is none.
-func (s *session) resend(ctx context.Context, q question, g record.Range) (again *question, err error) {
+// resend sends the events of a range, up to about maxResendPerTurn. It returns a request for the rest, also after an
+// error, or nil if nothing is left to send.
+func (s *session) resend(ctx context.Context, q syncRequest, g record.Range) (next *syncRequest, err error) {
 	topic := s.r.topics.Resend(q.tenant, q.Fold, g.Node, g.Run)
 	q.Ranges = []record.Range{g}
 	rest := &q.Ranges[0]
-	for sent := 0; sent <= longestGo; {
+	for sent := 0; sent <= maxResendPerTurn; {
 		a, err := s.r.box.Answer(ctx, q.tenant, *rest)
 		if err != nil {
 			return nil, err
 		}
-		var messages []wire
-		var lsns []int64 // of each; 0: it is no event
+		var messages []message
+		var lsns []int64 // of each message; 0 if it is not an event
 		add := func(lsn int64, payload []byte) {
-			messages, lsns = append(messages, wire{topic, payload}), append(lsns, lsn)
+			messages, lsns = append(messages, message{topic, payload}), append(lsns, lsn)
 		}
 		if a.Hole != nil {
 			add(0, a.Hole.Append(nil))
 		}
 		for i := range a.Events {
-			if e := &a.Events[i]; e.LSN != q.without {
+			if e := &a.Events[i]; e.LSN != q.skipLSN {
 				add(e.LSN, e.AppendCloudEvent(nil))
 			}
 		}
@@ -157,11 +159,11 @@ func (s *session) resend(ctx context.Context, q question, g record.Range) (again
 		}
 		s.yield(ctx)
 		for i, n := 0, 1; i < len(messages); i += n {
-			if !q.singly {
-				n = burst(messages[i:])
+			if !q.isolated {
+				n = burstLen(messages[i:])
 			}
-			if err := s.deliver(ctx, messages[i:i+n]...); err != nil {
-				return q.after(err, lsns[i]), err
+			if err := s.sendBurst(ctx, messages[i:i+n]...); err != nil {
+				return q.remainder(err, lsns[i]), err
 			}
 		}
 		if a.Upto >= g.To {
@@ -173,14 +175,15 @@ func (s *session) resend(ctx context.Context, q question, g record.Range) (again
 	return &q, nil
 }
 
-// after is what is left of a question for one range when a burst failed that began with the event at lsn, or with none (0).
-func (q *question) after(err error, lsn int64) *question {
-	if !notTaken(err) || q.singly && lsn == 0 {
+// remainder returns what is left of a single-range request after a failed burst. lsn is that of the burst's first message,
+// or 0 if that was not an event.
+func (q *syncRequest) remainder(err error, lsn int64) *syncRequest {
+	if !possiblyRejected(err) || q.isolated && lsn == 0 {
 		return nil
 	}
-	if q.singly {
-		q.without = lsn
+	if q.isolated {
+		q.skipLSN = lsn
 	}
-	q.singly, q.Ranges[0].From = true, max(q.Ranges[0].From, lsn)
+	q.isolated, q.Ranges[0].From = true, max(q.Ranges[0].From, lsn)
 	return q
 }

@@ -13,113 +13,115 @@ import (
 	"postrider/outbox"
 )
 
-// ended is how a session ended.
-type ended struct {
-	err       error
-	fence     int64   // 0: none was taken
-	connected bool    // there was one
-	progress  bool    // something was acknowledged
-	inFlight  []int64 // branches with records published and not acknowledged
-	first     *flight // the first of these records; nil: none
-	age       time.Duration
+// sessionResult describes how a session ended.
+type sessionResult struct {
+	err             error
+	fence           int64           // 0: none was taken
+	connected       bool            // the connection was established
+	progress        bool            // something was acknowledged
+	unackedBranches []int64         // branches with records published and not acknowledged
+	firstUnacked    *inFlightRecord // the first of these records; nil: none
+	age             time.Duration
 }
 
-// session is one connection and what is under way on it. Two goroutines share it: publish hands records to the client,
-// settle waits for their PUBACKs in the same order and acknowledges the contiguous prefix.
+// session is one connection and the records in flight on it. publishLoop passes records to the client, and ackLoop waits
+// for their PUBACKs in the same order and commits the acknowledged prefix.
 //
-//	outbox.Drain ─▶ publish ─▶ flights ─▶ settle ─▶ outbox.Ack
-//	                  ▲  window: records, bytes │
-//	                  └───────── room ◀─────────┘
+//	outbox.Drain ─▶ publishLoop ─▶ inFlight ─▶ ackLoop ─▶ outbox.Ack
+//	                  ▲  window: records, bytes   │
+//	                  └─────── windowFreed ◀──────┘
 type session struct {
-	r         *Relay
-	conn      Conn
-	fence     int64
-	began     time.Time // connected
-	watch     *outbox.Watch
-	slots     chan struct{} // one place per record in flight
-	flights   chan flight   // in the order of publishing
-	bytes     atomic.Int64  // in flight
-	window    atomic.Int64  // bytes that may be
-	room      chan struct{}
-	beside    sync.Mutex      // who holds it may send what is no flight
-	handed    map[int64]int64 // per branch, the last LSN handed to the client; the publisher's
-	acked     atomic.Bool     // something was
-	left      map[int64]int64 // per branch, the highest LSN without a PUBACK at the end
-	leftFirst *flight         // the first of them
+	r             *Relay
+	conn          Conn
+	fence         int64
+	connectedAt   time.Time
+	watch         *outbox.Watch
+	slots         chan struct{}       // semaphore: one slot per record in flight
+	inFlight      chan inFlightRecord // in the order of publishing
+	inFlightBytes atomic.Int64
+	windowBytes   atomic.Int64 // limit of inFlightBytes
+	windowFreed   chan struct{}
+	outOfBand     sync.Mutex      // held while sending outside the window
+	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
+	acked         atomic.Bool     // at least one acknowledgement was committed
+	unacked       map[int64]int64 // per branch, the highest LSN without a PUBACK at the end
+	firstUnacked  *inFlightRecord // the first of them
 
-	burstAt atomic.Pointer[time.Time] // since when the holder of beside waits for PUBACKs; nil: it does not
+	burstAt atomic.Pointer[time.Time] // when the burst in flight was sent; nil if there is none
 
-	mu      sync.Mutex
-	settled map[int64]int64 // per branch, LSN acknowledged in the outbox since publish last looked
+	mu        sync.Mutex
+	committed map[int64]int64 // per branch, the LSN acknowledged in the outbox since the last pruneCursor
 }
 
 // runSession takes the lease, connects and ships until something ends it.
-func (r *Relay) runSession(ctx context.Context) ended {
+func (r *Relay) runSession(ctx context.Context) sessionResult {
 	// The barrier: whatever Drain will see is durable after this commit.
-	fence, err := r.box.Lease(ctx, holder())
+	fence, err := r.box.Lease(ctx, processID())
 	if err == nil {
 		err = r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout)
 	}
 	if err != nil {
-		return ended{err: err}
+		return sessionResult{err: err}
 	}
 	if r.o.Birth != nil {
-		if err := r.o.Birth.look(ctx); err != nil {
-			return ended{err: err, fence: fence}
+		if err := r.o.Birth.check(ctx); err != nil {
+			return sessionResult{err: err, fence: fence}
 		}
 	}
 	conn, err := r.dial(ctx)
 	if err != nil {
-		return ended{err: err, fence: fence}
+		return sessionResult{err: err, fence: fence}
 	}
 	defer conn.Close()
-	r.m.sessions.Inc()
-	r.m.connected.Set(1)
-	defer r.m.connected.Set(0)
+	r.metrics.sessions.Inc()
+	r.metrics.connected.Set(1)
+	defer r.metrics.connected.Set(0)
 	watch, err := r.box.Watch(ctx)
 	if err != nil {
-		return ended{err: err, fence: fence}
+		return sessionResult{err: err, fence: fence}
 	}
 	defer watch.Close()
 	if err := r.box.Connected(ctx, fence); err != nil {
-		return ended{err: err, fence: fence}
+		return sessionResult{err: err, fence: fence}
 	}
 	r.log.Info("connected", "fence", fence)
-	s := &session{r: r, conn: conn, fence: fence, began: time.Now(), watch: watch, slots: make(chan struct{}, r.o.Window), flights: make(chan flight, r.o.Window),
-		room: make(chan struct{}, 1), handed: map[int64]int64{}, left: map[int64]int64{}, settled: map[int64]int64{}}
-	s.window.Store(firstBytes)
-	if r.probation.ends > 0 {
-		s.window.Store(1) // one record at first: the fewer are in flight at the next end, the sooner it is clear which one it was
+	s := &session{r: r, conn: conn, fence: fence, connectedAt: time.Now(), watch: watch,
+		slots: make(chan struct{}, r.o.Window), inFlight: make(chan inFlightRecord, r.o.Window),
+		windowFreed:   make(chan struct{}, 1),
+		lastPublished: map[int64]int64{}, unacked: map[int64]int64{}, committed: map[int64]int64{}}
+	s.windowBytes.Store(initialWindowBytes)
+	if r.probation.failures > 0 {
+		s.windowBytes.Store(1) // start with one record: the fewer are in flight, the sooner a poison record is identified
 	}
-	r.c.connected(s)
+	r.health.connected(s)
 	if r.o.Birth == nil {
 		return s.run(ctx)
 	}
-	if _, err := r.o.Birth.say(ctx, conn, true); err != nil { // before the first record
-		return ended{err: err, fence: fence, connected: true}
+	if _, err := r.o.Birth.announce(ctx, conn, true); err != nil { // before the first record
+		return sessionResult{err: err, fence: fence, connected: true}
 	}
 	end := s.run(ctx)
 	if ctx.Err() != nil {
-		r.o.Birth.end(ctx, conn, len(end.inFlight) == 0, r.o.Grace)
+		r.o.Birth.announceOffline(ctx, conn, len(end.unackedBranches) == 0, r.o.Grace)
 	}
 	return end
 }
 
-// run ends when its first actor does: the publisher, the settler, the connection, or ctx.
-func (s *session) run(ctx context.Context) ended {
-	end := ended{fence: s.fence, connected: true}
+// run runs the session's loops until one of them, the connection or ctx ends.
+func (s *session) run(ctx context.Context) sessionResult {
+	end := sessionResult{fence: s.fence, connected: true}
 	var g run.Group
 	{ // publisher
 		publishing, cancel := context.WithCancel(ctx)
-		g.Add(guard(func() error { defer close(s.flights); return s.publish(publishing) }), func(error) { cancel() })
+		g.Add(recovering(func() error { defer close(s.inFlight); return s.publishLoop(publishing) }), func(error) { cancel() })
 	}
-	{ // settler: stays for the grace period after the others, for what is in flight
+	{ // acknowledgements: continues for the grace period while records are in flight
 		stop := make(chan struct{})
-		g.Add(guard(func() error { return s.settle(context.WithoutCancel(ctx), stop) }), func(error) { close(stop) })
+		g.Add(recovering(func() error { return s.ackLoop(context.WithoutCancel(ctx), stop) }), func(error) { close(stop) })
 	}
 	{ // connection
 		watching, cancel := context.WithCancel(ctx)
-		g.Add(guard(func() error {
+		g.Add(recovering(func() error {
 			select {
 			case <-watching.Done():
 				return nil
@@ -138,33 +140,33 @@ func (s *session) run(ctx context.Context) ended {
 	}
 	if s.r.o.Forward != nil { // forwarder
 		forwarding, cancel := context.WithCancel(ctx)
-		g.Add(guard(func() error { return s.forward(forwarding) }), func(error) { cancel() })
+		g.Add(recovering(func() error { return s.forwardLoop(forwarding) }), func(error) { cancel() })
 	}
-	if s.r.o.Receiver != nil { // what others ask and say comes by it
-		answering, cancel := context.WithCancel(ctx)
-		g.Add(guard(func() error { return s.answer(answering) }), func(error) { cancel() })
-		repeating, end := context.WithCancel(ctx)
-		g.Add(guard(func() error { return s.repeat(repeating) }), func(error) { end() })
+	if s.r.o.Receiver != nil { // sync requests and receipts arrive through the receiver
+		syncing, cancel := context.WithCancel(ctx)
+		g.Add(recovering(func() error { return s.syncLoop(syncing) }), func(error) { cancel() })
+		retrying, end := context.WithCancel(ctx)
+		g.Add(recovering(func() error { return s.retryCommandsLoop(retrying) }), func(error) { end() })
 	}
-	if s.r.o.Birth != nil { // herald
-		telling, cancel := context.WithCancel(ctx)
-		g.Add(guard(func() error { return s.r.o.Birth.goOn(telling, s.conn) }), func(error) { cancel() })
+	if s.r.o.Birth != nil { // state announcements
+		announcing, cancel := context.WithCancel(ctx)
+		g.Add(recovering(func() error { return s.r.o.Birth.announceLoop(announcing, s.conn) }), func(error) { cancel() })
 	}
 	end.err = g.Run()
-	end.age = time.Since(s.began)
+	end.age = time.Since(s.connectedAt)
 	if end.err == nil {
 		if end.err = context.Cause(ctx); end.err == nil {
 			end.err = errEnded
 		}
 	}
 	end.progress = s.acked.Load()
-	for f := range s.flights { // closed by the publisher
-		s.unsettled(f)
+	for f := range s.inFlight { // closed by the publisher
+		s.markUnacked(f)
 	}
-	end.first = s.leftFirst
-	for branch, lsn := range s.left {
-		s.r.sent[branch] = max(s.r.sent[branch], lsn)
-		end.inFlight = append(end.inFlight, branch)
+	end.firstUnacked = s.firstUnacked
+	for branch, lsn := range s.unacked {
+		s.r.unacked[branch] = max(s.r.unacked[branch], lsn)
+		end.unackedBranches = append(end.unackedBranches, branch)
 	}
 	return end
 }

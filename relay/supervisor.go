@@ -10,19 +10,18 @@ import (
 	"postrider/outbox"
 )
 
-// goodSession is how long a connection lasts that shows that all is well, also when there was nothing to do: what ends it is
-// a first failure.
-const goodSession = 5 * time.Second
+// stableSessionAge is how long a connection must last, even an idle one, to reset the backoff.
+const stableSessionAge = 5 * time.Second
 
-// lockedMost is the longest pause between two looks at a lock that another relay holds.
-const lockedMost = 2 * time.Second
+// maxLockRetryDelay is the longest delay between attempts to take a lock that another relay holds.
+const maxLockRetryDelay = 2 * time.Second
 
 // Run ships until ctx ends, and returns nil. Sessions end and start again inside it. The lock is kept between them, so
 // that another relay of this database is refused and names this one; as long as it is, the receiver runs.
 func (r *Relay) Run(ctx context.Context) error {
 	var lock *outbox.Lock
 	stopReceiver := func() {}
-	letGo := func() {
+	release := func() {
 		stopReceiver()
 		if lock != nil {
 			if err := lock.Release(); err != nil {
@@ -31,45 +30,45 @@ func (r *Relay) Run(ctx context.Context) error {
 		}
 		lock, stopReceiver = nil, func() {}
 	}
-	defer letGo()
+	defer release()
 	for failures := 0; ctx.Err() == nil; failures++ {
-		r.c.turned.set()
-		var end ended
+		r.health.supervisor.beat()
+		var end sessionResult
 		if lock != nil && !lock.Stands() { // somebody removed its file, and another relay may have begun
-			letGo()
+			release()
 		}
 		if lock == nil {
-			if lock, end.err = r.box.Exclude(holder()); lock != nil && r.o.Receiver != nil {
+			if lock, end.err = r.box.Exclude(processID()); lock != nil && r.o.Receiver != nil {
 				stopReceiver = r.startReceiver(ctx)
 			}
 		}
-		began := time.Now()
+		start := time.Now()
 		if lock != nil {
-			if err := guard(func() error { end = r.runSession(ctx); return nil })(); err != nil {
+			if err := recovering(func() error { end = r.runSession(ctx); return nil })(); err != nil {
 				end.err = err
 			}
 		}
 		if ctx.Err() != nil {
 			break
 		}
-		if end.progress || end.connected && time.Since(began) > goodSession {
+		if end.progress || end.connected && time.Since(start) > stableSessionAge {
 			failures = 0
 		}
-		reason, most := reasonOf(end.err), r.o.BackoffMax
-		if reason == "locked" { // to look costs nothing, and records wait when its holder has died
-			most = min(most, lockedMost)
+		reason, limit := restartReason(end.err), r.o.BackoffMax
+		if reason == "locked" { // polling the lock is cheap, and records are waiting if its holder has died
+			limit = min(limit, maxLockRetryDelay)
 		}
-		pause := retry.Backoff{Min: r.o.BackoffMin, Max: most}.Delay(failures)
-		r.c.ended(end, reason == "other" || reason == "panic", pause)
+		delay := retry.Backoff{Min: r.o.BackoffMin, Max: limit}.Delay(failures)
+		r.health.ended(end, reason == "other" || reason == "panic", delay)
 		switch {
 		case end.progress:
-			r.patience = r.o.AckTimeout
+			r.ackTimeout = r.o.AckTimeout
 		case reason == "timeout":
-			// Perhaps no silent broker but a link on which one large record takes this long.
-			r.patience = min(2*r.patience, 2*time.Minute)
+			// The link may be so slow that one large record takes this long.
+			r.ackTimeout = min(2*r.ackTimeout, 2*time.Minute)
 		}
-		r.m.restarts.WithLabelValues(reason).Inc()
-		log := r.log.With("reason", reason, "err", end.err, "next_in", pause.Round(time.Millisecond))
+		r.metrics.restarts.WithLabelValues(reason).Inc()
+		log := r.log.With("reason", reason, "err", end.err, "next_in", delay.Round(time.Millisecond))
 		switch {
 		case !r.throttle.Allow(reason):
 		case reason == "locked":
@@ -77,23 +76,23 @@ func (r *Relay) Run(ctx context.Context) error {
 		case reason == "copy":
 			log.Error("nothing is shipped; steps go on")
 		case end.connected:
-			log.Warn("session ended; records wait in the outbox", "first_in_flight", end.first.String())
+			log.Warn("session ended; records wait in the outbox", "first_in_flight", end.firstUnacked.String())
 		default:
 			log.Warn("no session with the broker; records wait in the outbox")
 		}
-		if r.c.countCut(end, r.probation.trial != nil) && r.throttle.Allow("cuts") {
-			r.log.Warn(cutOff)
+		if r.health.countShortSession(end, r.probation.trial != nil) && r.throttle.Allow("cuts") {
+			r.log.Warn(flappingMessage)
 		}
 		if end.fence != 0 {
-			err := r.box.Failed(ctx, end.fence, end.inFlight, cut(end.err.Error()), time.Now().Add(pause))
+			err := r.box.Failed(ctx, end.fence, end.unackedBranches, truncate(end.err.Error()), time.Now().Add(delay))
 			if err == nil && end.connected {
-				err = r.judge(ctx, end)
+				err = r.classifyFailure(ctx, end)
 			}
 			if err != nil && ctx.Err() == nil && r.throttle.Allow("record failure") {
 				r.log.Warn("failure could not be recorded", "err", err)
 			}
 		}
-		retry.Sleep(ctx, pause)
+		retry.Sleep(ctx, delay)
 	}
 	return nil
 }
@@ -109,7 +108,7 @@ func (r *Relay) startReceiver(ctx context.Context) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-func holder() string {
+func processID() string {
 	host, err := os.Hostname()
 	if err != nil {
 		host = "?"
