@@ -5,74 +5,59 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"postrider/agent"
-	"postrider/executor"
 	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/relay"
 )
 
-const (
-	slowLink  = 64_000 / 8 // bytes per second
-	roundTrip = 50 * time.Millisecond
-)
+const slowLink = 64_000 / 8 // bytes per second
 
-// link is a node in a bubble, and its way to a broker.
+// link is a node whose relay ships to a simBroker.
 type link struct {
 	*node
-	relay *relay.Relay
-
-	mu       sync.Mutex
-	rate     int      // bytes per second
-	largest  int      // payload; over more the broker hangs up
-	arrived  []string // topic and payload
-	sessions int
+	broker simBroker
 }
 
 // newLink has an agent that exports each input's data: as a command if that is its type, else as an event.
 func newLink(t *testing.T) *link {
 	t.Helper()
-	l := &link{rate: 1 << 30, largest: 1 << 30}
-	l.node = openNode(t, t.TempDir()+"/node.db", map[string]agent.Agent{"worker": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	l := &link{}
+	l.node = newNodeWith(t, func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "command" {
 			return agent.Effects{Commands: []agent.Command{{Agent: "a@hq", Run: "r", Type: "c", Data: s.Input.Data}}}, nil
 		}
 		return agent.Effects{Events: []agent.Event{{Type: "e", Data: s.Input.Data}}}, nil
-	})})
+	})
 	topics := record.Topics{Root: root}
-	deaf := relay.NewReceiver(l.box, &record.Inlets{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{})
-	l.relay = relay.New(l.box, topics, func(context.Context) (relay.Conn, error) {
-		l.with(func() { l.sessions++ })
-		return &linkConn{l: l, lost: make(chan struct{})}, nil
-	}, relay.Options{Receiver: deaf, Poll: time.Second})
-	l.start(l.relay.Run)
+	// Sync replies and command retries need a receiver. This one has no broker address and never connects.
+	receiver := relay.NewReceiver(l.box, &record.Inlets{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{})
+	l.runRelay(relay.New(l.box, topics, l.broker.dial, relay.Options{Receiver: receiver, Poll: time.Second}))
 	return l
-}
-
-func (l *link) with(do func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	do()
 }
 
 // export has a run export a text of size bytes that begins with name.
 func (l *link) export(run, typ, name string, size int) {
 	l.t.Helper()
-	in := executor.Input{Tenant: "t", Agent: "worker", Run: run, Type: typ, Data: fmt.Appendf(nil, `"%-*s"`, size-2, name), Source: "cli"}
-	if _, err := executor.Submit(l.ctx, l.store, in); err != nil {
-		l.t.Fatal(err)
-	}
+	l.submit("worker", typ, fmt.Sprintf(`"%-*s"`, size-2, name), runKey{"t", run})
 }
 
-// worsen lets what is pending be shipped, forgets that, and changes the link.
-func (l *link) worsen(rate, largest int) {
+// worsen lets pending records ship and forgets them. It then limits the bandwidth, and has the broker disconnect on
+// payloads above maxPayload.
+func (l *link) worsen(rate, maxPayload int) {
 	<-time.After(5 * time.Second)
-	l.with(func() { l.rate, l.largest, l.arrived = rate, largest, nil })
+	l.broker.locked(func() { l.broker.rate, l.broker.published = rate, nil })
+	l.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+		if len(p.Payload) > maxPayload {
+			return mqtttest.Close
+		}
+		return mqtttest.Ack
+	})
 }
 
 // ask asks in one question for all of some runs of one part.
@@ -82,76 +67,24 @@ func (l *link) ask(runs ...string) {
 		d := l.show(runKey{"t", run})
 		q.Ranges = append(q.Ranges, record.Range{Node: nodeName, Run: run, Branch: d.Branch, From: 1, To: d.LSN})
 	}
-	l.relay.Ask("t", record.Partition("t", runs[0]), q)
+	l.relay.Load().HandleSync("t", record.Partition("t", runs[0]), q)
 }
 
 // repeat makes all commands due again.
-func (l *link) repeat() { (&mile{node: l.node}).write("UPDATE unreceipted SET next_us = lsn") }
+func (l *link) repeat() { l.write("UPDATE unreceipted SET next_us = lsn") }
 
 func (l *link) want(texts ...string) {
 	l.t.Helper()
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	for _, text := range texts {
-		if !slices.ContainsFunc(l.arrived, func(s string) bool { return strings.Contains(s, text) }) {
-			l.t.Errorf("%s did not arrive, in %d sessions", text, l.sessions)
+		if !slices.ContainsFunc(l.broker.Published(), func(p mqtttest.FakePublish) bool { return strings.Contains(p.Topic+" "+p.Payload, text) }) {
+			l.t.Errorf("%s did not arrive, in %d sessions", text, l.broker.connections())
 		}
 	}
 }
-
-// linkConn carries one message after the other. PUBACKs that are on their way when it ends are lost.
-type linkConn struct {
-	l    *link
-	lost chan struct{}
-	free time.Time // guarded by l.mu, like err
-	err  error
-}
-
-func (c *linkConn) Publish(topic string, _ bool, payload []byte) mqtt.Delivery {
-	c.l.mu.Lock()
-	defer c.l.mu.Unlock()
-	takes := max(time.Until(c.free), 0) + time.Duration(len(payload))*time.Second/time.Duration(c.l.rate)
-	c.free = time.Now().Add(takes)
-	d, refused := &fakeDelivery{done: make(chan struct{})}, len(payload) > c.l.largest
-	go func() {
-		defer close(d.done)
-		if d.err = c.lasts(takes); d.err != nil {
-			return
-		}
-		if refused {
-			c.end(mqtt.ErrPeerClosed)
-		} else {
-			c.l.with(func() { c.l.arrived = append(c.l.arrived, topic+" "+string(payload)) })
-		}
-		d.err = c.lasts(roundTrip)
-	}()
-	return d
-}
-
-func (c *linkConn) lasts(d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-c.lost:
-	}
-	return c.Err()
-}
-
-func (c *linkConn) end(err error) {
-	c.l.with(func() {
-		if c.err == nil {
-			c.err = err
-			close(c.lost)
-		}
-	})
-}
-
-func (c *linkConn) Err() (err error)      { c.l.with(func() { err = c.err }); return err }
-func (c *linkConn) Lost() <-chan struct{} { return c.lost }
-func (c *linkConn) Close()                { c.end(mqtt.ErrClosed) }
-func (c *linkConn) Kill()                 { c.end(mqtt.ErrClosed) }
 
 // Records of 256 KiB get through at 64 kbit/s, 33 seconds each, and so do the small ones of another run meanwhile.
 func TestLargestRecordsOnASlowLink(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		typ   string
 		again func(*link)
@@ -180,11 +113,9 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 					}
 				}
 				l.want("large-1", "large-2", "small-14")
-				l.with(func() {
-					if c.again != nil && l.sessions != 1 {
-						t.Errorf("%d sessions", l.sessions)
-					}
-				})
+				if n := l.broker.connections(); c.again != nil && n != 1 {
+					t.Errorf("%d sessions", n)
+				}
 			})
 		})
 	}
@@ -193,6 +124,7 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 // What the broker hangs up over is left out of an answer. The rest comes, and the end, by which the fold counts it as sent in
 // vain: TestUndeliverableEventBecomesAMark goes on from there.
 func TestResentEventThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, neighbour := newLink(t), "n"
 		for i := 0; record.Partition("t", neighbour) != record.Partition("t", "r"); i++ {
@@ -203,7 +135,7 @@ func TestResentEventThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
 		l.export("r", "event", "poison", 9000)
 		l.export(neighbour, "event", "same-question", 20)
 		l.export("other", "event", "next-question", 20)
-		l.worsen(1<<30, 5000)
+		l.worsen(fastLink, 5000)
 		l.ask("r", neighbour)
 		l.ask("other")
 		<-time.After(10 * time.Second)
@@ -214,11 +146,12 @@ func TestResentEventThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
 }
 
 func TestRepeatedCommandThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLink(t)
 		l.export("r", "command", "poison", 9000)
 		l.export("r", "command", "harmless", 20)
-		l.worsen(1<<30, 5000)
+		l.worsen(fastLink, 5000)
 		for range 2 {
 			l.repeat()
 			<-time.After(15 * time.Second)

@@ -54,6 +54,8 @@ type Birth struct {
 	public []string
 	log    *slog.Logger
 
+	readRetained func(context.Context, mqtt.Options, string) ([]byte, error) // mqtt.Retained, except in tests
+
 	will          *mqtt.Will // for the next session; nil if the state topic is unusable
 	checkFailures int        // consecutive
 	topicErr      error      // why the state topic is unusable
@@ -70,7 +72,7 @@ type Birth struct {
 // is retained, with a client id of its own.
 func NewBirth(box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger) *Birth {
 	return &Birth{box: box, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
-		log: log.With("component", "relay"), checked: make(chan struct{})}
+		log: log.With("component", "relay"), readRetained: mqtt.Retained, checked: make(chan struct{})}
 }
 
 // Will is the last will of the session that comes next: the broker says that the node is gone. nil: none.
@@ -95,7 +97,7 @@ func (b *Birth) check(ctx context.Context) (err error) {
 		b.topicErr = errors.New("the epoch file beside the database cannot be read")
 		return nil
 	}
-	retained, err := mqtt.Retained(ctx, b.broker, b.topic)
+	retained, err := b.readRetained(ctx, b.broker, b.topic)
 	var refused *mqtt.RefusedError
 	switch {
 	case err == nil:

@@ -1,11 +1,8 @@
 package relay
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"log/slog"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,25 +11,20 @@ import (
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
-func newBirth(t *testing.T, broker string, known Copy) (b *Birth, log *bytes.Buffer) {
+func newBirth(t *testing.T, broker string, known Copy) (*Birth, *testkit.Log) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "node.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = store.Close() })
-	log = &bytes.Buffer{}
-	o := mqtt.Options{Broker: broker, ClientID: "look", ConnectTimeout: time.Second}
-	return NewBirth(outbox.New(store, "n1"), record.Topics{}, o, known, []string{"a"}, slog.New(slog.NewTextHandler(log, nil))), log
+	box, log := outbox.New(testkit.NewStore(t, sqlite.Options{}), "n1"), &testkit.Log{}
+	return NewBirth(box, record.Topics{}, MQTTOptions(broker, "check"), known, []string{"a"}, log.Logger()), log
 }
 
 // A node ships unless the broker knows that another copy of its database has come further.
 func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
-	b, _ := newBirth(t, "127.0.0.1", Copy{Instance: "own"})
+	t.Parallel()
+	b, _ := newBirth(t, mqtttest.Port(t), Copy{Instance: "own"})
 	own := outbox.Standing{Epoch: 7, ShipSeq: 100}
 	birth := func(instance string, epoch, seq int64, online bool) string {
 		return string((&record.Birth{Node: "n1", Instance: instance, Epoch: epoch, ShipSeq: seq, Online: online}).Append(nil))
@@ -67,6 +59,7 @@ func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 
 // A copy that ships nothing takes in nothing either: the node's inputs are for the other one.
 func TestCopyReceivesNothing(t *testing.T) {
+	t.Parallel()
 	b, _ := newBirth(t, mqtttest.NewFake(t).URL(), Copy{Instance: "own"})
 	first := make(chan error, 1)
 	go func() { first <- b.awaitCheck(t.Context()) }()
@@ -89,6 +82,7 @@ func TestCopyReceivesNothing(t *testing.T) {
 // A broker that does not let the node's state be kept says so in its own way; records are shipped all the same, and one
 // warning is given.
 func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
+	t.Parallel()
 	for name, forbid := range map[string]func(f *mqtttest.Fake){
 		"subscription": func(f *mqtttest.Fake) { f.Suback(0x80) },
 		"client id":    func(f *mqtttest.Fake) { f.OnConnect(func(int) int { return 2 }) },
@@ -103,27 +97,30 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 			f := mqtttest.NewFake(t)
 			forbid(f)
 			b, log := newBirth(t, f.URL(), Copy{Instance: "own"})
-			failed, start := 0, false
+			if name == "swallows" { // only a timeout reveals this
+				b.broker.ConnectTimeout = 200 * time.Millisecond
+			}
+			failed, started := 0, false
 			for range 2 { // sessions that began
 				for b.check(t.Context()) != nil {
 					if failed++; failed == maxCheckFailures {
-						t.Fatalf("no session after %d looks", failed)
+						t.Fatalf("no session after %d checks", failed)
 					}
 				}
-				if strings.Contains(log.String(), "would not") && !start { // a wrong password looks the same until here
+				if strings.Contains(log.String(), "would not") && !started { // a wrong password looks the same until here
 					t.Error("a warning before there is a session")
 				}
 				if d, err := b.announce(t.Context(), nil, true); b.Will() != nil || d != nil || err != nil {
 					t.Errorf("a topic that is forbidden is used: %v", err)
 				}
-				start = true
+				started = true
 			}
-			if n := strings.Count(log.String(), "would not be noticed"); n != 1 {
+			if n := log.Count("would not be noticed"); n != 1 {
 				t.Errorf("%d warnings:\n%s", n, log)
 			}
 		})
 	}
-	b, _ := newBirth(t, "127.0.0.1:1", Copy{Instance: "own"})
+	b, _ := newBirth(t, mqtttest.Port(t), Copy{Instance: "own"})
 	for range 2 * maxCheckFailures { // nobody is there, so nothing is known
 		if err := b.check(t.Context()); !errors.Is(err, mqtt.ErrUnreachable) {
 			t.Fatalf("no broker: %v", err)
@@ -143,7 +140,7 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 			t.Fatalf("no password: %v", err)
 		}
 	}
-	b, _ = newBirth(t, "127.0.0.1:1", Copy{}) // the epoch file is another user's
+	b, _ = newBirth(t, mqtttest.Port(t), Copy{}) // the epoch file is another user's
 	if err := b.check(t.Context()); err != nil {
 		t.Errorf("no instance: %v", err)
 	}

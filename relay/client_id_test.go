@@ -3,16 +3,16 @@ package relay_test
 import (
 	"testing"
 
-	"postrider/internal/mqtt"
 	"postrider/relay"
 )
 
 // Each client id has a session of its own at the broker: what one was told to take says nothing of another's.
 func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
-	b, p, d := startBroker(t), newPost(t), &door{}
+	t.Parallel()
+	b, p, d := startBroker(t), newDatabase(t), &door{}
 	begin := func(id string, rules ...string) (stop func()) {
-		v := relay.NewReceiver(p.box, inlets(t, rules...), mqtt.Options{Broker: b.URL(), ClientID: id}, d.receive, relay.ReceiverOptions{Session: id})
-		stop = p.run(b.URL(), v)
+		v := relay.NewReceiver(p.box, inlets(t, rules...), relay.MQTTOptions(b.URL(), id), d.receive, relay.ReceiverOptions{Session: id})
+		stop = p.startReceiver(b.URL(), v)
 		awaitUp(t, v)
 		return stop
 	}

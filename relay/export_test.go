@@ -1,8 +1,27 @@
 package relay
 
-import "postrider/internal/record"
+import (
+	"context"
+	"time"
 
-// Ask gives the relay a fold's question, as its receiver would.
-func (r *Relay) Ask(tenant string, part int, m record.Sync) {
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/testkit"
+)
+
+// HandleSync passes a fold's request to the relay, as its receiver would.
+func (r *Relay) HandleSync(tenant string, part int, m record.Sync) {
 	r.handleSync(record.Topic{Tenant: tenant, Part: part}, m.Append(nil))
+}
+
+// AssumeNothingRetained makes the state check succeed without a socket, so that it can run in a synctest bubble.
+func (b *Birth) AssumeNothingRetained() {
+	b.readRetained = func(context.Context, mqtt.Options, string) ([]byte, error) { return nil, nil }
+}
+
+// MQTTOptions returns connection options whose timeouts a stalled test process does not trigger. The write timeout is
+// the shortest, because Publish can block for that long when a test cuts its connection.
+func MQTTOptions(broker, clientID string) mqtt.Options {
+	return mqtt.Options{Broker: broker, ClientID: clientID,
+		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: 10 * time.Second}
 }

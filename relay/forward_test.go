@@ -34,6 +34,7 @@ func (c *lineConn) Publish(string, bool, []byte) mqtt.Delivery {
 
 // A command counts as sent with its PUBACK, and by nothing else.
 func TestSendIsAnsweredByThePuback(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, nil, Options{AckTimeout: 3 * time.Second})
 		s := &session{r: r, conn: &lineConn{sent: make(chan *delivery, 1)}}
@@ -113,6 +114,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 
 // What breaks every connection is not the first thing that is sent on the next one: shipping has its turn.
 func TestForwardPausesAfterFailures(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var at []time.Duration
 		start, fails := time.Now(), true

@@ -1,16 +1,19 @@
 package relay_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
-	"sort"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,7 +36,6 @@ import (
 const (
 	nodeName = "n1"
 	root     = "postrider"
-	patience = 60 * time.Second // only a hang takes this long
 )
 
 // TestMain is also the relay process that tests kill.
@@ -50,14 +52,15 @@ func TestMain(m *testing.M) {
 
 func relayProcess(path, broker string) error {
 	ctx := context.Background()
-	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(nodeName, path), sqlite.Options{})
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(nodeName, path), sqlite.Options{BusyTimeout: testkit.Timeout})
 	if err != nil {
 		return err
 	}
-	return newRelay(store, broker, nil, impatient).Run(ctx)
+	return newRelay(outbox.New(store, nodeName), broker, nil, impatient).Run(ctx)
 }
 
-// startRelayProcess runs a relay in a process of its own; kill ends it with SIGKILL and waits.
+// startRelayProcess runs a relay in a process of its own; kill ends it with SIGKILL and waits. The calling test must not
+// be parallel: between fork and exec the child holds the file locks and listeners of every running test.
 func startRelayProcess(t *testing.T, path, broker string) (kill func()) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
@@ -79,21 +82,40 @@ func startRelayProcess(t *testing.T, path, broker string) (kill func()) {
 	return kill
 }
 
-func newRelay(store *sqlite.Store, broker string, spy func(relay.Conn) relay.Conn, o relay.Options) *relay.Relay {
-	if o.BackoffMax == 0 {
-		o.BackoffMax = 300 * time.Millisecond
+// newRelay returns a relay with a real MQTT client, which wrap may intercept. PUBACKs time out only if o says so.
+func newRelay(box *outbox.Outbox, broker string, wrap func(relay.Conn) relay.Conn, o relay.Options) *relay.Relay {
+	o.BackoffMin, o.BackoffMax = cmp.Or(o.BackoffMin, 20*time.Millisecond), cmp.Or(o.BackoffMax, 300*time.Millisecond)
+	o.AckTimeout = cmp.Or(o.AckTimeout, testkit.Timeout)
+	if o.Birth != nil {
+		o.Grace = cmp.Or(o.Grace, testkit.Timeout) // for the offline announcement
 	}
-	return relay.New(outbox.New(store, nodeName), record.Topics{Root: root}, func(ctx context.Context) (relay.Conn, error) {
-		c, err := mqtt.Dial(ctx, mqtt.Options{Broker: broker, ClientID: "relay-of-" + nodeName})
+	return relay.New(box, record.Topics{Root: root}, func(ctx context.Context) (relay.Conn, error) {
+		options := relay.MQTTOptions(broker, "relay-of-"+box.Node())
+		if o.Birth != nil {
+			options.Will = o.Birth.Will()
+		}
+		c, err := mqtt.Dial(ctx, options)
 		if err != nil {
 			return nil, err
 		}
-		if spy != nil {
-			return spy(c), nil
+		if wrap != nil {
+			return wrap(c), nil
 		}
 		return c, nil
 	}, o)
 }
+
+var checkClients atomic.Int64
+
+// newBirth returns a node's state. Each gets its own client ID, so that concurrent checks do not disconnect each other.
+func newBirth(box *outbox.Outbox, broker string, identity relay.Copy) *relay.Birth {
+	o := relay.MQTTOptions(broker, fmt.Sprint("check-", checkClients.Add(1)))
+	return relay.NewBirth(box, record.Topics{Root: root}, o, identity, nil, slog.New(slog.DiscardHandler))
+}
+
+var seed = flag.Uint64("seed", 1, "seed of the randomized tests")
+
+func newRand() *rand.Rand { return rand.New(rand.NewPCG(*seed, 0)) }
 
 // node is a node whose relay is started and stopped by the test.
 type node struct {
@@ -104,10 +126,8 @@ type node struct {
 	exec  *executor.Executor
 	reg   *prometheus.Registry
 
-	end func() // of its process
-
-	mu     sync.Mutex
-	notify func()
+	stopExecutor func()
+	relay        atomic.Pointer[relay.Relay] // the last one started
 }
 
 func newNode(t *testing.T) *node {
@@ -115,74 +135,123 @@ func newNode(t *testing.T) *node {
 	return openNode(t, filepath.Join(t.TempDir(), "node.db"), map[string]agent.Agent{"worker": agent.Func(work), "mixed": agent.Func(mix)})
 }
 
-func openNode(t *testing.T, path string, agents map[string]agent.Agent) *node {
+// newDatabase returns a node without an executor.
+func newDatabase(t *testing.T) *node {
 	t.Helper()
-	ctx := t.Context()
-	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(nodeName, path), sqlite.Options{Create: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := store.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	n := &node{t: t, ctx: ctx, store: store, box: outbox.New(store, nodeName), reg: prometheus.NewRegistry()}
+	return openDatabase(t, filepath.Join(t.TempDir(), "node.db"), nodeName, nil)
+}
+
+// openDatabase opens a node without an executor. beforeStatement may inject write failures.
+func openDatabase(t *testing.T, path, name string, beforeStatement func(query string) error) *node {
+	t.Helper()
+	store := testkit.OpenStore(t, path, name, sqlite.Options{BusyTimeout: testkit.Timeout, BeforeStatement: beforeStatement})
+	n := &node{t: t, ctx: t.Context(), store: store, box: outbox.New(store, name), reg: prometheus.NewRegistry()}
 	n.reg.MustRegister(n.box)
-	n.exec = executor.New(store, nodeName, agents, executor.Options{Notify: n.ring})
-	stop := n.start(n.exec.Run)
-	n.end = func() {
-		stop()
-		if err := store.Close(); err != nil {
-			t.Error(err)
-		}
-	}
-	testkit.Eventually(t, "the agents are hosted", func() bool { return n.count("SELECT count(*) FROM agent WHERE hosted") == int64(len(agents)) })
 	return n
 }
 
-// ring is the executor's Notify: it reaches whichever relay runs.
-func (n *node) ring() {
-	n.mu.Lock()
-	notify := n.notify
-	n.mu.Unlock()
-	if notify != nil {
-		notify()
+// reopen opens the node's database a second time, as another process would.
+func (n *node) reopen(beforeStatement func(query string) error) *node {
+	n.t.Helper()
+	return openDatabase(n.t, n.store.Path(), n.box.Node(), beforeStatement)
+}
+
+func openNode(t *testing.T, path string, agents map[string]agent.Agent) *node {
+	t.Helper()
+	n := openDatabase(t, path, nodeName, nil)
+	n.startExecutor(agents)
+	return n
+}
+
+// newNodeWith returns a node that hosts step as the agent "worker".
+func newNodeWith(t *testing.T, step agent.Func) *node {
+	t.Helper()
+	n := newDatabase(t)
+	n.startExecutor(map[string]agent.Agent{"worker": step})
+	return n
+}
+
+// startExecutor returns when the agents accept inputs. The executor rarely polls; the fixtures wake it instead.
+func (n *node) startExecutor(agents map[string]agent.Agent) {
+	n.t.Helper()
+	n.exec = executor.New(n.store, n.box.Node(), agents, executor.Options{Poll: 20 * time.Second, Notify: func() {
+		if r := n.relay.Load(); r != nil {
+			r.Notify()
+		}
+	}})
+	n.stopExecutor = start(n.t, n.exec.Run)
+	n.awaitCount(int64(len(agents)), "SELECT count(*) FROM agent WHERE hosted")
+}
+
+// end stops the executor and closes the database.
+func (n *node) end() {
+	n.stopExecutor()
+	if err := n.store.Close(); err != nil {
+		n.t.Error(err)
 	}
 }
 
-// start runs an actor until stop is called or the test ends.
-func (n *node) start(run func(context.Context) error) (stop func()) {
+// count returns the single number that query selects.
+func (n *node) count(query string) (c int64) {
 	n.t.Helper()
-	ctx, cancel := context.WithCancel(context.WithoutCancel(n.ctx))
-	done := make(chan error, 1)
-	go func() { done <- run(ctx) }()
-	var once sync.Once
-	stop = func() {
-		once.Do(func() {
-			cancel()
-			select {
-			case err := <-done:
-				if err != nil {
-					n.t.Errorf("an actor ended with %v", err)
-				}
-			case <-time.After(patience):
-				n.t.Error("an actor does not end")
-			}
-		})
+	if err := n.store.Get(context.WithoutCancel(n.ctx), query, nil, &c); err != nil {
+		n.t.Fatalf("%s: %v", query, err)
 	}
-	n.t.Cleanup(stop)
+	return c
+}
+
+func (n *node) awaitCount(want int64, query string) {
+	n.t.Helper()
+	testkit.Eventually(n.t, fmt.Sprintf("%s returns %d", query, want), func() bool { return n.count(query) == want })
+}
+
+// write commits one statement and returns the number of changed rows.
+func (n *node) write(query string, args ...any) (changed int64) {
+	n.t.Helper()
+	err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		changed, _, err = tx.Exec(ctx, query, args...)
+		return err
+	})
+	if err != nil {
+		n.t.Fatalf("%s: %v", query, err)
+	}
+	return changed
+}
+
+// identity returns the contents of the database's epoch file.
+func (n *node) identity() relay.Copy {
+	n.t.Helper()
+	id, err := sqlite.ReadNode(n.ctx, n.store)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return relay.Copy{Instance: id.Instance, Origin: id.Origin, Older: id.Older}
+}
+
+// start runs an actor until stop is called or the test ends. stop waits for it to return.
+func start(t *testing.T, run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- run(ctx); close(done) }()
+	stop = func() {
+		cancel()
+		if err := testkit.Receive(t, "an actor stops", done); err != nil {
+			t.Errorf("an actor ended with %v", err)
+		}
+	}
+	t.Cleanup(stop)
 	return stop
 }
 
-// startRelay ships n's records to a broker; spy may stand between relay and client.
-func (n *node) startRelay(broker string, spy func(relay.Conn) relay.Conn, o relay.Options) (stop func()) {
-	n.t.Helper()
-	r := newRelay(n.store, broker, spy, o)
-	n.mu.Lock()
-	n.notify = r.Notify
-	n.mu.Unlock()
-	return n.start(r.Run)
+// runRelay starts r and connects it to the executor's notifications.
+func (n *node) runRelay(r *relay.Relay) (stop func()) {
+	n.relay.Store(r)
+	return start(n.t, r.Run)
+}
+
+// startRelay ships the node's records to a broker. See newRelay.
+func (n *node) startRelay(broker string, wrap func(relay.Conn) relay.Conn, o relay.Options) (stop func()) {
+	return n.runRelay(newRelay(n.box, broker, wrap, o))
 }
 
 // work is the agent: it counts its inputs, emits two events each, now and then orders a device or itself, takes steps
@@ -205,9 +274,6 @@ func work(_ context.Context, s agent.Step) (agent.Effects, error) {
 	}
 	if s.Input != nil && s.Input.Type == "end" {
 		e.Next = agent.Done
-	}
-	if s.Input != nil && s.Input.Type == "slow" {
-		<-time.After(rand.N(2 * time.Millisecond))
 	}
 	return e, nil
 }
@@ -240,32 +306,42 @@ func someRuns(tenants, runs int) []runKey {
 	return keys
 }
 
-// feed gives every run its inputs, all runs side by side.
-func (n *node) feed(keys []runKey, inputs int, last string) {
+// bulkStep emits 200 events, to build a large backlog with few commits.
+func bulkStep(context.Context, agent.Step) (agent.Effects, error) {
+	return agent.Effects{Events: slices.Repeat([]agent.Event{{Type: "e"}}, 200)}, nil
+}
+
+// submit stores one input for each element of keys, concurrently so that they share commits, and wakes the executor.
+func (n *node) submit(agent, typ, data string, keys ...runKey) {
 	n.t.Helper()
 	var wg sync.WaitGroup
 	for _, k := range keys {
 		wg.Go(func() {
-			for i := range inputs {
-				typ := "go"
-				if i == inputs-1 {
-					typ = last
-				}
-				_, err := executor.Submit(n.ctx, n.store, executor.Input{Tenant: k.tenant, Agent: "worker", Run: k.run, Type: typ, Data: []byte("null"), Source: "cli"})
-				if err != nil {
-					n.t.Errorf("submit to %v: %v", k, err)
-					return
-				}
+			in := executor.Input{Tenant: k.tenant, Agent: agent, Run: k.run, Type: typ, Data: []byte(data), Source: "cli"}
+			if _, err := executor.Submit(n.ctx, n.store, in); err != nil {
+				n.t.Errorf("submit to %v: %v", k, err)
 			}
 		})
 	}
 	wg.Wait()
+	n.exec.Wake()
+}
+
+// feed gives each run that many inputs. All but the last have the type "go".
+func (n *node) feed(keys []runKey, inputs int, last string) {
+	n.t.Helper()
+	n.submit("worker", "go", "null", slices.Repeat(keys, inputs-1)...)
+	n.submit("worker", last, "null", keys...)
 }
 
 // await waits until every run has this status and no input left.
 func (n *node) await(keys []runKey, status string) {
 	n.t.Helper()
 	testkit.Eventually(n.t, "runs are "+status, func() bool {
+		// Show is too expensive to poll while runs are busy.
+		if n.count("SELECT count(*) FROM run WHERE status IN ('ready', 'running') AND attempts = 0") > 0 {
+			return false
+		}
 		for _, k := range keys {
 			d, err := executor.Show(n.ctx, n.store, k.tenant, k.run)
 			if err != nil {
@@ -312,6 +388,7 @@ func (n *node) rewind(k runKey, to int64) executor.Rewound {
 	if err != nil {
 		n.t.Fatal(err)
 	}
+	n.exec.Wake()
 	return r
 }
 
@@ -336,6 +413,7 @@ func (n *node) stats() outbox.Stats {
 // awaitShipped waits until nothing is pending.
 func (n *node) awaitShipped() {
 	n.t.Helper()
+	n.awaitCount(0, "SELECT count(*) FROM branch WHERE shipped < exportable") // cheaper to poll than stats
 	testkit.Eventually(n.t, "everything is shipped", func() bool { return n.stats().Pending == 0 })
 }
 
@@ -403,9 +481,11 @@ type consumer struct {
 	*fold.Fold
 }
 
-func newFold(t *testing.T) *consumer {
+func newFold(t *testing.T) *consumer { return newNamedFold(t, "consumer") }
+
+func newNamedFold(t *testing.T, name string) *consumer {
 	t.Helper()
-	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Name: "consumer", Store: sqlite.Options{Create: true}})
+	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Name: name, Store: sqlite.Options{Create: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -434,14 +514,8 @@ func (c *consumer) all(keys []runKey) map[runKey]string {
 // check demands that the fold holds exactly want, each record once, no gap and no conflict.
 func (c *consumer) check(keys []runKey, want map[runKey]string, events int) {
 	c.t.Helper()
-	var v *fold.Verification
-	testkit.Eventually(c.t, "the fold has everything", func() bool {
-		var err error
-		if v, err = c.Verify(c.t.Context()); err != nil {
-			c.t.Fatal(err)
-		}
-		return v.Records >= int64(events)
-	})
+	testkit.Eventually(c.t, "the fold has everything", func() bool { return c.count("SELECT count(*) FROM record") >= int64(events) })
+	v := c.verify()
 	if v.Records != int64(events) || v.Gaps != 0 || v.Parked != 0 || v.Conflicts != 0 {
 		c.t.Errorf("fold has %d records, %d gaps, %d parked, %d conflicts; %d records were exported", v.Records, v.Gaps, v.Parked, v.Conflicts, events)
 	}
@@ -458,31 +532,20 @@ type tap struct {
 	t      *testing.T
 	mu     sync.Mutex
 	events []record.Record
-	others []string // payloads on other topics
 }
 
 func newTap(t *testing.T, broker string) *tap {
 	t.Helper()
 	tp := &tap{t: t}
-	ctx, cancel := context.WithCancel(context.Background())
-	first, done := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(done)
-		for n := 0; ctx.Err() == nil; n++ {
-			sub, err := mqtt.Subscribe(ctx, mqtt.Options{Broker: broker, ClientID: "tap"}, mqtt.Subscription{Filters: []string{root + "/v1/#", "plant/#"}})
-			if err != nil {
-				runtime.Gosched() // refused: the broker is down
-				continue
-			}
-			if n == 0 {
-				close(first)
-			}
-			tp.take(ctx, sub)
-			sub.Close()
-		}
-	}()
-	t.Cleanup(func() { cancel(); <-done })
-	wait(t, first)
+	sub, err := mqtt.Subscribe(t.Context(), relay.MQTTOptions(broker, "tap"), mqtt.Subscription{Filters: []string{root + "/v1/#", "plant/#"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	start(t, func(ctx context.Context) error {
+		defer sub.Close()
+		tp.take(ctx, sub)
+		return sub.Err()
+	})
 	return tp
 }
 
@@ -497,14 +560,11 @@ func (tp *tap) take(ctx context.Context, sub *mqtt.Subscriber) {
 		case <-ctx.Done():
 			return
 		}
-		r, err := record.ParseCloudEvent(m.Payload)
-		tp.mu.Lock()
-		if err == nil {
+		if r, err := record.ParseCloudEvent(m.Payload); err == nil {
+			tp.mu.Lock()
 			tp.events = append(tp.events, r)
-		} else {
-			tp.others = append(tp.others, m.Topic+" "+string(m.Payload))
+			tp.mu.Unlock()
 		}
-		tp.mu.Unlock()
 		m.Ack()
 	}
 }
@@ -512,7 +572,7 @@ func (tp *tap) take(ctx context.Context, sub *mqtt.Subscriber) {
 func (tp *tap) seen() []record.Record {
 	tp.mu.Lock()
 	defer tp.mu.Unlock()
-	return append([]record.Record(nil), tp.events...)
+	return slices.Clip(tp.events)
 }
 
 type recordKey struct {
@@ -600,7 +660,61 @@ func startBroker(t *testing.T) *devbroker.Broker {
 	return b
 }
 
-func median[T int64 | time.Duration](list []T) T {
-	sort.Slice(list, func(i, j int) bool { return list[i] < list[j] })
-	return list[len(list)/2]
+func (c *consumer) verify() *fold.Verification {
+	c.t.Helper()
+	v, err := c.Verify(c.t.Context())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return v
+}
+
+// subscribe creates the fold's session at the broker, which queues events until the subscriber runs.
+func (c *consumer) subscribe(broker string, syncInterval time.Duration) *fold.Subscriber {
+	c.t.Helper()
+	sub, err := fold.NewSubscriber(c.Fold, fold.SubscriberOptions{Broker: relay.MQTTOptions(broker, ""), Topics: record.Topics{Root: root},
+		AskEvery: syncInterval, MaxBackoff: 100 * time.Millisecond})
+	if err == nil {
+		err = sub.Announce(c.t.Context())
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return sub
+}
+
+// consume subscribes the fold and runs it.
+func (c *consumer) consume(broker string, syncInterval time.Duration) (stop func()) {
+	c.t.Helper()
+	sub := c.subscribe(broker, syncInterval)
+	stop = start(c.t, sub.Run)
+	awaitUp(c.t, sub)
+	return stop
+}
+
+// Sync intervals of a fold.
+const (
+	syncFast   = 100 * time.Millisecond
+	syncNormal = time.Second
+	syncNever  = 24 * time.Hour
+)
+
+func discardStep(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, nil }
+
+func backup(t *testing.T, n *node) (file string) {
+	t.Helper()
+	file = filepath.Join(t.TempDir(), "backup")
+	if _, err := sqlite.Backup(t.Context(), n.store.Path(), file, nil); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+func restore(t *testing.T, file, path string) sqlite.Restored {
+	t.Helper()
+	out, err := sqlite.Restore(t.Context(), file, path, executor.Renew, sqlite.RestoreOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
 }

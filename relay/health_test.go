@@ -16,6 +16,7 @@ import (
 
 // What is said follows what sessions achieve, from the start to the return of a broker that was away.
 func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, func(context.Context) (Conn, error) { return nil, errors.New("unused") }, Options{})
 		says := func(when, want string) {
@@ -43,7 +44,7 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 
 		r.health.ended(sessionResult{err: errors.New("closed\nstack"), unackedBranches: flying}, false, 10*time.Second)
 		says("ended", "nothing is shipped since 2000-01-01T00:00:00Z: closed; next try 2000-01-01T00:00:10Z")
-		<-time.After(20 * time.Second) // of the bubble
+		<-time.After(20 * time.Second)
 		r.health.ended(sessionResult{err: errors.New("refused")}, false, 10*time.Second)
 		says("ended again", "nothing is shipped since 2000-01-01T00:00:00Z: refused; next try 2000-01-01T00:00:30Z")
 
@@ -58,7 +59,7 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 		says("ended after progress", "nothing is shipped since 2000-01-01T00:00:20Z: closed; next try 2000-01-01T00:00:21Z")
 
 		r.health.connected(&session{})
-		<-time.After(5 * time.Second) // of the bubble
+		<-time.After(5 * time.Second)
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, unackedBranches: flying}, false, time.Second)
 		says("ended with records in flight, and no PUBACK", "nothing is shipped since 2000-01-01T00:00:20Z: closed")
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true}, false, time.Second)
@@ -69,9 +70,9 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 		says("it goes on", "")
 		r.health.ended(sessionResult{err: errors.New("closed")}, false, time.Second)
 
-		<-time.After(stallTimeout - 25*time.Second) // of the bubble
+		<-time.After(stallTimeout - 25*time.Second)
 		says("at the limit", "nothing is shipped")
-		<-time.After(time.Second) // of the bubble
+		<-time.After(time.Second)
 		stuck("no turn for too long", "the relay did nothing for 1m1s")
 		r.health.supervisor.beat()
 		says("it turns again", "nothing is shipped")
@@ -80,6 +81,7 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 
 // Whatever a broker or another relay does is no fault of this one.
 func TestReasonsThatAreOnesOwn(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		err  error
 		want string
@@ -96,6 +98,7 @@ func TestReasonsThatAreOnesOwn(t *testing.T) {
 
 // A row of short sessions is told also during the next, until one lasts. A record on trial explains it otherwise.
 func TestHealthOfARowOfShortSessions(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, nil, Options{})
 		r.health.supervisor.beat()
@@ -106,7 +109,7 @@ func TestHealthOfARowOfShortSessions(t *testing.T) {
 				t.Errorf("after end %d: %q, %v", i, trouble, err)
 			}
 		}
-		<-time.After(stableSessionAge + time.Second) // of the bubble
+		<-time.After(stableSessionAge + time.Second)
 		if trouble, err := r.Health(); err != nil || trouble != "" {
 			t.Errorf("a session lasts: %q, %v", trouble, err)
 		}

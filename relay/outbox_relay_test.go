@@ -2,9 +2,7 @@ package relay_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
-	"fmt"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -19,7 +17,6 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
@@ -29,66 +26,54 @@ import (
 // whatever broker, connection and relay do, and the executor notices none of it. Several tenants, runs and branches are
 // interleaved throughout: within one branch any implementation is ordered.
 func TestOutboxRelay(t *testing.T) {
-	t.Run("RunsCompleteAlikeWithoutBroker", runsCompleteAlikeWithoutBroker)
-	t.Run("ShipsInOrder", shipsInOrder)
-	t.Run("FoldsToSingleDeliveryWhenAcksAreLost", foldsToSingleDeliveryWhenAcksAreLost)
-	t.Run("SurvivesPanicMidBatch", survivesPanicMidBatch)
-	t.Run("SurvivesSIGKILLMidBatch", survivesSIGKILLMidBatch)
-	t.Run("SurvivesCutWithAcksOutstanding", survivesCutWithAcksOutstanding)
-	t.Run("ExecutorNeverCallsBroker", executorNeverCallsBroker)
-	t.Run("ShipsOnlyLiveLineageAfterRewind", shipsOnlyLiveLineageAfterRewind)
-	t.Run("LagMetricsRiseAndFall", lagMetricsRiseAndFall)
+	saved := saveBacklog(t)
+	withBacklog := func(test func(*testing.T, *backlog)) func(*testing.T) {
+		return func(t *testing.T) { test(t, saved.open(t)) }
+	}
+	parallel := func(name string, test func(*testing.T)) {
+		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
+	}
+	parallel("RunsCompleteAlikeWithoutBroker", runsCompleteAlikeWithoutBroker)
+	parallel("ShipsInOrder", shipsInOrder)
+	parallel("FoldsToSingleDeliveryWhenAcksAreLost", withBacklog(foldsToSingleDeliveryWhenAcksAreLost))
+	parallel("SurvivesPanicMidBatch", withBacklog(survivesPanicMidBatch))
+	t.Run("SurvivesSIGKILLMidBatch", withBacklog(survivesSIGKILLMidBatch)) // not parallel: see startRelayProcess
+	parallel("SurvivesCutWithAcksOutstanding", withBacklog(survivesCutWithAcksOutstanding))
+	parallel("ExecutorNeverCallsBroker", executorNeverCallsBroker)
+	parallel("ShipsOnlyLiveLineageAfterRewind", shipsOnlyLiveLineageAfterRewind)
+	parallel("LagMetricsRiseAndFall", lagMetricsRiseAndFall)
 }
 
-// Assertions 1 and 2: with the broker down, or silent, every run completes, and steps and whole runs take as long as with
-// the broker up. An executor that retried inline would complete too, slowly.
+// Assertion 1: every run completes with the broker up, down or silent. Assertion 2, that they take equally long, is
+// TestOutboxRelayPairedTiming under the faults tag.
 func runsCompleteAlikeWithoutBroker(t *testing.T) {
-	up := startBroker(t)
-	down := startBroker(t)
-	down.Down()
-	brokers := map[string]string{"up": up.Addr(), "down": down.Addr(), "silent": mqtttest.Silent(t)}
-	steps, walls := map[string][]time.Duration{}, map[string][]time.Duration{}
-	keys := someRuns(3, 3)
-	for round := range 5 {
-		for _, condition := range [][]string{{"up", "down", "silent"}, {"silent", "down", "up"}}[round%2] {
-			t.Run(fmt.Sprintf("%s%d", condition, round), func(t *testing.T) {
-				n := newNode(t)
-				n.startRelay(brokers[condition], nil, relay.Options{})
-				begin := time.Now()
-				n.feed(keys, 12, "end")
-				n.await(keys, "done")
-				walls[condition] = append(walls[condition], time.Since(begin))
-				for _, k := range keys {
-					list, err := executor.Steps(n.ctx, n.store, k.tenant, k.run, 0, 1000)
-					if err != nil {
-						t.Fatal(err)
-					}
-					for _, s := range list[:len(list)-1] { // without step 0
-						steps[condition] = append(steps[condition], time.Duration(s.CommittedUS-s.StartedUS)*time.Microsecond)
-					}
-				}
-				if condition != "up" {
-					if s := n.stats(); s.Shipped != 0 || s.Pending == 0 {
-						t.Errorf("with the broker %s, %d records are shipped and %d pending", condition, s.Shipped, s.Pending)
-					}
-				}
-			})
-		}
+	for _, condition := range []string{"up", "down", "silent"} {
+		t.Run(condition, func(t *testing.T) { completeRuns(t, condition, someRuns(3, 3)) })
 	}
-	if t.Failed() {
-		return
+}
+
+// completeRuns completes runs on a new node whose broker is "up", "down" or "silent".
+func completeRuns(t *testing.T, condition string, keys []runKey) (n *node, took time.Duration) {
+	t.Helper()
+	var broker string
+	switch condition {
+	case "up":
+		broker = startBroker(t).Addr()
+	case "down":
+		broker = mqtttest.Port(t)
+	case "silent":
+		broker = mqtttest.Silent(t)
 	}
-	baseStep, baseWall := median(steps["up"]), median(walls["up"])
-	for _, condition := range []string{"down", "silent"} {
-		step, wall := median(steps[condition]), median(walls[condition])
-		t.Logf("broker %s: step %v (up: %v), run %v (up: %v)", condition, step, baseStep, wall, baseWall)
-		if step > 2*baseStep {
-			t.Errorf("with the broker %s a step takes %v, with it up %v", condition, step, baseStep)
-		}
-		if wall > 2*baseWall {
-			t.Errorf("with the broker %s the runs take %v, with it up %v", condition, wall, baseWall)
-		}
+	n = newNode(t)
+	n.startRelay(broker, nil, relay.Options{})
+	begin := time.Now()
+	n.feed(keys, 12, "end")
+	n.await(keys, "done")
+	took = time.Since(begin)
+	if s := n.stats(); condition != "up" && (s.Shipped != 0 || s.Pending == 0) {
+		t.Errorf("with the broker %s, %d records are shipped and %d pending", condition, s.Shipped, s.Pending)
 	}
+	return n, took
 }
 
 // Assertions 3 and 4: once the broker is up everything ships, ascending by LSN in each branch, a parent's kept prefix
@@ -115,7 +100,7 @@ func shipsInOrder(t *testing.T) {
 }
 
 // apply folds events as a consumer got them, in batches.
-func apply(t *testing.T, f *consumer, events []record.Record, batch int) (sum fold.Result) {
+func apply(t *testing.T, f *consumer, events []record.Record, batch int) {
 	t.Helper()
 	for len(events) > 0 {
 		part := events[:min(batch, len(events))]
@@ -124,45 +109,43 @@ func apply(t *testing.T, f *consumer, events []record.Record, batch int) (sum fo
 		for i, r := range part {
 			arrived[i] = fold.Arrived{Record: r}
 		}
-		r, err := f.Apply(t.Context(), arrived)
-		if err != nil {
+		if _, err := f.Apply(t.Context(), arrived); err != nil {
 			t.Fatal(err)
 		}
-		sum.Stored += r.Stored
-		sum.Duplicates += r.Duplicates
-		sum.Conflicts += r.Conflicts
 	}
-	return sum
 }
 
-// backlog is a node with a backlog of several tenants, runs and branches, a broker behind a proxy, a subscribed fold, and
-// what the fold must come to.
-type backlog struct {
-	*node
-	proxy  *mqtttest.Proxy
-	tap    *tap
-	fold   *consumer
+// savedBacklog is a database with a backlog of several tenants, runs and branches, and the expected contents of a fold.
+type savedBacklog struct {
+	source *node
 	keys   []runKey
 	want   map[runKey]string
 	events int
 }
 
-func newBacklog(t *testing.T) *backlog {
+func saveBacklog(t *testing.T) *savedBacklog {
 	t.Helper()
-	b := &backlog{node: newNode(t), fold: newFold(t), keys: someRuns(3, 4)}
-	broker := startBroker(t)
-	b.proxy = mqtttest.NewProxy(t, broker.Addr())
-	b.tap = newTap(t, broker.Addr())
-	sub, err := fold.NewSubscriber(b.fold.Fold, fold.SubscriberOptions{Broker: mqtt.Options{Broker: broker.Addr()}, Topics: record.Topics{Root: root}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := sub.Announce(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	b.start(sub.Run)
-	b.live(b.keys)
-	b.want, b.events = b.single(b.keys)
+	s := &savedBacklog{source: newNode(t), keys: someRuns(3, 4)}
+	s.source.live(s.keys)
+	s.want, s.events = s.source.single(s.keys)
+	return s
+}
+
+// backlog is one test's copy of a savedBacklog, with a broker behind a proxy and a subscribed fold.
+type backlog struct {
+	*node
+	*savedBacklog
+	proxy *mqtttest.Proxy
+	tap   *tap
+	fold  *consumer
+}
+
+func (s *savedBacklog) open(t *testing.T) *backlog {
+	t.Helper()
+	broker := startBroker(t).Addr()
+	b := &backlog{node: openDatabase(t, backup(t, s.source), nodeName, nil), savedBacklog: s,
+		proxy: mqtttest.NewProxy(t, broker), tap: newTap(t, broker), fold: newFold(t)}
+	b.fold.consume(broker, syncNever)
 	return b
 }
 
@@ -183,7 +166,7 @@ func (b *backlog) check() {
 func (b *backlog) noneAcknowledged() {
 	b.t.Helper()
 	testkit.Eventually(b.t, "a session is given up, or acknowledges", func() bool {
-		return b.proxy.Counts().Connects > 1 || b.stats().Shipped > 0
+		return b.proxy.Counts().Connects > 1 || b.count("SELECT count(*) FROM ship_log") > 0
 	})
 	if s := b.stats(); s.Shipped != 0 {
 		b.t.Errorf("%d records are acknowledged in the outbox, and no PUBACK ever came", s.Shipped)
@@ -191,8 +174,7 @@ func (b *backlog) noneAcknowledged() {
 }
 
 // Assertion 5: PUBACKs are lost again and again, and the fold comes to what single delivery gives, to the byte.
-func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T) {
-	b := newBacklog(t)
+func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
 	// Every connection loses its PUBACKs from some point on; the relay gives each up and starts again.
 	b.proxy.DropPubacks(-1)
 	b.startRelay(b.proxy.Addr(), nil, impatient)
@@ -202,11 +184,10 @@ func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T) {
 		t.Errorf("%d records are acknowledged in the outbox, and no PUBACK ever came", s.Shipped)
 	}
 	for range 3 {
-		b.proxy.DropPubacks(0)
 		b.proxy.DropPubacks(20)
 		before := b.proxy.Counts().Connects
-		b.proxy.Await("a session ends for want of PUBACKs", func(c mqtttest.Counts) bool {
-			return c.Connects > before || b.stats().Pending == 0
+		testkit.Eventually(t, "a session times out", func() bool {
+			return b.proxy.Counts().Connects > before || b.count("SELECT count(*) FROM branch WHERE shipped < exportable") == 0
 		})
 	}
 	b.proxy.DropPubacks(0)
@@ -214,11 +195,10 @@ func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T) {
 }
 
 // impatient gives a connection up soon after its PUBACKs stop; to be early only means another session.
-var impatient = relay.Options{AckTimeout: 300 * time.Millisecond}
+var impatient = relay.Options{AckTimeout: 100 * time.Millisecond}
 
 // Assertion 6, first way: a panic inside the session, with records in flight.
-func survivesPanicMidBatch(t *testing.T) {
-	b := newBacklog(t)
+func survivesPanicMidBatch(t *testing.T, b *backlog) {
 	var published, panics atomic.Int64
 	var mended atomic.Bool
 	b.proxy.DropPubacks(-1) // so that what was in flight is in doubt
@@ -243,8 +223,7 @@ func survivesPanicMidBatch(t *testing.T) {
 }
 
 // Assertion 6, second way: SIGKILL of the relay's process.
-func survivesSIGKILLMidBatch(t *testing.T) {
-	b := newBacklog(t)
+func survivesSIGKILLMidBatch(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(-1)
 	kill := startRelayProcess(t, b.store.Path(), b.proxy.Addr())
 	b.proxy.Await("records in flight", func(c mqtttest.Counts) bool { return c.DroppedPubacks > 50 })
@@ -252,15 +231,14 @@ func survivesSIGKILLMidBatch(t *testing.T) {
 	kill()
 	b.proxy.DropPubacks(0)
 	kill = startRelayProcess(t, b.store.Path(), b.proxy.Addr())
-	testkit.Eventually(t, "something is shipped", func() bool { return b.stats().Shipped > 0 })
+	testkit.Eventually(t, "something is shipped", func() bool { return b.count("SELECT count(*) FROM ship_log") > 0 })
 	kill() // perhaps between PUBACK and acknowledgement
 	b.startRelay(b.proxy.Addr(), nil, impatient)
 	b.check()
 }
 
 // Assertion 6, third way: the connection is cut with PUBACKs outstanding, also inside a record and inside a PUBACK.
-func survivesCutWithAcksOutstanding(t *testing.T) {
-	b := newBacklog(t)
+func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(-1)
 	b.startRelay(b.proxy.Addr(), nil, impatient)
 	b.proxy.Await("records in flight", func(c mqtttest.Counts) bool { return c.DroppedPubacks > 50 })
@@ -283,7 +261,7 @@ func survivesCutWithAcksOutstanding(t *testing.T) {
 
 // Assertion 7: no call of the client, and no dial, has a frame of the executor on its stack, the creators of its
 // goroutine included. That executor and client cannot import each other is TestImportArrows' in package main; that Notify
-// does no I/O is TestNotifyDoesNothingButRing's.
+// does no I/O is TestNotifyOnlySignals's.
 func executorNeverCallsBroker(t *testing.T) {
 	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
 	var calls atomic.Int64
@@ -344,11 +322,8 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 			}
 		}}
 	}, relay.Options{})
-	wait(t, arrived)
-	other, err := sqlite.Open(n.ctx, n.store.Path(), sqlite.NodeSchema(nodeName, n.store.Path()), sqlite.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Receive(t, "the relay reaches the gate", arrived)
+	other := n.reopen(nil).store
 	withheld := int64(0)
 	for i, k := range keys {
 		r, err := executor.Rewind(n.ctx, other, k.tenant, k.run, int64(2+i%3), "test")
@@ -385,13 +360,10 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 		}
 		return have == want
 	})
-	f := newFold(t)
-	apply(t, f, tp.seen(), 7)
-	v, err := f.Verify(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if v.Gaps != 0 || v.Parked != 0 || v.Conflicts != 0 || v.Records != int64(len(first(tp.seen()))) {
+	f, seen := newFold(t), tp.seen()
+	apply(t, f, seen, 7)
+	v := f.verify()
+	if v.Gaps != 0 || v.Parked != 0 || v.Conflicts != 0 || v.Records != int64(len(first(seen))) {
 		t.Errorf("fold after rewinds: %d records, %d gaps, %d parked, %d conflicts", v.Records, v.Gaps, v.Parked, v.Conflicts)
 	}
 	for k, got := range f.all(keys) {
@@ -441,23 +413,6 @@ func (n *node) abandoned() (list []string) {
 		n.t.Fatal(err)
 	}
 	return list
-}
-
-func (n *node) count(query string) (c int64) {
-	n.t.Helper()
-	if err := n.store.Reader().QueryRowContext(n.ctx, query).Scan(&c); err != nil && !errors.Is(err, sql.ErrNoRows) {
-		n.t.Fatal(err)
-	}
-	return c
-}
-
-func wait(t *testing.T, c <-chan struct{}) {
-	t.Helper()
-	select {
-	case <-c:
-	case <-time.After(patience):
-		t.Fatal("it does not come")
-	}
 }
 
 // Assertion 9: the lag metrics rise while the broker is down, and return to zero.
@@ -519,12 +474,8 @@ func lagMetricsRiseAndFall(t *testing.T) {
 
 // Notify only rings: with no session, no lock, a closed store and a dial that must not happen, it returns, allocates
 // nothing, and does not block however often it is called.
-func TestNotifyDoesNothingButRing(t *testing.T) {
-	n := newNode(t)
-	closed, err := sqlite.Open(n.ctx, n.store.Path(), sqlite.NodeSchema(nodeName, n.store.Path()), sqlite.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestNotifyOnlySignals(t *testing.T) {
+	closed := newDatabase(t).store
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -2,16 +2,14 @@ package relay_test
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
+	"strconv"
 	"strings"
-	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"postrider/agent"
 	"postrider/executor"
-	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -24,28 +22,32 @@ import (
 // that does with them what the test says.
 type trialNode struct {
 	*node
-	broker *mqtttest.Fake
+	broker scriptedBroker
 }
 
-func newTrialNode(t *testing.T) *trialNode {
+// scriptedBroker is a simBroker or an mqtttest.Fake.
+type scriptedBroker interface {
+	OnPublish(func(mqtttest.FakePublish) mqtttest.Answer)
+	Published() []mqtttest.FakePublish
+	Cut()
+}
+
+func newTrialNode(t *testing.T, broker scriptedBroker) *trialNode {
 	t.Helper()
-	n := openNode(t, t.TempDir()+"/node.db", map[string]agent.Agent{"worker": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNodeWith(t, func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "message" {
 			return agent.Effects{Messages: []agent.Message{{Topic: "plant/lamp", Payload: s.Input.Data}}}, nil
 		}
 		return agent.Effects{Events: []agent.Event{{Type: s.Input.Type, Data: s.Input.Data}}}, nil
-	})})
-	return &trialNode{n, mqtttest.NewFake(t)}
+	})
+	return &trialNode{n, broker}
 }
 
 // steps gives a run inputs of these types, and waits until it has taken them.
 func (n *trialNode) steps(run string, types ...string) {
 	n.t.Helper()
 	for _, typ := range types {
-		in := executor.Input{Tenant: "t", Agent: "worker", Run: run, Type: typ, Data: fmt.Appendf(nil, "%q", typ), Source: "cli"}
-		if _, err := executor.Submit(n.ctx, n.store, in); err != nil {
-			n.t.Fatal(err)
-		}
+		n.submit("worker", typ, strconv.Quote(typ), runKey{"t", run})
 	}
 	n.await([]runKey{{"t", run}}, "idle")
 }
@@ -53,10 +55,14 @@ func (n *trialNode) steps(run string, types ...string) {
 // ship runs a relay as the program does, with the node's state at the broker.
 func (n *trialNode) ship(o relay.Options) (stop func()) {
 	n.t.Helper()
-	topics := record.Topics{Root: root}
-	o.Birth = relay.NewBirth(n.box, topics, mqtt.Options{Broker: n.broker.URL(), ClientID: "look"}, relay.Copy{Instance: "i"}, nil, slog.New(slog.DiscardHandler))
-	o.BackoffMin, o.BackoffMax, o.Poll = time.Millisecond, 50*time.Millisecond, 20*time.Millisecond
-	return n.startRelay(n.broker.URL(), nil, o)
+	if fake, ok := n.broker.(*mqtttest.Fake); ok {
+		o.Birth = newBirth(n.box, fake.URL(), n.identity())
+		o.BackoffMin, o.BackoffMax, o.Poll = time.Millisecond, 50*time.Millisecond, 20*time.Millisecond
+		return n.startRelay(fake.URL(), nil, o)
+	}
+	o.Birth = newBirth(n.box, "", n.identity())
+	o.Birth.AssumeNothingRetained()
+	return n.runRelay(lonely(n.node, n.broker.(*simBroker).dial, o))
 }
 
 // poison says whether a broker gets a record, not a mark, of that type.
@@ -67,59 +73,70 @@ func poison(p mqtttest.FakePublish, typ string) bool {
 // A record that drives the broker away is a dead letter after its strikes, whatever way the broker has, and its mark goes out.
 // No other record dies, and all of them arrive.
 func TestPoisonDiesAlone(t *testing.T) {
+	t.Parallel()
 	for name, answer := range map[string]mqtttest.Answer{"closes": mqtttest.Close, "ignores": mqtttest.Ignore} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			n := newTrialNode(t)
-			for _, run := range []string{"run0", "run1", "run2", "run3"} {
-				n.steps(run, "good", "good", "good")
-			}
-			n.steps("run2", "bad", "after")
-			n.steps("run3", "message")
-			n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
-				if poison(p, "bad") || poison(p, "message") {
-					return answer
-				}
-				return mqtttest.Ack
+			synctest.Test(t, func(t *testing.T) {
+				poisonDiesAlone(t, &simBroker{}, answer, relay.Options{AckTimeout: 2 * roundTrip})
 			})
-			n.ship(relay.Options{AckTimeout: 100 * time.Millisecond, Grace: time.Millisecond})
-			testkit.Eventually(t, "the event is dead", func() bool { return n.stats().Dead == 1 })
-			testkit.Eventually(t, "all but the message is shipped", func() bool { return n.stats().Pending == 1 })
-			if c := n.count("SELECT count(*) FROM dead WHERE attempts = 3 AND deliveries >= 5 AND last_error LIKE 'the broker %' AND first_error IS NOT NULL"); c != 1 {
-				t.Error("the dead letter does not say why it is one")
-			}
-			if c := n.count("SELECT count(*) FROM branch WHERE attempts > 0 AND (SELECT kind FROM outbox WHERE branch = branch.id AND lsn = shipped + 1) IS NOT 3"); c != 0 {
-				t.Errorf("%d others are struck", c)
-			}
-			marks, after := map[string]bool{}, false // one whose PUBACK was late is sent again
-			for _, p := range n.broker.Published() {
-				if strings.Contains(p.Payload, record.TypeRecordDead) {
-					marks[p.Payload] = true
-				}
-				after = after || poison(p, "after")
-			}
-			if len(marks) != 1 || !after {
-				t.Errorf("%d marks; what came after the dead letter was sent: %v", len(marks), after)
-			}
-			// The broker has taken no message since the relay started: perhaps the node may send none.
-			testkit.Eventually(t, "the message is refused", func() bool {
-				return n.count("SELECT count(*) FROM branch WHERE attempts = 0 AND hold_us > 0 AND last_error LIKE '%confirmed no message%'") == 1
-			})
-			n.steps("run4", "good")
-			testkit.Eventually(t, "others ship on", func() bool { return n.stats().Pending == 1 })
-			n.broker.OnPublish(nil)
-			n.awaitShipped()
-			if s := n.stats(); s.Dead != 1 {
-				t.Errorf("in the end %+v", s)
-			}
 		})
+	}
+	t.Run("closes a real connection", func(t *testing.T) {
+		poisonDiesAlone(t, mqtttest.NewFake(t), mqtttest.Close, relay.Options{})
+	})
+}
+
+func poisonDiesAlone(t *testing.T, broker scriptedBroker, answer mqtttest.Answer, o relay.Options) {
+	n := newTrialNode(t, broker)
+	for _, run := range []string{"run0", "run1", "run2", "run3"} {
+		n.steps(run, "good", "good", "good")
+	}
+	n.steps("run2", "bad", "after")
+	n.steps("run3", "message")
+	n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+		if poison(p, "bad") || poison(p, "message") {
+			return answer
+		}
+		return mqtttest.Ack
+	})
+	n.ship(o)
+	n.awaitCount(1, "SELECT count(*) FROM dead")
+	testkit.Eventually(t, "the event is dead", func() bool { return n.stats().Dead == 1 })
+	testkit.Eventually(t, "all but the message is shipped", func() bool { return n.stats().Pending == 1 })
+	if c := n.count("SELECT count(*) FROM dead WHERE attempts = 3 AND deliveries >= 5 AND last_error LIKE 'the broker %' AND first_error IS NOT NULL"); c != 1 {
+		t.Error("the dead letter does not say why it is one")
+	}
+	if c := n.count("SELECT count(*) FROM branch WHERE attempts > 0 AND (SELECT kind FROM outbox WHERE branch = branch.id AND lsn = shipped + 1) IS NOT 3"); c != 0 {
+		t.Errorf("%d others are struck", c)
+	}
+	marks, after := map[string]bool{}, false // one whose PUBACK was late is sent again
+	for _, p := range n.broker.Published() {
+		if strings.Contains(p.Payload, record.TypeRecordDead) {
+			marks[p.Payload] = true
+		}
+		after = after || poison(p, "after")
+	}
+	if len(marks) != 1 || !after {
+		t.Errorf("%d marks; what came after the dead letter was sent: %v", len(marks), after)
+	}
+	// The broker has taken no message since the relay started: perhaps the node may send none.
+	testkit.Eventually(t, "the message is refused", func() bool {
+		return n.count("SELECT count(*) FROM branch WHERE attempts = 0 AND hold_us > 0 AND last_error LIKE '%confirmed no message%'") == 1
+	})
+	n.steps("run4", "good")
+	testkit.Eventually(t, "others ship on", func() bool { return n.stats().Pending == 1 })
+	n.broker.OnPublish(nil)
+	n.awaitShipped()
+	if s := n.stats(); s.Dead != 1 {
+		t.Errorf("in the end %+v", s)
 	}
 }
 
 // Outages strike nobody, whatever the broker does. When it is back, everything is shipped.
 func TestOutagesStrikeNobody(t *testing.T) {
+	t.Parallel()
 	isState := func(p mqtttest.FakePublish) bool { return strings.HasSuffix(p.Topic, "/state") }
-	impatient := relay.Options{AckTimeout: 20 * time.Millisecond, Grace: time.Millisecond}
+	impatient := relay.Options{AckTimeout: 2 * roundTrip, Grace: time.Millisecond}
 	runs := []string{"run0", "run1", "run2"}
 	deliveries := func(n *trialNode, most int64) {
 		testkit.Eventually(n.t, "it was tried several times", func() bool { return n.count("SELECT max(deliveries) FROM branch") > most })
@@ -136,19 +153,21 @@ func TestOutagesStrikeNobody(t *testing.T) {
 	for name, outage := range map[string]func(n *trialNode){
 		"closes at any moment": func(n *trialNode) {
 			known(n, impatient, nil)
+			random := newRand()
 			for i := range 20 {
 				before := len(n.broker.Published())
 				n.steps(runs[i%3], "good")
-				n.broker.Await("it is connected", func(all []mqtttest.FakePublish) bool { return len(all) > before })
+				testkit.Eventually(n.t, "it is connected", func() bool { return len(n.broker.Published()) > before })
+				<-time.After(time.Duration(random.Int64N(int64(2 * roundTrip))))
 				n.broker.Cut()
 			}
 		},
 		"closes after a while": func(n *trialNode) { // which is less than it would take for a record
 			last := 0
 			known(n, relay.Options{AckTimeout: 10 * time.Second}, func(p mqtttest.FakePublish) mqtttest.Answer {
-				if p.Conn > last && !strings.Contains(p.Payload, "probe") {
+				if p.Conn > last {
 					last = p.Conn
-					time.AfterFunc(100*time.Millisecond, n.broker.Cut)
+					time.AfterFunc(10*roundTrip, n.broker.Cut)
 				}
 				if isState(p) {
 					return mqtttest.Ack
@@ -157,15 +176,15 @@ func TestOutagesStrikeNobody(t *testing.T) {
 			})
 			testkit.Eventually(n.t, "records are on probation", func() bool { return n.count("SELECT count(hold_us) FROM branch") == 3 })
 			sessions := len(n.broker.Published())
-			n.broker.Await("more sessions end", func(all []mqtttest.FakePublish) bool { return len(all) > sessions+30 })
+			testkit.Eventually(n.t, "more sessions end", func() bool { return len(n.broker.Published()) > sessions+15 })
 		},
 		"falls silent": func(n *trialNode) {
-			var silent sync.Map // a connection that was given up may still be read beside the next
+			silent := map[int]bool{}
 			known(n, impatient, func(p mqtttest.FakePublish) mqtttest.Answer {
 				if !isState(p) {
-					silent.Store(p.Conn, true)
+					silent[p.Conn] = true
 				}
-				if _, is := silent.Load(p.Conn); is {
+				if silent[p.Conn] {
 					return mqtttest.Ignore
 				}
 				return mqtttest.Ack
@@ -174,9 +193,6 @@ func TestOutagesStrikeNobody(t *testing.T) {
 		},
 		"says nothing": func(n *trialNode) {
 			known(n, impatient, func(p mqtttest.FakePublish) mqtttest.Answer {
-				if strings.Contains(p.Payload, "probe") { // before the session
-					return mqtttest.Ack
-				}
 				return mqtttest.Ignore
 			})
 			deliveries(n, 1)
@@ -193,20 +209,21 @@ func TestOutagesStrikeNobody(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			n := newTrialNode(t)
-			for _, run := range runs {
-				n.steps(run, "good")
-			}
-			outage(n)
-			if c := n.count("SELECT count(*) FROM dead") + n.count("SELECT count(*) FROM branch WHERE attempts > 1"); c != 0 { // one may be bad luck
-				t.Errorf("%d are struck", c)
-			}
-			n.broker.OnPublish(nil)
-			n.awaitShipped()
-			if s := n.stats(); s.Dead != 0 {
-				t.Errorf("after the outage: %+v", s)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				n := newTrialNode(t, &simBroker{})
+				for _, run := range runs {
+					n.steps(run, "good")
+				}
+				outage(n)
+				if c := n.count("SELECT count(*) FROM dead") + n.count("SELECT count(*) FROM branch WHERE attempts > 1"); c != 0 { // one may be bad luck
+					t.Errorf("%d are struck", c)
+				}
+				n.broker.OnPublish(nil)
+				n.awaitShipped()
+				if s := n.stats(); s.Dead != 0 {
+					t.Errorf("after the outage: %+v", s)
+				}
+			})
 		})
 	}
 }
@@ -248,11 +265,12 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 			return mqtttest.Pass
 		})
 		kill := startRelayProcess(t, n.store.Path(), proxy.URL())
-		testkit.Eventually(t, "some of them are sent", func() bool { return n.stats().Dead < left })
+		testkit.Eventually(t, "some of them are sent", func() bool { return n.count("SELECT count(*) FROM dead") < left })
 		kill()
 	}
 	w.steps(n, 1, "last")
 	_, stop := w.relay(n)
+	n.awaitCount(0, "SELECT count(*) FROM dead")
 	testkit.Eventually(t, "no letter is dead", func() bool { return n.stats().Dead == 0 })
 	stop()
 	if v := w.agree(n); v.Records != 152 {
@@ -265,56 +283,59 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 
 // What cannot be requeued is refused with its reason, and what is dropped no longer counts as dead. Its branch goes on.
 func TestLettersThatCannotBeSentAgain(t *testing.T) {
-	n := newTrialNode(t)
-	n.steps("r", "bad", "bad", "bad")
-	n.steps("held", "message")
-	bury := func(branch, lsn, id int64) {
-		err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, branch, lsn, id, false) })
-		if err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newTrialNode(t, &simBroker{})
+		n.steps("r", "bad", "bad", "bad")
+		n.steps("held", "message")
+		bury := func(branch, lsn, id int64) {
+			err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, branch, lsn, id, false) })
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	bury(1, 2, 2)
-	bury(1, 4, 4)
-	n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
-		if poison(p, "message") {
-			return mqtttest.Close
+		bury(1, 2, 2)
+		bury(1, 4, 4)
+		n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+			if poison(p, "message") {
+				return mqtttest.Close
+			}
+			return mqtttest.Ack
+		})
+		stop := n.ship(relay.Options{HoldPoison: true})
+		testkit.Eventually(t, "a message is held", func() bool {
+			return n.stats().Pending == 1 && n.count("SELECT count(*) FROM branch WHERE hold_us > 0") == 1
+		})
+		held := n.count("SELECT id FROM outbox WHERE kind = 3")
+		n.rewind(runKey{"t", "r"}, 1)
+		try := func(do func(context.Context, *sqlite.Store, executor.Selection, string) ([]executor.Handled, error), row int64) string {
+			if _, err := do(n.ctx, n.store, executor.Selection{Tenant: "t", Rows: []int64{row}}, ""); err != nil {
+				return err.Error()
+			}
+			return "done"
 		}
-		return mqtttest.Ack
+		for _, c := range []struct {
+			got, want string
+		}{
+			{try(executor.RequeueRecords, 4), "a rewind took it back"},
+			{try(executor.RequeueRecords, 3), "is shipped, not dead"},
+			{try(executor.RequeueRecords, held), "its branch waits with it"},
+			{try(executor.DropRecords, 1), "is shipped, not dead"},
+			{try(executor.DropRecords, 4), "done"},
+			{try(executor.DropRecords, 4), "done"},
+			{try(executor.RequeueRecords, 4), "is dropped, not dead"},
+			{try(executor.DropRecords, held), "done"},
+			{try(executor.RequeueRecords, 2), "done"},
+		} {
+			if !strings.Contains(c.got, c.want) {
+				t.Errorf("%s, want %s", c.got, c.want)
+			}
+		}
+		n.awaitShipped()
+		testkit.Eventually(t, "the one on the live lineage is sent", func() bool { return n.stats().Dead == 0 })
+		stop()
+		if s := n.stats(); s.Dropped != 2 || s.Dead != 0 {
+			t.Errorf("%+v", s)
+		}
 	})
-	stop := n.ship(relay.Options{HoldPoison: true})
-	testkit.Eventually(t, "a message is held", func() bool {
-		return n.stats().Pending == 1 && n.count("SELECT count(*) FROM branch WHERE hold_us > 0") == 1
-	})
-	held := n.count("SELECT id FROM outbox WHERE kind = 3")
-	n.rewind(runKey{"t", "r"}, 1)
-	try := func(do func(context.Context, *sqlite.Store, executor.Selection, string) ([]executor.Handled, error), row int64) string {
-		if _, err := do(n.ctx, n.store, executor.Selection{Tenant: "t", Rows: []int64{row}}, ""); err != nil {
-			return err.Error()
-		}
-		return "done"
-	}
-	for _, c := range []struct {
-		got, want string
-	}{
-		{try(executor.RequeueRecords, 4), "a rewind took it back"},
-		{try(executor.RequeueRecords, 3), "is shipped, not dead"},
-		{try(executor.RequeueRecords, held), "its branch waits with it"},
-		{try(executor.DropRecords, 1), "is shipped, not dead"},
-		{try(executor.DropRecords, 4), "done"},
-		{try(executor.DropRecords, 4), "done"},
-		{try(executor.RequeueRecords, 4), "is dropped, not dead"},
-		{try(executor.DropRecords, held), "done"},
-		{try(executor.RequeueRecords, 2), "done"},
-	} {
-		if !strings.Contains(c.got, c.want) {
-			t.Errorf("%s, want %s", c.got, c.want)
-		}
-	}
-	n.awaitShipped()
-	testkit.Eventually(t, "the one on the live lineage is sent", func() bool { return n.stats().Dead == 0 })
-	stop()
-	if s := n.stats(); s.Dropped != 2 || s.Dead != 0 {
-		t.Errorf("%+v", s)
-	}
 }

@@ -1,10 +1,10 @@
 package relay_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -22,7 +22,6 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
-	"postrider/outbox"
 	"postrider/relay"
 )
 
@@ -79,28 +78,6 @@ func (d *door) await(t *testing.T, want ...string) {
 	}
 }
 
-// post is the database of a node without an executor.
-type post struct {
-	t     *testing.T
-	store *sqlite.Store
-	box   *outbox.Outbox
-}
-
-func newPost(t *testing.T) *post {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "node.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema(nodeName, path), sqlite.Options{Create: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := store.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return &post{t, store, outbox.New(store, nodeName)}
-}
-
 func inlets(t *testing.T, rules ...string) *record.Inlets {
 	t.Helper()
 	in := &record.Inlets{Node: nodeName, Public: []string{"counter"}}
@@ -117,22 +94,37 @@ func inlets(t *testing.T, rules ...string) *record.Inlets {
 	return in
 }
 
-func (p *post) receiver(broker string, in *record.Inlets, receive relay.Receive, o relay.ReceiverOptions) *relay.Receiver {
-	if o.BackoffMax == 0 {
-		o.BackoffMax = 50 * time.Millisecond
-	}
-	return relay.NewReceiver(p.box, in, mqtt.Options{Broker: broker, ClientID: "relay-of-n1-in"}, receive, o)
+func (n *node) receiver(broker string, in *record.Inlets, receive relay.Receive, o relay.ReceiverOptions) *relay.Receiver {
+	o.BackoffMax, o.Grace = cmp.Or(o.BackoffMax, 50*time.Millisecond), cmp.Or(o.Grace, testkit.Timeout)
+	return relay.NewReceiver(n.box, in, relay.MQTTOptions(broker, "inputs-of-"+n.box.Node()), receive, o)
 }
 
-// run runs a relay with the receiver until stop is called or the test ends.
-func (p *post) run(broker string, v *relay.Receiver) (stop func()) {
-	p.t.Helper()
-	return (&node{t: p.t, ctx: p.t.Context()}).start(newRelay(p.store, broker, nil, relay.Options{Receiver: v}).Run)
+// startReceiver runs a relay with the receiver until stop is called or the test ends.
+func (n *node) startReceiver(broker string, v *relay.Receiver) (stop func()) {
+	return n.startRelay(broker, nil, relay.Options{Receiver: v})
 }
 
-func awaitUp(t *testing.T, v *relay.Receiver) {
+// stopAfterAcks stops the subscriber behind proxy once it has sent that many PUBACKs, and waits until the broker has
+// closed the connection. The broker then redelivers none of those messages.
+func stopAfterAcks(proxy *mqtttest.Proxy, acks int, stop func()) {
+	proxy.Await("all PUBACKs", func(c mqtttest.Counts) bool { return c.ClientPubacks >= acks })
+	stop()
+	awaitClosed(proxy)
+}
+
+func awaitClosed(proxy *mqtttest.Proxy) {
+	proxy.Await("all connections are closed", func(c mqtttest.Counts) bool { return c.Open == 0 })
+}
+
+// awaitControlTopics waits until the first receiver behind proxy gets sync requests and receipts. Health does not wait
+// for that QoS 0 subscription, and Counts.Subscribes does not include it.
+func awaitControlTopics(proxy *mqtttest.Proxy) {
+	proxy.Await("the control topics are subscribed", func(c mqtttest.Counts) bool { return c.Subacks > c.Subscribes })
+}
+
+func awaitUp(t *testing.T, v interface{ Health() (string, error) }) {
 	t.Helper()
-	testkit.Eventually(t, "inputs are subscribed", func() bool { trouble, err := v.Health(); return trouble == "" && err == nil })
+	testkit.Eventually(t, "Health reports no trouble", func() bool { trouble, err := v.Health(); return trouble == "" && err == nil })
 }
 
 func awaitTrouble(t *testing.T, v *relay.Receiver, want string) {
@@ -143,7 +135,7 @@ func awaitTrouble(t *testing.T, v *relay.Receiver, want string) {
 // sender publishes payloads and waits for their PUBACKs.
 func sender(t *testing.T, broker string) func(topic string, payloads ...string) {
 	t.Helper()
-	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "sender"})
+	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(broker, "sender"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,12 +146,9 @@ func sender(t *testing.T, broker string) func(topic string, payloads ...string) 
 		for _, payload := range payloads {
 			list = append(list, c.Publish(topic, false, []byte(payload)))
 		}
-		for _, d := range list {
-			select {
-			case <-d.Done():
-			case <-time.After(patience):
-				t.Fatal("a message without PUBACK")
-			}
+		// A broker may acknowledge a message before routing it. One more PUBACK shows that all are routed.
+		for _, d := range append(list, c.Publish("barrier", false, nil)) {
+			testkit.Receive(t, "a PUBACK", d.Done())
 			if err := d.Error(); err != nil {
 				t.Fatal(err)
 			}
@@ -179,16 +168,17 @@ func numbers(from, to int) (payloads, data []string) {
 }
 
 func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	committing, commit := make(chan struct{}), make(chan struct{})
 	d := &door{answer: func(int, []record.Inbound) error { committing <- struct{}{}; <-commit; return nil }}
 	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	send := sender(t, b.URL())
 	send(nodeTopic, order(1))
-	wait(t, committing)
+	testkit.Receive(t, "a commit starts", committing)
 	// A second message goes all the way while the first is being committed.
 	proxy.Await("the first message", func(c mqtttest.Counts) bool { return c.Delivered == 1 })
 	send(nodeTopic, order(2))
@@ -198,7 +188,7 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 	}
 	commit <- struct{}{}
 	proxy.Await("its PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks == 1 })
-	wait(t, committing)
+	testkit.Receive(t, "a commit starts", committing)
 	commit <- struct{}{}
 	proxy.Await("the other PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks == 2 })
 	d.await(t, "1", "2")
@@ -206,7 +196,8 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 
 // What was committed and not acknowledged comes again, and is offered again.
 func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	d := &door{answer: func(n int, _ []record.Inbound) error {
 		if n == 1 {
@@ -215,7 +206,7 @@ func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 		return nil
 	}}
 	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	sender(t, b.URL())(nodeTopic, order(1))
 	proxy.Await("its PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks > 0 && c.Redelivered > 0 && c.Connects == 2 })
@@ -223,17 +214,19 @@ func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 }
 
 func TestSessionIsKept(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	d := &door{}
 	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	stop := p.run(b.URL(), v)
+	stop := p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	send := sender(t, b.URL())
 	payloads, want := numbers(0, 300)
 
 	proxy.Refuse(true)
 	proxy.Cut()
+	awaitClosed(proxy)
 	awaitTrouble(t, v, "refused")      // an outage with attempts to connect in it
 	send(nodeTopic, payloads[:100]...) // while the connection is away
 	proxy.Refuse(false)
@@ -243,13 +236,13 @@ func TestSessionIsKept(t *testing.T) {
 		t.Errorf("%d SUBSCRIBEs of one process whose session was kept", n)
 	}
 
-	stop()
+	stopAfterAcks(proxy, 100, stop)
 	if trouble, _ := v.Health(); trouble == "" {
 		t.Error("no trouble after the end")
 	}
 	send(nodeTopic, payloads[100:200]...) // while no process runs
 	v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	d.await(t, want[:200]...)
 	awaitUp(t, v)
 	if n := proxy.Counts().Subscribes; n != 1 {
@@ -269,19 +262,20 @@ func TestSessionIsKept(t *testing.T) {
 // The broker has lost its sessions. It makes an empty one of the CONNECT, and says on the next connection that it has kept
 // it: a connection or a process that ends in between must not leave a node that hears nothing.
 func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
+	t.Parallel()
 	for name, gone := range map[string]func(packet mqtttest.Packet, up bool) bool{
 		"before the SUBSCRIBE": func(packet mqtttest.Packet, up bool) bool { return up && packet.Type == mqtttest.Subscribe },
 		"before the CONNACK":   func(packet mqtttest.Packet, up bool) bool { return !up && packet.Type == mqtttest.Connack },
 	} {
 		for _, restart := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, restart %v", name, restart), func(t *testing.T) {
-				before, after, p := startBroker(t), startBroker(t), newPost(t)
+				before, after, p := startBroker(t), startBroker(t), newDatabase(t)
 				proxy := mqtttest.NewProxy(t, before.Addr())
 				d := &door{}
 				v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-				stop := p.run(after.URL(), v)
+				stop := p.startReceiver(after.URL(), v)
 				awaitUp(t, v)
-				proxy.Await("the fleeting filters are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
+				awaitControlTopics(proxy)
 
 				var mu sync.Mutex
 				cuts, cutting := 0, true
@@ -304,10 +298,10 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 					cutting = false
 					mu.Unlock()
 					v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-					p.run(after.URL(), v)
+					p.startReceiver(after.URL(), v)
 				}
 				// Connected is not enough: the SUBACK is on record.
-				testkit.Eventually(t, "the filters are granted again", func() bool { return p.value("SELECT min(granted) FROM subscription") == 1 })
+				testkit.Eventually(t, "the filters are granted again", func() bool { return p.count("SELECT min(granted) FROM subscription") == 1 })
 				awaitUp(t, v)
 				sender(t, after.URL())(nodeTopic, order(1))
 				d.await(t, "1")
@@ -318,10 +312,11 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 
 // A broker that refuses a connection has looked at no session: nothing is subscribed again, now or by the next process.
 func TestRefusedConnectionLeavesTheSession(t *testing.T) {
-	f, b, p := mqtttest.NewFake(t), startBroker(t), newPost(t)
+	t.Parallel()
+	f, b, p := mqtttest.NewFake(t), startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	v := p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-	stop := p.run(b.URL(), v)
+	stop := p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	stop()
 	f.OnConnect(func(int) int { return 3 })
@@ -329,11 +324,11 @@ func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 	// This one tries once. Stopped in the middle of a later CONNECT, it could not know what became of the session.
 	const never = 1 << 62
 	v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{BackoffMin: never, BackoffMax: never})
-	stop = p.run(b.URL(), v)
+	stop = p.startReceiver(b.URL(), v)
 	awaitTrouble(t, v, "server unavailable")
 	stop()
 	v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	awaitTrouble(t, v, "server unavailable")
 	proxy.SetTarget(b.Addr())
 	awaitUp(t, v)
@@ -344,13 +339,14 @@ func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 
 // Until the SUBACK, which comes behind all that the session had kept, no process may count on the session.
 func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	v := p.receiver(b.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-	stop := p.run(b.URL(), v)
+	stop := p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
-	testkit.Eventually(t, "the SUBACK is on record", func() bool { return p.value("SELECT min(granted) FROM subscription") == 1 })
+	testkit.Eventually(t, "the SUBACK is on record", func() bool { return p.count("SELECT min(granted) FROM subscription") == 1 })
 	stop()
-	p.forgetGrants()
+	p.write("UPDATE subscription SET granted = 0")
 	payloads, _ := numbers(0, 2000)
 	sender(t, b.URL())(nodeTopic, payloads...)
 	called, end := make(chan struct{}, 1), make(chan struct{})
@@ -362,9 +358,9 @@ func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 		return nil
 	}}
 	v = p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	stop = p.run(b.URL(), v)
-	wait(t, called)
-	if p.value("SELECT max(granted) FROM subscription") != 0 {
+	stop = p.startReceiver(b.URL(), v)
+	testkit.Receive(t, "a commit starts", called)
+	if p.count("SELECT max(granted) FROM subscription") != 0 {
 		t.Error("the filters are on record before their SUBACK")
 	}
 	close(end)
@@ -374,13 +370,14 @@ func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 // A connection that ends before the SUBACK, which comes behind all that the session had kept, leaves the next one to
 // subscribe again.
 func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	v := p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-	stop := p.run(b.URL(), v)
+	stop := p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	stop()
-	p.forgetGrants() // as if it had ended before
+	p.write("UPDATE subscription SET granted = 0") // as if it had ended before
 	payloads, want := numbers(0, 2000)
 	sender(t, b.URL())(nodeTopic, payloads...)
 
@@ -400,7 +397,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 		return nil
 	}}
 	v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	proxy.Await("a third SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes == 3 })
 	testkit.Eventually(t, "all inputs", func() bool { // some of them twice
 		got := map[string]bool{}
@@ -413,9 +410,10 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 
 // A database that takes nothing: what came is kept and tried again on the same connection, then on others.
 func TestFailingCommitIsTriedAgain(t *testing.T) {
+	t.Parallel()
 	for name, cause := range map[string]error{"locked": sqlite.ErrBusy, "full": sqlite.ErrFull} {
 		t.Run(name, func(t *testing.T) {
-			b, p := startBroker(t), newPost(t)
+			b, p := startBroker(t), newDatabase(t)
 			proxy := mqtttest.NewProxy(t, b.Addr())
 			var mu sync.Mutex
 			failing := 3
@@ -430,7 +428,7 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 				return fmt.Errorf("store inputs: %w", cause)
 			}}
 			v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-			stop := p.run(b.URL(), v)
+			stop := p.startReceiver(b.URL(), v)
 			awaitUp(t, v)
 			send := sender(t, b.URL())
 			send(nodeTopic, order(0))
@@ -439,13 +437,13 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 				t.Errorf("%d connections, %d calls", c.Connects, d.called())
 			}
 			awaitUp(t, v)
-			stop()
+			stopAfterAcks(proxy, 1, stop)
 
 			fail(1 << 30)
 			payloads, want := numbers(1, 50)
 			send(nodeTopic, payloads...)
-			v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{KeepFor: 300 * time.Millisecond})
-			p.run(b.URL(), v)
+			v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{KeepFor: 50 * time.Millisecond})
+			p.startReceiver(b.URL(), v)
 			awaitTrouble(t, v, cause.Error())
 			proxy.Await("the connection is renewed", func(c mqtttest.Counts) bool { return c.Connects >= 4 && c.Redelivered >= 2*49 })
 			if n := proxy.Counts().ClientPubacks; n != 1 {
@@ -461,7 +459,8 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 }
 
 func TestPanicEndsTheSessionOnly(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	d := &door{answer: func(n int, _ []record.Inbound) error {
 		if n == 1 {
 			panic("broken")
@@ -469,18 +468,19 @@ func TestPanicEndsTheSessionOnly(t *testing.T) {
 		return nil
 	}}
 	v := p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	sender(t, b.URL())(nodeTopic, order(1))
 	d.await(t, "1")
 }
 
 func TestAcknowledgementsAreInOrder(t *testing.T) {
-	f, p := mqtttest.NewFake(t), newPost(t)
+	t.Parallel()
+	f, p := mqtttest.NewFake(t), newDatabase(t)
 	d := &door{}
 	v := p.receiver(f.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
 	b := startBroker(t)
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	ids := []uint16{7, 3, 500, 1, 2, 65535, 4}
 	var raw []byte
@@ -508,22 +508,16 @@ func TestAcknowledgementsAreInOrder(t *testing.T) {
 
 // What is wrong never holds up what is right, and all of it is counted. With the executor behind it.
 func TestMalformedNeverBlocks(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	reg := prometheus.NewRegistry()
-	n := &node{t: t, ctx: t.Context()}
-	quiet := agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, nil })
-	n.start(executor.New(p.store, nodeName, map[string]agent.Agent{"counter": quiet}, executor.Options{Topics: record.Topics{Root: root}}).Run)
-	testkit.Eventually(t, "the agent is hosted", func() bool {
-		var hosted int
-		err := p.store.Get(t.Context(), "SELECT count(*) FROM agent", nil, &hosted)
-		return err == nil && hosted == 1
-	})
+	p.startExecutor(map[string]agent.Agent{"counter": agent.Func(discardStep)})
 	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
 		return executor.Receive(ctx, p.store, in)
 	}
 	v := p.receiver(proxy.URL(), inlets(t, "plant/+/temp=counter/{1}", "plant/#=counter/log"), receive, relay.ReceiverOptions{Metrics: reg})
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	send := sender(t, b.URL())
 	send(nodeTopic, order(1), "garbage", order(1), strings.Replace(order(1), `"data":1`, `"data":2`, 1), strings.Replace(order(9), "counter", "nobody", 1), order(2))
@@ -560,11 +554,12 @@ func TestMalformedNeverBlocks(t *testing.T) {
 }
 
 func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	d := &door{}
 	v := p.receiver(proxy.URL(), inlets(t, "a/+=counter/a", "b/#=counter/b"), d.receive, relay.ReceiverOptions{})
-	stop := p.run(b.URL(), v)
+	stop := p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	send := sender(t, b.URL())
 	send("b/1", "1")
@@ -572,13 +567,13 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 		return fmt.Sprintf(`{"topic":%q,"json":%s,"retained":false}`, topic, json)
 	}
 	d.await(t, raw("b/1", "1"))
-	stop()
+	stopAfterAcks(proxy, 1, stop)
 	send("b/1", "2", "3")
 	send("a/1", "4")
 
 	reg := prometheus.NewRegistry()
 	v = p.receiver(proxy.URL(), inlets(t, "a/+=counter/a"), d.receive, relay.ReceiverOptions{Metrics: reg})
-	p.run(b.URL(), v)
+	p.startReceiver(b.URL(), v)
 	d.await(t, raw("b/1", "1"), raw("a/1", "4"))
 	filters := func() (list []string) {
 		rows, err := p.store.Reader().QueryContext(t.Context(), "SELECT filter FROM subscription ORDER BY filter")
@@ -626,20 +621,22 @@ postrider_inbound_messages_total{outcome="unmatched"} 2
 
 // One of the two connections failing does not stop the other.
 func TestReceivingAndShippingAreIndependent(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t)
 	t.Run("inputs' broker hangs", func(t *testing.T) {
 		n := newNode(t)
-		v := (&post{t, n.store, n.box}).receiver(mqtttest.Silent(t), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
+		v := n.receiver(mqtttest.Silent(t), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
 		n.startRelay(b.URL(), nil, relay.Options{Receiver: v})
 		keys := someRuns(1, 1)
 		n.feed(keys, 5, "go")
+		n.await(keys, "idle")
 		n.awaitShipped()
 		awaitTrouble(t, v, "not subscribed")
 	})
 	t.Run("shipping's broker hangs", func(t *testing.T) {
-		p, d := newPost(t), &door{}
+		p, d := newDatabase(t), &door{}
 		v := p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-		p.run(mqtttest.Silent(t), v)
+		p.startReceiver(mqtttest.Silent(t), v)
 		awaitUp(t, v)
 		sender(t, b.URL())(nodeTopic, order(1))
 		d.await(t, "1")
@@ -648,14 +645,15 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 
 // Only the process that ships receives.
 func TestReceiverRunsWhereTheLockIs(t *testing.T) {
-	b, p, d := startBroker(t), newPost(t), &door{}
+	t.Parallel()
+	b, p, d := startBroker(t), newDatabase(t), &door{}
 	first := p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	stop := p.run(b.URL(), first)
+	stop := p.startReceiver(b.URL(), first)
 	awaitUp(t, first)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	second := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	waits := newRelay(p.store, b.URL(), nil, relay.Options{Receiver: second})
-	(&node{t: t, ctx: t.Context()}).start(waits.Run)
+	waits := newRelay(p.box, b.URL(), nil, relay.Options{Receiver: second})
+	p.runRelay(waits)
 	testkit.Eventually(t, "the second relay waits", func() bool { trouble, _ := waits.Health(); return strings.HasPrefix(trouble, "another relay") })
 	awaitTrouble(t, second, "does not hold the lock")
 	sender(t, b.URL())(nodeTopic, order(1))
@@ -670,7 +668,8 @@ func TestReceiverRunsWhereTheLockIs(t *testing.T) {
 
 // The end waits for the commit in hand and acknowledges it, but not for ever.
 func TestEndDuringACommit(t *testing.T) {
-	b, p := startBroker(t), newPost(t)
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	committing, commit := make(chan struct{}), make(chan struct{})
 	hang := false
@@ -683,58 +682,39 @@ func TestEndDuringACommit(t *testing.T) {
 		<-commit
 		return nil, ctx.Err()
 	}
-	v := p.receiver(proxy.URL(), inlets(t), receive, relay.ReceiverOptions{Grace: patience})
-	stop := p.run(b.URL(), v)
+	v := p.receiver(proxy.URL(), inlets(t), receive, relay.ReceiverOptions{})
+	ctx, cancel := context.WithCancel(t.Context())
+	r := newRelay(p.box, b.URL(), nil, relay.Options{Receiver: v})
+	stop := start(t, func(context.Context) error { return r.Run(ctx) })
 	awaitUp(t, v)
 	send := sender(t, b.URL())
 	send(nodeTopic, order(1))
-	wait(t, committing)
-	ended := make(chan struct{})
-	go func() { defer close(ended); stop() }()
-	time.AfterFunc(50*time.Millisecond, func() { close(commit) }) // most likely after the end was told
-	wait(t, ended)
-	proxy.Await("the connection is closed", func(c mqtttest.Counts) bool { return c.Open == 0 })
+	testkit.Receive(t, "a commit starts", committing)
+	cancel()
+	close(commit)
+	stop()
+	awaitClosed(proxy)
 	if n := proxy.Counts().ClientPubacks; n != 1 {
 		t.Errorf("%d PUBACKs of the input that was committed", n)
 	}
 
 	hang, committing = true, make(chan struct{})
 	v = p.receiver(proxy.URL(), inlets(t), receive, relay.ReceiverOptions{Grace: 50 * time.Millisecond})
-	stop = p.run(b.URL(), v)
+	stop = p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	send(nodeTopic, order(2))
-	wait(t, committing)
+	testkit.Receive(t, "a commit starts", committing)
 	stop() // fails the test when it does not end
 	if n := proxy.Counts().ClientPubacks; n != 1 {
 		t.Errorf("%d PUBACKs, one input was committed", n)
 	}
 }
 
-// value is one number of the database.
-func (p *post) value(query string) (n int64) {
-	p.t.Helper()
-	if err := p.store.Get(p.t.Context(), query, nil, &n); err != nil {
-		p.t.Fatal(err)
-	}
-	return n
-}
-
-// forgetGrants has the database not know of any SUBACK.
-func (p *post) forgetGrants() {
-	p.t.Helper()
-	err := p.store.Write(p.t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "UPDATE subscription SET granted = 0")
-		return err
-	})
-	if err != nil {
-		p.t.Fatal(err)
-	}
-}
-
 // A retained message is an input as any other, and says so.
 func TestRetainedMessages(t *testing.T) {
-	b, p, d := startBroker(t), newPost(t), &door{}
-	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: b.URL(), ClientID: "sender"})
+	t.Parallel()
+	b, p, d := startBroker(t), newDatabase(t), &door{}
+	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "sender"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -744,15 +724,16 @@ func TestRetainedMessages(t *testing.T) {
 	if err := r.Error(); err != nil {
 		t.Fatal(err)
 	}
-	v := p.receiver(b.URL(), inlets(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
-	stop := p.run(b.URL(), v)
+	proxy := mqtttest.NewProxy(t, b.Addr())
+	v := p.receiver(proxy.URL(), inlets(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
+	stop := p.startReceiver(b.URL(), v)
 	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`)
 	awaitUp(t, v)
-	stop()
+	stopAfterAcks(proxy, 1, stop)
 
 	// A restart is no reason to have it again.
-	v = p.receiver(b.URL(), inlets(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
-	p.run(b.URL(), v)
+	v = p.receiver(proxy.URL(), inlets(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
+	p.startReceiver(b.URL(), v)
 	awaitUp(t, v)
 	sender(t, b.URL())("plant/b/temp", "2")
 	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`, `{"topic":"plant/b/temp","json":2,"retained":false}`)
@@ -800,6 +781,7 @@ func (f *best) left() (due int, errs []error) {
 
 // send, retire: without its PUBACK on this connection nothing counts as sent, and the order stays.
 func TestForwardNeedsPuback(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		first, second := newFakeConn(nil), newFakeConn(ack)
 		first.answer = func(n int, _ string, _ []byte) error {
@@ -813,12 +795,12 @@ func TestForwardNeedsPuback(t *testing.T) {
 			return mqtt.ErrPeerClosed
 		}
 		n, f := newNode(t), &best{due: []int64{1, 2, 3}}
-		stop := n.start(lonely(n, func(context.Context) (relay.Conn, error) {
+		stop := n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) {
 			if first.published() == 0 {
 				return first, nil
 			}
 			return second, nil
-		}, relay.Options{Forward: f.forward}).Run)
+		}, relay.Options{Forward: f.forward}))
 		testkit.Eventually(t, "all are sent", func() bool { due, _ := f.left(); return due == 0 })
 		stop()
 		_, errs := f.left()
@@ -841,6 +823,7 @@ func TestForwardNeedsPuback(t *testing.T) {
 
 // Whatever Forward does, records are shipped, and it is tried again.
 func TestForwardNeverStopsShipping(t *testing.T) {
+	t.Parallel()
 	for name, do := range map[string]func(ctx context.Context, n int){
 		"panics": func(context.Context, int) { panic("broken") },
 		"hangs":  func(ctx context.Context, _ int) { <-ctx.Done() },
@@ -848,9 +831,11 @@ func TestForwardNeverStopsShipping(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b, n := startBroker(t), newNode(t)
 			f := &best{do: do}
-			stop := n.startRelay(b.URL(), nil, relay.Options{Forward: f.forward, Poll: time.Millisecond, BackoffMin: time.Millisecond, Metrics: n.reg})
+			stop := n.startRelay(b.URL(), nil, relay.Options{Forward: f.forward, Poll: 20 * time.Millisecond, BackoffMin: time.Millisecond, Metrics: n.reg})
 			testkit.Eventually(t, "it is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 0 })
-			n.feed(someRuns(1, 2), 20, "go")
+			keys := someRuns(1, 2)
+			n.feed(keys, 20, "go")
+			n.await(keys, "idle")
 			n.awaitShipped()
 			if name == "panics" {
 				testkit.Eventually(t, "it is called again", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 3 })

@@ -2,14 +2,11 @@ package relay_test
 
 import (
 	"testing"
-	"time"
 
 	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/testkit"
 )
-
-const eagerly = 100 * time.Millisecond
 
 // finish has the only run of a tenant rewound, ended and shipped.
 func (m *mile) finish() runKey {
@@ -35,15 +32,16 @@ func (m *mile) remove(k runKey) {
 
 // Of a removed run a fold has the only copy, and a restore has undone nothing of it.
 func TestRestoreKeepsARemovedRunAtTheFold(t *testing.T) {
+	t.Parallel()
 	m, c, w := newMile(t), newFold(t), &world{t: t, run: runKey{"other", "r"}}
-	m.consume(c, m.broker, eagerly)
+	c.consume(m.broker, syncFast)
 	k := m.finish()
 	m.agree(c, []runKey{k})
 	want := c.all([]runKey{k})[k]
 	m.remove(k)
-	saved, path := w.backup(m.node), m.store.Path()
+	saved, path := backup(t, m.node), m.store.Path()
 	m.end()
-	w.restore(saved, path)
+	restore(t, saved, path)
 	m.node = w.live(path)
 	w.steps(m.node, 1, "new")
 	m.ship()
@@ -54,12 +52,13 @@ func TestRestoreKeepsARemovedRunAtTheFold(t *testing.T) {
 
 // A run that never reached a fold and is removed is a loss that is counted, also when its tenant has no other.
 func TestLostRunThatWasRemovedIsAHole(t *testing.T) {
+	t.Parallel()
 	m, c := newMile(t), newFold(t)
 	k := m.finish()
 	live := m.show(k).Branches[1]
 	m.remove(k)
 	m.ship()
-	m.consume(c, m.broker, eagerly)
+	c.consume(m.broker, syncFast)
 	m.sound(c, "a hole", func(v *fold.Verification) bool { return v.Holes == 1 })
 	all, err := c.Branches(t.Context(), k.tenant, k.run, "")
 	if err != nil || len(all.Branches) != 2 || !all.Branches[1].Live || all.Branches[1].ForkLSN != live.ForkLSN {

@@ -22,7 +22,7 @@ func marked(t *testing.T) (m *mile, c *consumer, keys []runKey, stopFold func())
 			t.Fatal(err)
 		}
 	}
-	stopFold = m.consume(c, m.broker, eagerly)
+	stopFold = c.consume(m.broker, syncFast)
 	m.ship()
 	m.awaitShipped()
 	m.sound(c, "two marks, and heads of all", func(v *fold.Verification) bool {
@@ -41,6 +41,7 @@ func (c *consumer) count(query string) (n int64) {
 
 // The loss of a requeued event leaves no gap, since its mark is there. It comes all the same, and nobody has to ask for that.
 func TestRequeuedEventThatIsLostReplacesItsMark(t *testing.T) {
+	t.Parallel()
 	m, c, keys, _ := marked(t)
 	m.lose(isEvent)
 	if _, err := executor.RequeueRecords(m.ctx, m.store, executor.Selection{Tenant: keys[0].tenant, Run: keys[0].run}, "mended"); err != nil {
@@ -51,6 +52,7 @@ func TestRequeuedEventThatIsLostReplacesItsMark(t *testing.T) {
 
 // All marks are asked for again, but not for ever: one has been removed here, and a rewind has taken back the other.
 func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
+	t.Parallel()
 	m, c, keys, stop := marked(t)
 	m.rewind(keys[0], 1)
 	m.write("UPDATE branch SET gone_lsn = 2 WHERE id = 1")
@@ -58,6 +60,6 @@ func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
 	if n, err := c.RetryMarks(t.Context()); n != 2 || err != nil {
 		t.Fatalf("%d marks are asked for again, %v", n, err)
 	}
-	m.consume(c, m.broker, eagerly)
+	c.consume(m.broker, syncFast)
 	testkit.Eventually(t, "the fold asks no more", func() bool { return c.count("SELECT count(*) FROM vain") == 0 })
 }

@@ -3,19 +3,17 @@ package relay_test
 import (
 	"context"
 	"encoding/json"
-	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"postrider/agent"
-	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 	"postrider/relay"
 )
@@ -31,22 +29,7 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	w := &world{t, startBroker(t).URL(), newFold(t), runKey{"default", "r"}}
-	sub, err := fold.NewSubscriber(w.fold.Fold, fold.SubscriberOptions{Broker: mqtt.Options{Broker: w.broker}, Topics: record.Topics{Root: root}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := sub.Announce(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- sub.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
+	w.fold.consume(w.broker, syncNever)
 	return w
 }
 
@@ -60,39 +43,20 @@ func (w *world) live(path string) *node {
 
 func (w *world) steps(n *node, count int, typ string) {
 	w.t.Helper()
-	for range count {
-		in := executor.Input{Tenant: w.run.tenant, Agent: "worker", Run: w.run.run, Type: typ, Data: []byte("null"), Source: "cli"}
-		if _, err := executor.Submit(w.t.Context(), n.store, in); err != nil {
-			w.t.Fatal(err)
-		}
-	}
+	n.submit("worker", typ, "null", slices.Repeat([]runKey{w.run}, count)...)
 	n.await([]runKey{w.run}, "idle")
 }
 
 // relay ships n's records as the program does, with the node's state at the broker.
 func (w *world) relay(n *node) (r *relay.Relay, stop func()) {
 	w.t.Helper()
-	id, err := sqlite.ReadNode(w.t.Context(), n.store)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return w.relayOf(n, relay.Copy{Instance: id.Instance, Origin: id.Origin, Older: id.Older})
+	return w.relayOf(n, n.identity())
 }
 
 func (w *world) relayOf(n *node, known relay.Copy) (r *relay.Relay, stop func()) {
 	w.t.Helper()
-	broker := w.broker
-	o := mqtt.Options{Broker: broker, ClientID: "look"}
-	topics := record.Topics{Root: root}
-	birth := relay.NewBirth(n.box, topics, o, known, nil, slog.New(slog.DiscardHandler))
-	r = relay.New(n.box, topics, func(ctx context.Context) (relay.Conn, error) {
-		c, err := mqtt.Dial(ctx, mqtt.Options{Broker: broker, ClientID: "relay-of-" + nodeName, Will: birth.Will()})
-		if err != nil {
-			return nil, err
-		}
-		return c, nil
-	}, relay.Options{Birth: birth, BackoffMax: impatient.BackoffMax})
-	return r, n.start(r.Run)
+	r = newRelay(n.box, w.broker, nil, relay.Options{Birth: newBirth(n.box, w.broker, known)})
+	return r, n.runRelay(r)
 }
 
 // ship runs a relay until nothing is left.
@@ -103,24 +67,6 @@ func (w *world) ship(n *node) {
 	stop()
 }
 
-func (w *world) backup(n *node) (file string) {
-	w.t.Helper()
-	file = filepath.Join(w.t.TempDir(), "backup")
-	if _, err := sqlite.Backup(w.t.Context(), n.store.Path(), file, nil); err != nil {
-		w.t.Fatal(err)
-	}
-	return file
-}
-
-func (w *world) restore(file, path string) sqlite.Restored {
-	w.t.Helper()
-	out, err := sqlite.Restore(w.t.Context(), file, path, executor.Renew, sqlite.RestoreOptions{})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return out
-}
-
 // agree waits until the fold shows the run as the node has it, and wants no gap and no conflict.
 func (w *world) agree(n *node) *fold.Verification {
 	w.t.Helper()
@@ -129,10 +75,7 @@ func (w *world) agree(n *node) *fold.Verification {
 		shown, err := w.fold.Show(w.t.Context(), w.run.tenant, w.run.run, "")
 		return err == nil && string(shown.AppendJSON(nil)) == want
 	})
-	v, err := w.fold.Verify(w.t.Context())
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	v := w.fold.verify()
 	if !v.OK() {
 		w.t.Errorf("fold: %+v", v)
 	}
@@ -142,11 +85,12 @@ func (w *world) agree(n *node) *fold.Verification {
 // The world has LSNs 1 to 100 when the backup of LSN 60 comes back and goes on: under 61 to 100 there are other records
 // now, and the consumer ends with those, and says what it abandoned.
 func TestRestoredNodeTakesItsConsumersAlong(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	path := filepath.Join(t.TempDir(), "node.db")
 	n := w.live(path)
 	w.steps(n, 59, "old") // after run.started
-	saved := w.backup(n)
+	saved := backup(t, n)
 	w.steps(n, 40, "lost")
 	w.ship(n)
 	if v := w.agree(n); v.Records != 100 {
@@ -154,7 +98,7 @@ func TestRestoredNodeTakesItsConsumersAlong(t *testing.T) {
 	}
 	n.end()
 
-	out := w.restore(saved, path)
+	out := restore(t, saved, path)
 	n = w.live(path)
 	w.steps(n, 40, "new")
 	w.ship(n)
@@ -176,13 +120,14 @@ func TestRestoredNodeTakesItsConsumersAlong(t *testing.T) {
 
 // A rewind that the backup does not know was exported with a higher gen than the backup has.
 func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	path := filepath.Join(t.TempDir(), "node.db")
 	n := w.live(path)
 	w.steps(n, 5, "old")
 	n.rewind(w.run, 3)
 	w.steps(n, 2, "old")
-	saved := w.backup(n) // at gen 2
+	saved := backup(t, n) // at gen 2
 	for range 3 {
 		n.rewind(w.run, 4)
 		w.steps(n, 2, "lost")
@@ -190,7 +135,7 @@ func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
 	w.ship(n)
 	w.agree(n)
 	n.end()
-	w.restore(saved, path)
+	restore(t, saved, path)
 	n = w.live(path)
 	w.steps(n, 1, "new")
 	w.ship(n)
@@ -218,11 +163,12 @@ func (w *world) refuses(n *node, r *relay.Relay) {
 
 // Two machines have the same database. The one that knows less ships nothing, until it is restored; then the other does.
 func TestCopyOnAnotherMachineShipsNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	first := w.live(filepath.Join(t.TempDir(), "node.db"))
 	w.steps(first, 5, "old")
 	w.ship(first)
-	path := w.backup(first)
+	path := backup(t, first)
 	second := w.live(path)
 	r, stop := w.relay(second)
 	w.refuses(second, r)
@@ -232,7 +178,7 @@ func TestCopyOnAnotherMachineShipsNothing(t *testing.T) {
 	w.agree(first)
 	stop()
 	second.end()
-	w.restore(path, path)
+	restore(t, path, path)
 	second = w.live(path)
 	w.ship(second)
 	w.agree(second)
@@ -244,13 +190,14 @@ func TestCopyOnAnotherMachineShipsNothing(t *testing.T) {
 // A folder that was copied while its node runs has the epoch file too. It must not take the node's place; once that is gone, as
 // after a move to another machine, it goes on.
 func TestCopyOfTheFolderLeavesItsNodeAlone(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	n := w.live(filepath.Join(t.TempDir(), "node.db"))
 	w.steps(n, 5, "old")
 	_, stop := w.relay(n)
 	n.awaitShipped()
 	folder := func() string {
-		path := w.backup(n)
+		path := backup(t, n)
 		b, err := os.ReadFile(n.store.Path() + ".epoch")
 		if err == nil {
 			err = os.WriteFile(path+".epoch", b, 0o600)
@@ -282,15 +229,13 @@ func TestCopyOfTheFolderLeavesItsNodeAlone(t *testing.T) {
 
 // An older copy in the place of the database is known by the file beside it, and, where that was copied with it, by the broker.
 func TestOlderCopyShipsNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	path := filepath.Join(t.TempDir(), "node.db")
 	n := w.live(path)
 	w.steps(n, 5, "old")
-	saved := w.backup(n)
-	id, err := sqlite.ReadNode(t.Context(), n.store)
-	if err != nil {
-		t.Fatal(err)
-	}
+	saved := backup(t, n)
+	id := n.identity()
 	w.steps(n, 5, "old")
 	w.ship(n)
 	n.end()
@@ -310,7 +255,7 @@ func TestOlderCopyShipsNothing(t *testing.T) {
 // state is what the broker retains of the node.
 func (w *world) state() (b record.Birth) {
 	w.t.Helper()
-	payload, err := mqtt.Retained(w.t.Context(), mqtt.Options{Broker: w.broker, ClientID: "test"}, record.Topics{Root: root}.NodeState(nodeName))
+	payload, err := mqtt.Retained(w.t.Context(), relay.MQTTOptions(w.broker, "test"), record.Topics{Root: root}.NodeState(nodeName))
 	if err == nil {
 		b, err = record.ParseBirth(payload)
 	}
@@ -322,6 +267,7 @@ func (w *world) state() (b record.Birth) {
 
 // After a cut the last will stands at the broker, and the node goes on.
 func TestNodeGoesOnAfterItsOwnWill(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := mqtttest.NewProxy(t, strings.TrimPrefix(w.broker, "tcp://"))
 	direct := w.broker
@@ -340,7 +286,7 @@ func TestNodeGoesOnAfterItsOwnWill(t *testing.T) {
 	w.steps(n, 3, "new")
 	p.Refuse(false)
 	n.awaitShipped()
-	testkit.Eventually(t, "all is well", func() bool { trouble, err := r.Health(); return trouble == "" && err == nil })
+	awaitUp(t, r)
 	stop()
 	w.agree(n)
 	if b := w.state(); b.Online || b.ShipSeq != n.count("SELECT max(seq) FROM ship_log") {

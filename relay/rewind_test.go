@@ -2,19 +2,15 @@ package relay_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor"
-	"postrider/fold"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
-	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
-	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 	"postrider/outbox"
@@ -24,30 +20,42 @@ import (
 // A hundred rewinds at random moments of a run whose steps take their time, while a relay ships and a fold takes it in: after
 // each there is one live branch, no LSN is missing or there twice, and the fold comes to what the node has.
 func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
-	n, broker, f := newNode(t), startBroker(t), newFold(t)
-	sub, err := fold.NewSubscriber(f.Fold, fold.SubscriberOptions{Broker: mqtt.Options{Broker: broker.Addr()}, Topics: record.Topics{Root: root}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := sub.Announce(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	n.start(sub.Run)
-	n.startRelay(broker.Addr(), nil, relay.Options{Poll: 20 * time.Millisecond})
+	t.Parallel()
+	var hold atomic.Bool // makes the next step wait for release
+	held, release := make(chan struct{}, 1), make(chan struct{}, 1)
+	defer close(release)
+	n := newNodeWith(t, func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		if hold.Swap(false) {
+			held <- struct{}{}
+			<-release
+		}
+		return work(ctx, s)
+	})
+	broker, f, random := startBroker(t), newFold(t), newRand()
+	f.consume(broker.Addr(), syncNever)
+	n.startRelay(broker.Addr(), nil, relay.Options{})
 	k := runKey{"tenant", "run"}
 	keys := []runKey{k}
 	busy, undone := 0, int64(0)
 	for i := range 100 {
-		n.feed(keys, 1+rand.IntN(6), "slow")
-		n.exec.Wake()
-		<-time.After(rand.N(8 * time.Millisecond)) // the moment; nothing hangs on it
+		midStep := i%4 == 0 // these rewinds certainly meet a step in flight; the others race with the executor
+		hold.Store(midStep)
+		n.feed(keys, 1+random.IntN(6), "go")
+		if midStep {
+			testkit.Receive(t, "a step starts", held)
+		} else {
+			<-time.After(time.Duration(random.Int64N(int64(4 * time.Millisecond))))
+		}
 		before := n.show(k)
-		out := n.rewind(k, rand.Int64N(before.Step+1))
+		out := n.rewind(k, random.Int64N(before.Step+1))
+		if midStep {
+			release <- struct{}{}
+		}
 		if before.Status == "running" || before.Status == "ready" {
 			busy++
 		}
 		undone += out.Shipped
-		n.exec.Wake()
+		n.relay.Load().Notify()
 		n.await(keys, "idle")
 
 		d := n.show(k)
@@ -61,14 +69,13 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 			t.Fatalf("after rewind %d the LSNs of %d branches are not dense", i+1, wrong)
 		}
 		want := string(n.lineage(k).AppendJSON(nil))
-		var got string
+		n.awaitShipped()
 		testkit.Eventually(t, "the fold comes to what the node has", func() bool {
 			shown, err := f.Show(t.Context(), k.tenant, k.run, "")
 			if err != nil {
 				return false // nothing has come yet
 			}
-			got = string(shown.AppendJSON(nil))
-			return got == want
+			return string(shown.AppendJSON(nil)) == want
 		})
 	}
 	if busy < 10 || undone == 0 {
@@ -109,29 +116,28 @@ func TestRewindAfterAKilledRelay(t *testing.T) {
 // While acknowledgements wait for the disk the window goes on, so more than one window is beyond the shipped mark. A rewind counts
 // all of it as possibly sent.
 func TestRewindCountsWhatWaitsForItsAcknowledgement(t *testing.T) {
-	var n *bench.Node
-	var stuckAt atomic.Int64
-	n = benchtest.Backlog(t, 1, 3*outbox.Window+100, sqlite.Options{BeforeStatement: func(q string) error {
-		if strings.HasPrefix(q, "UPDATE branch SET shipped =") {
-			if shipped, _ := n.Shipped(t.Context()); shipped > outbox.Window { // the window in bytes has grown
-				stuckAt.Store(shipped)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, keys := newNodeWith(t, bulkStep), someRuns(1, 1)
+		n.feed(keys, 4*outbox.Window/200+1, "go")
+		n.await(keys, "idle")
+		shipped := func() int64 { return n.count("SELECT max(shipped) FROM branch") }
+		faulty := n.reopen(func(query string) error {
+			if strings.HasPrefix(query, "UPDATE branch SET shipped =") && shipped() > outbox.Window { // the byte window has grown
 				return sqlite.ErrFull
 			}
-		}
-		return nil
-	}})
-	broker := mqtttest.NewFake(t)
-	benchtest.Must(t, bench.Beside(t.Context(), benchRelay(n, broker.URL()).Run, func(ctx context.Context) error {
-		var sent int64
-		testkit.Eventually(t, "more than a window is sent", func() bool {
-			at := stuckAt.Load()
-			sent = int64(len(broker.Published())) - at
-			return at > 0 && sent > outbox.Window
+			return nil
 		})
-		out, err := executor.Rewinding{Tenant: "default", Run: "run-0", To: 0, DryRun: true}.Do(ctx, n.Store)
-		if err == nil && out.Possibly < sent {
-			t.Errorf("%d records were possibly sent, and %d were", out.Possibly, sent)
+		conn := newFakeConn(ack)
+		n.runRelay(lonely(faulty, always(conn), relay.Options{}))
+		<-time.After(5 * time.Second)
+		sent := int64(conn.published()) - shipped()
+		if sent <= outbox.Window {
+			t.Fatalf("%d records are beyond the shipped mark, want more than a window", sent)
 		}
-		return err
-	}))
+		out, err := executor.Rewinding{Tenant: keys[0].tenant, Run: keys[0].run, To: 0, DryRun: true}.Do(n.ctx, n.store)
+		if err != nil || out.Possibly < sent {
+			t.Errorf("%d records were possibly sent, and %d were: %v", out.Possibly, sent, err)
+		}
+	})
 }

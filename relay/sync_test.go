@@ -2,11 +2,7 @@ package relay_test
 
 import (
 	"bytes"
-	"context"
 	"fmt"
-	"log/slog"
-	"math/rand/v2"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,10 +10,8 @@ import (
 
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 	"postrider/outbox"
 	"postrider/relay"
@@ -64,49 +58,45 @@ func (m *mile) lose(lose func(p mqtttest.Packet) bool) {
 func isEvent(p mqtttest.Packet) bool  { return strings.Contains(p.Topic(), "/events/") }
 func isResend(p mqtttest.Packet) bool { return strings.Contains(p.Topic(), "/resend/") }
 
-// ship runs the node's relay.
+// ship starts the node's relay and returns when it receives sync requests.
 func (m *mile) ship() (stop func()) {
 	m.t.Helper()
-	return m.start(answering(m.box, m.broker, m.wire.URL()).Run)
+	inbound := mqtttest.NewProxy(m.t, strings.TrimPrefix(m.broker, "tcp://"))
+	stop = m.runRelay(answering(m.box, m.broker, inbound.URL(), m.wire.URL()))
+	awaitControlTopics(inbound)
+	return stop
 }
 
-// answering is a relay that answers folds, as the program's does. It ships over wire.
-func answering(box *outbox.Outbox, broker, wire string) *relay.Relay {
-	topics, log := record.Topics{Root: root}, slog.New(slog.DiscardHandler)
-	look := mqtt.Options{Broker: broker, ClientID: "look-" + nodeName}
-	birth := relay.NewBirth(box, topics, look, relay.Copy{Instance: "i"}, nil, log)
-	in := record.Inlets{Topics: topics, Node: nodeName}
-	receiver := relay.NewReceiver(box, &in, mqtt.Options{Broker: broker, ClientID: "in-" + nodeName}, func(context.Context, []record.Inbound) ([]record.Outcome, error) {
-		return nil, nil
-	}, relay.ReceiverOptions{BackoffMax: impatient.BackoffMax, Birth: birth})
-	return relay.New(box, topics, func(ctx context.Context) (relay.Conn, error) {
-		c, err := mqtt.Dial(ctx, mqtt.Options{Broker: wire, ClientID: "relay-of-" + nodeName, Will: birth.Will()})
-		if err != nil {
-			return nil, err
-		}
-		return c, nil
-	}, relay.Options{Birth: birth, Receiver: receiver, BackoffMax: impatient.BackoffMax})
+// answering returns a relay that replies to sync requests. It reaches the broker at separate addresses for the state
+// check, for receiving and for publishing.
+func answering(box *outbox.Outbox, check, inbound, outbound string) *relay.Relay {
+	birth := newBirth(box, check, relay.Copy{Instance: "i"})
+	receiver := relay.NewReceiver(box, &record.Inlets{Node: nodeName}, relay.MQTTOptions(inbound, "inputs"), (&door{}).receive,
+		relay.ReceiverOptions{Birth: birth})
+	return newRelay(box, outbound, nil, relay.Options{Birth: birth, Receiver: receiver})
 }
 
-// consume subscribes a fold.
-func (m *mile) consume(c *consumer, broker string, askEvery time.Duration) (stop func()) {
+// agreeBeforePeriodicSync runs a fold with the default sync interval and requires it to catch up before that interval
+// has passed, so that the periodic request cannot be the cause.
+func (m *mile) agreeBeforePeriodicSync(c *consumer, keys []runKey) {
 	m.t.Helper()
-	sub, err := fold.NewSubscriber(c.Fold, fold.SubscriberOptions{Broker: mqtt.Options{Broker: broker}, Topics: record.Topics{Root: root}, AskEvery: askEvery, MaxBackoff: 100 * time.Millisecond})
-	if err != nil {
-		m.t.Fatal(err)
+	const interval = time.Minute
+	periodic := time.Now().Add(interval)
+	c.consume(m.broker, interval)
+	m.agree(c, keys)
+	if time.Now().After(periodic) {
+		m.t.Error("the fold caught up only after its periodic sync request")
 	}
-	if err := sub.Announce(m.t.Context()); err != nil {
-		m.t.Fatal(err)
-	}
-	return m.start(sub.Run)
 }
 
 // agree waits until the fold shows what the node has made.
 func (m *mile) agree(c *consumer, keys []runKey) {
 	m.t.Helper()
-	want := map[runKey]string{}
+	want, records := map[runKey]string{}, int64(0)
 	for _, k := range keys {
-		want[k] = string(m.lineage(k).AppendJSON(nil))
+		lineage := m.lineage(k)
+		want[k] = string(lineage.AppendJSON(nil))
+		records += int64(len(lineage.Records))
 	}
 	var why string
 	defer func() {
@@ -115,6 +105,10 @@ func (m *mile) agree(c *consumer, keys []runKey) {
 		}
 	}()
 	testkit.Eventually(m.t, "the fold has the node's lineages", func() bool {
+		if n := c.count("SELECT count(*) FROM record"); n < records { // cheaper to poll than Show
+			why = fmt.Sprintf("the fold has %d of %d records", n, records)
+			return false
+		}
 		for _, k := range keys {
 			shown, err := c.Show(m.t.Context(), k.tenant, k.run, "")
 			if err != nil {
@@ -126,54 +120,37 @@ func (m *mile) agree(c *consumer, keys []runKey) {
 				return false
 			}
 		}
-		v, err := c.Verify(m.t.Context())
-		if err != nil {
-			m.t.Fatal(err)
-		}
+		v := c.verify()
 		why = fmt.Sprintf("%+v", *v)
 		return v.OK()
 	})
 	why = ""
 }
 
-// write changes the node's database.
-func (m *mile) write(query string) {
-	m.t.Helper()
-	err := m.store.Write(m.t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, query)
-		return err
-	})
-	if err != nil {
-		m.t.Fatal(err)
-	}
-}
-
 // sound waits until nothing is missing.
 func (m *mile) sound(c *consumer, what string, ok func(*fold.Verification) bool) (v *fold.Verification) {
 	m.t.Helper()
 	testkit.Eventually(m.t, what, func() (done bool) {
-		var err error
-		if v, err = c.Verify(m.t.Context()); err != nil {
-			m.t.Fatal(err)
-		}
+		v = c.verify()
 		return v.OK() && ok(v)
 	})
 	return v
 }
 
-const often = time.Second
-
 // Whatever the broker acknowledged and dropped, of live records and of answers: the fold comes to the node's lineages, with all
 // tenants, runs and rewinds.
 func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
+	t.Parallel()
 	for _, share := range []float64{0.05, 1} {
 		t.Run(fmt.Sprint(share), func(t *testing.T) {
+			t.Parallel()
 			m, c := newMile(t), newFold(t)
-			m.consume(c, m.broker, often)
+			c.consume(m.broker, syncNormal)
 			keys := someRuns(2, 3)
+			random := newRand()
 			var resent atomic.Int64
 			m.lose(func(p mqtttest.Packet) bool {
-				return (isEvent(p) || isResend(p) && resent.Add(1) < 20) && rand.Float64() < share
+				return (isEvent(p) || isResend(p) && resent.Add(1) < 20) && random.Float64() < share
 			})
 			m.ship()
 			m.feed(keys, 12, "go")
@@ -197,41 +174,32 @@ func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
 
 // A fold that was not there gets everything, and the others nothing of that.
 func TestNewFoldAsksForEverything(t *testing.T) {
+	t.Parallel()
 	m, old := newMile(t), newFold(t)
-	stop := m.consume(old, m.broker, often)
+	proxy := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
+	stop := old.consume(proxy.URL(), syncNever) // its own requests could cause duplicates
 	keys := someRuns(2, 2)
 	m.feed(keys, 30, "go")
 	m.ship()
 	m.await(keys, "idle")
 	m.agree(old, keys)
-	stop() // its session stays
-	before, err := old.Verify(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Name: "late", Store: sqlite.Options{Create: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	late := &consumer{t, f}
-	t.Cleanup(func() { f.Close() })
-	m.consume(late, m.broker, often)
+	stopAfterAcks(proxy, int(old.verify().Records), stop) // its session stays
+	before, late := old.verify(), newNamedFold(t, "late")
+	late.consume(m.broker, syncNormal)
 	m.agree(late, keys)
-	m.consume(old, m.broker, often)
+	old.consume(proxy.URL(), syncNever)
 	m.feed(keys, 1, "go")
 	m.await(keys, "idle")
 	m.agree(old, keys)
-	after, err := old.Verify(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := after.Duplicates - before.Duplicates; n > int64(2*len(keys)) { // an end that was on its way is asked for
+	after := old.verify()
+	if n := after.Duplicates - before.Duplicates; n > int64(2*len(keys)) { // the last PUBACKs may have been lost at the stop
 		t.Errorf("%d events came to a fold that had them", n)
 	}
 }
 
 // Who begins late gets all of it in seconds, though it asks every minute, and the node had no run when it said who it is.
 func TestNewFoldAsksAtOnce(t *testing.T) {
+	t.Parallel()
 	m, c := newMile(t), newFold(t)
 	m.ship()
 	testkit.Eventually(t, "the node has said who it is", func() bool { return m.wire.Counts().Publishes > 0 })
@@ -239,12 +207,12 @@ func TestNewFoldAsksAtOnce(t *testing.T) {
 	m.feed(keys, 5, "go")
 	m.await(keys, "idle")
 	m.awaitShipped()
-	m.consume(c, m.broker, time.Minute)
-	m.agree(c, keys)
+	m.agreeBeforePeriodicSync(c, keys)
 }
 
 // A broker whose queue overflows drops the middle of some runs and the end of others. The ends do not wait for the next round.
 func TestGapHasTheFoldAskForLostEnds(t *testing.T) {
+	t.Parallel()
 	m, c, keys := newMile(t), newFold(t), someRuns(1, 1)
 	m.feed(keys, 4, "go")
 	m.await(keys, "idle")
@@ -254,9 +222,10 @@ func TestGapHasTheFoldAskForLostEnds(t *testing.T) {
 		first := strings.Contains(p.Topic(), "/heads/") && !repairing.Load() // as if that round had been before the loss
 		return first || isEvent(p) && (bytes.Contains(p.Payload(), []byte(`"n": 2,`)) || bytes.Contains(p.Payload(), []byte(`"n": 4,`)))
 	})
-	m.consume(c, m.broker, 90*time.Second) // longer than agree waits
+	c.subscribe(m.broker, syncNever)
 	m.ship()
-	m.agree(c, keys)
+	m.awaitShipped()
+	m.agreeBeforePeriodicSync(c, keys)
 	if !repairing.Load() {
 		t.Error("nothing was sent again: that proves nothing")
 	}
@@ -264,6 +233,7 @@ func TestGapHasTheFoldAskForLostEnds(t *testing.T) {
 
 // What the node has removed is one hole, also when it is all of a run; what is left comes.
 func TestRemovedEventsAreAHole(t *testing.T) {
+	t.Parallel()
 	m, c := newMile(t), newFold(t)
 	keys := someRuns(1, 2)
 	m.feed(keys, 60, "end")
@@ -271,7 +241,7 @@ func TestRemovedEventsAreAHole(t *testing.T) {
 	m.lose(func(p mqtttest.Packet) bool {
 		return isEvent(p) && !strings.HasSuffix(p.Topic(), "/run1") || bytes.Contains(p.Payload(), []byte(`"n": 50,`))
 	})
-	stopFold := m.consume(c, m.broker, time.Hour)
+	stopFold := c.consume(m.broker, syncNever)
 	stop := m.ship()
 	m.awaitShipped()
 	stop()
@@ -283,7 +253,7 @@ func TestRemovedEventsAreAHole(t *testing.T) {
 	}
 	m.lose(func(mqtttest.Packet) bool { return false })
 	m.ship()
-	m.consume(c, m.broker, often)
+	c.consume(m.broker, syncNormal)
 	v := m.sound(c, "two holes", func(v *fold.Verification) bool { return v.Holes == 2 })
 	shown, err := c.Show(t.Context(), "tenant0", "run0", "")
 	if err != nil || shown.Records[0].LSN != 65 || shown.LSN != m.lineage(keys[0]).LSN {
@@ -293,10 +263,11 @@ func TestRemovedEventsAreAHole(t *testing.T) {
 
 // An event that the broker never delivers stops its run for a while, and not for ever.
 func TestUndeliverableEventBecomesAMark(t *testing.T) {
+	t.Parallel()
 	m, c := newMile(t), newFold(t)
 	keys := someRuns(1, 1)
 	m.lose(func(p mqtttest.Packet) bool { return bytes.Contains(p.Payload(), []byte(`"n": 3, "i": 0`)) })
-	stop := m.consume(c, m.broker, 20*time.Millisecond)
+	stop := c.consume(m.broker, 20*time.Millisecond)
 	m.feed(keys, 10, "go")
 	stopRelay := m.ship()
 	m.await(keys, "idle")
@@ -313,13 +284,14 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	if n, err := c.RetryMarks(t.Context()); n != 1 || err != nil {
 		t.Errorf("%d marks are asked for again, %v", n, err)
 	}
-	m.consume(c, m.broker, 20*time.Millisecond)
+	c.consume(m.broker, 20*time.Millisecond)
 	m.sound(c, "the event", func(v *fold.Verification) bool { return v.Marks == 0 })
 	m.agree(c, keys)
 }
 
 // When all is there, a fold asks once for each part of each tenant, and the node says nothing.
 func TestIdleFoldAsksLittle(t *testing.T) {
+	t.Parallel()
 	m, c := newMile(t), newFold(t)
 	var heads, ranges atomic.Int64
 	wire := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
@@ -333,7 +305,7 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	stopFold, stop := m.consume(c, wire.URL(), often/4), m.ship()
+	stopFold, stop := c.consume(wire.URL(), syncNormal/4), m.ship()
 	keys := someRuns(2, 2)
 	m.feed(keys, 10, "go")
 	m.await(keys, "idle")
@@ -352,12 +324,11 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 	// Questions from before may still wait for their answers. They end with fold and relay.
 	stopFold()
 	stop()
-	for _, p := range []*mqtttest.Proxy{wire, m.wire} {
-		p.Await("nothing is under way", func(c mqtttest.Counts) bool { return c.Open == 0 })
-	}
+	awaitClosed(wire)
+	awaitClosed(m.wire)
 	told, asked, from, began := m.told.Load(), ranges.Load(), heads.Load(), time.Now()
 	m.ship()
-	m.consume(c, wire.URL(), often/4)
+	c.consume(wire.URL(), syncNormal/4)
 	const round = 2 * record.Partitions
 	testkit.Eventually(t, "some rounds", func() bool { return heads.Load() >= from+6*round })
 	if n := m.told.Load() - told; n != 0 {
@@ -366,15 +337,16 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 	if n := ranges.Load() - asked; n != 0 {
 		t.Errorf("%d questions although nothing is missing", n)
 	}
-	if n, most := heads.Load()-from, (int64(time.Since(began)/(often/4))+2)*round; n > most {
+	if n, most := heads.Load()-from, (int64(time.Since(began)/(syncNormal/4))+2)*round; n > most {
 		t.Errorf("%d questions in %s", n, time.Since(began))
 	}
 }
 
 // A broker that hangs up when it gets an answer does not keep the live records from it.
 func TestAnswersThatTheBrokerHangsUpForDoNotStopTheLiveRecords(t *testing.T) {
+	t.Parallel()
 	m, c := newMile(t), newFold(t)
-	m.consume(c, m.broker, 20*time.Millisecond)
+	c.consume(m.broker, 20*time.Millisecond)
 	keys := someRuns(1, 2)
 	var cuts atomic.Int64
 	decide := func(p mqtttest.Packet) mqtttest.Verdict {
@@ -404,12 +376,13 @@ func TestAnswersThatTheBrokerHangsUpForDoNotStopTheLiveRecords(t *testing.T) {
 
 // Every packet of relay and fold comes in two halves, in both directions: that costs no connection.
 func TestSplitPacketsArriveWhole(t *testing.T) {
+	t.Parallel()
 	m, c, keys := newMile(t), newFold(t), someRuns(1, 1)
 	m.wire.OnPacket(func(mqtttest.Packet, bool) mqtttest.Verdict { return mqtttest.Split })
-	m.consume(c, m.wire.URL(), time.Hour)
+	c.consume(m.wire.URL(), syncNever)
 	m.feed(keys, 10, "go")
 	m.await(keys, "idle")
-	m.startRelay(m.wire.URL(), nil, relay.Options{AckTimeout: patience})
+	m.startRelay(m.wire.URL(), nil, relay.Options{})
 	m.awaitShipped()
 	m.agree(c, keys)
 	if n := m.count("SELECT fence FROM relay_lease"); n != 1 {
