@@ -1,155 +1,130 @@
-package relay
+package relay_test
 
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/testkit"
+	"postrider/relay"
 )
 
-// delivery is one that a test ends.
-type delivery struct {
-	done chan struct{}
-	err  error
+// best is a Forward whose inputs a test gives.
+type best struct {
+	mu   sync.Mutex
+	due  []int64
+	errs []error
+	n    int // calls
+	do   func(ctx context.Context, n int)
 }
 
-func (d *delivery) Done() <-chan struct{} { return d.done }
-func (d *delivery) Error() error          { return d.err }
-
-// lineConn publishes into a channel.
-type lineConn struct {
-	Conn
-	sent chan *delivery
+func (f *best) forward(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error) {
+	f.mu.Lock()
+	f.n++
+	calls, due := f.n, slices.Clone(f.due)
+	f.mu.Unlock()
+	if f.do != nil {
+		f.do(ctx, calls)
+	}
+	for _, lsn := range due {
+		err := send(ctx, &record.Record{Node: nodeName, Key: record.BranchKey{Tenant: "acme", Run: record.NodeRun, Branch: "01ARZ3NDEKTSV4RRFFQ69G5FAV"}, LSN: lsn, Gen: 1,
+			Kind: record.Command, Type: "t", Data: []byte("null"), ToNode: "hq", ToAgent: "billing", ToRun: "r", InputID: "x"})
+		f.mu.Lock()
+		f.errs = append(f.errs, err)
+		if err == nil {
+			f.due = f.due[1:] // retire
+		}
+		f.mu.Unlock()
+		if err != nil {
+			return n, err
+		}
+		n++
+	}
+	return n, nil
 }
 
-func (c *lineConn) Publish(string, bool, []byte) mqtt.Delivery {
-	d := &delivery{done: make(chan struct{})}
-	c.sent <- d
-	return d
+func (f *best) left() (due int, errs []error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.due), slices.Clone(f.errs)
 }
 
-// A command counts as sent with its PUBACK, and by nothing else.
-func TestSendIsAnsweredByThePuback(t *testing.T) {
+// send, retire: without its PUBACK on this connection nothing counts as sent, and the order stays.
+func TestForwardNeedsPuback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := New(nil, record.Topics{}, nil, Options{AckTimeout: 3 * time.Second})
-		s := &session{r: r, conn: &lineConn{sent: make(chan *delivery, 1)}}
-		c := s.conn.(*lineConn)
-		ctx, cancel := context.WithCancelCause(t.Context())
-		send := func() chan error {
-			answer := make(chan error, 1)
-			go func() { answer <- s.sendCommand(ctx, &record.Record{Kind: record.Command}) }()
-			return answer
-		}
-		want := func(answer chan error, want error) {
-			t.Helper()
-			if err := <-answer; !errors.Is(err, want) {
-				t.Errorf("answered %v, want %v", err, want)
+		first, second := newFakeConn(nil), newFakeConn(ack)
+		first.answer = func(n int, _ string, _ []byte) error {
+			switch n {
+			case 1:
+				return nil
+			case 2:
+				return errWithheld
 			}
+			first.Kill()
+			return mqtt.ErrPeerClosed
 		}
-
-		answer := send()
-		d := <-c.sent
-		synctest.Wait()
-		select {
-		case err := <-answer:
-			t.Errorf("answered %v before the PUBACK", err)
-		default:
+		n, f := newNode(t), &best{due: []int64{1, 2, 3}}
+		stop := n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) {
+			if first.published() == 0 {
+				return first, nil
+			}
+			return second, nil
+		}, relay.Options{Forward: f.forward}))
+		testkit.Eventually(t, "all are sent", func() bool { due, _ := f.left(); return due == 0 })
+		stop()
+		_, errs := f.left()
+		if len(errs) != 5 || errs[0] != nil || !errors.Is(errs[1], mqtt.ErrTimeout) || errs[2] == nil || errs[3] != nil || errs[4] != nil {
+			t.Errorf("outcomes %v", errs)
 		}
-		close(d.done)
-		want(answer, nil)
-
-		answer = send()
-		d = <-c.sent
-		d.err = mqtt.ErrPeerClosed
-		close(d.done)
-		want(answer, mqtt.ErrPeerClosed)
-
-		start := time.Now()
-		want(send(), mqtt.ErrTimeout)
-		if took := time.Since(start); took != 3*time.Second {
-			t.Errorf("gave up after %s", took)
+		var ids []string
+		for _, d := range slices.Concat(first.sent, second.sent) {
+			r, err := record.ParseCloudEvent([]byte(d.payload))
+			if err != nil || d.topic != "postrider/v1/acme/nodes/hq/inbox" || d.retain {
+				t.Errorf("%+v: %v", d, err)
+			}
+			ids = append(ids, fmt.Sprint(r.LSN))
 		}
-		<-c.sent
-
-		// The session ends: the PUBACK may be on its way, and what it answers must not be sent again.
-		over := errors.New("the session is over")
-		for _, late := range []error{nil, mqtt.ErrPeerClosed} {
-			answer = send()
-			d = <-c.sent
-			cancel(over)
-			synctest.Wait()
-			d.err = late
-			close(d.done)
-			want(answer, late)
-			ctx, cancel = context.WithCancelCause(t.Context())
-		}
-		for range 100 { // both at once
-			answer = send()
-			d = <-c.sent
-			synctest.Wait()
-			close(d.done)
-			cancel(over)
-			want(answer, nil)
-			ctx, cancel = context.WithCancelCause(t.Context())
-		}
-		answer = send()
-		<-c.sent
-		start = time.Now()
-		cancel(over)
-		want(answer, over)
-		if took := time.Since(start); took != time.Second {
-			t.Errorf("waited for %s after the end", took)
-		}
-		want(send(), over)
-		if n := len(c.sent); n > 0 {
-			t.Errorf("%d were sent after the end", n)
+		if got := strings.Join(ids, " "); got != "1 2 2 2 3" {
+			t.Errorf("sent %s", got)
 		}
 	})
 }
 
-// What breaks every connection is not the first thing that is sent on the next one: shipping has its turn.
-func TestForwardPausesAfterFailures(t *testing.T) {
+// Whatever Forward does, records are shipped, and it is tried again.
+func TestForwardNeverStopsShipping(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var at []time.Duration
-		start, fails := time.Now(), true
-		r := New(nil, record.Topics{}, nil, Options{Poll: 100 * time.Millisecond, Forward: func(context.Context, func(context.Context, *record.Record) error) (int, error) {
-			at = append(at, time.Since(start))
-			if fails {
-				return 0, errors.New("broken")
+	for name, do := range map[string]func(ctx context.Context, n int){
+		"panics": func(context.Context, int) { panic("broken") },
+		"hangs":  func(ctx context.Context, _ int) { <-ctx.Done() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, n := startBroker(t), newNode(t)
+			f := &best{do: do}
+			stop := n.startRelay(b.URL(), nil, relay.Options{Forward: f.forward, Poll: 20 * time.Millisecond, BackoffMin: time.Millisecond, Metrics: n.reg})
+			testkit.Eventually(t, "it is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 0 })
+			keys := someRuns(1, 2)
+			n.feed(keys, 20, "go")
+			n.await(keys, "idle")
+			n.awaitShipped()
+			if name == "panics" {
+				testkit.Eventually(t, "it is called again", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 3 })
 			}
-			return 0, nil
-		}})
-		run := func(d time.Duration) {
-			ctx, cancel := context.WithTimeout(t.Context(), d)
-			defer cancel()
-			if err := (&session{r: r}).forwardLoop(ctx); err != nil {
+			stop()
+			if err := testutil.GatherAndCompare(n.reg, strings.NewReader("# HELP postrider_relay_sessions_total Connections that were established.\n"+
+				"# TYPE postrider_relay_sessions_total counter\npostrider_relay_sessions_total 1\n"), "postrider_relay_sessions_total"); err != nil {
 				t.Error(err)
 			}
-		}
-		for range 6000 { // sessions, which end all the time
-			run(150 * time.Millisecond)
-		}
-		if n := len(at); n < 15 || n > 200 {
-			t.Errorf("%d calls in a quarter of an hour of failures", n)
-		}
-		fails = false
-		run(time.Minute)
-		before := len(at)
-		run(10 * time.Second)
-		if n := len(at) - before; n < 95 {
-			t.Errorf("%d calls in ten seconds without a failure", n)
-		}
-		before = len(at)
-		r.Notify()
-		run(10 * time.Millisecond) // no poll comes in this time
-		if n := len(at) - before; n != 1 {
-			t.Errorf("%d calls for a Notify", n)
-		}
-	})
+		})
+	}
 }

@@ -1,117 +1,92 @@
-package relay
+package relay_test
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/record"
-	"postrider/outbox"
+	"postrider/internal/testkit"
+	"postrider/relay"
 )
 
-// What is said follows what sessions achieve, from the start to the return of a broker that was away.
-func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
+// A broker that takes records and confirms none is trouble, also while a session is connected; the first PUBACK ends it.
+func TestHealthOfASilentBroker(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := New(nil, record.Topics{}, func(context.Context) (Conn, error) { return nil, errors.New("unused") }, Options{})
-		says := func(when, want string) {
-			t.Helper()
+		n := filled(t)
+		var mended atomic.Bool
+		r := lonely(n, func(context.Context) (relay.Conn, error) {
+			if mended.Load() {
+				return newFakeConn(ack), nil
+			}
+			return newFakeConn(withhold), nil
+		}, relay.Options{AckTimeout: 50 * time.Millisecond, Grace: time.Millisecond})
+		if _, err := r.Health(); err == nil {
+			t.Error("it did not start yet")
+		}
+		n.runRelay(r)
+		testkit.Eventually(t, "a session waits for a PUBACK after one that got none", func() bool {
 			trouble, err := r.Health()
-			if err != nil || !strings.HasPrefix(trouble, want) || (want == "") != (trouble == "") {
-				t.Errorf("%s: %q, %v, not %q", when, trouble, err, want)
-			}
+			return err == nil && strings.HasSuffix(trouble, "no PUBACK came yet")
+		})
+		mended.Store(true)
+		n.awaitShipped()
+		if trouble, err := r.Health(); trouble != "" || err != nil {
+			t.Errorf("everything is shipped: %q, %v", trouble, err)
 		}
-		stuck := func(when, want string) {
-			t.Helper()
-			if _, err := r.Health(); err == nil || err.Error() != want {
-				t.Errorf("%s: %v, not %q", when, err, want)
-			}
-		}
-		flying := []int64{1}
-		stuck("before Run", "the relay did not start yet")
-		r.health.supervisor.beat()
-		says("the first session begins", "not connected yet")
-		s := &session{}
-		r.health.connected(s)
-		says("connected", "")
-		s.inFlightBytes.Store(100)
-		says("records in flight, and nothing went wrong before", "")
-
-		r.health.ended(sessionResult{err: errors.New("closed\nstack"), unackedBranches: flying}, false, 10*time.Second)
-		says("ended", "nothing is shipped since 2000-01-01T00:00:00Z: closed; next try 2000-01-01T00:00:10Z")
-		<-time.After(20 * time.Second)
-		r.health.ended(sessionResult{err: errors.New("refused")}, false, 10*time.Second)
-		says("ended again", "nothing is shipped since 2000-01-01T00:00:00Z: refused; next try 2000-01-01T00:00:30Z")
-
-		s = &session{}
-		r.health.connected(s)
-		says("connected again, nothing to ship", "")
-		s.inFlightBytes.Store(100)
-		says("no PUBACK comes", "nothing is shipped since 2000-01-01T00:00:00Z: refused; connected again, no PUBACK came yet")
-		s.acked.Store(true)
-		says("a PUBACK came", "")
-		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, progress: true, unackedBranches: flying}, false, time.Second)
-		says("ended after progress", "nothing is shipped since 2000-01-01T00:00:20Z: closed; next try 2000-01-01T00:00:21Z")
-
-		r.health.connected(&session{})
-		<-time.After(5 * time.Second)
-		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, unackedBranches: flying}, false, time.Second)
-		says("ended with records in flight, and no PUBACK", "nothing is shipped since 2000-01-01T00:00:20Z: closed")
-		r.health.ended(sessionResult{err: errors.New("closed"), connected: true}, false, time.Second)
-		says("ended, and there was nothing to ship", "nothing is shipped since 2000-01-01T00:00:25Z: closed")
-		r.health.ended(sessionResult{err: errors.New("disk is full")}, true, time.Second)
-		stuck("no broker is to blame", "nothing is shipped since 2000-01-01T00:00:25Z: disk is full")
-		r.health.connected(&session{})
-		says("it goes on", "")
-		r.health.ended(sessionResult{err: errors.New("closed")}, false, time.Second)
-
-		<-time.After(stallTimeout - 25*time.Second)
-		says("at the limit", "nothing is shipped")
-		<-time.After(time.Second)
-		stuck("no turn for too long", "the relay did nothing for 1m1s")
-		r.health.supervisor.beat()
-		says("it turns again", "nothing is shipped")
 	})
 }
 
-// Whatever a broker or another relay does is no fault of this one.
-func TestReasonsThatAreOnesOwn(t *testing.T) {
+// A session that has nothing to do, and one that waits long for a PUBACK, are no standstill; a publisher that hangs is one.
+func TestHealthOfAQuietSession(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		err  error
-		want string
+	for name, c := range map[string]struct {
+		answer  func(int, string, []byte) error
+		window  int
+		hangs   bool // in Publish
+		healthy bool
 	}{
-		{&mqtt.RefusedError{Code: 5}, "refused"}, {mqtt.ErrUnreachable, "unreachable"}, {mqtt.ErrTimeout, "timeout"},
-		{mqtt.ErrPeerClosed, "closed"}, {mqtt.ErrProtocol, "protocol"}, {outbox.ErrLocked, "locked"}, {outbox.ErrFenced, "fenced"},
-		{errPanic, "panic"}, {errors.New("disk is full"), "other"},
+		"idle":                          {ack, 0, false, true},
+		"waits for a PUBACK":            {withhold, 0, false, true},
+		"waits for a place in a window": {withhold, 2, false, true},
+		"hangs in Publish":              {ack, 0, true, false},
 	} {
-		if got := restartReason(fmt.Errorf("session: %w", c.err)); got != c.want {
-			t.Errorf("%v: %s, not %s", c.err, got, c.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := filled(t)
+				conn := hanging{newFakeConn(c.answer), make(chan struct{})}
+				if !c.hangs {
+					close(conn.until)
+				}
+				r := lonely(n, always(conn), relay.Options{Window: c.window, Poll: 10 * time.Second, AckTimeout: time.Hour, Grace: time.Millisecond})
+				stop := n.runRelay(r)
+				<-time.After(3 * time.Minute)
+				trouble, err := r.Health()
+				if c.healthy && (trouble != "" || err != nil) {
+					t.Errorf("%q, %v", trouble, err)
+				}
+				if !c.healthy && (err == nil || !strings.HasPrefix(err.Error(), "the relay did nothing for ")) {
+					t.Errorf("%q, %v", trouble, err)
+				}
+				if c.hangs {
+					close(conn.until)
+				}
+				stop()
+			})
+		})
 	}
 }
 
-// A row of short sessions is told also during the next, until one lasts. A record on trial explains it otherwise.
-func TestHealthOfARowOfShortSessions(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r := New(nil, record.Topics{}, nil, Options{})
-		r.health.supervisor.beat()
-		for i, onTrial := range []bool{false, false, true, false, false, false} {
-			r.health.countShortSession(sessionResult{err: mqtt.ErrPeerClosed, connected: true}, onTrial)
-			r.health.connected(&session{connectedAt: time.Now()})
-			if trouble, err := r.Health(); err != nil || (trouble == flappingMessage) != (i == 5) {
-				t.Errorf("after end %d: %q, %v", i, trouble, err)
-			}
-		}
-		<-time.After(stableSessionAge + time.Second)
-		if trouble, err := r.Health(); err != nil || trouble != "" {
-			t.Errorf("a session lasts: %q, %v", trouble, err)
-		}
-	})
+type hanging struct {
+	*fakeConn
+	until chan struct{}
+}
+
+func (h hanging) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
+	<-h.until
+	return h.fakeConn.Publish(topic, retain, payload)
 }

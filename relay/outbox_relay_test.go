@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/executor"
-	"postrider/fold"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
@@ -99,22 +98,6 @@ func shipsInOrder(t *testing.T) {
 	f.check(keys, want, events)
 }
 
-// apply folds events as a consumer got them, in batches.
-func apply(t *testing.T, f *consumer, events []record.Record, batch int) {
-	t.Helper()
-	for len(events) > 0 {
-		part := events[:min(batch, len(events))]
-		events = events[len(part):]
-		arrived := make([]fold.Arrived, len(part))
-		for i, r := range part {
-			arrived[i] = fold.Arrived{Record: r}
-		}
-		if _, err := f.Apply(t.Context(), arrived); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 // savedBacklog is a database with a backlog of several tenants, runs and branches, and the expected contents of a fold.
 type savedBacklog struct {
 	source *node
@@ -193,9 +176,6 @@ func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(0)
 	b.check()
 }
-
-// impatient gives a connection up soon after its PUBACKs stop; to be early only means another session.
-var impatient = relay.Options{AckTimeout: 100 * time.Millisecond}
 
 // Assertion 6, first way: a panic inside the session, with records in flight.
 func survivesPanicMidBatch(t *testing.T, b *backlog) {

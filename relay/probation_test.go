@@ -9,12 +9,9 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/executor"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
-	"postrider/outbox"
 	"postrider/relay"
 )
 
@@ -226,116 +223,4 @@ func TestOutagesStrikeNobody(t *testing.T) {
 			})
 		})
 	}
-}
-
-// Dead letters that are requeued take their places at the consumer, whatever kills the relay meanwhile; none is lost, and none
-// counts twice. What is dropped stays a mark.
-func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
-	w := newWorld(t)
-	n := w.live(t.TempDir() + "/node.db")
-	w.steps(n, 150, "e")
-	err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for lsn := int64(2); lsn <= 151; lsn++ { // one branch: ids are as dense as LSNs
-			if err := outbox.Bury(ctx, tx, 1, lsn, lsn, false); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.ship(n)
-	if s := n.stats(); s.Dead != 150 || s.Shipped != 1 {
-		t.Fatalf("after the marks: %+v", s)
-	}
-	all := executor.Selection{Tenant: w.run.tenant, Run: w.run.run}
-	for i := range 2 { // the second time changes nothing
-		if done, err := executor.RequeueRecords(n.ctx, n.store, all, "mended"); err != nil || len(done) != 150 {
-			t.Fatalf("requeue %d: %d, %v", i, len(done), err)
-		}
-	}
-	for range 2 {
-		left := n.stats().Dead
-		proxy, sent := mqtttest.NewProxy(t, strings.TrimPrefix(w.broker, "tcp://")), 0
-		proxy.OnPublish(func(mqtttest.Packet) mqtttest.Verdict {
-			if sent++; sent > 50 { // however late the kill comes, some are left for the next relay
-				return mqtttest.Drop
-			}
-			return mqtttest.Pass
-		})
-		kill := startRelayProcess(t, n.store.Path(), proxy.URL())
-		testkit.Eventually(t, "some of them are sent", func() bool { return n.count("SELECT count(*) FROM dead") < left })
-		kill()
-	}
-	w.steps(n, 1, "last")
-	_, stop := w.relay(n)
-	n.awaitCount(0, "SELECT count(*) FROM dead")
-	testkit.Eventually(t, "no letter is dead", func() bool { return n.stats().Dead == 0 })
-	stop()
-	if v := w.agree(n); v.Records != 152 {
-		t.Errorf("the fold has %d records", v.Records)
-	}
-	if c := n.count("SELECT count(*) FROM audit WHERE action = 'requeue' AND detail = 'mended'"); c != 150 {
-		t.Errorf("%d lines of audit", c)
-	}
-}
-
-// What cannot be requeued is refused with its reason, and what is dropped no longer counts as dead. Its branch goes on.
-func TestLettersThatCannotBeSentAgain(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := newTrialNode(t, &simBroker{})
-		n.steps("r", "bad", "bad", "bad")
-		n.steps("held", "message")
-		bury := func(branch, lsn, id int64) {
-			err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, branch, lsn, id, false) })
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		bury(1, 2, 2)
-		bury(1, 4, 4)
-		n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
-			if poison(p, "message") {
-				return mqtttest.Close
-			}
-			return mqtttest.Ack
-		})
-		stop := n.ship(relay.Options{HoldPoison: true})
-		testkit.Eventually(t, "a message is held", func() bool {
-			return n.stats().Pending == 1 && n.count("SELECT count(*) FROM branch WHERE hold_us > 0") == 1
-		})
-		held := n.count("SELECT id FROM outbox WHERE kind = 3")
-		n.rewind(runKey{"t", "r"}, 1)
-		try := func(do func(context.Context, *sqlite.Store, executor.Selection, string) ([]executor.Handled, error), row int64) string {
-			if _, err := do(n.ctx, n.store, executor.Selection{Tenant: "t", Rows: []int64{row}}, ""); err != nil {
-				return err.Error()
-			}
-			return "done"
-		}
-		for _, c := range []struct {
-			got, want string
-		}{
-			{try(executor.RequeueRecords, 4), "a rewind took it back"},
-			{try(executor.RequeueRecords, 3), "is shipped, not dead"},
-			{try(executor.RequeueRecords, held), "its branch waits with it"},
-			{try(executor.DropRecords, 1), "is shipped, not dead"},
-			{try(executor.DropRecords, 4), "done"},
-			{try(executor.DropRecords, 4), "done"},
-			{try(executor.RequeueRecords, 4), "is dropped, not dead"},
-			{try(executor.DropRecords, held), "done"},
-			{try(executor.RequeueRecords, 2), "done"},
-		} {
-			if !strings.Contains(c.got, c.want) {
-				t.Errorf("%s, want %s", c.got, c.want)
-			}
-		}
-		n.awaitShipped()
-		testkit.Eventually(t, "the one on the live lineage is sent", func() bool { return n.stats().Dead == 0 })
-		stop()
-		if s := n.stats(); s.Dropped != 2 || s.Dead != 0 {
-			t.Errorf("%+v", s)
-		}
-	})
 }

@@ -1,0 +1,239 @@
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+	"postrider/relay"
+)
+
+func TestFailedDeliveryStaysPendingAndIsRecorded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := filled(t)
+		pending := n.stats().Pending
+		var sessions atomic.Int64
+		stop := n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) {
+			sessions.Add(1)
+			return newFakeConn(func(int, string, []byte) error { return fmt.Errorf("publish: %w", mqtt.ErrPeerClosed) }), nil
+		}, relay.Options{}))
+		testkit.Eventually(t, "several sessions failed", func() bool { return n.count("SELECT max(deliveries) FROM branch") >= 3 })
+		testkit.Eventually(t, "the lease has the failure and the next try", func() bool { // until the next session takes it
+			return n.count("SELECT count(*) FROM relay_lease WHERE last_error LIKE '%closed the connection%' AND next_us > since_us") == 1
+		})
+		stop()
+		if s := n.stats(); s.Pending != pending || s.Shipped != 0 {
+			t.Errorf("%+v after %d failed sessions, %d were pending", s, sessions.Load(), pending)
+		}
+		if c := n.count("SELECT count(*) FROM branch WHERE attempts = 0 AND attempt_us > 0 AND last_error LIKE '%closed the connection%'"); c == 0 {
+			t.Error("the failure is not recorded with its branch")
+		}
+		if c := n.count("SELECT count(*) FROM branch WHERE attempts <> 0"); c != 0 {
+			t.Error("an outage counts as an attempt")
+		}
+		n.runRelay(lonely(n, always(newFakeConn(ack)), relay.Options{}))
+		n.awaitShipped()
+		if c := n.count("SELECT count(*) FROM branch WHERE deliveries > 0 OR last_error IS NOT NULL"); c != 0 {
+			t.Error("what was recorded is not cleared by success")
+		}
+	})
+}
+
+func TestFailedAcknowledgementRedelivers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := filled(t)
+		var broken atomic.Int64
+		broken.Store(3)
+		faulty := n.reopen(func(query string) error {
+			if strings.HasPrefix(query, "UPDATE branch SET shipped") && broken.Add(-1) >= 0 {
+				return errors.New("the disk is bad")
+			}
+			return nil
+		})
+		conn, reg := newFakeConn(ack), prometheus.NewRegistry()
+		n.runRelay(lonely(faulty, always(conn), relay.Options{BackoffMax: 50 * time.Millisecond, Metrics: reg}))
+		n.awaitShipped()
+		if broken.Load() >= 0 {
+			t.Fatal("no acknowledgement failed")
+		}
+		if again := value(t, reg, "postrider_relay_redelivered_total", ""); again == 0 || conn.published() <= int(n.stats().Shipped) {
+			t.Errorf("%d records published for %d shipped, %v counted as redelivered", conn.published(), n.stats().Shipped, again)
+		}
+	})
+}
+
+// A disk that takes no acknowledgements: they wait, with the connection, and no record is sent twice for it.
+func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := filled(t)
+		pending := n.stats().Pending
+		var full atomic.Bool
+		var tries atomic.Int64
+		full.Store(true)
+		faulty := n.reopen(func(query string) error {
+			if full.Load() && strings.HasPrefix(query, "UPDATE branch SET shipped") {
+				tries.Add(1)
+				return sqlite.ErrFull
+			}
+			return nil
+		})
+		conn, dials := newFakeConn(ack), atomic.Int64{}
+		r := lonely(faulty, func(context.Context) (relay.Conn, error) { dials.Add(1); return conn, nil }, relay.Options{})
+		n.runRelay(r)
+		testkit.Eventually(t, "some tries", func() bool { return tries.Load() >= 4 })
+		if got := n.stats().Pending; got != pending {
+			t.Errorf("%d records are pending, not %d", got, pending)
+		}
+		full.Store(false)
+		n.awaitShipped()
+		if sent := conn.published(); int64(sent) != pending || dials.Load() != 1 {
+			t.Errorf("%d records were sent %d times, over %d connections", pending, sent, dials.Load())
+		}
+	})
+}
+
+// At the end PUBACKs of what is in flight are waited for and settled.
+func TestEndSettlesWhatIsInFlight(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := filled(t)
+		conn := newFakeConn(withhold)
+		ctx, cancel := context.WithCancel(n.ctx)
+		done := make(chan error, 1)
+		r := lonely(n, always(conn), relay.Options{Grace: testkit.Timeout, AckTimeout: time.Hour})
+		go func() { done <- r.Run(ctx) }()
+		total := int(n.stats().Pending)
+		testkit.Eventually(t, "all is in flight", func() bool { return conn.published() == total })
+		cancel()
+		synctest.Wait()
+		conn.release()
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		if s := n.stats(); s.Pending != 0 {
+			t.Errorf("%d records with a PUBACK are pending", s.Pending)
+		}
+	})
+}
+
+// A broker that says nothing more is given up, and the grace period bounds the end.
+func TestSilenceEndsTheSession(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := filled(t)
+		reg := prometheus.NewRegistry()
+		stop := n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) { return newFakeConn(withhold), nil },
+			relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}))
+		testkit.Eventually(t, "two sessions were given up", func() bool { return value(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
+		stop()
+		if s := n.stats(); s.Shipped != 0 {
+			t.Errorf("%d records are shipped", s.Shipped)
+		}
+	})
+}
+
+// The reason is the silence, not that the relay hung up over it: its patience and its metric go by that.
+func TestSilenceOfARealBrokerIsTheReason(t *testing.T) {
+	t.Parallel()
+	n := filled(t)
+	fake := mqtttest.NewFake(t)
+	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
+	reg := prometheus.NewRegistry()
+	stop := n.runRelay(newRelay(n.box, fake.URL(), nil, relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}))
+	testkit.Eventually(t, "two sessions were given up", func() bool { return value(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
+	stop()
+	for _, reason := range []string{"closed", "other"} {
+		if n := value(t, reg, "postrider_relay_restarts_total", reason); n != 0 {
+			t.Errorf("%v sessions ended for the reason %s", n, reason)
+		}
+	}
+}
+
+// undead is a connection that the relay gives up when lost closes, and whose socket stays open, as on a link that hangs.
+type undead struct {
+	relay.Conn
+	sent chan mqtt.Delivery
+	lost chan struct{}
+}
+
+func (undead) Close() {}
+
+func (undead) Kill() {}
+
+func (undead) Err() error { return mqtt.ErrTimeout }
+
+func (u undead) Lost() <-chan struct{} { return u.lost }
+
+func (u undead) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
+	d := u.Conn.Publish(topic, retain, payload)
+	u.sent <- d
+	return d
+}
+
+// PUBACKs that come when their connection was given up, and the next one has other records under the same packet ids, confirm
+// nothing.
+func TestLatePubacksConfirmNothing(t *testing.T) {
+	t.Parallel()
+	const window = 5
+	n, fake := filled(t), mqtttest.NewFake(t)
+	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
+	sent, lost := make(chan mqtt.Delivery, window), make(chan struct{})
+	var dials atomic.Int64
+	n.startRelay(fake.URL(), func(c relay.Conn) relay.Conn {
+		if dials.Add(1) > 1 {
+			return c
+		}
+		t.Cleanup(c.Kill)
+		return undead{c, sent, lost}
+	}, relay.Options{Window: window, AckTimeout: time.Hour, Grace: time.Millisecond})
+	inFlight := func(conn, records int) (list []mqtttest.FakePublish) {
+		fake.Await("records are in flight", func(all []mqtttest.FakePublish) bool {
+			list = slices.DeleteFunc(slices.Clone(all), func(p mqtttest.FakePublish) bool { return p.Conn != conn })
+			return len(list) >= records
+		})
+		return list
+	}
+	first := inFlight(1, window)
+	another := []runKey{{"another", "run"}} // a new backlog comes first
+	n.feed(another, 3, "go")
+	n.await(another, "idle")
+	close(lost)
+	second := inFlight(2, 1)
+	if !slices.ContainsFunc(second, func(p mqtttest.FakePublish) bool {
+		return slices.ContainsFunc(first, func(q mqtttest.FakePublish) bool { return q.ID == p.ID && q.Payload != p.Payload })
+	}) {
+		t.Fatal("no packet id belongs to another record now: that proves nothing")
+	}
+	for _, p := range first {
+		fake.Send(1, mqtttest.Puback<<4, 2, byte(p.ID>>8), byte(p.ID))
+	}
+	for range window {
+		d := <-sent
+		if <-d.Done(); d.Error() != nil {
+			t.Fatal(d.Error())
+		}
+	}
+	fake.Cut()
+	inFlight(3, 1)
+	if s := n.stats(); s.Shipped != 0 {
+		t.Errorf("%d records are shipped, and none was confirmed on its connection", s.Shipped)
+	}
+	fake.OnPublish(nil)
+	fake.Cut()
+	n.awaitShipped()
+}

@@ -1,0 +1,173 @@
+package relay_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"postrider/executor"
+	"postrider/fold"
+	"postrider/internal/mqtttest"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+	"postrider/outbox"
+	"postrider/relay"
+)
+
+// marked is a node with one run whose events 2 and 4 are dead letters, and a fold that has their marks.
+func marked(t *testing.T) (m *mile, c *consumer, keys []runKey, stopFold func()) {
+	t.Helper()
+	m, c, keys = newMile(t), newFold(t), someRuns(1, 1)
+	m.feed(keys, 2, "go")
+	m.await(keys, "idle")
+	for _, lsn := range []int64{2, 4} { // one branch: ids are as dense as LSNs
+		if err := m.store.Write(m.ctx, func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, 1, lsn, lsn, false) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	stopFold = c.consume(m.broker, syncFast)
+	m.ship()
+	m.awaitShipped()
+	m.sound(c, "two marks, and heads of all", func(v *fold.Verification) bool {
+		return v.Marks == 2 && c.count("SELECT count(*) FROM branch WHERE heads_lsn = 5") == 1
+	})
+	return m, c, keys, stopFold
+}
+
+// The loss of a requeued event leaves no gap, since its mark is there. It comes all the same, and nobody has to ask for that.
+func TestRequeuedEventThatIsLostReplacesItsMark(t *testing.T) {
+	t.Parallel()
+	m, c, keys, _ := marked(t)
+	m.lose(isEvent)
+	if _, err := executor.RequeueRecords(m.ctx, m.store, executor.Selection{Tenant: keys[0].tenant, Run: keys[0].run}, "mended"); err != nil {
+		t.Fatal(err)
+	}
+	m.agree(c, keys)
+}
+
+// All marks are asked for again, but not for ever: one has been removed here, and a rewind has taken back the other.
+func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
+	t.Parallel()
+	m, c, keys, stop := marked(t)
+	m.rewind(keys[0], 1)
+	m.write("UPDATE branch SET gone_lsn = 2 WHERE id = 1")
+	stop()
+	if n, err := c.RetryMarks(t.Context()); n != 2 || err != nil {
+		t.Fatalf("%d marks are asked for again, %v", n, err)
+	}
+	c.consume(m.broker, syncFast)
+	testkit.Eventually(t, "the fold asks no more", func() bool { return c.count("SELECT count(*) FROM vain") == 0 })
+}
+
+// Dead letters that are requeued take their places at the consumer, whatever kills the relay meanwhile; none is lost, and none
+// counts twice. What is dropped stays a mark.
+func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
+	w := newWorld(t)
+	n := w.live(t.TempDir() + "/node.db")
+	w.steps(n, 150, "e")
+	err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		for lsn := int64(2); lsn <= 151; lsn++ { // one branch: ids are as dense as LSNs
+			if err := outbox.Bury(ctx, tx, 1, lsn, lsn, false); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.ship(n)
+	if s := n.stats(); s.Dead != 150 || s.Shipped != 1 {
+		t.Fatalf("after the marks: %+v", s)
+	}
+	all := executor.Selection{Tenant: w.run.tenant, Run: w.run.run}
+	for i := range 2 { // the second time changes nothing
+		if done, err := executor.RequeueRecords(n.ctx, n.store, all, "mended"); err != nil || len(done) != 150 {
+			t.Fatalf("requeue %d: %d, %v", i, len(done), err)
+		}
+	}
+	for range 2 {
+		left := n.stats().Dead
+		proxy, sent := mqtttest.NewProxy(t, strings.TrimPrefix(w.broker, "tcp://")), 0
+		proxy.OnPublish(func(mqtttest.Packet) mqtttest.Verdict {
+			if sent++; sent > 50 { // however late the kill comes, some are left for the next relay
+				return mqtttest.Drop
+			}
+			return mqtttest.Pass
+		})
+		kill := startRelayProcess(t, n.store.Path(), proxy.URL())
+		testkit.Eventually(t, "some of them are sent", func() bool { return n.count("SELECT count(*) FROM dead") < left })
+		kill()
+	}
+	w.steps(n, 1, "last")
+	_, stop := w.relay(n)
+	n.awaitCount(0, "SELECT count(*) FROM dead")
+	testkit.Eventually(t, "no letter is dead", func() bool { return n.stats().Dead == 0 })
+	stop()
+	if v := w.agree(n); v.Records != 152 {
+		t.Errorf("the fold has %d records", v.Records)
+	}
+	if c := n.count("SELECT count(*) FROM audit WHERE action = 'requeue' AND detail = 'mended'"); c != 150 {
+		t.Errorf("%d lines of audit", c)
+	}
+}
+
+// What cannot be requeued is refused with its reason, and what is dropped no longer counts as dead. Its branch goes on.
+func TestLettersThatCannotBeSentAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newTrialNode(t, &simBroker{})
+		n.steps("r", "bad", "bad", "bad")
+		n.steps("held", "message")
+		bury := func(branch, lsn, id int64) {
+			err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, branch, lsn, id, false) })
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		bury(1, 2, 2)
+		bury(1, 4, 4)
+		n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+			if poison(p, "message") {
+				return mqtttest.Close
+			}
+			return mqtttest.Ack
+		})
+		stop := n.ship(relay.Options{HoldPoison: true})
+		testkit.Eventually(t, "a message is held", func() bool {
+			return n.stats().Pending == 1 && n.count("SELECT count(*) FROM branch WHERE hold_us > 0") == 1
+		})
+		held := n.count("SELECT id FROM outbox WHERE kind = 3")
+		n.rewind(runKey{"t", "r"}, 1)
+		try := func(do func(context.Context, *sqlite.Store, executor.Selection, string) ([]executor.Handled, error), row int64) string {
+			if _, err := do(n.ctx, n.store, executor.Selection{Tenant: "t", Rows: []int64{row}}, ""); err != nil {
+				return err.Error()
+			}
+			return "done"
+		}
+		for _, c := range []struct {
+			got, want string
+		}{
+			{try(executor.RequeueRecords, 4), "a rewind took it back"},
+			{try(executor.RequeueRecords, 3), "is shipped, not dead"},
+			{try(executor.RequeueRecords, held), "its branch waits with it"},
+			{try(executor.DropRecords, 1), "is shipped, not dead"},
+			{try(executor.DropRecords, 4), "done"},
+			{try(executor.DropRecords, 4), "done"},
+			{try(executor.RequeueRecords, 4), "is dropped, not dead"},
+			{try(executor.DropRecords, held), "done"},
+			{try(executor.RequeueRecords, 2), "done"},
+		} {
+			if !strings.Contains(c.got, c.want) {
+				t.Errorf("%s, want %s", c.got, c.want)
+			}
+		}
+		n.awaitShipped()
+		testkit.Eventually(t, "the one on the live lineage is sent", func() bool { return n.stats().Dead == 0 })
+		stop()
+		if s := n.stats(); s.Dropped != 2 || s.Dead != 0 {
+			t.Errorf("%+v", s)
+		}
+	})
+}

@@ -1,0 +1,160 @@
+package relay_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
+	"postrider/internal/record"
+	"postrider/internal/testkit"
+	"postrider/relay"
+)
+
+const (
+	nodeTopic  = "postrider/v1/acme/nodes/n1/inbox"
+	agentTopic = "postrider/v1/acme/agents/counter/inbox"
+)
+
+// door is a Receive that notes what it took in.
+type door struct {
+	mu     sync.Mutex
+	calls  int
+	taken  []string                               // data, in order
+	answer func(n int, in []record.Inbound) error // of the nth call; nil: all is taken
+}
+
+func (d *door) receive(_ context.Context, in []record.Inbound) ([]record.Outcome, error) {
+	d.mu.Lock()
+	d.calls++
+	n := d.calls
+	d.mu.Unlock()
+	if d.answer != nil {
+		if err := d.answer(n, in); err != nil {
+			return nil, err
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	out := make([]record.Outcome, len(in))
+	for i := range in {
+		d.taken = append(d.taken, string(in[i].Data))
+		out[i] = record.Stored
+	}
+	return out, nil
+}
+
+func (d *door) all() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.taken)
+}
+
+func (d *door) called() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.calls
+}
+
+func (d *door) await(t *testing.T, want ...string) {
+	t.Helper()
+	testkit.Eventually(t, fmt.Sprintf("inputs %.200q", want), func() bool { return len(d.all()) >= len(want) })
+	if got := d.all(); !slices.Equal(got, want) {
+		t.Errorf("got %.300q\nwant %.300q", got, want)
+	}
+}
+
+func inlets(t *testing.T, rules ...string) *record.Inlets {
+	t.Helper()
+	in := &record.Inlets{Node: nodeName, Public: []string{"counter"}}
+	for _, s := range rules {
+		r, err := record.ParseRule(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		in.Rules = append(in.Rules, r)
+	}
+	if err := in.Check(); err != nil {
+		t.Fatal(err)
+	}
+	return in
+}
+
+func (n *node) receiver(broker string, in *record.Inlets, receive relay.Receive, o relay.ReceiverOptions) *relay.Receiver {
+	o.BackoffMax, o.Grace = cmp.Or(o.BackoffMax, 50*time.Millisecond), cmp.Or(o.Grace, testkit.Timeout)
+	return relay.NewReceiver(n.box, in, relay.MQTTOptions(broker, "inputs-of-"+n.box.Node()), receive, o)
+}
+
+// startReceiver runs a relay with the receiver until stop is called or the test ends.
+func (n *node) startReceiver(broker string, v *relay.Receiver) (stop func()) {
+	return n.startRelay(broker, nil, relay.Options{Receiver: v})
+}
+
+// stopAfterAcks stops the subscriber behind proxy once it has sent that many PUBACKs, and waits until the broker has
+// closed the connection. The broker then redelivers none of those messages.
+func stopAfterAcks(proxy *mqtttest.Proxy, acks int, stop func()) {
+	proxy.Await("all PUBACKs", func(c mqtttest.Counts) bool { return c.ClientPubacks >= acks })
+	stop()
+	awaitClosed(proxy)
+}
+
+func awaitClosed(proxy *mqtttest.Proxy) {
+	proxy.Await("all connections are closed", func(c mqtttest.Counts) bool { return c.Open == 0 })
+}
+
+// awaitControlTopics waits until the first receiver behind proxy gets sync requests and receipts. Health does not wait
+// for that QoS 0 subscription, and Counts.Subscribes does not include it.
+func awaitControlTopics(proxy *mqtttest.Proxy) {
+	proxy.Await("the control topics are subscribed", func(c mqtttest.Counts) bool { return c.Subacks > c.Subscribes })
+}
+
+func awaitUp(t *testing.T, v interface{ Health() (string, error) }) {
+	t.Helper()
+	testkit.Eventually(t, "Health reports no trouble", func() bool { trouble, err := v.Health(); return trouble == "" && err == nil })
+}
+
+func awaitTrouble(t *testing.T, v *relay.Receiver, want string) {
+	t.Helper()
+	testkit.Eventually(t, "trouble: "+want, func() bool { trouble, err := v.Health(); return strings.Contains(trouble, want) && err == nil })
+}
+
+// sender publishes payloads and waits for their PUBACKs.
+func sender(t *testing.T, broker string) func(topic string, payloads ...string) {
+	t.Helper()
+	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(broker, "sender"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return func(topic string, payloads ...string) {
+		t.Helper()
+		var list []mqtt.Delivery
+		for _, payload := range payloads {
+			list = append(list, c.Publish(topic, false, []byte(payload)))
+		}
+		// A broker may acknowledge a message before routing it. One more PUBACK shows that all are routed.
+		for _, d := range append(list, c.Publish("barrier", false, nil)) {
+			testkit.Receive(t, "a PUBACK", d.Done())
+			if err := d.Error(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func order(id int) string {
+	return fmt.Sprintf(`{"specversion":"1.0","id":"%d","source":"/shop","type":"order","toagent":"counter","torun":"r","data":%d}`, id, id)
+}
+
+func numbers(from, to int) (payloads, data []string) {
+	for i := from; i < to; i++ {
+		payloads, data = append(payloads, order(i)), append(data, fmt.Sprint(i))
+	}
+	return payloads, data
+}

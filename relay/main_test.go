@@ -1,0 +1,86 @@
+package relay_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"sync"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+	"postrider/outbox"
+)
+
+const (
+	nodeName = "n1"
+	root     = "postrider"
+)
+
+var seed = flag.Uint64("seed", 1, "seed of the randomized tests")
+
+func newRand() *rand.Rand { return rand.New(rand.NewPCG(*seed, 0)) }
+
+// TestMain is also the relay process that tests kill.
+func TestMain(m *testing.M) {
+	if path := os.Getenv("POSTRIDER_TEST_RELAY_DB"); path != "" {
+		if err := relayProcess(path, os.Getenv("POSTRIDER_TEST_RELAY_BROKER")); err != nil {
+			fmt.Fprintln(os.Stderr, "relay process:", err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
+	goleak.VerifyTestMain(m)
+}
+
+func relayProcess(path, broker string) error {
+	ctx := context.Background()
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(nodeName, path), sqlite.Options{BusyTimeout: testkit.Timeout})
+	if err != nil {
+		return err
+	}
+	return newRelay(outbox.New(store, nodeName), broker, nil, impatient).Run(ctx)
+}
+
+// startRelayProcess runs a relay in a process of its own; kill ends it with SIGKILL and waits. The calling test must not
+// be parallel: between fork and exec the child holds the file locks and listeners of every running test.
+func startRelayProcess(t *testing.T, path, broker string) (kill func()) {
+	t.Helper()
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_RELAY_DB="+path, "POSTRIDER_TEST_RELAY_BROKER="+broker)
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var once sync.Once
+	kill = func() {
+		once.Do(func() {
+			if err := cmd.Process.Kill(); err != nil {
+				t.Error(err)
+			}
+			_ = cmd.Wait() // says that it was killed
+		})
+	}
+	t.Cleanup(kill)
+	return kill
+}
+
+// start runs an actor until stop is called or the test ends. stop waits for it to return.
+func start(t *testing.T, run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- run(ctx); close(done) }()
+	stop = func() {
+		cancel()
+		if err := testkit.Receive(t, "an actor stops", done); err != nil {
+			t.Errorf("an actor ended with %v", err)
+		}
+	}
+	t.Cleanup(stop)
+	return stop
+}

@@ -1,0 +1,221 @@
+package relay_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/agent"
+	"postrider/internal/record"
+	"postrider/internal/testkit"
+	"postrider/relay"
+)
+
+// Each kind of record goes to its topic in its form.
+func TestRecordsGoToTheirTopics(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.submit("mixed", "go", "1", runKey{"t", "r"})
+		conn := newFakeConn(ack)
+		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		testkit.Eventually(t, "all is published", func() bool { return conn.published() == 4 })
+		conn.mu.Lock()
+		defer conn.mu.Unlock()
+		events := record.Topics{Root: root}.Events("t", nodeName, "r")
+		if e := conn.sent[1]; e.topic != events || e.retain || !strings.HasSuffix(e.payload, `"data":{"a": 0.10}}`) {
+			t.Errorf("event: %+v", e)
+		}
+		c := conn.sent[2]
+		r, err := record.ParseCloudEvent([]byte(c.payload))
+		if err != nil || c.topic != root+"/v1/t/nodes/hq/inbox" || c.retain || r.Kind != record.Command || r.ToAgent != "billing" || r.ToRun != "inv-7" ||
+			r.InputID != "pr:"+nodeName+"/t/r/c-1" || r.Hops != 1 || r.LSN != 3 {
+			t.Errorf("command: %+v, %+v, %v", c, r, err)
+		}
+		if m := conn.sent[3]; m.topic != "plant/lamp/set" || !m.retain || m.payload != "\x00\xff" {
+			t.Errorf("message: %+v", m)
+		}
+	})
+}
+
+func TestWindowBoundsWhatIsInFlight(t *testing.T) {
+	t.Parallel()
+	for _, window := range []int{1, 7} {
+		t.Run(fmt.Sprint(window), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { windowBounds(t, window) })
+		})
+	}
+}
+
+func windowBounds(t *testing.T, window int) {
+	n := filled(t)
+	conn := newFakeConn(withhold)
+	n.runRelay(lonely(n, always(conn), relay.Options{Window: window, AckTimeout: time.Hour, Grace: time.Millisecond}))
+	testkit.Eventually(t, "the window is full", func() bool { return conn.published() == window })
+	for total := int(n.stats().Pending); conn.published() < total; {
+		released := conn.release()
+		testkit.Eventually(t, "more is published", func() bool { return conn.published() > released })
+		synctest.Wait()
+		if open := conn.published() - released; open > window {
+			t.Fatalf("%d records in flight in a window of %d", open, window)
+		}
+	}
+	conn.release()
+	n.awaitShipped()
+}
+
+// A batch that is read ahead and fails, just when a rewind has passed, is neither sent nor acknowledged: the records that
+// the failed read had gone over come again.
+func TestFailedReadAheadLosesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, keys := newNode(t), someRuns(1, 20)
+		n.feed(keys, 40, "go")
+		n.await(keys, "idle")
+		// The chain of a branch in the middle of the second batch is broken.
+		id := n.count("SELECT o.id FROM outbox o WHERE o.lsn = 40 AND o.branch = (SELECT id FROM branch ORDER BY backlog_id LIMIT 1 OFFSET 11)")
+		prev := n.count(fmt.Sprintf("SELECT prev_id FROM outbox WHERE id = %d", id))
+		n.write("UPDATE outbox SET prev_id = NULL WHERE id = ?", id)
+		arrived, release := make(chan struct{}), make(chan struct{})
+		conn := newFakeConn(func(i int, _ string, _ []byte) error {
+			if i == 500 {
+				arrived <- struct{}{}
+				<-release
+			}
+			return nil
+		})
+		reg := prometheus.NewRegistry()
+		n.runRelay(lonely(n, always(conn), relay.Options{AckTimeout: time.Hour, Metrics: reg}))
+		testkit.Receive(t, "the relay reaches the gate", arrived)
+		synctest.Wait() // the next batch has been read
+		n.write("UPDATE outbox SET prev_id = ? WHERE id = ?", prev, id)
+		n.write("UPDATE meta SET rewinds = rewinds + 1")
+		close(release)
+		n.awaitShipped()
+		if value(t, reg, "postrider_relay_restarts_total", "other") == 0 {
+			t.Error("no read failed: that proves nothing")
+		}
+		distinct := map[string]bool{}
+		conn.mu.Lock()
+		defer conn.mu.Unlock()
+		for _, d := range conn.sent {
+			distinct[d.topic+" "+d.payload] = true
+		}
+		if all := n.count("SELECT count(*) FROM outbox"); int64(len(distinct)) != all {
+			t.Errorf("%d records are marked as shipped, %d different records were sent", all, len(distinct))
+		}
+	})
+}
+
+// An order to a device must not arrive two days late: an expired message is counted and not sent, and what follows is.
+func TestExpiredMessageIsNotSent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.submit("mixed", "expiring", "1", runKey{"t", "r"})
+		n.await([]runKey{{"t", "r"}}, "idle")
+		<-time.After(time.Second)
+		conn := newFakeConn(ack)
+		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		n.awaitShipped()
+		topics := conn.topics()
+		events := record.Topics{Root: root}.Events("t", nodeName, "r")
+		if want := []string{events, "plant/late"}; !slices.Equal(topics, want) {
+			t.Errorf("sent to %v, want %v", topics, want)
+		}
+		if s := n.stats(); s.Expired != 1 || s.Shipped != 2 || s.Pending != 0 {
+			t.Errorf("%+v", s)
+		}
+		if c := n.count("SELECT count(*) FROM record_state WHERE state = 'expired' AND destination = 'plant/lamp/set'"); c != 1 {
+			t.Error("the record does not say that it expired")
+		}
+	})
+}
+
+// Whether a message has expired is decided when it is published, not when it is read: it may have waited for a place.
+func TestMessageThatExpiresOnItsWayIsNotSent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const soon = 300 * time.Millisecond
+		n := newNodeWith(t, func(context.Context, agent.Step) (agent.Effects, error) {
+			return agent.Effects{Events: []agent.Event{{Type: "e"}}, Messages: []agent.Message{{Topic: "plant/lamp/set", ExpiresIn: soon}}}, nil
+		})
+		n.feed([]runKey{{"t", "r"}}, 1, "go")
+		n.await([]runKey{{"t", "r"}}, "idle")
+		conn := newFakeConn(func(_ int, topic string, _ []byte) error {
+			if topic == "plant/lamp/set" {
+				t.Error("a message is sent after its time")
+			}
+			<-time.After(soon) // it was committed before, so its time is over
+			return nil
+		})
+		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		n.awaitShipped()
+		if s := n.stats(); s.Expired != 1 {
+			t.Errorf("%+v", s)
+		}
+	})
+}
+
+// The first record of a new run waits for no backlog, be it large or held: at most two batches go before it.
+func TestNewRunShipsWithinTwoBatches(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNodeWith(t, bulkStep)
+		old := []runKey{{"t", "held"}}
+		for i := range 30 { // they take longer in turn than two batches
+			old = append(old, runKey{"t", fmt.Sprint("run", i)})
+		}
+		n.feed(old, 1, "go")
+		n.await(old, "idle")
+		n.write("UPDATE branch SET hold_us = ? WHERE run = (SELECT id FROM run WHERE name = 'held')", n.store.SteadyUS()+time.Hour.Microseconds())
+		const batch, begins = 512, 100
+		var first atomic.Int64 // record of the new run
+		conn := newFakeConn(func(i int, topic string, _ []byte) error {
+			if i == begins {
+				n.feed([]runKey{{"t", "new"}}, 1, "go")
+				n.await([]runKey{{"t", "new"}}, "idle")
+			}
+			if strings.HasSuffix(topic, "/new") {
+				first.CompareAndSwap(0, int64(i))
+			}
+			return nil
+		})
+		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		testkit.Eventually(t, "all but what is held is shipped", func() bool { return n.stats().Pending == 200+1 })
+		if got := first.Load(); got <= begins || got > begins+2*batch {
+			t.Errorf("it came as record %d, after a commit at %d", got, begins)
+		}
+	})
+}
+
+// A record that a rewind withheld in its own row, as a handed-over input is, is not sent, and the mark passes over it.
+func TestWithheldRecordIsPassedOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.submit("mixed", "go", "1", runKey{"t", "r"})
+		n.await([]runKey{{"t", "r"}}, "idle")
+		if changed := n.write("UPDATE outbox SET withheld_us = ? WHERE kind = ?", n.store.NowUS(), record.Command); changed != 1 {
+			t.Fatalf("%d commands", changed)
+		}
+		conn := newFakeConn(ack)
+		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		n.awaitShipped()
+		topics := conn.topics()
+		events := record.Topics{Root: root}.Events("t", nodeName, "r")
+		if want := []string{events, events, "plant/lamp/set"}; !slices.Equal(topics, want) { // the command was before the message
+			t.Errorf("sent to %v, want %v", topics, want)
+		}
+		if c := n.count("SELECT count(*) FROM branch WHERE shipped = 4 AND exportable = 4"); c != 1 {
+			t.Error("the mark did not pass over it")
+		}
+	})
+}

@@ -1,0 +1,326 @@
+package relay_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
+	"postrider/internal/record"
+	"postrider/internal/testkit"
+	"postrider/relay"
+)
+
+func TestSessionIsKept(t *testing.T) {
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
+	proxy := mqtttest.NewProxy(t, b.Addr())
+	d := &door{}
+	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
+	stop := p.startReceiver(b.URL(), v)
+	awaitUp(t, v)
+	send := sender(t, b.URL())
+	payloads, want := numbers(0, 300)
+
+	proxy.Refuse(true)
+	proxy.Cut()
+	awaitClosed(proxy)
+	awaitTrouble(t, v, "refused")      // an outage with attempts to connect in it
+	send(nodeTopic, payloads[:100]...) // while the connection is away
+	proxy.Refuse(false)
+	d.await(t, want[:100]...)
+	awaitUp(t, v)
+	if n := proxy.Counts().Subscribes; n != 1 {
+		t.Errorf("%d SUBSCRIBEs of one process whose session was kept", n)
+	}
+
+	stopAfterAcks(proxy, 100, stop)
+	if trouble, _ := v.Health(); trouble == "" {
+		t.Error("no trouble after the end")
+	}
+	send(nodeTopic, payloads[100:200]...) // while no process runs
+	v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
+	p.startReceiver(b.URL(), v)
+	d.await(t, want[:200]...)
+	awaitUp(t, v)
+	if n := proxy.Counts().Subscribes; n != 1 {
+		t.Errorf("%d SUBSCRIBEs of two processes whose session was kept", n)
+	}
+
+	// A broker without the session.
+	other := startBroker(t)
+	proxy.SetTarget(other.Addr())
+	proxy.Cut()
+	proxy.Await("it is told again", func(c mqtttest.Counts) bool { return c.Subscribes == 2 })
+	awaitUp(t, v)
+	sender(t, other.URL())(nodeTopic, payloads[200:]...)
+	d.await(t, want...)
+}
+
+// The broker has lost its sessions. It makes an empty one of the CONNECT, and says on the next connection that it has kept
+// it: a connection or a process that ends in between must not leave a node that hears nothing.
+func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
+	t.Parallel()
+	for name, gone := range map[string]func(packet mqtttest.Packet, up bool) bool{
+		"before the SUBSCRIBE": func(packet mqtttest.Packet, up bool) bool { return up && packet.Type == mqtttest.Subscribe },
+		"before the CONNACK":   func(packet mqtttest.Packet, up bool) bool { return !up && packet.Type == mqtttest.Connack },
+	} {
+		for _, restart := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, restart %v", name, restart), func(t *testing.T) {
+				before, after, p := startBroker(t), startBroker(t), newDatabase(t)
+				proxy := mqtttest.NewProxy(t, before.Addr())
+				d := &door{}
+				v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
+				stop := p.startReceiver(after.URL(), v)
+				awaitUp(t, v)
+				awaitControlTopics(proxy)
+
+				var mu sync.Mutex
+				cuts, cutting := 0, true
+				proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Verdict {
+					mu.Lock()
+					defer mu.Unlock()
+					if !gone(packet, up) || !cutting {
+						return mqtttest.Pass
+					}
+					cuts++
+					cutting = restart // without one, the next connection stays
+					return mqtttest.CutBefore
+				})
+				proxy.SetTarget(after.Addr())
+				proxy.Cut()
+				testkit.Eventually(t, "the connection ends", func() bool { mu.Lock(); defer mu.Unlock(); return cuts > 0 })
+				if restart {
+					stop()
+					mu.Lock()
+					cutting = false
+					mu.Unlock()
+					v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
+					p.startReceiver(after.URL(), v)
+				}
+				// Connected is not enough: the SUBACK is on record.
+				testkit.Eventually(t, "the filters are granted again", func() bool { return p.count("SELECT min(granted) FROM subscription") == 1 })
+				awaitUp(t, v)
+				sender(t, after.URL())(nodeTopic, order(1))
+				d.await(t, "1")
+			})
+		}
+	}
+}
+
+// A broker that refuses a connection has looked at no session: nothing is subscribed again, now or by the next process.
+func TestRefusedConnectionLeavesTheSession(t *testing.T) {
+	t.Parallel()
+	f, b, p := mqtttest.NewFake(t), startBroker(t), newDatabase(t)
+	proxy := mqtttest.NewProxy(t, b.Addr())
+	v := p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
+	stop := p.startReceiver(b.URL(), v)
+	awaitUp(t, v)
+	stop()
+	f.OnConnect(func(int) int { return 3 })
+	proxy.SetTarget(f.Addr())
+	// This one tries once. Stopped in the middle of a later CONNECT, it could not know what became of the session.
+	const never = 1 << 62
+	v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{BackoffMin: never, BackoffMax: never})
+	stop = p.startReceiver(b.URL(), v)
+	awaitTrouble(t, v, "server unavailable")
+	stop()
+	v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
+	p.startReceiver(b.URL(), v)
+	awaitTrouble(t, v, "server unavailable")
+	proxy.SetTarget(b.Addr())
+	awaitUp(t, v)
+	if n := proxy.Counts().Subscribes; n != 1 {
+		t.Errorf("%d SUBSCRIBEs for a session that was kept", n)
+	}
+}
+
+// Until the SUBACK, which comes behind all that the session had kept, no process may count on the session.
+func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
+	v := p.receiver(b.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
+	stop := p.startReceiver(b.URL(), v)
+	awaitUp(t, v)
+	testkit.Eventually(t, "the SUBACK is on record", func() bool { return p.count("SELECT min(granted) FROM subscription") == 1 })
+	stop()
+	p.write("UPDATE subscription SET granted = 0")
+	payloads, _ := numbers(0, 2000)
+	sender(t, b.URL())(nodeTopic, payloads...)
+	called, end := make(chan struct{}, 1), make(chan struct{})
+	d := &door{answer: func(n int, _ []record.Inbound) error {
+		if n == 1 {
+			close(called)
+		}
+		<-end
+		return nil
+	}}
+	v = p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
+	stop = p.startReceiver(b.URL(), v)
+	testkit.Receive(t, "a commit starts", called)
+	if p.count("SELECT max(granted) FROM subscription") != 0 {
+		t.Error("the filters are on record before their SUBACK")
+	}
+	close(end)
+	stop()
+}
+
+// A connection that ends before the SUBACK, which comes behind all that the session had kept, leaves the next one to
+// subscribe again.
+func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
+	proxy := mqtttest.NewProxy(t, b.Addr())
+	v := p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
+	stop := p.startReceiver(b.URL(), v)
+	awaitUp(t, v)
+	stop()
+	p.write("UPDATE subscription SET granted = 0") // as if it had ended before
+	payloads, want := numbers(0, 2000)
+	sender(t, b.URL())(nodeTopic, payloads...)
+
+	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Verdict {
+		if packet.Type == mqtttest.Suback { // else it may be read from the kernel's buffer after the cut
+			return mqtttest.Drop
+		}
+		return mqtttest.Pass
+	})
+	d := &door{answer: func(n int, _ []record.Inbound) error {
+		if n == 1 {
+			proxy.Await("a second SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes >= 2 })
+			proxy.Cut()
+			proxy.OnPacket(nil)
+			return errors.New("it is lost meanwhile")
+		}
+		return nil
+	}}
+	v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
+	p.startReceiver(b.URL(), v)
+	proxy.Await("a third SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes == 3 })
+	testkit.Eventually(t, "all inputs", func() bool { // some of them twice
+		got := map[string]bool{}
+		for _, data := range d.all() {
+			got[data] = true
+		}
+		return len(got) == len(want)
+	})
+}
+
+func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
+	t.Parallel()
+	b, p := startBroker(t), newDatabase(t)
+	proxy := mqtttest.NewProxy(t, b.Addr())
+	d := &door{}
+	v := p.receiver(proxy.URL(), inlets(t, "a/+=counter/a", "b/#=counter/b"), d.receive, relay.ReceiverOptions{})
+	stop := p.startReceiver(b.URL(), v)
+	awaitUp(t, v)
+	send := sender(t, b.URL())
+	send("b/1", "1")
+	raw := func(topic, json string) string {
+		return fmt.Sprintf(`{"topic":%q,"json":%s,"retained":false}`, topic, json)
+	}
+	d.await(t, raw("b/1", "1"))
+	stopAfterAcks(proxy, 1, stop)
+	send("b/1", "2", "3")
+	send("a/1", "4")
+
+	reg := prometheus.NewRegistry()
+	v = p.receiver(proxy.URL(), inlets(t, "a/+=counter/a"), d.receive, relay.ReceiverOptions{Metrics: reg})
+	p.startReceiver(b.URL(), v)
+	d.await(t, raw("b/1", "1"), raw("a/1", "4"))
+	filters := func() (list []string) {
+		rows, err := p.store.Reader().QueryContext(t.Context(), "SELECT filter FROM subscription ORDER BY filter")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rows.Close()
+		for rows.Next() {
+			var f string
+			if err := rows.Scan(&f); err != nil {
+				t.Fatal(err)
+			}
+			list = append(list, f)
+		}
+		if err := rows.Err(); err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	testkit.Eventually(t, "the filter is forgotten", func() bool { return !slices.Contains(filters(), "b/#") })
+	if got := filters(); !slices.Equal(got, []string{"a/+", "postrider/v1/+/agents/counter/inbox", "postrider/v1/+/nodes/n1/inbox"}) {
+		t.Errorf("subscriptions on record: %v", got)
+	}
+	delivered := proxy.Counts().Delivered
+	send("b/1", "5")
+	send("a/1", "6")
+	d.await(t, raw("b/1", "1"), raw("a/1", "4"), raw("a/1", "6"))
+	if n := proxy.Counts().Delivered; n != delivered+1 {
+		t.Errorf("%d messages came, one was subscribed", n-delivered)
+	}
+	if n := proxy.Counts().Unsubscribes; n != 1 {
+		t.Errorf("%d UNSUBSCRIBEs", n)
+	}
+	if err := testutil.GatherAndCompare(reg, strings.NewReader(`# HELP postrider_inbound_messages_total Inputs made of messages, once for each agent that gets one, by what became of them; unmatched: of none, the message was dropped.
+# TYPE postrider_inbound_messages_total counter
+postrider_inbound_messages_total{outcome="conflict"} 0
+postrider_inbound_messages_total{outcome="dead"} 0
+postrider_inbound_messages_total{outcome="duplicate"} 0
+postrider_inbound_messages_total{outcome="stored"} 2
+postrider_inbound_messages_total{outcome="unmatched"} 2
+`), "postrider_inbound_messages_total"); err != nil {
+		t.Error(err)
+	}
+}
+
+// A retained message is an input as any other, and says so.
+func TestRetainedMessages(t *testing.T) {
+	t.Parallel()
+	b, p, d := startBroker(t), newDatabase(t), &door{}
+	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "sender"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	r := c.Publish("plant/a/temp", true, []byte("21.50"))
+	<-r.Done()
+	if err := r.Error(); err != nil {
+		t.Fatal(err)
+	}
+	proxy := mqtttest.NewProxy(t, b.Addr())
+	v := p.receiver(proxy.URL(), inlets(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
+	stop := p.startReceiver(b.URL(), v)
+	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`)
+	awaitUp(t, v)
+	stopAfterAcks(proxy, 1, stop)
+
+	// A restart is no reason to have it again.
+	v = p.receiver(proxy.URL(), inlets(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
+	p.startReceiver(b.URL(), v)
+	awaitUp(t, v)
+	sender(t, b.URL())("plant/b/temp", "2")
+	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`, `{"topic":"plant/b/temp","json":2,"retained":false}`)
+}
+
+// Each client id has a session of its own at the broker: what one was told to take says nothing of another's.
+func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
+	t.Parallel()
+	b, p, d := startBroker(t), newDatabase(t), &door{}
+	begin := func(id string, rules ...string) (stop func()) {
+		v := relay.NewReceiver(p.box, inlets(t, rules...), relay.MQTTOptions(b.URL(), id), d.receive, relay.ReceiverOptions{Session: id})
+		stop = p.startReceiver(b.URL(), v)
+		awaitUp(t, v)
+		return stop
+	}
+	begin("one")()
+	begin("two", "lamp/+=counter/lamp")()
+	begin("one", "lamp/+=counter/lamp")
+	sender(t, b.URL())("lamp/1", "true")
+	d.await(t, `{"topic":"lamp/1","json":true,"retained":false}`)
+}

@@ -1,0 +1,192 @@
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/testkit"
+	"postrider/relay"
+)
+
+func (n *node) lock() string { return n.store.Path() + ".relay" }
+
+func TestSecondRelayIsRefusedNamesTheHolderAndTakesOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := filled(t)
+		first := newFakeConn(withhold)
+		stop := n.runRelay(lonely(n, always(first), relay.Options{}))
+		testkit.Eventually(t, "the first one publishes", func() bool { return first.published() > 0 })
+		var log testkit.Log
+		second := newFakeConn(ack)
+		n.runRelay(lonely(n, always(second), relay.Options{Logger: log.Logger()}))
+		testkit.Eventually(t, "the second one says who holds the lock", func() bool {
+			return strings.Contains(log.String(), fmt.Sprintf("locked by %d@", os.Getpid()))
+		})
+		if n := second.published(); n != 0 {
+			t.Errorf("the second one published %d records", n)
+		}
+		stop()
+		n.awaitShipped()
+		if second.published() == 0 {
+			t.Error("the second one never took over")
+		}
+	})
+}
+
+// With the lock taken away under it, a relay whose PUBACKs come late finds a newer lease and changes nothing.
+func TestStaleRelayChangesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := filled(t)
+		total := int(n.stats().Pending)
+		stale := newFakeConn(withhold)
+		reg := prometheus.NewRegistry()
+		stop := n.runRelay(lonely(n, always(stale), relay.Options{Metrics: reg, AckTimeout: time.Hour}))
+		testkit.Eventually(t, "it has records in flight", func() bool { return stale.published() > 5 })
+		if err := os.Remove(n.lock()); err != nil {
+			t.Fatal(err)
+		}
+		fresh := newFakeConn(func(i int, _ string, _ []byte) error {
+			if i > 10 {
+				return errWithheld
+			}
+			return nil
+		})
+		n.runRelay(lonely(n, always(fresh), relay.Options{AckTimeout: time.Hour}))
+		testkit.Eventually(t, "the fresh one ships", func() bool { return n.stats().Shipped == 10 && fresh.published() == total })
+		before := n.rows()
+		stale.release()
+		testkit.Eventually(t, "the stale one has noticed", func() bool { return value(t, reg, "postrider_relay_restarts_total", "fenced") == 1 })
+		testkit.Eventually(t, "it waits for the lock that it has lost", func() bool { return value(t, reg, "postrider_relay_restarts_total", "locked") > 1 })
+		stop()
+		if after := n.rows(); after != before {
+			t.Errorf("the stale relay changed the store from\n%s\nto\n%s", before, after)
+		}
+		fresh.release()
+		n.awaitShipped()
+	})
+}
+
+// rows is everything that a relay writes.
+func (n *node) rows() string {
+	n.t.Helper()
+	var b strings.Builder
+	for _, query := range []string{
+		"SELECT id, shipped, deliveries, COALESCE(last_error, '') FROM branch ORDER BY id",
+		"SELECT seq, branch, upto, '' FROM ship_log ORDER BY seq",
+		"SELECT fence, COALESCE(next_us, 0), 0, COALESCE(last_error, '') FROM relay_lease",
+		"SELECT branch, lsn, attempts, reason FROM dead ORDER BY branch, lsn",
+	} {
+		rows, err := n.store.Reader().QueryContext(n.ctx, query)
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		for rows.Next() {
+			var a, c, d int64
+			var s string
+			if err := rows.Scan(&a, &c, &d, &s); err != nil {
+				n.t.Fatal(err)
+			}
+			fmt.Fprintln(&b, a, c, d, s)
+		}
+		if err := errors.Join(rows.Err(), rows.Close()); err != nil {
+			n.t.Fatal(err)
+		}
+	}
+	return b.String()
+}
+
+// panicky is a connection with a bug.
+type panicky struct{ *fakeConn }
+
+func (panicky) Err() error { panic("a bug in Err") }
+
+func TestPanicAboutALostConnectionEndsTheSessionOnly(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, reg := filled(t), prometheus.NewRegistry()
+		bad, good := newFakeConn(withhold), newFakeConn(ack)
+		var dials atomic.Int64
+		n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) {
+			if dials.Add(1) == 1 {
+				return panicky{bad}, nil
+			}
+			return good, nil
+		}, relay.Options{AckTimeout: time.Hour, Metrics: reg, Grace: time.Millisecond}))
+		testkit.Eventually(t, "records are in flight", func() bool { return bad.published() > 0 })
+		bad.Kill()
+		n.awaitShipped()
+		if value(t, reg, "postrider_relay_restarts_total", "panic") != 1 {
+			t.Error("the panic is not counted")
+		}
+	})
+}
+
+// The relay's place ends with its context and for nothing else.
+func TestRunReturnsOnlyWhenInterrupted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := filled(t)
+		run := func(name string, dial func(context.Context) (relay.Conn, error)) {
+			ctx, cancel := context.WithTimeout(n.ctx, 5*time.Second)
+			defer cancel()
+			if err := lonely(n, dial, relay.Options{BackoffMax: time.Second}).Run(ctx); err != nil || ctx.Err() == nil {
+				t.Errorf("%s: Run returned %v, its context has the error %v", name, err, ctx.Err())
+			}
+		}
+		for name, dial := range map[string]func(context.Context) (relay.Conn, error){
+			"no broker":    func(context.Context) (relay.Conn, error) { return nil, mqtt.ErrUnreachable },
+			"refused":      func(context.Context) (relay.Conn, error) { return nil, &mqtt.RefusedError{Code: 5} },
+			"panic":        func(context.Context) (relay.Conn, error) { panic("a bug in dial") },
+			"late panic":   always(newFakeConn(func(int, string, []byte) error { panic("a bug in publish") })),
+			"hanging dial": func(ctx context.Context) (relay.Conn, error) { <-ctx.Done(); return nil, ctx.Err() },
+		} {
+			dials := 0
+			run(name, func(ctx context.Context) (relay.Conn, error) { dials++; return dial(ctx) })
+			if dials < 5 && (name != "hanging dial" || dials != 1) {
+				t.Errorf("%s: %d attempts", name, dials)
+			}
+		}
+		if err := errors.Join(os.Remove(n.lock()), os.Mkdir(n.lock(), 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		run("unusable lock file", always(newFakeConn(ack)))
+		if s := n.stats(); s.Shipped != 0 {
+			t.Errorf("%d records are shipped", s.Shipped)
+		}
+	})
+}
+
+// After a connection that lasted, also one with nothing to do, the pauses start anew; after short ones they grow.
+func TestAGoodSessionEndsTheBackoff(t *testing.T) {
+	t.Parallel()
+	for lasts, want := range map[time.Duration]struct{ least, most int }{6 * time.Second: {85, 100}, time.Second: {5, 70}} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newDatabase(t)
+			dials := 0
+			r := lonely(n, func(context.Context) (relay.Conn, error) {
+				dials++
+				conn := newFakeConn(ack)
+				time.AfterFunc(lasts, conn.Kill)
+				return conn, nil
+			}, relay.Options{BackoffMax: 30 * time.Second, Poll: time.Minute})
+			stop := n.runRelay(r)
+			<-time.After(10 * time.Minute)
+			stop()
+			if dials < want.least || dials > want.most {
+				t.Errorf("%d sessions of %s in ten minutes, want %d to %d", dials, lasts, want.least, want.most)
+			}
+		})
+	}
+}
