@@ -23,10 +23,10 @@ import (
 func TestFailedDeliveryStaysPendingAndIsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
+		n := newNodeWithBacklog(t)
 		pending := n.stats().Pending
 		var sessions atomic.Int64
-		stop := n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) {
+		stop := n.runRelay(newFakeRelay(n, func(context.Context) (relay.Conn, error) {
 			sessions.Add(1)
 			return newFakeConn(func(int, string, []byte) error { return fmt.Errorf("publish: %w", mqtt.ErrPeerClosed) }), nil
 		}, relay.Options{}))
@@ -44,7 +44,7 @@ func TestFailedDeliveryStaysPendingAndIsRecorded(t *testing.T) {
 		if c := n.count("SELECT count(*) FROM branch WHERE attempts <> 0"); c != 0 {
 			t.Error("an outage counts as an attempt")
 		}
-		n.runRelay(lonely(n, always(newFakeConn(ack)), relay.Options{}))
+		n.runRelay(newFakeRelay(n, dialTo(newFakeConn(ack)), relay.Options{}))
 		n.awaitShipped()
 		if c := n.count("SELECT count(*) FROM branch WHERE deliveries > 0 OR last_error IS NOT NULL"); c != 0 {
 			t.Error("what was recorded is not cleared by success")
@@ -55,7 +55,7 @@ func TestFailedDeliveryStaysPendingAndIsRecorded(t *testing.T) {
 func TestFailedAcknowledgementRedelivers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
+		n := newNodeWithBacklog(t)
 		var broken atomic.Int64
 		broken.Store(3)
 		faulty := n.reopen(func(query string) error {
@@ -65,12 +65,12 @@ func TestFailedAcknowledgementRedelivers(t *testing.T) {
 			return nil
 		})
 		conn, reg := newFakeConn(ack), prometheus.NewRegistry()
-		n.runRelay(lonely(faulty, always(conn), relay.Options{BackoffMax: 50 * time.Millisecond, Metrics: reg}))
+		n.runRelay(newFakeRelay(faulty, dialTo(conn), relay.Options{BackoffMax: 50 * time.Millisecond, Metrics: reg}))
 		n.awaitShipped()
 		if broken.Load() >= 0 {
 			t.Fatal("no acknowledgement failed")
 		}
-		if again := value(t, reg, "postrider_relay_redelivered_total", ""); again == 0 || conn.published() <= int(n.stats().Shipped) {
+		if again := metricValue(t, reg, "postrider_relay_redelivered_total", ""); again == 0 || conn.published() <= int(n.stats().Shipped) {
 			t.Errorf("%d records published for %d shipped, %v counted as redelivered", conn.published(), n.stats().Shipped, again)
 		}
 	})
@@ -80,7 +80,7 @@ func TestFailedAcknowledgementRedelivers(t *testing.T) {
 func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
+		n := newNodeWithBacklog(t)
 		pending := n.stats().Pending
 		var full atomic.Bool
 		var tries atomic.Int64
@@ -93,7 +93,7 @@ func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
 			return nil
 		})
 		conn, dials := newFakeConn(ack), atomic.Int64{}
-		r := lonely(faulty, func(context.Context) (relay.Conn, error) { dials.Add(1); return conn, nil }, relay.Options{})
+		r := newFakeRelay(faulty, func(context.Context) (relay.Conn, error) { dials.Add(1); return conn, nil }, relay.Options{})
 		n.runRelay(r)
 		testkit.Eventually(t, "some tries", func() bool { return tries.Load() >= 4 })
 		if got := n.stats().Pending; got != pending {
@@ -107,15 +107,15 @@ func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
 	})
 }
 
-// At the end PUBACKs of what is in flight are waited for and settled.
-func TestEndSettlesWhatIsInFlight(t *testing.T) {
+// Shutdown waits for the PUBACKs of records in flight and commits them.
+func TestShutdownWaitsForRecordsInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
+		n := newNodeWithBacklog(t)
 		conn := newFakeConn(withhold)
 		ctx, cancel := context.WithCancel(n.ctx)
 		done := make(chan error, 1)
-		r := lonely(n, always(conn), relay.Options{Grace: testkit.Timeout, AckTimeout: time.Hour})
+		r := newFakeRelay(n, dialTo(conn), relay.Options{Grace: testkit.Timeout, AckTimeout: time.Hour})
 		go func() { done <- r.Run(ctx) }()
 		total := int(n.stats().Pending)
 		testkit.Eventually(t, "all is in flight", func() bool { return conn.published() == total })
@@ -135,11 +135,11 @@ func TestEndSettlesWhatIsInFlight(t *testing.T) {
 func TestSilenceEndsTheSession(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
+		n := newNodeWithBacklog(t)
 		reg := prometheus.NewRegistry()
-		stop := n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) { return newFakeConn(withhold), nil },
+		stop := n.runRelay(newFakeRelay(n, func(context.Context) (relay.Conn, error) { return newFakeConn(withhold), nil },
 			relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}))
-		testkit.Eventually(t, "two sessions were given up", func() bool { return value(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
+		testkit.Eventually(t, "two sessions were given up", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
 		stop()
 		if s := n.stats(); s.Shipped != 0 {
 			t.Errorf("%d records are shipped", s.Shipped)
@@ -147,39 +147,40 @@ func TestSilenceEndsTheSession(t *testing.T) {
 	})
 }
 
-// The reason is the silence, not that the relay hung up over it: its patience and its metric go by that.
+// The session ends as a timeout, although the relay closes the connection. The next PUBACK timeout and the restart metric
+// depend on that reason.
 func TestSilenceOfARealBrokerIsTheReason(t *testing.T) {
 	t.Parallel()
-	n := filled(t)
+	n := newNodeWithBacklog(t)
 	fake := mqtttest.NewFake(t)
 	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
 	reg := prometheus.NewRegistry()
 	stop := n.runRelay(newRelay(n.box, fake.URL(), nil, relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}))
-	testkit.Eventually(t, "two sessions were given up", func() bool { return value(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
+	testkit.Eventually(t, "two sessions were given up", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
 	stop()
 	for _, reason := range []string{"closed", "other"} {
-		if n := value(t, reg, "postrider_relay_restarts_total", reason); n != 0 {
+		if n := metricValue(t, reg, "postrider_relay_restarts_total", reason); n != 0 {
 			t.Errorf("%v sessions ended for the reason %s", n, reason)
 		}
 	}
 }
 
-// undead is a connection that the relay gives up when lost closes, and whose socket stays open, as on a link that hangs.
-type undead struct {
+// halfOpenConn reports itself lost when lost is closed but keeps its socket open, as on a stalled link.
+type halfOpenConn struct {
 	relay.Conn
 	sent chan mqtt.Delivery
 	lost chan struct{}
 }
 
-func (undead) Close() {}
+func (halfOpenConn) Close() {}
 
-func (undead) Kill() {}
+func (halfOpenConn) Kill() {}
 
-func (undead) Err() error { return mqtt.ErrTimeout }
+func (halfOpenConn) Err() error { return mqtt.ErrTimeout }
 
-func (u undead) Lost() <-chan struct{} { return u.lost }
+func (u halfOpenConn) Lost() <-chan struct{} { return u.lost }
 
-func (u undead) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
+func (u halfOpenConn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
 	d := u.Conn.Publish(topic, retain, payload)
 	u.sent <- d
 	return d
@@ -190,7 +191,7 @@ func (u undead) Publish(topic string, retain bool, payload []byte) mqtt.Delivery
 func TestLatePubacksConfirmNothing(t *testing.T) {
 	t.Parallel()
 	const window = 5
-	n, fake := filled(t), mqtttest.NewFake(t)
+	n, fake := newNodeWithBacklog(t), mqtttest.NewFake(t)
 	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
 	sent, lost := make(chan mqtt.Delivery, window), make(chan struct{})
 	var dials atomic.Int64
@@ -199,7 +200,7 @@ func TestLatePubacksConfirmNothing(t *testing.T) {
 			return c
 		}
 		t.Cleanup(c.Kill)
-		return undead{c, sent, lost}
+		return halfOpenConn{c, sent, lost}
 	}, relay.Options{Window: window, AckTimeout: time.Hour, Grace: time.Millisecond})
 	inFlight := func(conn, records int) (list []mqtttest.FakePublish) {
 		fake.Await("records are in flight", func(all []mqtttest.FakePublish) bool {
@@ -211,7 +212,7 @@ func TestLatePubacksConfirmNothing(t *testing.T) {
 	first := inFlight(1, window)
 	another := []runKey{{"another", "run"}} // a new backlog comes first
 	n.feed(another, 3, "go")
-	n.await(another, "idle")
+	n.awaitStatus(another, "idle")
 	close(lost)
 	second := inFlight(2, 1)
 	if !slices.ContainsFunc(second, func(p mqtttest.FakePublish) bool {

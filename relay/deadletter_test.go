@@ -15,12 +15,12 @@ import (
 	"postrider/relay"
 )
 
-// marked is a node with one run whose events 2 and 4 are dead letters, and a fold that has their marks.
-func marked(t *testing.T) (m *mile, c *consumer, keys []runKey, stopFold func()) {
+// newDeadLetterFixture returns a node with one run whose events 2 and 4 are dead letters, and a fold that has their marks.
+func newDeadLetterFixture(t *testing.T) (m *syncFixture, c *consumer, keys []runKey, stopFold func()) {
 	t.Helper()
-	m, c, keys = newMile(t), newFold(t), someRuns(1, 1)
+	m, c, keys = newSyncFixture(t), newFold(t), someRuns(1, 1)
 	m.feed(keys, 2, "go")
-	m.await(keys, "idle")
+	m.awaitStatus(keys, "idle")
 	for _, lsn := range []int64{2, 4} { // one branch: ids are as dense as LSNs
 		if err := m.store.Write(m.ctx, func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, 1, lsn, lsn, false) }); err != nil {
 			t.Fatal(err)
@@ -29,7 +29,7 @@ func marked(t *testing.T) (m *mile, c *consumer, keys []runKey, stopFold func())
 	stopFold = c.consume(m.broker, syncFast)
 	m.ship()
 	m.awaitShipped()
-	m.sound(c, "two marks, and heads of all", func(v *fold.Verification) bool {
+	m.awaitVerified(c, "two marks, and heads of all", func(v *fold.Verification) bool {
 		return v.Marks == 2 && c.count("SELECT count(*) FROM branch WHERE heads_lsn = 5") == 1
 	})
 	return m, c, keys, stopFold
@@ -38,18 +38,18 @@ func marked(t *testing.T) (m *mile, c *consumer, keys []runKey, stopFold func())
 // The loss of a requeued event leaves no gap, since its mark is there. It comes all the same, and nobody has to ask for that.
 func TestRequeuedEventThatIsLostReplacesItsMark(t *testing.T) {
 	t.Parallel()
-	m, c, keys, _ := marked(t)
+	m, c, keys, _ := newDeadLetterFixture(t)
 	m.lose(isEvent)
 	if _, err := executor.RequeueRecords(m.ctx, m.store, executor.Selection{Tenant: keys[0].tenant, Run: keys[0].run}, "mended"); err != nil {
 		t.Fatal(err)
 	}
-	m.agree(c, keys)
+	m.awaitConverged(c, keys)
 }
 
 // All marks are asked for again, but not for ever: one has been removed here, and a rewind has taken back the other.
 func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
 	t.Parallel()
-	m, c, keys, stop := marked(t)
+	m, c, keys, stop := newDeadLetterFixture(t)
 	m.rewind(keys[0], 1)
 	m.write("UPDATE branch SET gone_lsn = 2 WHERE id = 1")
 	stop()
@@ -63,8 +63,8 @@ func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
 // Dead letters that are requeued take their places at the consumer, whatever kills the relay meanwhile; none is lost, and none
 // counts twice. What is dropped stays a mark.
 func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
-	w := newWorld(t)
-	n := w.live(t.TempDir() + "/node.db")
+	w := newRestoreFixture(t)
+	n := w.open(t.TempDir() + "/node.db")
 	w.steps(n, 150, "e")
 	err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for lsn := int64(2); lsn <= 151; lsn++ { // one branch: ids are as dense as LSNs
@@ -101,11 +101,11 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 		kill()
 	}
 	w.steps(n, 1, "last")
-	_, stop := w.relay(n)
+	_, stop := w.startRelay(n)
 	n.awaitCount(0, "SELECT count(*) FROM dead")
 	testkit.Eventually(t, "no letter is dead", func() bool { return n.stats().Dead == 0 })
 	stop()
-	if v := w.agree(n); v.Records != 152 {
+	if v := w.awaitConverged(n); v.Records != 152 {
 		t.Errorf("the fold has %d records", v.Records)
 	}
 	if c := n.count("SELECT count(*) FROM audit WHERE action = 'requeue' AND detail = 'mended'"); c != 150 {
@@ -114,7 +114,7 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 }
 
 // What cannot be requeued is refused with its reason, and what is dropped no longer counts as dead. Its branch goes on.
-func TestLettersThatCannotBeSentAgain(t *testing.T) {
+func TestDeadLettersThatCannotBeRequeued(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newTrialNode(t, &simBroker{})
@@ -129,7 +129,7 @@ func TestLettersThatCannotBeSentAgain(t *testing.T) {
 		bury(1, 2, 2)
 		bury(1, 4, 4)
 		n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
-			if poison(p, "message") {
+			if hasType(p, "message") {
 				return mqtttest.Close
 			}
 			return mqtttest.Ack

@@ -39,8 +39,8 @@ type consumer struct {
 	*fold.Fold
 }
 
-// all is every run as the fold shows it, in bytes.
-func (c *consumer) all(keys []runKey) map[runKey]string {
+// showAll returns the fold's JSON for each run.
+func (c *consumer) showAll(keys []runKey) map[runKey]string {
 	c.t.Helper()
 	all := map[runKey]string{}
 	for _, k := range keys {
@@ -61,7 +61,7 @@ func (c *consumer) check(keys []runKey, want map[runKey]string, events int) {
 	if v.Records != int64(events) || v.Gaps != 0 || v.Parked != 0 || v.Conflicts != 0 {
 		c.t.Errorf("fold has %d records, %d gaps, %d parked, %d conflicts; %d records were exported", v.Records, v.Gaps, v.Parked, v.Conflicts, events)
 	}
-	got := c.all(keys)
+	got := c.showAll(keys)
 	for _, k := range keys {
 		if got[k] != want[k] {
 			c.t.Errorf("run %v folded to\n%s\nsingle delivery gives\n%s", k, got[k], want[k])
@@ -97,7 +97,7 @@ func (c *consumer) consume(broker string, syncInterval time.Duration) (stop func
 	c.t.Helper()
 	sub := c.subscribe(broker, syncInterval)
 	stop = start(c.t, sub.Run)
-	awaitUp(c.t, sub)
+	awaitHealthy(c.t, sub)
 	return stop
 }
 
@@ -133,9 +133,9 @@ func apply(t *testing.T, f *consumer, events []record.Record, batch int) {
 	}
 }
 
-// single folds what the node exports by delivering it once, in order, one at a time: what every other delivery must equal.
-// It reads the backlog, so nothing may have been shipped yet.
-func (n *node) single(keys []runKey) (folded map[runKey]string, events int) {
+// referenceFold folds the node's events once each, in order and one at a time. Every other delivery must give the same
+// result. It reads the backlog, so nothing may have been shipped yet.
+func (n *node) referenceFold(keys []runKey) (folded map[runKey]string, events int) {
 	n.t.Helper()
 	f := newFold(n.t)
 	var cursor outbox.Cursor
@@ -159,7 +159,7 @@ func (n *node) single(keys []runKey) (folded map[runKey]string, events int) {
 			}
 		}
 	}
-	return f.all(keys), events
+	return f.showAll(keys), events
 }
 
 // tap is a raw consumer that notes every delivery as it comes.
@@ -169,8 +169,8 @@ type tap struct {
 	events []record.Record
 }
 
-// take notes what one connection brings.
-func (tp *tap) take(ctx context.Context, sub *mqtt.Subscriber) {
+// collect records events until the connection or ctx ends.
+func (tp *tap) collect(ctx context.Context, sub *mqtt.Subscriber) {
 	for {
 		var m mqtt.Message
 		select {
@@ -198,7 +198,7 @@ func (tp *tap) seen() []record.Record {
 // awaitEvents waits until that many different records have come.
 func (tp *tap) awaitEvents(n int) []record.Record {
 	tp.t.Helper()
-	testkit.Eventually(tp.t, fmt.Sprintf("the consumer has %d records", n), func() bool { return len(first(tp.seen())) >= n })
+	testkit.Eventually(tp.t, fmt.Sprintf("the consumer has %d records", n), func() bool { return len(firstDeliveries(tp.seen())) >= n })
 	return tp.seen()
 }
 
@@ -211,7 +211,7 @@ func newTap(t *testing.T, broker string) *tap {
 	}
 	start(t, func(ctx context.Context) error {
 		defer sub.Close()
-		tp.take(ctx, sub)
+		tp.collect(ctx, sub)
 		return sub.Err()
 	})
 	return tp
@@ -222,8 +222,8 @@ type recordKey struct {
 	lsn int64
 }
 
-// first keeps the first delivery of each record.
-func first(events []record.Record) (firsts []record.Record) {
+// firstDeliveries keeps the first delivery of each record.
+func firstDeliveries(events []record.Record) (firsts []record.Record) {
 	seen := map[recordKey]bool{}
 	for _, r := range events {
 		if k := (recordKey{r.Key, r.LSN}); !seen[k] {
@@ -240,7 +240,7 @@ func checkOrder(t *testing.T, n *node, keys []runKey, events []record.Record) {
 	place := map[recordKey]int{}
 	last := map[record.BranchKey]int64{}
 	stretches := map[record.BranchKey]int{}
-	firsts := first(events)
+	firsts := firstDeliveries(events)
 	for i, r := range firsts {
 		if r.LSN <= last[r.Key] {
 			t.Errorf("branch %v: record %d came after record %d", r.Key, r.LSN, last[r.Key])

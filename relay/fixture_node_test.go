@@ -37,7 +37,7 @@ type node struct {
 
 func newNode(t *testing.T) *node {
 	t.Helper()
-	return openNode(t, filepath.Join(t.TempDir(), "node.db"), map[string]agent.Agent{"worker": agent.Func(work), "mixed": agent.Func(mix)})
+	return openNode(t, filepath.Join(t.TempDir(), "node.db"), map[string]agent.Agent{"worker": agent.Func(workerStep), "mixed": agent.Func(mixedStep)})
 }
 
 // newDatabase returns a node without an executor.
@@ -88,8 +88,8 @@ func (n *node) startExecutor(agents map[string]agent.Agent) {
 	n.awaitCount(int64(len(agents)), "SELECT count(*) FROM agent WHERE hosted")
 }
 
-// end stops the executor and closes the database.
-func (n *node) end() {
+// shutdown stops the executor and closes the database.
+func (n *node) shutdown() {
 	n.stopExecutor()
 	if err := n.store.Close(); err != nil {
 		n.t.Error(err)
@@ -133,9 +133,9 @@ func (n *node) identity() relay.Copy {
 	return relay.Copy{Instance: id.Instance, Origin: id.Origin, Older: id.Older}
 }
 
-// work is the agent: it counts its inputs, emits two events each, now and then orders a device or itself, takes steps
-// without input, and ends when told.
-func work(_ context.Context, s agent.Step) (agent.Effects, error) {
+// workerStep counts its steps and emits two events for each. Every third step also sends a device message, and every fifth
+// continues without an input. An input of type "end" completes the run.
+func workerStep(_ context.Context, s agent.Step) (agent.Effects, error) {
 	var n int64
 	if err := json.Unmarshal(s.State, &n); err != nil {
 		return agent.Effects{}, err
@@ -157,8 +157,8 @@ func work(_ context.Context, s agent.Step) (agent.Effects, error) {
 	return e, nil
 }
 
-// mix is an agent that emits one record of each kind.
-func mix(_ context.Context, s agent.Step) (agent.Effects, error) {
+// mixedStep is an agent that emits one record of each kind.
+func mixedStep(_ context.Context, s agent.Step) (agent.Effects, error) {
 	if s.Input.Type == "expiring" {
 		return agent.Effects{Messages: []agent.Message{
 			{Topic: "plant/lamp/set", ExpiresIn: time.Nanosecond},
@@ -213,8 +213,8 @@ func (n *node) feed(keys []runKey, inputs int, last string) {
 	n.submit("worker", last, "null", keys...)
 }
 
-// await waits until every run has this status and no input left.
-func (n *node) await(keys []runKey, status string) {
+// awaitStatus waits until every run has this status and no input left.
+func (n *node) awaitStatus(keys []runKey, status string) {
 	n.t.Helper()
 	testkit.Eventually(n.t, "runs are "+status, func() bool {
 		// Show is too expensive to poll while runs are busy.
@@ -237,18 +237,18 @@ func (n *node) await(keys []runKey, status string) {
 	})
 }
 
-// live lives every run's life: inputs, a rewind of some, a rewind of that, and the end. With no relay, all is a backlog.
-func (n *node) live(keys []runKey) {
+// runWorkload takes each run through inputs, nested rewinds and completion. Without a relay, all records stay pending.
+func (n *node) runWorkload(keys []runKey) {
 	n.t.Helper()
 	n.feed(keys, 40, "go")
-	n.await(keys, "idle")
+	n.awaitStatus(keys, "idle")
 	for i, k := range keys {
 		if i%2 == 0 {
 			n.rewind(k, 35)
 		}
 	}
 	n.feed(keys, 20, "go")
-	n.await(keys, "idle")
+	n.awaitStatus(keys, "idle")
 	for i, k := range keys {
 		if i%4 == 0 {
 			n.rewind(k, 40) // of the second branch
@@ -258,7 +258,7 @@ func (n *node) live(keys []runKey) {
 		}
 	}
 	n.feed(keys, 10, "end")
-	n.await(keys, "done")
+	n.awaitStatus(keys, "done")
 }
 
 func (n *node) rewind(k runKey, to int64) executor.Rewound {
@@ -345,11 +345,11 @@ func restore(t *testing.T, file, path string) sqlite.Restored {
 	return out
 }
 
-// filled is a node with a backlog of two runs.
-func filled(t *testing.T) *node {
+// newNodeWithBacklog returns a node with pending records of two runs.
+func newNodeWithBacklog(t *testing.T) *node {
 	t.Helper()
 	n, keys := newNode(t), someRuns(2, 1)
 	n.feed(keys, 10, "go")
-	n.await(keys, "idle")
+	n.awaitStatus(keys, "idle")
 	return n
 }

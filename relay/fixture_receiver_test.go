@@ -22,21 +22,21 @@ const (
 	agentTopic = "postrider/v1/acme/agents/counter/inbox"
 )
 
-// door is a Receive that notes what it took in.
-type door struct {
+// fakeInbox implements relay.Receive and records the inputs it stores.
+type fakeInbox struct {
 	mu     sync.Mutex
 	calls  int
-	taken  []string                               // data, in order
-	answer func(n int, in []record.Inbound) error // of the nth call; nil: all is taken
+	stored []string                               // data, in order
+	result func(n int, in []record.Inbound) error // of the nth call; nil: all is taken
 }
 
-func (d *door) receive(_ context.Context, in []record.Inbound) ([]record.Outcome, error) {
+func (d *fakeInbox) receive(_ context.Context, in []record.Inbound) ([]record.Outcome, error) {
 	d.mu.Lock()
 	d.calls++
 	n := d.calls
 	d.mu.Unlock()
-	if d.answer != nil {
-		if err := d.answer(n, in); err != nil {
+	if d.result != nil {
+		if err := d.result(n, in); err != nil {
 			return nil, err
 		}
 	}
@@ -44,25 +44,25 @@ func (d *door) receive(_ context.Context, in []record.Inbound) ([]record.Outcome
 	defer d.mu.Unlock()
 	out := make([]record.Outcome, len(in))
 	for i := range in {
-		d.taken = append(d.taken, string(in[i].Data))
+		d.stored = append(d.stored, string(in[i].Data))
 		out[i] = record.Stored
 	}
 	return out, nil
 }
 
-func (d *door) all() []string {
+func (d *fakeInbox) all() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Clone(d.taken)
+	return slices.Clone(d.stored)
 }
 
-func (d *door) called() int {
+func (d *fakeInbox) callCount() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.calls
 }
 
-func (d *door) await(t *testing.T, want ...string) {
+func (d *fakeInbox) await(t *testing.T, want ...string) {
 	t.Helper()
 	testkit.Eventually(t, fmt.Sprintf("inputs %.200q", want), func() bool { return len(d.all()) >= len(want) })
 	if got := d.all(); !slices.Equal(got, want) {
@@ -70,7 +70,7 @@ func (d *door) await(t *testing.T, want ...string) {
 	}
 }
 
-func inlets(t *testing.T, rules ...string) *record.Inlets {
+func ingress(t *testing.T, rules ...string) *record.Inlets {
 	t.Helper()
 	in := &record.Inlets{Node: nodeName, Public: []string{"counter"}}
 	for _, s := range rules {
@@ -114,7 +114,7 @@ func awaitControlTopics(proxy *mqtttest.Proxy) {
 	proxy.Await("the control topics are subscribed", func(c mqtttest.Counts) bool { return c.Subacks > c.Subscribes })
 }
 
-func awaitUp(t *testing.T, v interface{ Health() (string, error) }) {
+func awaitHealthy(t *testing.T, v interface{ Health() (string, error) }) {
 	t.Helper()
 	testkit.Eventually(t, "Health reports no trouble", func() bool { trouble, err := v.Health(); return trouble == "" && err == nil })
 }
@@ -124,8 +124,8 @@ func awaitTrouble(t *testing.T, v *relay.Receiver, want string) {
 	testkit.Eventually(t, "trouble: "+want, func() bool { trouble, err := v.Health(); return strings.Contains(trouble, want) && err == nil })
 }
 
-// sender publishes payloads and waits for their PUBACKs.
-func sender(t *testing.T, broker string) func(topic string, payloads ...string) {
+// newPublisher publishes payloads and waits for their PUBACKs.
+func newPublisher(t *testing.T, broker string) func(topic string, payloads ...string) {
 	t.Helper()
 	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(broker, "sender"))
 	if err != nil {
@@ -148,13 +148,13 @@ func sender(t *testing.T, broker string) func(topic string, payloads ...string) 
 	}
 }
 
-func order(id int) string {
+func orderEvent(id int) string {
 	return fmt.Sprintf(`{"specversion":"1.0","id":"%d","source":"/shop","type":"order","toagent":"counter","torun":"r","data":%d}`, id, id)
 }
 
-func numbers(from, to int) (payloads, data []string) {
+func orderEvents(from, to int) (payloads, data []string) {
 	for i := from; i < to; i++ {
-		payloads, data = append(payloads, order(i)), append(data, fmt.Sprint(i))
+		payloads, data = append(payloads, orderEvent(i)), append(data, fmt.Sprint(i))
 	}
 	return payloads, data
 }

@@ -32,8 +32,8 @@ func startBroker(t *testing.T) *devbroker.Broker {
 	return b
 }
 
-// impatient gives a connection up soon after its PUBACKs stop; to be early only means another session.
-var impatient = relay.Options{AckTimeout: 100 * time.Millisecond}
+// shortAckTimeout makes a session time out soon after its PUBACKs stop. A spurious timeout only costs another session.
+var shortAckTimeout = relay.Options{AckTimeout: 100 * time.Millisecond}
 
 // newRelay returns a relay with a real MQTT client, which wrap may intercept. PUBACKs time out only if o says so.
 func newRelay(box *outbox.Outbox, broker string, wrap func(relay.Conn) relay.Conn, o relay.Options) *relay.Relay {
@@ -77,25 +77,25 @@ func (n *node) startRelay(broker string, wrap func(relay.Conn) relay.Conn, o rel
 	return n.runRelay(newRelay(n.box, broker, wrap, o))
 }
 
-// lonely is a relay over connections that the test makes.
-func lonely(n *node, dial func(context.Context) (relay.Conn, error), o relay.Options) *relay.Relay {
+// newFakeRelay returns a relay that uses the test's own connections.
+func newFakeRelay(n *node, dial func(context.Context) (relay.Conn, error), o relay.Options) *relay.Relay {
 	if o.BackoffMax == 0 {
 		o.BackoffMax = 50 * time.Millisecond
 	}
 	return relay.New(n.box, record.Topics{Root: root}, dial, o)
 }
 
-func always(c relay.Conn) func(context.Context) (relay.Conn, error) {
+func dialTo(c relay.Conn) func(context.Context) (relay.Conn, error) {
 	return func(context.Context) (relay.Conn, error) { return c, nil }
 }
 
-// spy stands between relay and client.
-type spy struct {
+// spyConn calls before ahead of every Publish.
+type spyConn struct {
 	relay.Conn
 	before func(topic string, payload []byte)
 }
 
-func (s *spy) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
+func (s *spyConn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
 	s.before(topic, payload)
 	return s.Conn.Publish(topic, retain, payload)
 }
@@ -180,7 +180,7 @@ func (d *fakeDelivery) Done() <-chan struct{} { return d.done }
 
 func (d *fakeDelivery) Error() error { <-d.done; return d.err }
 
-func value(t *testing.T, reg *prometheus.Registry, name, label string) float64 {
+func metricValue(t *testing.T, reg *prometheus.Registry, name, label string) float64 {
 	t.Helper()
 	families, err := reg.Gather()
 	if err != nil {

@@ -20,13 +20,13 @@ type delivery struct {
 func (d *delivery) Done() <-chan struct{} { return d.done }
 func (d *delivery) Error() error          { return d.err }
 
-// lineConn publishes into a channel.
-type lineConn struct {
+// chanConn publishes into a channel.
+type chanConn struct {
 	Conn
 	sent chan *delivery
 }
 
-func (c *lineConn) Publish(string, bool, []byte) mqtt.Delivery {
+func (c *chanConn) Publish(string, bool, []byte) mqtt.Delivery {
 	d := &delivery{done: make(chan struct{})}
 	c.sent <- d
 	return d
@@ -37,8 +37,8 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, nil, Options{AckTimeout: 3 * time.Second})
-		s := &session{r: r, conn: &lineConn{sent: make(chan *delivery, 1)}}
-		c := s.conn.(*lineConn)
+		s := &session{r: r, conn: &chanConn{sent: make(chan *delivery, 1)}}
+		c := s.conn.(*chanConn)
 		ctx, cancel := context.WithCancelCause(t.Context())
 		send := func() chan error {
 			answer := make(chan error, 1)

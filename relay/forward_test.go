@@ -19,22 +19,22 @@ import (
 	"postrider/relay"
 )
 
-// best is a Forward whose inputs a test gives.
-type best struct {
-	mu   sync.Mutex
-	due  []int64
-	errs []error
-	n    int // calls
-	do   func(ctx context.Context, n int)
+// fakeForwarder implements relay.Forward for a given list of LSNs.
+type fakeForwarder struct {
+	mu     sync.Mutex
+	due    []int64
+	errs   []error
+	calls  int
+	onCall func(ctx context.Context, n int)
 }
 
-func (f *best) forward(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error) {
+func (f *fakeForwarder) forward(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error) {
 	f.mu.Lock()
-	f.n++
-	calls, due := f.n, slices.Clone(f.due)
+	f.calls++
+	calls, due := f.calls, slices.Clone(f.due)
 	f.mu.Unlock()
-	if f.do != nil {
-		f.do(ctx, calls)
+	if f.onCall != nil {
+		f.onCall(ctx, calls)
 	}
 	for _, lsn := range due {
 		err := send(ctx, &record.Record{Node: nodeName, Key: record.BranchKey{Tenant: "acme", Run: record.NodeRun, Branch: "01ARZ3NDEKTSV4RRFFQ69G5FAV"}, LSN: lsn, Gen: 1,
@@ -53,7 +53,7 @@ func (f *best) forward(ctx context.Context, send func(ctx context.Context, r *re
 	return n, nil
 }
 
-func (f *best) left() (due int, errs []error) {
+func (f *fakeForwarder) state() (due int, errs []error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.due), slices.Clone(f.errs)
@@ -74,16 +74,16 @@ func TestForwardNeedsPuback(t *testing.T) {
 			first.Kill()
 			return mqtt.ErrPeerClosed
 		}
-		n, f := newNode(t), &best{due: []int64{1, 2, 3}}
-		stop := n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) {
+		n, f := newNode(t), &fakeForwarder{due: []int64{1, 2, 3}}
+		stop := n.runRelay(newFakeRelay(n, func(context.Context) (relay.Conn, error) {
 			if first.published() == 0 {
 				return first, nil
 			}
 			return second, nil
 		}, relay.Options{Forward: f.forward}))
-		testkit.Eventually(t, "all are sent", func() bool { due, _ := f.left(); return due == 0 })
+		testkit.Eventually(t, "all are sent", func() bool { due, _ := f.state(); return due == 0 })
 		stop()
-		_, errs := f.left()
+		_, errs := f.state()
 		if len(errs) != 5 || errs[0] != nil || !errors.Is(errs[1], mqtt.ErrTimeout) || errs[2] == nil || errs[3] != nil || errs[4] != nil {
 			t.Errorf("outcomes %v", errs)
 		}
@@ -110,15 +110,15 @@ func TestForwardNeverStopsShipping(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, n := startBroker(t), newNode(t)
-			f := &best{do: do}
+			f := &fakeForwarder{onCall: do}
 			stop := n.startRelay(b.URL(), nil, relay.Options{Forward: f.forward, Poll: 20 * time.Millisecond, BackoffMin: time.Millisecond, Metrics: n.reg})
-			testkit.Eventually(t, "it is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 0 })
+			testkit.Eventually(t, "it is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.calls > 0 })
 			keys := someRuns(1, 2)
 			n.feed(keys, 20, "go")
-			n.await(keys, "idle")
+			n.awaitStatus(keys, "idle")
 			n.awaitShipped()
 			if name == "panics" {
-				testkit.Eventually(t, "it is called again", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.n > 3 })
+				testkit.Eventually(t, "it is called again", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.calls > 3 })
 			}
 			stop()
 			if err := testutil.GatherAndCompare(n.reg, strings.NewReader("# HELP postrider_relay_sessions_total Connections that were established.\n"+

@@ -19,68 +19,68 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, func(context.Context) (Conn, error) { return nil, errors.New("unused") }, Options{})
-		says := func(when, want string) {
+		wantTrouble := func(when, want string) {
 			t.Helper()
 			trouble, err := r.Health()
 			if err != nil || !strings.HasPrefix(trouble, want) || (want == "") != (trouble == "") {
 				t.Errorf("%s: %q, %v, not %q", when, trouble, err, want)
 			}
 		}
-		stuck := func(when, want string) {
+		wantError := func(when, want string) {
 			t.Helper()
 			if _, err := r.Health(); err == nil || err.Error() != want {
 				t.Errorf("%s: %v, not %q", when, err, want)
 			}
 		}
-		flying := []int64{1}
-		stuck("before Run", "the relay did not start yet")
+		unacked := []int64{1}
+		wantError("before Run", "the relay did not start yet")
 		r.health.supervisor.beat()
-		says("the first session begins", "not connected yet")
+		wantTrouble("the first session begins", "not connected yet")
 		s := &session{}
 		r.health.connected(s)
-		says("connected", "")
+		wantTrouble("connected", "")
 		s.inFlightBytes.Store(100)
-		says("records in flight, and nothing went wrong before", "")
+		wantTrouble("records in flight, and nothing went wrong before", "")
 
-		r.health.ended(sessionResult{err: errors.New("closed\nstack"), unackedBranches: flying}, false, 10*time.Second)
-		says("ended", "nothing is shipped since 2000-01-01T00:00:00Z: closed; next try 2000-01-01T00:00:10Z")
+		r.health.ended(sessionResult{err: errors.New("closed\nstack"), unackedBranches: unacked}, false, 10*time.Second)
+		wantTrouble("ended", "nothing is shipped since 2000-01-01T00:00:00Z: closed; next try 2000-01-01T00:00:10Z")
 		<-time.After(20 * time.Second)
 		r.health.ended(sessionResult{err: errors.New("refused")}, false, 10*time.Second)
-		says("ended again", "nothing is shipped since 2000-01-01T00:00:00Z: refused; next try 2000-01-01T00:00:30Z")
+		wantTrouble("ended again", "nothing is shipped since 2000-01-01T00:00:00Z: refused; next try 2000-01-01T00:00:30Z")
 
 		s = &session{}
 		r.health.connected(s)
-		says("connected again, nothing to ship", "")
+		wantTrouble("connected again, nothing to ship", "")
 		s.inFlightBytes.Store(100)
-		says("no PUBACK comes", "nothing is shipped since 2000-01-01T00:00:00Z: refused; connected again, no PUBACK came yet")
+		wantTrouble("no PUBACK comes", "nothing is shipped since 2000-01-01T00:00:00Z: refused; connected again, no PUBACK came yet")
 		s.acked.Store(true)
-		says("a PUBACK came", "")
-		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, progress: true, unackedBranches: flying}, false, time.Second)
-		says("ended after progress", "nothing is shipped since 2000-01-01T00:00:20Z: closed; next try 2000-01-01T00:00:21Z")
+		wantTrouble("a PUBACK came", "")
+		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, progress: true, unackedBranches: unacked}, false, time.Second)
+		wantTrouble("ended after progress", "nothing is shipped since 2000-01-01T00:00:20Z: closed; next try 2000-01-01T00:00:21Z")
 
 		r.health.connected(&session{})
 		<-time.After(5 * time.Second)
-		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, unackedBranches: flying}, false, time.Second)
-		says("ended with records in flight, and no PUBACK", "nothing is shipped since 2000-01-01T00:00:20Z: closed")
+		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, unackedBranches: unacked}, false, time.Second)
+		wantTrouble("ended with records in flight, and no PUBACK", "nothing is shipped since 2000-01-01T00:00:20Z: closed")
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true}, false, time.Second)
-		says("ended, and there was nothing to ship", "nothing is shipped since 2000-01-01T00:00:25Z: closed")
+		wantTrouble("ended, and there was nothing to ship", "nothing is shipped since 2000-01-01T00:00:25Z: closed")
 		r.health.ended(sessionResult{err: errors.New("disk is full")}, true, time.Second)
-		stuck("no broker is to blame", "nothing is shipped since 2000-01-01T00:00:25Z: disk is full")
+		wantError("no broker is to blame", "nothing is shipped since 2000-01-01T00:00:25Z: disk is full")
 		r.health.connected(&session{})
-		says("it goes on", "")
+		wantTrouble("it goes on", "")
 		r.health.ended(sessionResult{err: errors.New("closed")}, false, time.Second)
 
 		<-time.After(stallTimeout - 25*time.Second)
-		says("at the limit", "nothing is shipped")
+		wantTrouble("at the limit", "nothing is shipped")
 		<-time.After(time.Second)
-		stuck("no turn for too long", "the relay did nothing for 1m1s")
+		wantError("no turn for too long", "the relay did nothing for 1m1s")
 		r.health.supervisor.beat()
-		says("it turns again", "nothing is shipped")
+		wantTrouble("it turns again", "nothing is shipped")
 	})
 }
 
-// Whatever a broker or another relay does is no fault of this one.
-func TestReasonsThatAreOnesOwn(t *testing.T) {
+// Failures caused by the broker or another relay have their own reasons, so that they are not reported as local faults.
+func TestRestartReasons(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		err  error

@@ -17,10 +17,10 @@ import (
 func TestHealthOfASilentBroker(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
-		var mended atomic.Bool
-		r := lonely(n, func(context.Context) (relay.Conn, error) {
-			if mended.Load() {
+		n := newNodeWithBacklog(t)
+		var repaired atomic.Bool
+		r := newFakeRelay(n, func(context.Context) (relay.Conn, error) {
+			if repaired.Load() {
 				return newFakeConn(ack), nil
 			}
 			return newFakeConn(withhold), nil
@@ -33,7 +33,7 @@ func TestHealthOfASilentBroker(t *testing.T) {
 			trouble, err := r.Health()
 			return err == nil && strings.HasSuffix(trouble, "no PUBACK came yet")
 		})
-		mended.Store(true)
+		repaired.Store(true)
 		n.awaitShipped()
 		if trouble, err := r.Health(); trouble != "" || err != nil {
 			t.Errorf("everything is shipped: %q, %v", trouble, err)
@@ -57,12 +57,12 @@ func TestHealthOfAQuietSession(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := filled(t)
-				conn := hanging{newFakeConn(c.answer), make(chan struct{})}
+				n := newNodeWithBacklog(t)
+				conn := blockingConn{newFakeConn(c.answer), make(chan struct{})}
 				if !c.hangs {
 					close(conn.until)
 				}
-				r := lonely(n, always(conn), relay.Options{Window: c.window, Poll: 10 * time.Second, AckTimeout: time.Hour, Grace: time.Millisecond})
+				r := newFakeRelay(n, dialTo(conn), relay.Options{Window: c.window, Poll: 10 * time.Second, AckTimeout: time.Hour, Grace: time.Millisecond})
 				stop := n.runRelay(r)
 				<-time.After(3 * time.Minute)
 				trouble, err := r.Health()
@@ -81,12 +81,12 @@ func TestHealthOfAQuietSession(t *testing.T) {
 	}
 }
 
-type hanging struct {
+type blockingConn struct {
 	*fakeConn
 	until chan struct{}
 }
 
-func (h hanging) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
+func (h blockingConn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
 	<-h.until
 	return h.fakeConn.Publish(topic, retain, payload)
 }

@@ -18,9 +18,9 @@ import (
 func TestLostSessionsAreOneLine(t *testing.T) {
 	t.Parallel()
 	brokers := []string{startBroker(t).Addr(), startBroker(t).Addr(), startBroker(t).Addr()}
-	p, proxy := newDatabase(t), mqtttest.NewProxy(t, brokers[0])
+	db, proxy := newDatabase(t), mqtttest.NewProxy(t, brokers[0])
 	var log testkit.Log
-	p.startReceiver(brokers[0], p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{Logger: log.Logger()}))
+	db.startReceiver(brokers[0], db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{Logger: log.Logger()}))
 	for i, addr := range brokers {
 		if i > 0 {
 			proxy.SetTarget(addr)

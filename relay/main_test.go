@@ -44,7 +44,7 @@ func relayProcess(path, broker string) error {
 	if err != nil {
 		return err
 	}
-	return newRelay(outbox.New(store, nodeName), broker, nil, impatient).Run(ctx)
+	return newRelay(outbox.New(store, nodeName), broker, nil, shortAckTimeout).Run(ctx)
 }
 
 // startRelayProcess runs a relay in a process of its own; kill ends it with SIGKILL and waits. The calling test must not

@@ -67,7 +67,7 @@ func completeRuns(t *testing.T, condition string, keys []runKey) (n *node, took 
 	n.startRelay(broker, nil, relay.Options{})
 	begin := time.Now()
 	n.feed(keys, 12, "end")
-	n.await(keys, "done")
+	n.awaitStatus(keys, "done")
 	took = time.Since(begin)
 	if s := n.stats(); condition != "up" && (s.Shipped != 0 || s.Pending == 0) {
 		t.Errorf("with the broker %s, %d records are shipped and %d pending", condition, s.Shipped, s.Pending)
@@ -84,8 +84,8 @@ func shipsInOrder(t *testing.T) {
 	proxy := mqtttest.NewProxy(t, broker.Addr())
 	proxy.Refuse(true)
 	n.startRelay(proxy.Addr(), nil, relay.Options{})
-	n.live(keys)
-	want, events := n.single(keys)
+	n.runWorkload(keys)
+	want, events := n.referenceFold(keys)
 	if s := n.stats(); s.Shipped != 0 {
 		t.Fatalf("%d records are shipped while the broker is down", s.Shipped)
 	}
@@ -109,8 +109,8 @@ type savedBacklog struct {
 func saveBacklog(t *testing.T) *savedBacklog {
 	t.Helper()
 	s := &savedBacklog{source: newNode(t), keys: someRuns(3, 4)}
-	s.source.live(s.keys)
-	s.want, s.events = s.source.single(s.keys)
+	s.source.runWorkload(s.keys)
+	s.want, s.events = s.source.referenceFold(s.keys)
 	return s
 }
 
@@ -160,7 +160,7 @@ func (b *backlog) noneAcknowledged() {
 func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
 	// Every connection loses its PUBACKs from some point on; the relay gives each up and starts again.
 	b.proxy.DropPubacks(-1)
-	b.startRelay(b.proxy.Addr(), nil, impatient)
+	b.startRelay(b.proxy.Addr(), nil, shortAckTimeout)
 	b.proxy.Await("records without PUBACK", func(c mqtttest.Counts) bool { return c.DroppedPubacks > 0 })
 	b.proxy.Await("a second session", func(c mqtttest.Counts) bool { return c.Connects > 1 })
 	if s := b.stats(); s.Shipped != 0 {
@@ -180,22 +180,22 @@ func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
 // Assertion 6, first way: a panic inside the session, with records in flight.
 func survivesPanicMidBatch(t *testing.T, b *backlog) {
 	var published, panics atomic.Int64
-	var mended atomic.Bool
+	var repaired atomic.Bool
 	b.proxy.DropPubacks(-1) // so that what was in flight is in doubt
 	b.startRelay(b.proxy.Addr(), func(c relay.Conn) relay.Conn {
-		if panics.Load() == 1 && !mended.Swap(true) { // the session that panicked has acknowledged what it ever will
+		if panics.Load() == 1 && !repaired.Swap(true) { // the session that panicked has acknowledged what it ever will
 			if s := b.stats(); s.Shipped != 0 {
 				t.Errorf("%d records are acknowledged in the outbox, and no PUBACK ever came", s.Shipped)
 			}
 			b.proxy.DropPubacks(0)
 		}
-		return &spy{c, func(string, []byte) {
+		return &spyConn{c, func(string, []byte) {
 			if n := published.Add(1); n%150 == 0 && n < 500 {
 				panics.Add(1)
 				panic("a bug in the session")
 			}
 		}}
-	}, impatient)
+	}, shortAckTimeout)
 	b.check()
 	if panics.Load() == 0 {
 		t.Error("no session panicked")
@@ -213,14 +213,14 @@ func survivesSIGKILLMidBatch(t *testing.T, b *backlog) {
 	kill = startRelayProcess(t, b.store.Path(), b.proxy.Addr())
 	testkit.Eventually(t, "something is shipped", func() bool { return b.count("SELECT count(*) FROM ship_log") > 0 })
 	kill() // perhaps between PUBACK and acknowledgement
-	b.startRelay(b.proxy.Addr(), nil, impatient)
+	b.startRelay(b.proxy.Addr(), nil, shortAckTimeout)
 	b.check()
 }
 
 // Assertion 6, third way: the connection is cut with PUBACKs outstanding, also inside a record and inside a PUBACK.
 func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(-1)
-	b.startRelay(b.proxy.Addr(), nil, impatient)
+	b.startRelay(b.proxy.Addr(), nil, shortAckTimeout)
 	b.proxy.Await("records in flight", func(c mqtttest.Counts) bool { return c.DroppedPubacks > 50 })
 	b.noneAcknowledged()
 	b.proxy.DropPubacks(0)
@@ -245,37 +245,37 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 func executorNeverCallsBroker(t *testing.T) {
 	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
 	var calls atomic.Int64
-	look := func() {
+	checkStack := func() {
 		calls.Add(1)
 		if stack := string(debug.Stack()); strings.Contains(stack, "postrider/executor") {
 			t.Errorf("the client is called from the execution path:\n%s", stack)
 		}
 	}
 	n.startRelay(broker.Addr(), func(c relay.Conn) relay.Conn {
-		look()
-		return &watched{c, look}
+		checkStack()
+		return &tracedConn{c, checkStack}
 	}, relay.Options{})
-	n.live(keys)
+	n.runWorkload(keys)
 	n.awaitShipped()
 	if calls.Load() < n.stats().Shipped {
 		t.Errorf("%d calls were seen for %d shipped records", calls.Load(), n.stats().Shipped)
 	}
 }
 
-// watched looks at every call of a connection.
-type watched struct {
+// tracedConn calls onCall before every method of a connection.
+type tracedConn struct {
 	relay.Conn
-	look func()
+	onCall func()
 }
 
-func (w *watched) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
-	w.look()
+func (w *tracedConn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
+	w.onCall()
 	return w.Conn.Publish(topic, retain, payload)
 }
-func (w *watched) Lost() <-chan struct{} { w.look(); return w.Conn.Lost() }
-func (w *watched) Err() error            { w.look(); return w.Conn.Err() }
-func (w *watched) Close()                { w.look(); w.Conn.Close() }
-func (w *watched) Kill()                 { w.look(); w.Conn.Kill() }
+func (w *tracedConn) Lost() <-chan struct{} { w.onCall(); return w.Conn.Lost() }
+func (w *tracedConn) Err() error            { w.onCall(); return w.Conn.Err() }
+func (w *tracedConn) Close()                { w.onCall(); w.Conn.Close() }
+func (w *tracedConn) Kill()                 { w.onCall(); w.Conn.Kill() }
 
 // Assertion 8: rewinds during a backlog, committed by another process while records are drained and not yet written. At
 // most the one record that is being handed over passes each rewind.
@@ -283,14 +283,14 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
 	tp := newTap(t, broker.Addr())
 	n.feed(keys, 12, "go")
-	n.await(keys, "idle")
+	n.awaitStatus(keys, "idle")
 	// The gate holds the relay inside the write of one record, with the rest of its batch drained.
 	arrived, release := make(chan struct{}), make(chan struct{})
 	var published atomic.Int64
 	var mu sync.Mutex
 	later := map[string]bool{} // topic and payload of what was handed over after the gate
 	n.startRelay(broker.Addr(), func(c relay.Conn) relay.Conn {
-		return &spy{c, func(topic string, payload []byte) {
+		return &spyConn{c, func(topic string, payload []byte) {
 			switch i := published.Add(1); {
 			case i == 100:
 				arrived <- struct{}{}
@@ -320,7 +320,7 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 	}
 	close(release)
 	n.feed(keys, 2, "end")
-	n.await(keys, "done")
+	n.awaitStatus(keys, "done")
 	n.awaitShipped()
 
 	var want int
@@ -333,7 +333,7 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 	}
 	testkit.Eventually(t, "the live lineage has come", func() bool {
 		have := 0
-		for _, r := range first(tp.seen()) {
+		for _, r := range firstDeliveries(tp.seen()) {
 			if live[recordKey{r.Key, r.LSN}] {
 				have++
 			}
@@ -343,10 +343,10 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 	f, seen := newFold(t), tp.seen()
 	apply(t, f, seen, 7)
 	v := f.verify()
-	if v.Gaps != 0 || v.Parked != 0 || v.Conflicts != 0 || v.Records != int64(len(first(seen))) {
+	if v.Gaps != 0 || v.Parked != 0 || v.Conflicts != 0 || v.Records != int64(len(firstDeliveries(seen))) {
 		t.Errorf("fold after rewinds: %d records, %d gaps, %d parked, %d conflicts", v.Records, v.Gaps, v.Parked, v.Conflicts)
 	}
-	for k, got := range f.all(keys) {
+	for k, got := range f.showAll(keys) {
 		if want := string(n.lineage(k).AppendJSON(nil)); got != want {
 			t.Errorf("run %v folded to\n%s\nthe node has\n%s", k, got, want)
 		}
@@ -421,7 +421,7 @@ func lagMetricsRiseAndFall(t *testing.T) {
 	for range 3 {
 		before := float64(time.Now().UnixMicro()) / 1e6
 		n.feed(keys, 3, "go")
-		n.await(keys, "idle")
+		n.awaitStatus(keys, "idle")
 		m := gather()
 		var sum float64
 		for _, tenant := range []string{"tenant0", "tenant1", "tenant2"} {
@@ -452,8 +452,7 @@ func lagMetricsRiseAndFall(t *testing.T) {
 	}
 }
 
-// Notify only rings: with no session, no lock, a closed store and a dial that must not happen, it returns, allocates
-// nothing, and does not block however often it is called.
+// Notify does no I/O, does not allocate and never blocks, even without a session and with a closed store.
 func TestNotifyOnlySignals(t *testing.T) {
 	closed := newDatabase(t).store
 	if err := closed.Close(); err != nil {

@@ -18,16 +18,16 @@ import (
 
 const slowLink = 64_000 / 8 // bytes per second
 
-// link is a node whose relay ships to a simBroker.
-type link struct {
+// linkFixture is a node whose relay ships to a simBroker.
+type linkFixture struct {
 	*node
 	broker simBroker
 }
 
-// newLink has an agent that exports each input's data: as a command if that is its type, else as an event.
-func newLink(t *testing.T) *link {
+// newLinkFixture has an agent that exports each input's data: as a command if that is its type, else as an event.
+func newLinkFixture(t *testing.T) *linkFixture {
 	t.Helper()
-	l := &link{}
+	l := &linkFixture{}
 	l.node = newNodeWith(t, func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "command" {
 			return agent.Effects{Commands: []agent.Command{{Agent: "a@hq", Run: "r", Type: "c", Data: s.Input.Data}}}, nil
@@ -42,14 +42,14 @@ func newLink(t *testing.T) *link {
 }
 
 // export has a run export a text of size bytes that begins with name.
-func (l *link) export(run, typ, name string, size int) {
+func (l *linkFixture) export(run, typ, name string, size int) {
 	l.t.Helper()
 	l.submit("worker", typ, fmt.Sprintf(`"%-*s"`, size-2, name), runKey{"t", run})
 }
 
-// worsen lets pending records ship and forgets them. It then limits the bandwidth, and has the broker disconnect on
+// degrade lets pending records ship and forgets them. It then limits the bandwidth, and has the broker disconnect on
 // payloads above maxPayload.
-func (l *link) worsen(rate, maxPayload int) {
+func (l *linkFixture) degrade(rate, maxPayload int) {
 	<-time.After(5 * time.Second)
 	l.broker.locked(func() { l.broker.rate, l.broker.published = rate, nil })
 	l.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
@@ -60,8 +60,8 @@ func (l *link) worsen(rate, maxPayload int) {
 	})
 }
 
-// ask asks in one question for all of some runs of one part.
-func (l *link) ask(runs ...string) {
+// requestResend requests all events of runs, which must share a partition, in one sync request.
+func (l *linkFixture) requestResend(runs ...string) {
 	q := record.Sync{Fold: "f"}
 	for _, run := range runs {
 		d := l.show(runKey{"t", run})
@@ -70,10 +70,10 @@ func (l *link) ask(runs ...string) {
 	l.relay.Load().HandleSync("t", record.Partition("t", runs[0]), q)
 }
 
-// repeat makes all commands due again.
-func (l *link) repeat() { l.write("UPDATE unreceipted SET next_us = lsn") }
+// retryCommands makes all commands due again.
+func (l *linkFixture) retryCommands() { l.write("UPDATE unreceipted SET next_us = lsn") }
 
-func (l *link) want(texts ...string) {
+func (l *linkFixture) checkDelivered(texts ...string) {
 	l.t.Helper()
 	for _, text := range texts {
 		if !slices.ContainsFunc(l.broker.Published(), func(p mqtttest.FakePublish) bool { return strings.Contains(p.Topic+" "+p.Payload, text) }) {
@@ -87,32 +87,32 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		typ   string
-		again func(*link)
+		again func(*linkFixture)
 	}{
 		"first time": {"event", nil},
-		"asked for":  {"event", func(l *link) { l.ask("big") }},
-		"repeated":   {"command", (*link).repeat},
+		"asked for":  {"event", func(l *linkFixture) { l.requestResend("big") }},
+		"repeated":   {"command", (*linkFixture).retryCommands},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := newLink(t)
+				l := newLinkFixture(t)
 				if c.again == nil {
-					l.worsen(slowLink, 1<<30)
+					l.degrade(slowLink, 1<<30)
 				}
 				l.export("big", c.typ, "large-1", 256<<10)
 				l.export("big", c.typ, "large-2", 256<<10)
 				if c.again != nil {
-					l.worsen(slowLink, 1<<30)
+					l.degrade(slowLink, 1<<30)
 					c.again(l)
 				}
 				for i := range 15 {
 					l.export("live", "event", fmt.Sprint("small-", i), 20)
 					<-time.After(10 * time.Second)
 					if i == 3 && c.again != nil {
-						l.want("small-1") // it waits for one of them, not for all
+						l.checkDelivered("small-1") // it waits for one of them, not for all
 					}
 				}
-				l.want("large-1", "large-2", "small-14")
+				l.checkDelivered("large-1", "large-2", "small-14")
 				if n := l.broker.connections(); c.again != nil && n != 1 {
 					t.Errorf("%d sessions", n)
 				}
@@ -126,7 +126,7 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 func TestResentEventThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, neighbour := newLink(t), "n"
+		l, neighbour := newLinkFixture(t), "n"
 		for i := 0; record.Partition("t", neighbour) != record.Partition("t", "r"); i++ {
 			neighbour = fmt.Sprint("n", i)
 		}
@@ -135,27 +135,27 @@ func TestResentEventThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
 		l.export("r", "event", "poison", 9000)
 		l.export(neighbour, "event", "same-question", 20)
 		l.export("other", "event", "next-question", 20)
-		l.worsen(fastLink, 5000)
-		l.ask("r", neighbour)
-		l.ask("other")
+		l.degrade(fastLink, 5000)
+		l.requestResend("r", neighbour)
+		l.requestResend("other")
 		<-time.After(10 * time.Second)
-		l.want("same-question", "next-question")
+		l.checkDelivered("same-question", "next-question")
 		<-time.After(30 * time.Second)
-		l.want("same-run", `/r {"answered"`)
+		l.checkDelivered("same-run", `/r {"answered"`)
 	})
 }
 
 func TestRepeatedCommandThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLink(t)
+		l := newLinkFixture(t)
 		l.export("r", "command", "poison", 9000)
 		l.export("r", "command", "harmless", 20)
-		l.worsen(fastLink, 5000)
+		l.degrade(fastLink, 5000)
 		for range 2 {
-			l.repeat()
+			l.retryCommands()
 			<-time.After(15 * time.Second)
 		}
-		l.want("harmless")
+		l.checkDelivered("harmless")
 	})
 }

@@ -46,7 +46,7 @@ func (n *trialNode) steps(run string, types ...string) {
 	for _, typ := range types {
 		n.submit("worker", typ, strconv.Quote(typ), runKey{"t", run})
 	}
-	n.await([]runKey{{"t", run}}, "idle")
+	n.awaitStatus([]runKey{{"t", run}}, "idle")
 }
 
 // ship runs a relay as the program does, with the node's state at the broker.
@@ -59,11 +59,11 @@ func (n *trialNode) ship(o relay.Options) (stop func()) {
 	}
 	o.Birth = newBirth(n.box, "", n.identity())
 	o.Birth.AssumeNothingRetained()
-	return n.runRelay(lonely(n.node, n.broker.(*simBroker).dial, o))
+	return n.runRelay(newFakeRelay(n.node, n.broker.(*simBroker).dial, o))
 }
 
-// poison says whether a broker gets a record, not a mark, of that type.
-func poison(p mqtttest.FakePublish, typ string) bool {
+// hasType reports whether p is a record of that type, and not its dead-letter mark.
+func hasType(p mqtttest.FakePublish, typ string) bool {
 	return strings.Contains(p.Payload, `"type":"`+typ+`"`) && !strings.Contains(p.Payload, record.TypeRecordDead) || p.Payload == `"`+typ+`"`
 }
 
@@ -91,7 +91,7 @@ func poisonDiesAlone(t *testing.T, broker scriptedBroker, answer mqtttest.Answer
 	n.steps("run2", "bad", "after")
 	n.steps("run3", "message")
 	n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
-		if poison(p, "bad") || poison(p, "message") {
+		if hasType(p, "bad") || hasType(p, "message") {
 			return answer
 		}
 		return mqtttest.Ack
@@ -111,7 +111,7 @@ func poisonDiesAlone(t *testing.T, broker scriptedBroker, answer mqtttest.Answer
 		if strings.Contains(p.Payload, record.TypeRecordDead) {
 			marks[p.Payload] = true
 		}
-		after = after || poison(p, "after")
+		after = after || hasType(p, "after")
 	}
 	if len(marks) != 1 || !after {
 		t.Errorf("%d marks; what came after the dead letter was sent: %v", len(marks), after)
@@ -133,13 +133,13 @@ func poisonDiesAlone(t *testing.T, broker scriptedBroker, answer mqtttest.Answer
 func TestOutagesStrikeNobody(t *testing.T) {
 	t.Parallel()
 	isState := func(p mqtttest.FakePublish) bool { return strings.HasSuffix(p.Topic, "/state") }
-	impatient := relay.Options{AckTimeout: 2 * roundTrip, Grace: time.Millisecond}
+	shortTimeout := relay.Options{AckTimeout: 2 * roundTrip, Grace: time.Millisecond}
 	runs := []string{"run0", "run1", "run2"}
 	deliveries := func(n *trialNode, most int64) {
 		testkit.Eventually(n.t, "it was tried several times", func() bool { return n.count("SELECT max(deliveries) FROM branch") > most })
 	}
-	// known has the broker take an event of each run, so that strikes would count, and leaves the relay with more.
-	known := func(n *trialNode, o relay.Options, outage func(mqtttest.FakePublish) mqtttest.Answer) {
+	// startOutage ships an event of each run, so that strikes would count, then applies the script and adds more events.
+	startOutage := func(n *trialNode, o relay.Options, outage func(mqtttest.FakePublish) mqtttest.Answer) {
 		n.ship(o)
 		n.awaitShipped()
 		n.broker.OnPublish(outage)
@@ -149,7 +149,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 	}
 	for name, outage := range map[string]func(n *trialNode){
 		"closes at any moment": func(n *trialNode) {
-			known(n, impatient, nil)
+			startOutage(n, shortTimeout, nil)
 			random := newRand()
 			for i := range 20 {
 				before := len(n.broker.Published())
@@ -161,7 +161,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 		},
 		"closes after a while": func(n *trialNode) { // which is less than it would take for a record
 			last := 0
-			known(n, relay.Options{AckTimeout: 10 * time.Second}, func(p mqtttest.FakePublish) mqtttest.Answer {
+			startOutage(n, relay.Options{AckTimeout: 10 * time.Second}, func(p mqtttest.FakePublish) mqtttest.Answer {
 				if p.Conn > last {
 					last = p.Conn
 					time.AfterFunc(10*roundTrip, n.broker.Cut)
@@ -177,7 +177,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 		},
 		"falls silent": func(n *trialNode) {
 			silent := map[int]bool{}
-			known(n, impatient, func(p mqtttest.FakePublish) mqtttest.Answer {
+			startOutage(n, shortTimeout, func(p mqtttest.FakePublish) mqtttest.Answer {
 				if !isState(p) {
 					silent[p.Conn] = true
 				}
@@ -189,7 +189,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 			deliveries(n, 2+3)
 		},
 		"says nothing": func(n *trialNode) {
-			known(n, impatient, func(p mqtttest.FakePublish) mqtttest.Answer {
+			startOutage(n, shortTimeout, func(p mqtttest.FakePublish) mqtttest.Answer {
 				return mqtttest.Ignore
 			})
 			deliveries(n, 1)
@@ -201,7 +201,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 				}
 				return mqtttest.Close
 			})
-			n.ship(impatient)
+			n.ship(shortTimeout)
 			deliveries(n, 2+3)
 		},
 	} {

@@ -25,7 +25,7 @@ func TestRecordsGoToTheirTopics(t *testing.T) {
 		n := newNode(t)
 		n.submit("mixed", "go", "1", runKey{"t", "r"})
 		conn := newFakeConn(ack)
-		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
 		testkit.Eventually(t, "all is published", func() bool { return conn.published() == 4 })
 		conn.mu.Lock()
 		defer conn.mu.Unlock()
@@ -55,9 +55,9 @@ func TestWindowBoundsWhatIsInFlight(t *testing.T) {
 }
 
 func windowBounds(t *testing.T, window int) {
-	n := filled(t)
+	n := newNodeWithBacklog(t)
 	conn := newFakeConn(withhold)
-	n.runRelay(lonely(n, always(conn), relay.Options{Window: window, AckTimeout: time.Hour, Grace: time.Millisecond}))
+	n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{Window: window, AckTimeout: time.Hour, Grace: time.Millisecond}))
 	testkit.Eventually(t, "the window is full", func() bool { return conn.published() == window })
 	for total := int(n.stats().Pending); conn.published() < total; {
 		released := conn.release()
@@ -78,7 +78,7 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, keys := newNode(t), someRuns(1, 20)
 		n.feed(keys, 40, "go")
-		n.await(keys, "idle")
+		n.awaitStatus(keys, "idle")
 		// The chain of a branch in the middle of the second batch is broken.
 		id := n.count("SELECT o.id FROM outbox o WHERE o.lsn = 40 AND o.branch = (SELECT id FROM branch ORDER BY backlog_id LIMIT 1 OFFSET 11)")
 		prev := n.count(fmt.Sprintf("SELECT prev_id FROM outbox WHERE id = %d", id))
@@ -92,14 +92,14 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 			return nil
 		})
 		reg := prometheus.NewRegistry()
-		n.runRelay(lonely(n, always(conn), relay.Options{AckTimeout: time.Hour, Metrics: reg}))
+		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{AckTimeout: time.Hour, Metrics: reg}))
 		testkit.Receive(t, "the relay reaches the gate", arrived)
 		synctest.Wait() // the next batch has been read
 		n.write("UPDATE outbox SET prev_id = ? WHERE id = ?", prev, id)
 		n.write("UPDATE meta SET rewinds = rewinds + 1")
 		close(release)
 		n.awaitShipped()
-		if value(t, reg, "postrider_relay_restarts_total", "other") == 0 {
+		if metricValue(t, reg, "postrider_relay_restarts_total", "other") == 0 {
 			t.Error("no read failed: that proves nothing")
 		}
 		distinct := map[string]bool{}
@@ -120,10 +120,10 @@ func TestExpiredMessageIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.submit("mixed", "expiring", "1", runKey{"t", "r"})
-		n.await([]runKey{{"t", "r"}}, "idle")
+		n.awaitStatus([]runKey{{"t", "r"}}, "idle")
 		<-time.After(time.Second)
 		conn := newFakeConn(ack)
-		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
 		n.awaitShipped()
 		topics := conn.topics()
 		events := record.Topics{Root: root}.Events("t", nodeName, "r")
@@ -148,7 +148,7 @@ func TestMessageThatExpiresOnItsWayIsNotSent(t *testing.T) {
 			return agent.Effects{Events: []agent.Event{{Type: "e"}}, Messages: []agent.Message{{Topic: "plant/lamp/set", ExpiresIn: soon}}}, nil
 		})
 		n.feed([]runKey{{"t", "r"}}, 1, "go")
-		n.await([]runKey{{"t", "r"}}, "idle")
+		n.awaitStatus([]runKey{{"t", "r"}}, "idle")
 		conn := newFakeConn(func(_ int, topic string, _ []byte) error {
 			if topic == "plant/lamp/set" {
 				t.Error("a message is sent after its time")
@@ -156,7 +156,7 @@ func TestMessageThatExpiresOnItsWayIsNotSent(t *testing.T) {
 			<-time.After(soon) // it was committed before, so its time is over
 			return nil
 		})
-		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
 		n.awaitShipped()
 		if s := n.stats(); s.Expired != 1 {
 			t.Errorf("%+v", s)
@@ -174,21 +174,21 @@ func TestNewRunShipsWithinTwoBatches(t *testing.T) {
 			old = append(old, runKey{"t", fmt.Sprint("run", i)})
 		}
 		n.feed(old, 1, "go")
-		n.await(old, "idle")
+		n.awaitStatus(old, "idle")
 		n.write("UPDATE branch SET hold_us = ? WHERE run = (SELECT id FROM run WHERE name = 'held')", n.store.SteadyUS()+time.Hour.Microseconds())
 		const batch, begins = 512, 100
 		var first atomic.Int64 // record of the new run
 		conn := newFakeConn(func(i int, topic string, _ []byte) error {
 			if i == begins {
 				n.feed([]runKey{{"t", "new"}}, 1, "go")
-				n.await([]runKey{{"t", "new"}}, "idle")
+				n.awaitStatus([]runKey{{"t", "new"}}, "idle")
 			}
 			if strings.HasSuffix(topic, "/new") {
 				first.CompareAndSwap(0, int64(i))
 			}
 			return nil
 		})
-		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
 		testkit.Eventually(t, "all but what is held is shipped", func() bool { return n.stats().Pending == 200+1 })
 		if got := first.Load(); got <= begins || got > begins+2*batch {
 			t.Errorf("it came as record %d, after a commit at %d", got, begins)
@@ -202,12 +202,12 @@ func TestWithheldRecordIsPassedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.submit("mixed", "go", "1", runKey{"t", "r"})
-		n.await([]runKey{{"t", "r"}}, "idle")
+		n.awaitStatus([]runKey{{"t", "r"}}, "idle")
 		if changed := n.write("UPDATE outbox SET withheld_us = ? WHERE kind = ?", n.store.NowUS(), record.Command); changed != 1 {
 			t.Fatalf("%d commands", changed)
 		}
 		conn := newFakeConn(ack)
-		n.runRelay(lonely(n, always(conn), relay.Options{}))
+		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
 		n.awaitShipped()
 		topics := conn.topics()
 		events := record.Topics{Root: root}.Events("t", nodeName, "r")

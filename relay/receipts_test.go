@@ -16,31 +16,31 @@ import (
 	"postrider/relay"
 )
 
-// party is one of several nodes that exchange commands.
-type party struct {
+// peer is one of several nodes that exchange commands.
+type peer struct {
 	*node
-	wire      *mqtttest.Proxy // between the node and the broker
+	proxy     *mqtttest.Proxy // between the node and the broker
 	stopRelay func()
 }
 
-// openParty returns when the node receives commands and receipts.
-func openParty(t *testing.T, name, path, broker string, agents map[string]agent.Agent) *party {
+// openPeer returns when the node receives commands and receipts.
+func openPeer(t *testing.T, name, path, broker string, agents map[string]agent.Agent) *peer {
 	t.Helper()
-	p := &party{node: openDatabase(t, path, name, nil), wire: mqtttest.NewProxy(t, strings.TrimPrefix(broker, "tcp://"))}
+	p := &peer{node: openDatabase(t, path, name, nil), proxy: mqtttest.NewProxy(t, strings.TrimPrefix(broker, "tcp://"))}
 	p.startExecutor(agents)
 	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
 		defer p.exec.Wake()
 		return executor.Receive(ctx, p.store, in)
 	}
 	birth := newBirth(p.box, broker, p.identity())
-	receiver := p.receiver(p.wire.URL(), &record.Inlets{Node: name}, receive, relay.ReceiverOptions{Birth: birth})
-	p.stopRelay = p.startRelay(p.wire.URL(), nil, relay.Options{Birth: birth, Receiver: receiver})
-	awaitControlTopics(p.wire)
+	receiver := p.receiver(p.proxy.URL(), &record.Inlets{Node: name}, receive, relay.ReceiverOptions{Birth: birth})
+	p.stopRelay = p.startRelay(p.proxy.URL(), nil, relay.Options{Birth: birth, Receiver: receiver})
+	awaitControlTopics(p.proxy)
 	return p
 }
 
-// receipted waits until every command has a receipt. It skips the delays between retries.
-func (p *party) receipted() {
+// awaitReceipts waits until every command has a receipt. It skips the delays between retries.
+func (p *peer) awaitReceipts() {
 	p.t.Helper()
 	testkit.Eventually(p.t, "all commands have their receipts", func() bool {
 		if p.count("SELECT count(*) FROM unreceipted WHERE next_us > 0") > 0 {
@@ -57,7 +57,7 @@ var orders = map[string]agent.Agent{"shop": agent.Func(func(_ context.Context, s
 
 var billing = map[string]agent.Agent{"billing": agent.Func(discardStep)}
 
-func (p *party) order(agent string, n int) {
+func (p *peer) order(agent string, n int) {
 	p.t.Helper()
 	for i := range n {
 		p.submit("shop", agent, fmt.Sprint(i), runKey{"default", "s"})
@@ -71,16 +71,16 @@ func (p *party) order(agent string, n int) {
 func TestCommandsAreSentAgainUntilTheirReceipt(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
-	hq := openParty(t, "hq", filepath.Join(t.TempDir(), "hq.db"), b.URL(), billing)
-	edge := openParty(t, "edge", filepath.Join(t.TempDir(), "edge.db"), b.URL(), orders)
+	hq := openPeer(t, "hq", filepath.Join(t.TempDir(), "hq.db"), b.URL(), billing)
+	edge := openPeer(t, "edge", filepath.Join(t.TempDir(), "edge.db"), b.URL(), orders)
 	var commands, receipts atomic.Int64
-	edge.wire.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	edge.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
 		if strings.HasSuffix(p.Topic(), "/inbox") && commands.Add(1) <= 6 {
 			return mqtttest.Lose
 		}
 		return mqtttest.Pass
 	})
-	hq.wire.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	hq.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
 		if strings.HasSuffix(p.Topic(), "/receipts") && receipts.Add(1) <= 2 {
 			return mqtttest.Lose
 		}
@@ -88,7 +88,7 @@ func TestCommandsAreSentAgainUntilTheirReceipt(t *testing.T) {
 	})
 	edge.order("billing", 10)
 	edge.order("nobody", 1)
-	edge.receipted()
+	edge.awaitReceipts()
 	if n := edge.count("SELECT count(*) FROM receipt"); n != 11 {
 		t.Errorf("%d receipts", n)
 	}
@@ -106,11 +106,11 @@ func TestCommandsAreSentAgainUntilTheirReceipt(t *testing.T) {
 func TestRestoredReceiverGetsTheCommandsAgain(t *testing.T) {
 	t.Parallel()
 	b, dir := startBroker(t), t.TempDir()
-	hq := openParty(t, "hq", filepath.Join(dir, "hq.db"), b.URL(), billing)
-	edge := openParty(t, "edge", filepath.Join(dir, "edge.db"), b.URL(), orders)
+	hq := openPeer(t, "hq", filepath.Join(dir, "hq.db"), b.URL(), billing)
+	edge := openPeer(t, "edge", filepath.Join(dir, "edge.db"), b.URL(), orders)
 	receipted := func(n int64) {
 		t.Helper()
-		edge.receipted()
+		edge.awaitReceipts()
 		if got := edge.count("SELECT count(*) FROM receipt"); got != n {
 			t.Fatalf("%d receipts, want %d", got, n)
 		}
@@ -122,12 +122,12 @@ func TestRestoredReceiverGetsTheCommandsAgain(t *testing.T) {
 	edge.order("billing", 7)
 	receipted(12)
 	hq.stopRelay()
-	hq.end()
+	hq.shutdown()
 	restored := filepath.Join(dir, "restored.db")
 	restore(t, saved, restored)
-	hq = openParty(t, "hq", restored, b.URL(), billing)
+	hq = openPeer(t, "hq", restored, b.URL(), billing)
 	hq.awaitCount(12, "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL")
-	edge.receipted()
+	edge.awaitReceipts()
 	if n := hq.count("SELECT count(*) FROM inbox"); n != 12 {
 		t.Errorf("%d inputs came of 12 commands", n)
 	}

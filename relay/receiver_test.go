@@ -23,19 +23,19 @@ import (
 
 func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
+	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	committing, commit := make(chan struct{}), make(chan struct{})
-	d := &door{answer: func(int, []record.Inbound) error { committing <- struct{}{}; <-commit; return nil }}
-	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	send := sender(t, b.URL())
-	send(nodeTopic, order(1))
+	d := &fakeInbox{result: func(int, []record.Inbound) error { committing <- struct{}{}; <-commit; return nil }}
+	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	send := newPublisher(t, b.URL())
+	send(nodeTopic, orderEvent(1))
 	testkit.Receive(t, "a commit starts", committing)
 	// A second message goes all the way while the first is being committed.
 	proxy.Await("the first message", func(c mqtttest.Counts) bool { return c.Delivered == 1 })
-	send(nodeTopic, order(2))
+	send(nodeTopic, orderEvent(2))
 	proxy.Await("the second message", func(c mqtttest.Counts) bool { return c.Delivered == 2 })
 	if n := proxy.Counts().ClientPubacks; n != 0 {
 		t.Fatalf("%d PUBACKs before the commit", n)
@@ -51,18 +51,18 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 // What was committed and not acknowledged comes again, and is offered again.
 func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
+	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	d := &door{answer: func(n int, _ []record.Inbound) error {
+	d := &fakeInbox{result: func(n int, _ []record.Inbound) error {
 		if n == 1 {
 			proxy.Cut()
 		}
 		return nil
 	}}
-	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	sender(t, b.URL())(nodeTopic, order(1))
+	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
 	proxy.Await("its PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks > 0 && c.Redelivered > 0 && c.Connects == 2 })
 	d.await(t, "1", "1")
 }
@@ -72,12 +72,12 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	for name, cause := range map[string]error{"locked": sqlite.ErrBusy, "full": sqlite.ErrFull} {
 		t.Run(name, func(t *testing.T) {
-			b, p := startBroker(t), newDatabase(t)
+			b, db := startBroker(t), newDatabase(t)
 			proxy := mqtttest.NewProxy(t, b.Addr())
 			var mu sync.Mutex
 			failing := 3
 			fail := func(n int) { mu.Lock(); defer mu.Unlock(); failing = n }
-			d := &door{answer: func(int, []record.Inbound) error {
+			d := &fakeInbox{result: func(int, []record.Inbound) error {
 				mu.Lock()
 				defer mu.Unlock()
 				if failing == 0 {
@@ -86,23 +86,23 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 				failing--
 				return fmt.Errorf("store inputs: %w", cause)
 			}}
-			v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-			stop := p.startReceiver(b.URL(), v)
-			awaitUp(t, v)
-			send := sender(t, b.URL())
-			send(nodeTopic, order(0))
+			v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+			stop := db.startReceiver(b.URL(), v)
+			awaitHealthy(t, v)
+			send := newPublisher(t, b.URL())
+			send(nodeTopic, orderEvent(0))
 			d.await(t, "0")
-			if c := proxy.Counts(); c.Connects != 1 || d.called() != 4 {
-				t.Errorf("%d connections, %d calls", c.Connects, d.called())
+			if c := proxy.Counts(); c.Connects != 1 || d.callCount() != 4 {
+				t.Errorf("%d connections, %d calls", c.Connects, d.callCount())
 			}
-			awaitUp(t, v)
+			awaitHealthy(t, v)
 			stopAfterAcks(proxy, 1, stop)
 
 			fail(1 << 30)
-			payloads, want := numbers(1, 50)
+			payloads, want := orderEvents(1, 50)
 			send(nodeTopic, payloads...)
-			v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{KeepFor: 50 * time.Millisecond})
-			p.startReceiver(b.URL(), v)
+			v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{KeepFor: 50 * time.Millisecond})
+			db.startReceiver(b.URL(), v)
 			awaitTrouble(t, v, cause.Error())
 			proxy.Await("the connection is renewed", func(c mqtttest.Counts) bool { return c.Connects >= 4 && c.Redelivered >= 2*49 })
 			if n := proxy.Counts().ClientPubacks; n != 1 {
@@ -111,7 +111,7 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 			awaitTrouble(t, v, cause.Error())
 			fail(0)
 			d.await(t, append([]string{"0"}, want...)...)
-			awaitUp(t, v)
+			awaitHealthy(t, v)
 			proxy.Await("all PUBACKs", func(c mqtttest.Counts) bool { return c.ClientPubacks >= 50 })
 		})
 	}
@@ -119,32 +119,32 @@ func TestFailingCommitIsTriedAgain(t *testing.T) {
 
 func TestPanicEndsTheSessionOnly(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
-	d := &door{answer: func(n int, _ []record.Inbound) error {
+	b, db := startBroker(t), newDatabase(t)
+	d := &fakeInbox{result: func(n int, _ []record.Inbound) error {
 		if n == 1 {
 			panic("broken")
 		}
 		return nil
 	}}
-	v := p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	sender(t, b.URL())(nodeTopic, order(1))
+	v := db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
 	d.await(t, "1")
 }
 
 func TestAcknowledgementsAreInOrder(t *testing.T) {
 	t.Parallel()
-	f, p := mqtttest.NewFake(t), newDatabase(t)
-	d := &door{}
-	v := p.receiver(f.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
+	f, db := mqtttest.NewFake(t), newDatabase(t)
+	d := &fakeInbox{}
+	v := db.receiver(f.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
 	b := startBroker(t)
-	p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
+	db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
 	ids := []uint16{7, 3, 500, 1, 2, 65535, 4}
 	var raw []byte
 	for i, id := range ids {
-		payload := order(i)
+		payload := orderEvent(i)
 		raw = append(raw, mqtttest.Publish<<4|2)
 		for n := 4 + len(nodeTopic) + len(payload); ; n >>= 7 {
 			if n < 128 {
@@ -161,26 +161,26 @@ func TestAcknowledgementsAreInOrder(t *testing.T) {
 	if got := f.Acked(); !slices.Equal(got, ids) {
 		t.Errorf("acknowledged %v, came %v", got, ids)
 	}
-	_, want := numbers(0, len(ids))
+	_, want := orderEvents(0, len(ids))
 	d.await(t, want...)
 }
 
 // What is wrong never holds up what is right, and all of it is counted. With the executor behind it.
 func TestMalformedNeverBlocks(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
+	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	reg := prometheus.NewRegistry()
-	p.startExecutor(map[string]agent.Agent{"counter": agent.Func(discardStep)})
+	db.startExecutor(map[string]agent.Agent{"counter": agent.Func(discardStep)})
 	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
-		return executor.Receive(ctx, p.store, in)
+		return executor.Receive(ctx, db.store, in)
 	}
-	v := p.receiver(proxy.URL(), inlets(t, "plant/+/temp=counter/{1}", "plant/#=counter/log"), receive, relay.ReceiverOptions{Metrics: reg})
-	p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	send := sender(t, b.URL())
-	send(nodeTopic, order(1), "garbage", order(1), strings.Replace(order(1), `"data":1`, `"data":2`, 1), strings.Replace(order(9), "counter", "nobody", 1), order(2))
-	send(agentTopic, "\xff\x00", strings.Repeat("x", 10<<20), order(3))
+	v := db.receiver(proxy.URL(), ingress(t, "plant/+/temp=counter/{1}", "plant/#=counter/log"), receive, relay.ReceiverOptions{Metrics: reg})
+	db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	send := newPublisher(t, b.URL())
+	send(nodeTopic, orderEvent(1), "garbage", orderEvent(1), strings.Replace(orderEvent(1), `"data":1`, `"data":2`, 1), strings.Replace(orderEvent(9), "counter", "nobody", 1), orderEvent(2))
+	send(agentTopic, "\xff\x00", strings.Repeat("x", 10<<20), orderEvent(3))
 	send("plant/a b/temp", "1") // no run of that name, and a good one for the other rule
 	send("plant/a/temp", "2")
 	proxy.Await("all PUBACKs", func(c mqtttest.Counts) bool { return c.ClientPubacks == 11 })
@@ -204,7 +204,7 @@ func TestMalformedNeverBlocks(t *testing.T) {
 		}
 	}
 	var dead int
-	if err := p.store.Get(t.Context(), "SELECT count(*) FROM inbox WHERE outcome = 'dead' AND reason <> ''", nil, &dead); err != nil || dead != 5 {
+	if err := db.store.Get(t.Context(), "SELECT count(*) FROM inbox WHERE outcome = 'dead' AND reason <> ''", nil, &dead); err != nil || dead != 5 {
 		t.Errorf("%d dead letters with reasons, %v", dead, err)
 	}
 	if problems, err := testutil.GatherAndLint(reg); err != nil || len(problems) > 0 {
@@ -218,20 +218,20 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 	b := startBroker(t)
 	t.Run("inputs' broker hangs", func(t *testing.T) {
 		n := newNode(t)
-		v := n.receiver(mqtttest.Silent(t), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
+		v := n.receiver(mqtttest.Silent(t), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 		n.startRelay(b.URL(), nil, relay.Options{Receiver: v})
 		keys := someRuns(1, 1)
 		n.feed(keys, 5, "go")
-		n.await(keys, "idle")
+		n.awaitStatus(keys, "idle")
 		n.awaitShipped()
 		awaitTrouble(t, v, "not subscribed")
 	})
 	t.Run("shipping's broker hangs", func(t *testing.T) {
-		p, d := newDatabase(t), &door{}
-		v := p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-		p.startReceiver(mqtttest.Silent(t), v)
-		awaitUp(t, v)
-		sender(t, b.URL())(nodeTopic, order(1))
+		db, d := newDatabase(t), &fakeInbox{}
+		v := db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+		db.startReceiver(mqtttest.Silent(t), v)
+		awaitHealthy(t, v)
+		newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
 		d.await(t, "1")
 	})
 }
@@ -239,30 +239,30 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 // Only the process that ships receives.
 func TestReceiverRunsWhereTheLockIs(t *testing.T) {
 	t.Parallel()
-	b, p, d := startBroker(t), newDatabase(t), &door{}
-	first := p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	stop := p.startReceiver(b.URL(), first)
-	awaitUp(t, first)
+	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
+	first := db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	stop := db.startReceiver(b.URL(), first)
+	awaitHealthy(t, first)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	second := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	waits := newRelay(p.box, b.URL(), nil, relay.Options{Receiver: second})
-	p.runRelay(waits)
+	second := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	waits := newRelay(db.box, b.URL(), nil, relay.Options{Receiver: second})
+	db.runRelay(waits)
 	testkit.Eventually(t, "the second relay waits", func() bool { trouble, _ := waits.Health(); return strings.HasPrefix(trouble, "another relay") })
 	awaitTrouble(t, second, "does not hold the lock")
-	sender(t, b.URL())(nodeTopic, order(1))
+	newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
 	d.await(t, "1")
 	if n := proxy.Counts().Connections; n != 0 {
 		t.Errorf("the second receiver connected %d times", n)
 	}
 	stop()
-	awaitUp(t, second)
+	awaitHealthy(t, second)
 	awaitTrouble(t, first, "does not hold the lock")
 }
 
-// The end waits for the commit in hand and acknowledges it, but not for ever.
-func TestEndDuringACommit(t *testing.T) {
+// Shutdown waits for the commit in flight and acknowledges it, but only for the grace period.
+func TestShutdownDuringACommit(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
+	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	committing, commit := make(chan struct{}), make(chan struct{})
 	hang := false
@@ -275,13 +275,13 @@ func TestEndDuringACommit(t *testing.T) {
 		<-commit
 		return nil, ctx.Err()
 	}
-	v := p.receiver(proxy.URL(), inlets(t), receive, relay.ReceiverOptions{})
+	v := db.receiver(proxy.URL(), ingress(t), receive, relay.ReceiverOptions{})
 	ctx, cancel := context.WithCancel(t.Context())
-	r := newRelay(p.box, b.URL(), nil, relay.Options{Receiver: v})
+	r := newRelay(db.box, b.URL(), nil, relay.Options{Receiver: v})
 	stop := start(t, func(context.Context) error { return r.Run(ctx) })
-	awaitUp(t, v)
-	send := sender(t, b.URL())
-	send(nodeTopic, order(1))
+	awaitHealthy(t, v)
+	send := newPublisher(t, b.URL())
+	send(nodeTopic, orderEvent(1))
 	testkit.Receive(t, "a commit starts", committing)
 	cancel()
 	close(commit)
@@ -292,10 +292,10 @@ func TestEndDuringACommit(t *testing.T) {
 	}
 
 	hang, committing = true, make(chan struct{})
-	v = p.receiver(proxy.URL(), inlets(t), receive, relay.ReceiverOptions{Grace: 50 * time.Millisecond})
-	stop = p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	send(nodeTopic, order(2))
+	v = db.receiver(proxy.URL(), ingress(t), receive, relay.ReceiverOptions{Grace: 50 * time.Millisecond})
+	stop = db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	send(nodeTopic, orderEvent(2))
 	testkit.Receive(t, "a commit starts", committing)
 	stop() // fails the test when it does not end
 	if n := proxy.Counts().ClientPubacks; n != 1 {
@@ -303,18 +303,18 @@ func TestEndDuringACommit(t *testing.T) {
 	}
 }
 
-// While inputs cannot be stored, what other nodes say is heard: else their receipts would be lost, and the commands sent again.
-func TestOthersAreHeardWhileInputsWait(t *testing.T) {
+// Receipts are applied while inputs cannot be stored. Otherwise they would be lost and their commands retried.
+func TestControlMessagesAreAppliedWhileCommitsFail(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
+	b, db := startBroker(t), newDatabase(t)
 	var log testkit.Log
-	d := &door{answer: func(int, []record.Inbound) error { return sqlite.ErrFull }}
+	d := &fakeInbox{result: func(int, []record.Inbound) error { return sqlite.ErrFull }}
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{Logger: log.Logger()})
-	p.startReceiver(b.URL(), v)
+	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{Logger: log.Logger()})
+	db.startReceiver(b.URL(), v)
 	awaitControlTopics(proxy)
-	send := sender(t, b.URL())
-	send(nodeTopic, order(0))
+	send := newPublisher(t, b.URL())
+	send(nodeTopic, orderEvent(0))
 	awaitTrouble(t, v, sqlite.ErrFull.Error())
 	send(record.Topics{Root: root}.Receipts(nodeName), "no receipt")
 	testkit.Eventually(t, "it is heard", func() bool {

@@ -9,21 +9,21 @@ import (
 )
 
 // finish has the only run of a tenant rewound, ended and shipped.
-func (m *mile) finish() runKey {
+func (m *syncFixture) finish() runKey {
 	m.t.Helper()
 	keys := someRuns(1, 1)
 	m.feed(keys, 3, "go")
-	m.await(keys, "idle")
+	m.awaitStatus(keys, "idle")
 	m.rewind(keys[0], 2)
 	m.feed(keys, 2, "end")
-	m.await(keys, "done")
+	m.awaitStatus(keys, "done")
 	stop := m.ship()
 	m.awaitShipped()
 	stop()
 	return keys[0]
 }
 
-func (m *mile) remove(k runKey) {
+func (m *syncFixture) remove(k runKey) {
 	m.t.Helper()
 	if _, err := executor.RemoveRun(m.ctx, m.store, k.tenant, k.run, "test"); err != nil {
 		m.t.Fatal(err)
@@ -33,33 +33,33 @@ func (m *mile) remove(k runKey) {
 // Of a removed run a fold has the only copy, and a restore has undone nothing of it.
 func TestRestoreKeepsARemovedRunAtTheFold(t *testing.T) {
 	t.Parallel()
-	m, c, w := newMile(t), newFold(t), &world{t: t, run: runKey{"other", "r"}}
+	m, c, w := newSyncFixture(t), newFold(t), &restoreFixture{t: t, run: runKey{"other", "r"}}
 	c.consume(m.broker, syncFast)
 	k := m.finish()
-	m.agree(c, []runKey{k})
-	want := c.all([]runKey{k})[k]
+	m.awaitConverged(c, []runKey{k})
+	want := c.showAll([]runKey{k})[k]
 	m.remove(k)
 	saved, path := backup(t, m.node), m.store.Path()
-	m.end()
+	m.shutdown()
 	restore(t, saved, path)
-	m.node = w.live(path)
+	m.node = w.open(path)
 	w.steps(m.node, 1, "new")
 	m.ship()
-	m.agree(c, []runKey{w.run}) // the fold knows of the new epoch
-	testkit.Eventually(t, "the removed run is shown as it was", func() bool { return c.all([]runKey{k})[k] == want })
-	m.sound(c, "nothing is abandoned", func(v *fold.Verification) bool { return v.Abandoned == 0 })
+	m.awaitConverged(c, []runKey{w.run}) // the fold knows of the new epoch
+	testkit.Eventually(t, "the removed run is shown as it was", func() bool { return c.showAll([]runKey{k})[k] == want })
+	m.awaitVerified(c, "nothing is abandoned", func(v *fold.Verification) bool { return v.Abandoned == 0 })
 }
 
 // A run that never reached a fold and is removed is a loss that is counted, also when its tenant has no other.
 func TestLostRunThatWasRemovedIsAHole(t *testing.T) {
 	t.Parallel()
-	m, c := newMile(t), newFold(t)
+	m, c := newSyncFixture(t), newFold(t)
 	k := m.finish()
 	live := m.show(k).Branches[1]
 	m.remove(k)
 	m.ship()
 	c.consume(m.broker, syncFast)
-	m.sound(c, "a hole", func(v *fold.Verification) bool { return v.Holes == 1 })
+	m.awaitVerified(c, "a hole", func(v *fold.Verification) bool { return v.Holes == 1 })
 	all, err := c.Branches(t.Context(), k.tenant, k.run, "")
 	if err != nil || len(all.Branches) != 2 || !all.Branches[1].Live || all.Branches[1].ForkLSN != live.ForkLSN {
 		t.Errorf("%+v, %v; the live branch was %+v", all, err, live)

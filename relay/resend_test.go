@@ -17,23 +17,23 @@ import (
 	"postrider/relay"
 )
 
-// mile is a node, a broker and what may go wrong between them and the folds.
-type mile struct {
+// syncFixture is a node that ships through a proxy that can drop its messages.
+type syncFixture struct {
 	*node
-	broker string
-	wire   *mqtttest.Proxy // between node and broker
-	decide atomic.Pointer[func(p mqtttest.Packet) mqtttest.Verdict]
-	lost   atomic.Int64
-	told   atomic.Int64 // heads and events to folds
+	broker  string
+	proxy   *mqtttest.Proxy // between node and broker
+	decide  atomic.Pointer[func(p mqtttest.Packet) mqtttest.Verdict]
+	lost    atomic.Int64
+	replies atomic.Int64 // heads and events to folds
 }
 
-func newMile(t *testing.T) *mile {
+func newSyncFixture(t *testing.T) *syncFixture {
 	t.Helper()
 	b := startBroker(t)
-	m := &mile{node: newNode(t), broker: b.URL(), wire: mqtttest.NewProxy(t, b.Addr())}
-	m.wire.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	m := &syncFixture{node: newNode(t), broker: b.URL(), proxy: mqtttest.NewProxy(t, b.Addr())}
+	m.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
 		if isResend(p) || strings.Contains(p.Topic(), "/heads/") {
-			m.told.Add(1)
+			m.replies.Add(1)
 		}
 		if decide := m.decide.Load(); decide != nil {
 			return (*decide)(p)
@@ -44,7 +44,7 @@ func newMile(t *testing.T) *mile {
 }
 
 // lose has the broker acknowledge and drop what the node publishes on some topics.
-func (m *mile) lose(lose func(p mqtttest.Packet) bool) {
+func (m *syncFixture) lose(lose func(p mqtttest.Packet) bool) {
 	decide := func(p mqtttest.Packet) mqtttest.Verdict {
 		if !lose(p) {
 			return mqtttest.Pass
@@ -59,38 +59,38 @@ func isEvent(p mqtttest.Packet) bool  { return strings.Contains(p.Topic(), "/eve
 func isResend(p mqtttest.Packet) bool { return strings.Contains(p.Topic(), "/resend/") }
 
 // ship starts the node's relay and returns when it receives sync requests.
-func (m *mile) ship() (stop func()) {
+func (m *syncFixture) ship() (stop func()) {
 	m.t.Helper()
 	inbound := mqtttest.NewProxy(m.t, strings.TrimPrefix(m.broker, "tcp://"))
-	stop = m.runRelay(answering(m.box, m.broker, inbound.URL(), m.wire.URL()))
+	stop = m.runRelay(newSyncRelay(m.box, m.broker, inbound.URL(), m.proxy.URL()))
 	awaitControlTopics(inbound)
 	return stop
 }
 
-// answering returns a relay that replies to sync requests. It reaches the broker at separate addresses for the state
+// newSyncRelay returns a relay that replies to sync requests. It reaches the broker at separate addresses for the state
 // check, for receiving and for publishing.
-func answering(box *outbox.Outbox, check, inbound, outbound string) *relay.Relay {
+func newSyncRelay(box *outbox.Outbox, check, inbound, outbound string) *relay.Relay {
 	birth := newBirth(box, check, relay.Copy{Instance: "i"})
-	receiver := relay.NewReceiver(box, &record.Inlets{Node: nodeName}, relay.MQTTOptions(inbound, "inputs"), (&door{}).receive,
+	receiver := relay.NewReceiver(box, &record.Inlets{Node: nodeName}, relay.MQTTOptions(inbound, "inputs"), (&fakeInbox{}).receive,
 		relay.ReceiverOptions{Birth: birth})
 	return newRelay(box, outbound, nil, relay.Options{Birth: birth, Receiver: receiver})
 }
 
-// agreeBeforePeriodicSync runs a fold with the default sync interval and requires it to catch up before that interval
+// convergeBeforePeriodicSync runs a fold with the default sync interval and requires it to catch up before that interval
 // has passed, so that the periodic request cannot be the cause.
-func (m *mile) agreeBeforePeriodicSync(c *consumer, keys []runKey) {
+func (m *syncFixture) convergeBeforePeriodicSync(c *consumer, keys []runKey) {
 	m.t.Helper()
 	const interval = time.Minute
 	periodic := time.Now().Add(interval)
 	c.consume(m.broker, interval)
-	m.agree(c, keys)
+	m.awaitConverged(c, keys)
 	if time.Now().After(periodic) {
 		m.t.Error("the fold caught up only after its periodic sync request")
 	}
 }
 
-// agree waits until the fold shows what the node has made.
-func (m *mile) agree(c *consumer, keys []runKey) {
+// awaitConverged waits until the fold shows what the node has made.
+func (m *syncFixture) awaitConverged(c *consumer, keys []runKey) {
 	m.t.Helper()
 	want, records := map[runKey]string{}, int64(0)
 	for _, k := range keys {
@@ -127,8 +127,8 @@ func (m *mile) agree(c *consumer, keys []runKey) {
 	why = ""
 }
 
-// sound waits until nothing is missing.
-func (m *mile) sound(c *consumer, what string, ok func(*fold.Verification) bool) (v *fold.Verification) {
+// awaitVerified waits until the fold verifies and ok returns true.
+func (m *syncFixture) awaitVerified(c *consumer, what string, ok func(*fold.Verification) bool) (v *fold.Verification) {
 	m.t.Helper()
 	testkit.Eventually(m.t, what, func() (done bool) {
 		v = c.verify()
@@ -144,7 +144,7 @@ func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
 	for _, share := range []float64{0.05, 1} {
 		t.Run(fmt.Sprint(share), func(t *testing.T) {
 			t.Parallel()
-			m, c := newMile(t), newFold(t)
+			m, c := newSyncFixture(t), newFold(t)
 			c.consume(m.broker, syncNormal)
 			keys := someRuns(2, 3)
 			random := newRand()
@@ -154,17 +154,17 @@ func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
 			})
 			m.ship()
 			m.feed(keys, 12, "go")
-			m.await(keys, "idle")
+			m.awaitStatus(keys, "idle")
 			for _, k := range keys[:len(keys)/2] {
 				m.rewind(k, 9)
 			}
 			m.feed(keys, 6, "go")
-			m.await(keys, "idle")
+			m.awaitStatus(keys, "idle")
 			m.rewind(keys[0], 11)
 			m.feed(keys, 3, "end")
-			m.await(keys, "done")
+			m.awaitStatus(keys, "done")
 			m.awaitShipped()
-			m.agree(c, keys)
+			m.awaitConverged(c, keys)
 			if m.lost.Load() == 0 {
 				t.Error("nothing was dropped")
 			}
@@ -175,47 +175,47 @@ func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
 // A fold that was not there gets everything, and the others nothing of that.
 func TestNewFoldAsksForEverything(t *testing.T) {
 	t.Parallel()
-	m, old := newMile(t), newFold(t)
+	m, old := newSyncFixture(t), newFold(t)
 	proxy := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
 	stop := old.consume(proxy.URL(), syncNever) // its own requests could cause duplicates
 	keys := someRuns(2, 2)
 	m.feed(keys, 30, "go")
 	m.ship()
-	m.await(keys, "idle")
-	m.agree(old, keys)
+	m.awaitStatus(keys, "idle")
+	m.awaitConverged(old, keys)
 	stopAfterAcks(proxy, int(old.verify().Records), stop) // its session stays
 	before, late := old.verify(), newNamedFold(t, "late")
 	late.consume(m.broker, syncNormal)
-	m.agree(late, keys)
+	m.awaitConverged(late, keys)
 	old.consume(proxy.URL(), syncNever)
 	m.feed(keys, 1, "go")
-	m.await(keys, "idle")
-	m.agree(old, keys)
+	m.awaitStatus(keys, "idle")
+	m.awaitConverged(old, keys)
 	after := old.verify()
 	if n := after.Duplicates - before.Duplicates; n > int64(2*len(keys)) { // the last PUBACKs may have been lost at the stop
 		t.Errorf("%d events came to a fold that had them", n)
 	}
 }
 
-// Who begins late gets all of it in seconds, though it asks every minute, and the node had no run when it said who it is.
+// A new fold does not wait for its periodic sync, even if the node had no tenant when it first announced itself.
 func TestNewFoldAsksAtOnce(t *testing.T) {
 	t.Parallel()
-	m, c := newMile(t), newFold(t)
+	m, c := newSyncFixture(t), newFold(t)
 	m.ship()
-	testkit.Eventually(t, "the node has said who it is", func() bool { return m.wire.Counts().Publishes > 0 })
+	testkit.Eventually(t, "the node has said who it is", func() bool { return m.proxy.Counts().Publishes > 0 })
 	keys := someRuns(1, 2)
 	m.feed(keys, 5, "go")
-	m.await(keys, "idle")
+	m.awaitStatus(keys, "idle")
 	m.awaitShipped()
-	m.agreeBeforePeriodicSync(c, keys)
+	m.convergeBeforePeriodicSync(c, keys)
 }
 
 // A broker whose queue overflows drops the middle of some runs and the end of others. The ends do not wait for the next round.
 func TestGapHasTheFoldAskForLostEnds(t *testing.T) {
 	t.Parallel()
-	m, c, keys := newMile(t), newFold(t), someRuns(1, 1)
+	m, c, keys := newSyncFixture(t), newFold(t), someRuns(1, 1)
 	m.feed(keys, 4, "go")
-	m.await(keys, "idle")
+	m.awaitStatus(keys, "idle")
 	var repairing atomic.Bool
 	m.lose(func(p mqtttest.Packet) bool {
 		repairing.CompareAndSwap(false, isResend(p))
@@ -225,7 +225,7 @@ func TestGapHasTheFoldAskForLostEnds(t *testing.T) {
 	c.subscribe(m.broker, syncNever)
 	m.ship()
 	m.awaitShipped()
-	m.agreeBeforePeriodicSync(c, keys)
+	m.convergeBeforePeriodicSync(c, keys)
 	if !repairing.Load() {
 		t.Error("nothing was sent again: that proves nothing")
 	}
@@ -234,10 +234,10 @@ func TestGapHasTheFoldAskForLostEnds(t *testing.T) {
 // What the node has removed is one hole, also when it is all of a run; what is left comes.
 func TestRemovedEventsAreAHole(t *testing.T) {
 	t.Parallel()
-	m, c := newMile(t), newFold(t)
+	m, c := newSyncFixture(t), newFold(t)
 	keys := someRuns(1, 2)
 	m.feed(keys, 60, "end")
-	m.await(keys, "done")
+	m.awaitStatus(keys, "done")
 	m.lose(func(p mqtttest.Packet) bool {
 		return isEvent(p) && !strings.HasSuffix(p.Topic(), "/run1") || bytes.Contains(p.Payload(), []byte(`"n": 50,`))
 	})
@@ -254,7 +254,7 @@ func TestRemovedEventsAreAHole(t *testing.T) {
 	m.lose(func(mqtttest.Packet) bool { return false })
 	m.ship()
 	c.consume(m.broker, syncNormal)
-	v := m.sound(c, "two holes", func(v *fold.Verification) bool { return v.Holes == 2 })
+	v := m.awaitVerified(c, "two holes", func(v *fold.Verification) bool { return v.Holes == 2 })
 	shown, err := c.Show(t.Context(), "tenant0", "run0", "")
 	if err != nil || shown.Records[0].LSN != 65 || shown.LSN != m.lineage(keys[0]).LSN {
 		t.Errorf("shown from %d to %d: %v, %+v", shown.Records[0].LSN, shown.LSN, err, v)
@@ -264,14 +264,14 @@ func TestRemovedEventsAreAHole(t *testing.T) {
 // An event that the broker never delivers stops its run for a while, and not for ever.
 func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	t.Parallel()
-	m, c := newMile(t), newFold(t)
+	m, c := newSyncFixture(t), newFold(t)
 	keys := someRuns(1, 1)
 	m.lose(func(p mqtttest.Packet) bool { return bytes.Contains(p.Payload(), []byte(`"n": 3, "i": 0`)) })
 	stop := c.consume(m.broker, 20*time.Millisecond)
 	m.feed(keys, 10, "go")
 	stopRelay := m.ship()
-	m.await(keys, "idle")
-	m.sound(c, "a mark", func(v *fold.Verification) bool { return v.Marks == 1 })
+	m.awaitStatus(keys, "idle")
+	m.awaitVerified(c, "a mark", func(v *fold.Verification) bool { return v.Marks == 1 })
 	if n := m.lost.Load(); n < 6 {
 		t.Errorf("it was sent %d times, want once and 5 times again", n)
 	}
@@ -279,23 +279,23 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	// Answers to earlier questions may wait in relay and broker, and would use up the new tries.
 	stopRelay()
 	fresh := startBroker(t)
-	m.broker, m.wire = fresh.URL(), mqtttest.NewProxy(t, fresh.Addr())
+	m.broker, m.proxy = fresh.URL(), mqtttest.NewProxy(t, fresh.Addr())
 	m.ship()
 	if n, err := c.RetryMarks(t.Context()); n != 1 || err != nil {
 		t.Errorf("%d marks are asked for again, %v", n, err)
 	}
 	c.consume(m.broker, 20*time.Millisecond)
-	m.sound(c, "the event", func(v *fold.Verification) bool { return v.Marks == 0 })
-	m.agree(c, keys)
+	m.awaitVerified(c, "the event", func(v *fold.Verification) bool { return v.Marks == 0 })
+	m.awaitConverged(c, keys)
 }
 
 // When all is there, a fold asks once for each part of each tenant, and the node says nothing.
 func TestIdleFoldAsksLittle(t *testing.T) {
 	t.Parallel()
-	m, c := newMile(t), newFold(t)
+	m, c := newSyncFixture(t), newFold(t)
 	var heads, ranges atomic.Int64
-	wire := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
-	wire.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	foldProxy := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
+	foldProxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
 		if q, err := record.ParseSync(p.Payload()); err != nil {
 			t.Error(err)
 		} else if len(q.Ranges) > 0 {
@@ -305,12 +305,12 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	stopFold, stop := c.consume(wire.URL(), syncNormal/4), m.ship()
+	stopFold, stop := c.consume(foldProxy.URL(), syncNormal/4), m.ship()
 	keys := someRuns(2, 2)
 	m.feed(keys, 10, "go")
-	m.await(keys, "idle")
+	m.awaitStatus(keys, "idle")
 	m.awaitShipped()
-	m.agree(c, keys)
+	m.awaitConverged(c, keys)
 	for _, tenant := range []string{"tenant0", "tenant1"} {
 		for part := range record.Partitions {
 			cursor := fmt.Sprintf(" FROM cursor WHERE tenant = '%s' AND part = %d", tenant, part)
@@ -324,14 +324,14 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 	// Questions from before may still wait for their answers. They end with fold and relay.
 	stopFold()
 	stop()
-	awaitClosed(wire)
-	awaitClosed(m.wire)
-	told, asked, from, began := m.told.Load(), ranges.Load(), heads.Load(), time.Now()
+	awaitClosed(foldProxy)
+	awaitClosed(m.proxy)
+	replies, asked, from, began := m.replies.Load(), ranges.Load(), heads.Load(), time.Now()
 	m.ship()
-	c.consume(wire.URL(), syncNormal/4)
+	c.consume(foldProxy.URL(), syncNormal/4)
 	const round = 2 * record.Partitions
 	testkit.Eventually(t, "some rounds", func() bool { return heads.Load() >= from+6*round })
-	if n := m.told.Load() - told; n != 0 {
+	if n := m.replies.Load() - replies; n != 0 {
 		t.Errorf("%d answers although there was nothing new", n)
 	}
 	if n := ranges.Load() - asked; n != 0 {
@@ -342,10 +342,10 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 	}
 }
 
-// A broker that hangs up when it gets an answer does not keep the live records from it.
-func TestAnswersThatTheBrokerHangsUpForDoNotStopTheLiveRecords(t *testing.T) {
+// A broker that disconnects on every resent event still receives the live records.
+func TestRejectedResendsDoNotStopLiveRecords(t *testing.T) {
 	t.Parallel()
-	m, c := newMile(t), newFold(t)
+	m, c := newSyncFixture(t), newFold(t)
 	c.consume(m.broker, 20*time.Millisecond)
 	keys := someRuns(1, 2)
 	var cuts atomic.Int64
@@ -366,7 +366,7 @@ func TestAnswersThatTheBrokerHangsUpForDoNotStopTheLiveRecords(t *testing.T) {
 	began := time.Now()
 	for range 20 {
 		m.feed(keys, 5, "go")
-		m.await(keys, "idle")
+		m.awaitStatus(keys, "idle")
 		m.awaitShipped()
 	}
 	if n, most := cuts.Load(), int64(2+time.Since(began)/(5*time.Second)); n > most {
@@ -377,14 +377,14 @@ func TestAnswersThatTheBrokerHangsUpForDoNotStopTheLiveRecords(t *testing.T) {
 // Every packet of relay and fold comes in two halves, in both directions: that costs no connection.
 func TestSplitPacketsArriveWhole(t *testing.T) {
 	t.Parallel()
-	m, c, keys := newMile(t), newFold(t), someRuns(1, 1)
-	m.wire.OnPacket(func(mqtttest.Packet, bool) mqtttest.Verdict { return mqtttest.Split })
-	c.consume(m.wire.URL(), syncNever)
+	m, c, keys := newSyncFixture(t), newFold(t), someRuns(1, 1)
+	m.proxy.OnPacket(func(mqtttest.Packet, bool) mqtttest.Verdict { return mqtttest.Split })
+	c.consume(m.proxy.URL(), syncNever)
 	m.feed(keys, 10, "go")
-	m.await(keys, "idle")
-	m.startRelay(m.wire.URL(), nil, relay.Options{})
+	m.awaitStatus(keys, "idle")
+	m.startRelay(m.proxy.URL(), nil, relay.Options{})
 	m.awaitShipped()
-	m.agree(c, keys)
+	m.awaitConverged(c, keys)
 	if n := m.count("SELECT fence FROM relay_lease"); n != 1 {
 		t.Errorf("the relay had %d sessions", n)
 	}

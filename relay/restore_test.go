@@ -18,57 +18,57 @@ import (
 	"postrider/relay"
 )
 
-// world is a broker with a fold, and the one run of a node whose databases come and go.
-type world struct {
+// restoreFixture is a broker and a fold that outlive the databases of a node with one run.
+type restoreFixture struct {
 	t      *testing.T
 	broker string
 	fold   *consumer
 	run    runKey
 }
 
-func newWorld(t *testing.T) *world {
+func newRestoreFixture(t *testing.T) *restoreFixture {
 	t.Helper()
-	w := &world{t, startBroker(t).URL(), newFold(t), runKey{"default", "r"}}
+	w := &restoreFixture{t, startBroker(t).URL(), newFold(t), runKey{"default", "r"}}
 	w.fold.consume(w.broker, syncNever)
 	return w
 }
 
-// live opens a database and has its agent export one event for each input.
-func (w *world) live(path string) *node {
+// open opens a database and has its agent export one event for each input.
+func (w *restoreFixture) open(path string) *node {
 	w.t.Helper()
 	return openNode(w.t, path, map[string]agent.Agent{"worker": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		return agent.Effects{Events: []agent.Event{{Type: s.Input.Type, Data: []byte("{}")}}}, nil
 	})})
 }
 
-func (w *world) steps(n *node, count int, typ string) {
+func (w *restoreFixture) steps(n *node, count int, typ string) {
 	w.t.Helper()
 	n.submit("worker", typ, "null", slices.Repeat([]runKey{w.run}, count)...)
-	n.await([]runKey{w.run}, "idle")
+	n.awaitStatus([]runKey{w.run}, "idle")
 }
 
-// relay ships n's records as the program does, with the node's state at the broker.
-func (w *world) relay(n *node) (r *relay.Relay, stop func()) {
+// startRelay ships n's records as the program does, with the node's state at the broker.
+func (w *restoreFixture) startRelay(n *node) (r *relay.Relay, stop func()) {
 	w.t.Helper()
-	return w.relayOf(n, n.identity())
+	return w.startRelayAs(n, n.identity())
 }
 
-func (w *world) relayOf(n *node, known relay.Copy) (r *relay.Relay, stop func()) {
+func (w *restoreFixture) startRelayAs(n *node, known relay.Copy) (r *relay.Relay, stop func()) {
 	w.t.Helper()
 	r = newRelay(n.box, w.broker, nil, relay.Options{Birth: newBirth(n.box, w.broker, known)})
 	return r, n.runRelay(r)
 }
 
 // ship runs a relay until nothing is left.
-func (w *world) ship(n *node) {
+func (w *restoreFixture) ship(n *node) {
 	w.t.Helper()
-	_, stop := w.relay(n)
+	_, stop := w.startRelay(n)
 	n.awaitShipped()
 	stop()
 }
 
-// agree waits until the fold shows the run as the node has it, and wants no gap and no conflict.
-func (w *world) agree(n *node) *fold.Verification {
+// awaitConverged waits until the fold shows the run as the node has it, and wants no gap and no conflict.
+func (w *restoreFixture) awaitConverged(n *node) *fold.Verification {
 	w.t.Helper()
 	want := string(n.lineage(w.run).AppendJSON(nil))
 	testkit.Eventually(w.t, "the fold shows what the node has", func() bool {
@@ -86,34 +86,34 @@ func (w *world) agree(n *node) *fold.Verification {
 // now, and the consumer ends with those, and says what it abandoned.
 func TestRestoredNodeTakesItsConsumersAlong(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newRestoreFixture(t)
 	path := filepath.Join(t.TempDir(), "node.db")
-	n := w.live(path)
+	n := w.open(path)
 	w.steps(n, 59, "old") // after run.started
 	saved := backup(t, n)
 	w.steps(n, 40, "lost")
 	w.ship(n)
-	if v := w.agree(n); v.Records != 100 {
+	if v := w.awaitConverged(n); v.Records != 100 {
 		t.Fatalf("%+v", v)
 	}
-	n.end()
+	n.shutdown()
 
 	out := restore(t, saved, path)
-	n = w.live(path)
+	n = w.open(path)
 	w.steps(n, 40, "new")
 	w.ship(n)
-	if v := w.agree(n); v.Abandoned != 40 || v.Records != 142 {
+	if v := w.awaitConverged(n); v.Abandoned != 40 || v.Records != 142 {
 		t.Errorf("%+v, want 40 abandoned of 142", v)
 	}
 	shown := n.lineage(w.run)
 	if len(shown.Records) != 102 || shown.Records[59].Type != "old" || shown.Records[60].Type != record.TypeBranchOpened || shown.Records[62].Type != "new" {
 		t.Errorf("%d records, from 60: %+v", len(shown.Records), shown.Records[59:63])
 	}
-	var told struct {
+	var restored struct {
 		Epoch       int64 `json:"epoch"`
 		BackupEpoch int64 `json:"backup_epoch"`
 	}
-	if r := shown.Records[61]; r.Type != record.TypeNodeRestored || json.Unmarshal(r.Data, &told) != nil || told.Epoch != out.Epoch || told.BackupEpoch != out.BackupEpoch {
+	if r := shown.Records[61]; r.Type != record.TypeNodeRestored || json.Unmarshal(r.Data, &restored) != nil || restored.Epoch != out.Epoch || restored.BackupEpoch != out.BackupEpoch {
 		t.Errorf("%s %s, want %+v", r.Type, r.Data, out)
 	}
 }
@@ -121,9 +121,9 @@ func TestRestoredNodeTakesItsConsumersAlong(t *testing.T) {
 // A rewind that the backup does not know was exported with a higher gen than the backup has.
 func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newRestoreFixture(t)
 	path := filepath.Join(t.TempDir(), "node.db")
-	n := w.live(path)
+	n := w.open(path)
 	w.steps(n, 5, "old")
 	n.rewind(w.run, 3)
 	w.steps(n, 2, "old")
@@ -133,13 +133,13 @@ func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
 		w.steps(n, 2, "lost")
 	}
 	w.ship(n)
-	w.agree(n)
-	n.end()
+	w.awaitConverged(n)
+	n.shutdown()
 	restore(t, saved, path)
-	n = w.live(path)
+	n = w.open(path)
 	w.steps(n, 1, "new")
 	w.ship(n)
-	if v := w.agree(n); v.Abandoned < 3 {
+	if v := w.awaitConverged(n); v.Abandoned < 3 {
 		t.Errorf("%+v", v)
 	}
 	if list := n.lineage(w.run).Records; list[len(list)-1].Type != "new" || n.count("SELECT max(gen) FROM branch") != 3 {
@@ -147,8 +147,8 @@ func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
 	}
 }
 
-// refuses waits until a relay says that it ships nothing, and why; the node's steps go on.
-func (w *world) refuses(n *node, r *relay.Relay) {
+// checkRefusesToShip waits until the relay reports a stale copy, and checks that steps continue while nothing is shipped.
+func (w *restoreFixture) checkRefusesToShip(n *node, r *relay.Relay) {
 	w.t.Helper()
 	testkit.Eventually(w.t, "the relay refuses", func() bool {
 		trouble, err := r.Health()
@@ -164,37 +164,37 @@ func (w *world) refuses(n *node, r *relay.Relay) {
 // Two machines have the same database. The one that knows less ships nothing, until it is restored; then the other does.
 func TestCopyOnAnotherMachineShipsNothing(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	first := w.live(filepath.Join(t.TempDir(), "node.db"))
+	w := newRestoreFixture(t)
+	first := w.open(filepath.Join(t.TempDir(), "node.db"))
 	w.steps(first, 5, "old")
 	w.ship(first)
 	path := backup(t, first)
-	second := w.live(path)
-	r, stop := w.relay(second)
-	w.refuses(second, r)
+	second := w.open(path)
+	r, stop := w.startRelay(second)
+	w.checkRefusesToShip(second, r)
 
 	w.steps(first, 5, "old")
 	w.ship(first)
-	w.agree(first)
+	w.awaitConverged(first)
 	stop()
-	second.end()
+	second.shutdown()
 	restore(t, path, path)
-	second = w.live(path)
+	second = w.open(path)
 	w.ship(second)
-	w.agree(second)
-	r, _ = w.relay(first)
-	w.refuses(first, r)
-	w.agree(second)
+	w.awaitConverged(second)
+	r, _ = w.startRelay(first)
+	w.checkRefusesToShip(first, r)
+	w.awaitConverged(second)
 }
 
 // A folder that was copied while its node runs has the epoch file too. It must not take the node's place; once that is gone, as
 // after a move to another machine, it goes on.
 func TestCopyOfTheFolderLeavesItsNodeAlone(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	n := w.live(filepath.Join(t.TempDir(), "node.db"))
+	w := newRestoreFixture(t)
+	n := w.open(filepath.Join(t.TempDir(), "node.db"))
 	w.steps(n, 5, "old")
-	_, stop := w.relay(n)
+	_, stop := w.startRelay(n)
 	n.awaitShipped()
 	folder := func() string {
 		path := backup(t, n)
@@ -207,53 +207,53 @@ func TestCopyOfTheFolderLeavesItsNodeAlone(t *testing.T) {
 		}
 		return path
 	}
-	second := w.live(folder())
-	r, stopSecond := w.relay(second)
-	w.refuses(second, r)
+	second := w.open(folder())
+	r, stopSecond := w.startRelay(second)
+	w.checkRefusesToShip(second, r)
 	w.steps(n, 5, "old")
 	n.awaitShipped()
-	w.agree(n)
+	w.awaitConverged(n)
 	stopSecond()
 
 	moved := folder()
 	stop()
-	n.end()
-	third := w.live(moved)
+	n.shutdown()
+	third := w.open(moved)
 	w.steps(third, 5, "new")
 	w.ship(third)
-	w.agree(third)
-	n = w.live(n.store.Path())
-	r, _ = w.relay(n)
-	w.refuses(n, r)
+	w.awaitConverged(third)
+	n = w.open(n.store.Path())
+	r, _ = w.startRelay(n)
+	w.checkRefusesToShip(n, r)
 }
 
 // An older copy in the place of the database is known by the file beside it, and, where that was copied with it, by the broker.
 func TestOlderCopyShipsNothing(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newRestoreFixture(t)
 	path := filepath.Join(t.TempDir(), "node.db")
-	n := w.live(path)
+	n := w.open(path)
 	w.steps(n, 5, "old")
 	saved := backup(t, n)
 	id := n.identity()
 	w.steps(n, 5, "old")
 	w.ship(n)
-	n.end()
+	n.shutdown()
 	for _, known := range []relay.Copy{{Instance: id.Instance}, {Instance: id.Instance, Older: "it has fewer commits"}} {
-		older := w.live(saved)
-		r, stop := w.relayOf(older, known)
-		w.refuses(older, r)
+		older := w.open(saved)
+		r, stop := w.startRelayAs(older, known)
+		w.checkRefusesToShip(older, r)
 		stop()
-		older.end()
+		older.shutdown()
 	}
-	n = w.live(path)
+	n = w.open(path)
 	w.steps(n, 5, "old") // it is healthy, and did not get a rival
 	w.ship(n)
-	w.agree(n)
+	w.awaitConverged(n)
 }
 
-// state is what the broker retains of the node.
-func (w *world) state() (b record.Birth) {
+// retainedState is what the broker retains of the node.
+func (w *restoreFixture) retainedState() (b record.Birth) {
 	w.t.Helper()
 	payload, err := mqtt.Retained(w.t.Context(), relay.MQTTOptions(w.broker, "test"), record.Topics{Root: root}.NodeState(nodeName))
 	if err == nil {
@@ -268,28 +268,28 @@ func (w *world) state() (b record.Birth) {
 // After a cut the last will stands at the broker, and the node goes on.
 func TestNodeGoesOnAfterItsOwnWill(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	w := newRestoreFixture(t)
 	p := mqtttest.NewProxy(t, strings.TrimPrefix(w.broker, "tcp://"))
 	direct := w.broker
 	w.broker = p.URL()
-	n := w.live(filepath.Join(t.TempDir(), "node.db"))
-	r, stop := w.relay(n)
+	n := w.open(filepath.Join(t.TempDir(), "node.db"))
+	r, stop := w.startRelay(n)
 	w.broker = direct
 	w.steps(n, 3, "old")
 	n.awaitShipped()
-	if b := w.state(); !b.Online || b.Node != nodeName || b.Epoch == 0 || b.Instance == "" {
+	if b := w.retainedState(); !b.Online || b.Node != nodeName || b.Epoch == 0 || b.Instance == "" {
 		t.Errorf("%+v", b)
 	}
 	p.Refuse(true)
 	p.Cut()
-	testkit.Eventually(t, "the will stands", func() bool { return !w.state().Online })
+	testkit.Eventually(t, "the will stands", func() bool { return !w.retainedState().Online })
 	w.steps(n, 3, "new")
 	p.Refuse(false)
 	n.awaitShipped()
-	awaitUp(t, r)
+	awaitHealthy(t, r)
 	stop()
-	w.agree(n)
-	if b := w.state(); b.Online || b.ShipSeq != n.count("SELECT max(seq) FROM ship_log") {
+	w.awaitConverged(n)
+	if b := w.retainedState(); b.Online || b.ShipSeq != n.count("SELECT max(seq) FROM ship_log") {
 		t.Errorf("at the end: %+v", b)
 	}
 }

@@ -29,7 +29,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 			held <- struct{}{}
 			<-release
 		}
-		return work(ctx, s)
+		return workerStep(ctx, s)
 	})
 	broker, f, random := startBroker(t), newFold(t), newRand()
 	f.consume(broker.Addr(), syncNever)
@@ -56,7 +56,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 		}
 		undone += out.Shipped
 		n.relay.Load().Notify()
-		n.await(keys, "idle")
+		n.awaitStatus(keys, "idle")
 
 		d := n.show(k)
 		for _, b := range d.Branches {
@@ -91,7 +91,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 func TestRewindAfterAKilledRelay(t *testing.T) {
 	n, keys := newNode(t), someRuns(1, 1)
 	n.feed(keys, 10, "go")
-	n.await(keys, "idle")
+	n.awaitStatus(keys, "idle")
 	possibly := func() int64 {
 		t.Helper()
 		out, err := executor.Rewinding{Tenant: keys[0].tenant, Run: keys[0].run, To: 0, DryRun: true}.Do(n.ctx, n.store)
@@ -120,7 +120,7 @@ func TestRewindCountsWhatWaitsForItsAcknowledgement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, keys := newNodeWith(t, bulkStep), someRuns(1, 1)
 		n.feed(keys, 4*outbox.Window/200+1, "go")
-		n.await(keys, "idle")
+		n.awaitStatus(keys, "idle")
 		shipped := func() int64 { return n.count("SELECT max(shipped) FROM branch") }
 		faulty := n.reopen(func(query string) error {
 			if strings.HasPrefix(query, "UPDATE branch SET shipped =") && shipped() > outbox.Window { // the byte window has grown
@@ -129,7 +129,7 @@ func TestRewindCountsWhatWaitsForItsAcknowledgement(t *testing.T) {
 			return nil
 		})
 		conn := newFakeConn(ack)
-		n.runRelay(lonely(faulty, always(conn), relay.Options{}))
+		n.runRelay(newFakeRelay(faulty, dialTo(conn), relay.Options{}))
 		<-time.After(5 * time.Second)
 		sent := int64(conn.published()) - shipped()
 		if sent <= outbox.Window {

@@ -20,14 +20,14 @@ import (
 
 func TestSessionIsKept(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
+	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	d := &door{}
-	v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	stop := p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	send := sender(t, b.URL())
-	payloads, want := numbers(0, 300)
+	d := &fakeInbox{}
+	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	stop := db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	send := newPublisher(t, b.URL())
+	payloads, want := orderEvents(0, 300)
 
 	proxy.Refuse(true)
 	proxy.Cut()
@@ -36,7 +36,7 @@ func TestSessionIsKept(t *testing.T) {
 	send(nodeTopic, payloads[:100]...) // while the connection is away
 	proxy.Refuse(false)
 	d.await(t, want[:100]...)
-	awaitUp(t, v)
+	awaitHealthy(t, v)
 	if n := proxy.Counts().Subscribes; n != 1 {
 		t.Errorf("%d SUBSCRIBEs of one process whose session was kept", n)
 	}
@@ -46,10 +46,10 @@ func TestSessionIsKept(t *testing.T) {
 		t.Error("no trouble after the end")
 	}
 	send(nodeTopic, payloads[100:200]...) // while no process runs
-	v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.startReceiver(b.URL(), v)
+	v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	db.startReceiver(b.URL(), v)
 	d.await(t, want[:200]...)
-	awaitUp(t, v)
+	awaitHealthy(t, v)
 	if n := proxy.Counts().Subscribes; n != 1 {
 		t.Errorf("%d SUBSCRIBEs of two processes whose session was kept", n)
 	}
@@ -59,8 +59,8 @@ func TestSessionIsKept(t *testing.T) {
 	proxy.SetTarget(other.Addr())
 	proxy.Cut()
 	proxy.Await("it is told again", func(c mqtttest.Counts) bool { return c.Subscribes == 2 })
-	awaitUp(t, v)
-	sender(t, other.URL())(nodeTopic, payloads[200:]...)
+	awaitHealthy(t, v)
+	newPublisher(t, other.URL())(nodeTopic, payloads[200:]...)
 	d.await(t, want...)
 }
 
@@ -74,12 +74,12 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 	} {
 		for _, restart := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, restart %v", name, restart), func(t *testing.T) {
-				before, after, p := startBroker(t), startBroker(t), newDatabase(t)
+				before, after, db := startBroker(t), startBroker(t), newDatabase(t)
 				proxy := mqtttest.NewProxy(t, before.Addr())
-				d := &door{}
-				v := p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-				stop := p.startReceiver(after.URL(), v)
-				awaitUp(t, v)
+				d := &fakeInbox{}
+				v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+				stop := db.startReceiver(after.URL(), v)
+				awaitHealthy(t, v)
 				awaitControlTopics(proxy)
 
 				var mu sync.Mutex
@@ -102,13 +102,13 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 					mu.Lock()
 					cutting = false
 					mu.Unlock()
-					v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-					p.startReceiver(after.URL(), v)
+					v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+					db.startReceiver(after.URL(), v)
 				}
 				// Connected is not enough: the SUBACK is on record.
-				testkit.Eventually(t, "the filters are granted again", func() bool { return p.count("SELECT min(granted) FROM subscription") == 1 })
-				awaitUp(t, v)
-				sender(t, after.URL())(nodeTopic, order(1))
+				testkit.Eventually(t, "the filters are granted again", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
+				awaitHealthy(t, v)
+				newPublisher(t, after.URL())(nodeTopic, orderEvent(1))
 				d.await(t, "1")
 			})
 		}
@@ -118,25 +118,25 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 // A broker that refuses a connection has looked at no session: nothing is subscribed again, now or by the next process.
 func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 	t.Parallel()
-	f, b, p := mqtttest.NewFake(t), startBroker(t), newDatabase(t)
+	f, b, db := mqtttest.NewFake(t), startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-	stop := p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
+	v := db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	stop := db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
 	stop()
 	f.OnConnect(func(int) int { return 3 })
 	proxy.SetTarget(f.Addr())
 	// This one tries once. Stopped in the middle of a later CONNECT, it could not know what became of the session.
 	const never = 1 << 62
-	v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{BackoffMin: never, BackoffMax: never})
-	stop = p.startReceiver(b.URL(), v)
+	v = db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{BackoffMin: never, BackoffMax: never})
+	stop = db.startReceiver(b.URL(), v)
 	awaitTrouble(t, v, "server unavailable")
 	stop()
-	v = p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-	p.startReceiver(b.URL(), v)
+	v = db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	db.startReceiver(b.URL(), v)
 	awaitTrouble(t, v, "server unavailable")
 	proxy.SetTarget(b.Addr())
-	awaitUp(t, v)
+	awaitHealthy(t, v)
 	if n := proxy.Counts().Subscribes; n != 1 {
 		t.Errorf("%d SUBSCRIBEs for a session that was kept", n)
 	}
@@ -145,27 +145,27 @@ func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 // Until the SUBACK, which comes behind all that the session had kept, no process may count on the session.
 func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
-	v := p.receiver(b.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-	stop := p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	testkit.Eventually(t, "the SUBACK is on record", func() bool { return p.count("SELECT min(granted) FROM subscription") == 1 })
+	b, db := startBroker(t), newDatabase(t)
+	v := db.receiver(b.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	stop := db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	testkit.Eventually(t, "the SUBACK is on record", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
 	stop()
-	p.write("UPDATE subscription SET granted = 0")
-	payloads, _ := numbers(0, 2000)
-	sender(t, b.URL())(nodeTopic, payloads...)
+	db.write("UPDATE subscription SET granted = 0")
+	payloads, _ := orderEvents(0, 2000)
+	newPublisher(t, b.URL())(nodeTopic, payloads...)
 	called, end := make(chan struct{}, 1), make(chan struct{})
-	d := &door{answer: func(n int, _ []record.Inbound) error {
+	d := &fakeInbox{result: func(n int, _ []record.Inbound) error {
 		if n == 1 {
 			close(called)
 		}
 		<-end
 		return nil
 	}}
-	v = p.receiver(b.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	stop = p.startReceiver(b.URL(), v)
+	v = db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	stop = db.startReceiver(b.URL(), v)
 	testkit.Receive(t, "a commit starts", called)
-	if p.count("SELECT max(granted) FROM subscription") != 0 {
+	if db.count("SELECT max(granted) FROM subscription") != 0 {
 		t.Error("the filters are on record before their SUBACK")
 	}
 	close(end)
@@ -176,15 +176,15 @@ func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 // subscribe again.
 func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
+	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := p.receiver(proxy.URL(), inlets(t), (&door{}).receive, relay.ReceiverOptions{})
-	stop := p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
+	v := db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	stop := db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
 	stop()
-	p.write("UPDATE subscription SET granted = 0") // as if it had ended before
-	payloads, want := numbers(0, 2000)
-	sender(t, b.URL())(nodeTopic, payloads...)
+	db.write("UPDATE subscription SET granted = 0") // as if it had ended before
+	payloads, want := orderEvents(0, 2000)
+	newPublisher(t, b.URL())(nodeTopic, payloads...)
 
 	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Verdict {
 		if packet.Type == mqtttest.Suback { // else it may be read from the kernel's buffer after the cut
@@ -192,7 +192,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	d := &door{answer: func(n int, _ []record.Inbound) error {
+	d := &fakeInbox{result: func(n int, _ []record.Inbound) error {
 		if n == 1 {
 			proxy.Await("a second SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes >= 2 })
 			proxy.Cut()
@@ -201,8 +201,8 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 		}
 		return nil
 	}}
-	v = p.receiver(proxy.URL(), inlets(t), d.receive, relay.ReceiverOptions{})
-	p.startReceiver(b.URL(), v)
+	v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	db.startReceiver(b.URL(), v)
 	proxy.Await("a third SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes == 3 })
 	testkit.Eventually(t, "all inputs", func() bool { // some of them twice
 		got := map[string]bool{}
@@ -215,13 +215,13 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 
 func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	t.Parallel()
-	b, p := startBroker(t), newDatabase(t)
+	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	d := &door{}
-	v := p.receiver(proxy.URL(), inlets(t, "a/+=counter/a", "b/#=counter/b"), d.receive, relay.ReceiverOptions{})
-	stop := p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	send := sender(t, b.URL())
+	d := &fakeInbox{}
+	v := db.receiver(proxy.URL(), ingress(t, "a/+=counter/a", "b/#=counter/b"), d.receive, relay.ReceiverOptions{})
+	stop := db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	send := newPublisher(t, b.URL())
 	send("b/1", "1")
 	raw := func(topic, json string) string {
 		return fmt.Sprintf(`{"topic":%q,"json":%s,"retained":false}`, topic, json)
@@ -232,11 +232,11 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	send("a/1", "4")
 
 	reg := prometheus.NewRegistry()
-	v = p.receiver(proxy.URL(), inlets(t, "a/+=counter/a"), d.receive, relay.ReceiverOptions{Metrics: reg})
-	p.startReceiver(b.URL(), v)
+	v = db.receiver(proxy.URL(), ingress(t, "a/+=counter/a"), d.receive, relay.ReceiverOptions{Metrics: reg})
+	db.startReceiver(b.URL(), v)
 	d.await(t, raw("b/1", "1"), raw("a/1", "4"))
 	filters := func() (list []string) {
-		rows, err := p.store.Reader().QueryContext(t.Context(), "SELECT filter FROM subscription ORDER BY filter")
+		rows, err := db.store.Reader().QueryContext(t.Context(), "SELECT filter FROM subscription ORDER BY filter")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -282,7 +282,7 @@ postrider_inbound_messages_total{outcome="unmatched"} 2
 // A retained message is an input as any other, and says so.
 func TestRetainedMessages(t *testing.T) {
 	t.Parallel()
-	b, p, d := startBroker(t), newDatabase(t), &door{}
+	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
 	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "sender"))
 	if err != nil {
 		t.Fatal(err)
@@ -294,33 +294,33 @@ func TestRetainedMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := p.receiver(proxy.URL(), inlets(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
-	stop := p.startReceiver(b.URL(), v)
+	v := db.receiver(proxy.URL(), ingress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
+	stop := db.startReceiver(b.URL(), v)
 	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`)
-	awaitUp(t, v)
+	awaitHealthy(t, v)
 	stopAfterAcks(proxy, 1, stop)
 
 	// A restart is no reason to have it again.
-	v = p.receiver(proxy.URL(), inlets(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
-	p.startReceiver(b.URL(), v)
-	awaitUp(t, v)
-	sender(t, b.URL())("plant/b/temp", "2")
+	v = db.receiver(proxy.URL(), ingress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
+	db.startReceiver(b.URL(), v)
+	awaitHealthy(t, v)
+	newPublisher(t, b.URL())("plant/b/temp", "2")
 	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`, `{"topic":"plant/b/temp","json":2,"retained":false}`)
 }
 
 // Each client id has a session of its own at the broker: what one was told to take says nothing of another's.
 func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
 	t.Parallel()
-	b, p, d := startBroker(t), newDatabase(t), &door{}
+	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
 	begin := func(id string, rules ...string) (stop func()) {
-		v := relay.NewReceiver(p.box, inlets(t, rules...), relay.MQTTOptions(b.URL(), id), d.receive, relay.ReceiverOptions{Session: id})
-		stop = p.startReceiver(b.URL(), v)
-		awaitUp(t, v)
+		v := relay.NewReceiver(db.box, ingress(t, rules...), relay.MQTTOptions(b.URL(), id), d.receive, relay.ReceiverOptions{Session: id})
+		stop = db.startReceiver(b.URL(), v)
+		awaitHealthy(t, v)
 		return stop
 	}
 	begin("one")()
 	begin("two", "lamp/+=counter/lamp")()
 	begin("one", "lamp/+=counter/lamp")
-	sender(t, b.URL())("lamp/1", "true")
+	newPublisher(t, b.URL())("lamp/1", "true")
 	d.await(t, `{"topic":"lamp/1","json":true,"retained":false}`)
 }

@@ -18,18 +18,18 @@ import (
 	"postrider/relay"
 )
 
-func (n *node) lock() string { return n.store.Path() + ".relay" }
+func (n *node) lockPath() string { return n.store.Path() + ".relay" }
 
 func TestSecondRelayIsRefusedNamesTheHolderAndTakesOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
+		n := newNodeWithBacklog(t)
 		first := newFakeConn(withhold)
-		stop := n.runRelay(lonely(n, always(first), relay.Options{}))
+		stop := n.runRelay(newFakeRelay(n, dialTo(first), relay.Options{}))
 		testkit.Eventually(t, "the first one publishes", func() bool { return first.published() > 0 })
 		var log testkit.Log
 		second := newFakeConn(ack)
-		n.runRelay(lonely(n, always(second), relay.Options{Logger: log.Logger()}))
+		n.runRelay(newFakeRelay(n, dialTo(second), relay.Options{Logger: log.Logger()}))
 		testkit.Eventually(t, "the second one says who holds the lock", func() bool {
 			return strings.Contains(log.String(), fmt.Sprintf("locked by %d@", os.Getpid()))
 		})
@@ -48,13 +48,13 @@ func TestSecondRelayIsRefusedNamesTheHolderAndTakesOver(t *testing.T) {
 func TestStaleRelayChangesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
+		n := newNodeWithBacklog(t)
 		total := int(n.stats().Pending)
 		stale := newFakeConn(withhold)
 		reg := prometheus.NewRegistry()
-		stop := n.runRelay(lonely(n, always(stale), relay.Options{Metrics: reg, AckTimeout: time.Hour}))
+		stop := n.runRelay(newFakeRelay(n, dialTo(stale), relay.Options{Metrics: reg, AckTimeout: time.Hour}))
 		testkit.Eventually(t, "it has records in flight", func() bool { return stale.published() > 5 })
-		if err := os.Remove(n.lock()); err != nil {
+		if err := os.Remove(n.lockPath()); err != nil {
 			t.Fatal(err)
 		}
 		fresh := newFakeConn(func(i int, _ string, _ []byte) error {
@@ -63,14 +63,14 @@ func TestStaleRelayChangesNothing(t *testing.T) {
 			}
 			return nil
 		})
-		n.runRelay(lonely(n, always(fresh), relay.Options{AckTimeout: time.Hour}))
+		n.runRelay(newFakeRelay(n, dialTo(fresh), relay.Options{AckTimeout: time.Hour}))
 		testkit.Eventually(t, "the fresh one ships", func() bool { return n.stats().Shipped == 10 && fresh.published() == total })
-		before := n.rows()
+		before := n.dumpRelayState()
 		stale.release()
-		testkit.Eventually(t, "the stale one has noticed", func() bool { return value(t, reg, "postrider_relay_restarts_total", "fenced") == 1 })
-		testkit.Eventually(t, "it waits for the lock that it has lost", func() bool { return value(t, reg, "postrider_relay_restarts_total", "locked") > 1 })
+		testkit.Eventually(t, "the stale one has noticed", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "fenced") == 1 })
+		testkit.Eventually(t, "it waits for the lock that it has lost", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "locked") > 1 })
 		stop()
-		if after := n.rows(); after != before {
+		if after := n.dumpRelayState(); after != before {
 			t.Errorf("the stale relay changed the store from\n%s\nto\n%s", before, after)
 		}
 		fresh.release()
@@ -78,8 +78,8 @@ func TestStaleRelayChangesNothing(t *testing.T) {
 	})
 }
 
-// rows is everything that a relay writes.
-func (n *node) rows() string {
+// dumpRelayState returns the rows that a relay writes.
+func (n *node) dumpRelayState() string {
 	n.t.Helper()
 	var b strings.Builder
 	for _, query := range []string{
@@ -107,41 +107,41 @@ func (n *node) rows() string {
 	return b.String()
 }
 
-// panicky is a connection with a bug.
-type panicky struct{ *fakeConn }
+// panickingConn is a connection with a bug.
+type panickingConn struct{ *fakeConn }
 
-func (panicky) Err() error { panic("a bug in Err") }
+func (panickingConn) Err() error { panic("a bug in Err") }
 
 func TestPanicAboutALostConnectionEndsTheSessionOnly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n, reg := filled(t), prometheus.NewRegistry()
+		n, reg := newNodeWithBacklog(t), prometheus.NewRegistry()
 		bad, good := newFakeConn(withhold), newFakeConn(ack)
 		var dials atomic.Int64
-		n.runRelay(lonely(n, func(context.Context) (relay.Conn, error) {
+		n.runRelay(newFakeRelay(n, func(context.Context) (relay.Conn, error) {
 			if dials.Add(1) == 1 {
-				return panicky{bad}, nil
+				return panickingConn{bad}, nil
 			}
 			return good, nil
 		}, relay.Options{AckTimeout: time.Hour, Metrics: reg, Grace: time.Millisecond}))
 		testkit.Eventually(t, "records are in flight", func() bool { return bad.published() > 0 })
 		bad.Kill()
 		n.awaitShipped()
-		if value(t, reg, "postrider_relay_restarts_total", "panic") != 1 {
+		if metricValue(t, reg, "postrider_relay_restarts_total", "panic") != 1 {
 			t.Error("the panic is not counted")
 		}
 	})
 }
 
-// The relay's place ends with its context and for nothing else.
+// Run returns only when its context ends.
 func TestRunReturnsOnlyWhenInterrupted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := filled(t)
+		n := newNodeWithBacklog(t)
 		run := func(name string, dial func(context.Context) (relay.Conn, error)) {
 			ctx, cancel := context.WithTimeout(n.ctx, 5*time.Second)
 			defer cancel()
-			if err := lonely(n, dial, relay.Options{BackoffMax: time.Second}).Run(ctx); err != nil || ctx.Err() == nil {
+			if err := newFakeRelay(n, dial, relay.Options{BackoffMax: time.Second}).Run(ctx); err != nil || ctx.Err() == nil {
 				t.Errorf("%s: Run returned %v, its context has the error %v", name, err, ctx.Err())
 			}
 		}
@@ -149,7 +149,7 @@ func TestRunReturnsOnlyWhenInterrupted(t *testing.T) {
 			"no broker":    func(context.Context) (relay.Conn, error) { return nil, mqtt.ErrUnreachable },
 			"refused":      func(context.Context) (relay.Conn, error) { return nil, &mqtt.RefusedError{Code: 5} },
 			"panic":        func(context.Context) (relay.Conn, error) { panic("a bug in dial") },
-			"late panic":   always(newFakeConn(func(int, string, []byte) error { panic("a bug in publish") })),
+			"late panic":   dialTo(newFakeConn(func(int, string, []byte) error { panic("a bug in publish") })),
 			"hanging dial": func(ctx context.Context) (relay.Conn, error) { <-ctx.Done(); return nil, ctx.Err() },
 		} {
 			dials := 0
@@ -158,24 +158,24 @@ func TestRunReturnsOnlyWhenInterrupted(t *testing.T) {
 				t.Errorf("%s: %d attempts", name, dials)
 			}
 		}
-		if err := errors.Join(os.Remove(n.lock()), os.Mkdir(n.lock(), 0o700)); err != nil {
+		if err := errors.Join(os.Remove(n.lockPath()), os.Mkdir(n.lockPath(), 0o700)); err != nil {
 			t.Fatal(err)
 		}
-		run("unusable lock file", always(newFakeConn(ack)))
+		run("unusable lock file", dialTo(newFakeConn(ack)))
 		if s := n.stats(); s.Shipped != 0 {
 			t.Errorf("%d records are shipped", s.Shipped)
 		}
 	})
 }
 
-// After a connection that lasted, also one with nothing to do, the pauses start anew; after short ones they grow.
-func TestAGoodSessionEndsTheBackoff(t *testing.T) {
+// A stable connection resets the backoff, even an idle one. Short connections increase it.
+func TestStableSessionResetsTheBackoff(t *testing.T) {
 	t.Parallel()
 	for lasts, want := range map[time.Duration]struct{ least, most int }{6 * time.Second: {85, 100}, time.Second: {5, 70}} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newDatabase(t)
 			dials := 0
-			r := lonely(n, func(context.Context) (relay.Conn, error) {
+			r := newFakeRelay(n, func(context.Context) (relay.Conn, error) {
 				dials++
 				conn := newFakeConn(ack)
 				time.AfterFunc(lasts, conn.Kill)
