@@ -99,7 +99,7 @@ func (b binary) try(args []string, env ...string) result {
 	ctx, cancel := context.WithTimeout(b.t.Context(), testkit.Timeout)
 	defer cancel()
 	var stdout, stderr strings.Builder
-	cmd := b.command(ctx, args, env...)
+	cmd := b.command(ctx, args, append(env, "GOMAXPROCS=1", "GOGC=400")...) // cheaper for short commands
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); cmd.ProcessState.ExitCode() < 0 {
 		b.t.Fatalf("%s: %v\n%s", args, err, &stderr)

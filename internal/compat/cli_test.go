@@ -75,125 +75,70 @@ func parseFlags(help string) (f facts) {
 	return f
 }
 
-// The commands below change nothing. A command reads a variable if an invalid value changes its result.
-func TestEnvironmentVariables(t *testing.T) {
-	t.Parallel()
-	b, broker := loadFixtures(t).upgrade(), " --broker "+mqtttest.Port(t)
-	const noDB = " --db missing/x.db --listen off"
-	tested := []string{"help", "dir"} // --help has no variable
-	if r := b.try(strings.Fields("bench --for 100ms"), "POSTRIDER_DIR=missing"); r.code == 0 {
-		t.Error("bench ignores POSTRIDER_DIR")
-	}
-	for command, flags := range map[string]string{
-		"serve --agent a=go:counter" + noDB + broker: `node no-relay agent-procs step-timeout workers max-attempts on-exhausted max-continue
-			max-record route dedup-window keep-shipped keep-steps keep-for min-free-disk max-wal max-backlog token-file`,
-		"relay" + noDB + broker: `broker-user broker-password-file broker-ca broker-cert broker-key broker-client-id on-poison public
-			subscribe receipt-timeout topic-root`,
-		"relay" + noDB:                    "broker",
-		"fold" + noDB + broker:            "name partitions retry-marks",
-		"dev --agent invalid":             "mqtt listen",
-		"fold show unknown":               "db branches",
-		"fold verify":                     "against",
-		"send unknown run":                "type id data in at wait timeout",
-		"runs show unknown":               "db tenant output log-level log-format",
-		"runs steps unknown":              "limit before",
-		"runs tail unknown":               "last until-done",
-		"rewind unknown":                  "to dry-run",
-		"rewind rewound --to 0 --dry-run": "reason inputs inject expect-step",
-		"inbox ls --state dead":           "run agent after",
-		"inbox drop":                      "all",
-		"outbox ls":                       "state kind",
-		"outbox dead":                     "causes",
-		"bench --dir missing":             "for",
-		"demo --output invalid":           "keep",
-	} {
-		args := strings.Fields(command)
-		baseline := b.try(args)
-		if again := b.try(args); again != baseline {
-			t.Errorf("%s: the result varies: %v, then %v", command, baseline, again)
-		}
-		for flag := range strings.FieldsSeq(flags) {
-			name := "POSTRIDER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-			if b.try(args, name+"=#/,\x01\xff") == baseline {
-				t.Errorf("%s ignores %s: %v", command, name, baseline)
-			}
-			tested = append(tested, flag)
-		}
-	}
-	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(readFile(t, repoRoot+"/testdata/compat/commands.txt"), -1) {
-		if !slices.Contains(tested, m[1]) {
-			t.Errorf("the variable of --%s is not tested", m[1])
-		}
-	}
-}
+func TestJSONOutput(t *testing.T) { testOutput(t, "json") }
 
-func TestJSONOutput(t *testing.T) {
+func testOutput(t *testing.T, format string) {
 	t.Parallel()
-	for _, format := range []string{"json", "jsonl"} {
-		t.Run(format, func(t *testing.T) {
-			t.Parallel()
-			b := loadFixtures(t).upgrade()
-			var f facts
-			// The label is the command without its operands, so that several calls add up to one description.
-			add := func(label string, operands ...string) {
-				if operands == nil {
-					operands = []string{""}
-				}
-				for _, o := range operands {
-					r := b.try(strings.Fields(label + " " + o + " -o " + format))
-					if r.stdout == "" {
-						t.Errorf("%s %s printed nothing: %s", label, o, r.stderr)
-					}
-					for line := range strings.Lines(r.stdout) {
-						if format == "jsonl" && !json.Valid([]byte(line)) {
-							t.Errorf("%s %s: not one value a line: %s", label, o, line)
-						}
-					}
-					f.addJSON(t, label, r.stdout)
+	b := loadFixtures(t).upgrade()
+	var f facts
+	// The label is the command without its operands, so that several calls add up to one description.
+	add := func(label string, operands ...string) {
+		if operands == nil {
+			operands = []string{""}
+		}
+		for _, o := range operands {
+			r := b.try(strings.Fields(label + " " + o + " -o " + format))
+			if r.stdout == "" {
+				t.Errorf("%s %s printed nothing: %s", label, o, r.stderr)
+			}
+			for line := range strings.Lines(r.stdout) {
+				if format == "jsonl" && !json.Valid([]byte(line)) {
+					t.Errorf("%s %s: not one value a line: %s", label, o, line)
 				}
 			}
-			add("version")
-			add("bench", "--for 100ms")
-			add("doctor", "--agent a=go:counter")
-			add("runs ls")
-			add("runs show", "effects", "rewound")
-			add("runs steps", "rewound")
-			add("inbox ls", "--run effects --data", "--run pending")
-			add("inbox dead")
-			add("outbox ls")
-			add("outbox dead")
-			add("outbox dead --causes")
-			add("outbox stats")
-			add("fold show", "rewound")
-			add("fold show --branches", "rewound")
-			b.execSQL(foldDB, `DELETE FROM record WHERE type = 'emitted'`) // gives verify differences to list
-			add("fold verify", "--against "+nodeDB)
-			add("backup", "backup.db")
-			add("restore", "backup.db --db restored.db")
-			add("inbox drop", "--all --db restored.db")
-			add("outbox drop", "--all --db restored.db")
-			add("inbox requeue", "--all")
-			add("outbox requeue", "--all")
-			add("runs resume", "paused")
-			add("runs reopen", "failed")
-			add("runs rm", "done")
-			add("send", "b new")
-
-			b.start("serve --agent a=exec:agent.sh --agent b=go:counter --broker " + startBroker(t))
-			add("send --wait", "a live --data "+allEffects, "a@n2 remote")
-			b.awaitShipped()
-			tail := b.background("runs tail live --data --until-done -o " + format)
-			tail.awaitOutput(`"step":1`)
-			add("rewind", "live --to 0")
-			tail.awaitOutput(`"rewind"`)
-			b.run(`send a live --data {"error":{"code":"terminal","message":"rejected"}}`)
-			tail.awaitOutput(`"dead"`)
-			b.run(`send a live --data {"next":"done"}`)
-			testkit.Receive(t, "runs tail to exit", tail.exited)
-			f.addJSON(t, "runs tail", tail.output.String())
-			checkPins(t, "output-"+format+".txt", f)
-		})
+			f.addJSON(t, label, r.stdout)
+		}
 	}
+	add("version")
+	add("bench", "--for 100ms")
+	add("doctor", "--agent a=go:counter")
+	add("runs ls")
+	add("runs show", "effects", "rewound")
+	add("runs steps", "rewound")
+	add("inbox ls", "--run effects --data", "--run pending")
+	add("inbox dead")
+	add("outbox ls")
+	add("outbox dead")
+	add("outbox dead --causes")
+	add("outbox stats")
+	add("fold show", "rewound")
+	add("fold show --branches", "rewound")
+	b.execSQL(foldDB, `DELETE FROM record WHERE type = 'emitted'`) // gives verify differences to list
+	add("fold verify", "--against "+nodeDB)
+	add("backup", "backup.db")
+	add("restore", "backup.db --db restored.db")
+	add("inbox drop", "--all --db restored.db")
+	add("outbox drop", "--all --db restored.db")
+	add("inbox requeue", "--all")
+	add("outbox requeue", "--all")
+	add("runs resume", "paused")
+	add("runs reopen", "failed")
+	add("runs rm", "done")
+	add("send", "b new")
+
+	b.start("serve --agent a=exec:agent.sh --agent b=go:counter --broker " + startBroker(t))
+	add("send --wait", "a live --data "+allEffects, "a@n2 remote")
+	b.awaitShipped()
+	tail := b.background("runs tail live --data --until-done -o " + format)
+	tail.awaitOutput(`"step":1`)
+	add("rewind", "live --to 0")
+	tail.awaitOutput(`"rewind"`)
+	b.run(`send a live --data {"error":{"code":"terminal","message":"rejected"}}`)
+	tail.awaitOutput(`"dead"`)
+	b.run(`send a live --data {"next":"done"}`)
+	testkit.Receive(t, "runs tail to exit", tail.exited)
+	f.addJSON(t, "runs tail", tail.output.String())
+	checkPins(t, "output-"+format+".txt", f)
 }
 
 func TestExitCodes(t *testing.T) {

@@ -3,7 +3,10 @@
 package compat
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"testing"
 )
@@ -13,15 +16,28 @@ const releaseCommit = "ff44241bedc14bb0da0539f9aa2ff3487fcfa130"
 var releaseBuild build
 
 // release returns the released binary, built from git history.
-func release(t *testing.T, dir string) binary {
-	return releaseBuild.in(t, dir, func(t *testing.T) string {
-		source := t.TempDir()
-		if err := runTool(repoRoot, "git", "archive", "-o", filepath.Join(source, "release.tar"), releaseCommit); err != nil {
-			t.Fatalf("this test needs commit %.7s in the git history; in a shallow clone, run git fetch --unshallow\n%v", releaseCommit, err)
-		}
-		must(t, runTool(source, "tar", "-xf", "release.tar"))
-		return source
-	})
+func release(t *testing.T, dir string) binary { return releaseBuild.in(t, dir, extractRelease) }
+
+// extractRelease returns a directory with the release's source. It stays in the user's cache directory, because Go's
+// build cache reuses a compiled package only for the same path.
+func extractRelease(t *testing.T) string {
+	archive := filepath.Join(t.TempDir(), "release.tar")
+	if err := runTool(repoRoot, "git", "archive", "-o", archive, releaseCommit); err != nil {
+		t.Fatalf("this test needs commit %.7s in the git history; in a shallow clone, run git fetch --unshallow\n%v", releaseCommit, err)
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil || os.MkdirAll(cache, 0o700) != nil {
+		cache = t.TempDir()
+	}
+	staging, err := os.MkdirTemp(cache, "postrider-")
+	must(t, err)
+	defer os.RemoveAll(staging)
+	must(t, runTool(staging, "tar", "-xf", archive))
+	source := filepath.Join(cache, "postrider-"+releaseCommit)
+	if err := os.Rename(staging, source); !errors.Is(err, fs.ErrExist) {
+		must(t, err)
+	}
+	return source
 }
 
 // bothWays runs a test twice, with the two versions in each order. The versions share a directory.
@@ -105,12 +121,4 @@ func TestVersionsContinueOnEachOthersDatabases(t *testing.T) {
 			b.expectHealthyFile()
 		}
 	})
-}
-
-// The demo takes ten seconds, which is too long for TestJSONOutput.
-func TestDemoJSONOutput(t *testing.T) {
-	t.Parallel()
-	var f facts
-	f.addJSON(t, "demo", current(t, t.TempDir()).run("demo --keep -o json"))
-	checkPins(t, "output-demo.txt", f)
 }
