@@ -163,7 +163,7 @@ func TestReadmeNamesWhatExists(t *testing.T) {
 	})
 
 	t.Run("packages", func(t *testing.T) {
-		listed := quoted(section("Architecture"), `(\w+(?:/\w+)?)`)
+		listed := quoted(section("Architecture"), `(\w+(?:/\w+)*)`)
 		for dir, s := range sources(t) {
 			if s.name != "main" && !slices.Contains(listed, dir) && !strings.HasSuffix(path.Base(dir), "test") {
 				t.Errorf("package %s is missing", dir)

@@ -12,7 +12,10 @@ import (
 	"testing"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
+	"postrider/outbox"
 )
 
 // busyStep is a step with everything in it: state, events, a message, a remote and three local commands (to a new run, to
@@ -91,104 +94,89 @@ func (n *node) paused() *claim {
 	return c
 }
 
-// rewindToOne takes run r back to step 1 with all that a rewind can do.
-func rewindToOne(ctx context.Context, tx *sqlite.Tx) error {
-	_, err := (&Rewinding{Tenant: "d", Run: "r", To: 1, AllInputs: true, Inject: &Input{Type: "t", Data: []byte("{}"), Source: "cli"}}).rewind(ctx, tx, true)
-	return err
-}
-
 // A fault before any statement of a transaction leaves nothing of it behind, and the same transaction then goes through
 // as if the fault had not been.
 func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	fault := errors.New("fault")
-	for name, unit := range map[string]func(n *node) sqlite.Unit{
-		"step": func(n *node) sqlite.Unit {
+	for name, unit := range map[string]func(n *node) func() error{
+		"step": func(n *node) func() error {
 			c, plan := n.claimed(n.t)
-			return func(ctx context.Context, tx *sqlite.Tx) error {
+			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				_, err := commitStep(ctx, tx, c, plan, false, 10)
 				return err
-			}
+			})
 		},
-		"step that pauses": func(n *node) sqlite.Unit {
+		"step that pauses": func(n *node) func() error {
 			c, plan := n.claimed(n.t)
 			plan.next = agent.Continue
-			return func(ctx context.Context, tx *sqlite.Tx) error {
+			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				_, err := commitStep(ctx, tx, c, plan, false, 1)
 				return err
-			}
+			})
 		},
-		"failure, paused": func(n *node) sqlite.Unit {
+		"failure, paused": func(n *node) func() error {
 			c, _ := n.claimed(n.t)
-			return func(ctx context.Context, tx *sqlite.Tx) error {
+			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
-			}
+			})
 		},
-		"failure, dead letter": func(n *node) sqlite.Unit {
+		"failure, dead letter": func(n *node) func() error {
 			c, _ := n.claimed(n.t)
-			return func(ctx context.Context, tx *sqlite.Tx) error {
+			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "dead", attempts: 5})
-			}
+			})
 		},
-		"first input of a run": func(n *node) sqlite.Unit {
-			return func(ctx context.Context, tx *sqlite.Tx) error {
-				err := deliverLocal(ctx, tx, arrival{tenant: "d", run: "fresh", agent: "a", id: "x", explicitID: true, typ: "t", source: "cli", data: []byte("{}")})
+		"first input of a run": func(n *node) func() error {
+			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
+				err := inbox.DeliverLocal(ctx, tx, inbox.Arrival{Tenant: "d", Run: "fresh", Agent: "a", ID: "x", ExplicitID: true, Type: "t", Source: "cli", Data: []byte("{}")})
 				return err
-			}
+			})
 		},
-		"requeue": func(n *node) sqlite.Unit {
+		"requeue": func(n *node) func() error {
 			c, _ := n.claimed(n.t)
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "dead", attempts: 5})
 			})
-			return func(ctx context.Context, tx *sqlite.Tx) error {
-				_, err := requeue(ctx, tx, "d", c.input.row, "test")
-				return err
+			return func() error {
+				return errorOf(admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
 			}
 		},
-		"drop of the input in hand": func(n *node) sqlite.Unit {
+		"drop of the input in hand": func(n *node) func() error {
 			c, _ := n.claimed(n.t)
-			return func(ctx context.Context, tx *sqlite.Tx) error {
-				_, err := drop(ctx, tx, "d", c.input.row, "test")
-				return err
+			return func() error {
+				return errorOf(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
 			}
 		},
-		"drop of the input it is paused at": func(n *node) sqlite.Unit {
+		"drop of the input it is paused at": func(n *node) func() error {
 			c := n.paused()
-			return func(ctx context.Context, tx *sqlite.Tx) error {
-				_, err := drop(ctx, tx, "d", c.input.row, "test")
-				return err
+			return func() error {
+				return errorOf(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
 			}
 		},
-		"resume": func(n *node) sqlite.Unit {
+		"resume": func(n *node) func() error {
 			n.paused()
-			return func(ctx context.Context, tx *sqlite.Tx) error {
-				_, err := resume(ctx, tx, "d", "r", "test")
-				return err
-			}
+			return func() error { return errorOf(admin.Resume(t.Context(), n.store, "d", "r", "test")) }
 		},
-		"reopen": func(n *node) sqlite.Unit {
-			return func(ctx context.Context, tx *sqlite.Tx) error {
-				_, err := reopen(ctx, tx, "d", "over", "test")
-				return err
-			}
+		"reopen": func(n *node) func() error {
+			return func() error { return errorOf(admin.Reopen(t.Context(), n.store, "d", "over", "test")) }
 		},
-		"removal": func(n *node) sqlite.Unit {
+		"removal": func(n *node) func() error {
 			n.settle()
 			n.shipped(1000, nil)
-			return func(ctx context.Context, tx *sqlite.Tx) error {
-				_, _, err := removeRun(ctx, tx, "d", "over", "test")
-				return err
-			}
+			return func() error { return n.removeWithoutSweep("over") }
 		},
-		"rewind": func(n *node) sqlite.Unit {
+		"rewind": func(n *node) func() error {
 			n.settle()
-			return rewindToOne
+			n.shipped(0, nil) // takes the relay lease
+			return n.rewindToOne
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := newNode(t, one(scripted), quick)
 			prepare(want)
-			want.write(unit(want))
+			if err := unit(want)(); err != nil {
+				t.Fatal(err)
+			}
 			if !t.Run("then goes on", func(t *testing.T) { want.t = t; want.settle() }) {
 				return
 			}
@@ -205,7 +193,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 					}
 					return nil
 				}
-				err := n.store.Write(t.Context(), u)
+				err := u()
 				n.before = nil
 				if err == nil {
 					if k < 4 {
@@ -246,20 +234,20 @@ func killedUnit(path string) {
 		panic(err)
 	}
 	n := &node{Executor: New(store, "n1", one(scripted), quick), t: failNow{}}
-	unit := rewindToOne
+	unit := n.rewindToOne
 	if os.Getenv("POSTRIDER_TEST_KILL_WHAT") == "step" {
 		c, plan := n.claimed(n.t)
-		unit = func(ctx context.Context, tx *sqlite.Tx) error {
+		unit = n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 			_, err := commitStep(ctx, tx, c, plan, false, 10)
 			return err
-		}
+		})
 	}
 	armed, i = true, 0
 	if os.Getenv("POSTRIDER_TEST_KILL_WHAT") == "retention" {
 		n.o.KeepShipped, n.o.KeepSteps = day, 2
 		n.tidied()
-	} else {
-		n.write(unit)
+	} else if err := unit(); err != nil {
+		panic(err)
 	}
 	if err := store.Close(); err != nil {
 		panic(err)
@@ -334,6 +322,7 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 // The same of a rewind, by a process that is none of the node's.
 func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
 	template := tangle(t)
+	template.shipped(0, nil) // takes the relay lease
 	before := dump(t, template.store, false)
 	killAtEach(t, template, "rewind", func(n *node, when string) {
 		store := openStore(t, n.path, nil)
@@ -343,3 +332,21 @@ func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
 		}
 	})
 }
+
+// rewindToOne rewinds run r to step 1 with every option. It holds the relay's lock, so pending records count as possibly sent.
+func (n *node) rewindToOne() error {
+	lock, err := outbox.New(n.store, "n1").Exclude("a relay")
+	if err != nil {
+		return err
+	}
+	_, err = admin.Rewinding{Tenant: "d", Run: "r", To: 1, AllInputs: true, Inject: &Input{Type: "t", Data: []byte("{}"), Source: "cli"}}.Do(context.Background(), n.store)
+	return errors.Join(err, lock.Release())
+}
+
+// transaction returns a function that commits unit.
+func (n *node) transaction(unit sqlite.Unit) func() error {
+	return func() error { return n.store.Write(context.Background(), unit) }
+}
+
+// errorOf discards the result of a call.
+func errorOf[T any](_ T, err error) error { return err }

@@ -24,6 +24,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
 )
 
@@ -377,7 +380,7 @@ func TestWhoLeavesTheLineIsNotStuck(t *testing.T) {
 		want string // how r1 ends
 	}{
 		"rewound": {func(n *node, other *sqlite.Store) {
-			if _, err := Rewind(context.Background(), other, "d", "r1", 0, ""); err != nil {
+			if _, err := admin.Rewind(context.Background(), other, "d", "r1", 0, ""); err != nil {
 				n.t.Fatalf("%v", err)
 			}
 		}, "idle, 0"},
@@ -390,7 +393,7 @@ func TestWhoLeavesTheLineIsNotStuck(t *testing.T) {
 				if _, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = 1, outcome = 'dropped' WHERE id = ?", input); err != nil {
 					return err
 				}
-				return releaseRun(ctx, tx, run, input)
+				return inbox.ReleaseRun(ctx, tx, run, input)
 			})
 			if err != nil {
 				n.t.Fatalf("%v", err)
@@ -488,7 +491,7 @@ func TestAClaimThatWaitsForItsTurnIsFenced(t *testing.T) {
 		},
 		"give back": func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) },
 	} {
-		if err := n.store.Write(t.Context(), unit); !errors.Is(err, errFenced) {
+		if err := n.store.Write(t.Context(), unit); !errors.Is(err, history.ErrFenced) {
 			t.Errorf("%s: %v", name, err)
 		}
 		mustEqual(t, name, dump(t, n.store, false), before)

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"postrider/agent"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
 	"postrider/internal/delta"
 	"postrider/internal/record"
 )
@@ -21,10 +23,10 @@ const (
 
 // stepPlan is what a step asked for, checked and turned into what its transaction writes.
 type stepPlan struct {
-	state    []byte  // nil: unchanged
-	encoded  encoded // by Executor.encode
+	state    []byte          // nil: unchanged
+	encoded  history.Encoded // by Executor.encode
 	records  []record.Record
-	local    []arrival // commands: for runs here, or, routed, for elsewhere
+	local    []inbox.Arrival // commands: for runs here, or, routed, for elsewhere
 	occurred int64
 	cancel   []string
 	next     agent.Next
@@ -51,7 +53,7 @@ func (l planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepP
 		return nil, fmt.Errorf("next: %q is not wait, continue, done or fail", e.Next)
 	}
 	if e.State != nil {
-		if err := checkJSON(e.State, maxState); err != nil {
+		if err := validate.JSON(e.State, maxState); err != nil {
 			return nil, fmt.Errorf("state: %w", err)
 		}
 	}
@@ -103,7 +105,7 @@ func (l planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepP
 		total += len(p.records[i].Data)
 	}
 	for i := range p.local {
-		total += len(p.local[i].data)
+		total += len(p.local[i].Data)
 	}
 	if total > maxBytes {
 		return nil, fmt.Errorf("effects: records hold %d bytes; at most %d a step are allowed", total, maxBytes)
@@ -112,7 +114,7 @@ func (l planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepP
 }
 
 func (l planner) event(r *record.Record) error {
-	if err := checkType(r.Type); err != nil {
+	if err := validate.Type(r.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
 	if record.IsReserved(r.Type) {
@@ -124,7 +126,7 @@ func (l planner) event(r *record.Record) error {
 	if err := record.CheckText(r.Subject); err != nil {
 		return fmt.Errorf("subject: %w", err)
 	}
-	if err := checkJSON(r.Data, l.maxRecord); err != nil {
+	if err := validate.JSON(r.Data, l.maxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
 	return nil
@@ -156,14 +158,14 @@ func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd 
 	if err := record.CheckName(run); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
-	if err := checkType(cmd.Type); err != nil {
+	if err := validate.Type(cmd.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
-	if err := checkJSON(orNull(cmd.Data), l.maxRecord); err != nil {
+	if err := validate.JSON(orNull(cmd.Data), l.maxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
 	// The id is the same on every path, and on every attempt of the step.
-	id := fmt.Sprintf("%s%s/%d/%d", idPrefix, c.branch, c.step, i)
+	id := fmt.Sprintf("%s%s/%d/%d", validate.CommandIDPrefix, c.branch, c.step, i)
 	if cmd.ID != "" {
 		if len(cmd.ID) > 255 {
 			return fmt.Errorf("id: has %d bytes; at most 255 are allowed", len(cmd.ID))
@@ -171,7 +173,7 @@ func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd 
 		if err := record.CheckText(cmd.ID); err != nil {
 			return fmt.Errorf("id: %w", err)
 		}
-		id = idPrefix + l.node + "/" + c.tenant + "/" + c.name + "/" + cmd.ID
+		id = validate.CommandIDPrefix + l.node + "/" + c.tenant + "/" + c.name + "/" + cmd.ID
 	}
 	if err := checkDue(stamp.Occurred, cmd.In, cmd.At); err != nil {
 		return err
@@ -190,15 +192,15 @@ func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd 
 	case !routed || route.Node == l.node:
 		return fmt.Errorf("agent: %s is not hosted here, and has no route and no node", name)
 	}
-	a := arrival{tenant: c.tenant, run: run, agent: name, node: node, id: id, explicitID: cmd.ID != "", typ: cmd.Type,
-		source: "/" + l.node + "/" + c.tenant + "/" + c.name + "/" + c.branch, data: orNull(cmd.Data), in: cmd.In, atUS: atUS,
-		expires: expiryTime(steady, cmd.ExpiresIn), correlation: stamp.Correlation, causation: stamp.Causation,
-		trace: stamp.Trace, createdBranch: c.head.Branch, createdStep: c.step, commandID: cmd.ID, routed: away || !l.hosted(name)}
+	a := inbox.Arrival{Tenant: c.tenant, Run: run, Agent: name, Node: node, ID: id, ExplicitID: cmd.ID != "", Type: cmd.Type,
+		Source: "/" + l.node + "/" + c.tenant + "/" + c.name + "/" + c.branch, Data: orNull(cmd.Data), In: cmd.In, AtUS: atUS,
+		Expires: expiryTime(steady, cmd.ExpiresIn), Correlation: stamp.Correlation, Causation: stamp.Causation,
+		Trace: stamp.Trace, CreatedBranch: c.head.Branch, CreatedStep: c.step, CommandID: cmd.ID, Routed: away || !l.hosted(name)}
 	if timer {
-		a.source = "timer"
+		a.Source = "timer"
 	}
 	if away && !timer {
-		p.records = append(p.records, commandRecord(a, node, stamp.Occurred))
+		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred))
 	} else {
 		p.local = append(p.local, a)
 	}
@@ -212,10 +214,10 @@ func checkDue(now int64, in time.Duration, at time.Time) error {
 		return fmt.Errorf("in: %s is negative", in)
 	case in > 0 && !at.IsZero():
 		return fmt.Errorf("at: excludes in")
-	case in > 0 && now > maxUS-in.Microseconds():
-		return fmt.Errorf("in: %s leads beyond the year %d", in, maxYear)
-	case !at.IsZero() && (at.UTC().Year() > maxYear || at.UTC().Year() < 1970):
-		return fmt.Errorf("at: %d is not a year from 1970 to %d", at.UTC().Year(), maxYear)
+	case in > 0 && now > validate.MaxUS-in.Microseconds():
+		return fmt.Errorf("in: %s leads beyond the year %d", in, validate.MaxYear)
+	case !at.IsZero() && (at.UTC().Year() > validate.MaxYear || at.UTC().Year() < 1970):
+		return fmt.Errorf("at: %d is not a year from 1970 to %d", at.UTC().Year(), validate.MaxYear)
 	}
 	return nil
 }
@@ -225,8 +227,8 @@ func checkExpiry(now int64, in time.Duration) error {
 	switch {
 	case in < 0:
 		return fmt.Errorf("expires_in: %s is negative", in)
-	case now > maxUS-in.Microseconds():
-		return fmt.Errorf("expires_in: %s leads beyond the year %d", in, maxYear)
+	case now > validate.MaxUS-in.Microseconds():
+		return fmt.Errorf("expires_in: %s leads beyond the year %d", in, validate.MaxYear)
 	}
 	return nil
 }
@@ -243,26 +245,4 @@ func orNull(b json.RawMessage) []byte {
 		return []byte("null")
 	}
 	return b
-}
-
-// reasonData writes {"reason": …}; the text may hold what an agent printed.
-func reasonData(reason string) []byte {
-	b, err := json.Marshal(struct {
-		Reason string `json:"reason"`
-	}{strings.ToValidUTF8(cut(reason, 1024), "\uFFFD")})
-	if err != nil {
-		panic(err) // a string always marshals
-	}
-	return b
-}
-
-// cut shortens s to n bytes at a character's start.
-func cut(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/agent"
+	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
 )
 
@@ -390,7 +391,7 @@ func TestNextProcessTakesStepsThatWereInHand(t *testing.T) {
 		_, err := commitStep(ctx, tx, c, plan, false, 10)
 		return err
 	})
-	if !errors.Is(err, errFenced) {
+	if !errors.Is(err, history.ErrFenced) {
 		t.Errorf("late step: %v, want errFenced", err)
 	}
 	for name, unit := range map[string]sqlite.Unit{
@@ -400,7 +401,7 @@ func TestNextProcessTakesStepsThatWereInHand(t *testing.T) {
 		},
 		"give back": func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) },
 	} {
-		if err := n.store.Write(t.Context(), unit); !errors.Is(err, errFenced) {
+		if err := n.store.Write(t.Context(), unit); !errors.Is(err, history.ErrFenced) {
 			t.Errorf("late %s: %v, want errFenced", name, err)
 		}
 	}

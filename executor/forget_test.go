@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
 
@@ -29,7 +31,7 @@ func (n *node) aged(m *machine) {
 	n.settle()
 	n.shipped(1000, func(i int) bool { return i == 3 })
 	n.send("a", "r", "dropped", `{"events": [{"type": "e"}]}`)
-	if _, err := Drop(context.Background(), n.store, Selection{Tenant: "d", Rows: []int64{n.row("r", "dropped")}}, ""); err != nil {
+	if _, err := admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dropped")}}, ""); err != nil {
 		n.t.Fatalf("%v", err)
 	}
 	n.settle()
@@ -39,10 +41,9 @@ func (n *node) aged(m *machine) {
 		m.up.Add(int64(day))
 		n.tidied()
 	}
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := removeRun(ctx, tx, "d", "over", "")
-		return err
-	})
+	if err := n.removeWithoutSweep("over"); err != nil {
+		n.t.Fatalf("%v", err)
+	}
 }
 
 // A process that is killed before any statement of a pass leaves what the next one can finish: it comes to the same.
@@ -105,7 +106,7 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 		}
 		n.newPass()
 		for more := true; more && err == nil; {
-			more, err = n.cleaner.runBatch(t.Context())
+			more, err = n.cleaner.RunBatch(t.Context())
 		}
 		n.before = nil
 		if k > 0 && !errors.Is(err, killed) {
@@ -153,13 +154,16 @@ func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 		}
 	}
 	n.shipped(10_000, nil)
+	row := func(s query.StepInfo) string {
+		return n.value("SELECT c.id FROM checkpoint c JOIN branch b ON b.id = c.branch WHERE b.ulid = ? AND c.step = ?", s.Branch, s.Step)
+	}
 	for r := range runs {
 		steps := n.stepsFrom(fmt.Sprint("r", r))
-		chain := []int64{steps[0].row}
+		chain := []string{row(steps[0])}
 		for _, s := range steps[1:] { // each upon the one before, or upon one that this is stored upon
 			chain = chain[:1+random.IntN(len(chain))]
-			n.exec("UPDATE checkpoint SET codec = 2, base_id = ?, state = x'78' WHERE id = ?", chain[len(chain)-1], s.row)
-			chain = append(chain, s.row)
+			n.exec("UPDATE checkpoint SET codec = 2, base_id = ?, state = x'78' WHERE id = ?", chain[len(chain)-1], row(s))
+			chain = append(chain, row(s))
 		}
 	}
 	for keep := int64(last); keep > 0; keep -= 1 + random.Int64N(5) {
@@ -181,24 +185,6 @@ func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 			}
 		}
 	}
-}
-
-// Between the look at a run and the transaction that shortens it, the run may be rewound: its new branch is no abandoned one.
-func TestRewindBesideRetention(t *testing.T) {
-	n := newNode(t, one(scripted), quick)
-	n.steps("r", 1, 10)
-	n.rewind("r", 5)
-	n.steps("r", 11, 20)
-	n.shipped(1000, nil)
-	s := &prunePlan{run: 1, live: 2, limit: 12}
-	if err := s.plan(t.Context(), n.store, 1000); err != nil || len(s.truncate) == 0 {
-		t.Fatalf("%+v, %v", s, err)
-	}
-	n.rewind("r", 3)
-	n.settle()
-	before := dump(t, n.store, false)
-	n.write(s.apply)
-	mustEqual(t, "after a rewind", dump(t, n.store, false), before)
 }
 
 // A consumer that a process owns gets again what it lacks, as far as it is kept.
@@ -242,6 +228,7 @@ func TestANodeForgetsByItself(t *testing.T) {
 	}
 	had := pages()
 	n.o.KeepSteps = 2
+	n.newPass()
 	n.start(t)
 	eventually(t, "the file is small", func() bool { return pages() < had/4 })
 	eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
@@ -266,8 +253,8 @@ func TestRemovedRunIsGone(t *testing.T) {
 	n.o.KeepSteps = 2
 	n.tidied()
 	gens, other := n.show("r").Gen, n.show("other").RunInfo
-	out, err := RemoveRun(t.Context(), n.store, "d", "r", "test")
-	if want := (RemovedRun{Tenant: "d", Run: "r", Status: "done", Steps: 10, Inputs: 1}); err != nil || out != want {
+	out, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "test")
+	if want := (admin.RemovedRun{Tenant: "d", Run: "r", Status: "done", Steps: 10, Inputs: 1}); err != nil || out != want {
 		t.Fatalf("%+v, %v; want %+v", out, err, want)
 	}
 	for _, q := range []string{"SELECT count(*) FROM checkpoint WHERE branch NOT IN (SELECT id FROM branch)", "SELECT count(*) FROM outbox WHERE branch NOT IN (SELECT id FROM branch)",
@@ -292,10 +279,9 @@ func TestRemovedRunIsGone(t *testing.T) {
 func TestNewRunBesideTheRemainsOfTheOld(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
 	n.shippedOff()
-	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := removeRun(ctx, tx, "d", "r", "")
-		return err
-	})
+	if err := n.removeWithoutSweep("r"); err != nil {
+		n.t.Fatalf("%v", err)
+	}
 	n.send("a", "r", "in1", `{"events": [{"type": "new"}]}`)
 	n.send("a", "r", "later", `{}`)
 	n.settle()
@@ -324,8 +310,8 @@ func TestRunIsNotRemovedWhileItIsNeeded(t *testing.T) {
 			n.shippedOff()
 			n.exec(c.do)
 			before := dump(t, n.store, false)
-			_, err := RemoveRun(t.Context(), n.store, "d", "r", "")
-			kept, ok := errors.AsType[*Kept](err)
+			_, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "")
+			kept, ok := errors.AsType[*admin.Kept](err)
 			if !errors.Is(err, ErrConflict) || ok != (c.state != "-") || ok && kept.State != c.state {
 				t.Errorf("error %v", err)
 			}
@@ -352,4 +338,26 @@ func TestIDIsFreedAfterItsConsumerIsForgotten(t *testing.T) {
 	n.send("a", "from", "in2", command)
 	n.settle()
 	n.mustBe("to", "idle", "5")
+}
+
+// removeWithoutSweep interrupts admin.RemoveRun after its first transaction, which ends with the audit row. The run is
+// then gone, and its rows are queued for deletion.
+func (n *node) removeWithoutSweep(run string) error {
+	interrupted, audited, hook := errors.New("interrupted"), false, n.before
+	defer func() { n.before = hook }()
+	n.before = func(statement string) error {
+		if audited {
+			return interrupted
+		}
+		audited = strings.Contains(statement, "INTO audit")
+		if hook != nil {
+			return hook(statement)
+		}
+		return nil
+	}
+	out, err := admin.RemoveRun(context.Background(), n.store, "d", run, "")
+	if out.Run == run && errors.Is(err, interrupted) {
+		return nil
+	}
+	return cmp.Or(err, errors.New("the removal was not interrupted"))
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -192,76 +194,6 @@ func TestHopsAreBounded(t *testing.T) {
 		"eight dead nowhere: was handed over 8 times; the routes of the nodes go round in a circle", "nine dead nowhere: hops: 9 is not in 0 to 8"})
 }
 
-// tape is what a way and the database did, in order.
-type tape struct{ list []string }
-
-func (tp *tape) before(query string) error {
-	switch {
-	case strings.Contains(query, "INSERT INTO outbox"):
-		tp.list = append(tp.list, "store")
-	case strings.Contains(query, "outcome = 'handed-over'") && strings.HasPrefix(query, "UPDATE inbox"):
-		tp.list = append(tp.list, "retire")
-	}
-	return nil
-}
-
-type sends struct{ *tape }
-
-func (w sends) Send(context.Context, *record.Record) error {
-	w.list = append(w.list, "send")
-	return nil
-}
-
-func TestHandOverOrder(t *testing.T) {
-	begin := func(t *testing.T) (*node, *tape, []int64) {
-		n := newNode(t, map[string]agent.Agent{}, routed("a=n2", "b=n2,best-effort"))
-		first, second := n.send("a", "r", "x", "{}"), n.send("b", "r", "y", "{}")
-		tp := &tape{}
-		n.before = tp.before
-		return n, tp, []int64{first.Row, second.Row}
-	}
-	t.Run("plain", func(t *testing.T) {
-		n, tp, rows := begin(t)
-		if err := handOver(t.Context(), n.store, outboxTransport{func() { tp.list = append(tp.list, "send") }}, rows[:1]); err != nil {
-			t.Fatal(err)
-		}
-		n.want("order", tp.list, []string{"store", "retire", "send"})
-	})
-	t.Run("best effort", func(t *testing.T) {
-		n, tp, rows := begin(t)
-		if err := handOver(t.Context(), n.store, sends{tp}, rows[1:]); err != nil {
-			t.Fatal(err)
-		}
-		n.want("order", tp.list, []string{"send", "retire"})
-		n.want("commands", n.commands(), nil)
-	})
-	t.Run("neither takes the other's", func(t *testing.T) {
-		n, tp, rows := begin(t)
-		if err := errors.Join(handOver(t.Context(), n.store, outboxTransport{func() {}}, rows[1:]), handOver(t.Context(), n.store, sends{tp}, rows[:1])); err != nil {
-			t.Fatal(err)
-		}
-		n.want("order", tp.list, nil)
-		n.want("inbox", n.inbox(), []string{"x pending nowhere", "y pending nowhere"})
-	})
-	t.Run("best effort, send fails", func(t *testing.T) {
-		n, _, _ := begin(t)
-		away := errors.New("away")
-		if _, err := NewForwarder(n.store, sqlite.Node{Name: "n1"}).Forward(t.Context(), func(context.Context, *record.Record) error { return away }); !errors.Is(err, away) {
-			t.Errorf("Forward: %v", err)
-		}
-		n.want("inbox", n.inbox(), []string{"x pending nowhere", "y pending nowhere"})
-		if got := n.value("SELECT attempts || last_error || (next_us > due_us) FROM inbox WHERE input_id = 'y'"); got != "1away1" {
-			t.Errorf("attempts, last error and next try are %s", got)
-		}
-	})
-	if _, ok := any(outboxTransport{}).(durableTransport); !ok {
-		t.Error("the way of plain routes is not durable")
-	}
-	if _, ok := any(directTransport{}).(durableTransport); ok {
-		t.Error("the way of best-effort routes says it is durable")
-	}
-}
-
 // The executor takes plain routes and leaves best-effort ones to whoever has a connection.
 func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 	n := newNode(t, one(scripted), routed("b=n2,best-effort", "c=n2"))
@@ -292,11 +224,11 @@ func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 // A crowd that waits for a best-effort route does not keep others from going.
 func TestBestEffortInputsAreInNobodysWay(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
-	for i := range routeBatchSize + 1 {
+	for i := range inbox.RouteBatchSize + 1 {
 		n.send("b", "r", fmt.Sprint("b", i), "{}")
 	}
 	n.send("c", "r", "y", "{}")
-	if _, err := n.router.routeBatch(t.Context()); err != nil {
+	if _, err := n.router.RouteBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1"})
@@ -335,7 +267,7 @@ func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
 			}
 			return nil
 		}
-		_, err := n.router.routeBatch(t.Context())
+		_, err := n.router.RouteBatch(t.Context())
 		n.before = nil
 		if err == nil {
 			if k < 8 {
@@ -452,7 +384,7 @@ func TestSentIsRetiredWhenTheSessionEnds(t *testing.T) {
 // What belongs to nobody any more waits, and does not keep others from going.
 func TestStraysOfNobodyWait(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2", "c=n2"))
-	for i := range routeBatchSize + 1 {
+	for i := range inbox.RouteBatchSize + 1 {
 		n.send("b", "r", fmt.Sprint("b", i), "{}")
 	}
 	n.send("c", "r", "c", "{}")
@@ -461,7 +393,7 @@ func TestStraysOfNobodyWait(t *testing.T) {
 	n.want("commands", n.commands(), []string{"~node 1: c@n2 r c {} hops 1"})
 	n.restart(t, map[string]agent.Agent{}, routed("b=n2"))
 	n.settle()
-	if got := len(n.commands()); got != routeBatchSize+2 {
+	if got := len(n.commands()); got != inbox.RouteBatchSize+2 {
 		t.Errorf("%d commands after the route is back", got)
 	}
 }
@@ -515,7 +447,7 @@ func TestOnlyHandOverMakesCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	// internal/record parses what others made.
-	if made["executor/handover.go"] != 1 || len(made) != 2 || made["internal/record/cloudevent.go"] != 1 {
+	if made["executor/internal/inbox/handover.go"] != 1 || len(made) != 2 || made["internal/record/cloudevent.go"] != 1 {
 		t.Errorf("commands are made in %v", made)
 	}
 }
@@ -543,32 +475,6 @@ func moduleRoot() string {
 	}
 }
 
-// Whoever looks between any two statements of a hand-over, as the owner's own poll does, finds the input in the inbox or
-// in the outbox: in exactly one.
-func TestLookDuringAHandOverFindsTheInput(t *testing.T) {
-	n := newNode(t, map[string]agent.Agent{}, routed("a=n2"))
-	n.send("a", "r", "x", "{}")
-	looks := 0
-	look := func(string) error {
-		looks++
-		rows, err := new(cursor).next(t.Context(), n.store, "true", 10)
-		if found := len(rows) + len(n.commands()); err != nil || found != 1 {
-			t.Errorf("look %d: the input is in %d places, %v", looks, found, err)
-		}
-		return nil
-	}
-	n.before = look
-	n.router = NewRouter(n.store, func() { _ = look("") })
-	if _, err := n.router.routeBatch(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	n.before = nil
-	if looks < 8 {
-		t.Errorf("only %d looks", looks)
-	}
-	n.want("commands", n.commands(), []string{"~node 1: a@n2 r x {} hops 1"})
-}
-
 // An agent that comes back while its input is on its way by a best-effort route gets it: that route may do it twice, and
 // never loses.
 func TestBestEffortMayBeTwiceAndIsNeverLost(t *testing.T) {
@@ -594,7 +500,7 @@ func (n *node) restartBeside(t *testing.T, agents map[string]agent.Agent) {
 	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.router.routeBatch(t.Context()); err != nil {
+	if _, err := n.router.RouteBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -655,7 +561,7 @@ func TestInputsComeBehindThoseThatWaitAtTheirRun(t *testing.T) {
 	if got := n.left(); got != "" {
 		t.Errorf("%s left", got)
 	}
-	if _, err := Resume(t.Context(), n.store, "d", "r", ""); err != nil {
+	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
@@ -728,14 +634,14 @@ func TestALookIsBounded(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", "{}")
 	n.exec(`WITH RECURSIVE k (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM k WHERE n < ?) INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
-		SELECT tenant, run_name || n, agent, input_id || n, type, source, arrived_us, due_us, data FROM inbox, k`, maxScanRows)
+		SELECT tenant, run_name || n, agent, input_id || n, type, source, arrived_us, due_us, data FROM inbox, k`, inbox.MaxScanRows)
 	n.send("c", "r", "y", "{}")
 	looks := 0
 	for ; n.left() == ""; looks++ {
 		if looks == 10 {
 			t.Fatal("it does not get there")
 		}
-		if _, err := n.router.routeBatch(t.Context()); err != nil {
+		if _, err := n.router.RouteBatch(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -747,7 +653,7 @@ func TestALookIsBounded(t *testing.T) {
 		if looks == 10 {
 			t.Fatal("it does not begin anew")
 		}
-		if _, err := n.router.routeBatch(t.Context()); err != nil {
+		if _, err := n.router.RouteBatch(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -805,16 +711,16 @@ func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
 // After a failure the next look begins at the front again: what failed is the first to be tried.
 func TestAFailedBatchIsTheNextToBeTried(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
-	for i := range routeBatchSize + 1 {
+	for i := range inbox.RouteBatchSize + 1 {
 		n.send("b", fmt.Sprint("r", i), fmt.Sprint("x", i), "{}")
 	}
 	fault := errors.New("fault")
 	n.before = func(string) error { return fault }
-	if _, err := n.router.routeBatch(t.Context()); !errors.Is(err, fault) {
+	if _, err := n.router.RouteBatch(t.Context()); !errors.Is(err, fault) {
 		t.Fatal(err)
 	}
 	n.before = nil
-	if _, err := n.router.routeBatch(t.Context()); err != nil {
+	if _, err := n.router.RouteBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := n.left(); !strings.HasPrefix(got, "x0 x1 ") {

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/internal/validate"
+	"postrider/executor/query"
 	"postrider/internal/record"
 )
 
@@ -35,7 +38,7 @@ func everyState(t *testing.T) (*node, map[string]string) {
 	if _, err := n.trySend("far", "f", "handed", "{}"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.router.routeBatch(t.Context()); err != nil {
+	if _, err := n.router.RouteBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.trySend("far", "f", "elsewhere", "{}"); err != nil {
@@ -49,16 +52,16 @@ func everyState(t *testing.T) (*node, map[string]string) {
 	}
 	n.send("a", "r", "running", "{}") // stored after the timer, due before it
 	n.inHand(t)
-	return n, map[string]string{"first": InputConsumed, "cancels": InputConsumed, idPrefix + "n1/d/r/c": InputCancelled, "dead": InputDead, "given-up": InputDropped,
-		"stuck": InputPaused, "behind": InputPending, "unhosted": InputUnhosted, "handed": InputHanded, "elsewhere": InputElsewhere, "addressed": InputElsewhere,
-		"running": InputRunning, "timer": InputWaiting, idPrefix + "n1/d/r/w": InputConsumed}
+	return n, map[string]string{"first": query.InputConsumed, "cancels": query.InputConsumed, validate.CommandIDPrefix + "n1/d/r/c": query.InputCancelled, "dead": query.InputDead, "given-up": query.InputDropped,
+		"stuck": query.InputPaused, "behind": query.InputPending, "unhosted": query.InputUnhosted, "handed": query.InputHanded, "elsewhere": query.InputElsewhere, "addressed": query.InputElsewhere,
+		"running": query.InputRunning, "timer": query.InputWaiting, validate.CommandIDPrefix + "n1/d/r/w": query.InputConsumed}
 }
 
 func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 	n, want := everyState(t)
 	got, why := map[string]string{}, map[string]string{}
 	for _, run := range []string{"r", "p", "g", "f", "w"} {
-		list, _, err := Inputs(t.Context(), n.store, InputFilter{Run: run, States: InputStates, Limit: 100})
+		list, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{Run: run, States: query.InputStates, Limit: 100})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,8 +76,8 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 		if got[id] != state {
 			t.Errorf("%s is %q, want %s", id, got[id], state)
 		}
-		in, err := FindInput(t.Context(), n.store, "d", map[string]string{"stuck": "p", "behind": "p", "unhosted": "g", "handed": "f", "elsewhere": "f", "addressed": "f",
-			idPrefix + "n1/d/r/w": "w"}[id]+map[bool]string{true: "r"}[n.value("SELECT run_name FROM inbox WHERE input_id = ?", id) == "r" || id == "first"], id)
+		in, err := query.FindInput(t.Context(), n.store, "d", map[string]string{"stuck": "p", "behind": "p", "unhosted": "g", "handed": "f", "elsewhere": "f", "addressed": "f",
+			validate.CommandIDPrefix + "n1/d/r/w": "w"}[id]+map[bool]string{true: "r"}[n.value("SELECT run_name FROM inbox WHERE input_id = ?", id) == "r" || id == "first"], id)
 		if err != nil || in.State != state || in.Data == nil {
 			t.Errorf("find %s: %+v, %v", id, in, err)
 		}
@@ -89,18 +92,18 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 	// What is not over, in order of due time, in pages, over all runs.
 	var live []string
 	for id, state := range want {
-		if slices.Contains(InputStates[:LiveStates], state) {
+		if slices.Contains(query.InputStates[:query.LiveStates], state) {
 			live = append(live, id)
 		}
 	}
 	for _, size := range []int{1, 3, 100} {
 		var ids []string
 		var due int64
-		f := InputFilter{Tenant: "d", States: InputStates[:LiveStates], Limit: size, Data: true}
+		f := query.InputFilter{Tenant: "d", States: query.InputStates[:query.LiveStates], Limit: size, Data: true}
 		for more := true; more; {
-			var page []InputInfo
+			var page []query.InputInfo
 			var err error
-			if page, more, err = Inputs(t.Context(), n.store, f); err != nil {
+			if page, more, err = query.Inputs(t.Context(), n.store, f); err != nil {
 				t.Fatal(err)
 			}
 			for _, in := range page {
@@ -119,16 +122,16 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		f    InputFilter
+		f    query.InputFilter
 		want string
 	}{
-		"tenant": {InputFilter{Tenant: "e", States: InputStates[:LiveStates]}, ""},
-		"agent":  {InputFilter{Agent: "far", States: InputStates[:LiveStates]}, "elsewhere addressed"},
-		"state":  {InputFilter{States: []string{InputDead, InputDropped}}, "dead given-up"},
-		"both":   {InputFilter{Run: "f", Agent: "a", States: InputStates}, ""},
+		"tenant": {query.InputFilter{Tenant: "e", States: query.InputStates[:query.LiveStates]}, ""},
+		"agent":  {query.InputFilter{Agent: "far", States: query.InputStates[:query.LiveStates]}, "elsewhere addressed"},
+		"state":  {query.InputFilter{States: []string{query.InputDead, query.InputDropped}}, "dead given-up"},
+		"both":   {query.InputFilter{Run: "f", Agent: "a", States: query.InputStates}, ""},
 	} {
 		c.f.Limit = 10
-		list, _, err := Inputs(t.Context(), n.store, c.f)
+		list, _, err := query.Inputs(t.Context(), n.store, c.f)
 		var ids []string
 		for _, in := range list {
 			ids = append(ids, in.ID)
@@ -137,76 +140,11 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 			t.Errorf("%s: %s, %v, want %s", name, got, err, c.want)
 		}
 	}
-	if _, _, err := Inputs(t.Context(), n.store, InputFilter{States: InputStates, Limit: 1}); !errors.Is(err, ErrInvalid) {
+	if _, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{States: query.InputStates, Limit: 1}); !errors.Is(err, ErrInvalid) {
 		t.Errorf("consumed of all runs: %v", err)
 	}
-	if _, _, err := Inputs(t.Context(), n.store, InputFilter{States: InputStates[:1], Limit: 1, After: 1 << 40}); !errors.Is(err, ErrNotFound) {
+	if _, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{States: query.InputStates[:1], Limit: 1, After: 1 << 40}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("after nothing: %v", err)
-	}
-}
-
-// What is over is no part of what is read to list, count or find what is not, however much it is, nor is what was handed
-// over part of what is read for dead letters. A scan is one of an index that holds nothing but what is asked for.
-func TestInputsScansNoTable(t *testing.T) {
-	n := newNode(t, one(scripted), quick)
-	const sorted = "sorted"
-	explain := func(what string, may []string, query string, args ...any) {
-		t.Helper()
-		rows, err := n.store.Reader().Query("EXPLAIN QUERY PLAN "+query, args...)
-		if err != nil {
-			t.Fatalf("%s: %v", what, err)
-		}
-		defer rows.Close()
-		steps := 0
-		for rows.Next() {
-			var id, parent, notUsed int64
-			var detail string
-			if err := rows.Scan(&id, &parent, &notUsed, &detail); err != nil {
-				t.Fatal(err)
-			}
-			steps++
-			words := strings.Fields(detail)
-			if words[0] == "SCAN" && slices.Contains([]string{"i", "c", "o", "w", "b", "r", "inbox", "seen", "run", "branch", "checkpoint"}, words[1]) &&
-				!(words[1] == "w" && len(words) == 2) && !slices.Contains(may, words[len(words)-1]) { // a plain w is the walk down the checkpoints
-				t.Errorf("%s: %s", what, detail)
-			}
-			if strings.Contains(detail, "FOR ORDER BY") && !slices.Contains(may, sorted) {
-				t.Errorf("%s: %s", what, detail)
-			}
-		}
-		if err := rows.Err(); err != nil || steps == 0 {
-			t.Errorf("%s: %d steps, %v", what, steps, err)
-		}
-	}
-	for _, c := range []struct {
-		f   InputFilter
-		may string
-	}{
-		{InputFilter{States: InputStates[:LiveStates]}, "inbox_pending"},
-		{InputFilter{Tenant: "d", Agent: "a", States: InputStates[:1]}, "inbox_pending"},
-		{InputFilter{Tenant: "d", Run: "r", States: InputStates[:LiveStates]}, ""},
-		{InputFilter{States: []string{InputDead}}, "inbox_dead"},
-		{InputFilter{Tenant: "d", States: []string{InputDead}}, ""},
-		{InputFilter{Tenant: "d", States: InputStates[:LiveStates+3]}, "inbox_pending inbox_cancelled"}, // consumed of no run: Inputs refuses that
-		{InputFilter{Tenant: "d", Run: "r", States: []string{InputDead}}, ""},
-		{InputFilter{States: []string{InputCancelled}}, "inbox_cancelled"},
-		{InputFilter{States: []string{InputHanded, InputDropped}}, "inbox_ended"},
-		{InputFilter{Tenant: "d", Run: "r", States: InputStates}, "inbox_cancelled"},
-	} {
-		f := c.f
-		if f.Run == "" {
-			f.States = slices.DeleteFunc(slices.Clone(f.States), func(s string) bool { return s == InputConsumed })
-		}
-		chosen, args := f.query()
-		explain(fmt.Sprintf("%+v", f), append(strings.Fields(c.may), sorted), inputQuery+"WHERE i.id IN ("+chosen+") ORDER BY i.due_us, i.id",
-			append([]any{1, true, f.Tenant, f.Run, f.Agent, 0, 0, 10}, args...)...)
-	}
-	for i, query := range findQueries {
-		explain(fmt.Sprint("find ", i), []string{sorted}, query, "d", "r", "x")
-	}
-	explain("counts", []string{"inbox_pending", "inbox_dead"}, inboxCounts)
-	for _, s := range []Selection{{All: true}, {All: true, Tenant: "d"}, {Tenant: "d", Run: "r"}} {
-		explain(fmt.Sprintf("%+v", s), map[bool][]string{true: {sorted}}[s.Run != ""], s.deadQuery(), s.Tenant, s.Run, 0, "", 10)
 	}
 }
 
@@ -220,13 +158,13 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 	}
 	n.settle()
 	for _, id := range []string{named.ID, unnamed.ID} {
-		if in, err := FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != InputHanded || in.Node != "n2" {
+		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != query.InputHanded || in.Node != "n2" {
 			t.Errorf("%s: %+v, %v", id, in, err)
 		}
 	}
 	n.exec("DELETE FROM seen") // the window passed
 	for _, id := range []string{named.ID, unnamed.ID} {
-		if in, err := FindInput(t.Context(), n.store, "d", "r", id); !errors.Is(err, ErrNotFound) {
+		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%s: %+v, %v", id, in, err)
 		}
 	}
@@ -242,21 +180,21 @@ func TestInputsThatWaitForATurnAreNotRunning(t *testing.T) {
 	n.inHand(t)
 	n.exec("UPDATE run SET claim_alone = 0") // others were in hand too
 	state := func() string {
-		in, err := FindInput(t.Context(), n.store, "d", "r", "x")
+		in, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return in.State
 	}
-	if got := state(); got != InputRunning {
+	if got := state(); got != query.InputRunning {
 		t.Errorf("in hand it is %s", got)
 	}
 	n.restart(t, one(scripted), quick)
-	if got := state(); got != InputPending || n.show("r").Status != "ready" {
+	if got := state(); got != query.InputPending || n.show("r").Status != "ready" {
 		t.Errorf("while it waits for its turn it is %s, its run %s", got, n.show("r").Status)
 	}
 	n.settle()
-	if got := state(); got != InputConsumed {
+	if got := state(); got != query.InputConsumed {
 		t.Errorf("after its turn it is %s", got)
 	}
 }
@@ -275,16 +213,16 @@ func TestInputsSayWhereAStrayGoes(t *testing.T) {
 	}
 	check := func(run, state, node, why string) {
 		t.Helper()
-		in, err := FindInput(t.Context(), n.store, "d", run, "stray")
+		in, err := query.FindInput(t.Context(), n.store, "d", run, "stray")
 		if err != nil || in.State != state || in.Node != node || !strings.Contains(in.Reason, why) {
 			t.Errorf("stray of run %s: %+v, %v, want %s", run, in, err, state)
 		}
 	}
-	check("began", InputUnhosted, "", "agent b is not hosted here")
-	check("waits", InputUnhosted, "", "agent b is not hosted here")
-	check("new", InputElsewhere, "n2", "goes to node n2")
+	check("began", query.InputUnhosted, "", "agent b is not hosted here")
+	check("waits", query.InputUnhosted, "", "agent b is not hosted here")
+	check("new", query.InputElsewhere, "n2", "goes to node n2")
 	n.settle()
-	check("began", InputUnhosted, "", "agent b is not hosted here")
+	check("began", query.InputUnhosted, "", "agent b is not hosted here")
 	if got := n.inputs("waits") + "; " + n.inputs("new"); got != "stray handed-over, 1 handed-over; stray handed-over" && got != "1 handed-over, stray handed-over; stray handed-over" {
 		t.Errorf("inputs: %s", got)
 	}
@@ -297,12 +235,12 @@ func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
 	n.settle()
 	n.send("a", "s", "2", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {"next": "wait"}}]}`)
 	n.settle()
-	id := idPrefix + "n1/d/s/c"
+	id := validate.CommandIDPrefix + "n1/d/s/c"
 	if got := n.inputs("r"); !strings.Contains(got, id+" consumed") || !strings.Contains(got, id+" dead") {
 		t.Fatalf("inputs: %s", got)
 	}
-	in, err := FindInput(t.Context(), n.store, "d", "r", id)
-	if err != nil || in.State != InputConsumed || in.Step == 0 || in.Branch != n.show("r").Branch || string(in.Data) != "{}" {
+	in, err := query.FindInput(t.Context(), n.store, "d", "r", id)
+	if err != nil || in.State != query.InputConsumed || in.Step == 0 || in.Branch != n.show("r").Branch || string(in.Data) != "{}" {
 		t.Errorf("%+v, %v", in, err)
 	}
 	// One without an id of its own is found down the steps, on any branch.
@@ -312,13 +250,13 @@ func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
 	n.settle()
 	unnamed := n.value("SELECT input_id FROM inbox WHERE run_name = 'r' AND input_id LIKE 'pr:%/1/1'")
 	for range 2 {
-		if in, err := FindInput(t.Context(), n.store, "d", "r", unnamed); err != nil || in.State != InputConsumed || in.ID != unnamed {
+		if in, err := query.FindInput(t.Context(), n.store, "d", "r", unnamed); err != nil || in.State != query.InputConsumed || in.ID != unnamed {
 			t.Errorf("%+v, %v", in, err)
 		}
 		n.rewind("r", 0)
 	}
 	for _, c := range [][3]string{{"d", "r", "nothing"}, {"d", "nobody", id}, {"e", "r", id}, {"d", record.NodeRun, id}} {
-		if in, err := FindInput(t.Context(), n.store, c[0], c[1], c[2]); !errors.Is(err, ErrNotFound) {
+		if in, err := query.FindInput(t.Context(), n.store, c[0], c[1], c[2]); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%v: %+v, %v", c, in, err)
 		}
 	}
@@ -336,7 +274,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 		n.send("a", "r", fmt.Sprint("x", i), `{"events": [{"type": "e2"}]}`)
 	}
 	n.settle()
-	all, err := Chain(t.Context(), n.store, "d", "r", 100)
+	all, err := query.Chain(t.Context(), n.store, "d", "r", 100)
 	if err != nil || len(all) != 42 {
 		t.Fatalf("%d steps, %v", len(all), err)
 	}
@@ -357,11 +295,11 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 	if want := "2 event e    pending 1 1|3 command t b@n2 far pr:n1/d/r/f pending 1 1|4 message  lamp   pending 1 1"; strings.Join(got, "|") != want {
 		t.Errorf("records:\n%s, want\n%s", strings.Join(got, "|"), want)
 	}
-	if c := first.Commands; len(c) != 1 || c[0].Run != "near" || c[0].ID != "pr:n1/d/r/n" || c[0].State != InputConsumed || c[0].Correlation != "1" || c[0].Causation == "" {
+	if c := first.Commands; len(c) != 1 || c[0].Run != "near" || c[0].ID != "pr:n1/d/r/n" || c[0].State != query.InputConsumed || c[0].Correlation != "1" || c[0].Causation == "" {
 		t.Errorf("%+v", c)
 	}
 	// The next link has what this one made as its input.
-	near, err := Chain(t.Context(), n.store, "d", "near", 1)
+	near, err := query.Chain(t.Context(), n.store, "d", "near", 1)
 	if err != nil || len(near) != 1 || near[0].In.ID != first.Commands[0].ID || near[0].In.Correlation != "1" || near[0].In.Causation != first.Commands[0].Causation {
 		t.Errorf("%+v, %v", near, err)
 	}
@@ -373,7 +311,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 
 	// One step with all its data, also when it was taken back.
 	for _, live := range []bool{true, false} {
-		l, err := EffectsOf(t.Context(), n.store, first.Branch, 1)
+		l, err := query.EffectsOf(t.Context(), n.store, first.Branch, 1)
 		if err != nil || l.Live != live || string(l.State) != `{"x": 1}` || len(l.Records) != 3 || string(l.Records[0].Data) != "[1]" ||
 			string(l.Records[2].Data) != "ON" || string(l.In.Data[:9]) != `{"state":` {
 			t.Errorf("live %t: %+v, %v", live, l, err)
@@ -384,7 +322,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 		branch string
 		step   int64
 	}{{first.Branch, 99}, {"01ARZ3NDEKTSV4RRFFQ69G5FAV", 1}, {n.show("r").Branch, 0}} {
-		if l, err := EffectsOf(t.Context(), n.store, c.branch, c.step); !errors.Is(err, ErrNotFound) {
+		if l, err := query.EffectsOf(t.Context(), n.store, c.branch, c.step); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%v: %+v, %v", c, l, err)
 		}
 	}
@@ -399,12 +337,12 @@ func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "paused", "1")
 	clear(m)
-	if _, err := Resume(t.Context(), n.store, "d", "r", ""); err != nil {
+	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
 	for step, want := range map[int64]int{1: 1, 2: 0} {
-		l, err := EffectsOf(t.Context(), n.store, n.show("r").Branch, step)
+		l, err := query.EffectsOf(t.Context(), n.store, n.show("r").Branch, step)
 		if err != nil || len(l.Records) != want {
 			t.Errorf("step %d: %+v, %v", step, l.Records, err)
 		}
@@ -431,9 +369,9 @@ func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 		if c.lease != nil {
 			n.exec("INSERT OR REPLACE INTO relay_lease (id, fence, holder, since_us, last_error, next_us) VALUES (1, 1, 'h', 1, ?, ?)", c.lease...)
 		}
-		x, err := FindInput(t.Context(), n.store, "d", "r", "x")
-		y, yerr := FindInput(t.Context(), n.store, "d", "r", "y")
-		if err != nil || x.State != InputElsewhere || x.Reason != c.why || x.NextUS != c.nextX {
+		x, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
+		y, yerr := query.FindInput(t.Context(), n.store, "d", "r", "y")
+		if err != nil || x.State != query.InputElsewhere || x.Reason != c.why || x.NextUS != c.nextX {
 			t.Errorf("%v: %s, %q, next try %d, %v", c.lease, x.State, x.Reason, x.NextUS, err)
 		}
 		if yerr != nil || y.Reason != "goes to node n2" || y.NextUS != c.next {
@@ -448,22 +386,22 @@ func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	if in, err := FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
+	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
 		t.Errorf("before the end: %+v, %v", in, err)
 	}
 	n.send("a", "r", "end", `{"next": "done"}`)
 	n.settle()
-	in, err := FindInput(t.Context(), n.store, "d", "r", "timer")
-	if err != nil || in.State != InputWaiting || !in.RunOver() || in.Reason != "its run is done" {
+	in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer")
+	if err != nil || in.State != query.InputWaiting || !in.RunOver() || in.Reason != "its run is done" {
 		t.Errorf("%+v, %v", in, err)
 	}
-	if end, err := FindInput(t.Context(), n.store, "d", "r", "end"); err != nil || end.RunOver() || end.Reason != "" {
+	if end, err := query.FindInput(t.Context(), n.store, "d", "r", "end"); err != nil || end.RunOver() || end.Reason != "" {
 		t.Errorf("the input that ended it: %+v, %v", end, err)
 	}
-	if _, err := Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
+	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
-	if in, err := FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
+	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
 		t.Errorf("reopened: %+v, %v", in, err)
 	}
 }
@@ -475,8 +413,8 @@ func TestCancelledStrayIsListedByItsRun(t *testing.T) {
 	n.settle()
 	n.send("a", "r", "stop", `{"cancel": ["c"]}`)
 	n.settle()
-	list, _, err := Inputs(t.Context(), n.store, InputFilter{Tenant: "d", Run: "r2", States: InputStates, Limit: 10})
-	if err != nil || len(list) != 1 || list[0].State != InputCancelled {
+	list, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{Tenant: "d", Run: "r2", States: query.InputStates, Limit: 10})
+	if err != nil || len(list) != 1 || list[0].State != query.InputCancelled {
 		t.Errorf("%+v, %v", list, err)
 	}
 }

@@ -93,7 +93,7 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 func TestLimitOfASmallDisk(t *testing.T) {
 	l := Limits{MinFree: 64 * mib}
 	for size, want := range map[float64]float64{0: 0, 32 * mib: 8 * mib, 256 * mib: 64 * mib, 1 << 40: 64 * mib} {
-		if got := l.reserve(size); got != want {
+		if got := l.Reserve(size); got != want {
 			t.Errorf("of %.0f MiB %.0f are kept, not %.0f", size/mib, got/mib, want/mib)
 		}
 	}

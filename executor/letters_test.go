@@ -9,10 +9,11 @@ import (
 	"syscall"
 	"testing"
 
+	"postrider/executor/admin"
 	"postrider/internal/sqlite"
 )
 
-var onLetters = map[string]func(context.Context, *sqlite.Store, Selection, string) ([]Handled, error){"requeue": RequeueRecords, "drop": DropRecords}
+var onLetters = map[string]func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error){"requeue": admin.RequeueRecords, "drop": admin.DropRecords}
 
 // killedOperator is the child process of the test below: it dies between the change of its 500th letter and the audit line.
 func killedOperator(path, action string) {
@@ -27,7 +28,7 @@ func killedOperator(path, action string) {
 		return nil
 	}})
 	if err == nil {
-		_, err = onLetters[action](context.Background(), store, Selection{All: true}, "")
+		_, err = onLetters[action](context.Background(), store, admin.Selection{All: true}, "")
 	}
 	panic(fmt.Sprint("not killed: ", err))
 }
@@ -56,8 +57,8 @@ func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
 		if out, err := child.CombinedOutput(); fmt.Sprint(err) != "signal: killed" {
 			t.Fatalf("child: %v\n%s", err, out)
 		}
-		handled(499 / operatorBatch * operatorBatch)
-		if _, err := onLetters[c.action](t.Context(), n.store, Selection{All: true}, ""); err != nil {
+		handled(499 / adminBatchSize * adminBatchSize)
+		if _, err := onLetters[c.action](t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {
 			t.Fatal(err)
 		}
 		handled(1000)

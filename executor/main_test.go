@@ -19,6 +19,8 @@ import (
 	"go.uber.org/goleak"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -165,7 +167,7 @@ func (n *node) settle() {
 	for range 10_000 {
 		for more := true; more; {
 			var err error
-			if more, err = n.router.routeBatch(context.Background()); err != nil {
+			if more, err = n.router.RouteBatch(context.Background()); err != nil {
 				n.t.Fatalf("pass on: %v", err)
 			}
 		}
@@ -230,18 +232,18 @@ func (n *node) trySend(agentName, run, id, data string) (Submitted, error) {
 	return Submit(context.Background(), n.store, Input{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Data: []byte(data), Source: "cli"})
 }
 
-func (n *node) show(run string) RunDetail {
+func (n *node) show(run string) query.RunDetail {
 	n.t.Helper()
-	d, err := Show(context.Background(), n.store, "d", run)
+	d, err := query.Show(context.Background(), n.store, "d", run)
 	if err != nil {
 		n.t.Fatalf("show %s: %v", run, err)
 	}
 	return d
 }
 
-func (n *node) rewind(run string, to int64) Rewound {
+func (n *node) rewind(run string, to int64) admin.Rewound {
 	n.t.Helper()
-	out, err := Rewind(context.Background(), n.store, "d", run, to, "")
+	out, err := admin.Rewind(context.Background(), n.store, "d", run, to, "")
 	if err != nil {
 		n.t.Fatalf("rewind %s to %d: %v", run, to, err)
 	}
@@ -249,7 +251,7 @@ func (n *node) rewind(run string, to int64) Rewound {
 }
 
 // undo is rewind with more to say.
-func (n *node) undo(r Rewinding) Rewound {
+func (n *node) undo(r admin.Rewinding) admin.Rewound {
 	n.t.Helper()
 	r.Tenant = "d"
 	out, err := r.Do(context.Background(), n.store)
@@ -293,7 +295,7 @@ func (n *node) exported(run string) (list []string) {
 // stepInputs lists the inputs that the live lineage's steps consumed, from step 1.
 func (n *node) stepInputs(run string) (list []string) {
 	n.t.Helper()
-	steps, err := Steps(context.Background(), n.store, "d", run, 0, 1000)
+	steps, err := query.Steps(context.Background(), n.store, "d", run, 0, 1000)
 	if err != nil {
 		n.t.Fatalf("steps: %v", err)
 	}

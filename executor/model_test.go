@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"postrider/agent"
+	"postrider/executor/admin"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -397,7 +398,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 			"rewind": func(t *rapid.T) {
 				r := run(t)
 				to := rapid.IntRange(0, len(r.steps())).Draw(t, "to")
-				how := Rewinding{Run: r.name, To: int64(to), AllInputs: rapid.Bool().Draw(t, "inputs")}
+				how := admin.Rewinding{Run: r.name, To: int64(to), AllInputs: rapid.Bool().Draw(t, "inputs")}
 				if rapid.Bool().Draw(t, "inject") {
 					how.Inject = &Input{Type: "t", Data: []byte("{}"), Source: "cli"}
 				}

@@ -13,9 +13,18 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
+	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
+
+// adminBatchSize is the number of dead letters that package admin handles in one transaction.
+// TestKilledRequeueAndDropLoseAndDoubleNone checks where the transactions end.
+const adminBatchSize = 200
 
 // moody is scripted, but fails inputs by their ids: terminal or retryable, until it is told otherwise.
 type moody map[string]agent.Code
@@ -42,9 +51,9 @@ func (n *node) row(run, id string) int64 {
 	return row
 }
 
-func (n *node) requeue(rows ...int64) []Handled {
+func (n *node) requeue(rows ...int64) []admin.Handled {
 	n.t.Helper()
-	list, err := Requeue(context.Background(), n.store, Selection{Tenant: "d", Rows: rows}, "")
+	list, err := admin.Requeue(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: rows}, "")
 	if err != nil {
 		n.t.Fatalf("requeue %v: %v", rows, err)
 	}
@@ -53,7 +62,7 @@ func (n *node) requeue(rows ...int64) []Handled {
 
 func (n *node) drop(rows ...int64) {
 	n.t.Helper()
-	if _, err := Drop(context.Background(), n.store, Selection{Tenant: "d", Rows: rows}, ""); err != nil {
+	if _, err := admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: rows}, ""); err != nil {
 		n.t.Fatalf("drop %v: %v", rows, err)
 	}
 }
@@ -61,7 +70,7 @@ func (n *node) drop(rows ...int64) {
 // inputs lists the ids and states of a run's inputs, all of them.
 func (n *node) inputs(run string) string {
 	n.t.Helper()
-	list, more, err := Inputs(context.Background(), n.store, InputFilter{Tenant: "d", Run: run, States: InputStates, Limit: 100})
+	list, more, err := query.Inputs(context.Background(), n.store, query.InputFilter{Tenant: "d", Run: run, States: query.InputStates, Limit: 100})
 	if err != nil || more {
 		n.t.Fatalf("inputs of %s: more %t, %v", run, more, err)
 	}
@@ -122,7 +131,7 @@ func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
 	m := moody{}
 	n := moodyNode(t, m, quick)
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}]}`)
-	id := idPrefix + "n1/d/r/c"
+	id := validate.CommandIDPrefix + "n1/d/r/c"
 	m[id] = agent.Terminal
 	n.settle()
 	clear(m)
@@ -148,12 +157,12 @@ func TestRequeueStartsAttemptsAnew(t *testing.T) {
 	n.settle()
 	row := n.row("r", "1")
 	n.requeue(row)
-	in, err := ReadInput(t.Context(), n.store, row)
-	if err != nil || in.Attempts != 0 || in.LastError != "" || in.Reason != "" || in.NextUS != 0 || in.State != InputPending {
+	in, err := query.ReadInput(t.Context(), n.store, row)
+	if err != nil || in.Attempts != 0 || in.LastError != "" || in.Reason != "" || in.NextUS != 0 || in.State != query.InputPending {
 		t.Errorf("%+v, %v", in, err)
 	}
 	n.settle()
-	if in, err = ReadInput(t.Context(), n.store, row); err != nil || in.Attempts != 3 || in.State != InputDead || !strings.Contains(in.Reason, "no 1") {
+	if in, err = query.ReadInput(t.Context(), n.store, row); err != nil || in.Attempts != 3 || in.State != query.InputDead || !strings.Contains(in.Reason, "no 1") {
 		t.Errorf("%+v, %v", in, err)
 	}
 }
@@ -210,24 +219,24 @@ func TestRequeueRefusesWhatCannotBeGiven(t *testing.T) {
 		{n.row("over", "end"), ErrConflict, "is consumed, not dead"},
 		{n.row("r", "later"), ErrConflict, "is pending, not dead"},
 		{n.row("p", "stuck"), ErrConflict, "run p is paused at it"},
-		{n.row("r2", idPrefix+"n1/d/r/c"), ErrConflict, "belongs to another input of run r2"},
-		{n.row("r2", idPrefix+"n1/d/r/d"), ErrConflict, "is for agent b, and run r2 belongs to agent a"},
+		{n.row("r2", validate.CommandIDPrefix+"n1/d/r/c"), ErrConflict, "belongs to another input of run r2"},
+		{n.row("r2", validate.CommandIDPrefix+"n1/d/r/d"), ErrConflict, "is for agent b, and run r2 belongs to agent a"},
 		{n.row("r", ""), ErrConflict, "is malformed, and no agent can be given it: is no CloudEvent"},
 		{n.row("r", "pr:x"), ErrConflict, "is malformed, and no agent can be given it: id: "},
 		{1 << 40, ErrNotFound, "there is no input 1099511627776"},
 	} {
-		if _, err := Requeue(t.Context(), n.store, Selection{Tenant: "d", Rows: []int64{n.row("r", "dead"), c.row}}, ""); !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
+		if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dead"), c.row}}, ""); !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("row %d: %v, want %q", c.row, err, c.want)
 		}
 	}
-	if _, err := Requeue(t.Context(), n.store, Selection{Tenant: "e", Rows: []int64{n.row("r", "dead")}}, ""); !errors.Is(err, ErrNotFound) {
+	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "e", Rows: []int64{n.row("r", "dead")}}, ""); !errors.Is(err, ErrNotFound) {
 		t.Errorf("of another tenant: %v", err)
 	}
-	for _, which := range []Selection{{}, {Tenant: "d"}} {
-		if _, err := Requeue(t.Context(), n.store, which, ""); !errors.Is(err, ErrInvalid) {
+	for _, which := range []admin.Selection{{}, {Tenant: "d"}} {
+		if _, err := admin.Requeue(t.Context(), n.store, which, ""); !errors.Is(err, ErrInvalid) {
 			t.Errorf("of nothing: %v", err)
 		}
-		if _, err := Drop(t.Context(), n.store, which, ""); !errors.Is(err, ErrInvalid) {
+		if _, err := admin.Drop(t.Context(), n.store, which, ""); !errors.Is(err, ErrInvalid) {
 			t.Errorf("drop of nothing: %v", err)
 		}
 	}
@@ -235,7 +244,7 @@ func TestRequeueRefusesWhatCannotBeGiven(t *testing.T) {
 
 	// Of many, those that can be.
 	clear(m)
-	list, err := Requeue(t.Context(), n.store, Selection{Tenant: "d", All: true}, "")
+	list, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", All: true}, "")
 	refused := 0
 	for _, h := range list {
 		if h.Refused != nil {
@@ -259,14 +268,14 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 		t.Fatalf("%v, %v", out, err)
 	}
 	row := n.row("r", "1")
-	if _, err := Requeue(t.Context(), n.store, Selection{Rows: []int64{row}}, ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "nowhere to go") {
+	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Rows: []int64{row}}, ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "nowhere to go") {
 		t.Errorf("without the agent: %v", err)
 	}
 	n.restart(t, map[string]agent.Agent{"c": agent.Func(scripted)}, quick)
 	n.requeue(row)
 	n.settle()
 	n.mustBe("r", "idle", "1")
-	if in, err := FindInput(t.Context(), n.store, "d", "r", "1"); err != nil || in.State != InputConsumed || in.Row != row {
+	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "1"); err != nil || in.State != query.InputConsumed || in.Row != row {
 		t.Errorf("%+v, %v", in, err)
 	}
 }
@@ -275,12 +284,12 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 // it on before takes it.
 func TestRequeueAfterACircleIsMended(t *testing.T) {
 	other := newNode(t, one(scripted), routed("b=n2")) // each is n1, and calls the other one n2
-	other.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", maxHops-1))
+	other.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops-1))
 	other.settle()
 	other.want("of the other node", other.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
 
 	n := newNode(t, one(scripted), routed("b=n2"))
-	n.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", maxHops))
+	n.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops))
 	n.settle()
 	n.want("inbox", n.inbox(), []string{"x dead nowhere: was handed over 8 times; the routes of the nodes go round in a circle"})
 	n.requeue(n.row("r", "x"))
@@ -289,7 +298,7 @@ func TestRequeueAfterACircleIsMended(t *testing.T) {
 	n.want("commands", n.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
 
 	other.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, quick)
-	if out := other.receive(fromNode("n2", 2, 1, "b", "r", "x", "{}", maxHops)); out[0] != record.Stored {
+	if out := other.receive(fromNode("n2", 2, 1, "b", "r", "x", "{}", inbox.MaxHops)); out[0] != record.Stored {
 		t.Errorf("the mended node says it is %s", out)
 	}
 	other.settle()
@@ -322,7 +331,7 @@ func TestRequeueCountsAnIDOnce(t *testing.T) {
 	n.exec("DELETE FROM seen") // the window passed
 	n.send("a", "r", "x", "{}")
 	n.settle()
-	_, err := Requeue(t.Context(), n.store, Selection{Tenant: "d", Rows: []int64{1}}, "")
+	_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{1}}, "")
 	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "belongs to another input") {
 		t.Errorf("requeue: %v", err)
 	}
@@ -366,13 +375,13 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 		done <- n.store.Write(context.Background(), func(context.Context, *sqlite.Tx) error { close(holds); <-free; return nil })
 	}()
 	receive(t, "the writer is held", holds)
-	var list []Handled
+	var list []admin.Handled
 	requeue := &inQueue{Context: context.Background(), yes: make(chan struct{})}
 	neighbour := &inQueue{Context: context.Background(), yes: make(chan struct{})}
 	answer := make(chan error, 1)
 	go func() {
 		var err error
-		list, err = Requeue(requeue, n.store, Selection{Tenant: "d", Rows: []int64{n.row("r", "1"), n.row("r", "2")}}, "")
+		list, err = admin.Requeue(requeue, n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1"), n.row("r", "2")}}, "")
 		answer <- err
 	}()
 	receive(t, "the requeue is in the queue", requeue.yes)
@@ -396,12 +405,12 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 // Dead letters of all tenants are handled in batches too, each of them once: by tenant, then in order of arrival.
 func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
-	const many = 2*operatorBatch + 50
+	const many = 2*adminBatchSize + 50
 	for i := range many {
 		n.exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
 			VALUES (?, 'r', 'a', ?, 't', 'cli', 1, 1, 1, 'dead', 'x', x'7b7d')`, []string{"e", "d", "f"}[i%3], fmt.Sprint(i))
 	}
-	list, err := Drop(t.Context(), n.store, Selection{All: true}, "")
+	list, err := admin.Drop(t.Context(), n.store, admin.Selection{All: true}, "")
 	if err != nil || len(list) != many {
 		t.Fatalf("%d dropped, %v", len(list), err)
 	}
@@ -436,16 +445,16 @@ func TestRequeueBeforeAnInputThatIsTriedAgain(t *testing.T) {
 
 func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
-	const many = 2*operatorBatch + 5
+	const many = 2*adminBatchSize + 5
 	for i := range many {
 		n.send("a", fmt.Sprint("r", i%3), fmt.Sprint(i), "{}")
 	}
 	n.exec("UPDATE inbox SET ended_us = 1, outcome = 'dead', reason = 'x'")
-	list, err := Drop(t.Context(), n.store, Selection{Tenant: "d", Run: "r1"}, "")
+	list, err := admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Run: "r1"}, "")
 	if err != nil || len(list) != many/3 {
 		t.Fatalf("%d dropped, %v", len(list), err)
 	}
-	list, err = Requeue(t.Context(), n.store, Selection{All: true}, "")
+	list, err = admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, "")
 	if err != nil || len(list) != many-many/3 {
 		t.Fatalf("%d requeued, %v", len(list), err)
 	}
@@ -466,11 +475,11 @@ func TestDroppedInputIsGivenUp(t *testing.T) {
 	if got := n.inputs("r"); got != "0 consumed, dead dead, stuck paused, next pending" {
 		t.Fatalf("inputs: %s", got)
 	}
-	if _, err := Drop(t.Context(), n.store, Selection{Rows: []int64{n.row("r", "next"), n.row("r", "0")}}, ""); !errors.Is(err, ErrConflict) {
+	if _, err := admin.Drop(t.Context(), n.store, admin.Selection{Rows: []int64{n.row("r", "next"), n.row("r", "0")}}, ""); !errors.Is(err, ErrConflict) {
 		t.Errorf("drop of a consumed input: %v", err)
 	}
 	n.drop(n.row("r", "dead"))
-	if _, err := Drop(t.Context(), n.store, Selection{Tenant: "d", Rows: []int64{n.row("r", "stuck")}}, "broken"); err != nil {
+	if _, err := admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "stuck")}}, "broken"); err != nil {
 		t.Fatal(err)
 	}
 	n.drop(n.row("r", "stuck"))
@@ -488,7 +497,7 @@ func TestDroppedInputIsGivenUp(t *testing.T) {
 		if out := n.send("a", "r", id, "{}"); !out.Duplicate {
 			t.Errorf("the id of dropped input %s is taken again", id)
 		}
-		if in, err := FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != InputDropped || in.Reason == "" {
+		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != query.InputDropped || in.Reason == "" {
 			t.Errorf("%+v, %v", in, err)
 		}
 	}
@@ -506,19 +515,19 @@ func TestDropFencesTheStepInHand(t *testing.T) {
 	n.send("a", "r", "2", "{}")
 	c, plan := n.claimed(t)
 	other := n.second(t)
-	if _, err := Drop(t.Context(), other, Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
+	if _, err := admin.Drop(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
 		t.Fatal(err)
 	}
 	err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		_, err := commitStep(ctx, tx, c, plan, false, 10)
 		return err
 	})
-	if !errors.Is(err, errFenced) {
+	if !errors.Is(err, history.ErrFenced) {
 		t.Errorf("the late commit: %v", err)
 	}
 	if err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
-	}); !errors.Is(err, errFenced) {
+	}); !errors.Is(err, history.ErrFenced) {
 		t.Errorf("the late failure: %v", err)
 	}
 	n.settle()
@@ -547,7 +556,7 @@ func TestDropTellsTheAgentToStop(t *testing.T) {
 	for waits := map[string]bool{"1": true, "3": true}; len(waits) > 0; {
 		delete(waits, receive(t, "both runs are asked", asked))
 	}
-	if _, err := Drop(t.Context(), n.second(t), Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
+	if _, err := admin.Drop(t.Context(), n.second(t), admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
 		t.Fatal(err)
 	}
 	if err := receive(t, "it is told", told); !errors.Is(err, errRewound) {
@@ -576,14 +585,14 @@ func TestResumeHasAPausedRunGoOn(t *testing.T) {
 	n.send("a", "p", "1", "{}")
 	n.settle()
 	n.mustBe("p", "paused", "")
-	out, err := Resume(t.Context(), n.store, "d", "p", "mended")
+	out, err := admin.Resume(t.Context(), n.store, "d", "p", "mended")
 	if err != nil || out.Was != "paused" || out.Step != 0 || out.LSN != 3 {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	if _, err := Resume(t.Context(), n.store, "d", "p", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run p is ready, not paused") {
+	if _, err := admin.Resume(t.Context(), n.store, "d", "p", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run p is ready, not paused") {
 		t.Errorf("again: %v", err)
 	}
-	if in, err := FindInput(t.Context(), n.store, "d", "p", "1"); err != nil || in.Attempts != 0 || in.State != InputPending {
+	if in, err := query.FindInput(t.Context(), n.store, "d", "p", "1"); err != nil || in.Attempts != 0 || in.State != query.InputPending {
 		t.Errorf("%+v, %v", in, err)
 	}
 	n.settle() // all attempts again
@@ -591,7 +600,7 @@ func TestResumeHasAPausedRunGoOn(t *testing.T) {
 		t.Errorf("%+v", d.RunInfo)
 	}
 	clear(m)
-	if _, err := Resume(t.Context(), n.store, "d", "p", ""); err != nil {
+	if _, err := admin.Resume(t.Context(), n.store, "d", "p", ""); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
@@ -619,7 +628,7 @@ func TestResumeAfterTooManyContinues(t *testing.T) {
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	n.mustBe("r", "paused", "3")
-	if _, err := Resume(t.Context(), n.store, "d", "r", ""); err != nil {
+	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
@@ -634,21 +643,21 @@ func TestReopenedRunTakesInputs(t *testing.T) {
 	n.send("a", "r", "3", "{}")
 	n.settle()
 	n.mustBe("r", "done", "2")
-	command := idPrefix + "n1/d/r/c"
+	command := validate.CommandIDPrefix + "n1/d/r/c"
 	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 pending, "+command+" dead" {
 		t.Fatalf("inputs: %s", got)
 	}
-	if in, err := FindInput(t.Context(), n.store, "d", "r", "3"); err != nil || in.Reason != "its run is done" {
+	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "3"); err != nil || in.Reason != "its run is done" {
 		t.Errorf("%+v, %v", in, err)
 	}
-	out, err := Reopen(t.Context(), n.store, "d", "r", "not yet")
+	out, err := admin.Reopen(t.Context(), n.store, "d", "r", "not yet")
 	if err != nil || out.Was != "done" || out.Step != 2 {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	if _, err := Reopen(t.Context(), n.store, "d", "r", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run r is ready, not done") {
+	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run r is ready, not done") {
 		t.Errorf("again: %v", err)
 	}
-	if _, err := Reopen(t.Context(), n.store, "d", "f", ""); err != nil {
+	if _, err := admin.Reopen(t.Context(), n.store, "d", "f", ""); err != nil {
 		t.Errorf("of a failed run: %v", err)
 	}
 	n.requeue(n.row("r", command))
@@ -675,7 +684,7 @@ func TestReopenedRunTakesInputs(t *testing.T) {
 	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 consumed, "+command+" pending, 4 consumed" {
 		t.Errorf("inputs: %s", got)
 	}
-	if _, err := Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
+	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
@@ -690,11 +699,11 @@ func TestResumeAndReopenRefuse(t *testing.T) {
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := nodeHead(ctx, tx, "d")
+		_, err := history.NodeHead(ctx, tx, "d")
 		return err
 	})
 	before := dump(t, n.store, false)
-	for name, do := range map[string]func(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error){"resume": Resume, "reopen": Reopen} {
+	for name, do := range map[string]func(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (admin.Resumed, error){"resume": admin.Resume, "reopen": admin.Reopen} {
 		for _, c := range []struct {
 			tenant, run, reason string
 			is                  error
@@ -720,31 +729,34 @@ func TestNodeRunIsNoRun(t *testing.T) {
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := nodeHead(ctx, tx, "d")
+		_, err := history.NodeHead(ctx, tx, "d")
 		return err
 	})
-	list, err := Runs(t.Context(), n.store, "", "", "", 10)
+	list, err := query.Runs(t.Context(), n.store, "", "", "", 10)
 	if err != nil || len(list) != 1 {
 		t.Errorf("runs: %+v, %v", list, err)
 	}
 	for _, prefix := range []string{"", "~", "~n"} {
-		names, err := RunNames(t.Context(), n.store, "d", "", prefix, 10)
+		names, err := query.RunNames(t.Context(), n.store, "d", "", prefix, 10)
 		if err != nil || slices.Contains(names, record.NodeRun) {
 			t.Errorf("names with %q: %v, %v", prefix, names, err)
 		}
 	}
-	var at TailCursor
+	var at query.TailCursor
 	for name, do := range map[string]func() error{
-		"show":  func() error { _, err := Show(t.Context(), n.store, "d", record.NodeRun); return err },
-		"steps": func() error { _, err := Steps(t.Context(), n.store, "d", record.NodeRun, 0, 1); return err },
-		"chain": func() error { _, err := Chain(t.Context(), n.store, "d", record.NodeRun, 1); return err },
-		"tail":  func() error { _, err := Tail(t.Context(), n.store, "d", record.NodeRun, &at, 1, false); return err },
-		"from":  func() error { _, err := TailFrom(t.Context(), n.store, "d", record.NodeRun, 1); return err },
-		"rewind": func() error {
-			_, err := Rewind(t.Context(), n.store, "d", record.NodeRun, 0, "")
+		"show":  func() error { _, err := query.Show(t.Context(), n.store, "d", record.NodeRun); return err },
+		"steps": func() error { _, err := query.Steps(t.Context(), n.store, "d", record.NodeRun, 0, 1); return err },
+		"chain": func() error { _, err := query.Chain(t.Context(), n.store, "d", record.NodeRun, 1); return err },
+		"tail": func() error {
+			_, err := query.Tail(t.Context(), n.store, "d", record.NodeRun, &at, 1, false)
 			return err
 		},
-		"find": func() error { _, err := FindInput(t.Context(), n.store, "d", record.NodeRun, "1"); return err },
+		"from": func() error { _, err := query.TailFrom(t.Context(), n.store, "d", record.NodeRun, 1); return err },
+		"rewind": func() error {
+			_, err := admin.Rewind(t.Context(), n.store, "d", record.NodeRun, 0, "")
+			return err
+		},
+		"find": func() error { _, err := query.FindInput(t.Context(), n.store, "d", record.NodeRun, "1"); return err },
 	} {
 		if err := do(); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%s: %v, want ErrNotFound", name, err)
@@ -775,7 +787,7 @@ func TestOperatorsBesideARunningNode(t *testing.T) {
 	other := n.second(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	eventually(t, "all inputs are consumed or dropped", func() bool {
-		list, _, err := Inputs(t.Context(), other, InputFilter{Tenant: "d", States: append([]string{InputDead}, InputStates[:LiveStates]...), Limit: 1000})
+		list, _, err := query.Inputs(t.Context(), other, query.InputFilter{Tenant: "d", States: append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), Limit: 1000})
 		if err != nil {
 			t.Fatalf("%v", err)
 		}
@@ -783,11 +795,11 @@ func TestOperatorsBesideARunningNode(t *testing.T) {
 			var err error
 			switch {
 			case r.IntN(12) == 0:
-				_, err = Drop(t.Context(), other, Selection{Tenant: "d", Rows: []int64{in.Row}}, "")
-			case in.State == InputDead:
-				_, err = Requeue(t.Context(), other, Selection{Tenant: "d", Rows: []int64{in.Row}}, "")
-			case in.State == InputPaused:
-				_, err = Resume(t.Context(), other, "d", in.Run, "")
+				_, err = admin.Drop(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{in.Row}}, "")
+			case in.State == query.InputDead:
+				_, err = admin.Requeue(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{in.Row}}, "")
+			case in.State == query.InputPaused:
+				_, err = admin.Resume(t.Context(), other, "d", in.Run, "")
 			}
 			if err != nil && !errors.Is(err, ErrConflict) { // the node was faster
 				t.Fatalf("input %d: %v", in.Row, err)

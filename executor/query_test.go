@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"postrider/executor/query"
 )
 
 func TestRunsAreListedInPages(t *testing.T) {
@@ -22,7 +24,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 	} {
 		got, afterTenant, afterRun := "", "", ""
 		for {
-			page, err := Runs(t.Context(), n.store, tenant, afterTenant, afterRun, 3)
+			page, err := query.Runs(t.Context(), n.store, tenant, afterTenant, afterRun, 3)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -41,7 +43,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 			t.Errorf("tenant %q: %s, want %s", tenant, got, want)
 		}
 	}
-	if _, err := Show(t.Context(), n.store, "t3", "r0"); !errors.Is(err, ErrNotFound) {
+	if _, err := query.Show(t.Context(), n.store, "t3", "r0"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("show of no run: %v", err)
 	}
 }
@@ -59,7 +61,7 @@ func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
 	for _, size := range []int{1, 7, 100} {
 		before, want := int64(0), int64(33)
 		for {
-			page, err := Steps(t.Context(), n.store, "d", "r", before, size)
+			page, err := query.Steps(t.Context(), n.store, "d", "r", before, size)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -87,7 +89,7 @@ func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
 			t.Errorf("pages of %d end before step %d", size, want)
 		}
 	}
-	if _, err := Steps(t.Context(), n.store, "d", "nobody", 0, 10); !errors.Is(err, ErrNotFound) {
+	if _, err := query.Steps(t.Context(), n.store, "d", "nobody", 0, 10); !errors.Is(err, ErrNotFound) {
 		t.Errorf("steps of no run: %v", err)
 	}
 }

@@ -10,11 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"postrider/agent"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
 	"postrider/internal/record"
-	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 )
 
@@ -108,7 +107,7 @@ func TestReceivedBytesAreKept(t *testing.T) {
 			t.Errorf("%.40q came as %.40q", data, got)
 		}
 	}
-	for _, data := range []string{"", " ", "NaN", "{} {}", strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), `"` + strings.Repeat("x", maxInput) + `"`} {
+	for _, data := range []string{"", " ", "NaN", "{} {}", strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), `"` + strings.Repeat("x", validate.MaxInput) + `"`} {
 		if out := n.receive(foreign("a", "r", "bad", data)); out[0] != record.DeadInput {
 			t.Errorf("%.40q was %s", data, out[0])
 		}
@@ -202,7 +201,7 @@ func TestOneIDAtOnceIsOneInput(t *testing.T) {
 
 func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
-	const many = 3*expireBatch + 50
+	const many = 3*inbox.ExpireBatchSize + 50
 	for i := range many {
 		n.send("a", fmt.Sprint("r", i%7), fmt.Sprint("id", i), "{}")
 	}
@@ -220,10 +219,10 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 		for more := true; more; rounds++ {
 			var err error
 			before := count()
-			if more, err = expireIDs(t.Context(), n.store, time.Hour); err != nil {
+			if more, err = inbox.ExpireIDs(t.Context(), n.store, time.Hour); err != nil {
 				t.Fatal(err)
 			}
-			if gone := count() - before; gone < -expireBatch || gone > 0 {
+			if gone := count() - before; gone < -inbox.ExpireBatchSize || gone > 0 {
 				t.Errorf("a round changed the ids by %d", gone)
 			}
 		}
@@ -234,7 +233,7 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 		t.Errorf("%d ids within the window, want %d", got, many+1)
 	}
 	n.exec("UPDATE seen SET at_us = at_us - 3601000000")
-	if rounds := purge(); rounds < many/expireBatch {
+	if rounds := purge(); rounds < many/inbox.ExpireBatchSize {
 		t.Errorf("%d ids went in %d rounds", many, rounds)
 	}
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "waits" {
@@ -243,41 +242,6 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	if out := n.send("a", "r1", "id1", "{}"); out.Duplicate {
 		t.Error("a forgotten id is still a duplicate")
 	}
-}
-
-// The LSNs of a sender, noted in any order and repeatedly, are each fresh once, and neighbours share a row.
-func TestNotedLSNsAreRanges(t *testing.T) {
-	n := newNode(t, one(scripted), quick)
-	branch := 0
-	rapid.Check(t, func(t *rapid.T) {
-		branch++
-		key := record.BranchKey{Tenant: "d", Run: "r", Branch: fmt.Sprintf("%026d", branch)}
-		known := map[int64]bool{}
-		for _, lsn := range rapid.SliceOfN(rapid.Int64Range(1, 30), 1, 60).Draw(t, "lsns") {
-			err := n.store.Write(context.Background(), func(ctx context.Context, tx *sqlite.Tx) error {
-				fresh, err := recordLSN(ctx, tx, "n2", key, lsn)
-				if fresh == known[lsn] {
-					t.Fatalf("LSN %d is fresh: %v", lsn, fresh)
-				}
-				return err
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			known[lsn] = true
-		}
-		ranges := 0
-		for lsn := range known {
-			if !known[lsn-1] {
-				ranges++
-			}
-		}
-		var rows, covered int
-		err := n.store.Reader().QueryRow("SELECT count(*), sum(hi - lo + 1) FROM seen_lsn WHERE branch = ?", key.Branch).Scan(&rows, &covered)
-		if err != nil || rows != ranges || covered != len(known) {
-			t.Fatalf("%d rows hold %d LSNs, want %d and %d (%v)", rows, covered, ranges, len(known), err)
-		}
-	})
 }
 
 // From an input to its records, to a command's input and the records of that, one correlation and one traceparent go
@@ -365,7 +329,7 @@ func TestIDsOfTheFormerSchema(t *testing.T) {
 	n.send("a", "r", "1", step)
 	n.settle()
 	n.exec("UPDATE seen SET input = NULL, at_us = 1")
-	if _, err := expireIDs(t.Context(), n.store, time.Hour); err != nil {
+	if _, err := inbox.ExpireIDs(t.Context(), n.store, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "pr:n1/d/r/k" {

@@ -37,7 +37,7 @@ func BenchmarkBesideRetention(b *testing.B) {
 				n.settle()
 				for len(n.shipped(1000, nil)) > 0 {
 				}
-				if _, err := n.cleaner.runBatch(b.Context()); err != nil { // the first batch of a pass records the age of rows
+				if _, err := n.cleaner.RunBatch(b.Context()); err != nil { // the first batch of a pass records the age of rows
 					b.Fatal(err)
 				}
 				m.up.Add(int64(day))
@@ -53,7 +53,7 @@ func BenchmarkBesideRetention(b *testing.B) {
 				go func() {
 					defer close(done)
 					for more := true; more; {
-						if more, err = n.cleaner.runBatch(context.Background()); err != nil {
+						if more, err = n.cleaner.RunBatch(context.Background()); err != nil {
 							b.Error(err)
 						}
 					}

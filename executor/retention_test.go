@@ -12,6 +12,9 @@ import (
 	"pgregory.net/rapid"
 
 	"postrider/agent"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/retention"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -33,7 +36,7 @@ func (m *machine) clocks() sqlite.Clocks {
 }
 
 // newPass makes retention start from its first stage, with the current options.
-func (n *node) newPass() { n.cleaner = NewCleaner(n.store, n.o.retentionPolicy(), n.log) }
+func (n *node) newPass() { n.cleaner = retention.NewCleaner(n.store, n.o.retentionPolicy(), n.log) }
 
 // tidied does one whole pass of retention.
 func (n *node) tidied() {
@@ -41,13 +44,13 @@ func (n *node) tidied() {
 	n.newPass()
 	for more := true; more; {
 		var err error
-		if more, err = expireIDs(context.Background(), n.store, n.o.DedupWindow); err != nil {
+		if more, err = inbox.ExpireIDs(context.Background(), n.store, n.o.DedupWindow); err != nil {
 			n.t.Fatalf("purge: %v", err)
 		}
 	}
 	for more, pieces := true, 0; more; pieces++ {
 		var err error
-		if more, err = n.cleaner.runBatch(context.Background()); err != nil || pieces > 10_000 {
+		if more, err = n.cleaner.RunBatch(context.Background()); err != nil || pieces > 10_000 {
 			n.t.Fatalf("retain, piece %d: %v", pieces, err)
 		}
 	}
@@ -101,7 +104,7 @@ var keepingRuns = []string{"r0", "r1"}
 func (k *keeping) both(do func(n *node)) { do(k.all); do(k.some) }
 
 // lineage lists the live lineage of a run of the node that keeps everything, from step 0.
-func (k *keeping) lineage(run string) (places []spot, steps []StepInfo) {
+func (k *keeping) lineage(run string) (places []spot, steps []query.StepInfo) {
 	gens := map[string]int64{}
 	for _, b := range k.all.show(run).Branches {
 		gens[b.Branch] = b.Gen
@@ -112,9 +115,9 @@ func (k *keeping) lineage(run string) (places []spot, steps []StepInfo) {
 	return places, steps
 }
 
-func (n *node) stepsFrom(run string) []StepInfo {
+func (n *node) stepsFrom(run string) []query.StepInfo {
 	n.t.Helper()
-	steps, err := Steps(context.Background(), n.store, "d", run, 0, 10_000)
+	steps, err := query.Steps(context.Background(), n.store, "d", run, 0, 10_000)
 	if err != nil {
 		n.t.Fatalf("steps: %v", err)
 	}
@@ -195,11 +198,11 @@ func (k *keeping) forgets() {
 // told lists the last steps and rewinds of a run.
 func (n *node) told(run string, last int) (list []string) {
 	n.t.Helper()
-	at, err := TailFrom(context.Background(), n.store, "d", run, last)
+	at, err := query.TailFrom(context.Background(), n.store, "d", run, last)
 	if err != nil {
 		n.t.Fatalf("%v", err)
 	}
-	out, err := Tail(context.Background(), n.store, "d", run, &at, last+10, true)
+	out, err := query.Tail(context.Background(), n.store, "d", run, &at, last+10, true)
 	if err != nil || out.More {
 		n.t.Fatalf("%v", err)
 	}
@@ -239,18 +242,18 @@ func (k *keeping) agree() {
 		_, want := k.lineage(run)
 		want = want[k.oldest[run]:]
 		got := k.some.stepsFrom(run)
-		if !slices.EqualFunc(got, want, func(a, b StepInfo) bool {
+		if !slices.EqualFunc(got, want, func(a, b query.StepInfo) bool {
 			return fmt.Sprint(a.Step, a.Input, a.InputType, a.LSN, a.Next) == fmt.Sprint(b.Step, b.Input, b.InputType, b.LSN, b.Next)
 		}) {
 			t.Fatalf("run %s has the steps\n%+v\nwant\n%+v", run, got, want)
 		}
 		// The first has the most to lose: its state may be stored upon what goes.
 		for _, i := range slices.Compact([]int{0, len(got) - 1}) {
-			some, err := EffectsOf(context.Background(), k.some.store, got[i].Branch, got[i].Step)
+			some, err := query.EffectsOf(context.Background(), k.some.store, got[i].Branch, got[i].Step)
 			if err != nil {
 				t.Fatalf("%v", err)
 			}
-			all, err := EffectsOf(context.Background(), k.all.store, want[i].Branch, want[i].Step)
+			all, err := query.EffectsOf(context.Background(), k.all.store, want[i].Branch, want[i].Step)
 			if err != nil {
 				t.Fatalf("%v", err)
 			}
@@ -400,7 +403,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			"kill in a pass": func(t2 *rapid.T) {
 				k.some.newPass()
 				for range rapid.IntRange(0, 12).Draw(t2, "pieces") {
-					if _, err := k.some.cleaner.runBatch(context.Background()); err != nil {
+					if _, err := k.some.cleaner.RunBatch(context.Background()); err != nil {
 						t2.Fatal(err)
 					}
 				}

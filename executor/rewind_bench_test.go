@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/admin"
 )
 
 // watchdog is an agent whose steps leave everything behind that a rewind looks at: it sets its timer anew, tells another run,
@@ -32,7 +33,7 @@ func BenchmarkRewind(b *testing.B) {
 		b.Fatal(err)
 	}
 	rewind := func(by int64, dry bool) time.Duration {
-		r := Rewinding{Run: "r0", To: n.show("r0").Step - by, DryRun: dry}
+		r := admin.Rewinding{Run: "r0", To: n.show("r0").Step - by, DryRun: dry}
 		began := time.Now()
 		n.undo(r)
 		return time.Since(began)

@@ -14,6 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -58,7 +60,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 	n.ship(root, 13)
 
 	out := n.rewind("r", 10)
-	want := Rewound{Tenant: "d", Run: "r", Branch: out.Branch, Gen: 2, Parent: root, ForkStep: 10, ForkLSN: 11, Abandoned: 10, Withheld: 8, Shipped: 2,
+	want := admin.Rewound{Tenant: "d", Run: "r", Branch: out.Branch, Gen: 2, Parent: root, ForkStep: 10, ForkLSN: 11, Abandoned: 10, Withheld: 8, Shipped: 2,
 		Sent: []outbox.Sent{}, Inputs: out.Inputs}
 	if !reflect.DeepEqual(out, want) || out.Branch == root || record.CheckBranch(out.Branch) != nil {
 		t.Errorf("rewound %+v, want %+v", out, want)
@@ -69,7 +71,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 	if d.Branch != out.Branch || d.Step != 10 || d.LSN != 12 || d.Gen != 2 || d.Pending != 0 {
 		t.Errorf("run %+v", d.RunInfo)
 	}
-	wantBranches := []BranchInfo{
+	wantBranches := []query.BranchInfo{
 		{Branch: root, Gen: 1, Step: 20, LSN: 21, Shipped: 13},
 		{Branch: out.Branch, Gen: 2, Parent: root, ForkStep: 10, ForkLSN: 11, Step: 10, LSN: 12, Shipped: 11, Live: true},
 	}
@@ -117,7 +119,7 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 		{16, ""}, // beyond the head by now
 	} {
 		if s.parent == "" {
-			if _, err := Rewind(t.Context(), n.store, "d", "r", s.to, ""); !errors.Is(err, ErrNotFound) {
+			if _, err := admin.Rewind(t.Context(), n.store, "d", "r", s.to, ""); !errors.Is(err, ErrNotFound) {
 				t.Errorf("rewind to %d: %v, want ErrNotFound", s.to, err)
 			}
 			continue
@@ -142,7 +144,7 @@ func TestRewindToTheBeginningToTheHeadAndToNowhere(t *testing.T) {
 		reason string
 		want   error
 	}{{"r", 4, "", ErrNotFound}, {"r", -1, "", ErrNotFound}, {"nobody", 0, "", ErrNotFound}, {"r", 1, "a\nb", ErrInvalid}, {"r", 1, strings.Repeat("x", 1025), ErrInvalid}} {
-		if _, err := Rewind(t.Context(), n.store, "d", c.run, c.to, c.reason); !errors.Is(err, c.want) {
+		if _, err := admin.Rewind(t.Context(), n.store, "d", c.run, c.to, c.reason); !errors.Is(err, c.want) {
 			t.Errorf("run %s to %d for %.10q: %v, want %v", c.run, c.to, c.reason, err, c.want)
 		}
 	}
@@ -179,7 +181,7 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 	third := n.rewind("r", 5)
 	n.settle()
 	for i, c := range []struct {
-		out               Rewound
+		out               admin.Rewound
 		withheld, shipped int64
 	}{
 		{first, 2, 1},
@@ -430,7 +432,7 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 	n.send("a", "other", "x", "{}")
 	n.Wake()
 	receive(t, "the step", entered)
-	if _, err := Rewind(t.Context(), n.second(t), "d", "r", 2, ""); err != nil { // another process
+	if _, err := admin.Rewind(t.Context(), n.second(t), "d", "r", 2, ""); err != nil { // another process
 		t.Fatal(err)
 	}
 	if err := receive(t, "the agent is told", ended); !errors.Is(err, errRewound) {

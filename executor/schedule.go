@@ -7,17 +7,7 @@ import (
 	"runtime/debug"
 	"sync"
 	"time"
-
-	"postrider/agent"
 )
-
-// kindOf is how an agent is hosted; an agent may say so by a method.
-func kindOf(a agent.Agent) string {
-	if k, ok := a.(interface{ Kind() string }); ok {
-		return k.Kind()
-	}
-	return "go"
-}
 
 const (
 	agentsQuery = "SELECT name FROM agent ORDER BY name"

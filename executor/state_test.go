@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"postrider/agent"
+	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
 )
 
@@ -24,7 +25,7 @@ func (n *node) decide(steps int, next func(step int64, old []byte) []byte) {
 	c := n.inHand(n.t)
 	for steps > 0 {
 		n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
-			for first := c.step; steps > 0 && c.step>>blockBits == first>>blockBits; steps-- { // the next block builds on what is committed
+			for first := c.step; steps > 0 && c.step>>history.BlockBits == first>>history.BlockBits; steps-- { // the next block builds on what is committed
 				plan := &stepPlan{state: next(c.step, c.state), next: agent.Continue}
 				if steps == 1 {
 					plan.next = agent.Wait
@@ -41,9 +42,9 @@ func (n *node) decide(steps int, next func(step int64, old []byte) []byte) {
 	}
 }
 
-func (n *node) stateOf(checkpoint int64) ([]byte, []base) {
+func (n *node) stateOf(checkpoint int64) ([]byte, []history.Base) {
 	n.t.Helper()
-	state, bases, err := readState(n.store.Query(context.Background(), stateQuery, checkpoint))
+	state, bases, err := history.ReadState(n.store.Query(context.Background(), history.StateQuery, checkpoint))
 	if err != nil {
 		n.t.Fatalf("checkpoint %d: %v", checkpoint, err)
 	}
@@ -73,7 +74,7 @@ func TestStatesGrowByWhatIsNew(t *testing.T) {
 	if ratio > 3 {
 		t.Errorf("the file grew by %.2f times of what was added, want at most 3", ratio)
 	}
-	if _, bases := n.stateOf(n.head()); len(bases) > 2<<blockBits {
+	if _, bases := n.stateOf(n.head()); len(bases) > 2<<history.BlockBits {
 		t.Errorf("the last state is made of %d checkpoints", len(bases))
 	}
 }
@@ -104,9 +105,9 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 			}
 			size := int64(0)
 			for _, b := range bases {
-				size += b.size
+				size += b.Size
 			}
-			if len(bases) > 2<<blockBits || size > int64(3*len(want)) {
+			if len(bases) > 2<<history.BlockBits || size > int64(3*len(want)) {
 				t1.Fatalf("checkpoint %d: %d bytes are made of %d checkpoints with %d", checkpoint, len(want), len(bases), size)
 			}
 		}
@@ -145,7 +146,7 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 		if err != nil {
 			t1.Fatal(err)
 		}
-		n.exec(withBases+"DELETE FROM checkpoint WHERE id NOT IN (SELECT id FROM base) AND id NOT IN (SELECT value FROM json_each(?2))", kept[0], string(ids))
+		n.exec(history.WithBases+"DELETE FROM checkpoint WHERE id NOT IN (SELECT id FROM base) AND id NOT IN (SELECT value FROM json_each(?2))", kept[0], string(ids))
 		for _, checkpoint := range kept {
 			check(checkpoint, states[checkpoint])
 		}
@@ -161,15 +162,15 @@ func TestStateThatIsGone(t *testing.T) {
 	n.send("a", "r", "", "1")
 	c := n.inHand(t)
 	n.exec("DELETE FROM checkpoint WHERE step < 3")
-	if err := n.loadState(t.Context(), c); !errors.Is(err, errGone) {
+	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrPruned) {
 		t.Errorf("its base is gone: %v, want errGone", err)
 	}
 	n.exec("DELETE FROM checkpoint")
-	if err := n.loadState(t.Context(), c); !errors.Is(err, errGone) {
+	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrPruned) {
 		t.Errorf("it is gone: %v, want errGone", err)
 	}
 	n.exec("UPDATE run SET claim = claim + 1")
-	if err := n.loadState(t.Context(), c); !errors.Is(err, errFenced) {
+	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrFenced) {
 		t.Errorf("the claim is fenced: %v, want errFenced", err)
 	}
 }
@@ -179,13 +180,13 @@ func TestStateWhoseBaseCannotBeRead(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
 	r := rand.New(rand.NewPCG(1, 2))
 	state := noise(r, 100_000)
-	n.decide(1<<blockBits-1, func(step int64, old []byte) []byte { return append(fmt.Appendf(nil, "%02d", step), state...) })
+	n.decide(1<<history.BlockBits-1, func(step int64, old []byte) []byte { return append(fmt.Appendf(nil, "%02d", step), state...) })
 	n.send("a", "r", "", "1")
 	c := n.inHand(t)
 	n.exec("DELETE FROM checkpoint WHERE step = 1")
 	s, err := n.encode(t.Context(), c, state)
-	if !errors.Is(err, errGone) || s.baseID() != nil {
-		t.Errorf("error %v, stored on %v; want errGone and nothing", err, s.baseID())
+	if !errors.Is(err, history.ErrPruned) || s.BaseID() != nil {
+		t.Errorf("error %v, stored on %v; want errGone and nothing", err, s.BaseID())
 	}
 }
 

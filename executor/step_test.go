@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
 )
 
@@ -322,7 +323,7 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 						_, err := commitStep(ctx, tx, late, plan, yield, 10)
 						return err
 					})
-					if !errors.Is(err, errFenced) {
+					if !errors.Is(err, history.ErrFenced) {
 						t.Errorf("late answer, next %s, yield %v: %v, want errFenced", next, yield, err)
 					}
 				}
@@ -635,7 +636,7 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 	n.settle()
 	n.before = nil
 	db := n.store.Reader()
-	queries[readyQuery], queries[stepsQuery] = true, true
+	queries[readyQuery], queries[inboxCounts] = true, true
 	for q := range queries {
 		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{1}, 30)...)
 		if err != nil {
@@ -646,6 +647,9 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 			var step string
 			if err := rows.Scan(&id, &parent, &unused, &step); err != nil {
 				t.Fatal(err)
+			}
+			if q == inboxCounts && (strings.HasSuffix(step, "INDEX inbox_pending") || strings.HasSuffix(step, "INDEX inbox_dead")) {
+				continue // these partial indexes hold only the counted rows
 			}
 			scan, ok := strings.CutPrefix(step, "SCAN ")
 			if ok && scan != "w" && scan != "walk" && !strings.HasPrefix(scan, "run USING INDEX run_wake") && scan != "CONSTANT ROW" ||

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
 
-func (e Event) String() string {
+func formatEvent(e query.Event) string {
 	switch e.Kind {
 	case "rewind":
 		return fmt.Sprintf("rewind %s to %d", e.Branch, e.Step)
@@ -25,10 +27,10 @@ func (e Event) String() string {
 }
 
 // tail looks until nothing is left.
-func (n *node) tail(store *sqlite.Store, run string, at *TailCursor, limit int) (list []string) {
+func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit int) (list []string) {
 	n.t.Helper()
 	for {
-		t, err := Tail(context.Background(), store, "d", run, at, limit, false)
+		t, err := query.Tail(context.Background(), store, "d", run, at, limit, false)
 		if err != nil {
 			n.t.Fatalf("tail: %v", err)
 		}
@@ -36,7 +38,7 @@ func (n *node) tail(store *sqlite.Store, run string, at *TailCursor, limit int) 
 			n.t.Fatalf("%d events with limit %d", len(t.Events), limit)
 		}
 		for _, e := range t.Events {
-			list = append(list, e.String())
+			list = append(list, formatEvent(e))
 		}
 		if !t.More {
 			return list
@@ -54,7 +56,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 	n.send("a", "r", "", "{}")
 	n.settle()
 	type tail struct {
-		TailCursor
+		query.TailCursor
 		limit int
 		seen  []string
 	}
@@ -105,7 +107,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 		}
 	}
 	for last := range len(history) + 3 {
-		at, err := TailFrom(t.Context(), n.store, "d", "r", last)
+		at, err := query.TailFrom(t.Context(), n.store, "d", "r", last)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,9 +137,9 @@ func TestTailFollowsARunningNode(t *testing.T) {
 				return
 			}
 			if i%20 == 19 {
-				d, err := Show(t.Context(), other, "d", "r")
+				d, err := query.Show(t.Context(), other, "d", "r")
 				if err == nil {
-					_, err = Rewind(t.Context(), other, "d", "r", min(d.Step, int64(i/40)), "")
+					_, err = admin.Rewind(t.Context(), other, "d", "r", min(d.Step, int64(i/40)), "")
 				}
 				if err != nil {
 					ended <- err
@@ -147,7 +149,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 		}
 		ended <- nil
 	}()
-	var at TailCursor
+	var at query.TailCursor
 	var seen []string
 	for done := false; !done; {
 		select {
@@ -180,8 +182,8 @@ func TestTailTellsHowTheRunStands(t *testing.T) {
 	n := newNode(t, one(scripted), Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 2})
 	n.send("a", "r", "in1", `{"state": {"a": "<1>" }, "commands": [{"type": "tick", "in": "1h"}]}`)
 	n.settle()
-	var at TailCursor
-	got, err := Tail(t.Context(), n.store, "d", "r", &at, 10, true)
+	var at query.TailCursor
+	got, err := query.Tail(t.Context(), n.store, "d", "r", &at, 10, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -193,36 +195,10 @@ func TestTailTellsHowTheRunStands(t *testing.T) {
 	if got.Status != "waiting" || got.WakeUS == 0 || got.LastError != "" || got.Step != 1 || got.More {
 		t.Errorf("%+v", got)
 	}
-	for _, err := range []error{func() error { _, err := Tail(t.Context(), n.store, "d", "s", &at, 1, false); return err }(),
-		func() error { _, err := TailFrom(t.Context(), n.store, "e", "r", 1); return err }()} {
+	for _, err := range []error{func() error { _, err := query.Tail(t.Context(), n.store, "d", "s", &at, 1, false); return err }(),
+		func() error { _, err := query.TailFrom(t.Context(), n.store, "e", "r", 1); return err }()} {
 		if !errors.Is(err, ErrNotFound) {
 			t.Errorf("no run: %v", err)
-		}
-	}
-}
-
-// A look costs what is new, not what there is.
-func TestTailScansNoTable(t *testing.T) {
-	n := newNode(t, one(scripted), quick)
-	for name, query := range map[string]string{"steps": tailQuery, "branches": tailBranchesQuery, "newest branches": newestBranchesQuery} {
-		args := []any{1, 1, 1}
-		if name == "steps" {
-			args = append(args, 1)
-		}
-		rows, err := n.store.Reader().QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+query, args...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer rows.Close()
-		for rows.Next() {
-			var id, parent, unused int64
-			var step string
-			if err := rows.Scan(&id, &parent, &unused, &step); err != nil {
-				t.Fatal(err)
-			}
-			if scan, ok := strings.CutPrefix(step, "SCAN "); ok && scan != "w" || strings.Contains(step, "TEMP B-TREE") { // w is a CTE
-				t.Errorf("%s: %s", name, step)
-			}
 		}
 	}
 }
@@ -240,11 +216,11 @@ func TestNamesForCompletion(t *testing.T) {
 	}{
 		{"", "", 100, "[R r-1 r-2 r-9 s]"}, {"", "r", 100, "[r-1 r-2 r-9]"}, {"b", "r", 100, "[r-9]"}, {"", "r-1", 100, "[r-1]"}, {"", "", 2, "[R r-1]"}, {"c", "", 9, "[]"},
 	} {
-		if got, err := RunNames(t.Context(), n.store, "d", c.agent, c.prefix, c.limit); err != nil || fmt.Sprint(got) != c.want {
+		if got, err := query.RunNames(t.Context(), n.store, "d", c.agent, c.prefix, c.limit); err != nil || fmt.Sprint(got) != c.want {
 			t.Errorf("%+v: %v, %v", c, got, err)
 		}
 	}
-	if got, err := AgentNames(t.Context(), n.store, "", 10); err != nil || fmt.Sprint(got) != "[a b]" {
+	if got, err := query.AgentNames(t.Context(), n.store, "", 10); err != nil || fmt.Sprint(got) != "[a b]" {
 		t.Errorf("agents %v, %v", got, err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
 )
 
@@ -334,7 +335,7 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 		}
 	}
 	hour := time.Now().Truncate(time.Millisecond).Add(time.Hour)
-	const many = 2*timerBatch + 7
+	const many = 2*inbox.TimerBatchSize + 7
 	for i := range many {
 		at("a", fmt.Sprintf("r%d", i%20), hour.Add(time.Duration(i%3)*time.Second))
 	}

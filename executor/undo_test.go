@@ -13,13 +13,15 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
 
 // became is what a rewind says of inputs, by the last part of their ids.
-func became(out Rewound) map[string]string {
+func became(out admin.Rewound) map[string]string {
 	all := map[string]string{}
 	for _, in := range out.Inputs {
 		all[in.ID[strings.LastIndex(in.ID, "/")+1:]] = in.Becomes
@@ -50,19 +52,19 @@ func tangle(t *testing.T) *node {
 // The rule of undo, each row of its table, as it is said and as it is done.
 func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 	want := map[string]string{
-		"cancelled": PendingAgain, "done": PendingAgain, "from-peer": LeftConsumed, "from-nobody": LeftConsumed, "late": LeftConsumed,
-		"waits": Removed, "taken": Stands, "not-yet": Removed,
+		"cancelled": admin.PendingAgain, "done": admin.PendingAgain, "from-peer": admin.LeftConsumed, "from-nobody": admin.LeftConsumed, "late": admin.LeftConsumed,
+		"waits": admin.Removed, "taken": admin.Stands, "not-yet": admin.Removed,
 	}
 	for _, c := range []struct {
 		name    string
-		how     Rewinding
+		how     admin.Rewinding
 		given   []string // of those left consumed
 		pending string
 	}{
-		{"none", Rewinding{}, nil, "done untouched cancelled"},
-		{"all", Rewinding{AllInputs: true}, []string{"from-peer", "late"}, "done from-peer late untouched cancelled"},
-		{"one", Rewinding{Inputs: []string{"late"}}, []string{"late"}, "done late untouched cancelled"},
-		{"list", Rewinding{Inputs: []string{"late,pr:n1/d/sender/from-peer"}}, []string{"from-peer", "late"}, "done from-peer late untouched cancelled"},
+		{"none", admin.Rewinding{}, nil, "done untouched cancelled"},
+		{"all", admin.Rewinding{AllInputs: true}, []string{"from-peer", "late"}, "done from-peer late untouched cancelled"},
+		{"one", admin.Rewinding{Inputs: []string{"late"}}, []string{"late"}, "done late untouched cancelled"},
+		{"list", admin.Rewinding{Inputs: []string{"late,pr:n1/d/sender/from-peer"}}, []string{"from-peer", "late"}, "done from-peer late untouched cancelled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n := tangle(t)
@@ -74,7 +76,7 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 			mustEqual(t, "after a dry run", dump(t, n.store, false), before)
 			want := maps.Clone(want)
 			for _, id := range c.given {
-				want[id] = GivenAgain
+				want[id] = admin.GivenAgain
 			}
 			did := n.undo(c.how)
 			if got := became(did); !maps.Equal(got, want) || !maps.Equal(became(would), want) {
@@ -84,7 +86,7 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 				t.Errorf("%+v, and a dry run said %+v", did, would)
 			}
 			var ids []string
-			for _, id := range strings.Fields(n.value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + pendingSQL + ` ORDER BY due_us, i.id)`)) {
+			for _, id := range strings.Fields(n.value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + inbox.PendingSQL + ` ORDER BY due_us, i.id)`)) {
 				ids = append(ids, id[strings.LastIndex(id, "/")+1:])
 			}
 			if got := strings.Join(ids, " "); got != c.pending {
@@ -105,19 +107,19 @@ func TestRewindThatCannotBeChangesNothing(t *testing.T) {
 	before := dump(t, n.store, false)
 	three, hint := int64(3), &Input{Type: "t", Data: []byte("{}")}
 	for _, c := range []struct {
-		how  Rewinding
+		how  admin.Rewinding
 		want error
 		says string
 	}{
-		{Rewinding{To: 1, Expect: &three}, ErrConflict, "run r is at step 6, not 3"},
-		{Rewinding{To: 1, Inputs: []string{"late", "nobody"}}, ErrNotFound, `no step after 1 consumed an input "nobody"`},
-		{Rewinding{To: 5, Inputs: []string{"late"}}, ErrNotFound, `no step after 5 consumed an input "late"`},
-		{Rewinding{To: 1, Inputs: []string{"pr:n1/d/fickle/from-nobody"}}, ErrConflict, "the step that sent it is taken back"},
-		{Rewinding{To: 1, Inputs: []string{"pr:n1/d/r/chain"}}, ErrConflict, "the step that sent it is taken back"},
-		{Rewinding{To: 1, Inject: &Input{Type: "t", Data: []byte("{")}}, ErrInvalid, "injected data: is not JSON"},
-		{Rewinding{To: 1, Inject: &Input{Data: []byte("{}")}}, ErrInvalid, "injected type: has 0 bytes"},
-		{Rewinding{Run: "over", To: 1, Inject: hint}, ErrConflict, "run over is done at step 1 and takes no input there"},
-		{Rewinding{Run: record.NodeRun}, ErrNotFound, "has no run ~node"},
+		{admin.Rewinding{To: 1, Expect: &three}, ErrConflict, "run r is at step 6, not 3"},
+		{admin.Rewinding{To: 1, Inputs: []string{"late", "nobody"}}, ErrNotFound, `no step after 1 consumed an input "nobody"`},
+		{admin.Rewinding{To: 5, Inputs: []string{"late"}}, ErrNotFound, `no step after 5 consumed an input "late"`},
+		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/fickle/from-nobody"}}, ErrConflict, "the step that sent it is taken back"},
+		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/r/chain"}}, ErrConflict, "the step that sent it is taken back"},
+		{admin.Rewinding{To: 1, Inject: &Input{Type: "t", Data: []byte("{")}}, ErrInvalid, "injected data: is not JSON"},
+		{admin.Rewinding{To: 1, Inject: &Input{Data: []byte("{}")}}, ErrInvalid, "injected type: has 0 bytes"},
+		{admin.Rewinding{Run: "over", To: 1, Inject: hint}, ErrConflict, "run over is done at step 1 and takes no input there"},
+		{admin.Rewinding{Run: record.NodeRun}, ErrNotFound, "has no run ~node"},
 	} {
 		c.how.Tenant, c.how.Run = "d", cmp.Or(c.how.Run, "r")
 		if _, err := c.how.Do(t.Context(), n.store); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.says) {
@@ -132,7 +134,7 @@ func TestRewindNamesTheOldestStep(t *testing.T) {
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 5)
 	n.exec("UPDATE run SET oldest = 3")
-	if _, err := Rewind(t.Context(), n.store, "d", "r", 2, ""); !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "step 2 of run r is no longer kept; the oldest is 3") {
+	if _, err := admin.Rewind(t.Context(), n.store, "d", "r", 2, ""); !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "step 2 of run r is no longer kept; the oldest is 3") {
 		t.Errorf("%v", err)
 	}
 	n.rewind("r", 3)
@@ -146,7 +148,7 @@ func TestInjectedInputComesFirst(t *testing.T) {
 	n.steps("r", 1, 3)
 	n.send("a", "r", "waits", "{}")
 	hint := func(to int64) string {
-		return n.undo(Rewinding{Run: "r", To: to, Reason: "a hint", AllInputs: true, Inject: &Input{Type: "hint", Data: []byte(`{"events": [{"type": "hinted"}]}`), Source: "cli"}}).Injected
+		return n.undo(admin.Rewinding{Run: "r", To: to, Reason: "a hint", AllInputs: true, Inject: &Input{Type: "hint", Data: []byte(`{"events": [{"type": "hinted"}]}`), Source: "cli"}}).Injected
 	}
 	first := hint(2)
 	second := hint(1)
@@ -260,7 +262,7 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 	n.ship(branch, 6)
 	sent := func(withheld, possibly, shipped int64, want ...string) {
 		t.Helper()
-		out := n.undo(Rewinding{Run: "r", To: 1, DryRun: true})
+		out := n.undo(admin.Rewinding{Run: "r", To: 1, DryRun: true})
 		var got []string
 		for _, s := range out.Sent {
 			got = append(got, fmt.Sprint(s.LSN, " ", s.Kind, " ", s.Destination, " ", s.Possibly))

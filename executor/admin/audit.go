@@ -1,0 +1,17 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"postrider/internal/sqlite"
+)
+
+// audit notes what an operator did.
+func audit(ctx context.Context, tx *sqlite.Tx, action, subject, detail string) error {
+	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, ?, ?, ?)", tx.NowUS, action, subject, sqlite.NullIfZero(detail))
+	if err != nil {
+		return fmt.Errorf("note %s: %w", action, err)
+	}
+	return nil
+}

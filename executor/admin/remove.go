@@ -1,0 +1,120 @@
+package admin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/retention"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// RemovedRun says what RemoveRun removed.
+type RemovedRun struct {
+	Tenant     string `json:"tenant"`
+	Run        string `json:"run"`
+	Status     string `json:"status"` // that it had
+	Steps      int64  `json:"steps"`
+	Inputs     int64  `json:"inputs"`      // that it had not taken: they are gone, too
+	DeadInputs int64  `json:"dead_inputs"` // likewise
+}
+
+// Kept is an ErrConflict: a run cannot be removed, since somebody still needs its records.
+type Kept struct {
+	Run, Why string
+	State    string  // of those records, as in outbox.States; "": they wait for a receipt
+	Awaited  []int64 // outbox.ids of the first ones that do
+}
+
+func (k *Kept) Error() string {
+	return validate.ErrConflict.Error() + ": run " + k.Run + " cannot be removed: " + k.Why
+}
+
+func (k *Kept) Unwrap() error { return validate.ErrConflict }
+
+// RemoveRun removes a run that is done or failed, with all its rows and ids: a later run of that name may be given the same
+// inputs again. The run is gone with the first transaction; its rows go after it, a few at a time. If this is interrupted, the
+// node does the rest. Errors: ErrInvalid, ErrNotFound, ErrConflict (it is not over), Kept.
+func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason string) (out RemovedRun, err error) {
+	if err := validate.Reason(reason); err != nil {
+		return RemovedRun{}, err
+	}
+	var run int64
+	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		out, run, err = removeRun(ctx, tx, tenant, name, reason)
+		return err
+	})
+	if err != nil {
+		return RemovedRun{}, err
+	}
+	for worked := true; worked; {
+		if worked, _, err = retention.Sweep(ctx, store, run, run); err != nil {
+			return out, fmt.Errorf("run %s is removed; the rest of its rows will be by its node: %w", name, err)
+		}
+	}
+	return out, nil
+}
+
+// awaitedQuery finds the first commands of a run that have no receipt, each from the mark above it, or the newest record.
+const awaitedQuery = `WITH RECURSIVE walk (id, wanted) AS (
+	SELECT * FROM (SELECT COALESCE((SELECT id FROM outbox m WHERE m.branch = b.id AND m.lsn = (u.lsn + 15) / 16 * 16 AND m.lsn % 16 = 0), b.tail_id), u.lsn
+		FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = ? ORDER BY b.gen, u.lsn LIMIT 20)
+	UNION ALL SELECT o.prev_id, w.wanted FROM walk w JOIN outbox o ON o.id = w.id WHERE o.lsn > w.wanted)
+	SELECT w.id FROM walk w CROSS JOIN outbox o ON o.id = w.id WHERE o.lsn = w.wanted ORDER BY w.id`
+
+func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (out RemovedRun, run int64, err error) {
+	out = RemovedRun{Tenant: tenant, Run: name}
+	var live, oldest, pending, dead, unreceipted int64
+	err = tx.Get(ctx, `SELECT r.id, r.status, r.live, r.oldest, l.head_step,
+		(SELECT sum(max(b.exportable - b.shipped, 0)) FROM branch b WHERE b.run = r.id),
+		(SELECT count(*) FROM branch b JOIN dead d ON d.branch = b.id WHERE b.run = r.id AND `+retention.UndeliveredSQL+`),
+		(SELECT count(*) FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = r.id),
+		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`),
+		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead')
+		FROM run r JOIN branch l ON l.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`, []any{tenant, name, record.NodeRun},
+		&run, &out.Status, &live, &oldest, &out.Steps, &pending, &dead, &unreceipted, &out.Inputs, &out.DeadInputs)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return out, 0, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)
+	case err != nil:
+		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
+	case out.Status != "done" && out.Status != "failed":
+		return out, 0, fmt.Errorf("%w: run %s is %s, not done or failed", validate.ErrConflict, name, out.Status)
+	case pending > 0:
+		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are not shipped yet", pending), "pending", nil}
+	case dead > 0:
+		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are dead letters", dead), "dead", nil}
+	case unreceipted > 0:
+		ids, err := sqlite.RowIDs(ctx, tx, "list commands awaiting a receipt", awaitedQuery, run)
+		if err != nil {
+			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
+		}
+		return out, 0, &Kept{name, fmt.Sprintf("of %d of its commands nobody has said yet what became of them", unreceipted), "", ids}
+	}
+	if err := retention.QueueRun(ctx, tx, run, live, oldest); err != nil {
+		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
+	}
+	for _, q := range []string{
+		`INSERT INTO tombstone (tenant, name, gens, removed_us, run, input) SELECT r.tenant, r.name, r.gens, m.clock_us, r.id, COALESCE((SELECT max(id) FROM inbox), 0)
+			FROM run r JOIN meta m ON m.id = 1 WHERE r.id = ?
+			ON CONFLICT DO UPDATE SET gens = excluded.gens, removed_us = excluded.removed_us, run = excluded.run, input = excluded.input`,
+		"DELETE FROM removed_branch WHERE (tenant, run_name) = (SELECT tenant, name FROM run WHERE id = ?)",
+		`INSERT INTO removed_branch (tenant, run_name, ulid, gen, epoch, parent, fork_lsn, shipped, event_lsn, ship_seq)
+			SELECT r.tenant, r.name, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, b.exportable, iif(b.id = r.live, b.event_lsn, 0), b.ship_seq
+			FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent WHERE r.id = ? AND b.exportable > b.fork_lsn`,
+		"DELETE FROM resend WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
+		"DELETE FROM resend_vain WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
+		"DELETE FROM receipt WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
+		"DELETE FROM branch WHERE run = ?", // ship_log forgets them when it is old
+		"DELETE FROM run WHERE id = ?",
+	} {
+		if _, _, err := tx.Exec(ctx, q, run); err != nil {
+			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
+		}
+	}
+	return out, run, audit(ctx, tx, "remove", tenant+"/"+name, reason)
+}

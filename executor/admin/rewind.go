@@ -1,0 +1,278 @@
+package admin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/oklog/ulid/v2"
+
+	"postrider/agent"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// Rewinding says which run is to go back, and how.
+type Rewinding struct {
+	Tenant, Run string
+	To          int64        // step of its live lineage
+	Reason      string       // exported with the new branch; "": rewind
+	Expect      *int64       // the run must be at this step; nil: at any
+	AllInputs   bool         // give the inputs from outside that abandoned steps consumed again; see undo
+	Inputs      []string     // only these, by id. What is no id as a whole is a list of them, with commas
+	Inject      *inbox.Input // one new input, of which Type and Data count; the new branch consumes it before all others
+	DryRun      bool         // only say what would be: nothing is changed
+}
+
+// Rewound says what a rewind did, or would do.
+type Rewound struct {
+	Tenant    string        `json:"tenant"`
+	Run       string        `json:"run"`
+	Branch    string        `json:"branch"` // the new live one; "" of a dry run
+	Gen       int64         `json:"gen"`
+	Parent    string        `json:"parent"`
+	ForkStep  int64         `json:"fork_step"`
+	ForkLSN   int64         `json:"fork_lsn"`
+	DryRun    bool          `json:"dry_run"`
+	Abandoned int64         `json:"abandoned"` // steps
+	Withheld  int64         `json:"withheld"`  // their records that were not shipped and will not be
+	Possibly  int64         `json:"possibly"`  // of those, the ones that may be on their way: a relay runs, or had no answer
+	Shipped   int64         `json:"shipped"`   // their records that were shipped before: consumers undo the events among them
+	Restored  int64         `json:"restored"`  // inputs that are pending again, the given ones among them
+	Removed   int64         `json:"removed"`   // inputs that never existed: abandoned steps created them
+	Injected  string        `json:"injected"`  // id of the new input; "": none, or a dry run
+	Sent      []outbox.Sent `json:"sent"`      // commands and messages that cannot be taken back
+	Inputs    []Undone      `json:"inputs"`    // those that abandoned steps touched, but for what they both made and consumed
+}
+
+// abandonedRange is the part of one branch that a rewind abandons: steps (from, to], and the records after keep.
+type abandonedRange struct {
+	branch, from, to    int64
+	keep, keepBytes     int64 // LSN
+	exportable, shipped int64
+	gone                int64 // LSN up to which retention removed records
+	unanswered          bool  // records went out and had no PUBACK
+}
+
+// Rewind is Rewinding.Do with no more than a reason.
+func Rewind(ctx context.Context, store *sqlite.Store, tenant, run string, to int64, reason string) (Rewound, error) {
+	return Rewinding{Tenant: tenant, Run: run, To: to, Reason: reason}.Do(ctx, store)
+}
+
+// errDryRun takes back what a dry run did.
+var errDryRun = errors.New("dry run")
+
+// Do opens a new live branch of a run at a step of its live lineage, in one transaction: the step in progress is fenced,
+// records after the fork that were not shipped are withheld, the inboxes are as undo says, and postrider.branch.opened is
+// the first record of the new branch. A run goes on at once where that step was followed by one without input, and with
+// its first input else; one that the step ended stays over. A dry run is the same transaction, taken back.
+//
+// Errors: ErrInvalid, ErrNotFound (no such run, step or consumed input), ErrConflict (the run is not at the expected step, or
+// takes no input there; an input whose creator was taken back).
+func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error) {
+	if err := validate.Reason(r.Reason); err != nil {
+		return Rewound{}, err
+	}
+	if in := r.Inject; in != nil {
+		if err := validate.Type(in.Type); err != nil {
+			return Rewound{}, fmt.Errorf("%w injected type: %w", validate.ErrInvalid, err)
+		}
+		if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
+			return Rewound{}, fmt.Errorf("%w injected data: %w", validate.ErrInvalid, err)
+		}
+	}
+	if r.Reason == "" {
+		r.Reason = "rewind"
+	}
+	var out Rewound
+	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		relaying, err := outbox.Relaying(ctx, tx, store.Path())
+		if err != nil {
+			return err
+		}
+		if out, err = r.rewind(ctx, tx, relaying); err == nil && r.DryRun {
+			err = errDryRun
+		}
+		return err
+	})
+	if r.DryRun && errors.Is(err, errDryRun) {
+		out.Branch, out.Injected, out.DryRun, err = "", "", true, nil // which have no meaning to anybody
+	}
+	if err != nil {
+		return Rewound{}, err
+	}
+	return out, nil
+}
+
+func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (Rewound, error) {
+	var run, head, oldest int64
+	err := tx.Get(ctx, "SELECT r.id, b.head_step, r.oldest FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?",
+		[]any{r.Tenant, r.Run, record.NodeRun}, &run, &head, &oldest) // ~node is no run, and is never rewound
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return Rewound{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, r.Tenant, r.Run)
+	case err != nil:
+		return Rewound{}, fmt.Errorf("look up run %s: %w", r.Run, err)
+	case r.Expect != nil && *r.Expect != head:
+		return Rewound{}, fmt.Errorf("%w: run %s is at step %d, not %d", validate.ErrConflict, r.Run, head, *r.Expect)
+	case r.To < 0 || r.To > head:
+		return Rewound{}, fmt.Errorf("%w: run %s has steps %d to %d, not %d", validate.ErrNotFound, r.Run, oldest, head, r.To)
+	case r.To < oldest:
+		return Rewound{}, fmt.Errorf("%w: step %d of run %s is no longer kept; the oldest is %d", validate.ErrNotFound, r.To, r.Run, oldest)
+	}
+	gone, err := abandonedRanges(ctx, tx, run, r.To)
+	if err != nil {
+		return Rewound{}, err
+	}
+	// The parent is the branch that holds the step's checkpoint.
+	holder := &gone[len(gone)-1]
+	out := Rewound{Tenant: r.Tenant, Run: r.Run, ForkStep: r.To, Abandoned: head - r.To, Sent: []outbox.Sent{}, Inputs: []Undone{}}
+	var checkpoint, eventLSN int64
+	var next string
+	err = tx.Get(ctx, stepQuery, []any{holder.branch, r.To}, &checkpoint, &next, &holder.keep, &eventLSN, &holder.keepBytes)
+	if err == nil {
+		err = tx.Get(ctx, "SELECT ulid FROM branch WHERE id = ?", []any{holder.branch}, &out.Parent)
+	}
+	if err != nil {
+		return Rewound{}, fmt.Errorf("find step %d of run %s: %w", r.To, r.Run, err)
+	}
+	out.ForkLSN = holder.keep
+
+	if err := withhold(ctx, tx, gone, relaying, &out); err != nil {
+		return Rewound{}, err
+	}
+	if err := (&inboxRewind{run: run, to: r.To, ranges: gone, all: r.AllInputs}).apply(ctx, tx, r.Inputs, &out); err != nil {
+		return Rewound{}, err
+	}
+
+	opened := record.BranchOpened{Parent: out.Parent, ForkStep: r.To, ForkLSN: out.ForkLSN, Reason: r.Reason}
+	first := record.Record{Kind: record.Event, Type: record.TypeBranchOpened, Data: opened.AppendData(nil), Occurred: tx.NowUS}
+	live, err := history.OpenBranch(ctx, tx, history.BranchStart{Run: run, Tenant: r.Tenant, Parent: holder.branch, Step: r.To, LSN: out.ForkLSN, EventLSN: eventLSN,
+		Checkpoint: checkpoint, Reason: r.Reason}, first)
+	if err != nil {
+		return Rewound{}, err
+	}
+	if err := tx.Get(ctx, "SELECT ulid, gen FROM branch WHERE id = ?", []any{live.Branch}, &out.Branch, &out.Gen); err != nil {
+		return Rewound{}, fmt.Errorf("read new branch: %w", err)
+	}
+	status := map[agent.Next]string{agent.Done: "done", agent.Fail: "failed"}[agent.Next(next)]
+	if r.Inject != nil {
+		if status != "" {
+			return Rewound{}, fmt.Errorf("%w: run %s is %s at step %d and takes no input there", validate.ErrConflict, r.Run, status, r.To)
+		}
+		if out.Injected, err = r.inject(ctx, tx, run); err != nil {
+			return Rewound{}, err
+		}
+	}
+	// A new claim number fences the step in progress; what the run does next is decided when it is claimed.
+	wakeUS := any(nil)
+	if status == "" {
+		status, wakeUS = "ready", tx.SteadyUS
+	}
+	_, _, err = tx.Exec(ctx, "UPDATE inbox SET attempts = 0, next_us = NULL, last_error = NULL WHERE id = (SELECT claim_input FROM run WHERE id = ?)", run)
+	if err == nil {
+		_, _, err = tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0,
+			continues = 0, last_error = NULL, updated_us = ? WHERE id = ?`, status, wakeUS, tx.NowUS, run)
+	}
+	if err != nil {
+		return Rewound{}, fmt.Errorf("rewind run: %w", err)
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
+		return Rewound{}, fmt.Errorf("count rewind: %w", err)
+	}
+	return out, audit(ctx, tx, "rewind", r.Tenant+"/"+r.Run, fmt.Sprintf("from step %d to %d: %s", head, r.To, r.Reason))
+}
+
+// stepQuery finds the checkpoint of (branch, step): from the next mark, or the branch's newest, down the chain.
+const stepQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
+	SELECT id, prev_id, step FROM checkpoint WHERE id = COALESCE(
+		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
+		(SELECT head_id FROM branch WHERE id = ?1))
+	UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
+	SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes FROM walk w JOIN checkpoint c ON c.id = w.id WHERE w.step = ?2 AND c.branch = ?1`
+
+// abandonedRanges lists what a rewind to a step abandons of a run's live lineage, from the live branch up to the one that holds
+// the step: the first that forked before it. What is older is not looked at.
+func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []abandonedRange, err error) {
+	rows, err := tx.Query(ctx, `WITH RECURSIVE walk (id, parent, fork_step, last) AS (
+		SELECT b.id, b.parent, b.fork_step, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?1
+		UNION ALL SELECT p.id, p.parent, p.fork_step, w.fork_step FROM walk w JOIN branch p ON p.id = w.parent WHERE w.fork_step >= ?2)
+		SELECT w.id, max(w.fork_step, ?2), w.last, b.fork_lsn, b.exportable, b.shipped, b.gone_lsn, b.deliveries > 0 FROM walk w CROSS JOIN branch b ON b.id = w.id`,
+		run, to)
+	if err != nil {
+		return nil, fmt.Errorf("read lineage: %w", err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var s abandonedRange
+		if err := rows.Scan(&s.branch, &s.from, &s.to, &s.keep, &s.exportable, &s.shipped, &s.gone, &s.unanswered); err != nil {
+			return nil, fmt.Errorf("read lineage: %w", err)
+		}
+		list = append(list, s)
+	}
+	return list, rows.Err()
+}
+
+// withhold keeps the records of abandoned steps that were not shipped from being so, and says which were.
+func withhold(ctx context.Context, tx *sqlite.Tx, gone []abandonedRange, relaying bool, out *Rewound) error {
+	for _, s := range gone {
+		window := int64(0)
+		if relaying || s.unanswered {
+			window = outbox.InDoubt
+		}
+		sent, err := outbox.SentOf(ctx, tx, s.branch, max(s.keep, s.gone), min(s.exportable, s.shipped+window))
+		if err != nil {
+			return err
+		}
+		out.Sent = append(out.Sent, sent...)
+		_, _, err = tx.Exec(ctx, "UPDATE branch SET exportable = ?, export_bytes = ? WHERE id = ? AND exportable > ?", s.keep, s.keepBytes, s.branch, s.keep)
+		if err != nil {
+			return fmt.Errorf("withhold records: %w", err)
+		}
+		pending := max(s.shipped, s.keep)
+		out.Shipped += max(0, min(s.shipped, s.exportable)-s.keep)
+		out.Withheld += max(0, s.exportable-pending)
+		out.Possibly += max(0, min(s.exportable, s.shipped+window)-pending)
+	}
+	for _, s := range gone { // what they had handed over
+		withheld, sent, err := outbox.WithholdCreated(ctx, tx, s.branch, s.from, s.to, relaying)
+		if err != nil {
+			return err
+		}
+		out.Withheld += withheld
+		for _, c := range sent {
+			if c.Possibly {
+				out.Possibly++
+			} else {
+				out.Shipped++
+			}
+		}
+		out.Sent = append(out.Sent, sent...)
+	}
+	return nil
+}
+
+// inject stores a new input before all others that its run may still take.
+func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run int64) (id string, err error) {
+	a := inbox.Arrival{Tenant: r.Tenant, Run: r.Run, ID: ulid.Make().String(), Type: r.Inject.Type, Source: r.Inject.Source, Data: r.Inject.Data}
+	var first int64
+	err = tx.Get(ctx, `SELECT r.agent, min(?2, COALESCE((SELECT min(due_us) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`), ?2),
+		COALESCE((SELECT min(due_us) FROM inbox i INDEXED BY inbox_stray WHERE i.tenant = r.tenant AND i.run_name = r.name AND i.run IS NULL AND `+inbox.PendingSQL+`), ?2))
+		FROM run r WHERE r.id = ?1`, []any{run, tx.SteadyUS}, &a.Agent, &first)
+	if err != nil {
+		return "", fmt.Errorf("find first input: %w", err)
+	}
+	row, err := inbox.Insert(ctx, tx, run, a, "")
+	if err != nil {
+		return "", err
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET due_us = ? WHERE id = ?", first-1, row); err != nil {
+		return "", fmt.Errorf("put input %s first: %w", a.ID, err)
+	}
+	return a.ID, nil
+}

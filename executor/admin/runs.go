@@ -1,0 +1,99 @@
+package admin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// Resumed says where a run goes on.
+type Resumed struct {
+	Tenant string `json:"tenant"`
+	Run    string `json:"run"`
+	Branch string `json:"branch"`
+	Step   int64  `json:"step"` // the last one
+	LSN    int64  `json:"lsn"`  // of postrider.run.resumed
+	Was    string `json:"was"`  // its status until then
+}
+
+// Resume has a paused run go on, with attempts and steps without input counted from 0, and says so on its topic. Errors:
+// ErrInvalid, ErrNotFound, ErrConflict (it is not paused).
+func Resume(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
+	return restartRun(ctx, store, tenant, run, reason, resume)
+}
+
+// Reopen has a run that is done or failed take inputs again, those among them that it left, and says so on its topic. A
+// rewind to the step that ended it ends it again. Errors: ErrInvalid, ErrNotFound, ErrConflict (it is not over).
+func Reopen(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
+	return restartRun(ctx, store, tenant, run, reason, reopen)
+}
+
+func restartRun(ctx context.Context, store *sqlite.Store, tenant, run, reason string,
+	do func(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error)) (out Resumed, err error) {
+	if err := validate.Reason(reason); err != nil {
+		return Resumed{}, err
+	}
+	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		out, err = do(ctx, tx, tenant, run, reason)
+		return err
+	})
+	if err != nil {
+		return Resumed{}, err
+	}
+	return out, nil
+}
+
+func resume(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error) {
+	if reason == "" {
+		reason = "by an operator"
+	}
+	return restart(ctx, tx, tenant, run, "resume", reason, "paused")
+}
+
+func reopen(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error) {
+	if reason != "" {
+		reason = ": " + reason
+	}
+	return restart(ctx, tx, tenant, run, "reopen", "reopened"+reason, "done", "failed")
+}
+
+// restart makes a run of one of the statuses ready. What it does next is decided when it is claimed.
+func restart(ctx context.Context, tx *sqlite.Tx, tenant, name, action, reason string, from ...string) (Resumed, error) {
+	out := Resumed{Tenant: tenant, Run: name}
+	var run int64
+	var head outbox.Head
+	var correlation, trace string
+	err := tx.Get(ctx, `SELECT r.id, r.status, b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, COALESCE(i.correlation, ''), COALESCE(i.trace, '')
+		FROM run r JOIN branch b ON b.id = r.live LEFT JOIN inbox i ON i.id = r.claim_input WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
+		[]any{tenant, name, record.NodeRun}, &run, &out.Was, &out.Branch, &out.Step, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes, &correlation, &trace)
+	if errors.Is(err, sql.ErrNoRows) {
+		return Resumed{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)
+	}
+	if err != nil {
+		return Resumed{}, fmt.Errorf("%s run %s: %w", action, name, err)
+	}
+	if out.Was != from[0] && out.Was != from[len(from)-1] {
+		return Resumed{}, fmt.Errorf("%w: run %s is %s, not %s", validate.ErrConflict, name, out.Was, from[0])
+	}
+	event := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: history.ReasonData(reason), Occurred: tx.NowUS, Correlation: correlation, Trace: trace}
+	if head, err = history.Append(ctx, tx, head, out.Step, []record.Record{event}); err != nil {
+		return Resumed{}, err
+	}
+	out.LSN = head.LSN
+	_, _, err = tx.Exec(ctx, "UPDATE inbox SET attempts = 0, next_us = NULL, last_error = NULL WHERE id = (SELECT claim_input FROM run WHERE id = ?)", run)
+	if err == nil {
+		_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0, continues = 0,
+			last_error = NULL, updated_us = ? WHERE id = ?`, tx.SteadyUS, tx.NowUS, run)
+	}
+	if err != nil {
+		return Resumed{}, fmt.Errorf("%s run %s: %w", action, name, err)
+	}
+	return out, audit(ctx, tx, action, tenant+"/"+name, reason)
+}

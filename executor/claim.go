@@ -1,0 +1,191 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/agent"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// claim is one step in hand: what the agent is given, and what the commit is fenced by.
+type claim struct {
+	run           int64
+	tenant, name  string
+	agent         string
+	token         int64 // run.claim
+	claimInfo           // at the claim; while the step commits, at that of the next one
+	branch        string
+	step, attempt int64
+	state         []byte         // nil: see Executor.loadState
+	bases         []history.Base // that it is made of
+	headID        int64          // the checkpoint before this step; its branch's if ownHead
+	ownHead       bool
+	head          outbox.Head
+	isolated      bool          // after an unclean end, alone
+	input         *claimedInput // nil: a step after next: continue
+	cause         cause         // of what the step makes: its input, or the last one before it
+	continues     int64
+	lastError     string
+	startedUS     int64
+	readyUS       int64 // steady time since which the run has had this step to do: its place in the queue
+}
+
+// inputRow is the inbox row of the step's input, or NULL.
+func (c *claim) inputRow() any {
+	if c.input == nil {
+		return nil
+	}
+	return c.input.row
+}
+
+// cause is what a record or an input is found by: what it goes back to in the end, what it was made of, and a W3C
+// traceparent.
+type cause struct{ correlation, causation, trace string }
+
+type claimedInput struct {
+	row int64 // inbox.id
+	agent.Input
+	atUS                            int64
+	correlation, causation, traceID string
+	hops                            int64
+}
+
+// claimStep takes the next step of a run in hand: a continue, or the first due input. No claim is returned when there
+// is nothing to do; the run then waits for its next timer, or is idle. hosted says whether its agent is here. A run that
+// waits for its turn alone may be claimed at any time: when that is, its caller knows.
+func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, h claimInfo) (*claim, error) {
+	c := claim{run: run, claimInfo: h}
+	var next string
+	var checkpointBranch int64
+	err := tx.Get(ctx, `SELECT r.tenant, r.name, r.agent, r.claim + 1, r.attempts + 1, r.continues, COALESCE(r.last_error, ''), r.status = 'running',
+		COALESCE(r.wake_us, 0), b.id, b.ulid, b.head_step + 1, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, b.head_id,
+		c.branch, c.next, iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL)
+		FROM run r JOIN branch b ON b.id = r.live JOIN checkpoint c ON c.id = b.head_id
+		WHERE r.id = ? AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`,
+		[]any{run, tx.SteadyUS}, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated,
+		&c.readyUS, &c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
+		&checkpointBranch, &next, &c.state)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("claim run %d: %w", run, err)
+	}
+	if !hosted(c.agent) {
+		if gone, err := inbox.UnassignInputs(ctx, tx, run, inbox.Arrival{Tenant: c.tenant, Run: c.name, Agent: c.agent}); err != nil || gone {
+			return nil, err
+		}
+		_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?", tx.NowUS, run)
+		return nil, err
+	}
+	c.ownHead = checkpointBranch == c.head.Branch
+	if c.state != nil {
+		c.bases = []history.Base{{ID: c.headID, Step: c.step - 1, Size: int64(len(c.state))}}
+	}
+	if agent.Next(next) == agent.Continue {
+		if c.cause, err = lastCause(ctx, tx, c.headID); err != nil {
+			return nil, err
+		}
+	}
+	return recordClaim(ctx, tx, &c, agent.Next(next))
+}
+
+// recordClaim records what a run that rests does next: the claim of a step, or until when it goes on resting.
+func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (*claim, error) {
+	restStatus, wakeUS, err := nextWork(ctx, tx, c, next)
+	if err != nil {
+		return nil, err
+	}
+	if restStatus != "" {
+		_, _, err := tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim_step = NULL, claim_input = NULL, updated_us = ? WHERE id = ?`,
+			restStatus, wakeUS, tx.NowUS, c.run)
+		return nil, err
+	}
+	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'running', claim = ?, claim_step = ?, claim_input = ?, claim_alone = ?, claim_boot = ?,
+		alone_us = iif(?, ?, alone_us), wake_us = NULL, updated_us = ? WHERE id = ?`,
+		c.token, c.step, c.inputRow(), c.alone, c.boot, c.isolated, tx.SteadyUS, tx.NowUS, c.run)
+	if err != nil {
+		return nil, fmt.Errorf("claim step %d of %s: %w", c.step, c.name, err)
+	}
+	return c, nil
+}
+
+// nextWork chooses what a run does after its head step: c's step, which gets its input and its start here, or, with a
+// status, no step until wakeUS.
+func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (restStatus string, wakeUS any, err error) {
+	c.input, c.startedUS = nil, tx.NowUS
+	if next == agent.Continue {
+		return "", nil, nil // for the same cause
+	}
+	in, due, err := nextInput(ctx, tx, c.run)
+	switch {
+	case err != nil:
+		return "", nil, err
+	case in != nil:
+		c.input, c.cause = in, cause{cmp.Or(in.correlation, in.ID), in.ID, in.traceID}
+		return "", nil, nil
+	case due != 0:
+		return "waiting", due, nil
+	}
+	return "idle", nil, nil
+}
+
+// lastCause is that of the last step with an input, from a checkpoint down its branch.
+func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, err error) {
+	err = tx.Get(ctx, `WITH RECURSIVE walk (prev_id, input) AS (SELECT prev_id, input FROM checkpoint WHERE id = ?
+		UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.input IS NULL)
+		SELECT COALESCE(i.correlation, i.input_id), i.input_id, COALESCE(i.trace, '') FROM walk w JOIN inbox i ON i.id = w.input`,
+		[]any{checkpoint}, &c.correlation, &c.causation, &c.trace)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return cause{}, fmt.Errorf("find what a step goes back to: %w", err)
+	}
+	return c, nil
+}
+
+// nextInput is the first due input of a run, by max(arrival, due), then arrival. When none is due, it says when. Those
+// that expired before their step are dead letters.
+func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, int64, error) {
+	for {
+		in := claimedInput{}
+		var due, expires int64
+		var data []byte
+		err := tx.Get(ctx, `SELECT id, due_us, COALESCE(expires_us, 0), input_id, type, data, source, arrived_us, COALESCE(correlation, ''),
+			COALESCE(causation, ''), COALESCE(trace, ''), hops FROM inbox
+			WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL ORDER BY due_us, id LIMIT 1`, []any{run},
+			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.causation, &in.traceID, &in.hops)
+		if errors.Is(err, sql.ErrNoRows) {
+			return nil, 0, nil
+		}
+		if err != nil {
+			return nil, 0, fmt.Errorf("find next input: %w", err)
+		}
+		if due > tx.SteadyUS {
+			return nil, due, nil
+		}
+		if expires == 0 || expires > tx.SteadyUS {
+			in.Data = data
+			return &in, 0, nil
+		}
+		_, _, err = tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = 'expired before its step' WHERE id = ?", tx.NowUS, in.row)
+		if err != nil {
+			return nil, 0, fmt.Errorf("set expired input aside: %w", err)
+		}
+	}
+}
+
+// releaseClaim puts a claimed step back untouched, in its place: the process stops, or its agent has no slot free.
+func releaseClaim(ctx context.Context, tx *sqlite.Tx, c *claim) error {
+	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
+		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.token)
+	if err == nil && n != 1 {
+		err = history.ErrFenced
+	}
+	return err
+}

@@ -1,0 +1,121 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"postrider/agent"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// commitStep is the step: in one transaction it consumes the input, stores the new state, hands local commands to their
+// runs, appends the records, moves the branch head and claims the next step (unless yield). Each guard is in a write's
+// WHERE; a step whose claim, branch, head or input is no longer the run's changes nothing: errFenced.
+func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *stepPlan, yield bool, maxContinue int64) (next *claim, err error) {
+	if c.input != nil {
+		n, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?, consumed_step = ?, next_us = NULL
+			WHERE id = ? AND run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
+			c.head.Branch, c.step, c.input.row, c.run)
+		if err != nil {
+			return nil, fmt.Errorf("consume input: %w", err)
+		}
+		if n != 1 {
+			return nil, history.ErrFenced
+		}
+	}
+	if err := inbox.CancelCommands(ctx, tx, c.run, c.head.Branch, c.step, e.cancel); err != nil {
+		return nil, err
+	}
+	records := slices.Clip(e.records) // the unit may run again
+	for _, a := range e.local {
+		switch {
+		case a.Routed:
+			records, err = inbox.DeliverRouted(ctx, tx, a, records, e.occurred)
+		case a.Tenant == c.tenant && a.Run == c.name && (e.next == agent.Done || e.next == agent.Fail):
+			err = inbox.InsertDeadLetter(ctx, tx, a, "the run ended with the step that sent it")
+		default:
+			err = inbox.DeliverLocal(ctx, tx, a)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	head, err := outbox.Append(ctx, tx, c.head, c.step, records)
+	if err != nil {
+		return nil, err
+	}
+	var prev, state any
+	if c.ownHead {
+		prev = c.headID
+	}
+	if e.state != nil {
+		state = e.encoded.Bytes
+	}
+	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (branch, step, prev_id, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id, state)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		c.head.Branch, c.step, prev, string(e.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes, c.startedUS, tx.NowUS, int64(e.encoded.Codec), e.encoded.BaseID(), state)
+	if err != nil {
+		return nil, fmt.Errorf("store checkpoint: %w", err)
+	}
+	first := head.TailID - int64(len(records)) + 1
+	n, _, err := tx.Exec(ctx, `UPDATE branch SET head_step = ?2, head_lsn = ?3, event_lsn = ?4, head_id = ?5, tail_id = ?6, head_bytes = ?7,
+		exportable = ?3, export_bytes = ?7, backlog_id = iif(shipped < exportable, backlog_id, ?8)
+		WHERE id = ?1 AND head_step = ?2 - 1 AND head_lsn = ?9`,
+		c.head.Branch, c.step, head.LSN, head.EventLSN, checkpoint, head.TailID, head.Bytes, first, c.head.LSN)
+	if err != nil {
+		return nil, fmt.Errorf("move branch head: %w", err)
+	}
+	if n != 1 {
+		return nil, history.ErrFenced
+	}
+	continues := int64(0)
+	if e.next == agent.Continue {
+		continues = c.continues + 1
+	}
+	after := &claim{run: c.run, tenant: c.tenant, name: c.name, agent: c.agent, token: c.token + 1, claimInfo: c.claimInfo, branch: c.branch, step: c.step + 1, attempt: 1,
+		state: c.state, bases: c.bases, headID: checkpoint, ownHead: true, head: head, continues: continues, cause: c.cause, readyUS: tx.SteadyUS}
+	if e.state != nil {
+		after.state, after.bases = e.state, e.encoded.BasesWith(checkpoint, c.step)
+	}
+	var restStatus string
+	var wakeUS any
+	switch {
+	case e.next == agent.Done:
+		restStatus = "done"
+	case e.next == agent.Fail:
+		restStatus = "failed"
+	case e.next == agent.Continue && continues >= maxContinue:
+		restStatus = "paused"
+	case yield:
+		restStatus, wakeUS = "ready", tx.SteadyUS
+	default:
+		if restStatus, wakeUS, err = nextWork(ctx, tx, after, e.next); err != nil {
+			return nil, err
+		}
+	}
+	// One write ends the claim and records what follows. The guard is here, so that a fenced claim ends in this statement.
+	const guard = " WHERE id = ? AND live = ? AND claim = ? AND status = 'running'"
+	if restStatus == "" {
+		// Status, wake_us and claim_boot stay as they are for a run in hand: if they were named, SQLite would write its index entries anew.
+		n, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_step = ?, claim_input = ?, claim_alone = ?, attempts = 0, continues = ?, last_error = NULL, updated_us = ?"+guard,
+			after.step, after.inputRow(), after.alone, continues, tx.NowUS, c.run, c.head.Branch, c.token)
+	} else {
+		n, _, err = tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0, continues = ?,
+			last_error = NULL, updated_us = ?`+guard, restStatus, wakeUS, continues, tx.NowUS, c.run, c.head.Branch, c.token)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("release claim: %w", err)
+	case n != 1:
+		return nil, history.ErrFenced
+	case restStatus == "":
+		return after, nil
+	case restStatus == "paused":
+		return nil, pauseRun(ctx, tx, c, head, c.step, fmt.Sprintf("%d steps in a row without input", continues), "")
+	}
+	return nil, nil
+}

@@ -1,0 +1,109 @@
+package history
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// ErrFenced: the claim is no longer the run's. A rewind, a withdrawn input or a later claim came first; the result of
+// the step changes nothing.
+var ErrFenced = errors.New("the step is no longer the run's")
+
+// BranchStart is where a new branch begins; parent 0 makes a root.
+type BranchStart struct {
+	Run        int64
+	Tenant     string
+	Parent     int64
+	Step, LSN  int64 // fork
+	EventLSN   int64
+	Checkpoint int64 // the fork step's
+	Reason     string
+}
+
+// OpenBranch makes a branch with the next gen of its run, appends its first record and makes it live. Only ~node begins
+// without one.
+func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...record.Record) (outbox.Head, error) {
+	var epoch, gen int64
+	err := tx.Get(ctx, "UPDATE run SET gens = gens + 1 WHERE id = ? RETURNING gens, (SELECT epoch FROM meta WHERE id = 1)", []any{at.Run}, &gen, &epoch)
+	if err != nil {
+		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
+	}
+	var parent any
+	if at.Parent != 0 {
+		parent = at.Parent
+	}
+	_, id, err := tx.Exec(ctx, `INSERT INTO branch (ulid, run, tenant, gen, epoch, parent, fork_step, fork_lsn, reason, opened_us,
+		head_step, head_lsn, event_lsn, head_id, tail_id, head_bytes, exportable, export_bytes, shipped, shipped_bytes, shipped_us, backlog_id)
+		VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?7, ?8, ?11, ?12, 0, 0, ?8, 0, ?8, 0, ?10, 0)`,
+		ulid.Make().String(), at.Run, at.Tenant, gen, epoch, parent, at.Step, at.LSN, sqlite.NullIfZero(at.Reason), tx.NowUS, at.EventLSN, at.Checkpoint)
+	if err != nil {
+		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
+	}
+	head := outbox.Head{Branch: id, LSN: at.LSN, EventLSN: at.EventLSN}
+	if len(first) > 0 {
+		if head, err = Append(ctx, tx, head, at.Step, first); err != nil {
+			return outbox.Head{}, err
+		}
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE run SET live = ? WHERE id = ?", id, at.Run); err != nil {
+		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
+	}
+	return head, nil
+}
+
+// Append appends records at the head of a live branch and moves the branch with them. The step stays.
+func Append(ctx context.Context, tx *sqlite.Tx, head outbox.Head, step int64, records []record.Record) (outbox.Head, error) {
+	next, err := outbox.Append(ctx, tx, head, step, records)
+	if err != nil {
+		return outbox.Head{}, err
+	}
+	first := next.TailID - int64(len(records)) + 1
+	n, _, err := tx.Exec(ctx, `UPDATE branch SET head_lsn = ?2, event_lsn = ?3, tail_id = ?4, head_bytes = ?5, exportable = ?2, export_bytes = ?5,
+		backlog_id = iif(shipped < exportable, backlog_id, ?6) WHERE id = ?1 AND head_lsn = ?7`,
+		head.Branch, next.LSN, next.EventLSN, next.TailID, next.Bytes, first, head.LSN)
+	if err != nil {
+		return outbox.Head{}, fmt.Errorf("move branch head: %w", err)
+	}
+	if n != 1 {
+		return outbox.Head{}, ErrFenced
+	}
+	return next, nil
+}
+
+// ReasonData writes {"reason": …}; the text may hold what an agent printed.
+func ReasonData(reason string) []byte {
+	b, err := json.Marshal(struct {
+		Reason string `json:"reason"`
+	}{strings.ToValidUTF8(validate.Truncate(reason, 1024), "\uFFFD")})
+	if err != nil {
+		panic(err) // a string always marshals
+	}
+	return b
+}
+
+// NodeHead is the head of the tenant's ~node branch, which is made with its first command. It is never rewound.
+func NodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, error) {
+	var h outbox.Head
+	err := tx.Get(ctx, `SELECT b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?`,
+		[]any{tenant, record.NodeRun}, &h.Branch, &h.LSN, &h.EventLSN, &h.TailID, &h.Bytes)
+	if !errors.Is(err, sql.ErrNoRows) {
+		return h, err
+	}
+	_, run, err := tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us) VALUES (?, ?, ?, 0, 0, 'idle', ?, ?)`,
+		tenant, record.NodeRun, record.NodeRun, tx.NowUS, tx.NowUS)
+	if err != nil {
+		return outbox.Head{}, fmt.Errorf("make run %s: %w", record.NodeRun, err)
+	}
+	return OpenBranch(ctx, tx, BranchStart{Run: run, Tenant: tenant})
+}

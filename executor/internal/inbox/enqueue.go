@@ -1,0 +1,100 @@
+package inbox
+
+import (
+	"context"
+	"database/sql"
+	"encoding/hex"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/validate"
+	"postrider/internal/sqlite"
+)
+
+// accept decides where an input belongs and stores it. Errors: ErrNotFound (the agent is unknown), ErrInvalid (the data is
+// too large for another node), and those of enqueue.
+func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate bool, err error) {
+	to, err := Resolve(ctx, tx, a)
+	if err != nil {
+		return 0, false, err
+	}
+	if !to.Local() && len(a.Data) > to.limit {
+		return 0, false, &validate.FieldError{Field: "data", Err: tooLarge(a, to)}
+	}
+	return enqueue(ctx, tx, a, to)
+}
+
+// enqueue deduplicates an input, stores it with its ID, and wakes its run. A repeated explicit ID changes nothing: it is a
+// duplicate if the content is the same, and ErrConflict otherwise.
+//
+// An input for another node is stored unassigned, without a run, until the Router hands it over. So is a local input that
+// would otherwise overtake unassigned inputs for the same run.
+func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to destination) (row int64, duplicate bool, err error) {
+	if fresh, err := isNew(ctx, tx, a); err != nil || !fresh {
+		return 0, err == nil, err
+	}
+	var run int64 // 0: unassigned
+	if to.Local() {
+		behind, err := HasUnassignedBefore(ctx, tx, a)
+		if err == nil && !behind {
+			run, err = OpenRun(ctx, tx, a)
+		}
+		if err != nil {
+			return 0, false, err
+		}
+	}
+	if row, err = Insert(ctx, tx, run, a, ""); err != nil {
+		return 0, false, err
+	}
+	if err := RememberID(ctx, tx, a, row, ""); err != nil {
+		return 0, false, err
+	}
+	if run != 0 {
+		err = wake(ctx, tx, run, a.due(tx))
+	}
+	return row, false, err
+}
+
+// Insert adds the inbox row, with run 0 without a run; with a reason it is a dead letter from the start.
+func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason string) (row int64, err error) {
+	var ended, outcome, reason any
+	if deadReason != "" {
+		ended, outcome, reason = tx.NowUS, "dead", deadReason
+	}
+	var branch, step any
+	if a.CreatedBranch != 0 {
+		branch, step = a.CreatedBranch, a.CreatedStep
+	}
+	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (run, tenant, run_name, agent, node, input_id, type, source, hops, correlation, causation, trace,
+		arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome, reason, data)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		sqlite.NullIfZero(run), a.Tenant, a.Run, a.Agent, sqlite.NullIfZero(a.Node), a.ID, a.Type, a.Source, a.Hops, sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace),
+		tx.NowUS, a.due(tx), sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step, sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data)
+	if err != nil {
+		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
+	}
+	return row, nil
+}
+
+// InsertDeadLetter stores an input that nobody can take, at its run if there is one. The sender need not send it again; if it
+// does, with an explicit id, nothing is changed.
+func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason string) error {
+	// The id may stand for another input. Its own mark among the ids is one that nobody can choose.
+	mark := a
+	mark.ID += "\x00" + hex.EncodeToString(a.Hash())
+	if fresh, err := isNew(ctx, tx, mark); err != nil || !fresh {
+		return err
+	}
+	run, _, _, err := findRun(ctx, tx, a.Tenant, a.Run)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return err
+	}
+	row, err := Insert(ctx, tx, run, a, reason)
+	if err != nil {
+		return err
+	}
+	if err := RememberID(ctx, tx, mark, row, ""); err != nil {
+		return err
+	}
+	return RememberID(ctx, tx, a, row, "")
+}

@@ -1,0 +1,125 @@
+package inbox
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// OpenRun finds the run that takes an input, or makes it. ErrConflict: it takes no such input.
+func OpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (run int64, err error) {
+	run, agent, status, err := findRun(ctx, tx, a.Tenant, a.Run)
+	if errors.Is(err, sql.ErrNoRows) {
+		run, err = startRun(ctx, tx, a)
+		agent, status = a.Agent, "idle"
+	}
+	switch {
+	case err != nil:
+		return 0, err
+	case agent != a.Agent:
+		return 0, fmt.Errorf("%w: run %s belongs to agent %s, not %s", validate.ErrConflict, a.Run, agent, a.Agent)
+	case status == "done" || status == "failed":
+		return 0, fmt.Errorf("%w: run %s is %s and takes no input", validate.ErrConflict, a.Run, status)
+	}
+	return run, nil
+}
+
+func findRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (id int64, agent, status string, err error) {
+	err = tx.Get(ctx, "SELECT id, agent, status FROM run WHERE tenant = ? AND name = ?", []any{tenant, name}, &id, &agent, &status)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		err = fmt.Errorf("look up run %s: %w", name, err)
+	}
+	return id, agent, status, err
+}
+
+// startRun makes the run of its first input, with its root branch, its step 0 (state null) and its first record, postrider.run.started. Gens
+// go on where a removed run of that name stopped, so that consumers take the new one for the later.
+func startRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (id int64, err error) {
+	tenant, name, agentName := a.Tenant, a.Run, a.Agent
+	var gens int64
+	err = tx.Get(ctx, "SELECT gens FROM tombstone WHERE tenant = ? AND name = ?", []any{tenant, name}, &gens)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return 0, fmt.Errorf("start run %s: %w", name, err)
+	}
+	_, id, err = tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us)
+		VALUES (?, ?, ?, 0, ?, 'idle', ?, ?)`, tenant, name, agentName, gens, tx.NowUS, tx.NowUS)
+	if err != nil {
+		return 0, fmt.Errorf("start run %s: %w", name, err)
+	}
+	started := record.Record{Kind: record.Event, Type: record.TypeRunStarted, Data: []byte(`{"agent":"` + agentName + `"}`), Occurred: tx.NowUS,
+		Correlation: a.correlationID(), Causation: a.ID, Trace: a.Trace}
+	head, err := history.OpenBranch(ctx, tx, history.BranchStart{Run: id, Tenant: tenant}, started)
+	if err != nil {
+		return 0, fmt.Errorf("start run %s: %w", name, err)
+	}
+	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (branch, step, next, lsn, event_lsn, bytes, started_us, committed_us, codec, state)
+		VALUES (?, 0, 'wait', ?, ?, ?, ?, ?, 1, ?)`, head.Branch, head.LSN, head.EventLSN, head.Bytes, tx.NowUS, tx.NowUS, []byte("null"))
+	if err != nil {
+		return 0, fmt.Errorf("start run %s: %w", name, err)
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE branch SET head_id = ? WHERE id = ?", checkpoint, head.Branch); err != nil {
+		return 0, fmt.Errorf("start run %s: %w", name, err)
+	}
+	return id, nil
+}
+
+// wake schedules a run at due at the latest, unless it is in hand, or waits out a pause after an error, or for a person.
+func wake(ctx context.Context, tx *sqlite.Tx, run, due int64) error {
+	_, _, err := tx.Exec(ctx, `UPDATE run SET status = iif(?2 <= ?4, 'ready', 'waiting'), wake_us = min(COALESCE(wake_us, ?2), ?2), updated_us = ?3
+		WHERE id = ?1 AND (status IN ('idle', 'ready') OR status = 'waiting' AND claim_step IS NULL) AND (wake_us IS NULL OR wake_us > ?2)`,
+		run, due, tx.NowUS, tx.SteadyUS)
+	if err != nil {
+		return fmt.Errorf("wake run: %w", err)
+	}
+	return nil
+}
+
+// WakeForRequeued wakes a run for an input that was pending before and is again, at its old place in the order. It may come before the
+// one that the run waits to try again, whose attempts are not its own.
+func WakeForRequeued(ctx context.Context, tx *sqlite.Tx, run, due, row int64) error {
+	_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?4, claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL, updated_us = ?5
+		WHERE id = ?1 AND status = 'waiting' AND (SELECT (i.due_us, i.id) > (?2, ?3) FROM inbox i WHERE i.id = run.claim_input)`,
+		run, due, row, tx.SteadyUS, tx.NowUS)
+	if err != nil {
+		return fmt.Errorf("wake run: %w", err)
+	}
+	return wake(ctx, tx, run, max(due, tx.SteadyUS))
+}
+
+// ReleaseRun frees a run from an input that was just withdrawn: the step in hand that was to consume it is fenced, a pause
+// after an error ends, and a run that was paused at it goes on and says so.
+func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
+	var status string
+	var step int64
+	var head outbox.Head
+	err := tx.Get(ctx, `SELECT r.status, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes FROM run r JOIN branch b ON b.id = r.live
+		WHERE r.id = ? AND r.claim_input = ?`, []any{run, input}, &status, &step, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("free run from input: %w", err)
+	}
+	if status == "paused" {
+		resumed := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: history.ReasonData("its input was withdrawn"), Occurred: tx.NowUS}
+		if _, err := history.Append(ctx, tx, head, step, []record.Record{resumed}); err != nil {
+			return err
+		}
+	}
+	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0,
+		last_error = NULL, updated_us = ? WHERE id = ?`, tx.SteadyUS, tx.NowUS, run)
+	if err == nil && status == "running" { // its agent is told to stop: see Executor.fence
+		_, _, err = tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1")
+	}
+	if err != nil {
+		return fmt.Errorf("free run from input: %w", err)
+	}
+	return nil
+}

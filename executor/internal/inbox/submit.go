@@ -1,0 +1,122 @@
+package inbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// Input is one message for an agent, from outside the steps.
+type Input struct {
+	Tenant string
+	Agent  string // NAME, or NAME@NODE for another node's
+	Run    string // "": a new run, named by a ULID
+	ID     string // the sender's; "": a new one
+	Type   string
+	Data   []byte        // JSON; kept as it came
+	Source string        // a CloudEvents source, or cli, http, mqtt:<topic>
+	In     time.Duration // due after
+	AtUS   int64         // due at, in microseconds since 1970 by the wall clock; excludes In; neither: now
+
+	Correlation, Causation, Trace string // "": none; without a correlation the id is it
+}
+
+// Submitted says where an input went.
+type Submitted struct {
+	Tenant    string `json:"tenant"`
+	Run       string `json:"run"`
+	ID        string `json:"id"`
+	Duplicate bool   `json:"duplicate"` // the same input was stored before; nothing was changed
+	Row       int64  `json:"-"`         // inbox.id; 0 of a duplicate
+}
+
+// Submit stores an input durably and returns. It needs no running node: one that runs finds the input by its poll, or
+// at once when its Wake is called. Errors: ErrInvalid, ErrNotFound (an agent that was never hosted here, and has no route
+// and no node), ErrConflict (the id with other content, a run of another agent, a run that is over), ErrRefused (a limit of
+// the node, for now).
+func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, error) {
+	if err := in.Validate(); err != nil {
+		return Submitted{}, err
+	}
+	if _, err := Intake(ctx, store, in.Tenant); err != nil {
+		return Submitted{}, err
+	}
+	explicit := in.ID != ""
+	if !explicit {
+		in.ID = ulid.Make().String()
+	}
+	if in.Run == "" {
+		in.Run = ulid.Make().String()
+	}
+	out := Submitted{Tenant: in.Tenant, Run: in.Run, ID: in.ID}
+	agent, node, _ := strings.Cut(in.Agent, "@")
+	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		out.Row, out.Duplicate, err = accept(ctx, tx, Arrival{
+			Tenant: in.Tenant, Run: in.Run, Agent: agent, Node: node, ID: in.ID, ExplicitID: explicit, Type: in.Type, Source: in.Source,
+			Data: in.Data, In: in.In, AtUS: in.AtUS, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
+		})
+		return err
+	})
+	if err != nil {
+		return Submitted{}, err
+	}
+	return out, nil
+}
+
+func (in *Input) Validate() error {
+	agent, node, remote := strings.Cut(in.Agent, "@")
+	for _, f := range []struct{ field, name string }{{"tenant", in.Tenant}, {"agent", agent}} {
+		if err := record.CheckName(f.name); err != nil {
+			return &validate.FieldError{Field: f.field, Err: err}
+		}
+	}
+	if err := record.CheckName(node); remote && err != nil {
+		return &validate.FieldError{Field: "agent", Err: fmt.Errorf("its node %w", err)}
+	}
+	if in.Run != "" {
+		if err := record.CheckName(in.Run); err != nil {
+			return &validate.FieldError{Field: "run", Err: err}
+		}
+	}
+	if in.ID != "" {
+		if in.Run == "" {
+			return &validate.FieldError{Field: "id", Err: errors.New("ids count within a run, and none is given")}
+		}
+		if err := validate.ID(in.ID); err != nil {
+			return &validate.FieldError{Field: "id", Err: err}
+		}
+		if strings.HasPrefix(in.ID, validate.CommandIDPrefix) {
+			return &validate.FieldError{Field: "id", Err: fmt.Errorf("%q starts with %s, which is kept for agents' commands", in.ID, validate.CommandIDPrefix)}
+		}
+	}
+	if err := validate.Type(in.Type); err != nil {
+		return &validate.FieldError{Field: "type", Err: err}
+	}
+	for _, f := range []struct{ field, s string }{{"correlation", in.Correlation}, {"causation", in.Causation}, {"traceparent", in.Trace}} {
+		if err := validate.ID(f.s); err != nil && f.s != "" {
+			return &validate.FieldError{Field: f.field, Err: err}
+		}
+	}
+	if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
+		return &validate.FieldError{Field: "data", Err: err}
+	}
+	switch now := time.Now().UnixMicro(); {
+	case in.In < 0:
+		return &validate.FieldError{Field: "in", Err: fmt.Errorf("%s is negative", in.In)}
+	case in.In > 0 && in.AtUS != 0:
+		return &validate.FieldError{Field: "at", Err: errors.New("excludes in")}
+	case in.In > 0 && now > validate.MaxUS-in.In.Microseconds():
+		return &validate.FieldError{Field: "in", Err: fmt.Errorf("%s leads beyond the year %d", in.In, validate.MaxYear)}
+	case in.AtUS < 0 || in.AtUS > validate.MaxUS:
+		return &validate.FieldError{Field: "at", Err: fmt.Errorf("%d microseconds is not a time from 1970 to %d", in.AtUS, validate.MaxYear)}
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package retention
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"postrider/internal/sqlite"
+)
+
+// Policy says how long rows are kept. The fields mean the same as in executor.Options.
+type Policy struct {
+	DedupWindow, KeepShipped, KeepFor time.Duration
+	KeepSteps                         int64
+}
+
+// Cleaner applies a Policy to a node database. It is not safe for concurrent use.
+type Cleaner struct {
+	store  *sqlite.Store
+	policy Policy
+	log    *slog.Logger
+	pass   passState
+}
+
+// passState is the progress of one pass through all stages.
+type passState struct {
+	stage   int
+	next    time.Time     // when the pass may start
+	took    time.Duration // work so far
+	removed int           // rows so far
+	run     int64         // last run examined for old steps
+	input   int64         // last ended input deleted
+}
+
+// NewCleaner returns a Cleaner whose first pass is due at once.
+func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger) *Cleaner {
+	return &Cleaner{store: store, policy: policy, log: log}
+}
+
+// RunBatch does the next piece of a pass, a transaction or two, and says whether the pass goes on.
+func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
+	p, begin := &c.pass, time.Now()
+	if begin.Before(p.next) {
+		return false, nil
+	}
+	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps, c.removeEndedInputs, c.unpinRecords, c.sweepAll, c.vacuum}
+	more, err = stages[p.stage](ctx)
+	p.took += time.Since(begin)
+	if more && err == nil {
+		return true, nil
+	}
+	if p.stage++; p.stage < len(stages) { // a stage that fails must not hold up the others
+		return err == nil, err
+	}
+	if p.removed > 0 {
+		c.log.Debug("removed what is no longer kept", "rows", p.removed, "took", p.took)
+	}
+	*p = passState{next: time.Now().Add(max(min(time.Minute, c.shortestWindow()/8), 20*p.took))}
+	return false, err
+}
+
+// shortestWindow is the shortest time that anything is kept.
+func (c *Cleaner) shortestWindow() time.Duration {
+	d := c.policy.DedupWindow
+	for _, keep := range []time.Duration{c.policy.KeepShipped, c.policy.KeepFor} {
+		if keep > 0 {
+			d = min(d, keep)
+		}
+	}
+	return d
+}
+
+// budget is what still fits into a transaction.
+type budget struct {
+	rows  int
+	bytes int64
+}
+
+const batchRows = 16
+
+var fullBudget = budget{batchRows, 64 << 10}
+
+// take says whether a row of size bytes fits, and has it take its place. The first one always does.
+func (r *budget) take(size int64) bool {
+	if r.rows == 0 || size > r.bytes && *r != fullBudget {
+		return false
+	}
+	r.rows--
+	r.bytes = max(0, r.bytes-size)
+	return true
+}

@@ -1,0 +1,38 @@
+package retention
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"postrider/internal/sqlite"
+)
+
+const (
+	freePages   = 256 // that the file may have for what comes next, besides a sixteenth of it
+	vacuumPages = 16  // of one transaction
+)
+
+// vacuum gives free pages of the file back to the file system, some at a time.
+func (c *Cleaner) vacuum(ctx context.Context) (more bool, err error) {
+	var free, pages, after int64
+	const count = "SELECT (SELECT freelist_count FROM pragma_freelist_count), (SELECT page_count FROM pragma_page_count)"
+	if err := c.store.Get(ctx, count, nil, &free, &pages); err != nil {
+		return false, fmt.Errorf("count free pages: %w", err)
+	}
+	if free <= freePages+pages/16 {
+		return false, nil
+	}
+	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		// Each row gives back one page, once it is read.
+		err := sqlite.EachRow(ctx, tx, "vacuum", fmt.Sprintf("PRAGMA incremental_vacuum(%d)", vacuumPages), nil, func(*sql.Rows) error { return nil })
+		if err != nil {
+			return err
+		}
+		return tx.Get(ctx, count, nil, &after, &pages)
+	})
+	if err != nil {
+		return false, fmt.Errorf("give free pages back: %w", err)
+	}
+	return after < free, nil // a file from elsewhere may not know how
+}

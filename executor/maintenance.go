@@ -1,0 +1,71 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"postrider/executor/internal/inbox"
+)
+
+// runMaintenance routes unassigned inputs, expires input IDs and applies retention until ctx ends. Each task works in short
+// transactions, so none delays a step for long. Retention runs only when the other two have no backlog.
+func (e *Executor) runMaintenance(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	e.idsExpired = time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		case <-e.wakeMaintenance:
+		}
+		timer.Reset(e.maintain(ctx))
+	}
+}
+
+// maintain runs one round of maintenance and returns the delay until the next.
+func (e *Executor) maintain(ctx context.Context) time.Duration {
+	if e.runTask(ctx, "inputs could not be passed on; they wait", e.router.RouteBatch) ||
+		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
+		return 0
+	}
+	start := time.Now()
+	if e.runTask(ctx, "retention failed; will retry", e.cleaner.RunBatch) {
+		return min(e.o.Poll, time.Since(start)) // retention gets at most half of the time
+	}
+	return e.o.Poll
+}
+
+// expireIDs removes one batch of expired input IDs. After the last batch it does nothing for a minute.
+func (e *Executor) expireIDs(ctx context.Context) (more bool, err error) {
+	if time.Since(e.idsExpired) < time.Minute {
+		return false, nil
+	}
+	if more, err = inbox.ExpireIDs(ctx, e.store, e.o.DedupWindow); !more {
+		e.idsExpired = time.Now()
+	}
+	return more, err
+}
+
+// runTask runs one batch of a maintenance task and reports whether more work is ready. Errors are throttled by message, so
+// that one failing task cannot hide another.
+func (e *Executor) runTask(ctx context.Context, failureMessage string, batch func(context.Context) (more bool, err error)) bool {
+	more, err := func() (more bool, err error) {
+		defer recoverAsError(&err)
+		return batch(ctx)
+	}()
+	if err != nil && ctx.Err() == nil && e.throttle.Allow(failureMessage) {
+		e.log.Error(failureMessage, "err", err) //nolint:sloglint // every caller passes a constant
+	}
+	return more && err == nil
+}
+
+// recoverAsError, when deferred, turns a panic into an error with its stack trace.
+func recoverAsError(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+	}
+}

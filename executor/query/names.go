@@ -1,0 +1,51 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// RunNames lists a tenant's runs that begin with prefix, by name: those of one agent, or for "" of all.
+func RunNames(ctx context.Context, store *sqlite.Store, tenant, agent, prefix string, limit int) ([]string, error) {
+	return names(ctx, store, "SELECT name FROM run WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND ? IN ('', agent) ORDER BY name LIMIT ?",
+		tenant, prefix, prefix+"~", record.NodeRun, agent, limit)
+}
+
+// RunNamesIn is RunNames for runs in one of the statuses.
+func RunNamesIn(ctx context.Context, store *sqlite.Store, tenant string, statuses []string, prefix string, limit int) ([]string, error) {
+	return names(ctx, store, `SELECT name FROM run WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND instr(?, ' ' || status || ' ') ORDER BY name LIMIT ?`,
+		tenant, prefix, prefix+"~", record.NodeRun, " "+strings.Join(statuses, " ")+" ", limit)
+}
+
+// AgentNames lists the agents that were ever hosted here, or have a route, and begin with prefix.
+func AgentNames(ctx context.Context, store *sqlite.Store, prefix string, limit int) ([]string, error) {
+	return names(ctx, store, "SELECT name FROM (SELECT name FROM agent UNION SELECT agent FROM route) WHERE name >= ? AND name < ? ORDER BY name LIMIT ?",
+		prefix, prefix+"~", limit)
+}
+
+// NodeNames lists the nodes that this one knows, itself among them, and begin with prefix.
+func NodeNames(ctx context.Context, store *sqlite.Store, prefix string, limit int) ([]string, error) {
+	return names(ctx, store, "SELECT node FROM (SELECT node FROM meta UNION SELECT node FROM route) WHERE node >= ? AND node < ? ORDER BY node LIMIT ?",
+		prefix, prefix+"~", limit)
+}
+
+// names runs a query for names. No name has a ~ in it, or anything that sorts after it.
+func names(ctx context.Context, store *sqlite.Store, query string, args ...any) (list []string, err error) {
+	rows, err := store.Reader().QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, fmt.Errorf("list names: %w", err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var name string
+		if err := rows.Scan(&name); err != nil {
+			return nil, fmt.Errorf("list names: %w", err)
+		}
+		list = append(list, name)
+	}
+	return list, rows.Err()
+}

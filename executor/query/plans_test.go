@@ -1,0 +1,81 @@
+package query
+
+import (
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+)
+
+// queryPlan returns the lines of a statement's query plan.
+func queryPlan(t *testing.T, store *sqlite.Store, statement string, args ...any) (plan []string) {
+	t.Helper()
+	err := sqlite.EachRow(t.Context(), store, "explain", "EXPLAIN QUERY PLAN "+statement, args, func(rows *sql.Rows) error {
+		plan = append(plan, "")
+		return rows.Scan(new(int), new(int), new(int), &plan[len(plan)-1])
+	})
+	if err != nil || len(plan) == 0 {
+		t.Fatalf("no plan for %s: %v", statement, err)
+	}
+	return plan
+}
+
+// Listing or finding pending inputs must not read ended ones, and listing dead letters must not read handed-over inputs.
+// A query may scan only a partial index that holds just the requested rows.
+func TestInputsScansNoTable(t *testing.T) {
+	t.Parallel()
+	store := testkit.NewStore(t, sqlite.Options{})
+	explain := func(what string, may []string, query string, args ...any) {
+		t.Helper()
+		for _, detail := range queryPlan(t, store, query, args...) {
+			words := strings.Fields(detail)
+			if words[0] == "SCAN" && slices.Contains([]string{"i", "c", "o", "w", "b", "r", "inbox", "seen", "run", "branch", "checkpoint"}, words[1]) &&
+				!(words[1] == "w" && len(words) == 2) && !slices.Contains(may, words[len(words)-1]) { // a plain w is the walk down the checkpoints
+				t.Errorf("%s: %s", what, detail)
+			}
+		}
+	}
+	for _, c := range []struct {
+		f   InputFilter
+		may string
+	}{
+		{InputFilter{States: InputStates[:LiveStates]}, "inbox_pending"},
+		{InputFilter{Tenant: "d", Agent: "a", States: InputStates[:1]}, "inbox_pending"},
+		{InputFilter{Tenant: "d", Run: "r", States: InputStates[:LiveStates]}, ""},
+		{InputFilter{States: []string{InputDead}}, "inbox_dead"},
+		{InputFilter{Tenant: "d", States: []string{InputDead}}, ""},
+		{InputFilter{Tenant: "d", States: InputStates[:LiveStates+3]}, "inbox_pending inbox_cancelled"}, // consumed of no run: Inputs refuses that
+		{InputFilter{Tenant: "d", Run: "r", States: []string{InputDead}}, ""},
+		{InputFilter{States: []string{InputCancelled}}, "inbox_cancelled"},
+		{InputFilter{States: []string{InputHanded, InputDropped}}, "inbox_ended"},
+		{InputFilter{Tenant: "d", Run: "r", States: InputStates}, "inbox_cancelled"},
+	} {
+		f := c.f
+		if f.Run == "" {
+			f.States = slices.DeleteFunc(slices.Clone(f.States), func(s string) bool { return s == InputConsumed })
+		}
+		chosen, args := f.query()
+		explain(fmt.Sprintf("%+v", f), strings.Fields(c.may), inputQuery+"WHERE i.id IN ("+chosen+") ORDER BY i.due_us, i.id",
+			append([]any{1, true, f.Tenant, f.Run, f.Agent, 0, 0, 10}, args...)...)
+	}
+	for i, query := range findQueries {
+		explain(fmt.Sprint("find ", i), nil, query, "d", "r", "x")
+	}
+}
+
+// The cost of a page of steps or of a Tail call depends on the rows returned, not on the size of the tables.
+func TestTailScansNoTable(t *testing.T) {
+	t.Parallel()
+	store := testkit.NewStore(t, sqlite.Options{})
+	for name, query := range map[string]string{"tail": tailQuery, "steps": stepsQuery, "branches": tailBranchesQuery, "newest branches": newestBranchesQuery} {
+		for _, detail := range queryPlan(t, store, query, 1, 1, 1, 1) {
+			if scan, ok := strings.CutPrefix(detail, "SCAN "); ok && scan != "w" || strings.Contains(detail, "TEMP B-TREE") { // w is a CTE
+				t.Errorf("%s: %s", name, detail)
+			}
+		}
+	}
+}

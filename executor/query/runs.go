@@ -1,0 +1,141 @@
+package query
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// RunInfo is a run as an operator sees it.
+type RunInfo struct {
+	Tenant, Run, Agent, Status string
+	Branch                     string // the live one
+	Gen                        int64
+	Step, LSN                  int64  // head of the live branch
+	Pending                    int64  // inputs that wait, timers among them
+	Dead                       int64  // inputs that were set aside
+	Attempts                   int64  // failed ones of the step in hand
+	LastError                  string // of the step in hand, else why the newest dead input was set aside
+	WakeUS, UpdatedUS          int64  // WakeUS by the wall clock; 0: nothing scheduled
+}
+
+// Runs lists runs in order of tenant and name, those after the given pair: tenant "" lists all tenants. The reserved ~node
+// is no run, here and in all that follows.
+func Runs(ctx context.Context, store *sqlite.Store, tenant string, afterTenant, afterRun string, limit int) ([]RunInfo, error) {
+	rows, err := store.Reader().QueryContext(ctx, runQuery+`
+		WHERE (?1 = '' OR r.tenant = ?1) AND (r.tenant, r.name) > (?2, ?3) AND r.name <> ?5 ORDER BY r.tenant, r.name LIMIT ?4`, tenant, afterTenant, afterRun, limit, record.NodeRun)
+	if err != nil {
+		return nil, fmt.Errorf("list runs: %w", err)
+	}
+	defer rows.Close()
+	var list []RunInfo
+	for rows.Next() {
+		var r RunInfo
+		if err := rows.Scan(r.dest()...); err != nil {
+			return nil, fmt.Errorf("list runs: %w", err)
+		}
+		r.toWallClock(store)
+		list = append(list, r)
+	}
+	return list, rows.Err()
+}
+
+// toWallClock turns a time that the run is scheduled by into what people read.
+func (r *RunInfo) toWallClock(store *sqlite.Store) {
+	if r.WakeUS != 0 {
+		r.WakeUS = store.Wall(r.WakeUS)
+	}
+}
+
+// A run that waits for its turn alone is ready: it is not in hand.
+const runQuery = `SELECT r.tenant, r.name, r.agent, iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status), b.ulid, b.gen, b.head_step, b.head_lsn,
+	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL),
+	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
+	r.attempts, COALESCE(r.last_error, (SELECT reason FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead' ORDER BY i.id DESC LIMIT 1), ''), COALESCE(r.wake_us, 0), r.updated_us FROM run r JOIN branch b ON b.id = r.live`
+
+func (r *RunInfo) dest() []any {
+	return []any{&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Branch, &r.Gen, &r.Step, &r.LSN, &r.Pending, &r.Dead, &r.Attempts, &r.LastError, &r.WakeUS, &r.UpdatedUS}
+}
+
+// BranchInfo is one line of a run's history.
+type BranchInfo struct {
+	Branch   string `json:"branch"`
+	Gen      int64  `json:"gen"`
+	Parent   string `json:"parent"` // "": root
+	ForkStep int64  `json:"fork_step"`
+	ForkLSN  int64  `json:"fork_lsn"`
+	Step     int64  `json:"step"`
+	LSN      int64  `json:"lsn"`
+	Shipped  int64  `json:"shipped"`
+	Live     bool   `json:"live"`
+}
+
+// RunDetail is a run with its state and branches.
+type RunDetail struct {
+	RunInfo
+	State    []byte // JSON, as the agent gave it
+	Branches []BranchInfo
+}
+
+// Show reads one run in one snapshot; ErrNotFound when there is none.
+func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDetail, error) {
+	tx, err := store.Reader().BeginTx(ctx, nil)
+	if err != nil {
+		return RunDetail{}, fmt.Errorf("show run %s: %w", run, err)
+	}
+	defer tx.Rollback()
+	var d RunDetail
+	err = tx.QueryRowContext(ctx, runQuery+" WHERE r.tenant = ? AND r.name = ? AND r.name <> ?", tenant, run, record.NodeRun).Scan(d.dest()...)
+	if errors.Is(err, sql.ErrNoRows) {
+		return RunDetail{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
+	}
+	if err != nil {
+		return RunDetail{}, fmt.Errorf("show run %s: %w", run, err)
+	}
+	d.toWallClock(store)
+	var head int64
+	err = tx.QueryRowContext(ctx, "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?", tenant, run).Scan(&head)
+	if err == nil {
+		d.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, head))
+	}
+	if err != nil {
+		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)
+	}
+	rows, err := tx.QueryContext(ctx, `SELECT b.ulid, b.gen, COALESCE(p.ulid, ''), b.fork_step, b.fork_lsn, b.head_step, b.head_lsn, b.shipped, b.id = r.live
+		FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent WHERE r.tenant = ? AND r.name = ? ORDER BY b.gen LIMIT 10000`, tenant, run)
+	if err != nil {
+		return RunDetail{}, fmt.Errorf("list branches of run %s: %w", run, err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var b BranchInfo
+		if err := rows.Scan(&b.Branch, &b.Gen, &b.Parent, &b.ForkStep, &b.ForkLSN, &b.Step, &b.LSN, &b.Shipped, &b.Live); err != nil {
+			return RunDetail{}, fmt.Errorf("list branches of run %s: %w", run, err)
+		}
+		d.Branches = append(d.Branches, b)
+	}
+	return d, rows.Err()
+}
+
+// Stuck is what may not go on without a person, in all tenants; outbox.Stats has the dead and unreceipted records.
+type Stuck struct {
+	Paused     int64 // runs
+	DeadInputs int64
+	Held       int64 // branches that wait with a record which the broker has not taken several times
+}
+
+// CountStuck counts it.
+func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
+	err = store.Get(ctx, `SELECT (SELECT count(*) FROM run WHERE status = 'paused'), (SELECT count(*) FROM inbox WHERE outcome = 'dead'),
+		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable)`, nil, &s.Paused, &s.DeadInputs, &s.Held)
+	if err != nil {
+		return Stuck{}, fmt.Errorf("count what is stuck: %w", err)
+	}
+	return s, nil
+}

@@ -1,0 +1,103 @@
+package query
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// StepInfo is one step of a run's live lineage.
+type StepInfo struct {
+	Branch      string `json:"branch"`
+	Step        int64  `json:"step"`
+	Input       string `json:"input"` // input id; "": none
+	InputType   string `json:"input_type"`
+	LSN         int64  `json:"lsn"` // head after the step
+	Next        string `json:"next"`
+	StartedUS   int64  `json:"started_us"`
+	CommittedUS int64  `json:"committed_us"`
+
+	InputSource                   string
+	Correlation, Causation, Trace string // of the input
+
+	branch, row, input int64 // of the tables branch, checkpoint and inbox; input 0: none
+}
+
+func (s *StepInfo) dest() []any {
+	return []any{&s.Step, &s.Input, &s.InputType, &s.LSN, &s.Next, &s.StartedUS, &s.CommittedUS, &s.InputSource, &s.Correlation, &s.Causation, &s.Trace,
+		&s.row, &s.input}
+}
+
+// Steps lists the newest steps of a run's live lineage that are below before (0: from the head), newest first;
+// ErrNotFound when there is no such run.
+func Steps(ctx context.Context, store *sqlite.Store, tenant, run string, before int64, limit int) ([]StepInfo, error) {
+	tx, err := store.Reader().BeginTx(ctx, nil)
+	if err != nil {
+		return nil, fmt.Errorf("list steps of run %s: %w", run, err)
+	}
+	defer tx.Rollback()
+	return readSteps(ctx, tx, tenant, run, before, limit)
+}
+
+func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64, limit int) ([]StepInfo, error) {
+	var next, oldest int64
+	err := tx.QueryRowContext(ctx, "SELECT live, oldest FROM run WHERE tenant = ? AND name = ? AND name <> ?", tenant, run, record.NodeRun).Scan(&next, &oldest)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list steps of run %s: %w", run, err)
+	}
+	upTo := int64(1<<62) - 1
+	if before != 0 {
+		upTo = before - 1
+	}
+	var list []StepInfo
+	for next != 0 && len(list) < limit {
+		var branch, forkStep int64
+		var ulid string
+		if err := tx.QueryRowContext(ctx, "SELECT id, ulid, fork_step, COALESCE(parent, 0) FROM branch WHERE id = ?", next).Scan(&branch, &ulid, &forkStep, &next); err != nil {
+			return nil, fmt.Errorf("list steps of run %s: %w", run, err)
+		}
+		err := func() error {
+			rows, err := tx.QueryContext(ctx, stepsQuery, branch, upTo, limit-len(list))
+			if err != nil {
+				return err
+			}
+			defer rows.Close()
+			for rows.Next() {
+				s := StepInfo{Branch: ulid, branch: branch}
+				if err := rows.Scan(s.dest()...); err != nil {
+					return err
+				}
+				if s.Step < oldest { // what is still there is for the states of later ones
+					next = 0
+					break
+				}
+				list = append(list, s)
+			}
+			return rows.Err()
+		}()
+		if err != nil {
+			return nil, fmt.Errorf("list steps of run %s: %w", run, err)
+		}
+		upTo = min(upTo, forkStep)
+	}
+	return list, nil
+}
+
+// stepsQuery lists a branch's own steps from ?2 down, found as in stepQuery. A branch without a step of its own has its
+// parent's checkpoint as head: the condition on branch leaves it out.
+const stepsQuery = `WITH RECURSIVE walk (id, prev_id, step, input, lsn, next, started_us, committed_us) AS (
+	SELECT id, prev_id, step, input, lsn, next, started_us, committed_us FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
+		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
+		(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?2 + 15) / 16 * 16))
+	UNION ALL SELECT c.id, c.prev_id, c.step, c.input, c.lsn, c.next, c.started_us, c.committed_us FROM walk w JOIN checkpoint c ON c.id = w.prev_id)
+	SELECT w.step, COALESCE(i.input_id, ''), COALESCE(i.type, ''), w.lsn, w.next, w.started_us, w.committed_us,
+	COALESCE(i.source, ''), COALESCE(i.correlation, ''), COALESCE(i.causation, ''), COALESCE(i.trace, ''), w.id, COALESCE(w.input, 0)
+	FROM walk w LEFT JOIN inbox i ON i.id = w.input WHERE w.step <= ?2 LIMIT ?3`

@@ -1,0 +1,63 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+
+	"postrider/agent"
+	"postrider/internal/sqlite"
+)
+
+// Register records the executor's agents, routes and limits in the database, so that Submit accepts inputs for them. Run
+// does this too; call Register only to submit inputs before Run.
+func (e *Executor) Register(ctx context.Context) error {
+	if err := e.forkCopy(ctx); err != nil {
+		return err
+	}
+	return e.store.Write(ctx, e.register)
+}
+
+// register notes which agents this process hosts and which routes it has, for every process that takes inputs. Runs that
+// waited for either are looked at again.
+func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
+	_, _, err := tx.Exec(ctx, "UPDATE meta SET max_record = ?, min_free = ?, max_wal = ?, max_backlog = ?, max_tenant_backlog = ? WHERE id = 1",
+		e.o.MaxRecord, e.o.Limits.MinFree, e.o.Limits.MaxWAL, e.o.Limits.MaxBacklog, e.o.Limits.MaxTenantBacklog)
+	if err != nil {
+		return fmt.Errorf("register limits: %w", err)
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE agent SET hosted = 0"); err != nil {
+		return fmt.Errorf("register agents: %w", err)
+	}
+	for name, a := range e.agents {
+		_, _, err := tx.Exec(ctx, `INSERT INTO agent (name, kind, hosted, first_us, last_us) VALUES (?1, ?2, 1, ?3, ?3)
+			ON CONFLICT (name) DO UPDATE SET kind = ?2, hosted = 1, last_us = ?3`, name, kindOf(a), tx.NowUS)
+		if err != nil {
+			return fmt.Errorf("register agent %s: %w", name, err)
+		}
+	}
+	if _, _, err := tx.Exec(ctx, "DELETE FROM route"); err != nil {
+		return fmt.Errorf("register routes: %w", err)
+	}
+	for name, r := range e.o.Routes {
+		if _, _, err := tx.Exec(ctx, "INSERT INTO route (agent, node, best_effort) VALUES (?, ?, ?)", name, r.Node, r.BestEffort); err != nil {
+			return fmt.Errorf("register route of agent %s: %w", name, err)
+		}
+	}
+	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ? WHERE status = 'unhosted'
+		AND (agent IN (SELECT name FROM agent WHERE hosted = 1) OR agent IN (SELECT agent FROM route))`, tx.SteadyUS, tx.NowUS)
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = NULL WHERE run IS NULL AND next_us IS NOT NULL AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL")
+	}
+	if err != nil {
+		return fmt.Errorf("look for inputs that waited for an agent: %w", err)
+	}
+	return nil
+}
+
+// kindOf is how an agent is hosted; an agent may say so by a method.
+func kindOf(a agent.Agent) string {
+	if k, ok := a.(interface{ Kind() string }); ok {
+		return k.Kind()
+	}
+	return "go"
+}

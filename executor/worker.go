@@ -1,0 +1,191 @@
+package executor
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/internal/history"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+// worker is a run in hand.
+type worker struct {
+	branch   atomic.Int64 // that its steps belong to, always one; 0: no claim yet
+	claim    atomic.Int64 // that the agent is asked under; 0: it is not asked now
+	isolated bool         // it has one step, alone
+	cancel   context.CancelCauseFunc
+	pool     *pool
+}
+
+// errRewound cancels a step in hand whose branch is no longer live, or whose input was taken away.
+var errRewound = errors.New("the run was rewound, or its input withdrawn")
+
+// work decides and commits steps of one run until it rests, waits, ends or is fenced.
+func (e *Executor) work(ctx context.Context, run int64, w *worker) {
+	var c *claim
+	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		c, err = claimStep(ctx, tx, run, e.hosted, e.claimInfo())
+		return err
+	})
+	if err == nil && c != nil && c.state == nil {
+		err = e.loadState(ctx, c)
+	}
+	for err == nil && c != nil {
+		w.branch.Store(c.head.Branch)
+		c, err = e.step(ctx, c, w)
+	}
+	switch {
+	case err == nil, errors.Is(err, sqlite.ErrClosed), errors.Is(err, errStopped):
+		return
+	case errors.Is(err, history.ErrFenced):
+		e.log.Info("late step changed nothing", "run_id", run)
+	default:
+		// The run stays as the database has it: in hand, and no worker. A pause keeps a broken disk from being hammered.
+		if e.throttle.Allow("commit") {
+			e.log.Error("step could not be stored", "run_id", run, "err", err)
+		}
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
+			return
+		}
+	}
+	e.releaseRun(ctx, run)
+}
+
+// releaseRun returns a run to the queue whose claim has no worker any more, trying until the store takes it.
+func (e *Executor) releaseRun(ctx context.Context, run int64) {
+	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
+	for failures := 0; ; failures++ {
+		err := e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
+			_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'ready', wake_us = ?, updated_us = ? WHERE id = ? AND status = 'running'", tx.SteadyUS, tx.NowUS, run)
+			return err
+		})
+		if err == nil || errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, backoff.Limit(failures)) {
+			return // at worst the next process finds it in hand
+		}
+	}
+}
+
+// step asks the agent and commits its answer, or what its failure means. It returns the claim of the run's next step.
+func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
+	// The commit is not cancelled with the step: it is short, and its outcome counts.
+	commit := context.WithoutCancel(ctx)
+	w.claim.Store(c.token)
+	var begin time.Time
+	var answer agent.Effects
+	var aerr error
+	w.pool.withSlot(ctx, func(waited bool) {
+		if !waited || !e.stopping.Load() && !e.diskLow.Load() {
+			begin = time.Now()
+			answer, aerr = e.invoke(ctx, c, begin)
+		}
+	})
+	w.claim.Store(0)
+	if begin.IsZero() { // the agent was not asked: this is no attempt
+		return nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
+	}
+	var plan *stepPlan
+	if aerr == nil {
+		l := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
+		if plan, aerr = l.plan(c, answer, e.store.NowUS(), e.store.SteadyUS()); aerr != nil {
+			aerr = fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, aerr)
+		}
+	}
+	var next *claim
+	var err error
+	outcome := "ok"
+	switch {
+	case aerr == nil:
+		if plan.encoded, err = e.encode(commit, c, plan.state); err != nil {
+			e.stepLog(c).Warn("state is stored on its own: its base cannot be read", "err", err)
+		}
+		err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
+			c.claimInfo = e.claimInfo()
+			next, err = commitStep(tctx, tx, c, plan, w.isolated || w.pool.saturated.Load() || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil, e.o.MaxContinue)
+			return err
+		})
+		if err == nil && len(plan.records)+len(plan.local) > 0 { // a command may start a run, and that is a record
+			e.o.Notify()
+		}
+		if err == nil && len(plan.local) > 0 {
+			e.Wake()
+		}
+	case errors.Is(context.Cause(ctx), errStopped):
+		outcome = "stopped"
+		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
+	case errors.Is(context.Cause(ctx), errRewound):
+		err = history.ErrFenced
+	default:
+		v := e.classify(c, aerr)
+		outcome = v.status
+		e.stepLog(c).Warn("step failed", "err", aerr, "then", v.status)
+		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, v) })
+		if err == nil && v.status == "paused" {
+			e.o.Notify()
+		}
+	}
+	if errors.Is(err, history.ErrFenced) {
+		outcome = "fenced"
+	} else if err != nil {
+		outcome = "error"
+	}
+	e.m.steps.WithLabelValues(c.agent, outcome).Inc()
+	e.m.duration.Observe(time.Since(begin).Seconds())
+	return next, err
+}
+
+func (e *Executor) stepLog(c *claim) *slog.Logger {
+	return e.log.With("tenant", c.tenant, "run", c.name, "agent", c.agent, "step", c.step, "attempt", c.attempt)
+}
+
+// invoke calls the agent. A panic is a failed attempt.
+func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent.Effects, err error) {
+	deadline := now.Add(e.o.StepDeadline)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("agent %s, step %d of %s/%s: panic: %v", c.agent, c.step, c.tenant, c.name, p)
+			e.log.Error("agent panicked", "agent", c.agent, "run", c.name, "stack", string(debug.Stack()))
+		}
+	}()
+	s := agent.Step{Tenant: c.tenant, Run: c.name, Branch: c.branch, Agent: c.agent, Number: c.step, Attempt: c.attempt,
+		Now: now.UTC(), Deadline: deadline.UTC(), State: bytes.Clone(c.state), LastError: c.lastError}
+	if c.input != nil {
+		in := c.input.Input
+		in.At = time.UnixMicro(c.input.atUS).UTC()
+		s.Input = &in
+	}
+	answer, err := e.agents[c.agent].Step(ctx, s)
+	if err == nil && ctx.Err() != nil {
+		err = context.Cause(ctx) // it answered after its time
+	}
+	return answer, err
+}
+
+// loadState reads the state of a claim that came without it. A long one is not for the writer to read. It stays as it is,
+// unless a rewind, and a removal after it, came between: then the claim is fenced.
+func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
+	ctx = context.WithoutCancel(ctx)
+	if c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery, c.headID)); err == nil {
+		return nil
+	}
+	var now int64
+	if gerr := e.store.Get(ctx, "SELECT claim FROM run WHERE id = ?", []any{c.run}, &now); errors.Is(gerr, sql.ErrNoRows) || gerr == nil && now != c.token {
+		return history.ErrFenced
+	}
+	return fmt.Errorf("read state of run %s: %w", c.name, err)
+}
+
+// encode chooses how to store the state that c's step returned. See history.EncodeState.
+func (e *Executor) encode(ctx context.Context, c *claim, state []byte) (history.Encoded, error) {
+	return history.EncodeState(ctx, e.store, c.step, state, c.state, c.bases)
+}
