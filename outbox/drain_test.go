@@ -119,9 +119,13 @@ func TestReturnedRecordsComeAgain(t *testing.T) {
 
 func TestDrainNeverDelaysANewBacklog(t *testing.T) {
 	t.Parallel()
+	testDrainNeverDelaysANewBacklog(t, 20_000)
+}
+
+func testDrainNeverDelaysANewBacklog(t *testing.T, backlog int64) {
 	b := newBox(t)
 	big := b.root("t")
-	b.bulk(big, 100_000)
+	b.bulk(big, backlog)
 	for range 50 { // also branches whose backlog is old already
 		b.fill(b.root("t"), 20)
 	}
@@ -144,6 +148,10 @@ func TestDrainNeverDelaysANewBacklog(t *testing.T) {
 
 func TestNewBacklogsDoNotStarveOldOnes(t *testing.T) {
 	t.Parallel()
+	testNewBacklogsDoNotStarveOldOnes(t, 8)
+}
+
+func testNewBacklogsDoNotStarveOldOnes(t *testing.T, drains int) {
 	for _, limit := range []int{1, 7, 100} {
 		for _, bytes := range []int{10, 300_000} {
 			t.Run(fmt.Sprintf("limit %d, %d bytes", limit, bytes), func(t *testing.T) {
@@ -151,7 +159,7 @@ func TestNewBacklogsDoNotStarveOldOnes(t *testing.T) {
 				big := b.root("t")
 				b.bulk(big, 2_000)
 				c, fence := new(Cursor), b.lease()
-				drains, got := 20, 0
+				got := 0
 				sample := event(string(make([]byte, bytes)))
 				for range drains {
 					fresh := b.root("t") // brings as much as one drain takes

@@ -58,6 +58,10 @@ var listSeed = flag.Uint64("list.seed", 1, "random seed of TestListIsTheRecordsO
 // What is listed is what view record_state says, in order of commit, with any filter, in pages of any size.
 func TestListIsTheRecordsOfTheView(t *testing.T) {
 	t.Parallel()
+	testListIsTheRecordsOfTheView(t, 30)
+}
+
+func testListIsTheRecordsOfTheView(t *testing.T, filters int) {
 	r := rand.New(rand.NewPCG(*listSeed, 1))
 	b := mixed(t, r)
 	var all []Listed
@@ -78,7 +82,7 @@ func TestListIsTheRecordsOfTheView(t *testing.T) {
 	t.Logf("%d records: %v", len(all), states)
 	unshipped := []string{"pending", "withheld", "dead", "dropped", "expired"}
 	sets := [][]string{unshipped, States, {"pending"}, {"withheld"}, {"dead"}, {"dropped"}, {"expired"}, {"shipped"}, {"dead", "pending"}}
-	for range 100 {
+	for range filters {
 		f := Filter{States: sets[r.IntN(len(sets))], Limit: []int{3, 7, 16, 40, 10000}[r.IntN(5)],
 			Tenant: []string{"", "t1", "t2", "t9"}[r.IntN(4)], Kind: []string{"", "", "event", "command", "message"}[r.IntN(5)],
 			Run: []string{"", "", "r0", "r2"}[r.IntN(4)], Type: []string{"", "", "", "e", "other"}[r.IntN(5)]}

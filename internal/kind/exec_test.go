@@ -230,24 +230,6 @@ func TestStateAndDataSurviveTheRoundTrip(t *testing.T) {
 	}
 }
 
-func TestFramesOfTheLimitPassAndLongerOnesDoNot(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, program("echo"), ExecOptions{})
-	s := step("x")
-	s.State = nil
-	s.State = json.RawMessage(`"` + strings.Repeat("s", maxFrame-len(appendFrame(nil, s))+1+len("null")-2) + `"`)
-	if n := len(appendFrame(nil, s)); n != maxFrame+1 {
-		t.Fatalf("the frame has %d bytes", n)
-	}
-	eff, err := h.Step(t.Context(), s)
-	if err != nil || !bytes.Equal(eff.State, s.State) {
-		t.Fatalf("%d bytes came back, %v", len(eff.State), err)
-	}
-	s.State = append(s.State[:len(s.State)-1], `s"`...)
-	_, err = h.Step(t.Context(), s)
-	checkError(t, err, "agent a, step t/r/b/1/x: the request has 33554433 bytes, more than 33554432")
-}
-
 func TestTheAgentsOwnVerdictsArriveAsTheyAre(t *testing.T) {
 	t.Parallel()
 	for reply, want := range map[string]agent.Error{

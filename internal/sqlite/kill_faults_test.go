@@ -19,7 +19,7 @@ func TestUpgradeSurvivesKill(t *testing.T) {
 		oldFile(t, path, kind, 1, true)
 		_, before := inside(t, path)
 		for at := range steps {
-			if at%3 != 0 && at != steps-1 { // TestUpgradeFailsWithoutAChange goes to all of them
+			if at%3 != 0 && at != steps-1 { // TestUpgradeFailsWithoutAChangeFull covers every statement
 				continue
 			}
 			cmd := command(t, "upgrade", path)

@@ -250,7 +250,11 @@ func TestKilledWhileCreatingIsCreatedAgain(t *testing.T) {
 }
 
 func TestProcessesThatCreateOneFileAtOnceAgree(t *testing.T) {
-	for range 5 {
+	testProcessesThatCreateOneFileAtOnceAgree(t, 1)
+}
+
+func testProcessesThatCreateOneFileAtOnceAgree(t *testing.T, rounds int) {
+	for range rounds {
 		path := newPath(t)
 		const n = 6
 		var goes []func()

@@ -222,6 +222,10 @@ func upgradeSteps(t *testing.T, kind string) (n int) {
 // An upgrade that does not come to its end has not begun.
 func TestUpgradeFailsWithoutAChange(t *testing.T) {
 	t.Parallel()
+	testUpgradeFailsWithoutAChange(t, 25)
+}
+
+func testUpgradeFailsWithoutAChange(t *testing.T, stride int) {
 	for kind := range kinds("") {
 		path := newPath(t)
 		oldFile(t, path, kind, 1, true)
@@ -231,6 +235,9 @@ func TestUpgradeFailsWithoutAChange(t *testing.T) {
 			t.Fatalf("%s: %d statements", kind, steps)
 		}
 		for at := range steps {
+			if at%stride != 0 && at != steps-1 {
+				continue
+			}
 			n, broken := 0, errors.New("broken")
 			_, err := Open(t.Context(), path, kinds(path)[kind], Options{fault: func(point string) error {
 				if point != "upgrade" {

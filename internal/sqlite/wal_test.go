@@ -73,8 +73,12 @@ func (r *relay) handOver() error {
 // WAL over. Between two commits they take turns. The clock has no say: after each commit trim has a
 // try, and 80 tries in a row would have to fail for the WAL to outgrow the bound.
 func TestWALStaysBoundedBesideReaders(t *testing.T) {
+	testWALStaysBoundedBesideReaders(t, 250)
+}
+
+func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
 	if testing.Short() {
-		t.Skip("600 commits of 64 KiB")
+		t.Skip("hundreds of commits of 64 KiB")
 	}
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
@@ -109,7 +113,7 @@ func TestWALStaysBoundedBesideReaders(t *testing.T) {
 
 	var size, largest int64
 	emptied, before := 0, f.hit("checkpoint")
-	for i := range int64(600) {
+	for i := range commits {
 		if err := s.Write(t.Context(), dueNow(s, blob(i+1, 64<<10))); err != nil {
 			t.Fatal(err)
 		}
@@ -120,7 +124,7 @@ func TestWALStaysBoundedBesideReaders(t *testing.T) {
 		largest = max(largest, size)
 	}
 	t.Logf("largest WAL %d KiB, emptied %d times in %d tries", largest>>10, emptied, f.hit("checkpoint")-before)
-	if largest > 2*walLimit { // 40 MiB and more without trim
+	if largest > 2*walLimit { // 64 KiB a commit without truncateWAL
 		t.Errorf("the WAL grew to %d KiB", largest>>10)
 	}
 }

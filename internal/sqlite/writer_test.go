@@ -277,6 +277,10 @@ func TestCloseEndsTheGroupInHandAndAnswersTheRest(t *testing.T) {
 
 func TestWriteRacingCloseNeitherHangsNorLies(t *testing.T) {
 	t.Parallel()
+	testWriteRacingCloseNeitherHangsNorLies(t, 21)
+}
+
+func testWriteRacingCloseNeitherHangsNorLies(t *testing.T, rounds int) {
 	path := newPath(t)
 	newStoreAt := func(create bool) *Store {
 		s, err := Open(t.Context(), path, rowsSchema, Options{Create: create, MaxGroup: 4})
@@ -286,7 +290,7 @@ func TestWriteRacingCloseNeitherHangsNorLies(t *testing.T) {
 		return s
 	}
 	var in atomic.Int64
-	for i := range 100 {
+	for i := range rounds {
 		s := newStoreAt(i == 0)
 		var wg sync.WaitGroup
 		for range 6 {

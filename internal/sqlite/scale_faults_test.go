@@ -1,0 +1,23 @@
+//go:build faults
+
+package sqlite
+
+import "testing"
+
+// These tests run at full size what the default suite runs with fewer cases.
+
+func TestUpgradeFailsWithoutAChangeFull(t *testing.T) {
+	testUpgradeFailsWithoutAChange(t, 1)
+}
+
+func TestWriteRacingCloseNeitherHangsNorLiesFull(t *testing.T) {
+	testWriteRacingCloseNeitherHangsNorLies(t, 100)
+}
+
+func TestProcessesThatCreateOneFileAtOnceAgreeFull(t *testing.T) {
+	testProcessesThatCreateOneFileAtOnceAgree(t, 5)
+}
+
+func TestWALStaysBoundedBesideReadersFull(t *testing.T) {
+	testWALStaysBoundedBesideReaders(t, 600)
+}

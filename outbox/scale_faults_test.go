@@ -1,0 +1,19 @@
+//go:build faults
+
+package outbox
+
+import "testing"
+
+// These tests run at full size what the default suite runs with fewer cases.
+
+func TestListIsTheRecordsOfTheViewFull(t *testing.T) {
+	testListIsTheRecordsOfTheView(t, 100)
+}
+
+func TestDrainNeverDelaysANewBacklogFull(t *testing.T) {
+	testDrainNeverDelaysANewBacklog(t, 100_000)
+}
+
+func TestNewBacklogsDoNotStarveOldOnesFull(t *testing.T) {
+	testNewBacklogsDoNotStarveOldOnes(t, 20)
+}
