@@ -1,12 +1,10 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
 	"math"
-	"runtime"
 	"slices"
 
 	"postrider/internal/record"
@@ -282,22 +280,6 @@ func (o *Outbox) candidates(ctx context.Context, tenant string, after, upTo int6
 	return list, rows.Err()
 }
 
-// Each column of each row has its price, and most records are events that nothing has befallen. What the others have beyond that
-// is read in a second walk, where there are any.
-const (
-	walk = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-		SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
-		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1) `
-	walkQuery = walk + `SELECT o.id, o.lsn, o.step, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
-		COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), o.data,
-		o.kind <> 1 OR o.withheld_us IS NOT NULL OR EXISTS (SELECT 1 FROM dead WHERE branch = ?5 AND lsn > ?2 AND lsn <= ?3)
-		FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
-	beyondQuery = walk + `SELECT o.kind, COALESCE(o.topic, ''), COALESCE(o.retain, 0), COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''),
-		COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0), COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL,
-		d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, '')
-		FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'`
-)
-
 // take hands out one branch's next records.
 func (o *Outbox) take(ctx context.Context, c candidate, after *Cursor, limit int, budget int64) ([]Item, error) {
 	from := position{c.shipped, c.shippedBytes}
@@ -324,89 +306,4 @@ func (o *Outbox) take(ctx context.Context, c candidate, after *Cursor, limit int
 		after.branches[c.id] = position{items[n-1].LSN, items[n-1].Bytes}
 	}
 	return items, err
-}
-
-// read reads the records (from, hi] of a branch, as far as bytes are left: from the next mark (or the tail) down the chain,
-// then turned round. In the place of a dead one it has what is left of it, unless it is wanted itself.
-func (o *Outbox) read(ctx context.Context, c candidate, from position, hi, budget int64, itself bool) ([]Item, error) {
-	start := c.tail
-	if mark := (hi + stride - 1) / stride * stride; mark <= c.head {
-		err := o.store.Get(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", []any{c.id, mark}, &start)
-		if err != nil {
-			return nil, fmt.Errorf("find record %d of branch %s: %w", mark, c.ulid, err)
-		}
-	}
-	items, beyond, err := o.walk(ctx, c, start, from, hi, budget)
-	if err == nil && beyond {
-		err = o.walkAgain(ctx, items, itself)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read branch %s after %d: %w", c.ulid, from.lsn, err)
-	}
-	slices.Reverse(items)
-	for i := range items {
-		if want := from.lsn + 1 + int64(i); items[i].LSN != want {
-			return nil, fmt.Errorf("branch %s has record %d where %d must be", c.ulid, items[i].LSN, want)
-		}
-	}
-	return items, nil
-}
-
-// walk reads records as events, the newest first, and says whether there is more to know of any.
-func (o *Outbox) walk(ctx context.Context, c candidate, start int64, from position, hi, budget int64) (items []Item, beyond bool, err error) {
-	if ctx.Err() != nil {
-		return nil, false, context.Cause(ctx)
-	}
-	// It is short. To watch ctx, the driver would spend a tenth more on each row.
-	rows, err := o.store.Query(context.WithoutCancel(ctx), walkQuery, start, from.lsn, hi, from.bytes+budget, c.id)
-	if err != nil {
-		return nil, false, err
-	}
-	defer rows.Close()
-	var more bool
-	it := Item{Branch: c.id, Record: record.Record{Kind: record.Event, Node: o.node, Key: record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid}, Gen: c.gen, Epoch: c.epoch}}
-	fields := []any{&it.ID, &it.LSN, &it.Step, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
-		&it.Correlation, &it.Causation, &it.Trace, &it.Data, &more}
-	items = make([]Item, 0, min(max(hi-from.lsn, 0), quantum))
-	for rows.Next() {
-		if err := rows.Scan(fields...); err != nil {
-			return nil, false, err
-		}
-		items, beyond = append(items, it), beyond || more
-		if len(items)%stride == 0 {
-			runtime.Gosched() // a batch takes milliseconds, and steps would wait for the processor
-		}
-	}
-	return items, beyond, rows.Err()
-}
-
-// walkAgain adds to what walk has read: destinations, and what has befallen a record.
-func (o *Outbox) walkAgain(ctx context.Context, items []Item, itself bool) error {
-	rows, err := o.store.Query(ctx, beyondQuery, items[0].ID, items[len(items)-1].LSN-1)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for i := range items {
-		it, dead, strikes := &items[i], record.Dead{Reason: "poison"}, sql.NullInt64{}
-		if !rows.Next() {
-			return cmp.Or(rows.Err(), fmt.Errorf("record %d was removed meanwhile: %w", it.LSN, sql.ErrNoRows))
-		}
-		if err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
-			&it.Expires, &it.Withheld, &strikes, &dead.FirstError, &dead.LastError); err != nil {
-			return err
-		}
-		switch {
-		case !strikes.Valid || itself:
-		case it.Kind == record.Event:
-			dead.Attempts = strikes.Int64
-			it.Record = it.Mark(dead)
-		default:
-			it.Withheld = true
-		}
-		if it.Expires != 0 {
-			it.Expires = o.store.Wall(it.Expires)
-		}
-	}
-	return rows.Err()
 }

@@ -53,10 +53,6 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 	return h.tell(ctx, made)
 }
 
-func snapshot(ctx context.Context, store *sqlite.Store) (*sql.Tx, error) {
-	return store.Reader().BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
-}
-
 type history struct {
 	witness Witness
 	shipped *sql.Stmt // mark of a branch, in the older snapshot

@@ -238,30 +238,3 @@ func (f Filter) scan(ctx context.Context, tx *sql.Tx, query, states string, span
 	}
 	return list, rows.Err()
 }
-
-// Cause is why some records are dead.
-type Cause struct {
-	Cause           string // their last error
-	Records         int64
-	FirstUS, LastUS int64 // when the first of them failed first, and the last one last
-}
-
-// Causes counts the dead letters by cause, the most frequent one first. Tenant and run may be "".
-func (o *Outbox) Causes(ctx context.Context, tenant, run string) (list []Cause, err error) {
-	rows, err := o.store.Query(ctx, `SELECT COALESCE(d.last_error, ''), count(*), min(d.first_us), max(d.last_us)
-		FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run
-		WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND d.lsn <= b.shipped AND (?1 = '' OR b.tenant = ?1) AND (?2 = '' OR r.name = ?2)
-		GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 1000`, tenant, run)
-	if err != nil {
-		return nil, fmt.Errorf("count dead letters by cause: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var c Cause
-		if err := rows.Scan(&c.Cause, &c.Records, &c.FirstUS, &c.LastUS); err != nil {
-			return nil, fmt.Errorf("count dead letters by cause: %w", err)
-		}
-		list = append(list, c)
-	}
-	return list, rows.Err()
-}

@@ -8,11 +8,8 @@ package outbox
 
 import (
 	"context"
-	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
-	"time"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -23,18 +20,6 @@ var ErrFenced = errors.New("a newer relay holds the lease")
 
 // ErrNotNow: the database takes nothing, for a reason that may pass: a full disk, an I/O error, another process.
 var ErrNotNow = errors.New("the database takes nothing now")
-
-// ErrLocked: another relay of this database runs; the message names it.
-var ErrLocked = sqlite.ErrLocked
-
-// Lock keeps other relays away.
-type Lock = sqlite.Lock
-
-// Exclude keeps every other relay of this database away until the lock is released, or this process ends, however it ends:
-// an OS lock on a file beside the database. holder names this process to the others. ErrLocked: another one has it.
-func (o *Outbox) Exclude(holder string) (*Lock, error) {
-	return sqlite.TakeLock(o.store.Path()+".relay", holder)
-}
 
 // Outbox reads and writes the outbox tables of one database. It is safe for concurrent use.
 type Outbox struct {
@@ -195,144 +180,7 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 // lastShipment is the number of the last shipment, also when retention has removed it; 0: there was none.
 const lastShipment = "SELECT COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0)"
 
-func held(ctx context.Context, tx *sqlite.Tx, fence int64) error {
-	var newest int64
-	if err := tx.Get(ctx, "SELECT fence FROM relay_lease WHERE id = 1", nil, &newest); err != nil {
-		return fmt.Errorf("read lease: %w", err)
-	}
-	if newest != fence {
-		return ErrFenced
-	}
-	return nil
-}
-
-// Lease makes the caller the one relay that may write and returns its fence. Its commit is the barrier of a relay
-// session: what Drain returns after it is durable, also what a process killed inside its fsync left behind.
-func (o *Outbox) Lease(ctx context.Context, holder string) (fence int64, err error) {
-	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		return tx.Get(ctx, `INSERT INTO relay_lease (id, fence, holder, since_us) VALUES (1, 1, ?1, ?2)
-			ON CONFLICT (id) DO UPDATE SET fence = fence + 1, holder = ?1, since_us = ?2 RETURNING fence`,
-			[]any{holder, tx.NowUS}, &fence)
-	})
-	if err != nil {
-		return 0, fmt.Errorf("take lease: %w", err)
-	}
-	return fence, nil
-}
-
-// Failed records that a session ended with cause while records of these branches were on their way, and when the next
-// is tried. Nothing is held against a record: an outage is not an attempt.
-func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, cause string, next time.Time) error {
-	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = ?, next_us = ? WHERE id = 1 AND fence = ?", cause, next.UnixMicro(), fence)
-		if err != nil {
-			return fmt.Errorf("record failure of the session: %w", err)
-		}
-		if n == 0 {
-			return ErrFenced
-		}
-		for _, b := range branches {
-			_, _, err := tx.Exec(ctx, `UPDATE branch SET deliveries = deliveries + 1, attempt_us = ?1, last_error = ?2,
-				first_us = COALESCE(first_us, ?1), first_error = COALESCE(first_error, ?2) WHERE id = ?3 AND shipped < exportable`, tx.NowUS, cause, b)
-			if err != nil {
-				return fmt.Errorf("record failed delivery of branch %d: %w", b, err)
-			}
-		}
-		return nil
-	})
-}
-
-// Connected clears what Failed left on the lease.
-func (o *Outbox) Connected(ctx context.Context, fence int64) error {
-	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = NULL, next_us = NULL WHERE id = 1 AND fence = ?", fence)
-		if err == nil && n == 0 {
-			err = ErrFenced
-		}
-		return err
-	})
-}
-
 // Expired says whether a record that Drain gave is too late to be sent. It is decided when it would be published.
 func (o *Outbox) Expired(r *record.Record) bool {
 	return r.Expires != 0 && r.Expires <= o.store.Wall(o.store.SteadyUS())
-}
-
-// Watch tells a relay, before each of its writes, whether a rewind has passed. It holds one reading connection.
-type Watch struct {
-	conn        *sql.Conn
-	version     driver.Stmt // of conn; by itself, since database/sql around it takes a third of the time
-	rewinds     *sql.Stmt
-	lastVersion int64
-	lastRewinds int64
-}
-
-// Watch starts watching; the first call of Rewound counts from here.
-func (o *Outbox) Watch(ctx context.Context) (*Watch, error) {
-	conn, err := o.store.Reader().Conn(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("watch for rewinds: %w", err)
-	}
-	w := &Watch{conn: conn}
-	err = conn.Raw(func(c any) (err error) {
-		w.version, err = c.(driver.ConnPrepareContext).PrepareContext(ctx, "PRAGMA data_version")
-		return err
-	})
-	if err == nil {
-		if w.rewinds, err = conn.PrepareContext(ctx, "SELECT rewinds FROM meta WHERE id = 1"); err == nil {
-			_, err = w.Rewound(ctx)
-		}
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("watch for rewinds: %w", err), w.Close())
-	}
-	return w, nil
-}
-
-// Rewound reports whether a rewind was committed since the last call, by any process. It costs microseconds when
-// nothing at all was committed. The end of ctx does not cut it short: to watch for that, the driver would start a
-// goroutine, for every record that is sent.
-func (w *Watch) Rewound(ctx context.Context) (bool, error) {
-	ctx = context.WithoutCancel(ctx)
-	version, err := w.dataVersion(ctx)
-	if err != nil {
-		return false, fmt.Errorf("read data version: %w", err)
-	}
-	if version == w.lastVersion {
-		return false, nil
-	}
-	var rewinds int64
-	if err := w.rewinds.QueryRowContext(ctx).Scan(&rewinds); err != nil {
-		return false, fmt.Errorf("read rewind counter: %w", err)
-	}
-	moved := rewinds != w.lastRewinds
-	w.lastVersion, w.lastRewinds = version, rewinds
-	return moved, nil
-}
-
-func (w *Watch) dataVersion(ctx context.Context) (version int64, err error) {
-	var row [1]driver.Value
-	err = w.conn.Raw(func(any) error {
-		rows, err := w.version.(driver.StmtQueryContext).QueryContext(ctx, nil)
-		if err != nil {
-			return err
-		}
-		return errors.Join(rows.Next(row[:]), rows.Close())
-	})
-	if err != nil {
-		return 0, err
-	}
-	return row[0].(int64), nil
-}
-
-// Close gives the connection back.
-func (w *Watch) Close() error {
-	var errs []error
-	if w.version != nil {
-		errs = append(errs, w.conn.Raw(func(any) error { return w.version.Close() }))
-	}
-	if w.rewinds != nil {
-		errs = append(errs, w.rewinds.Close())
-	}
-	return errors.Join(append(errs, w.conn.Close())...)
 }

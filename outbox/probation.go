@@ -23,16 +23,6 @@ func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 	})
 }
 
-// fenced runs a unit that changes nothing under a newer lease than fence.
-func (o *Outbox) fenced(ctx context.Context, fence int64, unit sqlite.Unit) error {
-	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		if err := held(ctx, tx, fence); err != nil {
-			return err
-		}
-		return unit(ctx, tx)
-	})
-}
-
 const (
 	// The parent's kept prefix comes first, as ever.
 	heldQuery = "SELECT " + candidateColumns + `, b.shipped + 1, b.deliveries, 0
@@ -116,49 +106,5 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 	return dead, nil
 }
 
-// Bury makes the first pending record of a branch, at lsn in row id, a dead letter, or one that an operator dropped. Its branch goes on.
-func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped bool) error {
-	_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, deliveries, attempts, first_error, first_us, last_error, last_us, dropped_us)
-		SELECT id, ?1, ?5, 'poison', deliveries, attempts, first_error, COALESCE(first_us, ?2), last_error, ?2, iif(?3, ?2, NULL) FROM branch WHERE id = ?4`,
-		lsn, tx.NowUS, dropped, branch, id)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET "+forgive+" WHERE id = ?", branch)
-	}
-	return err
-}
-
 // forgive forgets what a branch knows of its first pending record.
 const forgive = "deliveries = 0, attempts = 0, attempt_us = NULL, hold_us = NULL, first_us = NULL, first_error = NULL, last_error = NULL"
-
-// Requeued says that a requeued record has its PUBACK, or was withheld: it is no dead letter any more. One that had expired
-// stays behind as that.
-func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bool) error {
-	return o.fenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
-		query := "DELETE FROM dead WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
-		if expired {
-			query = "UPDATE dead SET reason = 'expired', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
-		}
-		if _, _, err := tx.Exec(ctx, query, it.Branch, it.LSN); err != nil {
-			return fmt.Errorf("acknowledge requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
-		}
-		if it.Kind == record.Command && !expired && !it.Withheld {
-			return unreceipted(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
-		}
-		if it.Kind == record.Event {
-			return replacedMark(ctx, tx, it)
-		}
-		return nil
-	})
-}
-
-// replacedMark has heads tell of a requeued event. Should the broker lose it, no gap would show that: its mark is there.
-func replacedMark(ctx context.Context, tx *sqlite.Tx, it *Item) error {
-	_, seq, err := tx.Exec(ctx, "INSERT INTO ship_log (branch, upto, at_us) VALUES (?, ?, ?)", it.Branch, it.LSN, tx.NowUS)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, requeue_seq = ?1 WHERE id = ?2", seq, it.Branch)
-	}
-	if err != nil {
-		return fmt.Errorf("log shipment of requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
-	}
-	return nil
-}

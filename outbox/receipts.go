@@ -195,14 +195,6 @@ func (o *Outbox) Reborn(ctx context.Context, receiver string, epoch int64) (n in
 	return n, nil
 }
 
-// Epoch is the present life of the database.
-func (o *Outbox) Epoch(ctx context.Context) (epoch int64, err error) {
-	if err := o.store.Get(ctx, "SELECT epoch FROM meta WHERE id = 1", nil, &epoch); err != nil {
-		return 0, fmt.Errorf("read epoch: %w", err)
-	}
-	return epoch, nil
-}
-
 // GiveUp ends the wait for the receipt of a command, whose outbox.id is id: it is not sent again, and stays listed as dropped.
 func GiveUp(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, why string) error {
 	_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, deliveries, attempts, first_us, last_error, last_us, dropped_us)

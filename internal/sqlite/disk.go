@@ -1,6 +1,8 @@
 package sqlite
 
 import (
+	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 
@@ -59,4 +61,31 @@ func riskOf(magic uint32) (kind, risk string) {
 		return "FAT", unfit
 	}
 	return "", ""
+}
+
+// Disk is how many bytes are left on the database's file system, for this user, and how many it has. What is left is
+// infinite, and the size 0, where it says no size, as some do that are served by a program.
+func (s *Store) Disk() (left, size float64, err error) {
+	if left, size, err = s.disk(filepath.Dir(s.path)); err != nil {
+		return 0, 0, fmt.Errorf("look at the disk of %s: %w", filepath.Base(s.path), err)
+	}
+	return left, size, nil
+}
+
+func statfs(dir string) (room, size float64, err error) {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(dir, &disk); err != nil {
+		return 0, 0, err
+	}
+	return left(&disk, os.Geteuid() == 0), float64(disk.Blocks) * float64(disk.Bsize), nil
+}
+
+func left(disk *unix.Statfs_t, superuser bool) float64 {
+	switch {
+	case disk.Blocks == 0:
+		return math.Inf(1)
+	case superuser: // what is kept for it counts
+		return float64(disk.Bfree) * float64(disk.Bsize)
+	}
+	return float64(disk.Bavail) * float64(disk.Bsize)
 }

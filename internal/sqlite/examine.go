@@ -2,13 +2,8 @@ package sqlite
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
-	"strings"
-	"syscall"
 
 	lib "modernc.org/sqlite/lib"
 )
@@ -74,32 +69,4 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 		x.Damage, err = err.Error(), nil
 	}
 	return x, err
-}
-
-// Holder says who has the lock file of a database with this ending (.node, .relay), in the holder's own words, and whether
-// that process still runs; "": nobody, or it ended in order. Only where the holder was killed is the lock taken for a
-// moment, to find that out.
-func Holder(db, ending string) (who string, runs bool, err error) {
-	abs, err := realPath(db)
-	if err != nil {
-		return "", false, err
-	}
-	f, err := os.Open(abs + ending)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		return "", false, nil
-	}
-	if err != nil {
-		return "", false, err
-	}
-	defer f.Close()
-	b := make([]byte, 256)
-	n, _ := f.Read(b)
-	if who = strings.TrimSpace(string(b[:n])); who == "" {
-		return "", false, nil
-	}
-	err = syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return who, true, nil
-	}
-	return who, false, err
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 )
@@ -68,52 +67,5 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 				t.Errorf("the file was changed: %v", err)
 			}
 		})
-	}
-}
-
-func TestHolderOfALock(t *testing.T) {
-	t.Parallel()
-	db := filepath.Join(t.TempDir(), "test.db")
-	want := func(when, who string, runs bool) {
-		t.Helper()
-		if w, r, err := Holder(db, ".node"); err != nil || w != who || r != runs {
-			t.Errorf("%s: %q, %t, %v", when, w, r, err)
-		}
-	}
-	want("no file", "", false)
-	l, err := TakeLock(db+".node", "me")
-	if err != nil {
-		t.Fatal(err)
-	}
-	want("held", "me", true)
-	if err := l.f.Close(); err != nil { // as the kernel does when a process is killed
-		t.Fatal(err)
-	}
-	want("killed", "me", false)
-	if l, err = TakeLock(db+".node", "me"); err != nil {
-		t.Fatalf("the look took the lock: %v", err)
-	}
-	if err := l.Release(); err != nil {
-		t.Fatal(err)
-	}
-	want("released", "", false)
-}
-
-func TestFileSystemsThatAreNotFit(t *testing.T) {
-	t.Parallel()
-	for magic, want := range map[uint32]string{
-		0x6969: "NFS", 0xff534d42: "SMB", 0xfe534d42: "SMB", 0x517b: "SMB", 0x01021997: "9p", 0x65735546: "FUSE", 0x4d44: "FAT", 0x2011bab0: "FAT",
-		0xef53: "", 0x9123683e: "", 0x01021994: "", 0x794c7630: "", 0x58465342: "", 0xf2f52010: "", // ext4, btrfs, tmpfs, overlay, XFS, F2FS
-	} {
-		if kind, risk := riskOf(magic); kind != want || (risk == "") != (want == "") {
-			t.Errorf("%#x is %q, %q, not %q", magic, kind, risk, want)
-		}
-	}
-	dir := t.TempDir()
-	if d, err := DiskOf(filepath.Join(dir, "none.db")); err != nil || d.Room <= 0 || d.Closed != nil || filepath.Base(d.Folder) != filepath.Base(dir) {
-		t.Errorf("%+v, %v", d, err)
-	}
-	if _, err := DiskOf(filepath.Join(dir, "no", "folder.db")); err == nil {
-		t.Error("there is no folder, and no error")
 	}
 }

@@ -3,6 +3,7 @@ package sqlite
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 	"syscall"
@@ -67,4 +68,53 @@ func (l *Lock) Release() error {
 	// Close alone keeps the lock while a child process that is being started still has a copy of the descriptor.
 	_ = syscall.Flock(int(l.f.Fd()), syscall.LOCK_UN)
 	return l.f.Close()
+}
+
+// Holder says who has the lock file of a database with this ending (.node, .relay), in the holder's own words, and whether
+// that process still runs; "": nobody, or it ended in order. Only where the holder was killed is the lock taken for a
+// moment, to find that out.
+func Holder(db, ending string) (who string, runs bool, err error) {
+	abs, err := realPath(db)
+	if err != nil {
+		return "", false, err
+	}
+	f, err := os.Open(abs + ending)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return "", false, nil
+	}
+	if err != nil {
+		return "", false, err
+	}
+	defer f.Close()
+	b := make([]byte, 256)
+	n, _ := f.Read(b)
+	if who = strings.TrimSpace(string(b[:n])); who == "" {
+		return "", false, nil
+	}
+	err = syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return who, true, nil
+	}
+	return who, false, err
+}
+
+// keepOut holds the locks of a file's long-running processes until letGo, or fails with ErrLocked. An upgrade must have the
+// write lock: two of them would take each other for such a process.
+func keepOut(abs string, endings []string, doing string) (letGo func() error, err error) {
+	var held []*Lock
+	letGo = func() error {
+		var errs []error
+		for _, l := range held {
+			errs = append(errs, l.Release())
+		}
+		return errors.Join(errs...)
+	}
+	for _, ending := range endings {
+		l, err := TakeLock(abs+ending, fmt.Sprintf("%d, which %s", os.Getpid(), doing))
+		if err != nil {
+			return letGo, err
+		}
+		held = append(held, l)
+	}
+	return letGo, nil
 }

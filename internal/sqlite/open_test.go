@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -443,54 +442,6 @@ func TestSchemaThatDoesNotFitFailsOpen(t *testing.T) {
 	}
 	if s := open(t, path, Options{Create: true}); commitSeq(t, s) != 1 {
 		t.Error("what a failed attempt left is in the way")
-	}
-}
-
-func TestSQLiteHasNoWALResetBug(t *testing.T) {
-	t.Parallel()
-	if sqliteVersion() < minVersion {
-		t.Errorf("SQLite %d", sqliteVersion())
-	}
-	db := openPool("file::memory:", 1)
-	defer db.Close()
-	var linked string
-	if err := db.QueryRowContext(t.Context(), "SELECT sqlite_version()").Scan(&linked); err != nil {
-		t.Fatal(err)
-	}
-	var major, minor, patch int
-	if _, err := fmt.Sscanf(linked, "%d.%d.%d", &major, &minor, &patch); err != nil {
-		t.Fatal(err)
-	}
-	if n := major*1_000_000 + minor*1_000 + patch; n != sqliteVersion() {
-		t.Errorf("SQLite is %d, its constant says %d", n, sqliteVersion())
-	}
-}
-
-// The driver is translated for exactly one libc; minimal version selection would take a later one without a word.
-func TestLibcIsTheDriversOwn(t *testing.T) {
-	module := func(args ...string) (m struct {
-		Version, GoMod string
-		Replace        *struct{ Path string }
-	}) {
-		t.Helper()
-		out, err := exec.CommandContext(t.Context(), "go", append([]string{"list", "-m", "-json"}, args...)...).Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := json.Unmarshal(out, &m); err != nil {
-			t.Fatal(err)
-		}
-		if m.Replace != nil {
-			t.Errorf("%s is replaced by %s", args, m.Replace.Path)
-		}
-		return m
-	}
-	gomod, err := os.ReadFile(module("modernc.org/sqlite").GoMod)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if libc := module("modernc.org/libc").Version; !strings.Contains(string(gomod), "modernc.org/libc "+libc+"\n") {
-		t.Errorf("modernc.org/libc %s is not the version in modernc.org/sqlite's go.mod", libc)
 	}
 }
 

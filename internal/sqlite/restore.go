@@ -105,12 +105,6 @@ func nodeName(ctx context.Context, db string) (node string, err error) {
 	return node, err
 }
 
-func same(a, b string) bool {
-	x, err := os.Stat(a)
-	y, there := os.Stat(b)
-	return err == nil && there == nil && os.SameFile(x, y)
-}
-
 type restore struct {
 	RestoreOptions
 	schema    Schema
@@ -306,18 +300,6 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 		return "", nil
 	}
 	return kept, nil
-}
-
-// own gives path the owner of another file, as far as this process may.
-func own(path string, fi fs.FileInfo) error {
-	st, ok := fi.Sys().(*syscall.Stat_t)
-	if !ok {
-		return nil
-	}
-	if err := os.Chown(path, int(st.Uid), int(st.Gid)); err != nil && !errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	return nil
 }
 
 // workEnding is that of the folder in which a new database is made. As long as the restore lives, it holds a lock in there,

@@ -1,10 +1,35 @@
 package sqlite
 
 import (
+	"context"
+	"database/sql"
 	"regexp"
 	"slices"
 	"strings"
 )
+
+// Schema is one kind of database file.
+type Schema struct {
+	Name  string // for error messages
+	AppID int32  // PRAGMA application_id
+	Text  string // CREATE statements
+	// Version is PRAGMA user_version of Text.
+	Version int
+	// Upgrades are the steps from older versions, each to the next one, by the number of the older.
+	Upgrades map[int]Fill
+	// Locks are the endings of the lock files beside the database that processes hold which run on it for long. An upgrade
+	// waits for none of them: they would go on in the words of the old version.
+	Locks []string
+	// Init fills a new file in the transaction that makes it; nil: nothing to fill.
+	Init func(ctx context.Context, tx *Tx) error
+	// Begin is part of the first transaction of every store that is opened for writing; nil: nothing.
+	Begin func(ctx context.Context, tx *Tx) error
+}
+
+// object is a row of sqlite_master that somebody wrote.
+type object struct{ kind, name, sql string }
+
+func (o object) quoted() string { return `"` + strings.ReplaceAll(o.name, `"`, `""`) + `"` }
 
 // equal reports whether two objects have the same definition. SQLite stores a CREATE statement as it was written, so the
 // comparison has to skip comments and white space.
@@ -15,6 +40,38 @@ func (o object) equal(other object) bool {
 // hasKeyword reports whether the definition has the keyword outside comments and quotes.
 func (o object) hasKeyword(keyword string) bool {
 	return slices.ContainsFunc(sqlTokens(o.sql), func(token string) bool { return strings.EqualFold(token, keyword) })
+}
+
+// fresh is what a new file of the schema has in it.
+func fresh(ctx context.Context, text string) ([]object, error) {
+	db := openPool("file::memory:?_dqs=0", 1)
+	defer db.Close()
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	if _, err := conn.ExecContext(ctx, text); err != nil {
+		return nil, err
+	}
+	return objects(ctx, conn)
+}
+
+// objects lists what is in a file, in the order in which it was made.
+func objects(ctx context.Context, conn *sql.Conn) (list []object, err error) {
+	rows, err := conn.QueryContext(ctx, "SELECT type, name, sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY rowid")
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var o object
+		if err := rows.Scan(&o.kind, &o.name, &o.sql); err != nil {
+			return nil, err
+		}
+		list = append(list, o)
+	}
+	return list, rows.Err()
 }
 
 // sqlTokens splits SQL text where SQLite does, and drops comments and white space. Tokens keep their case and quotes. An

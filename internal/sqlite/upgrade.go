@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 )
@@ -47,11 +46,6 @@ func (s Schema) fills(version int) (list []Fill) {
 	}
 	return list
 }
-
-// object is a row of sqlite_master that somebody wrote.
-type object struct{ kind, name, sql string }
-
-func (o object) quoted() string { return `"` + strings.ReplaceAll(o.name, `"`, `""`) + `"` }
 
 // upgrade brings an older file to the schema's version in one transaction, or leaves it unchanged. If another process
 // upgrades the file first, that upgrade stands.
@@ -109,59 +103,6 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 		o.Logger.Info("database upgraded", "component", "store", "file", abs, "from", from, "to", schema.Version)
 	}
 	return up.err
-}
-
-// keepOut holds the locks of a file's long-running processes until letGo, or fails with ErrLocked. An upgrade must have the
-// write lock: two of them would take each other for such a process.
-func keepOut(abs string, endings []string, doing string) (letGo func() error, err error) {
-	var held []*Lock
-	letGo = func() error {
-		var errs []error
-		for _, l := range held {
-			errs = append(errs, l.Release())
-		}
-		return errors.Join(errs...)
-	}
-	for _, ending := range endings {
-		l, err := TakeLock(abs+ending, fmt.Sprintf("%d, which %s", os.Getpid(), doing))
-		if err != nil {
-			return letGo, err
-		}
-		held = append(held, l)
-	}
-	return letGo, nil
-}
-
-// fresh is what a new file of the schema has in it.
-func fresh(ctx context.Context, text string) ([]object, error) {
-	db := openPool("file::memory:?_dqs=0", 1)
-	defer db.Close()
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	if _, err := conn.ExecContext(ctx, text); err != nil {
-		return nil, err
-	}
-	return objects(ctx, conn)
-}
-
-// objects lists what is in a file, in the order in which it was made.
-func objects(ctx context.Context, conn *sql.Conn) (list []object, err error) {
-	rows, err := conn.QueryContext(ctx, "SELECT type, name, sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY rowid")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var o object
-		if err := rows.Scan(&o.kind, &o.name, &o.sql); err != nil {
-			return nil, err
-		}
-		list = append(list, o)
-	}
-	return list, rows.Err()
 }
 
 // upgrader runs statements until one fails.

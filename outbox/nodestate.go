@@ -45,3 +45,11 @@ func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
 
 // Node is whose outbox it is.
 func (o *Outbox) Node() string { return o.node }
+
+// Epoch is the present life of the database.
+func (o *Outbox) Epoch(ctx context.Context) (epoch int64, err error) {
+	if err := o.store.Get(ctx, "SELECT epoch FROM meta WHERE id = 1", nil, &epoch); err != nil {
+		return 0, fmt.Errorf("read epoch: %w", err)
+	}
+	return epoch, nil
+}

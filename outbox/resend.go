@@ -66,19 +66,6 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	return a, nil
 }
 
-// place is where a branch's chain of records is got hold of.
-type place struct{ branch, head, tail int64 }
-
-// start is the record from which a walk down the chain finds the one at lsn: at the next mark, or the tail.
-func (p place) start(ctx context.Context, tx *sql.Tx, lsn int64) (id int64, err error) {
-	mark := (lsn + stride - 1) / stride * stride
-	if mark > p.head {
-		return p.tail, nil
-	}
-	err = tx.QueryRowContext(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", p.branch, mark).Scan(&id)
-	return id, err
-}
-
 // eventRange reads the events (?2, ?3] of a branch from record ?1 down the chain.
 const eventRange = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT id, prev_id, lsn FROM outbox WHERE id = ?1

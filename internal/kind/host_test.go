@@ -1,0 +1,152 @@
+package kind
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/testkit"
+)
+
+var when = time.Date(2026, 2, 3, 4, 5, 6, 7_000, time.UTC)
+
+func step(input string) agent.Step {
+	return agent.Step{
+		Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 1, Attempt: 1, Now: when, Deadline: when.Add(time.Minute),
+		State: json.RawMessage("null"),
+		Input: &agent.Input{ID: input, Type: "in", Data: json.RawMessage(`{}`), At: when, Source: "cli"},
+	}
+}
+
+func odd(mode ...string) string {
+	command := "exec sh ../../testdata/agents/odd.sh"
+	for _, m := range mode {
+		command += " '" + m + "'"
+	}
+	return command
+}
+
+// host is an Exec under test, with its log.
+type host struct {
+	*Exec
+	t   *testing.T
+	log testkit.Log
+
+	ready func() // if set, a step does not end before it has returned
+}
+
+func (h *host) step(input string) (agent.Effects, error) {
+	return h.Step(heldBack{h.t.Context(), h}, step(input))
+}
+
+// notBefore lets no step end before the log has s n times.
+func (h *host) notBefore(s string, n int) { h.ready = func() { h.waitLog(s, n) } }
+
+// pid has one step decided by an agent that answers with its process id.
+func (h *host) pid(input string) int {
+	h.t.Helper()
+	eff, err := h.step(input)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	pid, err := strconv.Atoi(string(eff.Events[0].Data))
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return pid
+}
+
+// fails has one step fail, with an error that contains every want.
+func (h *host) fails(input string, want ...string) {
+	h.t.Helper()
+	eff, err := h.step(input)
+	checkError(h.t, err, append(want, "agent a, step t/r/b/1/"+input+": ")...)
+	if eff.State != nil || eff.Events != nil {
+		h.t.Errorf("effects beside an error: %+v", eff)
+	}
+}
+
+// waitLog waits until the log has s n times.
+func (h *host) waitLog(s string, n int) {
+	h.t.Helper()
+	testkit.Eventually(h.t, fmt.Sprintf("%q %d times in the log", s, n), func() bool { return h.log.Count(s) >= n })
+}
+
+func newHost(t *testing.T, command string, o ExecOptions) *host {
+	t.Helper()
+	h := &host{t: t}
+	if o.Procs == 0 {
+		o.Procs = 1
+	}
+	for _, timeout := range []*time.Duration{&o.StepTimeout, &o.CloseGrace, &o.KillGrace} {
+		*timeout = cmp.Or(*timeout, 2*testkit.Timeout) // only the timeout under test may expire
+	}
+	o.Logger = h.log.Logger()
+	h.Exec = NewExec("a", command, o)
+	t.Cleanup(func() { _ = h.Close(t.Context()) }) // t's context is over by then: no grace
+	return h
+}
+
+// heldBack holds up a step where it waits for its reply, so that a short time limit does not hit a shell that is still starting.
+type heldBack struct {
+	context.Context
+	h *host
+}
+
+func (c heldBack) Done() <-chan struct{} {
+	if c.h.ready != nil && len(c.h.slots) > 0 { // not where it waits for a process
+		c.h.ready()
+	}
+	return c.Context.Done()
+}
+
+func checkError(t *testing.T, err error, want ...string) {
+	t.Helper()
+	for _, w := range want {
+		if err == nil || !strings.Contains(err.Error(), w) {
+			t.Errorf("error %v\ndoes not contain %s", err, w)
+		}
+	}
+}
+
+// holder is a fifo that an agent and all it starts keep open.
+type holder struct {
+	t    *testing.T
+	path string
+	r    *os.File
+}
+
+// nobodyLeft fails unless everybody who held the fifo is dead. Somebody must have held it.
+func (h holder) nobodyLeft() {
+	h.t.Helper()
+	if err := h.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
+		h.t.Fatal(err)
+	}
+	if b, err := io.ReadAll(h.r); err != nil || !strings.HasPrefix(string(b), "held\n") {
+		h.t.Errorf("read %q, %v from the fifo: somebody is left, or nobody was there", b, err)
+	}
+}
+
+func newHolder(t *testing.T) holder {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "hold")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Close() })
+	return holder{t, path, r}
+}

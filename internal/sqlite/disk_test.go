@@ -1,0 +1,44 @@
+package sqlite
+
+import (
+	"math"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestRoomThatIsLeft(t *testing.T) {
+	t.Parallel()
+	disk := unix.Statfs_t{Bsize: 4096, Blocks: 100, Bfree: 10, Bavail: 5}
+	for _, c := range []struct {
+		disk      unix.Statfs_t
+		superuser bool
+		want      float64
+	}{
+		{disk, false, 5 * 4096}, {disk, true, 10 * 4096}, {unix.Statfs_t{Bsize: 4096}, false, math.Inf(1)}, {unix.Statfs_t{Bsize: 4096, Blocks: 100}, false, 0},
+	} {
+		if got := left(&c.disk, c.superuser); got != c.want {
+			t.Errorf("%+v: %v, not %v", c, got, c.want)
+		}
+	}
+}
+
+func TestFileSystemsThatAreNotFit(t *testing.T) {
+	t.Parallel()
+	for magic, want := range map[uint32]string{
+		0x6969: "NFS", 0xff534d42: "SMB", 0xfe534d42: "SMB", 0x517b: "SMB", 0x01021997: "9p", 0x65735546: "FUSE", 0x4d44: "FAT", 0x2011bab0: "FAT",
+		0xef53: "", 0x9123683e: "", 0x01021994: "", 0x794c7630: "", 0x58465342: "", 0xf2f52010: "", // ext4, btrfs, tmpfs, overlay, XFS, F2FS
+	} {
+		if kind, risk := riskOf(magic); kind != want || (risk == "") != (want == "") {
+			t.Errorf("%#x is %q, %q, not %q", magic, kind, risk, want)
+		}
+	}
+	dir := t.TempDir()
+	if d, err := DiskOf(filepath.Join(dir, "none.db")); err != nil || d.Room <= 0 || d.Closed != nil || filepath.Base(d.Folder) != filepath.Base(dir) {
+		t.Errorf("%+v, %v", d, err)
+	}
+	if _, err := DiskOf(filepath.Join(dir, "no", "folder.db")); err == nil {
+		t.Error("there is no folder, and no error")
+	}
+}

@@ -1,0 +1,109 @@
+package sqlite
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// realPath is path made absolute, with symbolic links resolved, also where the file itself is missing.
+func realPath(path string) (string, error) {
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	for range 40 { // as many links as Linux follows
+		real, err := filepath.EvalSymlinks(abs)
+		if err == nil {
+			return real, nil
+		}
+		if errors.Is(err, syscall.ENOTDIR) {
+			return abs, nil // the caller will find that out
+		}
+		if !errors.Is(err, os.ErrNotExist) {
+			return "", err
+		}
+		target, err := os.Readlink(abs)
+		if err != nil { // a missing file, no dangling link
+			dir, err := filepath.EvalSymlinks(filepath.Dir(abs))
+			if err != nil {
+				return abs, nil // nor is there a folder
+			}
+			return filepath.Join(dir, filepath.Base(abs)), nil
+		}
+		if !filepath.IsAbs(target) {
+			target = filepath.Join(filepath.Dir(abs), target)
+		}
+		abs = target
+	}
+	return "", fmt.Errorf("too many symbolic links")
+}
+
+// writeFile replaces path whole and durably, or not at all.
+func writeFile(path string, b []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return syncFile(filepath.Dir(path))
+}
+
+// syncFile makes a file, or the names in a folder, durable. It is not for databases that are open.
+func syncFile(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// inode is a file's number, 0 if it has none. A copy has another one. FAT, exFAT and what FUSE offers number their files anew
+// when they are mounted.
+func inode(path string) uint64 {
+	fi, err := os.Stat(path)
+	var disk unix.Statfs_t
+	if err != nil || unix.Statfs(path, &disk) != nil {
+		return 0
+	}
+	switch disk.Type {
+	case 0x4d44, 0x2011bab0, 0x65735546:
+		return 0
+	}
+	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
+		return st.Ino
+	}
+	return 0
+}
+
+func same(a, b string) bool {
+	x, err := os.Stat(a)
+	y, there := os.Stat(b)
+	return err == nil && there == nil && os.SameFile(x, y)
+}
+
+// own gives path the owner of another file, as far as this process may.
+func own(path string, fi fs.FileInfo) error {
+	st, ok := fi.Sys().(*syscall.Stat_t)
+	if !ok {
+		return nil
+	}
+	if err := os.Chown(path, int(st.Uid), int(st.Gid)); err != nil && !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return nil
+}

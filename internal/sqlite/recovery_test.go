@@ -1,0 +1,301 @@
+package sqlite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// faults fails the named points, each so many times, from now on.
+type faults struct {
+	mu   sync.Mutex
+	left map[string]int
+	on   map[string]func()
+	hits map[string]int
+}
+
+func (f *faults) set(point string, times int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.left[point] = times
+}
+
+func (f *faults) at(point string) error {
+	f.mu.Lock()
+	f.hits[point]++
+	fail := f.left[point] > 0
+	if fail {
+		f.left[point]--
+	}
+	on := f.on[point]
+	f.mu.Unlock()
+	if on != nil {
+		on()
+	}
+	if fail {
+		return fmt.Errorf("no luck with %s", point)
+	}
+	return nil
+}
+
+func (f *faults) hit(point string) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.hits[point]
+}
+
+func (f *faults) when(point string, do func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.on[point] = do
+}
+
+func newFaults() *faults {
+	return &faults{left: map[string]int{}, on: map[string]func(){}, hits: map[string]int{}}
+}
+
+func TestFailedCommitIsResolved(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name string
+		set  func(*faults)
+		in   bool
+	}{
+		{"not in", func(f *faults) { f.set("commit", 1) }, false},
+		{"in", func(f *faults) { f.set("committed", 1) }, true},
+		{"not in, and its successor fails", func(f *faults) { f.set("commit", 3) }, false},
+		{"not in, and its successor only seems to fail", func(f *faults) { f.set("commit", 1); f.set("committed", 2) }, false},
+		{"in, and its successor fails", func(f *faults) { f.set("committed", 1); f.set("checkpoint", 2); f.set("connect", 2) }, true},
+		{"not in, and no connection for a while", func(f *faults) { f.set("commit", 1); f.set("connect", 3) }, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFaults()
+			path := newPath(t)
+			s, err := Open(t.Context(), path, rowsSchema, Options{Create: true, fault: f.at})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := s.Write(t.Context(), insert(1)); err != nil {
+				t.Fatal(err)
+			}
+			c.set(f)
+			errs := []error{s.Write(t.Context(), insert(2))}
+			if c.in {
+				wantAnswers(t, errs, isNil)
+			} else {
+				wantAnswers(t, errs, func(err error) bool { return err != nil && !errors.Is(err, ErrUnknown) })
+			}
+			if has(t, s, 2) != c.in {
+				t.Errorf("row 2 is there: %v, want %v", !c.in, c.in)
+			}
+			if err := s.Write(t.Context(), insert(3)); err != nil {
+				t.Errorf("afterwards: %v", err)
+			}
+			if err := s.Close(); err != nil {
+				t.Error(err)
+			}
+			s = open(t, path, Options{})
+			if has(t, s, 2) != c.in || !has(t, s, 1) || !has(t, s, 3) {
+				t.Errorf("after reopening rows 1 to 3 are there: %v, %v, %v", has(t, s, 1), has(t, s, 2), has(t, s, 3))
+			}
+		})
+	}
+}
+
+func TestRefusedUnitOfAFailedCommitKeepsItsAnswer(t *testing.T) {
+	t.Parallel()
+	f := newFaults()
+	s := newStore(t, Options{fault: f.at})
+	commits := 0
+	f.when("committed", func() {
+		if commits++; commits == 1 { // after the holder's, before the group's
+			f.set("committed", 1)
+		}
+	})
+	wantAnswers(t, group(t, s, insert(1), func(context.Context, *Tx) error { return errOwn }), isNil, is(errOwn))
+	if !has(t, s, 1) {
+		t.Error("row 1 is missing")
+	}
+}
+
+func TestNobodyIsAnsweredWhileACommitIsUnknown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFaults()
+		s := newStore(t, Options{fault: f.at})
+		f.set("commit", 1)
+		f.set("connect", math.MaxInt)
+		answers := make(chan error, 3)
+		for i := range int64(3) {
+			go func() { answers <- s.Write(context.Background(), insert(i+1)) }()
+		}
+		was := f.hit("connect")
+		eventually(t, "the writer tries again and again", func() bool { return f.hit("connect") > was+4 })
+		select {
+		case err := <-answers:
+			t.Fatalf("answered %v", err)
+		default:
+		}
+		f.set("connect", 0)
+		failed := 0
+		for range 3 {
+			if err := <-answers; err != nil {
+				failed++
+			}
+		}
+		if n := number(t, s, "SELECT count(*) FROM row"); n != int64(3-failed) || failed == 0 {
+			t.Errorf("%d rows, %d units failed", n, failed)
+		}
+	})
+}
+
+func TestCloseWhileACommitIsUnknownSaysSo(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFaults()
+		path := newPath(t)
+		s, err := Open(t.Context(), path, rowsSchema, Options{Create: true, fault: f.at})
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.set("committed", 1)
+		f.set("checkpoint", math.MaxInt)
+		answer := make(chan error, 1)
+		go func() { answer <- s.Write(context.Background(), insert(1)) }()
+		was := f.hit("checkpoint")
+		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > was+2 })
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+		if err := <-answer; !errors.Is(err, ErrUnknown) {
+			t.Errorf("answered %v", err)
+		}
+		if s = open(t, path, Options{}); !has(t, s, 1) {
+			t.Error("the next process does not see what was in")
+		}
+	})
+}
+
+// A COMMIT that is in although it failed may stand on pages that the kernel holds as clean: its answer waits until they
+// are in the main file, which a reader of the WAL delays.
+func TestUnknownCommitThatIsInWaitsForReaders(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFaults()
+		s := newStore(t, Options{fault: f.at})
+		if err := s.Write(t.Context(), insert(1)); err != nil {
+			t.Fatal(err)
+		}
+		rows, err := s.Reader().QueryContext(t.Context(), "SELECT id FROM row UNION ALL SELECT id FROM row")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rows.Close()
+		if !rows.Next() {
+			t.Fatal(rows.Err())
+		}
+		f.set("committed", 1)
+		answer := make(chan error, 1)
+		go func() { answer <- s.Write(context.Background(), insert(2)) }()
+		was := f.hit("checkpoint")
+		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > was+3 })
+		select {
+		case err := <-answer:
+			t.Fatalf("answered %v", err)
+		default:
+		}
+		if err := rows.Close(); err != nil {
+			t.Error(err)
+		}
+		if err := <-answer; err != nil || !has(t, s, 2) {
+			t.Errorf("answered %v", err)
+		}
+	})
+}
+
+// While the fate of a COMMIT is unknown another process commits, and the common commit_seq passes the number in doubt.
+func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
+	t.Parallel()
+	f := newFaults()
+	s := newStore(t, Options{fault: f.at})
+	other := open(t, s.Path(), Options{})
+	f.when("connect", func() {
+		for i := range int64(5) {
+			if err := other.Write(context.Background(), insert(i+10)); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	f.set("commit", 1)
+	if err := s.Write(t.Context(), insert(1)); err == nil || errors.Is(err, ErrUnknown) {
+		t.Errorf("answered %v", err)
+	}
+	f.when("connect", nil)
+	if has(t, s, 1) || !has(t, s, 14) {
+		t.Error("row 1 is there, or row 14 is not")
+	}
+}
+
+// A COMMIT that is in is found to be, also when another process has put its own name into meta since.
+func TestUnknownCommitIsFoundBehindAnotherProcesses(t *testing.T) {
+	t.Parallel()
+	f := newFaults()
+	s := newStore(t, Options{fault: f.at})
+	other := open(t, s.Path(), Options{})
+	f.when("connect", func() {
+		if err := barrier(t, other); err != nil {
+			t.Error(err)
+		}
+	})
+	f.set("committed", 1)
+	if err := s.Write(t.Context(), insert(1)); err != nil || !has(t, s, 1) {
+		t.Errorf("answered %v", err)
+	}
+}
+
+func TestBrokenConnectionIsReplaced(t *testing.T) {
+	t.Parallel()
+	s := newStore(t, Options{})
+	breaks := func(_ context.Context, tx *Tx) error { return tx.conn.Close() }
+	if err := s.Write(t.Context(), breaks); err == nil || errors.Is(err, ErrUnknown) {
+		t.Errorf("a unit without a connection was answered %v", err)
+	}
+	wantAnswers(t, group(t, s, insert(1), breaks, insert(2)), isNil, func(err error) bool { return err != nil }, isNil)
+	if !has(t, s, 1) || !has(t, s, 2) {
+		t.Error("a neighbour's row is missing")
+	}
+}
+
+func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
+	t.Parallel()
+	wall := time.Now()
+	o := Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return wall }}}
+	path := newPath(t)
+	s := open(t, path, o)
+	if err := open(t, path, o).Write(t.Context(), func(ctx context.Context, tx *Tx) error {
+		_, _, err := tx.Exec(ctx, "UPDATE meta SET commit_seq = commit_seq + 2000")
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	count := func() int64 { return number(t, s, "SELECT count(*) FROM writer") }
+	wall = wall.Add(25 * time.Hour)
+	other := open(t, path, o)
+	if n := count(); n != 1 {
+		t.Errorf("%d writers, want the last one before the new one alone", n)
+	}
+	if err := barrier(t, s); err != nil { // not dead after all
+		t.Error(err)
+	}
+	if err := barrier(t, other); err != nil {
+		t.Error(err)
+	}
+	if n := count(); n != 3 {
+		t.Errorf("%d writers, want 3", n)
+	}
+}

@@ -1,0 +1,80 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// Bury makes the first pending record of a branch, at lsn in row id, a dead letter, or one that an operator dropped. Its branch goes on.
+func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped bool) error {
+	_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, deliveries, attempts, first_error, first_us, last_error, last_us, dropped_us)
+		SELECT id, ?1, ?5, 'poison', deliveries, attempts, first_error, COALESCE(first_us, ?2), last_error, ?2, iif(?3, ?2, NULL) FROM branch WHERE id = ?4`,
+		lsn, tx.NowUS, dropped, branch, id)
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "UPDATE branch SET "+forgive+" WHERE id = ?", branch)
+	}
+	return err
+}
+
+// Requeued says that a requeued record has its PUBACK, or was withheld: it is no dead letter any more. One that had expired
+// stays behind as that.
+func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bool) error {
+	return o.fenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
+		query := "DELETE FROM dead WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
+		if expired {
+			query = "UPDATE dead SET reason = 'expired', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
+		}
+		if _, _, err := tx.Exec(ctx, query, it.Branch, it.LSN); err != nil {
+			return fmt.Errorf("acknowledge requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
+		}
+		if it.Kind == record.Command && !expired && !it.Withheld {
+			return unreceipted(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
+		}
+		if it.Kind == record.Event {
+			return replacedMark(ctx, tx, it)
+		}
+		return nil
+	})
+}
+
+// replacedMark has heads tell of a requeued event. Should the broker lose it, no gap would show that: its mark is there.
+func replacedMark(ctx context.Context, tx *sqlite.Tx, it *Item) error {
+	_, seq, err := tx.Exec(ctx, "INSERT INTO ship_log (branch, upto, at_us) VALUES (?, ?, ?)", it.Branch, it.LSN, tx.NowUS)
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, requeue_seq = ?1 WHERE id = ?2", seq, it.Branch)
+	}
+	if err != nil {
+		return fmt.Errorf("log shipment of requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
+	}
+	return nil
+}
+
+// Cause is why some records are dead.
+type Cause struct {
+	Cause           string // their last error
+	Records         int64
+	FirstUS, LastUS int64 // when the first of them failed first, and the last one last
+}
+
+// Causes counts the dead letters by cause, the most frequent one first. Tenant and run may be "".
+func (o *Outbox) Causes(ctx context.Context, tenant, run string) (list []Cause, err error) {
+	rows, err := o.store.Query(ctx, `SELECT COALESCE(d.last_error, ''), count(*), min(d.first_us), max(d.last_us)
+		FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run
+		WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND d.lsn <= b.shipped AND (?1 = '' OR b.tenant = ?1) AND (?2 = '' OR r.name = ?2)
+		GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 1000`, tenant, run)
+	if err != nil {
+		return nil, fmt.Errorf("count dead letters by cause: %w", err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var c Cause
+		if err := rows.Scan(&c.Cause, &c.Records, &c.FirstUS, &c.LastUS); err != nil {
+			return nil, fmt.Errorf("count dead letters by cause: %w", err)
+		}
+		list = append(list, c)
+	}
+	return list, rows.Err()
+}

@@ -1,0 +1,89 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"postrider/internal/sqlite"
+)
+
+// ErrLocked: another relay of this database runs; the message names it.
+var ErrLocked = sqlite.ErrLocked
+
+// Lock keeps other relays away.
+type Lock = sqlite.Lock
+
+// Exclude keeps every other relay of this database away until the lock is released, or this process ends, however it ends:
+// an OS lock on a file beside the database. holder names this process to the others. ErrLocked: another one has it.
+func (o *Outbox) Exclude(holder string) (*Lock, error) {
+	return sqlite.TakeLock(o.store.Path()+".relay", holder)
+}
+
+// Lease makes the caller the one relay that may write and returns its fence. Its commit is the barrier of a relay
+// session: what Drain returns after it is durable, also what a process killed inside its fsync left behind.
+func (o *Outbox) Lease(ctx context.Context, holder string) (fence int64, err error) {
+	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		return tx.Get(ctx, `INSERT INTO relay_lease (id, fence, holder, since_us) VALUES (1, 1, ?1, ?2)
+			ON CONFLICT (id) DO UPDATE SET fence = fence + 1, holder = ?1, since_us = ?2 RETURNING fence`,
+			[]any{holder, tx.NowUS}, &fence)
+	})
+	if err != nil {
+		return 0, fmt.Errorf("take lease: %w", err)
+	}
+	return fence, nil
+}
+
+func held(ctx context.Context, tx *sqlite.Tx, fence int64) error {
+	var newest int64
+	if err := tx.Get(ctx, "SELECT fence FROM relay_lease WHERE id = 1", nil, &newest); err != nil {
+		return fmt.Errorf("read lease: %w", err)
+	}
+	if newest != fence {
+		return ErrFenced
+	}
+	return nil
+}
+
+// fenced runs a unit that changes nothing under a newer lease than fence.
+func (o *Outbox) fenced(ctx context.Context, fence int64, unit sqlite.Unit) error {
+	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		if err := held(ctx, tx, fence); err != nil {
+			return err
+		}
+		return unit(ctx, tx)
+	})
+}
+
+// Failed records that a session ended with cause while records of these branches were on their way, and when the next
+// is tried. Nothing is held against a record: an outage is not an attempt.
+func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, cause string, next time.Time) error {
+	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = ?, next_us = ? WHERE id = 1 AND fence = ?", cause, next.UnixMicro(), fence)
+		if err != nil {
+			return fmt.Errorf("record failure of the session: %w", err)
+		}
+		if n == 0 {
+			return ErrFenced
+		}
+		for _, b := range branches {
+			_, _, err := tx.Exec(ctx, `UPDATE branch SET deliveries = deliveries + 1, attempt_us = ?1, last_error = ?2,
+				first_us = COALESCE(first_us, ?1), first_error = COALESCE(first_error, ?2) WHERE id = ?3 AND shipped < exportable`, tx.NowUS, cause, b)
+			if err != nil {
+				return fmt.Errorf("record failed delivery of branch %d: %w", b, err)
+			}
+		}
+		return nil
+	})
+}
+
+// Connected clears what Failed left on the lease.
+func (o *Outbox) Connected(ctx context.Context, fence int64) error {
+	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = NULL, next_us = NULL WHERE id = 1 AND fence = ?", fence)
+		if err == nil && n == 0 {
+			err = ErrFenced
+		}
+		return err
+	})
+}

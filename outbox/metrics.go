@@ -1,0 +1,51 @@
+package outbox
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+var (
+	descPending  = prometheus.NewDesc("postrider_outbox_pending_records", "Records waiting for the broker's confirmation.", []string{"tenant"}, nil)
+	descOldest   = prometheus.NewDesc("postrider_outbox_oldest_pending_timestamp_seconds", "Recorded time of the oldest pending record; 0: none.", []string{"tenant"}, nil)
+	descBytes    = prometheus.NewDesc("postrider_outbox_pending_bytes", "Size of the pending records' contents.", nil, nil)
+	descDead     = prometheus.NewDesc("postrider_outbox_dead_records", "Dead letters of the outbox.", nil, nil)
+	descWithheld = prometheus.NewDesc("postrider_outbox_withheld_records", "Records that a rewind keeps from being shipped.", nil, nil)
+	descExpired  = prometheus.NewDesc("postrider_outbox_expired_records", "Records that were not sent because it was too late.", nil, nil)
+	descSilent   = prometheus.NewDesc("postrider_outbox_unreceipted_records", "Commands whose receivers have not said for too long what became of them.", nil, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{descPending, descOldest, descBytes, descDead, descWithheld, descExpired, descSilent} {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector: the figures are read from the database at each scrape.
+func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	all, err := o.byTenant(ctx)
+	if err != nil {
+		ch <- prometheus.NewInvalidMetric(descPending, err)
+		return
+	}
+	var sum Stats
+	for tenant, s := range all {
+		ch <- prometheus.MustNewConstMetric(descPending, prometheus.GaugeValue, float64(s.Pending), tenant)
+		ch <- prometheus.MustNewConstMetric(descOldest, prometheus.GaugeValue, float64(s.OldestUS)/1e6, tenant)
+		sum.PendingBytes += s.PendingBytes
+		sum.Dead += s.Dead
+		sum.Withheld += s.Withheld
+		sum.Expired += s.Expired
+		sum.Unreceipted += s.Unreceipted
+	}
+	ch <- prometheus.MustNewConstMetric(descBytes, prometheus.GaugeValue, float64(sum.PendingBytes))
+	ch <- prometheus.MustNewConstMetric(descDead, prometheus.GaugeValue, float64(sum.Dead))
+	ch <- prometheus.MustNewConstMetric(descWithheld, prometheus.GaugeValue, float64(sum.Withheld))
+	ch <- prometheus.MustNewConstMetric(descExpired, prometheus.GaugeValue, float64(sum.Expired))
+	ch <- prometheus.MustNewConstMetric(descSilent, prometheus.GaugeValue, float64(sum.Unreceipted))
+}

@@ -1,0 +1,88 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+)
+
+// Watch tells a relay, before each of its writes, whether a rewind has passed. It holds one reading connection.
+type Watch struct {
+	conn        *sql.Conn
+	version     driver.Stmt // of conn; by itself, since database/sql around it takes a third of the time
+	rewinds     *sql.Stmt
+	lastVersion int64
+	lastRewinds int64
+}
+
+// Watch starts watching; the first call of Rewound counts from here.
+func (o *Outbox) Watch(ctx context.Context) (*Watch, error) {
+	conn, err := o.store.Reader().Conn(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("watch for rewinds: %w", err)
+	}
+	w := &Watch{conn: conn}
+	err = conn.Raw(func(c any) (err error) {
+		w.version, err = c.(driver.ConnPrepareContext).PrepareContext(ctx, "PRAGMA data_version")
+		return err
+	})
+	if err == nil {
+		if w.rewinds, err = conn.PrepareContext(ctx, "SELECT rewinds FROM meta WHERE id = 1"); err == nil {
+			_, err = w.Rewound(ctx)
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("watch for rewinds: %w", err), w.Close())
+	}
+	return w, nil
+}
+
+// Rewound reports whether a rewind was committed since the last call, by any process. It costs microseconds when
+// nothing at all was committed. The end of ctx does not cut it short: to watch for that, the driver would start a
+// goroutine, for every record that is sent.
+func (w *Watch) Rewound(ctx context.Context) (bool, error) {
+	ctx = context.WithoutCancel(ctx)
+	version, err := w.dataVersion(ctx)
+	if err != nil {
+		return false, fmt.Errorf("read data version: %w", err)
+	}
+	if version == w.lastVersion {
+		return false, nil
+	}
+	var rewinds int64
+	if err := w.rewinds.QueryRowContext(ctx).Scan(&rewinds); err != nil {
+		return false, fmt.Errorf("read rewind counter: %w", err)
+	}
+	moved := rewinds != w.lastRewinds
+	w.lastVersion, w.lastRewinds = version, rewinds
+	return moved, nil
+}
+
+func (w *Watch) dataVersion(ctx context.Context) (version int64, err error) {
+	var row [1]driver.Value
+	err = w.conn.Raw(func(any) error {
+		rows, err := w.version.(driver.StmtQueryContext).QueryContext(ctx, nil)
+		if err != nil {
+			return err
+		}
+		return errors.Join(rows.Next(row[:]), rows.Close())
+	})
+	if err != nil {
+		return 0, err
+	}
+	return row[0].(int64), nil
+}
+
+// Close gives the connection back.
+func (w *Watch) Close() error {
+	var errs []error
+	if w.version != nil {
+		errs = append(errs, w.conn.Raw(func(any) error { return w.version.Close() }))
+	}
+	if w.rewinds != nil {
+		errs = append(errs, w.rewinds.Close())
+	}
+	return errors.Join(append(errs, w.conn.Close())...)
+}

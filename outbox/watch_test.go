@@ -1,0 +1,67 @@
+package outbox
+
+import (
+	"testing"
+
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+)
+
+func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
+	t.Parallel()
+	b := newBox(t)
+	branch := b.root("t")
+	b.fill(branch, 3)
+	w, err := b.Watch(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := w.Close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	rewound := func() bool {
+		t.Helper()
+		moved, err := w.Rewound(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return moved
+	}
+	if rewound() {
+		t.Error("a rewind is reported and there was none")
+	}
+	b.fill(branch, 3)
+	if rewound() {
+		t.Error("a step is reported as a rewind")
+	}
+	b.rewind(branch, 2)
+	if !rewound() {
+		t.Error("a rewind of the same process is not seen")
+	}
+	if rewound() {
+		t.Error("one rewind is reported twice")
+	}
+	other := &box{t: t, store: testkit.OpenStore(t, b.store.Path(), "n1", sqlite.Options{}), heads: b.heads, n: b.n}
+	other.fill(branch, 1)
+	if rewound() {
+		t.Error("another process's step is reported as a rewind")
+	}
+	other.rewind(branch, 1)
+	other.fill(branch, 1)
+	if !rewound() {
+		t.Error("a rewind of another process is not seen")
+	}
+	// Without a commit, only the version is read: the other statement is not even usable.
+	if err := w.rewinds.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if rewound() {
+		t.Error("a rewind is reported and there was none")
+	}
+	b.fill(branch, 1)
+	if _, err := w.Rewound(t.Context()); err == nil {
+		t.Error("after a commit the counter was not read")
+	}
+}
