@@ -14,7 +14,7 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 		SELECT id, ?1, ?5, 'poison', deliveries, attempts, first_error, COALESCE(first_us, ?2), last_error, ?2, iif(?3, ?2, NULL) FROM branch WHERE id = ?4`,
 		lsn, tx.NowUS, dropped, branch, id)
 	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET "+forgive+" WHERE id = ?", branch)
+		_, _, err = tx.Exec(ctx, "UPDATE branch SET "+resetAttempts+" WHERE id = ?", branch)
 	}
 	return err
 }
@@ -22,7 +22,7 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 // Requeued says that a requeued record has its PUBACK, or was withheld: it is no dead letter any more. One that had expired
 // stays behind as that.
 func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bool) error {
-	return o.fenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
+	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		query := "DELETE FROM dead WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
 		if expired {
 			query = "UPDATE dead SET reason = 'expired', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
@@ -31,17 +31,18 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 			return fmt.Errorf("acknowledge requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
 		}
 		if it.Kind == record.Command && !expired && !it.Withheld {
-			return unreceipted(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
+			return awaitReceipts(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
 		}
 		if it.Kind == record.Event {
-			return replacedMark(ctx, tx, it)
+			return logRequeuedEvent(ctx, tx, it)
 		}
 		return nil
 	})
 }
 
-// replacedMark has heads tell of a requeued event. Should the broker lose it, no gap would show that: its mark is there.
-func replacedMark(ctx context.Context, tx *sqlite.Tx, it *Item) error {
+// logRequeuedEvent logs the shipment of a requeued event, so that heads announce it. If the broker lost the event, no gap
+// would reveal that, because the consumer already has its mark.
+func logRequeuedEvent(ctx context.Context, tx *sqlite.Tx, it *Item) error {
 	_, seq, err := tx.Exec(ctx, "INSERT INTO ship_log (branch, upto, at_us) VALUES (?, ?, ?)", it.Branch, it.LSN, tx.NowUS)
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, requeue_seq = ?1 WHERE id = ?2", seq, it.Branch)

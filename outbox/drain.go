@@ -34,18 +34,18 @@ type Item struct {
 // it is. Drain moves it. The zero value starts at the shipped marks. It belongs to one goroutine.
 type Cursor struct {
 	branches map[int64]position
-	tenants  map[string]*turn
+	tenants  map[string]*roundRobin
 	tenant   string // served last
 }
 
 type position struct{ lsn, bytes int64 }
 
-// turn is a tenant's place in its ring of branches with a backlog, which are in order of backlog_id.
-type turn struct {
-	seen int64 // highest backlog_id met: higher ones are new and go first, with one quantum
-	at   int64 // backlog_id that the ring served last
-	end  int64 // highest backlog_id of this round, so that it ends whatever comes meanwhile
-	odd  int   // 0 and 1 in turn: whose is the odd record of a batch that new ones and the ring share
+// roundRobin is a tenant's position in its ring of backlogged branches, which are ordered by backlog_id.
+type roundRobin struct {
+	maxSeen    int64 // highest backlog_id met: higher ones are new and go first, with one quantum
+	lastServed int64 // backlog_id that the ring served last
+	roundEnd   int64 // highest backlog_id of this round, so that it ends whatever comes meanwhile
+	odd        int   // 0 and 1 in turn: whose is the odd record of a batch that new ones and the ring share
 }
 
 // Settle forgets a branch's position once everything handed out is acknowledged; the shipped mark says the same.
@@ -100,7 +100,7 @@ func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit 
 
 // drainAll is Drain over all tenants. With an error it returns what was handed out before.
 func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item, error) {
-	tenants, err := o.backlogged(ctx)
+	tenants, err := o.backloggedTenants(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -137,8 +137,8 @@ const backloggedQuery = `WITH RECURSIVE t (tenant) AS (
 	UNION ALL SELECT (SELECT min(tenant) FROM branch WHERE shipped < exportable AND tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL)
 	SELECT tenant FROM t WHERE tenant IS NOT NULL LIMIT 100000`
 
-// backlogged lists the tenants with pending records, by one index step each.
-func (o *Outbox) backlogged(ctx context.Context) ([]string, error) {
+// backloggedTenants lists the tenants with pending records, by one index step each.
+func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
 	rows, err := o.store.Query(ctx, backloggedQuery)
 	if err != nil {
 		return nil, fmt.Errorf("list backlogged tenants: %w", err)
@@ -155,19 +155,19 @@ func (o *Outbox) backlogged(ctx context.Context) ([]string, error) {
 	return tenants, rows.Err()
 }
 
-// page is how many branches are looked up at once, at the most.
-const page = 256
+// maxCandidates is the most branches that one query returns.
+const maxCandidates = 256
 
 // drainTenant is Drain for one tenant. With an error it returns what was handed out before.
 func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, limit int, budget int64) ([]Item, error) {
-	t, err := o.turn(ctx, tenant, after)
+	t, err := o.roundRobinOf(ctx, tenant, after)
 	if err != nil {
 		return nil, err
 	}
 	var items []Item
 	// serve gives a branch its turn, as far as fewer than upTo records are there and bytes are left.
 	serve := func(c candidate, upTo int, bytes int64) error {
-		more, err := o.take(ctx, c, after, min(quantum, upTo-len(items)), bytes)
+		more, err := o.drainBranch(ctx, c, after, min(quantum, upTo-len(items)), bytes)
 		budget -= sizeOf(more)
 		if len(more) == quantum { // the batch will be full
 			items = slices.Grow(items, min(limit, Window)-min(len(items), Window))
@@ -178,7 +178,7 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 	// New ones first, with half of the batch at the most: a steady stream of them must not starve the ring.
 	half, rest := (limit+t.odd)/2, budget/2
 	t.odd ^= 1
-	fresh, err := o.candidates(ctx, tenant, t.seen, math.MaxInt64, min(half, page))
+	fresh, err := o.candidates(ctx, tenant, t.maxSeen, math.MaxInt64, min(half, maxCandidates))
 	if err != nil {
 		return items, err
 	}
@@ -189,13 +189,13 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 		if err := serve(c, half, budget-rest); err != nil {
 			return items, err
 		}
-		t.seen = c.backlog
+		t.maxSeen = c.backlog
 	}
 	// Then the ring, until the batch is full or it was passed from end to end in vain.
 	budget = max(budget, 1)
 	full := func() bool { return len(items) >= limit || budget <= 0 }
-	for ends, few := 0, min(limit/quantum+1, page); ends < 2 && !full(); few = min(2*few, page) { // long backlogs fill it with the first few
-		ring, err := o.candidates(ctx, tenant, t.at, t.end, few)
+	for ends, pageSize := 0, min(limit/quantum+1, maxCandidates); ends < 2 && !full(); pageSize = min(2*pageSize, maxCandidates) { // long backlogs fill it with the first few
+		ring, err := o.candidates(ctx, tenant, t.lastServed, t.roundEnd, pageSize)
 		if err != nil {
 			return items, err
 		}
@@ -210,12 +210,12 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 			if len(items) > before {
 				ends = 0
 			}
-			t.at, t.seen = c.backlog, max(t.seen, c.backlog)
+			t.lastServed, t.maxSeen = c.backlog, max(t.maxSeen, c.backlog)
 		}
-		if len(ring) < few {
+		if len(ring) < pageSize {
 			ends++
-			t.at = 0
-			if t.end, err = o.newest(ctx, tenant); err != nil {
+			t.lastServed = 0
+			if t.roundEnd, err = o.newestBacklog(ctx, tenant); err != nil {
 				return items, err
 			}
 		}
@@ -230,29 +230,30 @@ func sizeOf(items []Item) (n int64) {
 	return n
 }
 
-// turn is the tenant's place. What is backlogged when a session meets the tenant is its ring; what comes later is new.
-func (o *Outbox) turn(ctx context.Context, tenant string, after *Cursor) (*turn, error) {
+// roundRobinOf returns the tenant's position. Branches that are backlogged when a session first sees the tenant form its
+// ring; later ones count as new.
+func (o *Outbox) roundRobinOf(ctx context.Context, tenant string, after *Cursor) (*roundRobin, error) {
 	if after.branches == nil {
 		after.branches = map[int64]position{}
 	}
 	if after.tenants == nil {
-		after.tenants = map[string]*turn{}
+		after.tenants = map[string]*roundRobin{}
 	}
 	if t := after.tenants[tenant]; t != nil {
 		return t, nil
 	}
-	newest, err := o.newest(ctx, tenant)
+	newest, err := o.newestBacklog(ctx, tenant)
 	if err != nil {
 		return nil, err
 	}
-	t := &turn{seen: newest, end: newest}
+	t := &roundRobin{maxSeen: newest, roundEnd: newest}
 	after.tenants[tenant] = t
 	return t, nil
 }
 
 const newestQuery = "SELECT COALESCE(max(backlog_id), 0) FROM branch WHERE tenant = ? AND shipped < exportable"
 
-func (o *Outbox) newest(ctx context.Context, tenant string) (id int64, err error) {
+func (o *Outbox) newestBacklog(ctx context.Context, tenant string) (id int64, err error) {
 	if err := o.store.Get(ctx, newestQuery, []any{tenant}, &id); err != nil {
 		return 0, fmt.Errorf("find newest backlog of %s: %w", tenant, err)
 	}
@@ -280,8 +281,8 @@ func (o *Outbox) candidates(ctx context.Context, tenant string, after, upTo int6
 	return list, rows.Err()
 }
 
-// take hands out one branch's next records.
-func (o *Outbox) take(ctx context.Context, c candidate, after *Cursor, limit int, budget int64) ([]Item, error) {
+// drainBranch returns one branch's next records and advances the cursor.
+func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, limit int, budget int64) ([]Item, error) {
 	from := position{c.shipped, c.shippedBytes}
 	if p, ok := after.branches[c.id]; ok && p.lsn > from.lsn {
 		from = p
@@ -301,7 +302,7 @@ func (o *Outbox) take(ctx context.Context, c candidate, after *Cursor, limit int
 	if hi-from.lsn >= stride { // a trickle is not held up
 		o.GiveWay()
 	}
-	items, err := o.read(ctx, c, from, hi, budget, false)
+	items, err := o.readRecords(ctx, c, from, hi, budget, false)
 	if n := len(items); n > 0 {
 		after.branches[c.id] = position{items[n-1].LSN, items[n-1].Bytes}
 	}

@@ -14,7 +14,7 @@ func TestDrainAscendsWithinEachBranch(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int{1, 7, 1000} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
-			b := newBox(t)
+			b := newFixture(t)
 			var branches []int64
 			for i := range 6 {
 				branches = append(branches, b.root([]string{"t1", "t2", "t3"}[i%3]))
@@ -36,7 +36,7 @@ func TestDrainAscendsWithinEachBranch(t *testing.T) {
 
 func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	big, small1, small2, other := b.root("t1"), b.root("t1"), b.root("t1"), b.root("t2")
 	b.fill(big, 1000)
 	b.fill(small1, 3)
@@ -69,7 +69,7 @@ func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
 
 func TestDrainHandsOutNothingTwice(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
 	b.fill(branch, 100)
 	c := new(Cursor)
@@ -98,7 +98,7 @@ func TestDrainHandsOutNothingTwice(t *testing.T) {
 
 func TestReturnedRecordsComeAgain(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	one, two := b.root("t"), b.root("t")
 	b.fill(one, 40)
 	b.fill(two, 40)
@@ -123,7 +123,7 @@ func TestDrainNeverDelaysANewBacklog(t *testing.T) {
 }
 
 func testDrainNeverDelaysANewBacklog(t *testing.T, backlog int64) {
-	b := newBox(t)
+	b := newFixture(t)
 	big := b.root("t")
 	b.bulk(big, backlog)
 	for range 50 { // also branches whose backlog is old already
@@ -155,7 +155,7 @@ func testNewBacklogsDoNotStarveOldOnes(t *testing.T, drains int) {
 	for _, limit := range []int{1, 7, 100} {
 		for _, bytes := range []int{10, 300_000} {
 			t.Run(fmt.Sprintf("limit %d, %d bytes", limit, bytes), func(t *testing.T) {
-				b := newBox(t)
+				b := newFixture(t)
 				big := b.root("t")
 				b.bulk(big, 2_000)
 				c, fence := new(Cursor), b.lease()
@@ -190,7 +190,7 @@ func TestDrainBringsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int{1, 7, 1000} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
-			b := newBox(t)
+			b := newFixture(t)
 			b.fill(b.root("t"), 50) // takes turns in between
 			root := b.root("t")
 			b.fill(root, 100)
@@ -240,7 +240,7 @@ func TestDrainBringsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
 
 func TestChildWaitsForWhatWasReturnedOfItsParent(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	root := b.root("t")
 	b.fill(root, 20)
 	c := new(Cursor)
@@ -255,7 +255,7 @@ func TestChildWaitsForWhatWasReturnedOfItsParent(t *testing.T) {
 
 func TestAbandonedSuffixIsNeverDrained(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	root := b.root("t")
 	b.fill(root, 40)
 	child := b.rewind(root, 20)
@@ -275,7 +275,7 @@ func TestAbandonedSuffixIsNeverDrained(t *testing.T) {
 
 func TestDrainIsBoundedInBytes(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	var branches []int64
 	for i := range 4 {
 		id := b.root(fmt.Sprint("t", i%2))
@@ -311,7 +311,7 @@ func TestDrainIsBoundedInBytes(t *testing.T) {
 
 func TestHeldBranchWaitsAndNothingOvertakesIt(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	held, other := b.root("t"), b.root("t")
 	b.fill(held, 20)
 	b.fill(other, 20)
@@ -330,7 +330,7 @@ func TestHeldBranchWaitsAndNothingOvertakesIt(t *testing.T) {
 // An error, too, hands out nothing that the caller did not get.
 func TestDrainReportsAHoleInABranch(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	good, holed := b.root("t"), b.root("u")
 	b.fill(good, 10)
 	b.fill(holed, 10)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	headsMost = 256    // branches in one answer, at about 200 bytes each
-	headsIdle = 10_000 // shipments that a consumer of a quiet part may lag behind: it would get nothing but a number
+	maxHeads   = 256    // branches in one answer, at about 200 bytes each
+	maxIdleLag = 10_000 // shipments that a consumer of a quiet part may lag behind: it would get nothing but a number
 )
 
 // headsQuery has the branches of removed runs too; a later run of the name is the live one.
@@ -29,7 +29,7 @@ const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b
 func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after record.Cursor) (h *record.Heads, more bool, err error) {
 	h = &record.Heads{Node: o.node}
 	// The last shipment first: what is shipped meanwhile may be in the answer, but nothing before may be missing.
-	if err := o.store.Get(ctx, "SELECT epoch, ("+lastShipment+") FROM meta WHERE id = 1", nil, &h.Epoch, &h.Seq); err != nil {
+	if err := o.store.Get(ctx, "SELECT epoch, ("+lastShipmentQuery+") FROM meta WHERE id = 1", nil, &h.Epoch, &h.Seq); err != nil {
 		return nil, false, fmt.Errorf("read how far was shipped: %w", err)
 	}
 	known := after.Epoch == h.Epoch && after.Seq <= h.Seq
@@ -43,7 +43,7 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 	defer rows.Close()
 	type place struct{ branch, upto, head, tail int64 }
 	var behind map[int]place // heads whose last event is not the branch's own last one
-	last, any := int64(0), false
+	last, found := int64(0), false
 	for rows.Next() {
 		var b record.Head
 		var p place
@@ -51,11 +51,11 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &p.head, &p.tail, &seq, &b.Run, &b.RequeueSeq); err != nil {
 			return nil, false, fmt.Errorf("list what was shipped of %s: %w", tenant, err)
 		}
-		if len(h.Runs) >= headsMost && seq != last {
+		if len(h.Runs) >= maxHeads && seq != last {
 			h.Seq, more = last, true
 			break
 		}
-		last, any = seq, true
+		last, found = seq, true
 		if record.Partition(tenant, b.Run) != part {
 			continue
 		}
@@ -70,7 +70,7 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return nil, false, fmt.Errorf("list what was shipped of %s: %w", tenant, err)
 	}
-	if !any && !known || len(h.Runs) == 0 && known && h.Seq < h.After+headsIdle {
+	if !found && !known || len(h.Runs) == 0 && known && h.Seq < h.After+maxIdleLag {
 		return nil, false, nil
 	}
 	for i, p := range behind {

@@ -11,7 +11,7 @@ import (
 )
 
 // ship acknowledges everything that is pending.
-func (b *box) ship() {
+func (b *fixture) ship() {
 	b.t.Helper()
 	fence := b.lease()
 	for _, it := range b.drainAll(&Cursor{}, 1000) {
@@ -22,7 +22,7 @@ func (b *box) ship() {
 }
 
 // allHeads asks as a consumer does, page by page.
-func allHeads(t *testing.T, b *box, tenant string, after record.Cursor) (heads []string, next record.Cursor, pages int) {
+func allHeads(t *testing.T, b *fixture, tenant string, after record.Cursor) (heads []string, next record.Cursor, pages int) {
 	t.Helper()
 	for part := range record.Partitions {
 		for more, at := true, after; more; {
@@ -57,7 +57,7 @@ func allHeads(t *testing.T, b *box, tenant string, after record.Cursor) (heads [
 // Heads say the last event that was shipped, of every branch that was shipped after the cursor, and nothing that was not.
 func TestHeads(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	live := func(branch int64) {
 		b.exec("UPDATE run SET live = ?1 WHERE id = (SELECT run FROM branch WHERE id = ?1)", branch)
 	}
@@ -103,8 +103,8 @@ func TestHeads(t *testing.T) {
 // However many branches there are, each is in one of the pages, and the cursor after them knows all.
 func TestHeadsComeInPages(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
-	const runs = 5*headsMost/2 + 1
+	b := newFixture(t)
+	const runs = 5*maxHeads/2 + 1
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
 		for n, made := 0, 0; made < runs; n++ {
 			name := fmt.Sprint(n)

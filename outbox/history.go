@@ -41,7 +41,7 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 		return fmt.Errorf("read history: %w", err)
 	}
 	defer made.Rollback()
-	h := history{witness: w}
+	h := historyReader{witness: w}
 	if h.shipped, err = shipped.PrepareContext(ctx, "SELECT shipped FROM branch WHERE id = ?"); err != nil {
 		return fmt.Errorf("read what was shipped: %w", err)
 	}
@@ -50,10 +50,10 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 		return fmt.Errorf("read history: %w", err)
 	}
 	defer h.events.Close()
-	return h.tell(ctx, made)
+	return h.visitBranches(ctx, made)
 }
 
-type history struct {
+type historyReader struct {
 	witness Witness
 	shipped *sql.Stmt // mark of a branch, in the older snapshot
 	events  *sql.Stmt
@@ -72,7 +72,7 @@ const eventsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT o.lsn, o.prevlsn, o.occurred_us, o.type, COALESCE(o.subject, ''), o.data, d.lsn IS NOT NULL
 	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn WHERE o.kind = 1 AND w.lsn >= ?2`
 
-func (h *history) tell(ctx context.Context, made *sql.Tx) error {
+func (h *historyReader) visitBranches(ctx context.Context, made *sql.Tx) error {
 	rows, err := made.QueryContext(ctx, historyQuery)
 	if err != nil {
 		return fmt.Errorf("read history: %w", err)
@@ -96,7 +96,7 @@ func (h *history) tell(ctx context.Context, made *sql.Tx) error {
 			return err
 		}
 		if from := max(b.ForkLSN, b.Gone) + 1; from <= b.HeadLSN {
-			if err := h.tellEvents(ctx, tail, from, b.Key); err != nil {
+			if err := h.visitEvents(ctx, tail, from, b.Key); err != nil {
 				return err
 			}
 		}
@@ -104,7 +104,7 @@ func (h *history) tell(ctx context.Context, made *sql.Tx) error {
 	return rows.Err()
 }
 
-func (h *history) tellEvents(ctx context.Context, tail, from int64, key record.BranchKey) error {
+func (h *historyReader) visitEvents(ctx context.Context, tail, from int64, key record.BranchKey) error {
 	rows, err := h.events.QueryContext(ctx, tail, from)
 	if err != nil {
 		return fmt.Errorf("read branch %s: %w", key.Branch, err)

@@ -34,7 +34,7 @@ func (o *Outbox) Lease(ctx context.Context, holder string) (fence int64, err err
 	return fence, nil
 }
 
-func held(ctx context.Context, tx *sqlite.Tx, fence int64) error {
+func checkFence(ctx context.Context, tx *sqlite.Tx, fence int64) error {
 	var newest int64
 	if err := tx.Get(ctx, "SELECT fence FROM relay_lease WHERE id = 1", nil, &newest); err != nil {
 		return fmt.Errorf("read lease: %w", err)
@@ -45,10 +45,10 @@ func held(ctx context.Context, tx *sqlite.Tx, fence int64) error {
 	return nil
 }
 
-// fenced runs a unit that changes nothing under a newer lease than fence.
-func (o *Outbox) fenced(ctx context.Context, fence int64, unit sqlite.Unit) error {
+// writeFenced runs unit, or fails with ErrFenced if a newer lease than fence exists.
+func (o *Outbox) writeFenced(ctx context.Context, fence int64, unit sqlite.Unit) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		if err := held(ctx, tx, fence); err != nil {
+		if err := checkFence(ctx, tx, fence); err != nil {
 			return err
 		}
 		return unit(ctx, tx)

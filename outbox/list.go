@@ -111,10 +111,10 @@ const (
 	withheldSpans = `SELECT b.id, max(b.shipped, b.exportable), b.head_lsn, 0, 'withheld' FROM branch b %s WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
 	deadSpans     = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired' FROM dead d JOIN branch b ON b.id = d.branch
 		WHERE %s GROUP BY d.branch, (d.lsn - 1) / 16`
-	passedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld' FROM outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch
+	skippedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld' FROM outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch
 		WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL AND o.lsn <= b.shipped AND %s GROUP BY o.branch, (o.lsn - 1) / 16`
-	lateSpans  = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted' FROM overdue u JOIN branch b ON b.id = u.branch WHERE %s`
-	wholeSpans = `SELECT b.id, max(b.fork_lsn, b.gone_lsn), b.head_lsn, 0, 'pending shipped withheld dead dropped expired unreceipted' FROM branch b WHERE %[1]s
+	overdueSpans = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted' FROM overdue u JOIN branch b ON b.id = u.branch WHERE %s`
+	wholeSpans   = `SELECT b.id, max(b.fork_lsn, b.gone_lsn), b.head_lsn, 0, 'pending shipped withheld dead dropped expired unreceipted' FROM branch b WHERE %[1]s
 		UNION ALL SELECT o.branch, r.low, o.lsn, 0, 'shipped withheld dead dropped expired unreceipted' FROM branch b CROSS JOIN remains r ON r.run = b.run AND r.what = 4 CROSS JOIN outbox o ON o.id = r.row AND o.branch = b.id WHERE %[1]s`
 )
 
@@ -134,10 +134,10 @@ func (f Filter) spansQuery() string {
 			parts = append(parts, fmt.Sprintf(pendingSpans, backlog, of))
 		}
 		if wants("withheld") {
-			parts = append(parts, fmt.Sprintf(withheldSpans, withheld, of), fmt.Sprintf(passedSpans, of))
+			parts = append(parts, fmt.Sprintf(withheldSpans, withheld, of), fmt.Sprintf(skippedSpans, of))
 		}
 		if wants("unreceipted") {
-			parts = append(parts, fmt.Sprintf(lateSpans, of))
+			parts = append(parts, fmt.Sprintf(overdueSpans, of))
 		}
 		if wants("dead", "dropped", "expired") {
 			parts = append(parts, fmt.Sprintf(deadSpans, of))

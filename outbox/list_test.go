@@ -13,10 +13,10 @@ import (
 	"postrider/internal/record"
 )
 
-// mixed is a box with branches in all states: shipped in part, rewound, with dead and expired records.
-func mixed(t *testing.T, r *rand.Rand) *box {
+// mixedFixture has branches in every state: partly shipped, rewound, and with dead and expired records.
+func mixedFixture(t *testing.T, r *rand.Rand) *fixture {
 	t.Helper()
-	b := newBox(t)
+	b := newFixture(t)
 	branches := []int64{b.root("t1"), b.root("t1"), b.root("t2"), b.root("t2"), b.root("t3")}
 	live := slices.Clone(branches)
 	fence := b.lease()
@@ -24,8 +24,8 @@ func mixed(t *testing.T, r *rand.Rand) *box {
 		i := r.IntN(len(live))
 		switch k := r.IntN(12); {
 		case k < 2:
-			if h := b.heads[live[i]]; h.LSN > b.number("SELECT fork_lsn FROM branch WHERE id = ?", live[i]) {
-				fork := b.number("SELECT fork_lsn FROM branch WHERE id = ?", live[i])
+			if h := b.heads[live[i]]; h.LSN > b.queryInt("SELECT fork_lsn FROM branch WHERE id = ?", live[i]) {
+				fork := b.queryInt("SELECT fork_lsn FROM branch WHERE id = ?", live[i])
 				live[i] = b.rewind(live[i], fork+1+r.Int64N(h.LSN-fork))
 			}
 		case k < 5:
@@ -45,7 +45,7 @@ func mixed(t *testing.T, r *rand.Rand) *box {
 		default:
 			records := make([]record.Record, 1+r.IntN(40))
 			for k := range records {
-				records[k] = []record.Record{event("1"), message("plant/1"), command("r"), event1("other")}[r.IntN(4)]
+				records[k] = []record.Record{event("1"), message("plant/1"), command("r"), eventOfType("other")}[r.IntN(4)]
 			}
 			b.add(live[i], records...)
 		}
@@ -63,7 +63,7 @@ func TestListIsTheRecordsOfTheView(t *testing.T) {
 
 func testListIsTheRecordsOfTheView(t *testing.T, filters int) {
 	r := rand.New(rand.NewPCG(*listSeed, 1))
-	b := mixed(t, r)
+	b := mixedFixture(t, r)
 	var all []Listed
 	rows, err := b.store.Reader().Query("SELECT id, tenant, run, branch, gen, lsn, step, kind, type, destination, state, recorded_us FROM record_state ORDER BY id")
 	if err != nil {
@@ -120,7 +120,7 @@ func testListIsTheRecordsOfTheView(t *testing.T, filters int) {
 // The row of the record that a branch waits with says why; records behind it do not.
 func TestListSaysWhyARecordWaits(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	sent, unsent := b.root("t1"), b.root("t1")
 	b.fill(sent, 3)
 	b.fill(unsent, 2)
@@ -151,7 +151,7 @@ func TestListSaysWhyARecordWaits(t *testing.T) {
 // A backlog that Reship made begins with its first record, also for those who look for the oldest.
 func TestListAfterReship(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	one, two := b.root("t1"), b.root("t1")
 	fence := b.lease()
 	for range 2 {
@@ -181,7 +181,7 @@ func TestListAfterReship(t *testing.T) {
 // Without shipped records nothing scans the table: behind a million of those a few pending ones are found at once.
 func TestListScansNoTable(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	unshipped := []string{"pending", "withheld", "dead", "dropped", "expired"}
 	for name, q := range map[string]struct {
 		query string

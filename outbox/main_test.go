@@ -22,8 +22,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// box is an outbox on a real database, with runs and branches made directly: what executor does, without its steps.
-type box struct {
+// fixture is an outbox on a real database, with runs and branches made directly: what executor does, without its steps.
+type fixture struct {
 	*Outbox
 	t     testkit.T
 	store *sqlite.Store
@@ -31,20 +31,20 @@ type box struct {
 	n     int // branches made
 }
 
-func newBox(t *testing.T) *box {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	store := testkit.NewStore(t, sqlite.Options{})
-	return &box{Outbox: New(store, "n1"), t: t, store: store, heads: map[int64]Head{}}
+	return &fixture{Outbox: New(store, "n1"), t: t, store: store, heads: map[int64]Head{}}
 }
 
-func (b *box) write(unit sqlite.Unit) {
+func (b *fixture) write(unit sqlite.Unit) {
 	b.t.Helper()
 	if err := b.store.Write(context.Background(), unit); err != nil {
 		b.t.Fatalf("write: %v", err)
 	}
 }
 
-func (b *box) exec(query string, args ...any) {
+func (b *fixture) exec(query string, args ...any) {
 	b.t.Helper()
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, query, args...)
@@ -52,7 +52,7 @@ func (b *box) exec(query string, args ...any) {
 	})
 }
 
-func (b *box) number(query string, args ...any) (n int64) {
+func (b *fixture) queryInt(query string, args ...any) (n int64) {
 	b.t.Helper()
 	if err := b.store.Reader().QueryRowContext(context.Background(), query, args...).Scan(&n); err != nil {
 		b.t.Fatalf("%s: %v", query, err)
@@ -61,7 +61,7 @@ func (b *box) number(query string, args ...any) (n int64) {
 }
 
 // root makes a run with its root branch, empty.
-func (b *box) root(tenant string) (branch int64) {
+func (b *fixture) root(tenant string) (branch int64) {
 	b.t.Helper()
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
 		_, run, err := tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us) VALUES (?, ?, 'a', 0, 0, 'idle', 0, 0)`,
@@ -76,7 +76,7 @@ func (b *box) root(tenant string) (branch int64) {
 	return branch
 }
 
-func (b *box) insertBranch(ctx context.Context, tx *sqlite.Tx, run int64, tenant string, parent any, fork Head) (int64, error) {
+func (b *fixture) insertBranch(ctx context.Context, tx *sqlite.Tx, run int64, tenant string, parent any, fork Head) (int64, error) {
 	b.n++
 	_, id, err := tx.Exec(ctx, `INSERT INTO branch (ulid, run, tenant, gen, epoch, parent, fork_step, fork_lsn, opened_us,
 		head_step, head_lsn, event_lsn, head_id, tail_id, head_bytes, exportable, export_bytes, shipped, shipped_bytes, shipped_us, backlog_id)
@@ -86,7 +86,7 @@ func (b *box) insertBranch(ctx context.Context, tx *sqlite.Tx, run int64, tenant
 }
 
 // add appends records to a live branch as a step does.
-func (b *box) add(branch int64, records ...record.Record) {
+func (b *fixture) add(branch int64, records ...record.Record) {
 	b.t.Helper()
 	var head Head
 	b.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
@@ -96,7 +96,7 @@ func (b *box) add(branch int64, records ...record.Record) {
 	b.heads[branch] = head
 }
 
-func (b *box) append(ctx context.Context, tx *sqlite.Tx, branch int64, records []record.Record) (Head, error) {
+func (b *fixture) append(ctx context.Context, tx *sqlite.Tx, branch int64, records []record.Record) (Head, error) {
 	head, err := Append(ctx, tx, b.heads[branch], 1, records)
 	if err != nil {
 		return head, err
@@ -108,7 +108,7 @@ func (b *box) append(ctx context.Context, tx *sqlite.Tx, branch int64, records [
 }
 
 // fill appends n small events at once.
-func (b *box) fill(branch int64, n int) {
+func (b *fixture) fill(branch int64, n int) {
 	b.t.Helper()
 	records := make([]record.Record, n)
 	for i := range records {
@@ -118,7 +118,7 @@ func (b *box) fill(branch int64, n int) {
 }
 
 // bulk appends n events by one statement, for backlogs that fill would take too long for.
-func (b *box) bulk(branch int64, n int64) {
+func (b *fixture) bulk(branch int64, n int64) {
 	b.t.Helper()
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
 		var base int64
@@ -139,7 +139,7 @@ func (b *box) bulk(branch int64, n int64) {
 }
 
 // rewind forks branch at an LSN of its own and leaves the lineage below; the branches in below are abandoned whole.
-func (b *box) rewind(branch, lsn int64, below ...int64) (child int64) {
+func (b *fixture) rewind(branch, lsn int64, below ...int64) (child int64) {
 	b.t.Helper()
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
 		var bytes, run, event int64
@@ -163,14 +163,14 @@ func (b *box) rewind(branch, lsn int64, below ...int64) (child int64) {
 			return err
 		}
 		b.heads[child] = Head{Branch: child, LSN: lsn, EventLSN: event}
-		head, err := b.append(ctx, tx, child, []record.Record{event1("opened")})
+		head, err := b.append(ctx, tx, child, []record.Record{eventOfType("opened")})
 		b.heads[child] = head
 		return err
 	})
 	return child
 }
 
-func (b *box) drain(c *Cursor, limit int) []Item {
+func (b *fixture) drain(c *Cursor, limit int) []Item {
 	b.t.Helper()
 	items, err := b.Drain(context.Background(), "", c, limit)
 	if err != nil {
@@ -183,7 +183,7 @@ func (b *box) drain(c *Cursor, limit int) []Item {
 }
 
 // drainAll drains to the end.
-func (b *box) drainAll(c *Cursor, limit int) (all []Item) {
+func (b *fixture) drainAll(c *Cursor, limit int) (all []Item) {
 	b.t.Helper()
 	for {
 		items := b.drain(c, limit)
@@ -194,7 +194,7 @@ func (b *box) drainAll(c *Cursor, limit int) (all []Item) {
 	}
 }
 
-func (b *box) lease() int64 {
+func (b *fixture) lease() int64 {
 	b.t.Helper()
 	fence, err := b.Lease(context.Background(), "test")
 	if err != nil {
@@ -211,7 +211,7 @@ func event(data string) record.Record {
 	return record.Record{Kind: record.Event, Type: "e", Data: []byte(data), Occurred: 1}
 }
 
-func event1(typ string) record.Record {
+func eventOfType(typ string) record.Record {
 	return record.Record{Kind: record.Event, Type: typ, Data: []byte("null"), Occurred: 1}
 }
 

@@ -8,18 +8,18 @@ import (
 )
 
 var (
-	descPending  = prometheus.NewDesc("postrider_outbox_pending_records", "Records waiting for the broker's confirmation.", []string{"tenant"}, nil)
-	descOldest   = prometheus.NewDesc("postrider_outbox_oldest_pending_timestamp_seconds", "Recorded time of the oldest pending record; 0: none.", []string{"tenant"}, nil)
-	descBytes    = prometheus.NewDesc("postrider_outbox_pending_bytes", "Size of the pending records' contents.", nil, nil)
-	descDead     = prometheus.NewDesc("postrider_outbox_dead_records", "Dead letters of the outbox.", nil, nil)
-	descWithheld = prometheus.NewDesc("postrider_outbox_withheld_records", "Records that a rewind keeps from being shipped.", nil, nil)
-	descExpired  = prometheus.NewDesc("postrider_outbox_expired_records", "Records that were not sent because it was too late.", nil, nil)
-	descSilent   = prometheus.NewDesc("postrider_outbox_unreceipted_records", "Commands whose receivers have not said for too long what became of them.", nil, nil)
+	descPending     = prometheus.NewDesc("postrider_outbox_pending_records", "Records waiting for the broker's confirmation.", []string{"tenant"}, nil)
+	descOldest      = prometheus.NewDesc("postrider_outbox_oldest_pending_timestamp_seconds", "Recorded time of the oldest pending record; 0: none.", []string{"tenant"}, nil)
+	descBytes       = prometheus.NewDesc("postrider_outbox_pending_bytes", "Size of the pending records' contents.", nil, nil)
+	descDead        = prometheus.NewDesc("postrider_outbox_dead_records", "Dead letters of the outbox.", nil, nil)
+	descWithheld    = prometheus.NewDesc("postrider_outbox_withheld_records", "Records that a rewind keeps from being shipped.", nil, nil)
+	descExpired     = prometheus.NewDesc("postrider_outbox_expired_records", "Records that were not sent because it was too late.", nil, nil)
+	descUnreceipted = prometheus.NewDesc("postrider_outbox_unreceipted_records", "Commands whose receivers have not said for too long what became of them.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
 func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descPending, descOldest, descBytes, descDead, descWithheld, descExpired, descSilent} {
+	for _, d := range []*prometheus.Desc{descPending, descOldest, descBytes, descDead, descWithheld, descExpired, descUnreceipted} {
 		ch <- d
 	}
 }
@@ -28,7 +28,7 @@ func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
 func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	all, err := o.byTenant(ctx)
+	all, err := o.statsByTenant(ctx)
 	if err != nil {
 		ch <- prometheus.NewInvalidMetric(descPending, err)
 		return
@@ -47,5 +47,5 @@ func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(descDead, prometheus.GaugeValue, float64(sum.Dead))
 	ch <- prometheus.MustNewConstMetric(descWithheld, prometheus.GaugeValue, float64(sum.Withheld))
 	ch <- prometheus.MustNewConstMetric(descExpired, prometheus.GaugeValue, float64(sum.Expired))
-	ch <- prometheus.MustNewConstMetric(descSilent, prometheus.GaugeValue, float64(sum.Unreceipted))
+	ch <- prometheus.MustNewConstMetric(descUnreceipted, prometheus.GaugeValue, float64(sum.Unreceipted))
 }

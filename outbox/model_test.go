@@ -11,57 +11,57 @@ import (
 	"postrider/internal/record"
 )
 
-// line is a branch as the model knows it.
-type line struct {
+// modelBranch is a branch as the model knows it.
+type modelBranch struct {
 	id      int64
 	tenant  string
-	parent  *line
+	parent  *modelBranch
 	fork    int64
 	head    int64
 	export  int64
 	shipped int64
-	out     int64    // handed out in this session up to
+	drained int64    // handed out in this session up to
 	data    []string // from fork+1
 }
 
-func (l *line) from() int64 { return max(l.shipped, l.out) }
+func (l *modelBranch) from() int64 { return max(l.shipped, l.drained) }
 
-// due says whether Drain owes records of this line.
-func (l *line) due() bool {
+// due says whether Drain owes records of this branch.
+func (l *modelBranch) due() bool {
 	return l.from() < l.export && (l.parent == nil || l.parent.from() >= l.parent.export)
 }
 
 // model is the outbox without a database.
 type model struct {
-	b      *box
-	lines  map[int64]*line
-	live   []*line // of each run
-	cursor *Cursor
-	fence  int64
-	next   int
-	out    []Item // handed out and not acknowledged, in order
+	b        *fixture
+	branches map[int64]*modelBranch
+	live     []*modelBranch // of each run
+	cursor   *Cursor
+	fence    int64
+	next     int
+	inFlight []Item // handed out and not acknowledged, in order
 }
 
-func (m *model) init(t *rapid.T, b *box) {
-	m.b, m.lines = b, map[int64]*line{}
+func (m *model) init(t *rapid.T, b *fixture) {
+	m.b, m.branches = b, map[int64]*modelBranch{}
 	b.t = t
 	for i := range 4 {
 		tenant := fmt.Sprintf("t%d", i%2)
-		l := &line{id: b.root(tenant), tenant: tenant}
-		m.lines[l.id] = l
+		l := &modelBranch{id: b.root(tenant), tenant: tenant}
+		m.branches[l.id] = l
 		m.live = append(m.live, l)
 	}
 	m.restart()
 }
 
 func (m *model) restart() {
-	m.cursor, m.out, m.fence = new(Cursor), nil, m.b.lease()
-	for _, l := range m.lines {
-		l.out = 0
+	m.cursor, m.inFlight, m.fence = new(Cursor), nil, m.b.lease()
+	for _, l := range m.branches {
+		l.drained = 0
 	}
 }
 
-func (m *model) add(t *rapid.T, l *line, n int) {
+func (m *model) add(t *rapid.T, l *modelBranch, n int) {
 	records := make([]record.Record, n)
 	for i := range records {
 		m.next++
@@ -90,13 +90,13 @@ func (m *model) rewind(t *rapid.T) {
 			continue
 		}
 		at := rapid.Int64Range(l.fork+1, top).Draw(t, "lsn")
-		child := &line{id: m.b.rewind(l.id, at, below...), tenant: l.tenant, parent: l, fork: at, head: at + 1, export: at + 1, shipped: at,
+		child := &modelBranch{id: m.b.rewind(l.id, at, below...), tenant: l.tenant, parent: l, fork: at, head: at + 1, export: at + 1, shipped: at,
 			data: []string{"null"}}
 		l.export = at
 		for _, id := range below {
-			m.lines[id].export = m.lines[id].fork
+			m.branches[id].export = m.branches[id].fork
 		}
-		m.lines[child.id] = child
+		m.branches[child.id] = child
 		m.live[run] = child
 		return
 	}
@@ -105,7 +105,7 @@ func (m *model) rewind(t *rapid.T) {
 func (m *model) drain(t *rapid.T, limit int) {
 	items := m.b.drain(m.cursor, limit)
 	for _, it := range items {
-		l := m.lines[it.Branch]
+		l := m.branches[it.Branch]
 		if !l.due() {
 			t.Fatalf("record %d of branch %d: handed out up to %d of %d, or its parent is not complete", it.LSN, it.Branch, l.from(), l.export)
 		}
@@ -118,11 +118,11 @@ func (m *model) drain(t *rapid.T, limit int) {
 		if it.Key.Tenant != l.tenant {
 			t.Fatalf("record of tenant %s, want %s", it.Key.Tenant, l.tenant)
 		}
-		l.out = it.LSN
+		l.drained = it.LSN
 	}
-	m.out = append(m.out, items...)
+	m.inFlight = append(m.inFlight, items...)
 	if len(items) < limit {
-		for _, l := range m.lines {
+		for _, l := range m.branches {
 			if l.due() {
 				t.Fatalf("%d of %d records, but branch %d has %d to %d pending", len(items), limit, l.id, l.from()+1, l.export)
 			}
@@ -133,18 +133,18 @@ func (m *model) drain(t *rapid.T, limit int) {
 // ack acknowledges the first n records that are out, as a relay does: one mark per branch.
 func (m *model) ack(t *rapid.T, n int) {
 	marks := map[int64]Shipped{}
-	for _, it := range m.out[:n] {
+	for _, it := range m.inFlight[:n] {
 		marks[it.Branch] = shippedUpTo(it)
 	}
-	m.out = m.out[n:]
+	m.inFlight = m.inFlight[n:]
 	if err := m.b.Ack(t.Context(), m.fence, slices.Collect(maps.Values(marks))); err != nil {
 		t.Fatal(err)
 	}
 	for id, s := range marks {
-		m.lines[id].shipped = max(m.lines[id].shipped, s.LSN)
+		m.branches[id].shipped = max(m.branches[id].shipped, s.LSN)
 		m.cursor.Settle(id, s.LSN)
-		if l := m.lines[id]; l.out <= s.LSN {
-			l.out = 0
+		if l := m.branches[id]; l.drained <= s.LSN {
+			l.drained = 0
 		}
 	}
 }
@@ -190,7 +190,7 @@ func (m *model) check(t *rapid.T) {
 		t.Fatalf("stats %+v, want %+v", got, want)
 	}
 	var model Stats
-	for _, l := range m.lines {
+	for _, l := range m.branches {
 		model.Pending += max(0, l.export-l.shipped)
 		model.Shipped += l.shipped - l.fork
 		model.Withheld += l.head - max(l.export, l.shipped)
@@ -204,7 +204,7 @@ func (m *model) check(t *rapid.T) {
 // exported is handed out once a session, in order, and in the end all of them are shipped and no other.
 func TestOutboxAgreesWithItsModel(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	rapid.Check(t, func(t *rapid.T) {
 		// One database for all cases: opening one takes longer than a case. What the last case left is shipped.
 		b.t = t
@@ -223,34 +223,34 @@ func TestOutboxAgreesWithItsModel(t *testing.T) {
 			"rewind": func(t *rapid.T) { m.rewind(t) },
 			"drain":  func(t *rapid.T) { m.drain(t, rapid.SampledFrom([]int{1, 7, 64, 1000}).Draw(t, "limit")) },
 			"ack": func(t *rapid.T) {
-				if len(m.out) == 0 {
+				if len(m.inFlight) == 0 {
 					t.Skip()
 				}
-				m.ack(t, rapid.IntRange(1, len(m.out)).Draw(t, "records"))
+				m.ack(t, rapid.IntRange(1, len(m.inFlight)).Draw(t, "records"))
 			},
 			"return": func(t *rapid.T) {
-				if len(m.out) == 0 {
+				if len(m.inFlight) == 0 {
 					t.Skip()
 				}
-				n := rapid.IntRange(0, len(m.out)-1).Draw(t, "sent")
-				m.cursor.Return(m.out[n:])
-				for _, it := range slices.Backward(m.out[n:]) {
-					m.lines[it.Branch].out = it.LSN - 1
+				n := rapid.IntRange(0, len(m.inFlight)-1).Draw(t, "sent")
+				m.cursor.Return(m.inFlight[n:])
+				for _, it := range slices.Backward(m.inFlight[n:]) {
+					m.branches[it.Branch].drained = it.LSN - 1
 				}
-				m.out = m.out[:n]
+				m.inFlight = m.inFlight[:n]
 			},
 			"restart": func(t *rapid.T) { m.restart() },
 			"":        m.check,
 		})
 		m.restart()
-		for before := -1; before != len(m.out); {
-			before = len(m.out)
+		for before := -1; before != len(m.inFlight); {
+			before = len(m.inFlight)
 			m.drain(t, 64)
 		}
-		if len(m.out) > 0 {
-			m.ack(t, len(m.out))
+		if len(m.inFlight) > 0 {
+			m.ack(t, len(m.inFlight))
 		}
-		for _, l := range m.lines {
+		for _, l := range m.branches {
 			if l.shipped < l.export {
 				t.Fatalf("branch %d is shipped up to %d of %d", l.id, l.shipped, l.export)
 			}

@@ -13,7 +13,7 @@ type Standing struct {
 }
 
 const (
-	standingQuery = "SELECT epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1"
+	nodeStateQuery = "SELECT epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1"
 	// One look into the indexes of run names for each tenant.
 	tenantsQuery = `WITH RECURSIVE t (tenant) AS (SELECT min(tenant) FROM run
 		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL LIMIT 500),
@@ -25,7 +25,7 @@ const (
 
 // Standing reads it.
 func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
-	if err := o.store.Get(ctx, standingQuery, nil, &s.Epoch, &s.ShipSeq); err != nil {
+	if err := o.store.Get(ctx, nodeStateQuery, nil, &s.Epoch, &s.ShipSeq); err != nil {
 		return Standing{}, fmt.Errorf("read standing: %w", err)
 	}
 	rows, err := o.store.Query(ctx, tenantsQuery)

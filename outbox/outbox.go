@@ -138,18 +138,18 @@ type Shipped struct {
 func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error {
 	err := o.store.WriteBulk(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		var seq int64
-		if err := tx.Get(ctx, lastShipment, nil, &seq); err != nil {
+		if err := tx.Get(ctx, lastShipmentQuery, nil, &seq); err != nil {
 			return fmt.Errorf("read number of the last shipment: %w", err)
 		}
 		for _, s := range shipped {
-			n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1, shipped_bytes = ?2, shipped_us = ?3, ship_seq = ?6, `+forgive+`
+			n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1, shipped_bytes = ?2, shipped_us = ?3, ship_seq = ?6, `+resetAttempts+`
 				WHERE id = ?4 AND shipped < ?1 AND ?1 <= head_lsn AND EXISTS (SELECT 1 FROM relay_lease WHERE fence = ?5)`,
 				s.LSN, s.Bytes, s.Recorded, s.Branch, fence, seq+1)
 			if err != nil {
 				return fmt.Errorf("acknowledge branch %d up to %d: %w", s.Branch, s.LSN, err)
 			}
 			if n == 0 {
-				if err := held(ctx, tx, fence); err != nil {
+				if err := checkFence(ctx, tx, fence); err != nil {
 					return err
 				}
 				continue // shipped before
@@ -161,7 +161,7 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 					return fmt.Errorf("record that record %d of branch %d expired: %w", lsn, s.Branch, err)
 				}
 			}
-			if err := unreceipted(ctx, tx, s.Branch, s.Commands); err != nil {
+			if err := awaitReceipts(ctx, tx, s.Branch, s.Commands); err != nil {
 				return err
 			}
 			seq++
@@ -177,8 +177,8 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 	return err
 }
 
-// lastShipment is the number of the last shipment, also when retention has removed it; 0: there was none.
-const lastShipment = "SELECT COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0)"
+// lastShipmentQuery selects the number of the last shipment, even if retention has deleted it, or 0.
+const lastShipmentQuery = "SELECT COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0)"
 
 // Expired says whether a record that Drain gave is too late to be sent. It is decided when it would be published.
 func (o *Outbox) Expired(r *record.Record) bool {

@@ -14,7 +14,7 @@ import (
 
 func TestAppendRollsBackWithItsStep(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
 	b.fill(branch, 2)
 	refused := errors.New("the step fails after its records")
@@ -27,7 +27,7 @@ func TestAppendRollsBackWithItsStep(t *testing.T) {
 	if !errors.Is(err, refused) {
 		t.Fatalf("err = %v", err)
 	}
-	if n := b.number("SELECT count(*) FROM outbox"); n != 2 {
+	if n := b.queryInt("SELECT count(*) FROM outbox"); n != 2 {
 		t.Errorf("%d records are there, want the 2 of the step before", n)
 	}
 	b.add(branch, event("3"))
@@ -38,9 +38,9 @@ func TestAppendRollsBackWithItsStep(t *testing.T) {
 
 func TestAppendGivesDenseLSNsAndLinksEvents(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
-	b.add(branch, event1("first"))
+	b.add(branch, eventOfType("first"))
 	b.add(branch, message("lamp/set"), event("22"), command("r9"), message("lamp/set"), event("333"), event("4444"))
 	b.add(branch, event("5"))
 
@@ -75,7 +75,7 @@ func TestAppendGivesDenseLSNsAndLinksEvents(t *testing.T) {
 
 func TestAppendKeepsEveryFieldAndByte(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
 	want := record.Record{Kind: record.Message, Topic: "a/b", Retain: true, Data: []byte(" {\"a\":1.0,\"a\":-0.0}\n"), Occurred: 42,
 		Correlation: "c", Causation: "d", Trace: "e", Expires: 99_000}
@@ -97,7 +97,7 @@ func TestAppendKeepsEveryFieldAndByte(t *testing.T) {
 
 func TestAckNeverMovesBack(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
 	b.fill(branch, 10)
 	fence := b.lease()
@@ -111,13 +111,13 @@ func TestAckNeverMovesBack(t *testing.T) {
 	ack(7)
 	ack(3)
 	ack(7)
-	if n := b.number("SELECT shipped FROM branch WHERE id = ?", branch); n != 7 {
+	if n := b.queryInt("SELECT shipped FROM branch WHERE id = ?", branch); n != 7 {
 		t.Errorf("shipped %d, want 7", n)
 	}
-	if n := b.number("SELECT count(*) FROM ship_log"); n != 1 {
+	if n := b.queryInt("SELECT count(*) FROM ship_log"); n != 1 {
 		t.Errorf("%d rows in ship_log, want 1: what moves nothing was shipped before", n)
 	}
-	if upto, at := b.number("SELECT upto FROM ship_log"), b.number("SELECT at_us FROM ship_log"); upto != 7 || at == 0 {
+	if upto, at := b.queryInt("SELECT upto FROM ship_log"), b.queryInt("SELECT at_us FROM ship_log"); upto != 7 || at == 0 {
 		t.Errorf("ship_log says up to %d at %d", upto, at)
 	}
 	if got := lsns(b.drainAll(new(Cursor), 100), branch); !slices.Equal(got, upTo(8, 10)) {
@@ -127,23 +127,23 @@ func TestAckNeverMovesBack(t *testing.T) {
 
 func TestAckBeyondTheHeadChangesNothing(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
 	b.fill(branch, 3)
 	if err := b.Ack(t.Context(), b.lease(), []Shipped{{Branch: branch, LSN: 4}, {Branch: 999, LSN: 1}}); err != nil {
 		t.Fatal(err)
 	}
-	if n := b.number("SELECT shipped FROM branch"); n != 0 {
+	if n := b.queryInt("SELECT shipped FROM branch"); n != 0 {
 		t.Errorf("shipped %d, want 0", n)
 	}
-	if n := b.number("SELECT count(*) FROM ship_log"); n != 0 {
+	if n := b.queryInt("SELECT count(*) FROM ship_log"); n != 0 {
 		t.Errorf("%d rows in ship_log", n)
 	}
 }
 
 func TestAckBeyondExportableOfAnAbandonedBranchIsAccepted(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
 	b.fill(branch, 10)
 	items := b.drain(new(Cursor), 10)
@@ -151,7 +151,7 @@ func TestAckBeyondExportableOfAnAbandonedBranchIsAccepted(t *testing.T) {
 	if err := b.Ack(t.Context(), b.lease(), []Shipped{shippedUpTo(items[6])}); err != nil {
 		t.Fatal(err)
 	}
-	if n := b.number("SELECT shipped FROM branch WHERE id = ?", branch); n != 7 {
+	if n := b.queryInt("SELECT shipped FROM branch WHERE id = ?", branch); n != 7 {
 		t.Errorf("shipped %d, want 7", n)
 	}
 	s, err := b.Stats(t.Context(), "t")
@@ -165,7 +165,7 @@ func TestAckBeyondExportableOfAnAbandonedBranchIsAccepted(t *testing.T) {
 
 func TestAckUnderAnOlderLeaseChangesNothing(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	one, two := b.root("t"), b.root("t")
 	b.fill(one, 3)
 	b.fill(two, 3)
@@ -188,20 +188,20 @@ func TestAckUnderAnOlderLeaseChangesNothing(t *testing.T) {
 	if err := b.Connected(t.Context(), old); !errors.Is(err, ErrFenced) {
 		t.Errorf("connected under the older lease: %v, want ErrFenced", err)
 	}
-	if n := b.number("SELECT sum(shipped) + sum(deliveries) FROM branch") + b.number("SELECT count(*) FROM ship_log"); n != 0 {
+	if n := b.queryInt("SELECT sum(shipped) + sum(deliveries) FROM branch") + b.queryInt("SELECT count(*) FROM ship_log"); n != 0 {
 		t.Errorf("something was changed")
 	}
 	if err := b.Ack(t.Context(), newer, marks); err != nil {
 		t.Fatal(err)
 	}
-	if n := b.number("SELECT sum(shipped) FROM branch"); n != 6 {
+	if n := b.queryInt("SELECT sum(shipped) FROM branch"); n != 6 {
 		t.Errorf("shipped %d, want 6", n)
 	}
 }
 
 func TestFailedAckRedelivers(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
 	b.fill(branch, 5)
 	fence := b.lease()
@@ -222,7 +222,7 @@ func TestFailedAckRedelivers(t *testing.T) {
 
 func TestFailedSessionIsRecordedAndNotHeldAgainstRecords(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	waiting, empty := b.root("t"), b.root("t")
 	b.fill(waiting, 2)
 	fence := b.lease()
@@ -231,26 +231,26 @@ func TestFailedSessionIsRecordedAndNotHeldAgainstRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := b.number("SELECT deliveries FROM branch WHERE id = ? AND attempts = 0 AND attempt_us > 0 AND last_error = 'refused' AND hold_us IS NULL", waiting); n != 3 {
+	if n := b.queryInt("SELECT deliveries FROM branch WHERE id = ? AND attempts = 0 AND attempt_us > 0 AND last_error = 'refused' AND hold_us IS NULL", waiting); n != 3 {
 		t.Errorf("%d deliveries, want 3", n)
 	}
-	if n := b.number("SELECT deliveries FROM branch WHERE id = ?", empty); n != 0 {
+	if n := b.queryInt("SELECT deliveries FROM branch WHERE id = ?", empty); n != 0 {
 		t.Errorf("a branch without backlog has %d deliveries", n)
 	}
-	if n := b.number("SELECT next_us FROM relay_lease WHERE last_error = 'refused'"); n != 77 {
+	if n := b.queryInt("SELECT next_us FROM relay_lease WHERE last_error = 'refused'"); n != 77 {
 		t.Errorf("next try %d, want 77", n)
 	}
 	if err := b.Connected(t.Context(), fence); err != nil {
 		t.Fatal(err)
 	}
-	if n := b.number("SELECT count(*) FROM relay_lease WHERE last_error IS NULL AND next_us IS NULL"); n != 1 {
+	if n := b.queryInt("SELECT count(*) FROM relay_lease WHERE last_error IS NULL AND next_us IS NULL"); n != 1 {
 		t.Error("the lease still says why the last session ended")
 	}
 	items := b.drain(new(Cursor), 1)
 	if err := b.Ack(t.Context(), fence, []Shipped{shippedUpTo(items[0])}); err != nil {
 		t.Fatal(err)
 	}
-	if n := b.number("SELECT deliveries FROM branch WHERE id = ? AND last_error IS NULL AND attempt_us IS NULL", waiting); n != 0 {
+	if n := b.queryInt("SELECT deliveries FROM branch WHERE id = ? AND last_error IS NULL AND attempt_us IS NULL", waiting); n != 0 {
 		t.Errorf("%d deliveries after an ack: the next record is another one", n)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // Hold puts a branch's first pending record on probation: Drain passes over the branch, and Suspect hands that record out.
 func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
-	return o.fenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
+	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, "UPDATE branch SET hold_us = ? WHERE id = ? AND shipped = ? AND shipped < exportable", tx.SteadyUS, branch, lsn-1)
 		if err != nil {
 			return fmt.Errorf("hold branch %d: %w", branch, err)
@@ -40,12 +40,12 @@ func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 	var c candidate
 	var lsn, deliveries int64
 	var requeued bool
-	look := func(query string) error {
+	find := func(query string) error {
 		return o.store.Get(ctx, query, []any{o.store.SteadyUS()}, append(c.fields(), &lsn, &deliveries, &requeued)...)
 	}
-	err := look(heldQuery)
+	err := find(heldQuery)
 	if errors.Is(err, sql.ErrNoRows) && all {
-		err = look(requeuedQuery)
+		err = find(requeuedQuery)
 	}
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
@@ -53,7 +53,7 @@ func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look for records on probation: %w", err)
 	}
-	items, err := o.read(ctx, c, position{lsn: lsn - 1}, lsn, math.MaxInt64, requeued)
+	items, err := o.readRecords(ctx, c, position{lsn: lsn - 1}, lsn, math.MaxInt64, requeued)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 	if it.Kind == record.Event && record.IsReserved(it.Type) {
 		t.Limit = 0
 	}
-	err = o.fenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
+	err = o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		dead = false
 		next := tx.SteadyUS + t.Pause.Microseconds()
 		if it.Requeued {
@@ -106,5 +106,5 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 	return dead, nil
 }
 
-// forgive forgets what a branch knows of its first pending record.
-const forgive = "deliveries = 0, attempts = 0, attempt_us = NULL, hold_us = NULL, first_us = NULL, first_error = NULL, last_error = NULL"
+// resetAttempts clears the delivery attempts that a branch records for its first pending record.
+const resetAttempts = "deliveries = 0, attempts = 0, attempt_us = NULL, hold_us = NULL, first_us = NULL, first_error = NULL, last_error = NULL"

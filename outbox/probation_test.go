@@ -11,7 +11,7 @@ import (
 	"postrider/internal/record"
 )
 
-func (b *box) suspect(all bool) *Item {
+func (b *fixture) suspect(all bool) *Item {
 	b.t.Helper()
 	it, err := b.Suspect(context.Background(), all)
 	if err != nil {
@@ -20,7 +20,7 @@ func (b *box) suspect(all bool) *Item {
 	return it
 }
 
-func (b *box) tried(fence int64, it *Item, o Trial) (dead bool) {
+func (b *fixture) tried(fence int64, it *Item, o Trial) (dead bool) {
 	b.t.Helper()
 	dead, err := b.Tried(context.Background(), fence, it, o)
 	if err != nil {
@@ -30,7 +30,7 @@ func (b *box) tried(fence int64, it *Item, o Trial) (dead bool) {
 }
 
 // states lists the states of a branch's records, in their order.
-func (b *box) states(branch int64) (list []string) {
+func (b *fixture) states(branch int64) (list []string) {
 	b.t.Helper()
 	rows, err := b.store.Reader().Query("SELECT v.state FROM record_state v JOIN outbox o ON o.id = v.id WHERE o.branch = ? ORDER BY o.lsn", branch)
 	if err != nil {
@@ -50,7 +50,7 @@ func (b *box) states(branch int64) (list []string) {
 // An event that is dead leaves its mark, a command or message nothing; the branch goes on with both.
 func TestDeadRecordIsReplaced(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	ctx := t.Context()
 	branch := b.root("t")
 	b.add(branch, event("1"), event("2"), message("lamp"), event("4"))
@@ -120,9 +120,9 @@ func TestDeadRecordIsReplaced(t *testing.T) {
 // The runtime's own events wait for ever: what a consumer must know of a run is in them.
 func TestRuntimeEventsNeverDie(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
-	b.add(branch, event1(record.TypeBranchOpened))
+	b.add(branch, eventOfType(record.TypeBranchOpened))
 	fence := b.lease()
 	if err := b.Hold(t.Context(), fence, branch, 1); err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func TestRuntimeEventsNeverDie(t *testing.T) {
 // What waits longest for its next trial comes first, and none before its time.
 func TestSuspectsTakeTurns(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	fence := b.lease()
 	for range 3 {
 		branch := b.root("t")

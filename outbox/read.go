@@ -16,11 +16,11 @@ func snapshot(ctx context.Context, store *sqlite.Store) (*sql.Tx, error) {
 	return store.Reader().BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 }
 
-// place is where a branch's chain of records is got hold of.
-type place struct{ branch, head, tail int64 }
+// chain locates a branch's records, which are linked backwards by prev_id.
+type chain struct{ branch, head, tail int64 }
 
-// start is the record from which a walk down the chain finds the one at lsn: at the next mark, or the tail.
-func (p place) start(ctx context.Context, tx *sql.Tx, lsn int64) (id int64, err error) {
+// walkStart returns the row from which a backward walk reaches lsn: the next indexed record, or the tail.
+func (p chain) walkStart(ctx context.Context, tx *sql.Tx, lsn int64) (id int64, err error) {
 	mark := (lsn + stride - 1) / stride * stride
 	if mark > p.head {
 		return p.tail, nil
@@ -32,22 +32,23 @@ func (p place) start(ctx context.Context, tx *sql.Tx, lsn int64) (id int64, err 
 // Each column of each row has its price, and most records are events that nothing has befallen. What the others have beyond that
 // is read in a second walk, where there are any.
 const (
-	walk = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+	walkCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 		SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
 		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1) `
-	walkQuery = walk + `SELECT o.id, o.lsn, o.step, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
+	walkQuery = walkCTE + `SELECT o.id, o.lsn, o.step, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
 		COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), o.data,
 		o.kind <> 1 OR o.withheld_us IS NOT NULL OR EXISTS (SELECT 1 FROM dead WHERE branch = ?5 AND lsn > ?2 AND lsn <= ?3)
 		FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
-	beyondQuery = walk + `SELECT o.kind, COALESCE(o.topic, ''), COALESCE(o.retain, 0), COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''),
+	detailsQuery = walkCTE + `SELECT o.kind, COALESCE(o.topic, ''), COALESCE(o.retain, 0), COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''),
 		COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0), COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL,
 		d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, '')
 		FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'`
 )
 
-// read reads the records (from, hi] of a branch, as far as bytes are left: from the next mark (or the tail) down the chain,
-// then turned round. In the place of a dead one it has what is left of it, unless it is wanted itself.
-func (o *Outbox) read(ctx context.Context, c candidate, from position, hi, budget int64, itself bool) ([]Item, error) {
+// readRecords returns the records (from, hi] of a branch in ascending order, within the byte budget. It walks backwards
+// from the next indexed record or the tail. Unless keepDead is set, a dead event is replaced by its mark, and a dead
+// command or message is flagged as withheld.
+func (o *Outbox) readRecords(ctx context.Context, c candidate, from position, hi, budget int64, keepDead bool) ([]Item, error) {
 	start := c.tail
 	if mark := (hi + stride - 1) / stride * stride; mark <= c.head {
 		err := o.store.Get(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", []any{c.id, mark}, &start)
@@ -55,9 +56,9 @@ func (o *Outbox) read(ctx context.Context, c candidate, from position, hi, budge
 			return nil, fmt.Errorf("find record %d of branch %s: %w", mark, c.ulid, err)
 		}
 	}
-	items, beyond, err := o.walk(ctx, c, start, from, hi, budget)
-	if err == nil && beyond {
-		err = o.walkAgain(ctx, items, itself)
+	items, needDetails, err := o.readAsEvents(ctx, c, start, from, hi, budget)
+	if err == nil && needDetails {
+		err = o.readDetails(ctx, items, keepDead)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read branch %s after %d: %w", c.ulid, from.lsn, err)
@@ -71,8 +72,8 @@ func (o *Outbox) read(ctx context.Context, c candidate, from position, hi, budge
 	return items, nil
 }
 
-// walk reads records as events, the newest first, and says whether there is more to know of any.
-func (o *Outbox) walk(ctx context.Context, c candidate, start int64, from position, hi, budget int64) (items []Item, beyond bool, err error) {
+// readAsEvents reads only the columns of plain events, newest first, and reports whether any record needs readDetails.
+func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, from position, hi, budget int64) (items []Item, needDetails bool, err error) {
 	if ctx.Err() != nil {
 		return nil, false, context.Cause(ctx)
 	}
@@ -91,17 +92,17 @@ func (o *Outbox) walk(ctx context.Context, c candidate, start int64, from positi
 		if err := rows.Scan(fields...); err != nil {
 			return nil, false, err
 		}
-		items, beyond = append(items, it), beyond || more
+		items, needDetails = append(items, it), needDetails || more
 		if len(items)%stride == 0 {
 			runtime.Gosched() // a batch takes milliseconds, and steps would wait for the processor
 		}
 	}
-	return items, beyond, rows.Err()
+	return items, needDetails, rows.Err()
 }
 
-// walkAgain adds to what walk has read: destinations, and what has befallen a record.
-func (o *Outbox) walkAgain(ctx context.Context, items []Item, itself bool) error {
-	rows, err := o.store.Query(ctx, beyondQuery, items[0].ID, items[len(items)-1].LSN-1)
+// readDetails adds the kind, destination and delivery state to the items from readAsEvents.
+func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) error {
+	rows, err := o.store.Query(ctx, detailsQuery, items[0].ID, items[len(items)-1].LSN-1)
 	if err != nil {
 		return err
 	}
@@ -116,7 +117,7 @@ func (o *Outbox) walkAgain(ctx context.Context, items []Item, itself bool) error
 			return err
 		}
 		switch {
-		case !strikes.Valid || itself:
+		case !strikes.Valid || keepDead:
 		case it.Kind == record.Event:
 			dead.Attempts = strikes.Int64
 			it.Record = it.Mark(dead)

@@ -22,8 +22,8 @@ type Awaited struct {
 	Receiver string
 }
 
-// unreceipted notes commands that wait for a receipt, in the transaction that acknowledges them.
-func unreceipted(ctx context.Context, tx *sqlite.Tx, branch int64, sent []Awaited) error {
+// awaitReceipts records that commands await a receipt, in the transaction that acknowledges them.
+func awaitReceipts(ctx context.Context, tx *sqlite.Tx, branch int64, sent []Awaited) error {
 	for _, s := range sent {
 		_, _, err := tx.Exec(ctx, "INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) VALUES (?, ?, ?, ?, 1, ?) ON CONFLICT DO NOTHING",
 			branch, s.LSN, s.Receiver, tx.NowUS, tx.SteadyUS+firstWait.Microseconds())
@@ -56,10 +56,10 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
 	defer rows.Close()
-	var places []place
+	var places []chain
 	for rows.Next() {
 		u := Unreceipted{Record: record.Record{Node: o.node}}
-		var p place
+		var p chain
 		var exportable int64
 		if err := rows.Scan(&u.Branch, &u.LSN, &u.Sends, &u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable, &p.head, &p.tail); err != nil {
 			return nil, fmt.Errorf("list commands without a receipt: %w", err)
@@ -72,7 +72,7 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 	}
 	for i := range list {
 		if u := &list[i]; !u.Over {
-			if err := o.command(ctx, tx, places[i], u); err != nil {
+			if err := o.readCommand(ctx, tx, places[i], u); err != nil {
 				return nil, fmt.Errorf("read command %d of branch %s: %w", u.LSN, u.Key.Branch, err)
 			}
 		}
@@ -87,8 +87,8 @@ const commandQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 		COALESCE(o.trace, ''), o.to_node, o.to_agent, o.to_run, o.input_id, o.hops, COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL, o.data
 	FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?2 AND o.kind = 2`
 
-func (o *Outbox) command(ctx context.Context, tx *sql.Tx, p place, u *Unreceipted) error {
-	start, err := p.start(ctx, tx, u.LSN)
+func (o *Outbox) readCommand(ctx context.Context, tx *sql.Tx, p chain, u *Unreceipted) error {
+	start, err := p.walkStart(ctx, tx, u.LSN)
 	if err == nil {
 		err = tx.QueryRowContext(ctx, commandQuery, start, u.LSN).Scan(&u.Step, &u.Kind, &u.PrevLSN, &u.Occurred, &u.Recorded, &u.Type, &u.Subject,
 			&u.Correlation, &u.Causation, &u.Trace, &u.ToNode, &u.ToAgent, &u.ToRun, &u.InputID, &u.Hops, &u.Expires, &u.Over, &u.Data)
@@ -109,7 +109,7 @@ func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Dura
 	var was int64
 	err := o.store.Get(ctx, "SELECT receipt_timeout FROM meta WHERE id = 1", nil, &was)
 	if seconds := int64(d / time.Second); err == nil && seconds != was {
-		err = o.fenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
+		err = o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, "UPDATE meta SET receipt_timeout = ? WHERE id = 1", seconds)
 			return err
 		})
@@ -123,7 +123,7 @@ func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Dura
 // SentAgain notes that commands are about to be sent again, or are over.
 func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		if err := held(ctx, tx, fence); err != nil {
+		if err := checkFence(ctx, tx, fence); err != nil {
 			return err
 		}
 		for _, u := range list {

@@ -9,7 +9,7 @@ import (
 )
 
 // shipAll acknowledges what is pending as a relay does, with its commands.
-func (b *box) shipAll(t *testing.T, fence int64) {
+func (b *fixture) shipAll(t *testing.T, fence int64) {
 	t.Helper()
 	for _, it := range b.drainAll(&Cursor{}, 1000) {
 		s := shippedUpTo(it)
@@ -24,7 +24,7 @@ func (b *box) shipAll(t *testing.T, fence int64) {
 
 func TestUnreceiptedCommands(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	root := b.root("a")
 	late := command("r")
 	late.Expires = b.store.SteadyUS() + time.Hour.Microseconds()
@@ -65,7 +65,7 @@ func TestUnreceiptedCommands(t *testing.T) {
 		soon()
 		due()
 	}
-	if wait := b.number("SELECT max(next_us) FROM unreceipted") - b.store.SteadyUS(); wait > longWait.Microseconds() || wait < longWait.Microseconds()/2 {
+	if wait := b.queryInt("SELECT max(next_us) FROM unreceipted") - b.store.SteadyUS(); wait > longWait.Microseconds() || wait < longWait.Microseconds()/2 {
 		t.Errorf("the longest pause is %d µs", wait)
 	}
 

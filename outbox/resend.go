@@ -18,8 +18,8 @@ type Answer struct {
 	Complete bool
 }
 
-// answerPiece is how many records an Answer reads; a multiple of stride.
-const answerPiece = 4 * stride
+// resendBatch is how many records an Answer reads; a multiple of stride.
+const resendBatch = 4 * stride
 
 // Answer gives the events of a range that were shipped, the first of them; ask again from Upto + 1. A branch of a removed run is
 // a hole, and so is what is asked for of one that nobody knows.
@@ -47,12 +47,12 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 		a.Hole = &b
 	}
 	from, to := max(g.From-1, gone), min(g.To, shipped)
-	a.Upto = min(to, (from+answerPiece)/stride*stride)
+	a.Upto = min(to, (from+resendBatch)/stride*stride)
 	if a.Complete = g.To <= shipped; a.Upto <= from {
 		a.Upto = g.To
 		return a, nil
 	}
-	a.Events, err = o.events(ctx, tx, place{id, head, tail}, from, a.Upto)
+	a.Events, err = o.readEvents(ctx, tx, chain{id, head, tail}, from, a.Upto)
 	if err != nil {
 		return Answer{}, fmt.Errorf("read branch %s after %d: %w", g.Branch, from, err)
 	}
@@ -66,8 +66,8 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	return a, nil
 }
 
-// eventRange reads the events (?2, ?3] of a branch from record ?1 down the chain.
-const eventRange = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+// eventRangeQuery reads the events (?2, ?3] of a branch from record ?1 down the chain.
+const eventRangeQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
 	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)
 	SELECT o.lsn, o.step, o.kind, o.prevlsn, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''), COALESCE(o.correlation, ''),
@@ -75,12 +75,12 @@ const eventRange = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison' AND d.requeued_us IS NULL
 	WHERE w.lsn <= ?3 AND o.kind = 1 ORDER BY w.lsn`
 
-func (o *Outbox) events(ctx context.Context, tx *sql.Tx, p place, from, to int64) (list []record.Record, err error) {
-	start, err := p.start(ctx, tx, to)
+func (o *Outbox) readEvents(ctx context.Context, tx *sql.Tx, p chain, from, to int64) (list []record.Record, err error) {
+	start, err := p.walkStart(ctx, tx, to)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := tx.QueryContext(ctx, eventRange, start, from, to)
+	rows, err := tx.QueryContext(ctx, eventRangeQuery, start, from, to)
 	if err != nil {
 		return nil, err
 	}

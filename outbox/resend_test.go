@@ -13,7 +13,7 @@ import (
 // An answer has the events of the range that were exported, in order, as they were sent at first; a hole for what is gone.
 func TestAnswer(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	root := b.root("a")
 	for i := range 100 {
 		b.add(root, event(fmt.Sprint(i)), message("x")) // events have odd LSNs

@@ -10,7 +10,7 @@ import (
 
 func TestReshipStartsAtTheFirstEventThatDidNotArrive(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	whole, tail, messages, nothing, never := b.root("t1"), b.root("t1"), b.root("t2"), b.root("t2"), b.root("t2")
 	for _, branch := range []int64{whole, tail, nothing, never} {
 		for range 20 {

@@ -24,7 +24,7 @@ type Stats struct {
 
 // Stats counts the records of one tenant, or of all for "".
 func (o *Outbox) Stats(ctx context.Context, tenant string) (Stats, error) {
-	all, err := o.byTenant(ctx)
+	all, err := o.statsByTenant(ctx)
 	if err != nil {
 		return Stats{}, err
 	}
@@ -48,8 +48,8 @@ func (o *Outbox) Stats(ctx context.Context, tenant string) (Stats, error) {
 	return sum, nil
 }
 
-// byTenant has an entry for every tenant that has a run. All numbers are of one snapshot.
-func (o *Outbox) byTenant(ctx context.Context) (map[string]Stats, error) {
+// statsByTenant has an entry for every tenant that has a run. All numbers are of one snapshot.
+func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 	tx, err := o.store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return nil, fmt.Errorf("count records: %w", err)

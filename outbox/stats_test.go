@@ -16,7 +16,7 @@ import (
 
 func TestStatsAreOfOneTenantOrAll(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	one, two := b.root("t1"), b.root("t2")
 	b.fill(one, 5)
 	b.fill(two, 20)
@@ -51,7 +51,7 @@ func TestStatsAreOfOneTenantOrAll(t *testing.T) {
 func TestBacklogIsAMetricPerTenant(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBox(t)
+		b := newFixture(t)
 		one, two := b.root("t1"), b.root("t2")
 		b.fill(one, 5)
 		b.fill(two, 20)
@@ -103,7 +103,7 @@ postrider_outbox_withheld_records 17
 				}
 			}
 		}
-		at := b.number("SELECT min(recorded_us) FROM outbox WHERE branch = ?", one)
+		at := b.queryInt("SELECT min(recorded_us) FROM outbox WHERE branch = ?", one)
 		if d := oldest - float64(at)/1e6; d > 1e-3 || d < -1e-3 {
 			t.Errorf("oldest pending of t1 at %f s, want %d µs", oldest, at)
 		}
@@ -113,9 +113,9 @@ postrider_outbox_withheld_records 17
 // The hot queries look rows up by an index and sort nothing, however big the tables are.
 func TestHotQueriesScanNoTable(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	for name, query := range map[string]string{"backlogged": backloggedQuery, "newest": newestQuery, "candidates": candidatesQuery, "walk": walkQuery,
-		"beyond": beyondQuery, "held": heldQuery, "requeued": requeuedQuery} {
+		"beyond": detailsQuery, "held": heldQuery, "requeued": requeuedQuery} {
 		rows, err := b.store.Reader().QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+query, 1, 1, 1, 1, 1)
 		if err != nil {
 			t.Fatal(err)
@@ -141,10 +141,10 @@ func TestHotQueriesScanNoTable(t *testing.T) {
 
 // Stats count by marks and by tables of exceptions, the view looks at every record: of records in every state, in two tenants,
 // both come to the same, and so do the metrics.
-func TestFiguresAgreeWithEveryRow(t *testing.T) {
+func TestStatsAgreeWithEveryRow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBox(t)
+		b := newFixture(t)
 		fence := b.lease()
 		for _, tenant := range []string{"t1", "t2", "t2"} {
 			// 1 shipped, 2 dropped, 3 expired, 4 and 5 commands without a receipt, 6 dead, 7 a hand-over that is withheld, 8 pending; 9 and 10 withheld.
@@ -181,7 +181,7 @@ func TestFiguresAgreeWithEveryRow(t *testing.T) {
 		for _, tenant := range []string{"", "t1", "t2"} {
 			rows := map[string]int64{}
 			for _, state := range States {
-				rows[state] = b.number("SELECT count(*) FROM record_state WHERE state = ? AND (? = '' OR tenant = ?)", state, tenant, tenant)
+				rows[state] = b.queryInt("SELECT count(*) FROM record_state WHERE state = ? AND (? = '' OR tenant = ?)", state, tenant, tenant)
 				if rows[state] == 0 {
 					t.Errorf("tenant %q: no record is %s", tenant, state)
 				}

@@ -67,15 +67,15 @@ func (o *Outbox) Connecting(ctx context.Context, broker string) error {
 
 // Subscribed records that the broker's session has filters: their SUBACK came, or it had them and was found again.
 func (o *Outbox) Subscribed(ctx context.Context, broker string, filters []string) error {
-	return o.each(ctx, "UPDATE subscription SET granted = 1 WHERE broker = ? AND filter = ?", broker, filters)
+	return o.execPerFilter(ctx, "UPDATE subscription SET granted = 1 WHERE broker = ? AND filter = ?", broker, filters)
 }
 
 // Unsubscribed forgets filters, after the UNSUBACK or when the broker has no session.
 func (o *Outbox) Unsubscribed(ctx context.Context, broker string, filters []string) error {
-	return o.each(ctx, "DELETE FROM subscription WHERE broker = ? AND filter = ?", broker, filters)
+	return o.execPerFilter(ctx, "DELETE FROM subscription WHERE broker = ? AND filter = ?", broker, filters)
 }
 
-func (o *Outbox) each(ctx context.Context, query, broker string, filters []string) error {
+func (o *Outbox) execPerFilter(ctx context.Context, query, broker string, filters []string) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, f := range filters {
 			if _, _, err := tx.Exec(ctx, query, broker, f); err != nil {

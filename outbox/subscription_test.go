@@ -8,7 +8,7 @@ import (
 // What the broker's session may have is on record before it is told, and until it is told otherwise.
 func TestSubscriptionsAreOnRecord(t *testing.T) {
 	t.Parallel()
-	b, ctx := newBox(t), t.Context()
+	b, ctx := newFixture(t), t.Context()
 	granted := false
 	subscribing := func(want []string, filters ...string) {
 		t.Helper()

@@ -9,7 +9,7 @@ import (
 
 func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 	t.Parallel()
-	b := newBox(t)
+	b := newFixture(t)
 	branch := b.root("t")
 	b.fill(branch, 3)
 	w, err := b.Watch(t.Context())
@@ -43,7 +43,7 @@ func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 	if rewound() {
 		t.Error("one rewind is reported twice")
 	}
-	other := &box{t: t, store: testkit.OpenStore(t, b.store.Path(), "n1", sqlite.Options{}), heads: b.heads, n: b.n}
+	other := &fixture{t: t, store: testkit.OpenStore(t, b.store.Path(), "n1", sqlite.Options{}), heads: b.heads, n: b.n}
 	other.fill(branch, 1)
 	if rewound() {
 		t.Error("another process's step is reported as a rewind")

@@ -100,8 +100,9 @@ type piece struct {
 	end   int // in the state
 }
 
-// short pieces are joined. So a state has at most one for each half of this many bytes, whatever splices say.
-const short = 256
+// maxJoinedPiece is the size up to which adjacent pieces are joined. Whatever the splices contain, a state has at most one
+// piece per maxJoinedPiece/2 bytes.
+const maxJoinedPiece = 256
 
 // Apply makes the state that comes next, of which it may keep parts of stored, and returns Stored.Size. After an error,
 // which is ErrCorrupt, the state is of no use.
@@ -161,7 +162,7 @@ func (s *State) add(b []byte) {
 		return
 	}
 	end := s.len() + len(b)
-	if n := len(s.pieces); n > 0 && len(s.pieces[n-1].bytes)+len(b) <= short {
+	if n := len(s.pieces); n > 0 && len(s.pieces[n-1].bytes)+len(b) <= maxJoinedPiece {
 		last := &s.pieces[n-1]
 		last.bytes, last.end = append(last.bytes, b...), end
 		return

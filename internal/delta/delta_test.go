@@ -215,7 +215,7 @@ func FuzzApply(f *testing.F) {
 				}
 				return
 			}
-			if s.len() > max(Max, len(stored)) || len(s.pieces) > 2+2*s.len()/short {
+			if s.len() > max(Max, len(stored)) || len(s.pieces) > 2+2*s.len()/maxJoinedPiece {
 				t.Fatalf("%d bytes in %d pieces", s.len(), len(s.pieces))
 			}
 		}

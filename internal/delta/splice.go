@@ -14,18 +14,18 @@ import (
 //
 // and it ends after either.
 
-// block is what two states must have in common for a copy, in bytes.
-const block = 16
+// blockSize is the shortest match, in bytes, that is worth a copy.
+const blockSize = 16
 
-// maxPlaces is how many places of a state are known at once: they fit into a processor's cache.
-const maxPlaces = 1 << 16
+// maxTableEntries bounds the hash table of base offsets, so that it fits in the processor's cache.
+const maxTableEntries = 1 << 16
 
 // diff returns the splice that makes next out of base.
 func diff(base, next []byte) []byte {
 	s := splicer{base: base, next: next, out: binary.LittleEndian.AppendUint32(nil, checksum(next))}
-	head := prefix(base, next)
+	head := commonPrefix(base, next)
 	s.copy(0, 0, head)
-	tail := suffix(base[head:], next[head:])
+	tail := commonSuffix(base[head:], next[head:])
 	s.match(head, len(base)-tail, len(next)-tail)
 	s.copy(len(base)-tail, len(next)-tail, tail)
 	if s.at < len(next) {
@@ -58,26 +58,26 @@ func (s *splicer) copy(from, at, n int) {
 	s.at, s.from = at+n, from+n
 }
 
-// match finds what next up to end has in common with base[begin:stop]. It knows base by some of its places, and looks there
-// for what stands at each place of next. Before that it tries to go on where the last copy ended, with as many bytes left
-// out as are new: a number, or a time, was replaced by another.
+// match emits copies for the parts of next, up to end, that also occur in base[begin:stop]. It hashes sampled blocks of
+// base and looks up each offset of next. Before a lookup it tries to continue from the last copy, skipping equally many
+// bytes on both sides, which finds a replaced number or timestamp.
 func (s *splicer) match(begin, stop, end int) {
-	if stop-begin < block || end-s.at < block {
+	if stop-begin < blockSize || end-s.at < blockSize {
 		return
 	}
-	stride := block
-	for (stop-begin)/stride > maxPlaces {
+	stride := blockSize
+	for (stop-begin)/stride > maxTableEntries {
 		stride *= 2
 	}
 	shift := 64 - bits.Len(uint((stop-begin)/stride))
-	places := make([]int32, 1<<(64-shift))                                       // in base, plus 1
-	for i := begin + (stop-begin-block)/stride*stride; i >= begin; i -= stride { // of several alike, the first is kept: most follows it
-		places[hash(s.base, i)>>shift] = int32(i + 1)
+	table := make([]int32, 1<<(64-shift))                                            // in base, plus 1
+	for i := begin + (stop-begin-blockSize)/stride*stride; i >= begin; i -= stride { // of several alike, the first is kept: most follows it
+		table[hash(s.base, i)>>shift] = int32(i + 1)
 	}
-	for at := s.at; at+block <= end; {
+	for at := s.at; at+blockSize <= end; {
 		from := at + s.from - s.at
-		if from+block > stop || !same(s.base, from, s.next, at) {
-			if from = int(places[hash(s.next, at)>>shift]) - 1; from < 0 || !same(s.base, from, s.next, at) {
+		if from+blockSize > stop || !sameBlock(s.base, from, s.next, at) {
+			if from = int(table[hash(s.next, at)>>shift]) - 1; from < 0 || !sameBlock(s.base, from, s.next, at) {
 				at += 1 + (at-s.at)>>12*2 // faster through much that is new; odd, so that it meets the stride
 				continue
 			}
@@ -85,43 +85,43 @@ func (s *splicer) match(begin, stop, end int) {
 		for at > s.at && from > 0 && s.base[from-1] == s.next[at-1] {
 			at, from = at-1, from-1
 		}
-		n := prefix(s.base[from:], s.next[at:end])
+		n := commonPrefix(s.base[from:], s.next[at:end])
 		s.copy(from, at, n)
 		at += n
 	}
 }
 
-func words(b []byte, i int) (uint64, uint64) {
+func loadBlock(b []byte, i int) (uint64, uint64) {
 	return binary.LittleEndian.Uint64(b[i:]), binary.LittleEndian.Uint64(b[i+8:])
 }
 
 func hash(b []byte, i int) uint64 {
-	x, y := words(b, i)
+	x, y := loadBlock(b, i)
 	return (x*0x9E3779B185EBCA87 ^ y) * 0xC2B2AE3D27D4EB4F
 }
 
-func same(a []byte, i int, b []byte, j int) bool {
-	x, y := words(a, i)
-	v, w := words(b, j)
+func sameBlock(a []byte, i int, b []byte, j int) bool {
+	x, y := loadBlock(a, i)
+	v, w := loadBlock(b, j)
 	return x == v && y == w
 }
 
-// prefix is how many bytes two slices begin with in common.
-func prefix(a, b []byte) int {
-	n, most := 0, min(len(a), len(b))
+// commonPrefix returns the length of the longest common prefix.
+func commonPrefix(a, b []byte) int {
+	n, limit := 0, min(len(a), len(b))
 	for step := 4096; step > 0; step /= 8 {
-		for n+step <= most && bytes.Equal(a[n:n+step], b[n:n+step]) {
+		for n+step <= limit && bytes.Equal(a[n:n+step], b[n:n+step]) {
 			n += step
 		}
 	}
 	return n
 }
 
-// suffix is how many they end with.
-func suffix(a, b []byte) int {
-	n, most := 0, min(len(a), len(b))
+// commonSuffix returns the length of the longest common suffix.
+func commonSuffix(a, b []byte) int {
+	n, limit := 0, min(len(a), len(b))
 	for step := 4096; step > 0; step /= 8 {
-		for n+step <= most && bytes.Equal(a[len(a)-n-step:len(a)-n], b[len(b)-n-step:len(b)-n]) {
+		for n+step <= limit && bytes.Equal(a[len(a)-n-step:len(a)-n], b[len(b)-n-step:len(b)-n]) {
 			n += step
 		}
 	}

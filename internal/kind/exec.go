@@ -35,7 +35,7 @@ type Exec struct {
 	o             ExecOptions
 	log           *slog.Logger
 	stale         atomic.Int64
-	slots         chan struct{} // one token for each step in hand, hence for each process in use
+	slots         chan struct{} // one token for each step in flight, hence for each process in use
 	closing       chan struct{}
 	closed        sync.Once
 
@@ -74,14 +74,14 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 	}
 }
 
-// Stale counts replies that were dropped because their step was not the one in hand.
+// Stale counts replies that were dropped because their step was not the one in flight.
 func (e *Exec) Stale() int64 { return e.stale.Load() }
 
-// Step implements agent.Agent. ctx carries the deadline; Step.Deadline is only passed on. The agent's own verdict is an
+// Step implements agent.Agent. ctx carries the deadline; Step.Deadline is only passed on. The agent's own failure is an
 // *agent.Error; every other error names agent and step, and the offending line where there is one.
 func (e *Exec) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	eff, err := e.step(ctx, s)
-	if _, verdict := errors.AsType[*agent.Error](err); err == nil || verdict {
+	if _, fromAgent := errors.AsType[*agent.Error](err); err == nil || fromAgent {
 		return eff, err
 	}
 	return agent.Effects{}, fmt.Errorf("agent %s, step %s: %w", e.name, s.ID(), err)
@@ -101,23 +101,23 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		return agent.Effects{}, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
 	}
 	for ctx.Err() == nil {
-		p, err := e.take()
+		p, err := e.acquire()
 		if err != nil {
 			return agent.Effects{}, err
 		}
-		a := p.decide(ctx, s.ID(), frame, e.o.StepTimeout)
-		e.put(p, a.fault == nil)
+		a := p.invoke(ctx, s.ID(), frame, e.o.StepTimeout)
+		e.release(p, a.fault == nil)
 		switch {
 		case a.fault == nil:
 			return a.effects, a.err
-		case !errors.Is(a.fault, errUsedUp):
+		case !errors.Is(a.fault, errRetired):
 			return agent.Effects{}, a.fault
 		}
 	}
 	return agent.Effects{}, context.Cause(ctx)
 }
 
-func (e *Exec) take() (*process, error) {
+func (e *Exec) acquire() (*process, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	select {
@@ -133,13 +133,13 @@ func (e *Exec) take() (*process, error) {
 	// Under the lock, so that Close sees either no process or all of it.
 	p, err := startProcess(e.command, e.o.KillGrace, e.log, &e.stale)
 	if err != nil {
-		return nil, fmt.Errorf("start %s: %w", cut([]byte(e.command)), err)
+		return nil, fmt.Errorf("start %s: %w", quote([]byte(e.command)), err)
 	}
 	e.live[p] = struct{}{}
 	return p, nil
 }
 
-func (e *Exec) put(p *process, keep bool) {
+func (e *Exec) release(p *process, keep bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if keep {
@@ -150,7 +150,7 @@ func (e *Exec) put(p *process, keep bool) {
 }
 
 // Close ends stdin of every process, then sends TERM, then KILL, with the graces of the options between; the end of ctx
-// cuts the graces short. It returns when no process, goroutine or step is left. A step in hand may still answer in time.
+// cuts the graces short. It returns when no process, goroutine or step is left. A step in flight may still answer in time.
 func (e *Exec) Close(ctx context.Context) error {
 	e.closed.Do(func() {
 		e.mu.Lock()

@@ -14,16 +14,16 @@ import (
 // The agent neither reads nor minds its stdin: only the kernel can tell it that the node is dead.
 func TestAKilledNodeLeavesNoAgentBehind(t *testing.T) {
 	t.Parallel()
-	hold := newHolder(t)
+	fifo := newLivenessFIFO(t)
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM=node", "HOLD="+hold.path, "NODE_COMMAND="+odd("silent"))
+	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM=node", "HOLD="+fifo.path, "NODE_COMMAND="+odd("silent"))
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := hold.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
+	if err := fifo.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		t.Fatal(err)
 	}
-	line := waitHeld(t, hold)
+	line := waitHeld(t, fifo)
 	if line != "held\n" {
 		t.Errorf("read %q", line)
 	}
@@ -31,13 +31,13 @@ func TestAKilledNodeLeavesNoAgentBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait()
-	if b, err := bufio.NewReader(hold.r).ReadByte(); err == nil || os.IsTimeout(err) {
+	if b, err := bufio.NewReader(fifo.r).ReadByte(); err == nil || os.IsTimeout(err) {
 		t.Errorf("the agent lives on: %q, %v", b, err)
 	}
 }
 
 // waitHeld reads the first line of the fifo. Before anybody opened it, it reads as ended.
-func waitHeld(t *testing.T, h holder) string {
+func waitHeld(t *testing.T, h livenessFIFO) string {
 	t.Helper()
 	b := make([]byte, 5)
 	var n int

@@ -62,7 +62,7 @@ func TestRequestIsWrittenAroundTheBytes(t *testing.T) {
 	s := step(`i"1`)
 	s.State = json.RawMessage("{\"n\": 9007199254740993,\r\n \"x\":\"\\ud800\\n<\", \"input\":0.10}")
 	s.Input.Data = json.RawMessage("[-0.0,\n{\"a\":1,\"a\":2}]")
-	s.Now, s.Deadline = when.In(time.FixedZone("", 3600)), when.Truncate(time.Second)
+	s.Now, s.Deadline = stepTime.In(time.FixedZone("", 3600)), stepTime.Truncate(time.Second)
 	const want = `{"id":"t/r/b/1/i\"1","tenant":"t","run":"r","branch":"b","agent":"a","step":1,"attempt":1,` +
 		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000000Z",` +
 		`"state":{"n": 9007199254740993,   "x":"\ud800\n<", "input":0.10},` +
@@ -73,7 +73,7 @@ func TestRequestIsWrittenAroundTheBytes(t *testing.T) {
 	if !bytes.Contains(s.State, []byte("\r\n")) {
 		t.Error("the caller's state was changed")
 	}
-	s = agent.Step{Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 2, Attempt: 3, Now: when, Deadline: when, LastError: "no\nway"}
+	s = agent.Step{Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 2, Attempt: 3, Now: stepTime, Deadline: stepTime, LastError: "no\nway"}
 	const bare = `{"id":"t/r/b/2/-","tenant":"t","run":"r","branch":"b","agent":"a","step":2,"attempt":3,` +
 		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000007Z","state":null,"input":null,"last_error":"no\nway"}` + "\n"
 	if got := string(appendFrame(nil, s)); got != bare {
@@ -96,7 +96,7 @@ func TestStateAndDataSurviveTheRoundTrip(t *testing.T) {
 	}
 }
 
-func TestTheAgentsOwnVerdictsArriveAsTheyAre(t *testing.T) {
+func TestTheAgentsOwnErrorsArriveAsTheyAre(t *testing.T) {
 	t.Parallel()
 	for reply, want := range map[string]agent.Error{
 		`"error":{"code":"terminal","message":"no such invoice"}`:           {Code: agent.Terminal, Message: "no such invoice"},
@@ -133,23 +133,23 @@ func TestInvalidEffectsFailTheStepAndKeepTheProcess(t *testing.T) {
 
 func TestASilentProcessIsKilledAndTheNextStepGetsAFreshOne(t *testing.T) {
 	t.Parallel()
-	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("forks-silent"), ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.notBefore("in hand", 1)
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{StepTimeout: 20 * time.Millisecond})
+	h.gateOnLog("in hand", 1)
 	h.fails("x", "the process was silent for 20ms")
-	hold.nobodyLeft()
-	h.notBefore("in hand", 2)
+	fifo.waitAllExited()
+	h.gateOnLog("in hand", 2)
 	h.fails("y", "the process was silent for 20ms")
-	hold.nobodyLeft()
+	fifo.waitAllExited()
 	if n := h.log.Count("in hand"); n != 2 {
-		t.Errorf("%d processes had a step in hand", n)
+		t.Errorf("%d processes had a step in flight", n)
 	}
 }
 
 func TestARetryAfterSilenceSucceeds(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("flaky"), ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.notBefore("in hand", 1)
+	h.gateOnLog("in hand", 1)
 	h.fails("x", "silent")
 	h.o.StepTimeout = testkit.Timeout
 	s := step("x")
@@ -170,11 +170,11 @@ func TestAProcessThatNeverReadsIsSilent(t *testing.T) {
 
 func TestAStoppedProcessIsKilled(t *testing.T) {
 	t.Parallel()
-	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("stopped"), ExecOptions{StepTimeout: 20 * time.Millisecond, KillGrace: 50 * time.Millisecond})
-	h.notBefore("in hand", 1)
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("stopped"), ExecOptions{StepTimeout: 20 * time.Millisecond, KillGrace: 50 * time.Millisecond})
+	h.gateOnLog("in hand", 1)
 	h.fails("x", "silent")
-	hold.nobodyLeft()
+	fifo.waitAllExited()
 }
 
 // The agent is stopped until its time is over, goes on then, does not mind TERM, and answers. Its helper, in the same
@@ -187,7 +187,7 @@ func TestALateAnswerOfAStoppedProcessChangesNothing(t *testing.T) {
 		`trap "" TERM; read -r line; if test -e ` + said + `; then echo '{"id":"t/r/b/1/x","state":"fresh"}'; read -r line; exit; fi; ` +
 		`echo "trap is set" >&2; kill -STOP $$; echo '{"id":"t/r/b/1/x","state":"late"}' && echo said >` + said
 	h := newHost(t, command, ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.notBefore("trap is set", 2)
+	h.gateOnLog("trap is set", 2)
 	h.fails("x", "the process was silent for 20ms")
 	if _, err := os.Stat(said); err != nil {
 		t.Errorf("the agent gave no late answer: %v", err)
@@ -213,7 +213,7 @@ func TestHeartbeatsKeepAStepAlive(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, w := io.Pipe()
-			pending := &call{id: "x", answer: make(chan answer, 1), beat: make(chan struct{}, 1)}
+			pending := &call{id: "x", result: make(chan result, 1), heartbeat: make(chan struct{}, 1)}
 			p := &process{stdout: r, call: pending, log: slog.New(slog.DiscardHandler)}
 			var running sync.WaitGroup
 			defer running.Wait()
@@ -244,34 +244,34 @@ func TestAHeartbeatIsNotAReply(t *testing.T) {
 
 func TestHeartbeatsDoNotMoveTheDeadline(t *testing.T) {
 	t.Parallel()
-	hold := newHolder(t)
-	h := newHost(t, `exec 9>`+hold.path+`; echo held >&9; read -r line; `+
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, `exec 9>`+fifo.path+`; echo held >&9; read -r line; `+
 		`while :; do echo '{"id":"t/r/b/1/x","heartbeat":true}'; echo '{"log":"beat"}'; sleep 0.02; done`, ExecOptions{})
 	ctx, expire := context.WithCancelCause(t.Context())
 	h.ready = func() {
 		h.waitLog("text=beat", 3)
 		expire(context.DeadlineExceeded)
 	}
-	_, err := h.Step(heldBack{ctx, h}, step("x"))
+	_, err := h.Step(gatedContext{ctx, h}, step("x"))
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
 	checkError(t, err, "agent a, step t/r/b/1/x: stopped before its reply")
-	hold.nobodyLeft()
+	fifo.waitAllExited()
 }
 
 func TestACancelledStepLosesItsProcessAndNamesTheCause(t *testing.T) {
 	t.Parallel()
-	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("forks-silent"), ExecOptions{})
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{})
 	ctx, cancel := context.WithCancelCause(t.Context())
 	h.ready = func() {
 		h.waitLog("in hand", 1)
 		cancel(errors.New("rewound"))
 	}
-	_, err := h.Step(heldBack{ctx, h}, step("x"))
+	_, err := h.Step(gatedContext{ctx, h}, step("x"))
 	checkError(t, err, "rewound")
-	hold.nobodyLeft()
+	fifo.waitAllExited()
 }
 
 func TestAnythingElseOnStdoutIsAProtocolErrorThatQuotesIt(t *testing.T) {
@@ -301,7 +301,7 @@ func TestALineMayBeAsLongAsTheLimit(t *testing.T) {
 		err      error
 	}{
 		{"123456789012345678\nx", "123456789012345678", nil},
-		{"1234567890123456789\n", "", errFault},
+		{"1234567890123456789\n", "", errProtocol},
 		{"\nx", "", nil},
 		{"12", "12", io.EOF},
 	} {
@@ -371,11 +371,11 @@ func TestAnAgentMayServeOneStepAndLeave(t *testing.T) {
 
 func TestAnAnswerCountsThoughItsProcessIsGone(t *testing.T) {
 	t.Parallel()
-	p := &process{gone: make(chan struct{})}
-	close(p.gone)
+	p := &process{done: make(chan struct{})}
+	close(p.done)
 	for range 50 { // select picks at random
-		c := &call{answer: make(chan answer, 1)}
-		c.answer <- answer{effects: agent.Effects{Next: agent.Done}}
+		c := &call{result: make(chan result, 1)}
+		c.result <- result{effects: agent.Effects{Next: agent.Done}}
 		if a := p.await(t.Context(), c, make(chan struct{}), time.Hour); a.fault != nil || a.effects.Next != agent.Done {
 			t.Fatal(a.fault)
 		}
@@ -431,9 +431,9 @@ func TestProcessesAreBoundedAndAWaitHonoursItsContext(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("silent"), ExecOptions{Procs: 2})
 	ctx, cancel := context.WithCancel(t.Context())
-	var inHand sync.WaitGroup
+	var inFlight sync.WaitGroup
 	for _, id := range []string{"x", "y"} {
-		inHand.Go(func() { _, _ = h.Step(ctx, step(id)) })
+		inFlight.Go(func() { _, _ = h.Step(ctx, step(id)) })
 	}
 	h.waitLog("in hand", 2)
 	short, stop := context.WithTimeout(t.Context(), 20*time.Millisecond)
@@ -444,18 +444,18 @@ func TestProcessesAreBoundedAndAWaitHonoursItsContext(t *testing.T) {
 		t.Errorf("%d processes", n)
 	}
 	cancel()
-	inHand.Wait()
+	inFlight.Wait()
 }
 
 func TestCloseEndsStdinAndWaits(t *testing.T) {
 	t.Parallel()
-	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("forks"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
 	h.pid("x")
 	if err := h.Close(context.Background()); err != nil { // the grandchild holds the pipes, and goes by TERM
 		t.Error(err)
 	}
-	hold.nobodyLeft()
+	fifo.waitAllExited()
 	h.waitLog("agent process ended", 1)
 	if _, err := h.step("y"); !errors.Is(err, errClosed) {
 		t.Error(err)
@@ -472,38 +472,38 @@ func TestCloseSendsTermAndThenKill(t *testing.T) {
 	_ = h.Close(context.Background())
 	h.waitLog("text=TERM", 1)
 
-	hold := newHolder(t)
-	h = newHost(t, "HOLD="+hold.path+" "+odd("stubborn"), ExecOptions{CloseGrace: 20 * time.Millisecond, KillGrace: 20 * time.Millisecond})
+	fifo := newLivenessFIFO(t)
+	h = newHost(t, "HOLD="+fifo.path+" "+odd("stubborn"), ExecOptions{CloseGrace: 20 * time.Millisecond, KillGrace: 20 * time.Millisecond})
 	h.pid("x")
 	h.waitLog("ignoring", 1)
 	_ = h.Close(context.Background())
-	hold.nobodyLeft()
+	fifo.waitAllExited()
 	h.waitLog(`status="signal: killed"`, 1)
 }
 
 func TestCloseKillsWhatTheChildLeftBehind(t *testing.T) {
 	t.Parallel()
-	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("forks-stubborn"), ExecOptions{KillGrace: 20 * time.Millisecond})
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-stubborn"), ExecOptions{KillGrace: 20 * time.Millisecond})
 	h.pid("x")
 	h.waitLog("ignoring", 1)
 	_ = h.Close(context.Background())
-	hold.nobodyLeft()
+	fifo.waitAllExited()
 }
 
 func TestTheEndOfItsContextMakesCloseImpatient(t *testing.T) {
 	t.Parallel()
-	hold := newHolder(t)
-	h := newHost(t, "HOLD="+hold.path+" "+odd("stubborn"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("stubborn"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
 	h.pid("x")
 	h.waitLog("ignoring", 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_ = h.Close(ctx)
-	hold.nobodyLeft()
+	fifo.waitAllExited()
 }
 
-func TestCloseEndsStepsInHandAndStepsThatWait(t *testing.T) {
+func TestCloseEndsStepsInFlightAndStepsThatWait(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("silent"), ExecOptions{CloseGrace: 20 * time.Millisecond})
 	errs := make(chan error, 2)
@@ -538,7 +538,7 @@ func TestAClosedAgentStartsNoFreshProcess(t *testing.T) {
 	}
 }
 
-func TestAStepInHandMayAnswerWhileClosing(t *testing.T) {
+func TestAStepInFlightMayAnswerWhileClosing(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("last"), ExecOptions{CloseGrace: time.Hour})
 	done := make(chan error, 1)
@@ -620,8 +620,8 @@ func TestASimpleCommandBecomesItsProgram(t *testing.T) {
 		"python3 agent.py | tee log":    false,
 		"":                              false,
 	} {
-		if got := simple(command); got != want {
-			t.Errorf("simple(%q) is %v", command, got)
+		if got := isSimpleCommand(command); got != want {
+			t.Errorf("isSimpleCommand(%q) is %v", command, got)
 		}
 	}
 }
@@ -629,7 +629,7 @@ func TestASimpleCommandBecomesItsProgram(t *testing.T) {
 func TestAReplyWithAWrongIDIsNamedWhenTheSilenceEnds(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.notBefore("text=replied", 1)
+	h.gateOnLog("text=replied", 1)
 	_, err := h.step("x")
 	if err == nil || !strings.Contains(err.Error(), "silent") || !strings.Contains(err.Error(), "not this step's") {
 		t.Errorf("error: %v", err)

@@ -18,13 +18,13 @@ import (
 	"postrider/internal/testkit"
 )
 
-var when = time.Date(2026, 2, 3, 4, 5, 6, 7_000, time.UTC)
+var stepTime = time.Date(2026, 2, 3, 4, 5, 6, 7_000, time.UTC)
 
 func step(input string) agent.Step {
 	return agent.Step{
-		Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 1, Attempt: 1, Now: when, Deadline: when.Add(time.Minute),
+		Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 1, Attempt: 1, Now: stepTime, Deadline: stepTime.Add(time.Minute),
 		State: json.RawMessage("null"),
-		Input: &agent.Input{ID: input, Type: "in", Data: json.RawMessage(`{}`), At: when, Source: "cli"},
+		Input: &agent.Input{ID: input, Type: "in", Data: json.RawMessage(`{}`), At: stepTime, Source: "cli"},
 	}
 }
 
@@ -46,11 +46,11 @@ type host struct {
 }
 
 func (h *host) step(input string) (agent.Effects, error) {
-	return h.Step(heldBack{h.t.Context(), h}, step(input))
+	return h.Step(gatedContext{h.t.Context(), h}, step(input))
 }
 
-// notBefore lets no step end before the log has s n times.
-func (h *host) notBefore(s string, n int) { h.ready = func() { h.waitLog(s, n) } }
+// gateOnLog lets no step end before the log has s n times.
+func (h *host) gateOnLog(s string, n int) { h.ready = func() { h.waitLog(s, n) } }
 
 // pid has one step decided by an agent that answers with its process id.
 func (h *host) pid(input string) int {
@@ -97,13 +97,14 @@ func newHost(t *testing.T, command string, o ExecOptions) *host {
 	return h
 }
 
-// heldBack holds up a step where it waits for its reply, so that a short time limit does not hit a shell that is still starting.
-type heldBack struct {
+// gatedContext blocks a step where it waits for its reply until host.ready returns, so that a short timeout cannot kill a
+// shell that is still starting.
+type gatedContext struct {
 	context.Context
 	h *host
 }
 
-func (c heldBack) Done() <-chan struct{} {
+func (c gatedContext) Done() <-chan struct{} {
 	if c.h.ready != nil && len(c.h.slots) > 0 { // not where it waits for a process
 		c.h.ready()
 	}
@@ -119,15 +120,15 @@ func checkError(t *testing.T, err error, want ...string) {
 	}
 }
 
-// holder is a fifo that an agent and all it starts keep open.
-type holder struct {
+// livenessFIFO is a fifo that an agent and all it starts keep open.
+type livenessFIFO struct {
 	t    *testing.T
 	path string
 	r    *os.File
 }
 
-// nobodyLeft fails unless everybody who held the fifo is dead. Somebody must have held it.
-func (h holder) nobodyLeft() {
+// waitAllExited fails unless everybody who held the fifo is dead. Somebody must have held it.
+func (h livenessFIFO) waitAllExited() {
 	h.t.Helper()
 	if err := h.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		h.t.Fatal(err)
@@ -137,7 +138,7 @@ func (h holder) nobodyLeft() {
 	}
 }
 
-func newHolder(t *testing.T) holder {
+func newLivenessFIFO(t *testing.T) livenessFIFO {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "hold")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -148,5 +149,5 @@ func newHolder(t *testing.T) holder {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { r.Close() })
-	return holder{t, path, r}
+	return livenessFIFO{t, path, r}
 }

@@ -17,7 +17,7 @@ func (p *process) readStderr() {
 		}
 		if text != "" {
 			p.lastStderr = text
-			p.say(true, text)
+			p.logLine(true, text)
 		}
 		if err != nil {
 			return
@@ -25,24 +25,24 @@ func (p *process) readStderr() {
 	}
 }
 
-// say passes a line of the process on to the log. One that chatters must not fill the disk with it: what is too much is
-// left out, and counted.
-func (p *process) say(stderr bool, text string) {
+// logLine logs a line from the process. Lines beyond maxLogRate a second are dropped and counted, so that a noisy agent
+// cannot fill the disk.
+func (p *process) logLine(stderr bool, text string) {
 	p.logMu.Lock()
 	defer p.logMu.Unlock()
-	if now := time.Now(); now.Sub(p.logSince) >= time.Second {
-		p.leftOut()
-		p.logSince, p.logLines = now, 0
+	if now := time.Now(); now.Sub(p.logWindowStart) >= time.Second {
+		p.reportDropped()
+		p.logWindowStart, p.logLines = now, 0
 	}
 	if p.logLines++; p.logLines > maxLogRate {
-		if p.logLeft++; p.logLeft == 1 { // it may say no more for long
+		if p.logDropped++; p.logDropped == 1 { // it may say no more for long
 			p.logTimer = time.AfterFunc(time.Second, func() {
 				p.logMu.Lock()
 				defer p.logMu.Unlock()
-				p.leftOut()
+				p.reportDropped()
 			})
 		}
-		p.logLast = text
+		p.logLastDropped = text
 		return
 	}
 	if stderr {
@@ -52,11 +52,11 @@ func (p *process) say(stderr bool, text string) {
 	p.log.Info("agent log", "text", text)
 }
 
-// leftOut tells what say kept from the log; logMu is held.
-func (p *process) leftOut() {
-	if p.logLeft > 0 {
+// reportDropped logs how many lines logLine has dropped. The caller holds logMu.
+func (p *process) reportDropped() {
+	if p.logDropped > 0 {
 		p.logTimer.Stop()
-		p.log.Warn("agent wrote too many log lines; some are left out", "lines", p.logLeft, "last", p.logLast)
-		p.logLeft = 0
+		p.log.Warn("agent wrote too many log lines; some are left out", "lines", p.logDropped, "last", p.logLastDropped)
+		p.logDropped = 0
 	}
 }

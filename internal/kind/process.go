@@ -22,45 +22,45 @@ const (
 // process is one child with its group. Its stdout is read all the time, so that nothing an agent says between steps can
 // be taken for a reply, or block it.
 //
-//	supervise ── start ── wait for the child ── TERM the rest ── KILL the rest ── close the pipes ── gone
-//	readStdout ── line ── log | stale | heartbeat | answer | fault ──► call
+//	supervise ── start ── wait for the child ── TERM the rest ── KILL the rest ── close the pipes ── done
+//	readStdout ── line ── log | stale | heartbeat | result | fault ──► call
 //	readStderr ── line ── log
 type process struct {
 	grace  time.Duration // from TERM to KILL
 	log    *slog.Logger
 	stale  *atomic.Int64
-	served bool // owned by the step in hand
+	served bool // owned by the step in flight
 
 	cmd            *exec.Cmd
 	stdin          io.WriteCloser
 	stdout, stderr io.ReadCloser
-	gone           chan struct{} // closed when the group is dead and nothing is left to be read
-	status         string        // after gone
-	success        bool          // after gone: status 0
-	lastStderr     string        // after gone
-	unfinished     []byte        // after gone: the start of a last line that had no end
+	done           chan struct{} // closed when the group is dead and nothing is left to be read
+	status         string        // after done
+	success        bool          // after done: status 0
+	lastStderr     string        // after done
+	partialLine    []byte        // after done: the start of a last line that had no end
 
-	mu    sync.Mutex
-	call  *call // the step in hand until it is answered
-	ended bool  // the child is dead, its group perhaps not
-	fault error // a protocol error while no step was in hand
+	mu     sync.Mutex
+	call   *call // the step in flight until it is answered
+	exited bool  // the child is dead, its group perhaps not
+	fault  error // a protocol error while no step was in flight
 
-	logMu    sync.Mutex
-	logSince time.Time // of the second that is counted
-	logLines int       // in it
-	logLeft  int       // left out since the log said so
-	logLast  string    // the last of these
-	logTimer *time.Timer
+	logMu          sync.Mutex
+	logWindowStart time.Time // start of the current one-second window
+	logLines       int       // lines in that window
+	logDropped     int       // since the last report
+	logLastDropped string
+	logTimer       *time.Timer
 }
 
 func startProcess(command string, grace time.Duration, log *slog.Logger, stale *atomic.Int64) (*process, error) {
-	if simple(command) {
+	if isSimpleCommand(command) {
 		command = "exec " + command
 	}
 	cmd := exec.Command("sh", "-c", command)
-	cmd.Env = environment()
+	cmd.Env = childEnv()
 	cmd.SysProcAttr = procAttr()
-	p := &process{grace: grace, log: log, stale: stale, cmd: cmd, gone: make(chan struct{})}
+	p := &process{grace: grace, log: log, stale: stale, cmd: cmd, done: make(chan struct{})}
 	var errIn, errOut, errErr error
 	p.stdin, errIn = cmd.StdinPipe()
 	p.stdout, errOut = cmd.StdoutPipe()
@@ -87,7 +87,7 @@ func (p *process) supervise(started chan<- error) {
 	if err != nil {
 		return
 	}
-	defer close(p.gone)
+	defer close(p.done)
 	p.log.Info("agent process started", "pid", p.cmd.Process.Pid)
 	var readers sync.WaitGroup
 	readers.Go(p.readStdout)
@@ -102,7 +102,7 @@ func (p *process) supervise(started chan<- error) {
 		p.status, p.success = state.String(), state.Success()
 	}
 	p.mu.Lock()
-	p.ended = true
+	p.exited = true
 	p.mu.Unlock()
 	// What the child left behind holds the pipes open as a rule: their end tells that it is gone, without polling. That
 	// the number of an empty group names another one by now would take a whole round of pids within microseconds.
@@ -118,7 +118,7 @@ func (p *process) supervise(started chan<- error) {
 	_ = p.stderr.Close()
 	<-eof
 	p.logMu.Lock()
-	p.leftOut()
+	p.reportDropped()
 	p.logMu.Unlock()
 	p.log.Info("agent process ended", "pid", p.cmd.Process.Pid, "status", p.status)
 }
@@ -128,26 +128,26 @@ func (p *process) signal(sig syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.P
 // kill returns when the group is gone. The end of ctx cuts the grace short.
 func (p *process) kill(ctx context.Context) {
 	select {
-	case <-p.gone:
+	case <-p.done:
 		return
 	default:
 	}
 	p.signal(syscall.SIGTERM)
 	select {
-	case <-p.gone:
+	case <-p.done:
 		return
 	case <-time.After(p.grace):
 	case <-ctx.Done():
 	}
 	p.signal(syscall.SIGKILL)
-	<-p.gone
+	<-p.done
 }
 
 // shutdown asks first: the end of stdin is how an agent learns that there is no more to do.
 func (p *process) shutdown(ctx context.Context, grace time.Duration) {
 	_ = p.stdin.Close()
 	select {
-	case <-p.gone:
+	case <-p.done:
 	case <-time.After(grace):
 		p.kill(ctx)
 	case <-ctx.Done():

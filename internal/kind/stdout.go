@@ -10,37 +10,37 @@ import (
 	"postrider/agent"
 )
 
-// errFault is in every protocol error.
-var errFault = errors.New("protocol error")
+// errProtocol is wrapped by every protocol error.
+var errProtocol = errors.New("protocol error")
 
 func (p *process) readStdout() {
 	r := bufio.NewReaderSize(p.stdout, 64<<10)
 	for {
 		line, err := readLine(r, maxFrame)
 		if err == nil {
-			err = p.line(line)
+			err = p.handleLine(line)
 		}
-		if errors.Is(err, errFault) {
+		if errors.Is(err, errProtocol) {
 			// Nothing it says can be trusted now. Reading on keeps it from blocking before it sees TERM.
-			p.report(answer{fault: err})
+			p.deliver(result{fault: err})
 			_, _ = io.Copy(io.Discard, r)
 			return
 		}
 		if err != nil {
-			p.unfinished = line[:min(len(line), maxQuote+1)]
+			p.partialLine = line[:min(len(line), maxQuote+1)]
 			return
 		}
 	}
 }
 
-// line takes one line of stdout. An error is a protocol error.
-func (p *process) line(b []byte) error {
+// handleLine dispatches one line of stdout. Any error is a protocol error.
+func (p *process) handleLine(b []byte) error {
 	r, err := agent.DecodeReply(b)
 	switch {
 	case err != nil && r.ID == "":
-		return fmt.Errorf("%w: %w in the line %s", errFault, err, cut(b))
+		return fmt.Errorf("%w: %w in the line %s", errProtocol, err, quote(b))
 	case r.Log != nil:
-		p.say(false, (*r.Log)[:min(len(*r.Log), maxLogLine)])
+		p.logLine(false, (*r.Log)[:min(len(*r.Log), maxLogLine)])
 		return nil
 	}
 	p.mu.Lock()
@@ -50,20 +50,20 @@ func (p *process) line(b []byte) error {
 	case c == nil || c.id != r.ID:
 		p.stale.Add(1)
 		if c != nil {
-			c.other.Store(&r.ID)
+			c.staleID.Store(&r.ID)
 		}
-		p.log.Debug("stale reply dropped", "line", cut(b))
+		p.log.Debug("stale reply dropped", "line", quote(b))
 	case err != nil:
-		p.report(answer{err: fmt.Errorf("invalid effects: %w in the line %s", err, cut(b))})
+		p.deliver(result{err: fmt.Errorf("invalid effects: %w in the line %s", err, quote(b))})
 	case r.Heartbeat:
 		select {
-		case c.beat <- struct{}{}:
+		case c.heartbeat <- struct{}{}:
 		default:
 		}
 	case r.Error != nil:
-		p.report(answer{err: r.Error})
+		p.deliver(result{err: r.Error})
 	default:
-		p.report(answer{effects: r.Effects})
+		p.deliver(result{effects: r.Effects})
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 		part = bytes.TrimSuffix(part, []byte("\n"))
 		if len(line)+len(part) > limit {
 			line = append(line, part...)
-			return nil, fmt.Errorf("%w: a line longer than %d bytes: %s", errFault, limit, cut(line))
+			return nil, fmt.Errorf("%w: a line longer than %d bytes: %s", errProtocol, limit, quote(line))
 		}
 		line = append(line, part...)
 		if !errors.Is(err, bufio.ErrBufferFull) {
@@ -86,8 +86,8 @@ func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 	}
 }
 
-// cut quotes an agent's bytes for an error message.
-func cut(b []byte) string {
+// quote truncates and quotes an agent's output for an error message.
+func quote(b []byte) string {
 	if len(b) > maxQuote {
 		return fmt.Sprintf("%q…", b[:maxQuote])
 	}

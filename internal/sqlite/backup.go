@@ -20,10 +20,10 @@ var ErrExists = errors.New("the file exists")
 // ErrSideFile: a file of that name would be taken for a part of the database beside it.
 var ErrSideFile = errors.New("the name belongs to a database")
 
-// ownName fails with ErrSideFile when path is the name of another file, with an ending that SQLite or Postrider adds to it.
-func ownName(path string) error {
-	for _, ending := range []string{"-wal", "-shm", "-journal", ".epoch", ".node", ".relay", ".fold", workEnding} {
-		if db, ok := strings.CutSuffix(path, ending); ok {
+// checkNotSideFile fails with ErrSideFile if path is an existing file's name plus a suffix that SQLite or Postrider uses.
+func checkNotSideFile(path string) error {
+	for _, suffix := range []string{"-wal", "-shm", "-journal", ".epoch", ".node", ".relay", ".fold", workDirSuffix} {
+		if db, ok := strings.CutSuffix(path, suffix); ok {
 			if fi, err := os.Stat(db); err == nil && fi.Mode().IsRegular() {
 				return fmt.Errorf("%w: %s would be taken for a part of %s", ErrSideFile, path, db)
 			}
@@ -40,8 +40,8 @@ type Copy struct {
 	Bytes     int64  `json:"bytes"`
 }
 
-// disk is what gives a backup its name; TestBackupIsOnDiskBeforeItsName looks on.
-type disk struct {
+// fileOps are the operations that publish a backup. TestBackupIsOnDiskBeforeItsName replaces them.
+type fileOps struct {
 	sync func(path string) error // of a file, or of the names in a folder
 	link func(from, to string) error
 }
@@ -51,11 +51,11 @@ type disk struct {
 // there. It needs nothing beside it, and can be read where nothing can be written. progress, if there is one, is told now
 // and then how many bytes of about how many there are. ErrExists, ErrSideFile, and the errors of Open.
 func Backup(ctx context.Context, path, to string, progress func(done, total int64)) (Copy, error) {
-	return backup(ctx, path, to, progress, disk{syncFile, os.Link})
+	return backup(ctx, path, to, progress, fileOps{syncFile, os.Link})
 }
 
-func backup(ctx context.Context, path, to string, progress func(done, total int64), d disk) (c Copy, err error) {
-	if err := ownName(to); err != nil {
+func backup(ctx context.Context, path, to string, progress func(done, total int64), d fileOps) (c Copy, err error) {
+	if err := checkNotSideFile(to); err != nil {
 		return Copy{}, err
 	}
 	schema := NodeSchema("", path)
@@ -67,34 +67,34 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	if _, err := os.Lstat(to); err == nil {
 		return Copy{}, fmt.Errorf("%w: %s", ErrExists, to)
 	}
-	folder, err := filepath.Abs(filepath.Dir(to))
+	dir, err := filepath.Abs(filepath.Dir(to))
 	if err != nil {
 		return Copy{}, err
 	}
-	f, err := partFile(folder, filepath.Base(to))
+	f, err := createPartialFile(dir, filepath.Base(to))
 	if err != nil {
 		return Copy{}, fmt.Errorf("back up %s: %w", path, err)
 	}
 	defer f.Close()
 	part := f.Name()
 	defer func() { _ = os.Remove(part) }() // it has its name by then, if all went well
-	stop := s.watch(ctx, part, progress)
+	stop := s.reportProgress(ctx, part, progress)
 	err = copyDatabase(ctx, s.path, part)
 	stop()
 	if err == nil {
 		err = d.sync(part)
 	}
 	if err == nil {
-		c, err = inspect(ctx, part, schema)
+		c, err = verifyCopy(ctx, part, schema)
 	}
 	if err == nil {
-		err = name(part, to, d)
+		err = publishFile(part, to, d)
 	}
 	if errors.Is(err, fs.ErrExist) { // somebody was faster
 		return Copy{}, fmt.Errorf("%w: %s", ErrExists, to)
 	}
 	if err == nil {
-		if err = d.sync(folder); err != nil {
+		if err = d.sync(dir); err != nil {
 			err = errors.Join(err, os.Remove(to))
 		}
 	}
@@ -104,19 +104,19 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	return c, nil
 }
 
-// partFile makes the hidden file, mode 0600, that becomes the backup name in folder. As long as it is open it is locked; those
-// that are not were left by a process that was killed, and are removed.
-func partFile(folder, name string) (*os.File, error) {
-	const ending = ".partial"
-	list, err := os.ReadDir(folder)
+// createPartialFile creates the hidden file, mode 0600, that will become the backup name in dir. The file is locked while
+// it is open. Unlocked partial files were left by a killed process, and are removed.
+func createPartialFile(dir, name string) (*os.File, error) {
+	const suffix = ".partial"
+	list, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
 	for _, entry := range list {
-		if !strings.HasPrefix(entry.Name(), "."+name+".") || !strings.HasSuffix(entry.Name(), ending) {
+		if !strings.HasPrefix(entry.Name(), "."+name+".") || !strings.HasSuffix(entry.Name(), suffix) {
 			continue
 		}
-		left := filepath.Join(folder, entry.Name())
+		left := filepath.Join(dir, entry.Name())
 		f, err := os.Open(left)
 		if err != nil {
 			continue
@@ -126,7 +126,7 @@ func partFile(folder, name string) (*os.File, error) {
 		}
 		f.Close()
 	}
-	f, err := os.CreateTemp(folder, "."+name+".*"+ending)
+	f, err := os.CreateTemp(dir, "."+name+".*"+suffix)
 	if err != nil {
 		return nil, err
 	}
@@ -134,20 +134,20 @@ func partFile(folder, name string) (*os.File, error) {
 	return f, nil
 }
 
-// name gives part its name, which nobody has.
-func name(part, to string, d disk) error {
+// publishFile gives part the name to, unless that name exists.
+func publishFile(part, to string, d fileOps) error {
 	err := d.link(part, to)
 	if err == nil || errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if _, there := os.Lstat(to); !errors.Is(there, fs.ErrNotExist) {
+	if _, exists := os.Lstat(to); !errors.Is(exists, fs.ErrNotExist) {
 		return err
 	}
 	return os.Rename(part, to) // a file system without links, such as a stick's
 }
 
-// watch tells progress how large part is, until stop is called.
-func (s *Store) watch(ctx context.Context, part string, progress func(done, total int64)) (stop func()) {
+// reportProgress passes the size of part to progress every second until stop is called.
+func (s *Store) reportProgress(ctx context.Context, part string, progress func(done, total int64)) (stop func()) {
 	if progress == nil {
 		return func() {}
 	}
@@ -160,7 +160,7 @@ func (s *Store) watch(ctx context.Context, part string, progress func(done, tota
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		for wait(quit, time.Second) == nil {
+		for sleep(quit, time.Second) == nil {
 			if fi, err := os.Stat(part); err == nil {
 				progress(fi.Size(), max(total, fi.Size()))
 			}
@@ -176,28 +176,28 @@ func copyDatabase(ctx context.Context, from, to string) error {
 	defer db.Close()
 	_, err := db.ExecContext(ctx, "VACUUM INTO ?", to)
 	switch {
-	case full(err):
+	case isDiskFull(err):
 		return fmt.Errorf("%w: %w", ErrFull, err)
-	case code(err)&0xff == lib.SQLITE_CORRUPT:
+	case resultCode(err)&0xff == lib.SQLITE_CORRUPT:
 		return fmt.Errorf("%w: %s: %w", ErrForeign, from, err)
 	}
 	return err
 }
 
-// inspect reads all of a copy that nobody has open, and what it is a copy of.
-func inspect(ctx context.Context, path string, schema Schema) (Copy, error) {
-	id, version, tables, err := look(ctx, path, "&immutable=1")
-	if err := refuse(path, schema, id, version, tables, err); err != nil {
+// verifyCopy runs an integrity check on a copy that no process has open, and returns its identity.
+func verifyCopy(ctx context.Context, path string, schema Schema) (Copy, error) {
+	id, version, tables, err := readHeader(ctx, path, "&immutable=1")
+	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 		return Copy{}, err
 	}
 	db := openPool(dsn(path, "ro", "&immutable=1"), 1)
 	defer db.Close()
-	var verdict string
-	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&verdict); err != nil {
+	var result string
+	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
 		return Copy{}, err
 	}
-	if verdict != "ok" {
-		return Copy{}, fmt.Errorf("%w: damaged: %s", ErrForeign, verdict)
+	if result != "ok" {
+		return Copy{}, fmt.Errorf("%w: damaged: %s", ErrForeign, result)
 	}
 	var c Copy
 	err = db.QueryRowContext(ctx, `SELECT node, epoch, commit_seq, (SELECT page_size FROM pragma_page_size) * (SELECT page_count FROM pragma_page_count)

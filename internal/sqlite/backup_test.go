@@ -11,10 +11,10 @@ import (
 	"testing"
 )
 
-// names lists a folder, without the files that a database has beside it.
-func names(t *testing.T, folder string) (list []string) {
+// otherFiles lists a folder, without the files that a database has beside it.
+func otherFiles(t *testing.T, dir string) (list []string) {
 	t.Helper()
-	entries, err := os.ReadDir(folder)
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,8 +36,8 @@ func mustOpenNode(t *testing.T, path string) *Store {
 	return s
 }
 
-// audited writes that something was done, as an example of a commit.
-func audited(t *testing.T, s *Store, action string) {
+// writeAudit writes that something was done, as an example of a commit.
+func writeAudit(t *testing.T, s *Store, action string) {
 	t.Helper()
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
 		_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject) VALUES (?, ?, '')", tx.NowUS, action)
@@ -64,9 +64,9 @@ func actions(t *testing.T, path string) string {
 func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
-	audited(t, mustOpenNode(t, path), "a") // and the node goes on
-	folder := t.TempDir()
-	to := filepath.Join(folder, "b")
+	writeAudit(t, mustOpenNode(t, path), "a") // and the node goes on
+	dir := t.TempDir()
+	to := filepath.Join(dir, "b")
 	var done []string
 	failAt := ""
 	step := func(what string, do func() error) error {
@@ -76,10 +76,10 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 		}
 		return do()
 	}
-	d := disk{
+	d := fileOps{
 		sync: func(path string) error {
 			what := "sync names"
-			if path != folder {
+			if path != dir {
 				if what = "sync content"; actions(t, path) != "a" {
 					t.Error("synced before it was written")
 				}
@@ -92,7 +92,7 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 		if _, err := backup(t.Context(), path, to, nil, d); err == nil || !strings.Contains(err.Error(), "injected") {
 			t.Errorf("%s fails: %v", failAt, err)
 		}
-		if left := names(t, folder); left != nil {
+		if left := otherFiles(t, dir); left != nil {
 			t.Errorf("%s fails: left behind: %q", failAt, left)
 		}
 	}
@@ -108,26 +108,26 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 	if err != nil || fi.Mode() != 0o600 || fi.Size() != c.Bytes || c.Node != "n1" {
 		t.Errorf("%v, %v, %+v", fi, err, c)
 	}
-	if left := names(t, folder); !slices.Equal(left, []string{"b"}) {
+	if left := otherFiles(t, dir); !slices.Equal(left, []string{"b"}) {
 		t.Errorf("beside the backup: %q", left)
 	}
 	before := readBytes(t, to)
 	if _, err := Backup(t.Context(), path, to, nil); !errors.Is(err, ErrExists) {
 		t.Errorf("a second one of that name: %v", err)
 	}
-	d.link = func(from, to string) error { return os.Link(from, filepath.Join(folder, "b")) } // somebody was faster
-	if _, err := backup(t.Context(), path, filepath.Join(folder, "c"), nil, d); !errors.Is(err, ErrExists) {
+	d.link = func(from, to string) error { return os.Link(from, filepath.Join(dir, "b")) } // somebody was faster
+	if _, err := backup(t.Context(), path, filepath.Join(dir, "c"), nil, d); !errors.Is(err, ErrExists) {
 		t.Errorf("the name is taken meanwhile: %v", err)
 	}
 	failAt = "link" // as where there are no links
 	d.link = func(string, string) error { return errors.ErrUnsupported }
-	if _, err := backup(t.Context(), path, filepath.Join(folder, "d"), nil, d); err != nil || actions(t, filepath.Join(folder, "d")) != "a" {
+	if _, err := backup(t.Context(), path, filepath.Join(dir, "d"), nil, d); err != nil || actions(t, filepath.Join(dir, "d")) != "a" {
 		t.Errorf("without links: %v", err)
 	}
 	if after, err := os.ReadFile(to); err != nil || string(after) != string(before) {
 		t.Errorf("an existing file was changed: %v", err)
 	}
-	if left := names(t, folder); !slices.Equal(left, []string{"b", "d"}) {
+	if left := otherFiles(t, dir); !slices.Equal(left, []string{"b", "d"}) {
 		t.Errorf("left behind: %q", left)
 	}
 }
@@ -185,32 +185,32 @@ func TestBackupIsOneMomentOfABusyNode(t *testing.T) {
 func TestBackupThatIsInterruptedLeavesNothing(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
-	audited(t, mustOpenNode(t, path), "a")
-	folder := t.TempDir()
+	writeAudit(t, mustOpenNode(t, path), "a")
+	dir := t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
-	d := disk{sync: func(string) error { cancel(); return nil }, link: os.Link}
-	if _, err := backup(ctx, path, filepath.Join(folder, "b"), nil, d); !errors.Is(err, context.Canceled) {
+	d := fileOps{sync: func(string) error { cancel(); return nil }, link: os.Link}
+	if _, err := backup(ctx, path, filepath.Join(dir, "b"), nil, d); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	if left := names(t, folder); left != nil {
+	if left := otherFiles(t, dir); left != nil {
 		t.Errorf("left behind: %q", left)
 	}
 	// What killed processes left goes with the next backup of that name; one that is at work is left alone.
-	busy, err := partFile(folder, "b")
+	busy, err := createPartialFile(dir, "b")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer busy.Close()
 	for _, name := range []string{".b.1.partial", ".b.1.partial-journal", ".c.1.partial"} {
-		writeBytes(t, filepath.Join(folder, name), []byte("half"))
+		writeBytes(t, filepath.Join(dir, name), []byte("half"))
 	}
-	if _, err := Backup(t.Context(), path, filepath.Join(folder, "b"), nil); err != nil {
+	if _, err := Backup(t.Context(), path, filepath.Join(dir, "b"), nil); err != nil {
 		t.Error(err)
 	}
-	if left, want := names(t, folder), []string{filepath.Base(busy.Name()), ".c.1.partial", "b"}; !slices.Equal(left, want) {
+	if left, want := otherFiles(t, dir), []string{filepath.Base(busy.Name()), ".c.1.partial", "b"}; !slices.Equal(left, want) {
 		t.Errorf("there are %q, want %q", left, want)
 	}
-	if _, err := Backup(t.Context(), filepath.Join(folder, "none"), filepath.Join(folder, "d"), nil); !errors.Is(err, ErrNotFound) {
+	if _, err := Backup(t.Context(), filepath.Join(dir, "none"), filepath.Join(dir, "d"), nil); !errors.Is(err, ErrNotFound) {
 		t.Errorf("no database: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ type Clocks struct {
 	Boot   string               // names the boot that Uptime belongs to
 }
 
-func (c Clocks) filled() Clocks {
+func (c Clocks) withDefaults() Clocks {
 	if c.Wall == nil {
 		c.Wall = time.Now
 	}
@@ -62,51 +62,51 @@ func gettime(clock int32) time.Duration {
 // another boot, the wall clock is the only witness of what passed: it counts if it stood at a time that it may have been
 // set to, and went forward.
 const (
-	passed = `CASE WHEN boot = ?1 THEN max(0, ?3 - up_us)
+	elapsedSQL = `CASE WHEN boot = ?1 THEN max(0, ?3 - up_us)
 		WHEN wall_us >= 1735689600000000 THEN max(0, ?2 - wall_us) ELSE 0 END` // 2025: this program is younger
-	recordedNow = "CASE WHEN boot = ?1 THEN max(?2, clock_us + max(0, ?3 - up_us)) ELSE ?2 END"
-	steadyNow   = "steady_us + " + passed
+	recordedNowSQL = "CASE WHEN boot = ?1 THEN max(?2, clock_us + max(0, ?3 - up_us)) ELSE ?2 END"
+	steadyNowSQL   = "steady_us + " + elapsedSQL
 
-	readTimes = "SELECT " + recordedNow + ", " + steadyNow + ", steady_us FROM meta WHERE id = 1"
+	readTimes = "SELECT " + recordedNowSQL + ", " + steadyNowSQL + ", steady_us FROM meta WHERE id = 1"
 )
 
 // PlausibleClock says whether a wall clock may have been set to t: a machine without a clock of its own begins in 1970, or when its
 // system was built.
-func PlausibleClock(t time.Time) bool { return t.UnixMicro() >= 1735689600000000 } // as passed has it
+func PlausibleClock(t time.Time) bool { return t.UnixMicro() >= 1735689600000000 } // as in elapsedSQL
 
-// stamped is the times of a transaction, in microseconds.
-type stamped struct{ recorded, steady, up int64 }
+// timestamps are the times of a transaction, in microseconds.
+type timestamps struct{ recorded, steady, up int64 }
 
-// at is recordedNow and steadyNow within one boot.
-func (t stamped) at(wall, up int64) stamped {
+// at computes recordedNowSQL and steadyNowSQL within one boot.
+func (t timestamps) at(wall, up int64) timestamps {
 	since := max(0, up-t.up)
-	return stamped{max(wall, t.recorded+since), t.steady + since, up}
+	return timestamps{max(wall, t.recorded+since), t.steady + since, up}
 }
 
 // clock goes on from the times of the last transaction that this process knows of.
 type clock struct {
 	Clocks
-	found int64 // steady time of the last transaction before this process
+	steadyAtOpen int64 // steady time of the last transaction before this process
 
 	mu     sync.Mutex
-	last   stamped
+	last   timestamps
 	offset int64 // of the wall clock from steady time
 }
 
-// open takes over from the last transaction in meta.
-func (c *clock) open(ctx context.Context, from interface {
+// load continues from the last transaction in meta.
+func (c *clock) load(ctx context.Context, from interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }) error {
 	wall, up := c.read()
 	var recorded, steady int64
-	if err := from.QueryRowContext(ctx, readTimes, c.Boot, wall, up).Scan(&recorded, &steady, &c.found); err != nil {
+	if err := from.QueryRowContext(ctx, readTimes, c.Boot, wall, up).Scan(&recorded, &steady, &c.steadyAtOpen); err != nil {
 		return err
 	}
-	c.saw(stamped{recorded, steady, up})
+	c.update(timestamps{recorded, steady, up})
 	return nil
 }
 
-func (c *clock) saw(t stamped) {
+func (c *clock) update(t timestamps) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last = t
@@ -147,7 +147,7 @@ func (s *Store) SteadyUS() int64 {
 
 // FoundUS is the steady time of the last transaction before this store was opened. What came due later, nobody has seen
 // due yet.
-func (s *Store) FoundUS() int64 { return s.clock.found }
+func (s *Store) FoundUS() int64 { return s.clock.steadyAtOpen }
 
 // Wall is the wall clock's time, in microseconds, at a steady time, as the two stand to each other now: for people, and
 // good to a hundredth of a second.

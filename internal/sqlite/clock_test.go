@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// machine has clocks that tests set.
-type machine struct {
+// fakeClocks are clocks that a test sets.
+type fakeClocks struct {
 	wall, up atomic.Int64 // microseconds
 	boot     string
 }
@@ -21,34 +21,34 @@ const (
 	noon   = 1_770_000_000 * second // in 2026
 )
 
-func newMachine() *machine {
-	m := &machine{boot: "first"}
+func newFakeClocks() *fakeClocks {
+	m := &fakeClocks{boot: "first"}
 	m.wall.Store(noon)
 	m.up.Store(5 * hour)
 	return m
 }
 
-func (m *machine) clocks() Clocks {
+func (m *fakeClocks) clocks() Clocks {
 	return Clocks{Boot: m.boot, Wall: func() time.Time { return time.UnixMicro(m.wall.Load()) },
 		Uptime: func() time.Duration { return time.Duration(m.up.Load()) * time.Microsecond }}
 }
 
-func (m *machine) pass(us int64) { m.wall.Add(us); m.up.Add(us) }
+func (m *fakeClocks) advance(us int64) { m.wall.Add(us); m.up.Add(us) }
 
 // reboot has the machine start again, with that on its wall clock.
-func (m *machine) reboot(boot string, wall int64) {
+func (m *fakeClocks) reboot(boot string, wall int64) {
 	m.boot = boot
 	m.up.Store(20 * second)
 	m.wall.Store(wall)
 }
 
-// moment is the times of a transaction, and of the store beside it.
-type moment struct{ recorded, steady, wall, skip int64 }
+// txTimes is the times of a transaction, and of the store beside it.
+type txTimes struct{ recorded, steady, wall, skip int64 }
 
-func times(t *testing.T, s *Store) (m moment) {
+func commitTimes(t *testing.T, s *Store) (m txTimes) {
 	t.Helper()
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
-		m = moment{recorded: tx.NowUS, steady: tx.SteadyUS, wall: tx.WallUS}
+		m = txTimes{recorded: tx.NowUS, steady: tx.SteadyUS, wall: tx.WallUS}
 		return tx.Get(ctx, "SELECT skip_us FROM meta", nil, &m.skip)
 	})
 	if err != nil {
@@ -64,12 +64,12 @@ func times(t *testing.T, s *Store) (m moment) {
 // boots by what the wall clock saw pass, if it did.
 func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 	t.Parallel()
-	m, path := newMachine(), newPath(t)
+	m, path := newFakeClocks(), newPath(t)
 	s := open(t, path, Options{Create: true, Clocks: m.clocks()})
 	steady, recorded := noon, noon
 	check := func(what string) {
 		t.Helper()
-		got := times(t, s)
+		got := commitTimes(t, s)
 		if got.steady != steady || got.recorded != recorded || got.wall != m.wall.Load() {
 			t.Errorf("%s: steady %+d, recorded %+d, wall %+d from what it should be", what, got.steady-steady, got.recorded-recorded, got.wall-m.wall.Load())
 		}
@@ -80,7 +80,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 		if reader.SteadyUS() != steady || reader.NowUS() != recorded || reader.FoundUS() != steady {
 			t.Errorf("%s: a reader says steady %+d, recorded %+d, found %+d from what it should be", what, reader.SteadyUS()-steady, reader.NowUS()-recorded, reader.FoundUS()-steady)
 		}
-		m.pass(second)
+		m.advance(second)
 		steady, recorded = steady+second, recorded+second
 		for _, s := range []*Store{s, reader} {
 			if s.SteadyUS() != steady || s.NowUS() != recorded {
@@ -100,7 +100,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		found := s.SteadyUS()
-		last := number(t, open(t, path, Options{ReadOnly: true, Clocks: m.clocks()}), "SELECT steady_us FROM meta")
+		last := queryInt(t, open(t, path, Options{ReadOnly: true, Clocks: m.clocks()}), "SELECT steady_us FROM meta")
 		s = open(t, path, Options{Clocks: m.clocks()})
 		if s.FoundUS() != last || last > found {
 			t.Errorf("the last transaction was at %d, found was %d", last, s.FoundUS())
@@ -111,7 +111,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 	check("set back an hour")
 	reopen()
 	check("set back an hour, another process")
-	m.pass(10 * second)
+	m.advance(10 * second)
 	steady, recorded = steady+10*second, recorded+10*second
 	reopen()
 	check("ten seconds without a process")
@@ -159,7 +159,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 // What windows count is the time that a process saw pass, and a day of each time that none did.
 func TestSkippedTime(t *testing.T) {
 	t.Parallel()
-	m, path := newMachine(), newPath(t)
+	m, path := newFakeClocks(), newPath(t)
 	skip := int64(0)
 	for _, c := range []struct {
 		what        string
@@ -170,16 +170,16 @@ func TestSkippedTime(t *testing.T) {
 		{"a week off", 7 * day, 6 * day, "second"}, {"an hour off", hour, 0, "third"},
 	} {
 		if c.boot == "" {
-			m.pass(c.pass)
+			m.advance(c.pass)
 		} else {
 			m.reboot(c.boot, m.wall.Load()+c.pass)
 		}
 		s := open(t, path, Options{Create: true, Clocks: m.clocks()})
 		if c.what == "an hour" {
-			m.pass(c.pass)
+			m.advance(c.pass)
 		}
 		skip += c.skips
-		if got := times(t, s).skip; got != skip {
+		if got := commitTimes(t, s).skip; got != skip {
 			t.Errorf("%s: %d s are skipped, want %d", c.what, got/second, skip/second)
 		}
 		if err := s.Close(); err != nil {
@@ -191,13 +191,13 @@ func TestSkippedTime(t *testing.T) {
 // A process that stands still between its looks at the two clocks takes none of them for the other's.
 func TestClocksAreReadAsOfOneMoment(t *testing.T) {
 	t.Parallel()
-	m := newMachine()
+	m := newFakeClocks()
 	c := m.clocks()
 	stops := 3
 	c.Wall = func() time.Time {
 		now := time.UnixMicro(m.wall.Load())
 		if stops--; stops >= 0 {
-			m.pass(hour)
+			m.advance(hour)
 		}
 		return now
 	}
@@ -210,7 +210,7 @@ func TestClocksAreReadAsOfOneMoment(t *testing.T) {
 // clock when that is set.
 func TestWallDoesNotTremble(t *testing.T) {
 	t.Parallel()
-	m := newMachine()
+	m := newFakeClocks()
 	s := open(t, newPath(t), Options{Create: true, Clocks: m.clocks()})
 	due := s.SteadyUS() + hour
 	want := s.Wall(due)
@@ -257,7 +257,7 @@ func TestSteadyTimeOfTheMachine(t *testing.T) {
 // Without a boot to go by, the wall clock says what passed between processes.
 func TestUnknownBootGoesByTheWallClock(t *testing.T) {
 	t.Parallel()
-	m, path := newMachine(), newPath(t)
+	m, path := newFakeClocks(), newPath(t)
 	m.boot = "no boot"
 	s := open(t, path, Options{Create: true, Clocks: m.clocks()})
 	if err := s.Close(); err != nil {
@@ -269,7 +269,7 @@ func TestUnknownBootGoesByTheWallClock(t *testing.T) {
 	if s = open(t, path, Options{Clocks: m.clocks()}); s.SteadyUS() != noon+hour {
 		t.Errorf("steady time is %d, want %d", s.SteadyUS(), noon+hour)
 	}
-	if a, b := (Clocks{}).filled(), (Clocks{}).filled(); a.Boot != b.Boot || a.Boot == "" {
+	if a, b := (Clocks{}).withDefaults(), (Clocks{}).withDefaults(); a.Boot != b.Boot || a.Boot == "" {
 		t.Errorf("one boot is called %q and %q", a.Boot, b.Boot)
 	}
 }

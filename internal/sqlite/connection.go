@@ -8,15 +8,16 @@ import (
 	"fmt"
 )
 
-// link is one connection. It is pinned and lives until replaced; its own BEGIN and COMMIT are prepared like the rest.
-type link struct {
+// connection is the writer's pinned connection. It stays open until it is replaced. BEGIN and COMMIT are prepared like any
+// other statement.
+type connection struct {
 	db   *sql.DB
 	conn *sql.Conn
 	tx   *Tx // statements of conn
 }
 
 // close rolls back what is open.
-func (l *link) close() error {
+func (l *connection) close() error {
 	var errs []error
 	if l.tx != nil {
 		errs = append(errs, l.tx.close())
@@ -27,23 +28,23 @@ func (l *link) close() error {
 	if l.db != nil {
 		errs = append(errs, l.db.Close())
 	}
-	*l = link{}
+	*l = connection{}
 	return errors.Join(errs...)
 }
 
-// durable is what the writer's connection has beyond WAL mode, which the file itself keeps.
-const durable = "&_synchronous=FULL&_foreign_keys=on&_dqs=0"
+// durableParams are the writer's connection settings other than WAL mode, which is stored in the file.
+const durableParams = "&_synchronous=FULL&_foreign_keys=on&_dqs=0"
 
-func (w *writer) connect(ctx context.Context) (l link, err error) {
+func (w *writer) connect(ctx context.Context) (l connection, err error) {
 	if err := w.o.fault("connect"); err != nil {
-		return link{}, err
+		return connection{}, err
 	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, l.close())
 		}
 	}()
-	l.db = openPool(dsn(w.path, "rw", "&_busy_timeout=5000&_journal_mode=WAL"+durable), 1)
+	l.db = openPool(dsn(w.path, "rw", "&_busy_timeout=5000&_journal_mode=WAL"+durableParams), 1)
 	if l.conn, err = l.db.Conn(ctx); err != nil {
 		return l, err
 	}
@@ -62,22 +63,22 @@ func (w *writer) connect(ctx context.Context) (l link, err error) {
 	if _, err = l.conn.ExecContext(ctx, "PRAGMA busy_timeout = 0"); err != nil {
 		return l, err
 	}
-	l.tx = &Tx{conn: l.conn, stmts: map[string]*sql.Stmt{}, execs: map[string]driver.Stmt{}, before: w.o.BeforeStatement}
+	l.tx = &Tx{conn: l.conn, stmts: map[string]*sql.Stmt{}, execs: map[string]driver.Stmt{}, beforeStatement: w.o.BeforeStatement}
 	return l, nil
 }
 
-// replace takes a fresh connection, and closes the old one only then: as long as this process has one, SQLite's index of
-// the WAL lives on and lists no frame of a failed COMMIT. Were the last connection gone, the next would read the WAL
-// anew and take those frames for good (TestFailedFsyncIsNotIn).
-func (w *writer) replace() error {
-	_ = w.control("ROLLBACK") // mostly there is nothing to roll back any more
+// reconnect opens a new connection before it closes the old one. While this process has a connection, SQLite keeps its WAL
+// index, which lists no frame of a failed COMMIT. If the last connection closed, the next would rebuild the index from the
+// WAL and accept those frames as committed (TestFailedFsyncIsNotIn).
+func (w *writer) reconnect() error {
+	_ = w.exec("ROLLBACK") // mostly there is nothing to roll back any more
 	l, err := w.connect(context.Background())
 	if err != nil {
 		return fmt.Errorf("reopen: %w", err)
 	}
-	if err := w.link.close(); err != nil {
+	if err := w.connection.close(); err != nil {
 		w.log.Debug("closing a broken connection", "err", err)
 	}
-	w.link = l
+	w.connection = l
 	return nil
 }

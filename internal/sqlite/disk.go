@@ -29,36 +29,36 @@ func DiskOf(path string) (Disk, error) {
 	if err := unix.Statfs(d.Folder, &disk); err != nil {
 		return d, &os.PathError{Op: "look at the disk of", Path: d.Folder, Err: err}
 	}
-	d.Room = left(&disk, os.Geteuid() == 0)
+	d.Room = freeBytes(&disk, os.Geteuid() == 0)
 	d.Kind, d.Risk = riskOf(uint32(disk.Type)) // all magic numbers have 32 bits, on some machines with a sign
 	d.Closed = unix.Access(d.Folder, unix.W_OK|unix.X_OK)
 	return d, nil
 }
 
 const (
-	apart = "processes on two machines do not see each other's locks and shared memory, and can damage the database"
-	unfit = "files are at most 4 GiB there, everybody may read them, and a power cut can damage them"
+	riskNetwork = "processes on two machines do not see each other's locks and shared memory, and can damage the database"
+	riskFAT     = "files are at most 4 GiB there, everybody may read them, and a power cut can damage them"
 )
 
 // riskOf knows file systems by the numbers that Linux has for them (statfs(2)).
 func riskOf(magic uint32) (kind, risk string) {
 	switch magic {
 	case 0x6969:
-		return "NFS", apart
+		return "NFS", riskNetwork
 	case 0x517b, 0xff534d42, 0xfe534d42:
-		return "SMB", apart
+		return "SMB", riskNetwork
 	case 0x01021997: // also folders that a virtual machine has of its host
-		return "9p", apart
+		return "9p", riskNetwork
 	case 0x786f4256:
-		return "vboxsf", apart
+		return "vboxsf", riskNetwork
 	case 0x00c36400:
-		return "Ceph", apart
+		return "Ceph", riskNetwork
 	case 0x5346414f, 0x6b414653:
-		return "AFS", apart
+		return "AFS", riskNetwork
 	case 0x65735546: // sshfs and virtiofs, but local ones too
-		return "FUSE", "if it is shared with another machine, " + apart
+		return "FUSE", "if it is shared with another machine, " + riskNetwork
 	case 0x4d44, 0x2011bab0:
-		return "FAT", unfit
+		return "FAT", riskFAT
 	}
 	return "", ""
 }
@@ -72,15 +72,15 @@ func (s *Store) Disk() (left, size float64, err error) {
 	return left, size, nil
 }
 
-func statfs(dir string) (room, size float64, err error) {
+func statfs(dir string) (free, size float64, err error) {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
 		return 0, 0, err
 	}
-	return left(&disk, os.Geteuid() == 0), float64(disk.Blocks) * float64(disk.Bsize), nil
+	return freeBytes(&disk, os.Geteuid() == 0), float64(disk.Blocks) * float64(disk.Bsize), nil
 }
 
-func left(disk *unix.Statfs_t, superuser bool) float64 {
+func freeBytes(disk *unix.Statfs_t, superuser bool) float64 {
 	switch {
 	case disk.Blocks == 0:
 		return math.Inf(1)

@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// traced runs a program under strace and returns its lines and its trace. Counts of when= are per thread.
-func traced(t *testing.T, program, path, killAt string, flags ...string) (lines []string, trace string) {
+// runWithStrace runs a program under strace and returns its lines and its trace. Counts of when= are per thread.
+func runWithStrace(t *testing.T, program, path, killAt string, flags ...string) (lines []string, trace string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "trace")
 	cmd := command(t, program, path)
@@ -34,8 +34,8 @@ func traced(t *testing.T, program, path, killAt string, flags ...string) (lines 
 	return strings.Split(strings.TrimSpace(string(out)), "\n"), string(b)
 }
 
-// joined puts a call into one line, where it returned, that another thread's lines had cut in two.
-func joined(trace string) string {
+// joinSplitCalls puts a call into one line, where it returned, that another thread's lines had cut in two.
+func joinSplitCalls(trace string) string {
 	half := regexp.MustCompile(`^(\d+) +(.*) <unfinished \.\.\.>$`)
 	rest := regexp.MustCompile(`^(\d+) +<\.\.\. \w+ resumed>(.*)$`)
 	begun := map[string]string{}
@@ -54,7 +54,7 @@ func joined(trace string) string {
 	return strings.Join(list, "\n")
 }
 
-func existing(t *testing.T) string {
+func newDatabaseFile(t *testing.T) string {
 	t.Helper()
 	path := newPath(t)
 	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
@@ -77,20 +77,20 @@ func checkAnswers(t *testing.T, path string, lines []string) (in, not int) {
 		if _, err := fmt.Sscan(l, &word, &n); err != nil {
 			continue
 		}
-		switch there := has(t, s, n); word {
+		switch exists := hasRow(t, s, n); word {
 		case "in":
-			if in++; !there {
+			if in++; !exists {
 				t.Errorf("row %d was answered as in and is gone", n)
 			}
 		case "not":
-			if not++; there {
+			if not++; exists {
 				t.Errorf("row %d is there; the answer was %q", n, l)
 			}
 		default:
 			t.Errorf("unexpected: %s", l)
 		}
 	}
-	if n := number(t, s, "SELECT count(*) FROM row"); n != int64(in) {
+	if n := queryInt(t, s, "SELECT count(*) FROM row"); n != int64(in) {
 		t.Errorf("%d rows, %d were answered as in", n, in)
 	}
 	var check string
@@ -111,8 +111,8 @@ func TestAnswersAreTrueWhenTheDiskFails(t *testing.T) {
 	} {
 		for _, end := range []string{"", "end"} { // a Close, or a crash after which the WAL is read anew
 			t.Run(c.name+", "+end, func(t *testing.T) {
-				path := existing(t)
-				lines, trace := traced(t, "group", path, end, "-P", path+"-wal", "-e", "trace=fdatasync,pwrite64", "-e", "inject="+c.inject)
+				path := newDatabaseFile(t)
+				lines, trace := runWithStrace(t, "group", path, end, "-P", path+"-wal", "-e", "trace=fdatasync,pwrite64", "-e", "inject="+c.inject)
 				in, not := checkAnswers(t, path, lines)
 				t.Logf("%d in, %d not; %d faults", in, not, strings.Count(trace, "(INJECTED)"))
 				if in+not != 8*40 || in == 0 || !strings.Contains(trace, "(INJECTED)") {
@@ -128,8 +128,8 @@ func TestAnswersAreTrueWhenTheDiskFails(t *testing.T) {
 // failing: that would be an answer too, but one that rests on pages the kernel may hold as clean.
 func TestFailedFsyncIsNotIn(t *testing.T) {
 	for _, when := range []string{"9", "9..14"} {
-		path := existing(t)
-		lines, _ := traced(t, "write", path, "not", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:error=EIO:when="+when)
+		path := newDatabaseFile(t)
+		lines, _ := runWithStrace(t, "write", path, "not", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:error=EIO:when="+when)
 		if in, not := checkAnswers(t, path, lines); not != 1 {
 			t.Errorf("when %s: %d in, %d not", when, in, not)
 		}
@@ -208,12 +208,12 @@ func checkOrder(t *testing.T, list []string) (answers int) {
 
 func TestNothingIsAnsweredBeforeItsFsync(t *testing.T) {
 	for _, inject := range []string{"", "fdatasync:error=EIO:when=9..12", "fdatasync:error=EIO:when=5+6"} {
-		path := existing(t)
+		path := newDatabaseFile(t)
 		flags := []string{"-e", "trace=fdatasync,pwrite64,write"}
 		if inject != "" {
 			flags = append(flags, "-e", "inject="+inject)
 		}
-		lines, trace := traced(t, "write", path, "", flags...)
+		lines, trace := runWithStrace(t, "write", path, "", flags...)
 		list := syscalls(trace)
 		if n := checkOrder(t, list); n != 101 || strings.Contains(trace, "(INJECTED)") != (inject != "") {
 			t.Errorf("%s: %d answers in the trace of %d calls", inject, n, len(list))
@@ -231,13 +231,13 @@ func TestOpenMakesDurableWhatADeadProcessLeft(t *testing.T) {
 		{"died after a failed fsync", "reconnect", "fdatasync:error=EIO:when=11"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			path := existing(t)
-			lines, _ := traced(t, "write", path, c.killAt, "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject="+c.inject)
+			path := newDatabaseFile(t)
+			lines, _ := runWithStrace(t, "write", path, c.killAt, "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject="+c.inject)
 			in := strings.Count(strings.Join(lines, "\n"), "in ")
 			if in == 100 {
 				t.Fatal("nothing happened")
 			}
-			lines, trace := traced(t, "open", path, "", "-e", "trace=fdatasync,pwrite64,write")
+			lines, trace := runWithStrace(t, "open", path, "", "-e", "trace=fdatasync,pwrite64,write")
 			if want := fmt.Sprintf("open %d", in+1); lines[0] != want {
 				t.Errorf("the next process says %q, want %q: one row more than was answered", lines[0], want)
 			}
@@ -257,8 +257,8 @@ func TestOpenMakesDurableWhatADeadProcessLeft(t *testing.T) {
 
 func TestEpochIsOnDiskBeforeTheDatabase(t *testing.T) {
 	path := newPath(t)
-	_, trace := traced(t, "create", path, "", "-e", "trace=fsync,rename,renameat,renameat2,pwrite64")
-	rest := joined(trace)
+	_, trace := runWithStrace(t, "create", path, "", "-e", "trace=fsync,rename,renameat,renameat2,pwrite64")
+	rest := joinSplitCalls(trace)
 	for _, step := range []string{
 		`fsync\(\d+<[^>]*/test\.db\.epoch\.\d+>.* = 0`, // its content
 		`rename.*/test\.db\.epoch".* = 0`,
@@ -278,9 +278,9 @@ func TestEpochIsOnDiskBeforeTheDatabase(t *testing.T) {
 
 // What a dead process left in the WAL does not fit the main file: it stays where it is, and people can make room.
 func TestFullDiskDoesNotKeepOpenFromWorking(t *testing.T) {
-	path := existing(t)
-	traced(t, "write", path, "", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:signal=KILL:when=9")
-	lines, trace := traced(t, "open", path, "", "-P", path, "-e", "trace=pwrite64", "-e", "inject=pwrite64:error=ENOSPC:when=1+")
+	path := newDatabaseFile(t)
+	runWithStrace(t, "write", path, "", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:signal=KILL:when=9")
+	lines, trace := runWithStrace(t, "open", path, "", "-P", path, "-e", "trace=pwrite64", "-e", "inject=pwrite64:error=ENOSPC:when=1+")
 	if !strings.HasPrefix(lines[0], "open ") || lines[0] == "open 0" || !strings.Contains(trace, "(INJECTED)") {
 		t.Errorf("said %q; trace:\n%s", lines, trace)
 	}

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestRoomThatIsLeft(t *testing.T) {
+func TestFreeBytes(t *testing.T) {
 	t.Parallel()
 	disk := unix.Statfs_t{Bsize: 4096, Blocks: 100, Bfree: 10, Bavail: 5}
 	for _, c := range []struct {
@@ -18,7 +18,7 @@ func TestRoomThatIsLeft(t *testing.T) {
 	}{
 		{disk, false, 5 * 4096}, {disk, true, 10 * 4096}, {unix.Statfs_t{Bsize: 4096}, false, math.Inf(1)}, {unix.Statfs_t{Bsize: 4096, Blocks: 100}, false, 0},
 	} {
-		if got := left(&c.disk, c.superuser); got != c.want {
+		if got := freeBytes(&c.disk, c.superuser); got != c.want {
 			t.Errorf("%+v: %v, not %v", c, got, c.want)
 		}
 	}

@@ -16,12 +16,12 @@ const minVersion = 3_051_003
 
 func sqliteVersion() int { return lib.SQLITE_VERSION_NUMBER }
 
-// setUp makes the driver's process-wide choices, before its first connection. Commits call fdatasync, as C SQLite's do;
-// the main file's locks belong to its descriptor. Where either is missing (macOS) the driver's default stays.
-var setUp = sync.OnceFunc(func() {
+// configureDriver sets the driver's process-wide options before its first connection: commits call fdatasync, as in C
+// SQLite, and the main file uses open file description locks. Where either is unavailable (macOS), the default stays.
+var configureDriver = sync.OnceFunc(func() {
 	_, _ = sqlite.OFDLocking(true)
 	_, _ = sqlite.Fdatasync(true)
-	stablePlans()
+	enableStablePlans()
 })
 
 // dsn names the file as a URI: a plain path would make SQLite ignore mode.
@@ -40,11 +40,11 @@ func openPool(dsn string, n int) *sql.DB {
 	return db
 }
 
-// stablePlans has every later connection of the process plan a statement once, whatever values are bound to it
-// (sqlite.org/queryplanner-ng.html#qpstab). Without that a prepared statement is compiled again whenever its LIMIT is bound, and
-// when a value becomes 0 or 1 or ceases to be (TestStatementsAreCompiledOnce). In return, a partial index serves only a query
-// that spells its condition out. The driver has no word for this, so it is said to SQLite itself.
-func stablePlans() {
+// enableStablePlans turns on the query planner stability guarantee for all later connections
+// (sqlite.org/queryplanner-ng.html#qpstab). Without it, a prepared statement is recompiled whenever its LIMIT is bound,
+// and whenever a value changes to or from 0 or 1 (TestStatementsAreCompiledOnce). In return, a query can use a partial
+// index only if it spells out the index's condition. The driver has no option for this, so SQLite is called directly.
+func enableStablePlans() {
 	tls := libc.NewTLS()
 	defer tls.Close()
 	f := onOpen // the translated C takes the value of a declared function for a pointer to it

@@ -63,11 +63,11 @@ func nextEpoch(db string) (int64, error) {
 	return next.Epoch, next.write(db)
 }
 
-// recognise compares a database with the epoch file beside it, in a process's first transaction. One that has fewer commits
-// than were there once is an older copy. That is noted at once, and stays: soon the copy would have as many, and the world has
-// seen what the other one did. Without a file that can be read the database was brought here from elsewhere, and is an
-// instance of its own.
-func recognise(ctx context.Context, tx *Tx, db string) error {
+// detectCopy compares a database with its epoch file in a process's first transaction. A database with fewer commits than
+// the file records is an older copy. That is recorded at once and kept, because the copy would soon catch up in commits
+// while consumers have already seen the original's records. Without a readable epoch file, the database came from
+// elsewhere and becomes a new instance.
+func detectCopy(ctx context.Context, tx *Tx, db string) error {
 	last, err := readEpoch(db)
 	if errors.Is(err, os.ErrPermission) { // it is for the node's own process to do
 		return nil
@@ -100,7 +100,7 @@ func recognise(ctx context.Context, tx *Tx, db string) error {
 func ForkCopy(ctx context.Context, s *Store, fork Unit) error {
 	last, err := readEpoch(s.path)
 	if err != nil || !last.Fork {
-		return nil // recognise has replaced what cannot be read
+		return nil // detectCopy has replaced what cannot be read
 	}
 	if err := s.Write(ctx, fork); err != nil {
 		return err

@@ -34,8 +34,8 @@ var (
 	ErrUnknown = errors.New("commit failed and its fate is unknown")
 )
 
-// code is the driver's extended result code, or 0.
-func code(err error) int {
+// resultCode is the driver's extended result code, or 0.
+func resultCode(err error) int {
 	var e *sqlite.Error
 	if errors.As(err, &e) {
 		return e.Code()
@@ -43,15 +43,15 @@ func code(err error) int {
 	return 0
 }
 
-// full reports whether there was no room, also for -shm, where SQLite calls it an I/O error.
-func full(err error) bool {
-	return code(err)&0xff == lib.SQLITE_FULL || code(err) == lib.SQLITE_IOERR_SHMSIZE
+// isDiskFull reports whether err means a full disk. SQLite reports that as an I/O error for the -shm file.
+func isDiskFull(err error) bool {
+	return resultCode(err)&0xff == lib.SQLITE_FULL || resultCode(err) == lib.SQLITE_IOERR_SHMSIZE
 }
 
 // IsOutage reports whether a write failed for the disk or for another process, and not for what it wanted: the same write
 // may succeed later.
 func IsOutage(err error) bool {
-	switch code(err) & 0xff {
+	switch resultCode(err) & 0xff {
 	case lib.SQLITE_FULL, lib.SQLITE_IOERR, lib.SQLITE_READONLY, lib.SQLITE_CANTOPEN, lib.SQLITE_NOMEM, lib.SQLITE_BUSY:
 		return true
 	}
@@ -59,20 +59,20 @@ func IsOutage(err error) bool {
 }
 
 // IsConstraint reports whether err is a violated UNIQUE, CHECK or PRIMARY KEY. Such an error ends with its statement.
-func IsConstraint(err error) bool { return code(err)&0xff == lib.SQLITE_CONSTRAINT }
+func IsConstraint(err error) bool { return resultCode(err)&0xff == lib.SQLITE_CONSTRAINT }
 
-// unusable tells a file that SQLite cannot work with (permissions, damage) from other failures to open it.
-func unusable(path string, err error) error {
-	if code(err)&0xff == lib.SQLITE_BUSY {
+// openError classifies a failure to open a file: busy, disk full, no permission, or damaged.
+func openError(path string, err error) error {
+	if resultCode(err)&0xff == lib.SQLITE_BUSY {
 		return fmt.Errorf("open %s: %w", path, ErrBusy)
 	}
-	if full(err) {
+	if isDiskFull(err) {
 		return fmt.Errorf("%w: open %s: %w", ErrFull, path, err)
 	}
 	if errors.Is(err, os.ErrPermission) { // of a lock file
 		return fmt.Errorf("%w: %s: %w", ErrAccess, path, err)
 	}
-	switch code(err) & 0xff {
+	switch resultCode(err) & 0xff {
 	case lib.SQLITE_READONLY, lib.SQLITE_CANTOPEN, lib.SQLITE_PERM, lib.SQLITE_AUTH:
 		return fmt.Errorf("%w: %s: %w", ErrAccess, path, err)
 	case lib.SQLITE_CORRUPT:

@@ -34,7 +34,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 	if err != nil {
 		return x, err
 	}
-	want, err := fresh(ctx, schema.Text)
+	want, err := expectedObjects(ctx, schema.Text)
 	if err != nil {
 		return x, err
 	}
@@ -43,7 +43,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 		return x, err
 	}
 	defer conn.Close()
-	have, err := objects(ctx, conn)
+	have, err := readObjects(ctx, conn)
 	if err != nil {
 		return x, err
 	}
@@ -52,7 +52,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 			x.Differs = append(x.Differs, o.kind+" "+o.name)
 		}
 	}
-	db := openPool(dsn(s.path, "ro", "&_busy_timeout=5000"+durable), 1)
+	db := openPool(dsn(s.path, "ro", "&_busy_timeout=5000"+durableParams), 1)
 	defer db.Close()
 	err = db.QueryRowContext(ctx, `SELECT (SELECT journal_mode FROM pragma_journal_mode), (SELECT synchronous FROM pragma_synchronous),
 		(SELECT foreign_keys FROM pragma_foreign_keys)`).Scan(&x.JournalMode, &x.Synchronous, &x.ForeignKeys)
@@ -65,7 +65,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 		x.Damage = ""
 	case err != nil && reading.Err() != nil && ctx.Err() == nil:
 		x.Partly, err = true, nil
-	case code(err)&0xff == lib.SQLITE_CORRUPT:
+	case resultCode(err)&0xff == lib.SQLITE_CORRUPT:
 		x.Damage, err = err.Error(), nil
 	}
 	return x, err

@@ -16,7 +16,7 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := (number(t, s, "SELECT rootpage FROM sqlite_master WHERE name = 'resend'") - 1) * 4096
+	at := (queryInt(t, s, "SELECT rootpage FROM sqlite_master WHERE name = 'resend'") - 1) * 4096
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 				copy(b[at:], bytes.Repeat([]byte{0xff}, 4096))
 				writeBytes(t, path, b)
 			} else {
-				foreign(c.harm)(t, path)
+				withSQL(c.harm)(t, path)
 			}
 			before := readBytes(t, path)
 			s, err := Open(t.Context(), path, schema, Options{ReadOnly: true})

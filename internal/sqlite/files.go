@@ -90,14 +90,14 @@ func inode(path string) uint64 {
 	return 0
 }
 
-func same(a, b string) bool {
+func sameFile(a, b string) bool {
 	x, err := os.Stat(a)
-	y, there := os.Stat(b)
-	return err == nil && there == nil && os.SameFile(x, y)
+	y, exists := os.Stat(b)
+	return err == nil && exists == nil && os.SameFile(x, y)
 }
 
-// own gives path the owner of another file, as far as this process may.
-func own(path string, fi fs.FileInfo) error {
+// copyOwner gives path the owner of another file, as far as this process may.
+func copyOwner(path string, fi fs.FileInfo) error {
 	st, ok := fi.Sys().(*syscall.Stat_t)
 	if !ok {
 		return nil

@@ -8,16 +8,15 @@ import (
 	"time"
 )
 
-// stuckAfter is how long one group may be in the writer's hands before Health says that nothing goes on: twice what it
-// waits for another process's transaction.
+// stuckAfter is how long one group may be in flight before Health fails: twice the default busy timeout.
 const stuckAfter = 10 * time.Second
 
-// failedFor is how long a commit that failed counts, if nobody has tried again since: a step that could not be committed
-// is tried again within seconds.
-const failedFor = 15 * time.Second
+// failureWindow is how long Health reports a failed commit if no other follows. A step that could not be committed is
+// retried within seconds.
+const failureWindow = 15 * time.Second
 
-// leastRoom is what a disk has to have left: with less than that the next commit may well fail.
-const leastRoom = 256 << 10
+// minFreeBytes is the free disk space below which the next commit is likely to fail.
+const minFreeBytes = 256 << 10
 
 // Health fails when the file is gone or cannot be read, when its writer has been at one group for more than ten seconds (a
 // disk that hangs, say), when the last commit failed and that was seconds ago, or when the disk has no room left. ctx bounds
@@ -34,16 +33,16 @@ func (s *Store) Health(ctx context.Context) error {
 		return nil
 	}
 	now := s.writer.o.Clocks.Wall()
-	if since := s.writer.since.Load(); since != nil && now.Sub(*since) > stuckAfter {
+	if since := s.writer.groupStarted.Load(); since != nil && now.Sub(*since) > stuckAfter {
 		return fmt.Errorf("a commit to %s has been under way for %s", filepath.Base(s.path), now.Sub(*since).Round(time.Second))
 	}
-	if f := s.writer.broken.Load(); f != nil && now.Sub(f.at) < failedFor {
+	if f := s.writer.lastFailure.Load(); f != nil && now.Sub(f.at) < failureWindow {
 		return fmt.Errorf("the last commit to %s failed: %w", filepath.Base(s.path), f.err)
 	}
-	if room, _, err := s.Disk(); err != nil {
+	if free, _, err := s.Disk(); err != nil {
 		return err
-	} else if room < leastRoom {
-		return fmt.Errorf("%w: %.0f KiB are left for %s", ErrFull, room/1024, filepath.Base(s.path))
+	} else if free < minFreeBytes {
+		return fmt.Errorf("%w: %.0f KiB are left for %s", ErrFull, free/1024, filepath.Base(s.path))
 	}
 	return nil
 }

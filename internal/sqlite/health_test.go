@@ -42,11 +42,11 @@ func TestHealthNoticesACommitThatHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	ahead.Add(int64(time.Hour)) // nothing is under way any more, as soon as the writer has let go
-	healthyAgain(t, s)
+	waitHealthy(t, s)
 }
 
-// healthyAgain waits until the writer has let go of its last group: it answers a little earlier.
-func healthyAgain(t *testing.T, s *Store) {
+// waitHealthy waits for Health to succeed. A write returns slightly before the writer clears its group.
+func waitHealthy(t *testing.T, s *Store) {
 	t.Helper()
 	eventually(t, "the store is healthy", func() bool { return s.Health(t.Context()) == nil })
 }
@@ -86,16 +86,16 @@ func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 	var ahead atomic.Int64
 	start := time.Now() // and the clock stands still
 	s := open(t, newPath(t), Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return start.Add(time.Duration(ahead.Load())) }}})
-	if err := s.Write(t.Context(), func(context.Context, *Tx) error { return errOwn }); !errors.Is(err, errOwn) {
+	if err := s.Write(t.Context(), func(context.Context, *Tx) error { return errUnit }); !errors.Is(err, errUnit) {
 		t.Fatal(err)
 	}
 	if err := s.Health(t.Context()); err != nil {
 		t.Errorf("a unit that refused: %v", err)
 	}
-	limit(t, s, 0)
+	limitPages(t, s, 0)
 	full := func() { // fails whatever room the pages have left
 		t.Helper()
-		if err := s.Write(t.Context(), blob(1, 100_000)); !isFull(err) {
+		if err := s.Write(t.Context(), insertBlob(1, 100_000)); !isFull(err) {
 			t.Fatal(err)
 		}
 	}
@@ -103,10 +103,10 @@ func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 	if err := s.Health(t.Context()); !isFull(err) || !strings.HasPrefix(err.Error(), "the last commit to test.db failed: ") {
 		t.Errorf("a full disk: %v", err)
 	}
-	ahead.Add(int64(failedFor))
-	healthyAgain(t, s) // nobody has tried for a minute
+	ahead.Add(int64(failureWindow))
+	waitHealthy(t, s) // nobody has tried for a minute
 	full()
-	errs := group(t, s, blob(2, 100_000), blob(3, 100_000))
+	errs := writeGroup(t, s, insertBlob(2, 100_000), insertBlob(3, 100_000))
 	if !isFull(errs[0]) || !isFull(errs[1]) {
 		t.Fatal(errs)
 	}
@@ -116,5 +116,5 @@ func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 	if err := s.Write(t.Context(), insert(4)); err != nil {
 		t.Fatal(err)
 	}
-	healthyAgain(t, s) // there is room
+	waitHealthy(t, s) // there is room
 }

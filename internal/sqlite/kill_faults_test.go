@@ -13,11 +13,11 @@ import (
 )
 
 func TestUpgradeSurvivesKill(t *testing.T) {
-	for kind := range kinds("") {
+	for kind := range schemas("") {
 		steps := upgradeSteps(t, kind)
 		path := newPath(t)
 		oldFile(t, path, kind, 1, true)
-		_, before := inside(t, path)
+		_, before := dumpDatabase(t, path)
 		for at := range steps {
 			if at%3 != 0 && at != steps-1 { // TestUpgradeFailsWithoutAChangeFull covers every statement
 				continue
@@ -28,18 +28,18 @@ func TestUpgradeSurvivesKill(t *testing.T) {
 			if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGKILL {
 				t.Fatalf("%s, statement %d: %v", kind, at, err)
 			}
-			if _, rows := inside(t, path); !maps.Equal(rows, before) || version(t, path) != 1 {
+			if _, rows := dumpDatabase(t, path); !maps.Equal(rows, before) || version(t, path) != 1 {
 				t.Errorf("%s: something changed before statement %d", kind, at)
 			}
 		}
-		s, err := Open(t.Context(), path, kinds(path)[kind], Options{})
+		s, err := Open(t.Context(), path, schemas(path)[kind], Options{})
 		if err != nil {
 			t.Fatalf("%s, after all kills: %v", kind, err)
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		_, after := inside(t, path)
+		_, after := dumpDatabase(t, path)
 		for _, column := range []string{"inbox.data", "outbox.data", "checkpoint.state", "seen.hash", "record.data", "hole.hi", "sqlite_sequence.seq"} {
 			if before[column] != after[column] {
 				t.Errorf("%s, after all kills: %s was\n%s\nand is\n%s", kind, column, before[column], after[column])
@@ -50,9 +50,9 @@ func TestUpgradeSurvivesKill(t *testing.T) {
 
 // Killed anywhere, a restore leaves the old database or the new one, or says that there is none; and it can be repeated.
 func TestRestoreCanBeKilledAnywhere(t *testing.T) {
-	for _, point := range append(points, "begun") {
+	for _, point := range append(restoreFaultPoints, "begun") {
 		t.Run(point, func(t *testing.T) {
-			path, saved := history(t)
+			path, saved := newNodeWithBackup(t)
 			was := nodeOf(t, path)
 			cmd := command(t, "restore", path)
 			cmd.Env = append(cmd.Env, "POSTRIDER_TEST_KILL_AT="+point)
@@ -87,11 +87,11 @@ func TestRestoreCanBeKilledAnywhere(t *testing.T) {
 					t.Errorf("%q, %+v, was %+v", got, n, was)
 				}
 			}
-			out, err := restored(t, from, path, RestoreOptions{})
+			out, err := runRestore(t, from, path, RestoreOptions{})
 			if err != nil {
 				t.Fatalf("again: %v", err)
 			}
-			mustDo(t, path, want)
+			wantActions(t, path, want)
 			if out.Kept != "" {
 				if got := actions(t, out.Kept); got != kept {
 					t.Errorf("kept: %q, want %q", got, kept)

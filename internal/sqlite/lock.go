@@ -50,8 +50,8 @@ func (l *Lock) Stands() bool {
 	if err != nil {
 		return false
 	}
-	there, err := os.Stat(l.f.Name())
-	return err == nil && os.SameFile(own, there)
+	exists, err := os.Stat(l.f.Name())
+	return err == nil && os.SameFile(own, exists)
 }
 
 // Held says whether a process holds the lock at path, or was killed while it did. It leaves the lock alone: one that tries to
@@ -73,12 +73,12 @@ func (l *Lock) Release() error {
 // Holder says who has the lock file of a database with this ending (.node, .relay), in the holder's own words, and whether
 // that process still runs; "": nobody, or it ended in order. Only where the holder was killed is the lock taken for a
 // moment, to find that out.
-func Holder(db, ending string) (who string, runs bool, err error) {
+func Holder(db, suffix string) (who string, runs bool, err error) {
 	abs, err := realPath(db)
 	if err != nil {
 		return "", false, err
 	}
-	f, err := os.Open(abs + ending)
+	f, err := os.Open(abs + suffix)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return "", false, nil
 	}
@@ -98,23 +98,23 @@ func Holder(db, ending string) (who string, runs bool, err error) {
 	return who, false, err
 }
 
-// keepOut holds the locks of a file's long-running processes until letGo, or fails with ErrLocked. An upgrade must have the
-// write lock: two of them would take each other for such a process.
-func keepOut(abs string, endings []string, doing string) (letGo func() error, err error) {
+// takeLocks takes the lock files of a database's long-running processes until unlock is called, or fails with ErrLocked.
+// An upgrade must hold the write lock first, or two upgrades would mistake each other for such a process.
+func takeLocks(abs string, suffixes []string, action string) (unlock func() error, err error) {
 	var held []*Lock
-	letGo = func() error {
+	unlock = func() error {
 		var errs []error
 		for _, l := range held {
 			errs = append(errs, l.Release())
 		}
 		return errors.Join(errs...)
 	}
-	for _, ending := range endings {
-		l, err := TakeLock(abs+ending, fmt.Sprintf("%d, which %s", os.Getpid(), doing))
+	for _, suffix := range suffixes {
+		l, err := TakeLock(abs+suffix, fmt.Sprintf("%d, which %s", os.Getpid(), action))
 		if err != nil {
-			return letGo, err
+			return unlock, err
 		}
 		held = append(held, l)
 	}
-	return letGo, nil
+	return unlock, nil
 }

@@ -12,13 +12,13 @@ import (
 
 func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.db.relay")
-	lines, cmd, _ := started(t, "lock", path)
+	lines, cmd, _ := startProgram(t, "lock", path)
 	wantLine(t, lines, "held")
 	_, err := TakeLock(path, "me")
 	if want := fmt.Sprintf("pid %d", cmd.Process.Pid); !errors.Is(err, ErrLocked) || !strings.HasSuffix(err.Error(), "locked by "+want) {
 		t.Errorf("%v, want the words %q", err, want)
 	}
-	second, secondCmd, _ := started(t, "lock", path)
+	second, secondCmd, _ := startProgram(t, "lock", path)
 	wantLine(t, second, "error "+path+": locked by pid ")
 	_ = secondCmd.Wait()
 
@@ -55,9 +55,9 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 	if err := errors.Join(l.Release(), other.Release()); err != nil || Held(path) || Held(path+".none") {
 		t.Errorf("it is still held after its release: %v", err)
 	}
-	third, thirdCmd, goOn := started(t, "lock", path)
+	third, thirdCmd, resume := startProgram(t, "lock", path)
 	wantLine(t, third, "held")
-	goOn()
+	resume()
 	if err := thirdCmd.Wait(); err != nil {
 		t.Error(err)
 	}

@@ -23,7 +23,7 @@ const testTimeout = 2 * time.Minute
 
 // TestMain also lets the test binary be the other processes, which print one line for each thing that happened.
 func TestMain(m *testing.M) {
-	setUp() // before tests that use the driver by themselves
+	configureDriver() // before tests that use the driver by themselves
 	program := os.Getenv("POSTRIDER_TEST_PROGRAM")
 	if program == "" {
 		goleak.VerifyTestMain(m)
@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	}
 	run, arg := map[string]func(path string) error{
 		"write": writeRows, "group": writeGroups, "open": openOnly, "create": createNode, "die": createUntil,
-		"upgrade": upgradeUntil, "hold": holdWriteLock, "lock": holdLock, "pass": passBy, "restore": restoreUntil,
+		"upgrade": upgradeUntil, "hold": holdWriteLock, "lock": holdLock, "pass": checkSharedLock, "restore": restoreUntil,
 	}[program], os.Getenv("POSTRIDER_TEST_PATH")
 	if err := run(arg); err != nil {
 		fmt.Println("error", err)
@@ -50,8 +50,8 @@ func command(t *testing.T, program, path string) *exec.Cmd {
 	return cmd
 }
 
-// started runs a program until the test ends or it is stopped, and gives its lines and its way to be told to go on.
-func started(t *testing.T, program, path string) (lines *bufio.Scanner, cmd *exec.Cmd, goOn func()) {
+// startProgram runs a program until it ends or the test does. It returns the output lines, and resume, which closes stdin.
+func startProgram(t *testing.T, program, path string) (lines *bufio.Scanner, cmd *exec.Cmd, resume func()) {
 	t.Helper()
 	cmd = command(t, program, path)
 	out, err := cmd.StdoutPipe()
@@ -85,9 +85,9 @@ func untilStdinEnds() {
 	}
 }
 
-// answered prints what Write said about row n. POSTRIDER_TEST_KILL_AT names where
+// printResult prints what Write said about row n. POSTRIDER_TEST_KILL_AT names where
 // the program ends itself, as a crash would.
-func answered(n int64, err error) {
+func printResult(n int64, err error) {
 	switch {
 	case err == nil:
 		fmt.Println("in", n)
@@ -126,7 +126,7 @@ func writeRows(path string) error {
 	fmt.Println("open")
 	for i := range int64(100) {
 		n := 1000*int64(os.Getpid()) + i
-		answered(n, s.Write(ctx, insert(n)))
+		printResult(n, s.Write(ctx, insert(n)))
 	}
 	return s.Close()
 }
@@ -148,7 +148,7 @@ func writeGroups(path string) error {
 				if n%97 == 0 {
 					size = 4 << 20
 				}
-				answered(n, s.Write(ctx, blob(n, size)))
+				printResult(n, s.Write(ctx, insertBlob(n, size)))
 			}
 		})
 	}
@@ -218,9 +218,9 @@ func holdLock(path string) error {
 	return l.Release()
 }
 
-// passBy is an outside program that asks, as SQLite does when it closes, whether nobody else has the file open: it would
+// checkSharedLock is an outside program that asks, as SQLite does when it closes, whether nobody else has the file open: it would
 // delete the WAL then.
-func passBy(path string) error {
+func checkSharedLock(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -277,17 +277,17 @@ func insert(id int64) Unit {
 	}
 }
 
-func has(t testing.TB, s *Store, id int64) bool {
+func hasRow(t testing.TB, s *Store, id int64) bool {
 	t.Helper()
-	return number(t, s, "SELECT count(*) FROM row WHERE id = ?", id) == 1
+	return queryInt(t, s, "SELECT count(*) FROM row WHERE id = ?", id) == 1
 }
 
 func commitSeq(t testing.TB, s *Store) int64 {
 	t.Helper()
-	return number(t, s, "SELECT commit_seq FROM meta")
+	return queryInt(t, s, "SELECT commit_seq FROM meta")
 }
 
-func number(t testing.TB, s *Store, query string, args ...any) (n int64) {
+func queryInt(t testing.TB, s *Store, query string, args ...any) (n int64) {
 	t.Helper()
 	if err := s.Reader().QueryRowContext(context.Background(), query, args...).Scan(&n); err != nil {
 		t.Fatal(err)
@@ -302,27 +302,27 @@ func eventually(t testing.TB, what string, cond func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("never happened: %s", what)
 		}
-		_ = wait(nil, time.Millisecond)
+		_ = sleep(nil, time.Millisecond)
 	}
 }
 
-// group has the units run in one transaction, in this order, and returns their answers.
-func group(t testing.TB, s *Store, units ...Unit) []error {
+// writeGroup has the units run in one transaction, in this order, and returns their answers.
+func writeGroup(t testing.TB, s *Store, units ...Unit) []error {
 	t.Helper()
 	before := commitSeq(t, s)
-	inHand, release := make(chan struct{}), make(chan struct{})
+	running, release := make(chan struct{}), make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := s.Write(context.Background(), func(context.Context, *Tx) error {
-			s.writer.places = 0 // they do not join this one
-			close(inHand)
+			s.writer.capacity = 0 // they do not join this one
+			close(running)
 			<-release
 			return nil
 		}); err != nil {
 			t.Error(err)
 		}
 	})
-	<-inHand
+	<-running
 	errs := make([]error, len(units))
 	for i, u := range units {
 		wg.Go(func() { errs[i] = s.Write(context.Background(), u) })

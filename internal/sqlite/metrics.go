@@ -45,6 +45,6 @@ func (s *Store) Collect(ch chan<- prometheus.Metric) {
 		err = nil
 	}
 	gauge(descWAL, float64(wal), err)
-	room, _, err := s.Disk()
-	gauge(descFree, room, err)
+	free, _, err := s.Disk()
+	gauge(descFree, free, err)
 }

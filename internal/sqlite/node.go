@@ -15,7 +15,7 @@ const (
 var nodeUpgrades = map[int]Fill{
 	// Agents were not forgotten when they left, so all of them may be hosted. Timers by the wall clock go on at the
 	// machine's pace: nobody noted which they were.
-	1: with(FillClocks, Fill{"agent.hosted": "1", "seen.outcome": "iif(outcome = 'handed-over', outcome, NULL)"}),
+	1: mergeFills(FillClocks, Fill{"agent.hosted": "1", "seen.outcome": "iif(outcome = 'handed-over', outcome, NULL)"}),
 	// Where in the log a branch was shipped last is not looked up, which may take long: consumers have no cursor yet, and any
 	// place in it will do.
 	2: {"branch.ship_seq": "iif(shipped > fork_lsn, min(id, (SELECT max(seq) FROM ship_log)), 0)"},
@@ -50,7 +50,7 @@ func NodeSchema(node, path string) Schema {
 		}
 	}
 	return Schema{Name: "Postrider node", AppID: nodeAppID, Version: nodeVersion, Text: nodeSQL, Upgrades: nodeUpgrades, Locks: []string{".node", ".relay"},
-		Begin: at(recognise),
+		Begin: at(detectCopy),
 		Init: at(func(ctx context.Context, tx *Tx, path string) error {
 			epoch, err := nextEpoch(path)
 			if err != nil {
@@ -69,8 +69,8 @@ func ReadNode(ctx context.Context, s *Store) (Node, error) {
 	if err != nil {
 		return Node{}, fmt.Errorf("read node of %s: %w", s.path, err)
 	}
-	if beside, err := readEpoch(s.path); err == nil { // perhaps this is another user's process
-		n.Instance, n.Origin, n.Older = beside.Instance, beside.Origin, beside.Older
+	if sidecar, err := readEpoch(s.path); err == nil { // perhaps this is another user's process
+		n.Instance, n.Origin, n.Older = sidecar.Instance, sidecar.Origin, sidecar.Older
 	}
 	return n, nil
 }

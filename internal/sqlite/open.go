@@ -19,16 +19,16 @@ import (
 // version runs on it (ErrLocked). While a restore replaces the file it is ErrBusy. Its first act is a commit, so that whatever
 // a process killed inside its fsync left behind is durable before anybody acts on it. Close ends the writer's goroutine.
 func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, error) {
-	o = o.filled()
+	o = o.withDefaults()
 	if n := sqliteVersion(); n < minVersion {
 		return nil, fmt.Errorf("open %s: SQLite %d has the WAL-reset bug; at least %d is needed", path, n, minVersion)
 	}
-	setUp()
+	configureDriver()
 	abs, err := realPath(path)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	if err := undisturbed(path, abs); err != nil {
+	if err := checkNoRestore(path, abs); err != nil {
 		return nil, err
 	}
 	found, err := probe(ctx, path, abs, schema)
@@ -36,29 +36,29 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 		return nil, err
 	}
 	switch {
-	case found == older && o.ReadOnly:
+	case found == fileOutdated && o.ReadOnly:
 		return nil, fmt.Errorf("%w: %s", ErrOlder, path)
-	case found == older:
+	case found == fileOutdated:
 		err := upgrade(ctx, abs, schema, o)
 		if errors.Is(err, ErrLocked) {
 			return nil, fmt.Errorf("%s is in use by a process of an older version, and cannot be upgraded: %w", path, err)
 		}
 		if err != nil {
-			return nil, unusable(path, err)
+			return nil, openError(path, err)
 		}
 		if _, err := probe(ctx, path, abs, schema); err != nil { // another process may have upgraded it further
 			return nil, err
 		}
-	case found == filled:
+	case found == fileCurrent:
 	case o.Create && !o.ReadOnly:
 		if err := create(ctx, abs, schema, o); err != nil {
-			return nil, unusable(path, err)
+			return nil, openError(path, err)
 		}
 		// Another process may have filled it first, and with something else.
 		if _, err := probe(ctx, path, abs, schema); err != nil {
 			return nil, err
 		}
-	case found == missing:
+	case found == fileMissing:
 		return nil, fmt.Errorf("%w: %s", ErrNotFound, path)
 	default:
 		return nil, fmt.Errorf("%w: %s is empty, not a %s database", ErrForeign, path, schema.Name)
@@ -69,17 +69,17 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), s.read.Close())
 	}
 	if o.ReadOnly {
-		if err := s.clock.open(ctx, s.read); err != nil {
-			return nil, errors.Join(unusable(path, err), s.read.Close())
+		if err := s.clock.load(ctx, s.read); err != nil {
+			return nil, errors.Join(openError(path, err), s.read.Close())
 		}
 		return s, nil
 	}
 	if s.writer, err = newWriter(ctx, abs, s.clock, o); err != nil {
-		return nil, errors.Join(unusable(path, err), s.read.Close())
+		return nil, errors.Join(openError(path, err), s.read.Close())
 	}
 	if o.Metrics != nil {
 		if err := o.Metrics.Register(s); err != nil {
-			return nil, errors.Join(err, s.writer.shut(), s.read.Close())
+			return nil, errors.Join(err, s.writer.cleanup(), s.read.Close())
 		}
 		s.writer.registered = append(s.writer.registered, s)
 	}
@@ -90,63 +90,63 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 				return err
 			}
 		}
-		return s.writer.first(ctx, tx)
+		return s.writer.pruneWriters(ctx, tx)
 	})
 	if err != nil {
-		return nil, errors.Join(unusable(path, err), s.Close())
+		return nil, errors.Join(openError(path, err), s.Close())
 	}
 	return s, nil
 }
 
-type content int
+type fileState int
 
 const (
-	missing content = iota
-	empty           // also: a process died between making the file and filling it
-	older           // filled by an earlier version
-	filled          // with what is wanted
+	fileMissing  fileState = iota
+	fileEmpty              // also: a process died between making the file and filling it
+	fileOutdated           // filled by an earlier version
+	fileCurrent            // with what is wanted
 )
 
 // probe says what the file holds, through SQLite, read-only, and refuses what is neither empty nor of the wanted kind.
-func probe(ctx context.Context, path, abs string, schema Schema) (content, error) {
+func probe(ctx context.Context, path, abs string, schema Schema) (fileState, error) {
 	fi, err := os.Stat(abs)
 	switch {
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		if fi, err := os.Stat(filepath.Dir(abs)); err != nil || !fi.IsDir() {
 			return 0, fmt.Errorf("%w: %s: there is no folder %s", ErrNotFound, path, filepath.Dir(abs))
 		}
-		return missing, nil
+		return fileMissing, nil
 	case err != nil:
 		return 0, fmt.Errorf("open %s: %w", path, err)
 	case !fi.Mode().IsRegular():
 		return 0, fmt.Errorf("%w: %s is not a regular file", ErrForeign, path)
 	case fi.Size() == 0:
-		return empty, nil
+		return fileEmpty, nil
 	case fi.Size() < 512: // SQLite takes a file of one byte for an empty one, and would overwrite it
 		return 0, fmt.Errorf("%w: %s is not a database", ErrForeign, path)
 	}
 	// First without locks and WAL, because even a read-only connection leaves -wal and -shm beside somebody else's file
-	// in WAL mode. This look may be out of date, so it only refuses.
-	id, version, tables, err := look(ctx, abs, "&immutable=1")
-	if err == nil || code(err)&0xff == lib.SQLITE_NOTADB {
-		if err := refuse(path, schema, id, version, tables, err); err != nil {
+	// in WAL mode. This read may be out of date, so it only refuses.
+	id, version, tables, err := readHeader(ctx, abs, "&immutable=1")
+	if err == nil || resultCode(err)&0xff == lib.SQLITE_NOTADB {
+		if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 			return 0, err
 		}
 	}
-	id, version, tables, err = look(ctx, abs, "&_busy_timeout=5000")
-	if err := refuse(path, schema, id, version, tables, err); err != nil {
+	id, version, tables, err = readHeader(ctx, abs, "&_busy_timeout=5000")
+	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 		return 0, err
 	}
 	switch {
 	case id == 0:
-		return empty, nil
+		return fileEmpty, nil
 	case version < schema.Version:
-		return older, nil
+		return fileOutdated, nil
 	}
-	return filled, nil
+	return fileCurrent, nil
 }
 
-func look(ctx context.Context, abs, params string) (id int32, version, tables int, err error) {
+func readHeader(ctx context.Context, abs, params string) (id int32, version, tables int, err error) {
 	db := openPool(dsn(abs, "ro", "&_query_only=on"+params), 1)
 	defer db.Close()
 	err = db.QueryRowContext(ctx, `SELECT (SELECT application_id FROM pragma_application_id), (SELECT user_version FROM pragma_user_version),
@@ -154,19 +154,19 @@ func look(ctx context.Context, abs, params string) (id int32, version, tables in
 	return id, version, tables, err
 }
 
-func refuse(path string, schema Schema, id int32, version, tables int, err error) error {
+func checkHeader(path string, schema Schema, id int32, version, tables int, err error) error {
 	switch {
-	case code(err)&0xff == lib.SQLITE_NOTADB:
+	case resultCode(err)&0xff == lib.SQLITE_NOTADB:
 		return fmt.Errorf("%w: %s is not a database", ErrForeign, path)
 	case err != nil:
-		return unusable(path, err)
+		return openError(path, err)
 	case id == 0 && version == 0 && tables == 0:
 		return nil
 	case id != schema.AppID:
 		return fmt.Errorf("%w: %s is not a %s database", ErrForeign, path, schema.Name)
 	case version > schema.Version:
 		return fmt.Errorf("%w: %s has schema %d, this program knows up to %d", ErrNewer, path, version, schema.Version)
-	case version < schema.Version && schema.fills(version) == nil:
+	case version < schema.Version && schema.upgradesFrom(version) == nil:
 		return fmt.Errorf("%w: %s has schema %d, which this program cannot upgrade", ErrForeign, path, version)
 	}
 	return nil
@@ -176,18 +176,18 @@ func refuse(path string, schema Schema, id int32, version, tables int, err error
 func create(ctx context.Context, abs string, schema Schema, o Options) error {
 	// Two that switch one file to WAL at once may both be told to go away, busy_timeout or not.
 	for deadline := time.Now().Add(o.BusyTimeout); ; {
-		err := fill(ctx, abs, schema, o)
-		if code(err)&0xff != lib.SQLITE_BUSY || time.Now().After(deadline) {
+		err := initialize(ctx, abs, schema, o)
+		if resultCode(err)&0xff != lib.SQLITE_BUSY || time.Now().After(deadline) {
 			return err
 		}
-		if err := wait(ctx.Done(), 2*time.Millisecond); err != nil {
+		if err := sleep(ctx.Done(), 2*time.Millisecond); err != nil {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// fill makes an empty file's content in one transaction, and leaves any other as it is.
-func fill(ctx context.Context, abs string, schema Schema, o Options) error {
+// initialize creates the schema in an empty file in one transaction. It leaves any other file unchanged.
+func initialize(ctx context.Context, abs string, schema Schema, o Options) error {
 	db := openPool(dsn(abs, "rwc", "&_busy_timeout=5000&_auto_vacuum=INCREMENTAL&_journal_mode=WAL&_synchronous=FULL&_foreign_keys=on&_dqs=0"), 1)
 	defer db.Close()
 	conn, err := db.Conn(ctx)

@@ -33,8 +33,8 @@ func readBytes(t *testing.T, path string) []byte {
 	return b
 }
 
-// foreign makes somebody else's database.
-func foreign(statements ...string) func(t *testing.T, path string) {
+// withSQL returns a function that runs statements on a file, as another program would.
+func withSQL(statements ...string) func(t *testing.T, path string) {
 	return func(t *testing.T, path string) {
 		t.Helper()
 		db, err := sql.Open("sqlite", dsn(path, "rwc", ""))
@@ -67,13 +67,13 @@ func TestOpenRefusesUntouched(t *testing.T) {
 		{"zeros", func(t *testing.T, path string) { writeBytes(t, path, make([]byte, 4096)) }, ErrForeign, "is not a database"},
 		{"folder", func(t *testing.T, path string) { _ = os.Mkdir(path, 0o700) }, ErrForeign, "is not a regular file"},
 		{"pipe", func(t *testing.T, path string) { _ = syscall.Mkfifo(path, 0o600) }, ErrForeign, "is not a regular file"},
-		{"foreign", foreign("CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
-		{"foreign in WAL mode", foreign("PRAGMA journal_mode = WAL", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
-		{"foreign with an id", foreign("PRAGMA application_id = 7", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
-		{"foreign with a version only", foreign("PRAGMA user_version = 3"), ErrForeign, "is not a rows database"},
-		{"newer", foreign(ours, "PRAGMA user_version = 4", "CREATE TABLE later (x)"), ErrNewer, "has schema 4, this program knows up to 3"},
-		{"newer in WAL mode", foreign(ours, "PRAGMA user_version = 4", "PRAGMA journal_mode = WAL"), ErrNewer, "has schema 4"},
-		{"older", foreign(ours, "PRAGMA user_version = 2", "CREATE TABLE earlier (x)"), ErrForeign, "has schema 2, which"},
+		{"foreign", withSQL("CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
+		{"foreign in WAL mode", withSQL("PRAGMA journal_mode = WAL", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
+		{"foreign with an id", withSQL("PRAGMA application_id = 7", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
+		{"foreign with a version only", withSQL("PRAGMA user_version = 3"), ErrForeign, "is not a rows database"},
+		{"newer", withSQL(ours, "PRAGMA user_version = 4", "CREATE TABLE later (x)"), ErrNewer, "has schema 4, this program knows up to 3"},
+		{"newer in WAL mode", withSQL(ours, "PRAGMA user_version = 4", "PRAGMA journal_mode = WAL"), ErrNewer, "has schema 4"},
+		{"older", withSQL(ours, "PRAGMA user_version = 2", "CREATE TABLE earlier (x)"), ErrForeign, "has schema 2, which"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := newPath(t)
@@ -122,14 +122,14 @@ func snapshot(t *testing.T, dir string) string {
 func TestOpenOfNothingMakesNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	there := filepath.Join(dir, "empty.db")
-	writeBytes(t, there, nil)
+	exists := filepath.Join(dir, "empty.db")
+	writeBytes(t, exists, nil)
 	before := snapshot(t, dir)
 	for path, want := range map[string]error{
 		filepath.Join(dir, "missing.db"):         ErrNotFound,
 		filepath.Join(dir, "missing", "test.db"): ErrNotFound,
-		filepath.Join(there, "test.db"):          ErrNotFound,
-		there:                                    ErrForeign,
+		filepath.Join(exists, "test.db"):         ErrNotFound,
+		exists:                                   ErrForeign,
 	} {
 		for _, o := range []Options{{}, {ReadOnly: true}, {ReadOnly: true, Create: true}} {
 			if _, err := Open(t.Context(), path, rowsSchema, o); !errors.Is(err, want) {
@@ -143,7 +143,7 @@ func TestOpenOfNothingMakesNothing(t *testing.T) {
 	if after := snapshot(t, dir); after != before {
 		t.Errorf("before\n%s\nafter\n%s", before, after)
 	}
-	if s := open(t, there, Options{Create: true}); commitSeq(t, s) != 1 {
+	if s := open(t, exists, Options{Create: true}); commitSeq(t, s) != 1 {
 		t.Error("an empty file was not filled")
 	}
 }
@@ -170,7 +170,7 @@ func TestOpenTakesAnyFileName(t *testing.T) {
 			t.Errorf("%q again: %v", name, err)
 			continue
 		}
-		if !has(t, s, 1) {
+		if !hasRow(t, s, 1) {
 			t.Errorf("%q: its row is missing", name)
 		}
 		if err := s.Close(); err != nil {
@@ -256,17 +256,17 @@ func testProcessesThatCreateOneFileAtOnceAgree(t *testing.T, rounds int) {
 	for range rounds {
 		path := newPath(t)
 		const n = 6
-		var goes []func()
+		var resumes []func()
 		nodes := map[string]bool{}
 		var all []func() string
 		for range n {
-			lines, _, goOn := started(t, "create", path)
+			lines, _, resume := startProgram(t, "create", path)
 			wantLine(t, lines, "ready")
-			goes = append(goes, goOn)
+			resumes = append(resumes, resume)
 			all = append(all, func() string { return wantLine(t, lines, "node n1 ") })
 		}
-		for _, goOn := range goes {
-			goOn()
+		for _, resume := range resumes {
+			resume()
 		}
 		for _, line := range all {
 			nodes[line()] = true
@@ -351,12 +351,12 @@ func TestReadersSeeOnlyWhatIsCommitted(t *testing.T) {
 		if err := insert(1)(ctx, tx); err != nil {
 			return err
 		}
-		if has(t, s, 1) {
+		if hasRow(t, s, 1) {
 			t.Error("visible before its COMMIT")
 		}
 		return nil
 	})
-	if err != nil || !has(t, s, 1) {
+	if err != nil || !hasRow(t, s, 1) {
 		t.Errorf("not visible after its COMMIT: %v", err)
 	}
 }
@@ -373,7 +373,7 @@ func TestOpenForReadingChangesNothing(t *testing.T) {
 	}
 	before := readBytes(t, path)
 	r := open(t, path, Options{ReadOnly: true})
-	if !has(t, r, 1) {
+	if !hasRow(t, r, 1) {
 		t.Error("the row is missing")
 	}
 	if r.Write(t.Context(), insert(2)) == nil || barrier(t, r) == nil {
@@ -395,7 +395,7 @@ func TestCloseLeavesOneFile(t *testing.T) {
 	if err := s.Write(t.Context(), insert(1)); err != nil {
 		t.Error(err)
 	}
-	if !has(t, s, 1) { // a reader has been there
+	if !hasRow(t, s, 1) { // a reader has been there
 		t.Error("the row is missing")
 	}
 	if err := s.Close(); err != nil {

@@ -7,56 +7,56 @@ import (
 )
 
 const (
-	leastQuiet = 5 * time.Millisecond
-	longestWay = 10 * time.Millisecond
-	hop        = 500 * time.Microsecond // from an input's commit to its claim, and from that to its step
+	minIdle     = 5 * time.Millisecond
+	maxPriority = 10 * time.Millisecond
+	writeGap    = 500 * time.Microsecond // from an input's commit to its claim, and from that to its step
 )
 
-// way is the right of way of writes over work in bulk. Go knows no priorities: beside a relay that fills all processors, the
-// three commits from an input to its step take twice as long, and at p99 four times.
+// writePriority gives foreground writes priority over bulk work. Goroutines have no priorities: beside a relay that uses
+// every processor, the three commits from an input to its step take twice as long, and four times as long at p99.
 //
-// Writes have it after a quiet time, and for no longer than that was. So bulk keeps about half of the time at the least, and loses
-// nothing to writes that never pause, or hang.
-type way struct {
-	mu      sync.Mutex
-	writing int
-	left    time.Time // when the last write was answered
-	until   time.Time
+// Writes get priority only after an idle period, and for no longer than that period lasted. Bulk work therefore keeps at
+// least about half of the time, and loses none to writes that hang or never pause.
+type writePriority struct {
+	mu        sync.Mutex
+	writing   int
+	lastWrite time.Time // when the last write was answered
+	until     time.Time
 }
 
-func (w *way) enter() {
+func (w *writePriority) enter() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.writing++; w.writing > 1 {
 		return
 	}
-	if quiet := time.Since(w.left); quiet >= leastQuiet {
-		w.until = time.Now().Add(min(quiet, longestWay))
+	if idle := time.Since(w.lastWrite); idle >= minIdle {
+		w.until = time.Now().Add(min(idle, maxPriority))
 	}
 }
 
-func (w *way) leave() {
+func (w *writePriority) leave() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.writing--
-	w.left = time.Now()
+	w.lastWrite = time.Now()
 }
 
-// taken says for how long at least.
-func (w *way) taken() time.Duration {
+// remaining returns how long bulk work should wait before it checks again. Zero or less means that it may run.
+func (w *writePriority) remaining() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.writing > 0 {
-		return min(hop, time.Until(w.until))
+		return min(writeGap, time.Until(w.until))
 	}
-	return min(hop-time.Since(w.left), time.Until(w.until))
+	return min(writeGap-time.Since(w.lastWrite), time.Until(w.until))
 }
 
-// GiveWay is for who works in bulk, between two pieces of less than a millisecond: it lets this process's writes have the
-// processor, for 10 ms at the most. No write ever waits for the caller.
+// GiveWay yields the processor to this process's writes for at most 10 ms. Bulk work calls it between pieces of less than
+// a millisecond. No write ever waits for the caller.
 func (s *Store) GiveWay() {
 	runtime.Gosched()
-	for d := s.way.taken(); d > 0; d = s.way.taken() {
+	for d := s.priority.remaining(); d > 0; d = s.priority.remaining() {
 		<-time.After(d)
 	}
 }

@@ -16,8 +16,8 @@ func TestBulkGivesWayAndIsNotStarved(t *testing.T) {
 		write              func(*Store, context.Context, Unit) error
 		quiet, takes, want time.Duration
 	}{
-		{"to a write now and then", (*Store).Write, time.Second, 2 * ms, 2*ms + hop},
-		{"not for long to one that hangs", (*Store).Write, time.Second, time.Minute, longestWay},
+		{"to a write now and then", (*Store).Write, time.Second, 2 * ms, 2*ms + writeGap},
+		{"not for long to one that hangs", (*Store).Write, time.Second, time.Minute, maxPriority},
 		{"no longer than it was quiet", (*Store).Write, 6 * ms, time.Minute, 6 * ms},
 		{"not to one after the other", (*Store).Write, ms, 2 * ms, 0},
 		{"not to itself", (*Store).WriteBulk, time.Second, 2 * ms, 0},
@@ -51,16 +51,16 @@ func TestBulkGivesWayAndIsNotStarved(t *testing.T) {
 	}
 }
 
-func TestWritesThatNeverPauseGetNoNewWay(t *testing.T) {
+func TestWritesThatNeverPauseGetNoNewPriority(t *testing.T) {
 	t.Parallel()
 	for _, overlapping := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			var w way
-			for begin := time.Now(); time.Since(begin) < 3*longestWay; <-time.After(hop / 2) {
+			var w writePriority
+			for begin := time.Now(); time.Since(begin) < 3*maxPriority; <-time.After(writeGap / 2) {
 				if w.enter(); !overlapping {
 					w.leave()
 				}
-				if taken := w.taken() > 0; taken != (time.Since(begin) < longestWay) {
+				if taken := w.remaining() > 0; taken != (time.Since(begin) < maxPriority) {
 					t.Fatalf("overlapping %t, after %s: taken is %t", overlapping, time.Since(begin), taken)
 				}
 			}

@@ -90,7 +90,7 @@ func TestFailedCommitIsResolved(t *testing.T) {
 			} else {
 				wantAnswers(t, errs, func(err error) bool { return err != nil && !errors.Is(err, ErrUnknown) })
 			}
-			if has(t, s, 2) != c.in {
+			if hasRow(t, s, 2) != c.in {
 				t.Errorf("row 2 is there: %v, want %v", !c.in, c.in)
 			}
 			if err := s.Write(t.Context(), insert(3)); err != nil {
@@ -100,8 +100,8 @@ func TestFailedCommitIsResolved(t *testing.T) {
 				t.Error(err)
 			}
 			s = open(t, path, Options{})
-			if has(t, s, 2) != c.in || !has(t, s, 1) || !has(t, s, 3) {
-				t.Errorf("after reopening rows 1 to 3 are there: %v, %v, %v", has(t, s, 1), has(t, s, 2), has(t, s, 3))
+			if hasRow(t, s, 2) != c.in || !hasRow(t, s, 1) || !hasRow(t, s, 3) {
+				t.Errorf("after reopening rows 1 to 3 are there: %v, %v, %v", hasRow(t, s, 1), hasRow(t, s, 2), hasRow(t, s, 3))
 			}
 		})
 	}
@@ -117,8 +117,8 @@ func TestRefusedUnitOfAFailedCommitKeepsItsAnswer(t *testing.T) {
 			f.set("committed", 1)
 		}
 	})
-	wantAnswers(t, group(t, s, insert(1), func(context.Context, *Tx) error { return errOwn }), isNil, is(errOwn))
-	if !has(t, s, 1) {
+	wantAnswers(t, writeGroup(t, s, insert(1), func(context.Context, *Tx) error { return errUnit }), isNil, is(errUnit))
+	if !hasRow(t, s, 1) {
 		t.Error("row 1 is missing")
 	}
 }
@@ -148,7 +148,7 @@ func TestNobodyIsAnsweredWhileACommitIsUnknown(t *testing.T) {
 				failed++
 			}
 		}
-		if n := number(t, s, "SELECT count(*) FROM row"); n != int64(3-failed) || failed == 0 {
+		if n := queryInt(t, s, "SELECT count(*) FROM row"); n != int64(3-failed) || failed == 0 {
 			t.Errorf("%d rows, %d units failed", n, failed)
 		}
 	})
@@ -175,7 +175,7 @@ func TestCloseWhileACommitIsUnknownSaysSo(t *testing.T) {
 		if err := <-answer; !errors.Is(err, ErrUnknown) {
 			t.Errorf("answered %v", err)
 		}
-		if s = open(t, path, Options{}); !has(t, s, 1) {
+		if s = open(t, path, Options{}); !hasRow(t, s, 1) {
 			t.Error("the next process does not see what was in")
 		}
 	})
@@ -212,7 +212,7 @@ func TestUnknownCommitThatIsInWaitsForReaders(t *testing.T) {
 		if err := rows.Close(); err != nil {
 			t.Error(err)
 		}
-		if err := <-answer; err != nil || !has(t, s, 2) {
+		if err := <-answer; err != nil || !hasRow(t, s, 2) {
 			t.Errorf("answered %v", err)
 		}
 	})
@@ -236,7 +236,7 @@ func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
 		t.Errorf("answered %v", err)
 	}
 	f.when("connect", nil)
-	if has(t, s, 1) || !has(t, s, 14) {
+	if hasRow(t, s, 1) || !hasRow(t, s, 14) {
 		t.Error("row 1 is there, or row 14 is not")
 	}
 }
@@ -253,7 +253,7 @@ func TestUnknownCommitIsFoundBehindAnotherProcesses(t *testing.T) {
 		}
 	})
 	f.set("committed", 1)
-	if err := s.Write(t.Context(), insert(1)); err != nil || !has(t, s, 1) {
+	if err := s.Write(t.Context(), insert(1)); err != nil || !hasRow(t, s, 1) {
 		t.Errorf("answered %v", err)
 	}
 }
@@ -265,8 +265,8 @@ func TestBrokenConnectionIsReplaced(t *testing.T) {
 	if err := s.Write(t.Context(), breaks); err == nil || errors.Is(err, ErrUnknown) {
 		t.Errorf("a unit without a connection was answered %v", err)
 	}
-	wantAnswers(t, group(t, s, insert(1), breaks, insert(2)), isNil, func(err error) bool { return err != nil }, isNil)
-	if !has(t, s, 1) || !has(t, s, 2) {
+	wantAnswers(t, writeGroup(t, s, insert(1), breaks, insert(2)), isNil, func(err error) bool { return err != nil }, isNil)
+	if !hasRow(t, s, 1) || !hasRow(t, s, 2) {
 		t.Error("a neighbour's row is missing")
 	}
 }
@@ -283,7 +283,7 @@ func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	count := func() int64 { return number(t, s, "SELECT count(*) FROM writer") }
+	count := func() int64 { return queryInt(t, s, "SELECT count(*) FROM writer") }
 	wall = wall.Add(25 * time.Hour)
 	other := open(t, path, o)
 	if n := count(); n != 1 {

@@ -62,7 +62,7 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	setUp()
+	configureDriver()
 	from, err := realPath(file)
 	if err != nil {
 		return Restored{}, fmt.Errorf("restore %s: %w", file, err)
@@ -71,7 +71,7 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 	if err != nil {
 		return Restored{}, fmt.Errorf("restore %s: %w", path, err)
 	}
-	if err := ownName(abs); err != nil {
+	if err := checkNotSideFile(abs); err != nil {
 		return Restored{}, err
 	}
 	r := restore{RestoreOptions: o, schema: NodeSchema("", path), path: path, abs: abs, renew: renew}
@@ -79,20 +79,20 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 	switch {
 	case err != nil:
 		return Restored{}, fmt.Errorf("%w: %w", ErrBackup, err)
-	case found == missing:
+	case found == fileMissing:
 		return Restored{}, fmt.Errorf("%w: %s", ErrNotFound, file)
-	case found == empty:
+	case found == fileEmpty:
 		return Restored{}, fmt.Errorf("%w: %w: %s is empty, not a %s database", ErrBackup, ErrForeign, file, r.schema.Name)
 	}
 	if r.node, err = nodeName(ctx, from); err != nil {
-		return Restored{}, fmt.Errorf("%w: %w", ErrBackup, unusable(file, err))
+		return Restored{}, fmt.Errorf("%w: %w", ErrBackup, openError(file, err))
 	}
 	if o.Known != nil { // before the work, which may take long
-		if r.known, err = o.Known(ctx, r.node); err != nil {
+		if r.knownEpoch, err = o.Known(ctx, r.node); err != nil {
 			return Restored{}, err
 		}
 	}
-	if same(from, abs) {
+	if sameFile(from, abs) {
 		return r.inPlace(ctx)
 	}
 	return r.replace(ctx, from)
@@ -107,84 +107,84 @@ func nodeName(ctx context.Context, db string) (node string, err error) {
 
 type restore struct {
 	RestoreOptions
-	schema    Schema
-	path, abs string
-	renew     Renew
-	node      string // of the backup
-	known     int64  // epoch, by Known
+	schema     Schema
+	path, abs  string
+	renew      Renew
+	node       string // of the backup
+	knownEpoch int64  // epoch, by Known
 }
 
-// exclude keeps nodes and relays away until letGo.
-func (r *restore) exclude() (letGo func() error, err error) {
-	letGo, err = keepOut(r.abs, r.schema.Locks, "restores the database")
+// lock keeps nodes and relays from starting until unlock is called.
+func (r *restore) lock() (unlock func() error, err error) {
+	unlock, err = takeLocks(r.abs, r.schema.Locks, "restores the database")
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s is in use: %w", r.path, err), letGo())
+		return nil, errors.Join(fmt.Errorf("%s is in use: %w", r.path, err), unlock())
 	}
-	return letGo, nil
+	return unlock, nil
 }
 
 // inPlace needs no second file: one transaction is whole by itself.
 func (r *restore) inPlace(ctx context.Context) (out Restored, err error) {
-	letGo, err := r.exclude()
+	unlock, err := r.lock()
 	if err != nil {
 		return Restored{}, err
 	}
-	defer func() { err = errors.Join(err, letGo()) }()
+	defer func() { err = errors.Join(err, unlock()) }()
 	schema := r.schema
 	schema.Locks = nil // they are held here, and an upgrade would take them for an old node's
 	s, err := Open(ctx, r.path, schema, Options{Logger: r.Logger})
 	if err != nil {
 		return Restored{}, err
 	}
-	out, note, err := r.begin(ctx, s, 0)
+	out, sidecar, err := r.beginEpoch(ctx, s, 0)
 	if err = errors.Join(err, s.Close()); err != nil {
 		return Restored{}, err
 	}
-	return out, errors.Join(r.fault("begun"), note.write(r.abs))
+	return out, errors.Join(r.fault("begun"), sidecar.write(r.abs))
 }
 
 func (r *restore) replace(ctx context.Context, from string) (out Restored, err error) {
 	if fi, err := os.Stat(filepath.Dir(r.abs)); err != nil || !fi.IsDir() {
 		return Restored{}, fmt.Errorf("%w: %s: there is no folder %s", ErrNotFound, r.path, filepath.Dir(r.abs))
 	}
-	if _, _, err := r.old(ctx); err != nil { // before there are locks beside a file that is no database of ours
+	if _, _, err := r.readTargetEpoch(ctx); err != nil { // before there are locks beside a file that is no database of ours
 		return Restored{}, err
 	}
-	letGo, err := r.exclude()
+	unlock, err := r.lock()
 	if err != nil {
 		return Restored{}, err
 	}
-	defer func() { err = errors.Join(err, letGo()) }()
-	old, readable, err := r.old(ctx)
+	defer func() { err = errors.Join(err, unlock()) }()
+	old, readable, err := r.readTargetEpoch(ctx)
 	if err != nil {
 		return Restored{}, err
 	}
-	leave, err := r.enter()
+	cleanup, err := r.createWorkDir()
 	if err != nil {
 		return Restored{}, fmt.Errorf("restore %s: %w", r.path, err)
 	}
-	next := filepath.Join(r.abs+workEnding, filepath.Base(r.abs))
-	var note epochFile
-	out, note, err = r.prepare(ctx, from, next, old)
+	next := filepath.Join(r.abs+workDirSuffix, filepath.Base(r.abs))
+	var sidecar epochFile
+	out, sidecar, err = r.prepare(ctx, from, next, old)
 	if err == nil {
 		out.Kept, err = r.swap(ctx, next, fmt.Sprintf("%s.before-%d", r.abs, out.Epoch), readable)
 	}
 	if err == nil {
-		err = errors.Join(r.fault("replaced"), note.write(r.abs)) // else the next process to open it does that
+		err = errors.Join(r.fault("replaced"), sidecar.write(r.abs)) // else the next process to open it does that
 	}
 	if err != nil {
-		return Restored{}, errors.Join(err, leave())
+		return Restored{}, errors.Join(err, cleanup())
 	}
-	return out, leave()
+	return out, cleanup()
 }
 
 // prepare makes the new database at next, all of it, from the backup.
-func (r *restore) prepare(ctx context.Context, from, next string, old int64) (out Restored, note epochFile, err error) {
-	fail := func(doing string, err error) (Restored, epochFile, error) {
-		return Restored{}, epochFile{}, fmt.Errorf("%s: %w", doing, err)
+func (r *restore) prepare(ctx context.Context, from, next string, old int64) (out Restored, sidecar epochFile, err error) {
+	fail := func(action string, err error) (Restored, epochFile, error) {
+		return Restored{}, epochFile{}, fmt.Errorf("%s: %w", action, err)
 	}
 	if err = copyDatabase(ctx, from, next); err == nil {
-		_, err = inspect(ctx, next, r.schema)
+		_, err = verifyCopy(ctx, next, r.schema)
 	}
 	if err != nil {
 		return Restored{}, epochFile{}, fmt.Errorf("%w: %w", ErrBackup, err)
@@ -196,18 +196,18 @@ func (r *restore) prepare(ctx context.Context, from, next string, old int64) (ou
 	if err != nil {
 		return fail("restore", err)
 	}
-	out, note, err = r.begin(ctx, s, old)
+	out, sidecar, err = r.beginEpoch(ctx, s, old)
 	if err = errors.Join(err, s.Close()); err != nil { // which folds the WAL into the file
 		return fail("restore", err)
 	}
 	if fi, err := os.Stat(next + "-wal"); err == nil && fi.Size() > 0 {
 		return fail("restore", errors.New("the WAL of the new database could not be emptied"))
 	}
-	return out, note, errors.Join(syncFile(next), r.fault("prepared"))
+	return out, sidecar, errors.Join(syncFile(next), r.fault("prepared"))
 }
 
-// begin is the transaction that the new life begins with, and what the epoch file has to say then.
-func (r *restore) begin(ctx context.Context, s *Store, old int64) (out Restored, note epochFile, err error) {
+// beginEpoch commits the transaction that starts the new epoch, and returns the matching epoch file.
+func (r *restore) beginEpoch(ctx context.Context, s *Store, old int64) (out Restored, sidecar epochFile, err error) {
 	n, err := ReadNode(ctx, s)
 	if err != nil {
 		return Restored{}, epochFile{}, err
@@ -216,29 +216,29 @@ func (r *restore) begin(ctx context.Context, s *Store, old int64) (out Restored,
 	if err != nil {
 		return Restored{}, epochFile{}, err
 	}
-	out = Restored{Node: n.Name, BackupEpoch: n.Epoch, Epoch: max(n.Epoch, last.Epoch, old, r.known, time.Now().Unix()) + 1}
-	note = epochFile{Epoch: out.Epoch, Instance: cmp.Or(last.Instance, rand.Text())}
+	out = Restored{Node: n.Name, BackupEpoch: n.Epoch, Epoch: max(n.Epoch, last.Epoch, old, r.knownEpoch, time.Now().Unix()) + 1}
+	sidecar = epochFile{Epoch: out.Epoch, Instance: cmp.Or(last.Instance, rand.Text())}
 	err = s.Write(ctx, func(ctx context.Context, tx *Tx) error {
-		err := tx.Get(ctx, "UPDATE meta SET epoch = ? WHERE id = 1 RETURNING commit_seq", []any{out.Epoch}, &note.CommitSeq)
+		err := tx.Get(ctx, "UPDATE meta SET epoch = ? WHERE id = 1 RETURNING commit_seq", []any{out.Epoch}, &sidecar.CommitSeq)
 		if err != nil {
 			return fmt.Errorf("begin epoch %d: %w", out.Epoch, err)
 		}
 		return r.renew(ctx, tx, out.Epoch, out.BackupEpoch)
 	})
-	return out, note, err
+	return out, sidecar, err
 }
 
-// old is the epoch of the database that is to be replaced, if there is one and it can be read. What is a database of
-// somebody else, or was never one, is refused; a damaged one had an epoch file.
-func (r *restore) old(ctx context.Context) (epoch int64, readable bool, err error) {
+// readTargetEpoch returns the epoch of the database to be replaced, if it exists and is readable. It refuses another
+// program's or node's database, and a file that never was a database. A damaged database is recognized by its epoch file.
+func (r *restore) readTargetEpoch(ctx context.Context) (epoch int64, readable bool, err error) {
 	found, err := probe(ctx, r.path, r.abs, r.schema)
 	switch {
-	case err == nil && found <= empty:
+	case err == nil && found <= fileEmpty:
 		return 0, true, nil
 	case errors.Is(err, ErrAccess), errors.Is(err, ErrBusy):
 		return 0, false, err
 	case errors.Is(err, ErrForeign):
-		id, _, tables, unreadable := look(ctx, r.abs, "&immutable=1")
+		id, _, tables, unreadable := readHeader(ctx, r.abs, "&immutable=1")
 		if _, none := os.Stat(epochPath(r.abs)); none != nil || unreadable == nil && id != r.schema.AppID && tables > 0 {
 			return 0, false, err
 		}
@@ -265,17 +265,17 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fail(err)
 	}
-	there := err == nil
-	if there && readable {
+	exists := err == nil
+	if exists && readable {
 		db := openPool(dsn(r.abs, "rw", "&_busy_timeout=5000"), 1)
 		var mode string
 		err := db.QueryRowContext(ctx, "PRAGMA journal_mode = DELETE").Scan(&mode)
-		if err = errors.Join(err, db.Close()); code(err)&0xff == lib.SQLITE_BUSY {
+		if err = errors.Join(err, db.Close()); resultCode(err)&0xff == lib.SQLITE_BUSY {
 			return fail(ErrBusy)
 		}
 	}
-	if there {
-		if err := errors.Join(os.Chmod(next, fi.Mode().Perm()), own(next, fi)); err != nil {
+	if exists {
+		if err := errors.Join(os.Chmod(next, fi.Mode().Perm()), copyOwner(next, fi)); err != nil {
 			return fail(err)
 		}
 	}
@@ -296,30 +296,30 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 	if err := syncFile(filepath.Dir(r.abs)); err != nil {
 		return fail(err)
 	}
-	if !there {
+	if !exists {
 		return "", nil
 	}
 	return kept, nil
 }
 
-// workEnding is that of the folder in which a new database is made. As long as the restore lives, it holds a lock in there,
-// and nobody opens the old database anew: what was written to it now would be lost, and a WAL under its name would be taken
-// for the new one's.
-const workEnding = ".restoring"
+// workDirSuffix names the directory in which a restore builds the new database. A running restore holds a lock in it,
+// which keeps others from opening the old database: their writes would be lost, and their WAL would be mistaken for the
+// new database's.
+const workDirSuffix = ".restoring"
 
-// enter makes the folder anew; one that is there is what a kill left.
-func (r *restore) enter() (leave func() error, err error) {
-	folder, hidden := filepath.Dir(r.abs), "."+filepath.Base(r.abs)+workEnding+"." // its lock comes before its name
-	list, err := os.ReadDir(folder)
+// createWorkDir creates and locks the work directory. It replaces any that a killed restore left.
+func (r *restore) createWorkDir() (cleanup func() error, err error) {
+	dir, hidden := filepath.Dir(r.abs), "."+filepath.Base(r.abs)+workDirSuffix+"." // its lock comes before its name
+	list, err := os.ReadDir(dir)
 	for _, entry := range list {
 		if err == nil && strings.HasPrefix(entry.Name(), hidden) {
-			err = os.RemoveAll(filepath.Join(folder, entry.Name()))
+			err = os.RemoveAll(filepath.Join(dir, entry.Name()))
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	made, err := os.MkdirTemp(folder, hidden+"*")
+	made, err := os.MkdirTemp(dir, hidden+"*")
 	if err != nil {
 		return nil, err
 	}
@@ -327,16 +327,16 @@ func (r *restore) enter() (leave func() error, err error) {
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(made))
 	}
-	if err := errors.Join(os.RemoveAll(r.abs+workEnding), os.Rename(made, r.abs+workEnding)); err != nil {
+	if err := errors.Join(os.RemoveAll(r.abs+workDirSuffix), os.Rename(made, r.abs+workDirSuffix)); err != nil {
 		return nil, errors.Join(err, l.Release(), os.RemoveAll(made))
 	}
-	return func() error { return errors.Join(os.RemoveAll(r.abs+workEnding), l.Release()) }, nil
+	return func() error { return errors.Join(os.RemoveAll(r.abs+workDirSuffix), l.Release()) }, nil
 }
 
-// undisturbed fails while a restore is about to replace the database at abs: ErrBusy; ErrUnfinished if one died and left
-// none.
-func undisturbed(path, abs string) error {
-	f, err := os.Open(filepath.Join(abs+workEnding, "lock"))
+// checkNoRestore fails with ErrBusy while a restore is replacing the database at abs, and with ErrUnfinished if a restore
+// was killed and left no database.
+func checkNoRestore(path, abs string) error {
+	f, err := os.Open(filepath.Join(abs+workDirSuffix, "lock"))
 	if err != nil {
 		return nil
 	}

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-func renewed(ctx context.Context, tx *Tx, epoch, was int64) error {
+func auditRestore(ctx context.Context, tx *Tx, epoch, was int64) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject) VALUES (?, 'renewed', ?)", tx.NowUS, fmt.Sprint(epoch, was))
 	return err
 }
 
-func restored(t *testing.T, file, path string, o RestoreOptions) (Restored, error) {
+func runRestore(t *testing.T, file, path string, o RestoreOptions) (Restored, error) {
 	t.Helper()
-	return Restore(t.Context(), file, path, renewed, o)
+	return Restore(t.Context(), file, path, auditRestore, o)
 }
 
 // restoreUntil restores the backup beside path and dies on the way.
@@ -28,28 +28,28 @@ func restoreUntil(path string) error {
 	if os.Getenv("POSTRIDER_TEST_KILL_AT") == "begun" {
 		from = path
 	}
-	_, err := Restore(context.Background(), from, path, renewed, RestoreOptions{fault: func(point string) error { killAt(point); return nil }})
+	_, err := Restore(context.Background(), from, path, auditRestore, RestoreOptions{fault: func(point string) error { killAt(point); return nil }})
 	return err
 }
 
-// history makes a database that did a and b, was saved, and did c since.
-func history(t *testing.T) (path, saved string) {
+// newNodeWithBackup makes a database that did a and b, was saved, and did c since.
+func newNodeWithBackup(t *testing.T) (path, saved string) {
 	t.Helper()
 	path = newPath(t)
 	saved = path + "-backup"
 	s := mustOpenNode(t, path)
-	audited(t, s, "a")
-	audited(t, s, "b")
+	writeAudit(t, s, "a")
+	writeAudit(t, s, "b")
 	if _, err := Backup(t.Context(), path, saved, nil); err != nil {
 		t.Fatal(err)
 	}
-	audited(t, s, "c")
-	end(t, s)
+	writeAudit(t, s, "c")
+	closeNode(t, s)
 	return path, saved
 }
 
-// end is the orderly end of a node's process.
-func end(t *testing.T, s *Store) {
+// closeNode closes the store as a node's clean shutdown does.
+func closeNode(t *testing.T, s *Store) {
 	t.Helper()
 	n, err := ReadNode(t.Context(), s)
 	if err := errors.Join(err, Note(t.Context(), s, n), s.Close()); err != nil {
@@ -57,8 +57,8 @@ func end(t *testing.T, s *Store) {
 	}
 }
 
-// mustDo opens a node's database and wants this history of it.
-func mustDo(t *testing.T, path, want string) Node {
+// wantActions opens a node's database and checks its audit actions.
+func wantActions(t *testing.T, path, want string) Node {
 	t.Helper()
 	n := nodeOf(t, path)
 	if got := actions(t, path); got != want {
@@ -69,16 +69,16 @@ func mustDo(t *testing.T, path, want string) Node {
 
 func TestRestoreBeginsANewLife(t *testing.T) {
 	t.Parallel()
-	path, saved := history(t)
+	path, saved := newNodeWithBackup(t)
 	before := nodeOf(t, path)
 	if err := os.Chmod(path, 0o640); err != nil {
 		t.Fatal(err)
 	}
-	out, err := restored(t, saved, path, RestoreOptions{})
+	out, err := runRestore(t, saved, path, RestoreOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	now := mustDo(t, path, "a b renewed")
+	now := wantActions(t, path, "a b renewed")
 	if now.Epoch != out.Epoch || now.Epoch <= before.Epoch || out.BackupEpoch != before.Epoch || now.Instance != before.Instance || now.Older != "" || out.Node != "n1" {
 		t.Errorf("%+v, was %+v; said %+v", now, before, out)
 	}
@@ -91,22 +91,22 @@ func TestRestoreBeginsANewLife(t *testing.T) {
 	if got := actions(t, saved); got != "a b" {
 		t.Errorf("the backup has %q", got)
 	}
-	second, err := restored(t, path, path, RestoreOptions{}) // of itself
+	second, err := runRestore(t, path, path, RestoreOptions{}) // of itself
 	if err != nil || second.Epoch <= out.Epoch || second.BackupEpoch != out.Epoch || second.Kept != "" {
 		t.Errorf("in place: %+v, %v", second, err)
 	}
-	mustDo(t, path, "a b renewed renewed")
-	for _, e := range names(t, filepath.Dir(path)) {
+	wantActions(t, path, "a b renewed renewed")
+	for _, e := range otherFiles(t, filepath.Dir(path)) {
 		t.Errorf("left behind: %s", e)
 	}
-	if _, err := os.Stat(path + workEnding); err == nil {
+	if _, err := os.Stat(path + workDirSuffix); err == nil {
 		t.Error("left behind: the folder")
 	}
 	fresh := filepath.Join(t.TempDir(), "fresh.db") // where there was nothing
-	if third, err := restored(t, saved, fresh, RestoreOptions{}); err != nil || third.Kept != "" {
+	if third, err := runRestore(t, saved, fresh, RestoreOptions{}); err != nil || third.Kept != "" {
 		t.Errorf("%+v, %v", third, err)
 	}
-	if n := mustDo(t, fresh, "a b renewed"); n.Instance == before.Instance {
+	if n := wantActions(t, fresh, "a b renewed"); n.Instance == before.Instance {
 		t.Error("a database elsewhere is the same instance")
 	}
 }
@@ -138,26 +138,26 @@ func TestEpochOfARestoreIsAboveAllThatIsKnown(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			path, saved := history(t)
+			path, saved := newNodeWithBackup(t)
 			var o RestoreOptions
 			future := time.Now().Unix() + far
 			knows(path, future, &o)
-			if out, err := restored(t, saved, path, o); err != nil || out.Epoch != future+1 {
+			if out, err := runRestore(t, saved, path, o); err != nil || out.Epoch != future+1 {
 				t.Errorf("%+v, %v, want epoch %d", out, err, future+1)
 			}
 		})
 	}
 }
 
-// points are all places where a restore can be told to fail or to die.
-var points = []string{"copied", "prepared", "move 0", "move 1", "move 3", "replaced"}
+// restoreFaultPoints are all places where a restore can be told to fail or to die.
+var restoreFaultPoints = []string{"copied", "prepared", "move 0", "move 1", "move 3", "replaced"}
 
 func TestRestoreThatFailsLeavesTheOldDatabase(t *testing.T) {
 	t.Parallel()
-	path, saved := history(t)
-	for _, point := range points[:len(points)-1] {
+	path, saved := newNodeWithBackup(t)
+	for _, point := range restoreFaultPoints[:len(restoreFaultPoints)-1] {
 		hit := false
-		_, err := restored(t, saved, path, RestoreOptions{fault: func(p string) error {
+		_, err := runRestore(t, saved, path, RestoreOptions{fault: func(p string) error {
 			if p != point {
 				return nil
 			}
@@ -167,31 +167,31 @@ func TestRestoreThatFailsLeavesTheOldDatabase(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "injected") || !hit {
 			t.Errorf("%s: %v", point, err)
 		}
-		if n := mustDo(t, path, "a b c"); n.Older != "" {
+		if n := wantActions(t, path, "a b c"); n.Older != "" {
 			t.Errorf("%s: %s", point, n.Older)
 		}
 	}
 	failing := RestoreOptions{Known: func(context.Context, string) (int64, error) { return 0, errors.New("nobody answers") }}
-	if _, err := restored(t, saved, path, failing); err == nil {
+	if _, err := runRestore(t, saved, path, failing); err == nil {
 		t.Error("nobody answers: no error")
 	}
-	mustDo(t, path, "a b c")
-	if _, err := os.Stat(path + workEnding); err == nil {
+	wantActions(t, path, "a b c")
+	if _, err := os.Stat(path + workDirSuffix); err == nil {
 		t.Error("left behind: the folder")
 	}
 }
 
 func TestRestoreRefuses(t *testing.T) {
 	t.Parallel()
-	path, saved := history(t)
-	for _, ending := range []string{".node", ".relay"} {
-		l, err := TakeLock(path+ending, "4711")
+	path, saved := newNodeWithBackup(t)
+	for _, suffix := range []string{".node", ".relay"} {
+		l, err := TakeLock(path+suffix, "4711")
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, from := range []string{saved, path} {
-			if _, err := restored(t, from, path, RestoreOptions{}); !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), ending+": locked by 4711") {
-				t.Errorf("%s runs: %v", ending, err)
+			if _, err := runRestore(t, from, path, RestoreOptions{}); !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), suffix+": locked by 4711") {
+				t.Errorf("%s runs: %v", suffix, err)
 			}
 		}
 		if err := l.Release(); err != nil {
@@ -207,27 +207,27 @@ func TestRestoreRefuses(t *testing.T) {
 	}
 	writeBytes(t, damaged, b)
 	for file, want := range map[string]error{text: ErrForeign, damaged: ErrForeign, path + "-none": ErrNotFound} {
-		if _, err := restored(t, file, path, RestoreOptions{}); !errors.Is(err, want) {
+		if _, err := runRestore(t, file, path, RestoreOptions{}); !errors.Is(err, want) {
 			t.Errorf("%s: %v", file, err)
 		}
 	}
-	if _, err := restored(t, saved, text, RestoreOptions{}); !errors.Is(err, ErrForeign) {
+	if _, err := runRestore(t, saved, text, RestoreOptions{}); !errors.Is(err, ErrForeign) {
 		t.Errorf("over a file that is no database: %v", err)
 	}
-	if beside := names(t, filepath.Dir(text)); !slices.Equal(beside, []string{"text"}) {
-		t.Errorf("beside that file: %q", beside)
+	if sidecar := otherFiles(t, filepath.Dir(text)); !slices.Equal(sidecar, []string{"text"}) {
+		t.Errorf("beside that file: %q", sidecar)
 	}
-	if _, err := restored(t, saved, filepath.Join(path, "x"), RestoreOptions{}); !errors.Is(err, ErrNotFound) {
+	if _, err := runRestore(t, saved, filepath.Join(path, "x"), RestoreOptions{}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("into no folder: %v", err)
 	}
-	mustDo(t, path, "a b c")
+	wantActions(t, path, "a b c")
 }
 
 // What was written to the old database while a restore is about to replace it would be lost.
 func TestNobodyOpensWhatARestoreReplaces(t *testing.T) {
 	t.Parallel()
-	path, saved := history(t)
-	_, err := restored(t, saved, path, RestoreOptions{fault: func(point string) error {
+	path, saved := newNodeWithBackup(t)
+	_, err := runRestore(t, saved, path, RestoreOptions{fault: func(point string) error {
 		if _, err := openNode(t, path, Options{}); !errors.Is(err, ErrBusy) {
 			t.Errorf("%s: %v", point, err)
 		}
@@ -236,34 +236,34 @@ func TestNobodyOpensWhatARestoreReplaces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustDo(t, path, "a b renewed")
+	wantActions(t, path, "a b renewed")
 
 	s := mustOpenNode(t, path) // and whoever had it open before is in the way
 	if _, err := s.Reader().ExecContext(t.Context(), "SELECT 1 FROM meta"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := restored(t, saved, path, RestoreOptions{}); !errors.Is(err, ErrBusy) {
+	if _, err := runRestore(t, saved, path, RestoreOptions{}); !errors.Is(err, ErrBusy) {
 		t.Errorf("over an open database: %v", err)
 	}
-	audited(t, s, "on")
-	end(t, s)
-	mustDo(t, path, "a b renewed on")
+	writeAudit(t, s, "on")
+	closeNode(t, s)
+	wantActions(t, path, "a b renewed on")
 }
 
 func TestDamagedDatabaseIsReplacedAndKept(t *testing.T) {
 	t.Parallel()
-	path, saved := history(t)
+	path, saved := newNodeWithBackup(t)
 	damaged := strings.Repeat("x", 20_000)
 	writeBytes(t, path, []byte(damaged))
 	writeBytes(t, path+"-wal", []byte("perhaps of use"))
-	out, err := restored(t, saved, path, RestoreOptions{})
+	out, err := runRestore(t, saved, path, RestoreOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustDo(t, path, "a b renewed")
-	for ending, want := range map[string]string{"": damaged, "-wal": "perhaps of use"} {
-		if b, err := os.ReadFile(out.Kept + ending); err != nil || string(b) != want {
-			t.Errorf("kept%s: %d bytes, %v", ending, len(b), err)
+	wantActions(t, path, "a b renewed")
+	for suffix, want := range map[string]string{"": damaged, "-wal": "perhaps of use"} {
+		if b, err := os.ReadFile(out.Kept + suffix); err != nil || string(b) != want {
+			t.Errorf("kept%s: %d bytes, %v", suffix, len(b), err)
 		}
 	}
 }
@@ -277,7 +277,7 @@ func replaceBy(t *testing.T, path, file string) {
 
 func TestOlderCopyIsRecognised(t *testing.T) {
 	t.Parallel()
-	path, saved := history(t)
+	path, saved := newNodeWithBackup(t)
 	replaceBy(t, path, saved)
 	n := nodeOf(t, path)
 	if n.Older == "" {
@@ -285,13 +285,13 @@ func TestOlderCopyIsRecognised(t *testing.T) {
 	}
 	s := mustOpenNode(t, path)
 	for range 10 { // it becomes longer than the other ever was
-		audited(t, s, "x")
+		writeAudit(t, s, "x")
 	}
-	end(t, s)
+	closeNode(t, s)
 	if now := nodeOf(t, path); now != n {
 		t.Errorf("%+v after some steps, was %+v", now, n)
 	}
-	if _, err := restored(t, path, path, RestoreOptions{}); err != nil {
+	if _, err := runRestore(t, path, path, RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if n := nodeOf(t, path); n.Older != "" {
@@ -302,10 +302,10 @@ func TestOlderCopyIsRecognised(t *testing.T) {
 // A healthy node is never taken for an older copy.
 func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
 	t.Parallel()
-	path, _ := history(t)
+	path, _ := newNodeWithBackup(t)
 	first := nodeOf(t, path)
 	s := mustOpenNode(t, path)
-	audited(t, s, "d")
+	writeAudit(t, s, "d")
 	if err := Note(t.Context(), s, first); err != nil {
 		t.Fatal(err)
 	}
@@ -336,17 +336,17 @@ func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
 // What a killed node left in its WAL is part of the database that is kept.
 func TestRestoreKeepsTheOldWAL(t *testing.T) {
 	t.Parallel()
-	path, saved := history(t)
+	path, saved := newNodeWithBackup(t)
 	s := mustOpenNode(t, path)
-	audited(t, s, "late")
+	writeAudit(t, s, "late")
 	left := newPath(t) // as the node would leave it if it was killed now
 	replaceBy(t, left, path)
 	replaceBy(t, left+"-wal", path+"-wal")
-	out, err := restored(t, saved, left, RestoreOptions{})
+	out, err := runRestore(t, saved, left, RestoreOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustDo(t, left, "a b renewed")
+	wantActions(t, left, "a b renewed")
 	if got := actions(t, out.Kept); got != "a b c late" {
 		t.Errorf("kept: %q", got)
 	}

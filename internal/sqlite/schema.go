@@ -26,24 +26,24 @@ type Schema struct {
 	Begin func(ctx context.Context, tx *Tx) error
 }
 
-// object is a row of sqlite_master that somebody wrote.
-type object struct{ kind, name, sql string }
+// schemaObject is a table, index, view or trigger in sqlite_master, other than SQLite's internal ones.
+type schemaObject struct{ kind, name, sql string }
 
-func (o object) quoted() string { return `"` + strings.ReplaceAll(o.name, `"`, `""`) + `"` }
+func (o schemaObject) quoted() string { return `"` + strings.ReplaceAll(o.name, `"`, `""`) + `"` }
 
 // equal reports whether two objects have the same definition. SQLite stores a CREATE statement as it was written, so the
 // comparison has to skip comments and white space.
-func (o object) equal(other object) bool {
+func (o schemaObject) equal(other schemaObject) bool {
 	return o.kind == other.kind && o.name == other.name && (o.sql == other.sql || slices.Equal(sqlTokens(o.sql), sqlTokens(other.sql)))
 }
 
 // hasKeyword reports whether the definition has the keyword outside comments and quotes.
-func (o object) hasKeyword(keyword string) bool {
+func (o schemaObject) hasKeyword(keyword string) bool {
 	return slices.ContainsFunc(sqlTokens(o.sql), func(token string) bool { return strings.EqualFold(token, keyword) })
 }
 
-// fresh is what a new file of the schema has in it.
-func fresh(ctx context.Context, text string) ([]object, error) {
+// expectedObjects returns the objects that the schema text creates in a new database.
+func expectedObjects(ctx context.Context, text string) ([]schemaObject, error) {
 	db := openPool("file::memory:?_dqs=0", 1)
 	defer db.Close()
 	conn, err := db.Conn(ctx)
@@ -54,18 +54,18 @@ func fresh(ctx context.Context, text string) ([]object, error) {
 	if _, err := conn.ExecContext(ctx, text); err != nil {
 		return nil, err
 	}
-	return objects(ctx, conn)
+	return readObjects(ctx, conn)
 }
 
-// objects lists what is in a file, in the order in which it was made.
-func objects(ctx context.Context, conn *sql.Conn) (list []object, err error) {
+// readObjects returns a database's objects in order of creation.
+func readObjects(ctx context.Context, conn *sql.Conn) (list []schemaObject, err error) {
 	rows, err := conn.QueryContext(ctx, "SELECT type, name, sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY rowid")
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var o object
+		var o schemaObject
 		if err := rows.Scan(&o.kind, &o.name, &o.sql); err != nil {
 			return nil, err
 		}

@@ -39,7 +39,7 @@ func compareWith(t *testing.T, path string, schema Schema, text string) (differs
 		if err != nil {
 			t.Fatal(err)
 		}
-		cookie = number(t, s, "PRAGMA schema_version")
+		cookie = queryInt(t, s, "PRAGMA schema_version")
 		x, err := s.Examine(t.Context(), t.Context(), withText(file, text))
 		if err := errors.Join(err, s.Close()); err != nil {
 			t.Fatal(err)
@@ -64,7 +64,7 @@ func TestSchemaComparisonIgnoresComments(t *testing.T) {
 		for _, kind := range []string{"sample", "node", "fold"} {
 			t.Run(kind+", "+name, func(t *testing.T) {
 				path := newPath(t)
-				schema := kinds(path)[kind]
+				schema := schemas(path)[kind]
 				if kind == "sample" {
 					schema = withText(rowsSchema, rowsSchema.Text+strings.ReplaceAll(sampleObjects, " ON ", " -- old\n ON "))
 				} else {
@@ -123,7 +123,7 @@ func TestUpgradeFillsATableWhoseDefinitionIsUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if n := number(t, s, "SELECT count(*) FROM row WHERE data = 7"); n != 1 {
+	if n := queryInt(t, s, "SELECT count(*) FROM row WHERE data = 7"); n != 1 {
 		t.Errorf("%d rows were filled, want 1", n)
 	}
 }

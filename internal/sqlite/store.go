@@ -42,7 +42,7 @@ type Options struct {
 	fault func(point string) error // nil: none; points are named where they are called
 }
 
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	if o.MaxGroup == 0 {
 		o.MaxGroup = 128
 	}
@@ -52,7 +52,7 @@ func (o Options) filled() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	o.Clocks = o.Clocks.filled()
+	o.Clocks = o.Clocks.withDefaults()
 	if o.Disk == nil {
 		o.Disk = statfs
 	}
@@ -64,19 +64,19 @@ func (o Options) filled() Options {
 
 // Store is one open database file.
 type Store struct {
-	path   string
-	file   os.FileInfo // of the file that was opened
-	read   *sql.DB
-	stmts  sync.Map // query text → *sql.Stmt of read
-	clock  *clock
-	writer *writer // nil when read-only
-	wal    walLook
-	way    way
-	disk   func(dir string) (left, size float64, err error)
+	path     string
+	file     os.FileInfo // of the file that was opened
+	read     *sql.DB
+	stmts    sync.Map // query text → *sql.Stmt of read
+	clock    *clock
+	writer   *writer // nil when read-only
+	wal      walSizeCache
+	priority writePriority
+	disk     func(dir string) (left, size float64, err error)
 }
 
-// Close lets the group in hand end, answers what still waits with ErrClosed, and closes the file. The writer's connection
-// is the last to go: as a reader's, it could not fold the WAL into the file.
+// Close lets the group in flight finish, fails queued writes with ErrClosed, and closes the file. The writer's connection
+// closes last, because a read-only connection cannot checkpoint the WAL.
 func (s *Store) Close() error {
 	var errs []error
 	s.stmts.Range(func(_, st any) bool { errs = append(errs, st.(*sql.Stmt).Close()); return true })
@@ -140,8 +140,8 @@ func (s *Store) prepared(ctx context.Context, query string) (*sql.Stmt, error) {
 
 var errStopped = errors.New("stopped")
 
-// wait waits for d, or fails as soon as stop is closed.
-func wait(stop <-chan struct{}, d time.Duration) error {
+// sleep waits for d, or fails as soon as stop is closed.
+func sleep(stop <-chan struct{}, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -20,26 +20,26 @@ type Tx struct {
 	// done to the wall clock, also while no process runs. WallUS is what the wall clock says, for times that people give.
 	SteadyUS, WallUS int64
 
-	conn   *sql.Conn
-	stmts  map[string]*sql.Stmt // of Query and Get
-	execs  map[string]driver.Stmt
-	args   []driver.NamedValue
-	before func(query string) error
-	rows   []*sql.Rows // given out in this unit
-	gone   error       // ended the whole transaction
-	failed bool        // a statement did, in this transaction
+	conn            *sql.Conn
+	stmts           map[string]*sql.Stmt // of Query and Get
+	execs           map[string]driver.Stmt
+	args            []driver.NamedValue
+	beforeStatement func(query string) error
+	rows            []*sql.Rows // given out in this unit
+	abortErr        error       // ended the whole transaction
+	stmtFailed      bool        // a statement failed in this transaction
 }
 
-// admit says why a statement of a unit may not run.
-func (tx *Tx) admit(query string) error {
-	if tx.gone != nil || tx.before == nil { // what ran when it is gone would commit by itself
-		return tx.gone
+// checkStatement returns the error that prevents a unit's statement from running, if any.
+func (tx *Tx) checkStatement(query string) error {
+	if tx.abortErr != nil || tx.beforeStatement == nil { // after an abort, a statement would autocommit
+		return tx.abortErr
 	}
-	return tx.before(query)
+	return tx.beforeStatement(query)
 }
 
 func (tx *Tx) stmt(ctx context.Context, query string) (*sql.Stmt, error) {
-	if err := tx.admit(query); err != nil {
+	if err := tx.checkStatement(query); err != nil {
 		return nil, err
 	}
 	if st := tx.stmts[query]; st != nil {
@@ -52,15 +52,16 @@ func (tx *Tx) stmt(ctx context.Context, query string) (*sql.Stmt, error) {
 	return st, err
 }
 
-// seen looks at a statement's error for those with which SQLite may have rolled back everything.
-func (tx *Tx) seen(err error) error {
-	tx.failed = tx.failed || code(err) != 0
-	switch code(err) & 0xff {
+// recordError notes that a statement failed, and whether SQLite may have rolled back the whole transaction. It returns
+// err.
+func (tx *Tx) recordError(err error) error {
+	tx.stmtFailed = tx.stmtFailed || resultCode(err) != 0
+	switch resultCode(err) & 0xff {
 	case lib.SQLITE_FULL, lib.SQLITE_IOERR, lib.SQLITE_NOMEM, lib.SQLITE_BUSY, lib.SQLITE_INTERRUPT:
-		tx.gone = err
+		tx.abortErr = err
 	}
 	if errors.Is(err, driver.ErrBadConn) {
-		tx.gone = err
+		tx.abortErr = err
 	}
 	return err
 }
@@ -68,12 +69,12 @@ func (tx *Tx) seen(err error) error {
 // Exec runs one statement and returns how many rows it changed and the last rowid it inserted. Statements are prepared
 // once and kept: query must come from a small fixed set.
 func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (changed, lastID int64, err error) {
-	if err := tx.admit(query); err != nil {
+	if err := tx.checkStatement(query); err != nil {
 		return 0, 0, err
 	}
 	res, err := tx.exec(uncancelled(ctx), query, args)
 	if err != nil {
-		return 0, 0, tx.seen(err)
+		return 0, 0, tx.recordError(err)
 	}
 	changed, err = res.RowsAffected()
 	if err != nil {
@@ -83,7 +84,7 @@ func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (changed, las
 	return changed, lastID, err
 }
 
-// exec goes to the driver itself, with one list for all arguments: database/sql would make one for each statement.
+// exec calls the driver directly and reuses one argument slice; database/sql would allocate one per statement.
 func (tx *Tx) exec(ctx context.Context, query string, args []any) (res driver.Result, err error) {
 	tx.args = slices.Grow(tx.args[:0], len(args))[:len(args)]
 	defer clear(tx.args)
@@ -116,7 +117,7 @@ func (tx *Tx) Query(ctx context.Context, query string, args ...any) (*sql.Rows, 
 	}
 	rows, err := st.QueryContext(ctx, args...)
 	if err != nil {
-		return nil, tx.seen(err)
+		return nil, tx.recordError(err)
 	}
 	if len(tx.rows) >= 16 && len(tx.rows) == cap(tx.rows) { // a unit may query often
 		tx.rows = slices.DeleteFunc(tx.rows, func(r *sql.Rows) bool {
@@ -135,7 +136,7 @@ func (tx *Tx) Get(ctx context.Context, query string, args []any, dest ...any) er
 	if err != nil {
 		return err
 	}
-	return tx.seen(st.QueryRowContext(ctx, args...).Scan(dest...))
+	return tx.recordError(st.QueryRowContext(ctx, args...).Scan(dest...))
 }
 
 // endUnit closes what the unit left open: open rows hold a snapshot and keep the connection from closing.

@@ -29,14 +29,14 @@ func (f Fill) covers(table string) bool {
 	return false
 }
 
-func with(a, b Fill) Fill {
+func mergeFills(a, b Fill) Fill {
 	all := maps.Clone(a)
 	maps.Copy(all, b)
 	return all
 }
 
-// fills are the steps from one version to the schema's own, the later ones last; nil when one is missing.
-func (s Schema) fills(version int) (list []Fill) {
+// upgradesFrom returns the upgrade steps from version to s.Version in order, or nil if one is missing.
+func (s Schema) upgradesFrom(version int) (list []Fill) {
 	for v := version; v < s.Version; v++ {
 		f, ok := s.Upgrades[v]
 		if !ok {
@@ -54,7 +54,7 @@ func (s Schema) fills(version int) (list []Fill) {
 // or if a Fill sets one of its columns. Indexes, triggers and views become those of the text. Tables that the text does
 // not define are kept. ErrLocked means that a process, necessarily of an older version, is running on the file.
 func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
-	want, err := fresh(ctx, schema.Text)
+	want, err := expectedObjects(ctx, schema.Text)
 	if err != nil {
 		return err
 	}
@@ -75,26 +75,26 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	}
 	var from int
 	err = conn.QueryRowContext(ctx, "PRAGMA user_version").Scan(&from)
-	letGo := func() error { return nil }
+	unlock := func() error { return nil }
 	if err == nil && from < schema.Version {
-		letGo, err = keepOut(abs, schema.Locks, "upgrades the database")
+		unlock, err = takeLocks(abs, schema.Locks, "upgrades the database")
 	}
 	if err == nil && from < schema.Version {
 		wall, uptime := o.Clocks.read()
 		moment := strings.NewReplacer(":wall", fmt.Sprint(wall), ":up", fmt.Sprint(uptime))
 		fill := Fill{}
-		for _, f := range schema.fills(from) {
+		for _, f := range schema.upgradesFrom(from) {
 			for column, value := range f {
 				fill[column] = moment.Replace(value)
 			}
 		}
-		err = up.reshape(ctx, want, fill)
+		err = up.applySchema(ctx, want, fill)
 		up.exec(ctx, fmt.Sprintf("PRAGMA user_version = %d", schema.Version))
 		err = cmp.Or(err, up.err)
 	}
 	// Before the commit, and not after: who waits for it to open the file takes its own lock next. One of the older version
 	// that begins here has to wait for it too, as if it had begun earlier.
-	if err = errors.Join(err, letGo()); err != nil {
+	if err = errors.Join(err, unlock()); err != nil {
 		_, rerr := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
 		return errors.Join(err, rerr)
 	}
@@ -124,8 +124,8 @@ func (u *upgrader) exec(ctx context.Context, statement string, args ...any) {
 	}
 }
 
-func (u *upgrader) reshape(ctx context.Context, want []object, fill Fill) error {
-	have, err := objects(ctx, u.conn)
+func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fill) error {
+	have, err := readObjects(ctx, u.conn)
 	if err != nil {
 		return err
 	}
@@ -138,18 +138,18 @@ func (u *upgrader) reshape(ctx context.Context, want []object, fill Fill) error 
 		if o.kind != "table" || slices.ContainsFunc(have, o.equal) && !fill.covers(o.name) {
 			continue
 		}
-		if !slices.ContainsFunc(have, func(h object) bool { return h.kind == "table" && h.name == o.name }) {
+		if !slices.ContainsFunc(have, func(h schemaObject) bool { return h.kind == "table" && h.name == o.name }) {
 			u.exec(ctx, o.sql)
 			continue
 		}
-		if err := u.remake(ctx, o, fill); err != nil {
+		if err := u.rebuildTable(ctx, o, fill); err != nil {
 			return fmt.Errorf("upgrade table %s: %w", o.name, err)
 		}
 	}
 	if u.err != nil {
 		return u.err
 	}
-	if have, err = objects(ctx, u.conn); err != nil {
+	if have, err = readObjects(ctx, u.conn); err != nil {
 		return err
 	}
 	for _, o := range want { // the indexes of a table went with its old form
@@ -168,9 +168,9 @@ func (u *upgrader) reshape(ctx context.Context, want []object, fill Fill) error 
 	return cmp.Or(err, fmt.Errorf("upgrade: a row of %s refers to one that is missing", table))
 }
 
-// remake makes a table anew and moves the rows over. Ids that AUTOINCREMENT gave out stay given out.
-func (u *upgrader) remake(ctx context.Context, table object, fill Fill) error {
-	old := object{name: "old_" + table.name}
+// rebuildTable recreates a table and copies its rows. It keeps the AUTOINCREMENT counter, so that no ID is reused.
+func (u *upgrader) rebuildTable(ctx context.Context, table schemaObject, fill Fill) error {
+	old := schemaObject{name: "old_" + table.name}
 	u.exec(ctx, "ALTER TABLE "+table.quoted()+" RENAME TO "+old.quoted())
 	u.exec(ctx, table.sql)
 	if u.err != nil {

@@ -26,8 +26,8 @@ func schemaFile(elem ...string) string {
 	return string(b)
 }
 
-// kinds are the schemas whose old versions are kept in testdata.
-func kinds(path string) map[string]Schema {
+// schemas are the schemas whose old versions are kept in testdata.
+func schemas(path string) map[string]Schema {
 	return map[string]Schema{
 		"node": NodeSchema("n1", path),
 		"fold": {Name: "fold", AppID: 0x50534644, Version: 3, Text: schemaFile("fold", "schema.sql"), Upgrades: map[int]Fill{1: FillClocks, 2: {}}, Locks: []string{".fold"}},
@@ -50,14 +50,14 @@ func oldFile(t *testing.T, path, kind string, version int, rows bool) {
 	if !rows {
 		text = regexp.MustCompile(`(?m)^INSERT INTO meta .*$`).FindString(text)
 	}
-	foreign("PRAGMA auto_vacuum = INCREMENTAL", "PRAGMA synchronous = OFF", "PRAGMA journal_mode = WAL",
+	withSQL("PRAGMA auto_vacuum = INCREMENTAL", "PRAGMA synchronous = OFF", "PRAGMA journal_mode = WAL",
 		schemaFile("testdata", "schema", name+".sql"), text,
-		fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d", kinds(path)[kind].AppID, version))(t, path)
+		fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d", schemas(path)[kind].AppID, version))(t, path)
 	oldFiles.Store(key, readBytes(t, path))
 }
 
-// inside is the text of a file's schema and the rows of its tables, by table and column, as an outside program sees them.
-func inside(t *testing.T, path string) (text string, rows map[string]string) {
+// dumpDatabase is the text of a file's schema and the rows of its tables, by table and column, as an outside program sees them.
+func dumpDatabase(t *testing.T, path string) (text string, rows map[string]string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", dsn(path, "ro", ""))
 	if err != nil {
@@ -96,7 +96,7 @@ func inside(t *testing.T, path string) (text string, rows map[string]string) {
 
 func version(t *testing.T, path string) int {
 	t.Helper()
-	_, n, _, err := look(t.Context(), path, "")
+	_, n, _, err := readHeader(t.Context(), path, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,17 +106,17 @@ func version(t *testing.T, path string) int {
 // An upgraded file has the schema of a new one, apart from comments and white space, and all its rows.
 func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
 	t.Parallel()
-	for kind, schema := range kinds("") {
+	for kind, schema := range schemas("") {
 		for old := range schema.Version - 1 {
 			for _, filled := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s %d, rows %v", kind, old+1, filled), func(t *testing.T) {
 					path := newPath(t)
 					oldFile(t, path, kind, old+1, filled)
-					_, before := inside(t, path)
-					var said bytes.Buffer
-					o := Options{Logger: slog.New(slog.NewTextHandler(&said, nil))}
+					_, before := dumpDatabase(t, path)
+					var logged bytes.Buffer
+					o := Options{Logger: slog.New(slog.NewTextHandler(&logged, nil))}
 					for range 2 {
-						s, err := Open(t.Context(), path, kinds(path)[kind], o)
+						s, err := Open(t.Context(), path, schemas(path)[kind], o)
 						if err != nil {
 							t.Fatal(err)
 						}
@@ -124,13 +124,13 @@ func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
 							t.Fatal(err)
 						}
 					}
-					if n := strings.Count(said.String(), "level=INFO msg=\"database upgraded\""); n != 1 || !strings.Contains(said.String(), fmt.Sprintf("from=%d to=%d", old+1, schema.Version)) {
-						t.Errorf("said %d times: %s", n, said.String())
+					if n := strings.Count(logged.String(), "level=INFO msg=\"database upgraded\""); n != 1 || !strings.Contains(logged.String(), fmt.Sprintf("from=%d to=%d", old+1, schema.Version)) {
+						t.Errorf("said %d times: %s", n, logged.String())
 					}
 					fresh := filepath.Join(t.TempDir(), "new.db")
-					foreign("BEGIN", schema.Text, "COMMIT")(t, fresh)
-					want, _ := inside(t, fresh)
-					got, after := inside(t, path)
+					withSQL("BEGIN", schema.Text, "COMMIT")(t, fresh)
+					want, _ := dumpDatabase(t, fresh)
+					got, after := dumpDatabase(t, path)
 					if !slices.Equal(sqlTokens(got), sqlTokens(want)) {
 						t.Errorf("the schema became\n%s\nwant\n%s", got, want)
 					}
@@ -176,20 +176,20 @@ func TestUpgradeBeginsSteadyTime(t *testing.T) {
 		{"another boot, set back", "other", last - hour, last - hour, last},
 		{"another boot in 1970", "other", hour, hour, last},
 	} {
-		for kind := range kinds("") {
-			path, m := newPath(t), newMachine()
+		for kind := range schemas("") {
+			path, m := newPath(t), newFakeClocks()
 			oldFile(t, path, kind, 1, true)
 			m.boot = c.boot
 			m.wall.Store(c.wall)
-			s, err := Open(t.Context(), path, kinds(path)[kind], Options{Clocks: m.clocks()})
+			s, err := Open(t.Context(), path, schemas(path)[kind], Options{Clocks: m.clocks()})
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := times(t, s)
+			got := commitTimes(t, s)
 			if got.recorded != c.wantRecorded || got.steady != c.wantSteady || got.skip != 0 {
 				t.Errorf("%s, %s: recorded %+d, steady %+d from what it should be, skipped %d", kind, c.what, got.recorded-c.wantRecorded, got.steady-c.wantSteady, got.skip)
 			}
-			m.pass(second)
+			m.advance(second)
 			if s.SteadyUS() != c.wantSteady+second {
 				t.Errorf("%s, %s: it does not go on", kind, c.what)
 			}
@@ -204,7 +204,7 @@ func upgradeSteps(t *testing.T, kind string) (n int) {
 	t.Helper()
 	path := newPath(t)
 	oldFile(t, path, kind, 1, true)
-	s, err := Open(t.Context(), path, kinds(path)[kind], Options{fault: func(point string) error {
+	s, err := Open(t.Context(), path, schemas(path)[kind], Options{fault: func(point string) error {
 		if point == "upgrade" {
 			n++
 		}
@@ -226,7 +226,7 @@ func TestUpgradeFailsWithoutAChange(t *testing.T) {
 }
 
 func testUpgradeFailsWithoutAChange(t *testing.T, stride int) {
-	for kind := range kinds("") {
+	for kind := range schemas("") {
 		path := newPath(t)
 		oldFile(t, path, kind, 1, true)
 		before := readBytes(t, path)
@@ -239,7 +239,7 @@ func testUpgradeFailsWithoutAChange(t *testing.T, stride int) {
 				continue
 			}
 			n, broken := 0, errors.New("broken")
-			_, err := Open(t.Context(), path, kinds(path)[kind], Options{fault: func(point string) error {
+			_, err := Open(t.Context(), path, schemas(path)[kind], Options{fault: func(point string) error {
 				if point != "upgrade" {
 					return nil
 				}
@@ -261,7 +261,7 @@ func testUpgradeFailsWithoutAChange(t *testing.T, stride int) {
 // upgradeUntil dies before a statement of the upgrade: POSTRIDER_TEST_KILL_AT counts them from 0.
 func upgradeUntil(path string) error {
 	n := 0
-	_, err := Open(context.Background(), path, kinds(path)[os.Getenv("POSTRIDER_TEST_KIND")], Options{fault: func(point string) error {
+	_, err := Open(context.Background(), path, schemas(path)[os.Getenv("POSTRIDER_TEST_KIND")], Options{fault: func(point string) error {
 		if point == "upgrade" {
 			killAt(fmt.Sprint(n))
 			n++
@@ -274,13 +274,13 @@ func upgradeUntil(path string) error {
 func TestProcessesUpgradeAtOnce(t *testing.T) {
 	path := newPath(t)
 	oldFile(t, path, "node", 1, true)
-	_, before := inside(t, path)
+	_, before := dumpDatabase(t, path)
 	var reads []func() string
-	var goes []func()
+	var resumes []func()
 	for range 4 {
-		lines, cmd, goOn := started(t, "create", path)
+		lines, cmd, resume := startProgram(t, "create", path)
 		wantLine(t, lines, "ready")
-		goes = append(goes, goOn)
+		resumes = append(resumes, resume)
 		reads = append(reads, func() string {
 			line := wantLine(t, lines, "node ")
 			if err := cmd.Wait(); err != nil {
@@ -289,15 +289,15 @@ func TestProcessesUpgradeAtOnce(t *testing.T) {
 			return line
 		})
 	}
-	for _, goOn := range goes {
-		goOn()
+	for _, resume := range resumes {
+		resume()
 	}
 	for _, read := range reads {
 		if got := read(); got != "node n1 1796058085 postrider-n1-PI2DGVHAEZ" {
 			t.Errorf("a process says %q", got)
 		}
 	}
-	_, after := inside(t, path)
+	_, after := dumpDatabase(t, path)
 	if before["inbox.data"] != after["inbox.data"] || version(t, path) != nodeVersion {
 		t.Error("the rows are others")
 	}
@@ -337,16 +337,16 @@ func TestUpgradeKeepsForeignTables(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	oldFile(t, path, "node", 1, true)
-	foreign("CREATE TABLE notes (x)", "INSERT INTO notes VALUES (7)", "CREATE INDEX mine ON inbox (type)", "CREATE VIEW sight AS SELECT type FROM inbox")(t, path)
+	withSQL("CREATE TABLE notes (x)", "INSERT INTO notes VALUES (7)", "CREATE INDEX mine ON inbox (type)", "CREATE VIEW sight AS SELECT type FROM inbox")(t, path)
 	s, err := openNode(t, path, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if n := number(t, s, "SELECT x FROM notes"); n != 7 {
+	if n := queryInt(t, s, "SELECT x FROM notes"); n != 7 {
 		t.Errorf("a note says %d", n)
 	}
-	if n := number(t, s, "SELECT count(*) FROM sqlite_master WHERE name IN ('mine', 'sight') OR name LIKE 'old%'"); n != 0 {
+	if n := queryInt(t, s, "SELECT count(*) FROM sqlite_master WHERE name IN ('mine', 'sight') OR name LIKE 'old%'"); n != 0 {
 		t.Errorf("%d objects are left", n)
 	}
 }
@@ -387,27 +387,27 @@ func TestUpgradeWaitsForItsTurn(t *testing.T) {
 // A process of an older version that runs on the file would go on writing as if nothing had changed: it has to end first.
 func TestUpgradeIsRefusedWhileAnOlderProcessRuns(t *testing.T) {
 	t.Parallel()
-	for kind, endings := range map[string][]string{"node": {".node", ".relay"}, "fold": {".fold"}} {
-		for _, ending := range endings {
+	for kind, suffixes := range map[string][]string{"node": {".node", ".relay"}, "fold": {".fold"}} {
+		for _, suffix := range suffixes {
 			path := newPath(t)
 			oldFile(t, path, kind, 1, true)
 			before, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
 			}
-			running, err := TakeLock(path+ending, "17@host")
+			running, err := TakeLock(path+suffix, "17@host")
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = Open(t.Context(), path, kinds(path)[kind], Options{})
-			if !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), "older version") || !strings.Contains(err.Error(), ending+": locked by 17@host") {
-				t.Errorf("open while %s is held: %v", ending, err)
+			_, err = Open(t.Context(), path, schemas(path)[kind], Options{})
+			if !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), "older version") || !strings.Contains(err.Error(), suffix+": locked by 17@host") {
+				t.Errorf("open while %s is held: %v", suffix, err)
 			}
 			if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) || version(t, path) != 1 {
-				t.Errorf("touched while %s is held: %v", ending, err)
+				t.Errorf("touched while %s is held: %v", suffix, err)
 			}
-			for _, other := range endings {
-				if other == ending {
+			for _, other := range suffixes {
+				if other == suffix {
 					continue
 				}
 				l, err := TakeLock(path+other, "me")
@@ -421,14 +421,14 @@ func TestUpgradeIsRefusedWhileAnOlderProcessRuns(t *testing.T) {
 			if err := running.Release(); err != nil {
 				t.Fatal(err)
 			}
-			s, err := Open(t.Context(), path, kinds(path)[kind], Options{})
+			s, err := Open(t.Context(), path, schemas(path)[kind], Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if running, err = TakeLock(path+ending, "me"); err != nil {
+			if running, err = TakeLock(path+suffix, "me"); err != nil {
 				t.Fatalf("after the upgrade: %v", err)
 			}
-			second, err := Open(t.Context(), path, kinds(path)[kind], Options{}) // nothing is to be upgraded: locks mean nothing
+			second, err := Open(t.Context(), path, schemas(path)[kind], Options{}) // nothing is to be upgraded: locks mean nothing
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -446,17 +446,17 @@ func TestUpgradeKeepsProcessesOut(t *testing.T) {
 	oldFile(t, path, "node", 1, true)
 	tried, statements := 0, upgradeSteps(t, "node")
 	n := 0
-	s, err := Open(t.Context(), path, kinds(path)["node"], Options{fault: func(point string) error {
+	s, err := Open(t.Context(), path, schemas(path)["node"], Options{fault: func(point string) error {
 		if point != "upgrade" {
 			return nil
 		}
 		if n++; n <= 2 { // before it has the write lock
 			return nil
 		}
-		for _, ending := range []string{".node", ".relay"} {
-			l, err := TakeLock(path+ending, "me")
+		for _, suffix := range []string{".node", ".relay"} {
+			l, err := TakeLock(path+suffix, "me")
 			if free := n == statements; free != (err == nil) || err != nil && !errors.Is(err, ErrLocked) {
-				t.Errorf("statement %d of %d: lock %s: %v", n, statements, ending, err)
+				t.Errorf("statement %d of %d: lock %s: %v", n, statements, suffix, err)
 			}
 			if err == nil {
 				if err := l.Release(); err != nil {
@@ -484,9 +484,9 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 	for _, newer := range []bool{false, true} {
 		path := newPath(t)
 		oldFile(t, path, "node", 1, true)
-		var said bytes.Buffer
+		var logged bytes.Buffer
 		quick := true
-		s, err := Open(t.Context(), path, kinds(path)["node"], Options{Logger: slog.New(slog.NewTextHandler(&said, nil)), fault: func(point string) error {
+		s, err := Open(t.Context(), path, schemas(path)["node"], Options{Logger: slog.New(slog.NewTextHandler(&logged, nil)), fault: func(point string) error {
 			if point != "upgrade" || !quick {
 				return nil
 			}
@@ -496,7 +496,7 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 				return err
 			}
 			if newer {
-				foreign(fmt.Sprintf("PRAGMA user_version = %d", nodeVersion+1))(t, path)
+				withSQL(fmt.Sprintf("PRAGMA user_version = %d", nodeVersion+1))(t, path)
 			}
 			lock, err := TakeLock(path+".node", "one of the new version") // which may run beside this one
 			if err == nil {
@@ -518,8 +518,8 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if strings.Contains(said.String(), "upgraded") {
-			t.Errorf("newer %v: said %s", newer, said.String())
+		if strings.Contains(logged.String(), "upgraded") {
+			t.Errorf("newer %v: said %s", newer, logged.String())
 		}
 	}
 }
@@ -528,7 +528,7 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 func TestChangedSchemaHasANewVersion(t *testing.T) {
 	t.Parallel()
 	known := map[string]uint32{"node 3": 0xc3f7c6fe, "fold 3": 0x36e17bff}
-	for kind, schema := range kinds("") {
+	for kind, schema := range schemas("") {
 		words := strings.Join(sqlTokens(schema.Text), " ")
 		if name, sum := fmt.Sprint(kind, " ", schema.Version), crc32.ChecksumIEEE([]byte(words)); known[name] != sum {
 			t.Errorf("%s is %#x now: keep the old text in testdata/schema, raise the version, and add it here", name, sum)

@@ -14,86 +14,87 @@ import (
 // walLimit is above the 1,000 pages at which SQLite starts its own checkpoint, and a large transaction.
 const walLimit = 6 << 20
 
-// trimEvery is how often the size of the WAL is asked for. Not with each commit: Linux stores new times with the next write of a
-// file that was asked about, and that makes its fsync slower.
-const trimEvery = 50 * time.Millisecond
+// walCheckInterval is how often the writer checks the size of the WAL. Checking on every commit would slow fsync down:
+// after a stat, Linux stores new timestamps with the file's next write.
+const walCheckInterval = 50 * time.Millisecond
 
-// trim empties a WAL that outgrew its limit. SQLite's own checkpoint, after each commit, never waits: beside readers that
-// overlap without end the WAL finds no moment to start over. This one holds writers up, at most 50 ms, until the readers
-// of the moment are gone; new ones need no WAL meanwhile. A long reader makes it try less and less often. Units are
-// answered before.
-func (w *writer) trim() {
+// truncateWAL empties a WAL that has outgrown walLimit. SQLite's automatic checkpoint never waits, so with constantly
+// overlapping readers the WAL would never restart. This checkpoint blocks writers for up to 50 ms until the current
+// readers finish; new readers do not need the WAL meanwhile. It backs off while a long reader is in the way. It runs after
+// the group's writes have returned.
+func (w *writer) truncateWAL() {
 	now := time.Now()
-	if w.conn == nil || now.Before(w.trimAt) {
+	if w.conn == nil || now.Before(w.nextWALCheck) {
 		return
 	}
-	w.trimAt = now.Add(trimEvery)
+	w.nextWALCheck = now.Add(walCheckInterval)
 	fi, err := os.Stat(w.path + "-wal") // opens nothing, so drops no locks
 	if err != nil || fi.Size() <= walLimit {
 		return
 	}
-	err = w.control("PRAGMA busy_timeout = 50")
+	err = w.exec("PRAGMA busy_timeout = 50")
 	if err == nil {
-		err = errors.Join(w.checkpoint(context.Background()), w.control("PRAGMA busy_timeout = 0"))
+		err = errors.Join(w.checkpoint(context.Background()), w.exec("PRAGMA busy_timeout = 0"))
 	}
 	if err == nil {
-		w.trimWait = 0
+		w.truncateFailures = 0
 	} else {
-		w.trimWait = min(max(2*w.trimWait, 100*time.Millisecond), 10*time.Second)
-		w.trimAt = time.Now().Add(w.trimWait)
+		w.truncateFailures = min(max(2*w.truncateFailures, 100*time.Millisecond), 10*time.Second)
+		w.nextWALCheck = time.Now().Add(w.truncateFailures)
 		w.log.Debug("the WAL stays long", "bytes", fi.Size(), "err", err)
 	}
 }
 
-var errInUse = errors.New("the WAL is in use by a reader or another process")
+var errWALInUse = errors.New("the WAL is in use by a reader or another process")
 
-// checkpoint copies the whole WAL to the main file, both fsynced, and empties it. It fails with errInUse when somebody is
-// in the way for longer than the busy_timeout of the moment, mostly 0.
+// checkpoint copies the whole WAL to the main file, fsyncs both, and truncates the WAL. It fails with errWALInUse if it is
+// blocked for longer than the current busy_timeout, which is usually 0.
 func (w *writer) checkpoint(ctx context.Context) error {
 	if err := w.o.fault("checkpoint"); err != nil {
 		return err
 	}
 	var busy, inLog, done int
 	err := w.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)").Scan(&busy, &inLog, &done)
-	if busy != 0 || code(err)&0xff == lib.SQLITE_BUSY {
-		return errInUse
+	if busy != 0 || resultCode(err)&0xff == lib.SQLITE_BUSY {
+		return errWALInUse
 	}
 	return err
 }
 
-// walLook is the last look at the size of the WAL.
-type walLook struct {
-	mu    sync.Mutex // of who looks
-	at    time.Time
-	bytes atomic.Int64
+// walSizeCache holds the last measured size of the WAL.
+type walSizeCache struct {
+	mu        sync.Mutex // held while measuring
+	checkedAt time.Time
+	bytes     atomic.Int64
 }
 
-// WAL is the size of the write-ahead log in bytes, as of the last look. There is one a second at most, since it makes the next
-// fsync slower. A store that writes first tries to empty a log of long bytes or more, and waits for nobody in that: its writer
-// does so only after a commit, and there may be none while inputs are refused for the log. TestStalledReaderBoundsTheWAL.
+// WAL returns the size of the write-ahead log in bytes. It measures at most once a second, because a stat slows the next
+// fsync. If the log has at least long bytes, a writable store first tries to truncate it without waiting. The writer does
+// that only after a commit, and there may be none while inputs are refused because of the log's size
+// (TestStalledReaderBoundsTheWAL).
 func (s *Store) WAL(ctx context.Context, long int64) int64 {
 	w := &s.wal
 	if !w.mu.TryLock() {
 		return w.bytes.Load()
 	}
 	defer w.mu.Unlock()
-	if time.Since(w.at) >= time.Second {
+	if time.Since(w.checkedAt) >= time.Second {
 		var size int64
 		if fi, err := os.Stat(s.path + "-wal"); err == nil {
 			size = fi.Size()
 		}
-		if size >= long && s.writer != nil && s.emptyWAL(ctx) {
+		if size >= long && s.writer != nil && s.tryTruncateWAL(ctx) {
 			size = 0
 		}
-		w.at = time.Now()
+		w.checkedAt = time.Now()
 		w.bytes.Store(size)
 	}
 	return w.bytes.Load()
 }
 
-// emptyWAL says whether it could.
-func (s *Store) emptyWAL(ctx context.Context) bool {
-	db := openPool(dsn(s.path, "rw", durable), 1)
+// tryTruncateWAL checkpoints and truncates the WAL without waiting, and reports whether it succeeded.
+func (s *Store) tryTruncateWAL(ctx context.Context) bool {
+	db := openPool(dsn(s.path, "rw", durableParams), 1)
 	defer db.Close()
 	for _, mode := range []string{"PASSIVE", "TRUNCATE"} { // the first copies without holding writers up
 		var busy, inLog, done int

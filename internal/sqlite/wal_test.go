@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// dueNow is a unit after which trim looks at the WAL whatever it decided before by the clock. A unit runs on the goroutine
+// forceWALCheck is a unit after which truncateWAL looks at the WAL whatever it decided before by the clock. A unit runs on the goroutine
 // that owns these fields.
-func dueNow(s *Store, unit Unit) Unit {
+func forceWALCheck(s *Store, unit Unit) Unit {
 	return func(ctx context.Context, tx *Tx) error {
-		s.writer.trimAt = time.Time{}
+		s.writer.nextWALCheck = time.Time{}
 		return unit(ctx, tx)
 	}
 }
@@ -28,23 +28,23 @@ func walSize(t *testing.T, s *Store) int64 {
 	return fi.Size()
 }
 
-// relay is readers who hand over to each other: the next opens its snapshot before the oldest closes hers. Only who holds
-// the baton may.
-type relay struct {
+// overlappingReaders always hold a snapshot: a new one opens before the oldest closes. They rotate only while they have
+// the token.
+type overlappingReaders struct {
 	s     *Store
-	baton chan struct{} // holds it
+	token chan struct{} // holds it
 	held  []*sql.Rows
 }
 
-func (r *relay) run(ctx context.Context) error {
+func (r *overlappingReaders) run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-r.baton:
+		case <-r.token:
 		}
-		err := r.handOver()
-		r.baton <- struct{}{}
+		err := r.rotate()
+		r.token <- struct{}{}
 		if err != nil {
 			return err
 		}
@@ -52,7 +52,7 @@ func (r *relay) run(ctx context.Context) error {
 	}
 }
 
-func (r *relay) handOver() error {
+func (r *overlappingReaders) rotate() error {
 	rows, err := r.s.Reader().Query("SELECT id FROM row ORDER BY id DESC LIMIT 500")
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (r *relay) handOver() error {
 
 // Some reader always holds a snapshot, though none for long. They stand still during each COMMIT and what SQLite's own
 // checkpoint tries as a part of it, so that it always meets snapshots from before: by itself SQLite never starts such a
-// WAL over. Between two commits they take turns. The clock has no say: after each commit trim has a
+// WAL over. Between two commits they take turns. The clock has no say: after each commit truncateWAL has a
 // try, and 80 tries in a row would have to fail for the WAL to outgrow the bound.
 func TestWALStaysBoundedBesideReaders(t *testing.T) {
 	testWALStaysBoundedBesideReaders(t, 250)
@@ -85,9 +85,9 @@ func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
 	if err := s.Write(t.Context(), insert(0)); err != nil {
 		t.Fatal(err)
 	}
-	readers := &relay{s: s, baton: make(chan struct{}, 1)}
+	readers := &overlappingReaders{s: s, token: make(chan struct{}, 1)}
 	for range 3 {
-		if err := readers.handOver(); err != nil {
+		if err := readers.rotate(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -107,14 +107,14 @@ func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
 			}
 		}
 	})
-	f.when("begin", func() { <-readers.baton })
-	f.when("committed", func() { readers.baton <- struct{}{} })
-	readers.baton <- struct{}{}
+	f.when("begin", func() { <-readers.token })
+	f.when("committed", func() { readers.token <- struct{}{} })
+	readers.token <- struct{}{}
 
 	var size, largest int64
 	emptied, before := 0, f.hit("checkpoint")
 	for i := range commits {
-		if err := s.Write(t.Context(), dueNow(s, blob(i+1, 64<<10))); err != nil {
+		if err := s.Write(t.Context(), forceWALCheck(s, insertBlob(i+1, 64<<10))); err != nil {
 			t.Fatal(err)
 		}
 		was := size
@@ -129,32 +129,32 @@ func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
 	}
 }
 
-// Each try beside a long reader holds the writers up for 50 ms, so tries become rare until one succeeds. Trim comes after
+// Each try beside a long reader holds the writers up for 50 ms, so tries become rare until one succeeds. Truncation follows
 // the answer; what it did is looked at in the next unit, which also says whether the next try is due.
-func TestTrimBacksOffBesideALongReader(t *testing.T) {
+func TestWALTruncationBacksOffBesideALongReader(t *testing.T) {
 	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
 	if err := s.Write(t.Context(), insert(0)); err != nil {
 		t.Fatal(err)
 	}
-	long := &relay{s: s}
-	if err := long.handOver(); err != nil {
+	long := &overlappingReaders{s: s}
+	if err := long.rotate(); err != nil {
 		t.Fatal(err)
 	}
 	before := f.hit("checkpoint")
-	if err := s.Write(t.Context(), dueNow(s, blob(1, walLimit))); err != nil {
+	if err := s.Write(t.Context(), forceWALCheck(s, insertBlob(1, walLimit))); err != nil {
 		t.Fatal(err)
 	}
-	look := func(due bool, tries int, pause time.Duration) {
+	look := func(due bool, tries int, delay time.Duration) {
 		t.Helper()
 		err := s.Write(t.Context(), func(context.Context, *Tx) error {
-			if n := f.hit("checkpoint") - before; n != tries || s.writer.trimWait != pause {
-				t.Errorf("%d tries, the next after %v, want %d and %v", n, s.writer.trimWait, tries, pause)
+			if n := f.hit("checkpoint") - before; n != tries || s.writer.truncateFailures != delay {
+				t.Errorf("%d tries, the next after %v, want %d and %v", n, s.writer.truncateFailures, tries, delay)
 			}
-			s.writer.trimAt = time.Now().Add(time.Hour)
+			s.writer.nextWALCheck = time.Now().Add(time.Hour)
 			if due {
-				s.writer.trimAt = time.Time{}
+				s.writer.nextWALCheck = time.Time{}
 			}
 			return nil
 		})
@@ -163,9 +163,9 @@ func TestTrimBacksOffBesideALongReader(t *testing.T) {
 		}
 	}
 	for i, ms := range []int{100, 200, 400, 800, 1600, 3200, 6400, 10_000, 10_000} {
-		pause := time.Duration(ms) * time.Millisecond
-		look(false, i+1, pause)
-		look(true, i+1, pause)
+		delay := time.Duration(ms) * time.Millisecond
+		look(false, i+1, delay)
+		look(true, i+1, delay)
 	}
 	look(false, 10, 10*time.Second)
 	if err := long.held[0].Close(); err != nil {

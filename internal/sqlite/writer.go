@@ -21,12 +21,12 @@ type Unit func(ctx context.Context, tx *Tx) error
 // COMMIT that holds it was fsynced; the unit's own error if it refused. With any error but ErrUnknown nothing was changed.
 // ctx bounds the wait for a place, not the commit.
 func (s *Store) Write(ctx context.Context, unit Unit) error {
-	s.way.enter()
-	defer s.way.leave()
+	s.priority.enter()
+	defer s.priority.leave()
 	return s.write(ctx, unit)
 }
 
-// WriteBulk is Write for who calls GiveWay: as durable, but it gives way and is given none.
+// WriteBulk is Write for background work. It is as durable, but it yields to other writes and has no priority itself.
 func (s *Store) WriteBulk(ctx context.Context, unit Unit) error {
 	s.GiveWay()
 	return s.write(ctx, unit)
@@ -37,16 +37,16 @@ func (s *Store) write(ctx context.Context, unit Unit) error {
 		return fmt.Errorf("write %s: opened for reading", s.path)
 	}
 	err := s.writer.submit(ctx, unit)
-	if full(err) {
+	if isDiskFull(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err
 }
 
 const (
-	waiting = iota
-	taken
-	abandoned
+	requestQueued = iota
+	requestTaken
+	requestCancelled
 )
 
 type request struct {
@@ -57,44 +57,46 @@ type request struct {
 
 // writer is the goroutine that owns the one writing connection.
 type writer struct {
-	path   string
-	id     string // in meta.writer
-	o      Options
-	log    *slog.Logger
-	queue  chan *request
-	quit   chan struct{}
-	once   sync.Once
-	ended  chan struct{}
-	failed error // of the last close; read after ended
+	path     string
+	id       string // in meta.writer
+	o        Options
+	log      *slog.Logger
+	queue    chan *request
+	quit     chan struct{}
+	once     sync.Once
+	done     chan struct{}
+	closeErr error // read only after done is closed
 
-	clock *clock
-	seq   int64   // of its last transaction, committed or not
-	last  stamped // of the same
-	link
-	places   int           // that the group in hand has left
-	trimAt   time.Time     // not before
-	trimWait time.Duration // after the next failure
+	clock     *clock
+	seq       int64      // of its last transaction, committed or not
+	lastTimes timestamps // of that transaction
+	connection
+	capacity         int // free places in the current group
+	nextWALCheck     time.Time
+	truncateFailures time.Duration // after the next failure
 
-	since  atomic.Pointer[time.Time] // when the group in hand was taken; nil: none is
-	broken atomic.Pointer[failure]   // that the store, and no unit, is to blame for; nil: the last commit succeeded
+	groupStarted atomic.Pointer[time.Time]     // nil while no group is in flight
+	lastFailure  atomic.Pointer[commitFailure] // caused by the store, not by a unit; nil after a successful commit
 
 	duration   prometheus.Histogram
 	units      prometheus.Histogram
 	registered []prometheus.Collector
 }
 
-// failure is why nothing could be committed.
-type failure struct {
+// commitFailure records why and when a commit failed.
+type commitFailure struct {
 	err error
 	at  time.Time
 }
 
-func (w *writer) fail(err error) { w.broken.Store(&failure{err, w.o.Clocks.Wall()}) }
+func (w *writer) recordFailure(err error) {
+	w.lastFailure.Store(&commitFailure{err, w.o.Clocks.Wall()})
+}
 
 func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writer, error) {
 	w := &writer{
 		path: path, id: rand.Text(), o: o, log: o.Logger.With("component", "store"), clock: clock,
-		queue: make(chan *request, 4096), quit: make(chan struct{}), ended: make(chan struct{}),
+		queue: make(chan *request, 4096), quit: make(chan struct{}), done: make(chan struct{}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "postrider_commit_duration_seconds", Help: "Time of a group's transaction, BEGIN to COMMIT.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
@@ -107,17 +109,17 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 	if err != nil {
 		return nil, err
 	}
-	w.link = l
-	if err := w.inherit(ctx); err != nil {
+	w.connection = l
+	if err := w.recoverWAL(ctx); err != nil {
 		return nil, errors.Join(err, l.close())
 	}
-	if err := clock.open(ctx, w.conn); err != nil {
+	if err := clock.load(ctx, w.conn); err != nil {
 		return nil, errors.Join(err, l.close())
 	}
 	if o.Metrics != nil {
 		for _, c := range []prometheus.Collector{w.duration, w.units} {
 			if err := o.Metrics.Register(c); err != nil {
-				return nil, errors.Join(err, w.shut())
+				return nil, errors.Join(err, w.cleanup())
 			}
 			w.registered = append(w.registered, c)
 		}
@@ -125,12 +127,12 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 	return w, nil
 }
 
-// shut ends the writer for good.
-func (w *writer) shut() error {
+// cleanup unregisters the metrics and closes the connection.
+func (w *writer) cleanup() error {
 	for _, c := range w.registered { // not another store's, which Unregister could not tell from its own
 		w.o.Metrics.Unregister(c)
 	}
-	return w.link.close()
+	return w.connection.close()
 }
 
 func (w *writer) submit(ctx context.Context, unit Unit) error {
@@ -154,10 +156,10 @@ func (w *writer) submit(ctx context.Context, unit Unit) error {
 	case err := <-r.done:
 		return err
 	case <-ctx.Done():
-		if r.state.CompareAndSwap(waiting, abandoned) {
+		if r.state.CompareAndSwap(requestQueued, requestCancelled) {
 			return context.Cause(ctx)
 		}
-	case <-w.ended:
+	case <-w.done:
 		select {
 		case err := <-r.done:
 			return err
@@ -168,7 +170,7 @@ func (w *writer) submit(ctx context.Context, unit Unit) error {
 	select {
 	case err := <-r.done: // taken: only the COMMIT can tell
 		return err
-	case <-w.ended:
+	case <-w.done:
 		select {
 		case err := <-r.done:
 			return err
@@ -180,41 +182,41 @@ func (w *writer) submit(ctx context.Context, unit Unit) error {
 
 func (w *writer) close() error {
 	w.once.Do(func() { close(w.quit) })
-	<-w.ended
-	return w.failed
+	<-w.done
+	return w.closeErr
 }
 
 func (w *writer) loop() {
-	defer close(w.ended)                   // answers what still waits
-	defer func() { w.failed = w.shut() }() // also when a unit called runtime.Goexit
+	defer close(w.done)                         // answers what still waits
+	defer func() { w.closeErr = w.cleanup() }() // also when a unit called runtime.Goexit
 	for {
 		select {
 		case <-w.quit:
 			return
 		case r := <-w.queue:
 			now := w.o.Clocks.Wall()
-			w.since.Store(&now)
-			w.places = w.o.MaxGroup
-			w.commit(w.gather(w.take(nil, r)), false)
-			w.trim()
-			w.since.Store(nil)
+			w.groupStarted.Store(&now)
+			w.capacity = w.o.MaxGroup
+			w.commitGroup(w.fillGroup(w.addToGroup(nil, r)), false)
+			w.truncateWAL()
+			w.groupStarted.Store(nil)
 		}
 	}
 }
 
-// take adds r to the group, unless its caller has given up.
-func (w *writer) take(group []*request, r *request) []*request {
-	if !r.state.CompareAndSwap(waiting, taken) {
+// addToGroup adds r to the group, unless its caller has given up.
+func (w *writer) addToGroup(group []*request, r *request) []*request {
+	if !r.state.CompareAndSwap(requestQueued, requestTaken) {
 		return group
 	}
-	w.places--
+	w.capacity--
 	return append(group, r)
 }
 
-// gather adds what is waiting to the group, as long as there are places. It waits for nothing.
-func (w *writer) gather(group []*request) []*request {
-	for w.places > 0 && len(w.queue) > 0 {
-		group = w.take(group, <-w.queue)
+// fillGroup adds queued requests to the group until it is full. It does not block.
+func (w *writer) fillGroup(group []*request) []*request {
+	for w.capacity > 0 && len(w.queue) > 0 {
+		group = w.addToGroup(group, <-w.queue)
 	}
 	return group
 }

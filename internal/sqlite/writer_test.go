@@ -17,15 +17,15 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-var errOwn = errors.New("the unit's own")
+var errUnit = errors.New("the unit's own")
 
-// next inserts a row with the next id.
-func next(ctx context.Context, tx *Tx) error {
+// insertNext inserts a row with the next id.
+func insertNext(ctx context.Context, tx *Tx) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO row (data) VALUES ('x')")
 	return err
 }
 
-func blob(id int64, size int) Unit {
+func insertBlob(id int64, size int) Unit {
 	return func(ctx context.Context, tx *Tx) error {
 		_, _, err := tx.Exec(ctx, "INSERT INTO row (id, data) VALUES (?, zeroblob(?))", id, size)
 		return err
@@ -43,14 +43,14 @@ func wantAnswers(t *testing.T, got []error, want ...func(error) bool) {
 
 func isNil(err error) bool { return err == nil }
 func isFull(err error) bool {
-	return code(err)&0xff == lib.SQLITE_FULL
+	return resultCode(err)&0xff == lib.SQLITE_FULL
 }
 func is(target error) func(error) bool {
 	return func(err error) bool { return errors.Is(err, target) }
 }
 
-// limit lets the file grow by so many pages from now on.
-func limit(t *testing.T, s *Store, pages int64) {
+// limitPages lets the file grow by so many pages from now on.
+func limitPages(t *testing.T, s *Store, pages int64) {
 	t.Helper()
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
 		var n int64
@@ -68,10 +68,10 @@ func TestFailingUnitNeverFailsItsNeighbours(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
 	before := commitSeq(t, s)
-	errs := group(t, s,
+	errs := writeGroup(t, s,
 		insert(1),
 		insert(1), // constraint
-		func(ctx context.Context, tx *Tx) error { return errors.Join(insert(2)(ctx, tx), errOwn) },
+		func(ctx context.Context, tx *Tx) error { return errors.Join(insert(2)(ctx, tx), errUnit) },
 		func(ctx context.Context, tx *Tx) error { _ = insert(3)(ctx, tx); panic("a bug") },
 		func(ctx context.Context, tx *Tx) error {
 			_, _, err := tx.Exec(ctx, "INSERT INTO nowhere VALUES (1)")
@@ -79,11 +79,11 @@ func TestFailingUnitNeverFailsItsNeighbours(t *testing.T) {
 		},
 		insert(4),
 	)
-	wantAnswers(t, errs, isNil, IsConstraint, is(errOwn),
+	wantAnswers(t, errs, isNil, IsConstraint, is(errUnit),
 		func(err error) bool { return err != nil && strings.Contains(err.Error(), "panic in a write: a bug") },
 		func(err error) bool { return err != nil }, isNil)
 	for id, want := range map[int64]bool{1: true, 2: false, 3: false, 4: true} {
-		if has(t, s, id) != want {
+		if hasRow(t, s, id) != want {
 			t.Errorf("row %d is there: %v", id, !want)
 		}
 	}
@@ -96,7 +96,7 @@ func TestFailingUnitNeverFailsItsNeighbours(t *testing.T) {
 		s.Write(t.Context(), func(ctx context.Context, tx *Tx) error { _ = insert(5)(ctx, tx); panic("a bug") }),
 		s.Write(t.Context(), insert(6)),
 	}, IsConstraint, func(err error) bool { return err != nil }, isNil)
-	if has(t, s, 5) || !has(t, s, 6) {
+	if hasRow(t, s, 5) || !hasRow(t, s, 6) {
 		t.Error("a lone unit was not all or nothing")
 	}
 }
@@ -109,7 +109,7 @@ func TestWritesShareACommit(t *testing.T) {
 	for i := range int64(100) {
 		units = append(units, insert(i+1))
 	}
-	for _, err := range group(t, s, units...) {
+	for _, err := range writeGroup(t, s, units...) {
 		if err != nil {
 			t.Error(err)
 		}
@@ -144,7 +144,7 @@ func TestAnswersComeAfterTheCommit(t *testing.T) {
 				if _, ok := committed.Load(id); !ok || err != nil {
 					t.Errorf("row %d was answered %v before its COMMIT", id, err)
 				}
-				if !has(t, s, id) {
+				if !hasRow(t, s, id) {
 					t.Errorf("row %d was answered and is not visible", id)
 				}
 			}
@@ -156,12 +156,12 @@ func TestAnswersComeAfterTheCommit(t *testing.T) {
 func TestCancelledWhileQueuedNeverRuns(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
-	inHand, release := make(chan struct{}), make(chan struct{})
+	running, release := make(chan struct{}), make(chan struct{})
 	holder := make(chan error, 1)
 	go func() {
-		holder <- s.Write(context.Background(), func(context.Context, *Tx) error { close(inHand); <-release; return nil })
+		holder <- s.Write(context.Background(), func(context.Context, *Tx) error { close(running); <-release; return nil })
 	}()
-	<-inHand
+	<-running
 	cause := errors.New("nobody waits any more")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	queued := make(chan error, 1)
@@ -184,7 +184,7 @@ func TestCancelledWhileQueuedNeverRuns(t *testing.T) {
 	if ran.Load() {
 		t.Error("the unit ran all the same")
 	}
-	if err := s.Write(ctx, insert(1)); !errors.Is(err, cause) || has(t, s, 1) {
+	if err := s.Write(ctx, insert(1)); !errors.Is(err, cause) || hasRow(t, s, 1) {
 		t.Errorf("an ended context was answered %v", err)
 	}
 }
@@ -194,17 +194,17 @@ func TestCancelledWhileTakenWaitsForTheTruth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, Options{})
 		ctx, cancel := context.WithCancel(t.Context())
-		inHand, release := make(chan struct{}), make(chan struct{})
+		running, release := make(chan struct{}), make(chan struct{})
 		taken := make(chan error, 1)
 		go func() {
 			taken <- s.Write(ctx, func(inner context.Context, tx *Tx) error {
-				close(inHand)
+				close(running)
 				<-release
 				// Not even a unit that uses the wrong context takes the transaction with it.
 				return errors.Join(inner.Err(), insert(1)(ctx, tx))
 			})
 		}()
-		<-inHand
+		<-running
 		cancel()
 		synctest.Wait()
 		select {
@@ -216,29 +216,29 @@ func TestCancelledWhileTakenWaitsForTheTruth(t *testing.T) {
 		if err := <-taken; err != nil {
 			t.Error(err)
 		}
-		if !has(t, s, 1) {
+		if !hasRow(t, s, 1) {
 			t.Error("the row is missing")
 		}
 	})
 }
 
-func TestCloseEndsTheGroupInHandAndAnswersTheRest(t *testing.T) {
+func TestCloseEndsTheGroupInFlightAndAnswersTheRest(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	inHand, release := make(chan struct{}), make(chan struct{})
+	running, release := make(chan struct{}), make(chan struct{})
 	holder := make(chan error, 1)
 	go func() {
 		holder <- s.Write(context.Background(), func(ctx context.Context, tx *Tx) error {
-			close(inHand)
+			close(running)
 			<-release
 			return insert(1)(ctx, tx)
 		})
 	}()
-	<-inHand
+	<-running
 	queued := make(chan error, 10)
 	for i := range int64(10) {
 		go func() { queued <- s.Write(context.Background(), insert(i+2)) }()
@@ -249,7 +249,7 @@ func TestCloseEndsTheGroupInHandAndAnswersTheRest(t *testing.T) {
 	<-s.writer.quit
 	close(release)
 	if err := <-holder; err != nil {
-		t.Errorf("the group in hand was answered %v", err)
+		t.Errorf("the group in flight was answered %v", err)
 	}
 	var in int64
 	for range 10 {
@@ -269,7 +269,7 @@ func TestCloseEndsTheGroupInHandAndAnswersTheRest(t *testing.T) {
 		t.Errorf("second Close: %v", err)
 	}
 	s = open(t, path, Options{})
-	if n := number(t, s, "SELECT count(*) FROM row"); n != 1+in {
+	if n := queryInt(t, s, "SELECT count(*) FROM row"); n != 1+in {
 		t.Errorf("%d rows, %d were answered as in", n, 1+in)
 	}
 }
@@ -295,7 +295,7 @@ func testWriteRacingCloseNeitherHangsNorLies(t *testing.T, rounds int) {
 		for range 6 {
 			wg.Go(func() {
 				for {
-					err := s.Write(t.Context(), next)
+					err := s.Write(t.Context(), insertNext)
 					if err != nil {
 						if !errors.Is(err, ErrClosed) {
 							t.Errorf("answered %v", err)
@@ -317,7 +317,7 @@ func testWriteRacingCloseNeitherHangsNorLies(t *testing.T, rounds int) {
 		wg.Wait()
 	}
 	s := open(t, path, Options{})
-	if n := number(t, s, "SELECT count(*) FROM row"); n != in.Load() {
+	if n := queryInt(t, s, "SELECT count(*) FROM row"); n != in.Load() {
 		t.Errorf("%d rows, %d were answered as in", n, in.Load())
 	}
 }
@@ -325,17 +325,17 @@ func testWriteRacingCloseNeitherHangsNorLies(t *testing.T, rounds int) {
 func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
-	limit(t, s, 3)
+	limitPages(t, s, 3)
 	before := commitSeq(t, s)
-	errs := group(t, s, insert(1), blob(2, 100_000), insert(3),
+	errs := writeGroup(t, s, insert(1), insertBlob(2, 100_000), insert(3),
 		func(ctx context.Context, tx *Tx) error { // goes on after the error, and keeps it to itself
-			_ = blob(4, 100_000)(ctx, tx)
+			_ = insertBlob(4, 100_000)(ctx, tx)
 			_ = insert(5)(ctx, tx)
 			return nil
 		}, insert(6))
 	wantAnswers(t, errs, isNil, isFull, isNil, isFull, isNil)
 	for id, want := range map[int64]bool{1: true, 2: false, 3: true, 4: false, 5: false, 6: true} {
-		if has(t, s, id) != want {
+		if hasRow(t, s, id) != want {
 			t.Errorf("row %d is there: %v", id, !want)
 		}
 	}
@@ -351,20 +351,20 @@ func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
 func TestUnitsThatMetALostNeighbourRunAgain(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
-	limit(t, s, 6)
+	limitPages(t, s, 6)
 	runs := 0
-	errs := group(t, s,
+	errs := writeGroup(t, s,
 		func(ctx context.Context, tx *Tx) error {
 			if runs++; runs > 1 {
-				return errOwn
+				return errUnit
 			}
-			return blob(1, 16_000)(ctx, tx)
+			return insertBlob(1, 16_000)(ctx, tx)
 		},
 		insert(1),
-		blob(3, 16_000))
-	wantAnswers(t, errs, is(errOwn), isNil, isNil)
-	if !has(t, s, 1) || !has(t, s, 3) || runs != 2 {
-		t.Errorf("rows 1 and 3: %v, %v; %d runs", has(t, s, 1), has(t, s, 3), runs)
+		insertBlob(3, 16_000))
+	wantAnswers(t, errs, is(errUnit), isNil, isNil)
+	if !hasRow(t, s, 1) || !hasRow(t, s, 3) || runs != 2 {
+		t.Errorf("rows 1 and 3: %v, %v; %d runs", hasRow(t, s, 1), hasRow(t, s, 3), runs)
 	}
 }
 
@@ -376,10 +376,10 @@ func TestTransactionLostInOneUnitSparesTheOthers(t *testing.T) {
 		_, _, _ = tx.Exec(ctx, "INSERT OR ROLLBACK INTO row (id) VALUES (1)") // which is there; the unit keeps that to itself
 		return nil
 	}
-	errs := group(t, s, insert(1), lose, insert(2),
-		func(ctx context.Context, tx *Tx) error { return errors.Join(lose(ctx, tx), errOwn) }, insert(3))
-	wantAnswers(t, errs, isNil, func(err error) bool { return err != nil }, isNil, is(errOwn), isNil)
-	if n := number(t, s, "SELECT count(*) FROM row"); n != 3 {
+	errs := writeGroup(t, s, insert(1), lose, insert(2),
+		func(ctx context.Context, tx *Tx) error { return errors.Join(lose(ctx, tx), errUnit) }, insert(3))
+	wantAnswers(t, errs, isNil, func(err error) bool { return err != nil }, isNil, is(errUnit), isNil)
+	if n := queryInt(t, s, "SELECT count(*) FROM row"); n != 3 {
 		t.Errorf("%d rows, want 3", n)
 	}
 }
@@ -387,12 +387,12 @@ func TestTransactionLostInOneUnitSparesTheOthers(t *testing.T) {
 func TestCommitRefusedForOneUnitSparesTheOthers(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
-	errs := group(t, s, insert(1), func(ctx context.Context, tx *Tx) error {
+	errs := writeGroup(t, s, insert(1), func(ctx context.Context, tx *Tx) error {
 		_, _, err := tx.Exec(ctx, "INSERT INTO child (row) VALUES (999)") // checked by COMMIT
 		return err
 	}, insert(2))
 	wantAnswers(t, errs, isNil, IsConstraint, isNil)
-	if !has(t, s, 1) || !has(t, s, 2) {
+	if !hasRow(t, s, 1) || !hasRow(t, s, 2) {
 		t.Error("a neighbour's row is missing")
 	}
 }
@@ -472,7 +472,7 @@ func TestFailedBeginChangesNothing(t *testing.T) {
 	if err := s.Write(t.Context(), insert(2)); err != nil {
 		t.Error(err)
 	}
-	if has(t, s, 1) || !has(t, s, 2) || commitSeq(t, s) != before+1 {
+	if hasRow(t, s, 1) || !hasRow(t, s, 2) || commitSeq(t, s) != before+1 {
 		t.Error("the failed transaction left something")
 	}
 }
@@ -498,7 +498,7 @@ func TestGoexitInAUnitEndsTheStore(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
-	if s = open(t, path, Options{}); has(t, s, 1) {
+	if s = open(t, path, Options{}); hasRow(t, s, 1) {
 		t.Error("row 1 is there")
 	}
 }
@@ -507,7 +507,7 @@ func TestBusyWriterFailsWithoutAChange(t *testing.T) {
 	path := newPath(t)
 	f := newFaults()
 	s := open(t, path, Options{Create: true, BusyTimeout: 30 * time.Millisecond, fault: f.at})
-	lines, cmd, goOn := started(t, "hold", path)
+	lines, cmd, resume := startProgram(t, "hold", path)
 	wantLine(t, lines, "holding")
 	before := commitSeq(t, s)
 	if err := s.Write(t.Context(), insert(1)); !errors.Is(err, ErrBusy) {
@@ -516,7 +516,7 @@ func TestBusyWriterFailsWithoutAChange(t *testing.T) {
 	if _, err := Open(t.Context(), path, rowsSchema, Options{BusyTimeout: time.Millisecond}); !errors.Is(err, ErrBusy) {
 		t.Errorf("Open: %v", err)
 	}
-	if has(t, s, 1) || commitSeq(t, s) != before {
+	if hasRow(t, s, 1) || commitSeq(t, s) != before {
 		t.Error("something changed")
 	}
 	// Close does not wait for the other process.
@@ -534,18 +534,18 @@ func TestBusyWriterFailsWithoutAChange(t *testing.T) {
 	begun := f.hit("begin")
 	waiting := make(chan error, 1)
 	go func() { waiting <- s.Write(context.Background(), insert(1)) }()
-	eventually(t, "the unit is in hand", func() bool { return f.hit("begin") > begun })
+	eventually(t, "the unit is in flight", func() bool { return f.hit("begin") > begun })
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 	if err := <-waiting; !errors.Is(err, ErrClosed) {
 		t.Errorf("answered %v", err)
 	}
-	goOn()
+	resume()
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
-	if s = open(t, path, Options{}); has(t, s, 1) {
+	if s = open(t, path, Options{}); hasRow(t, s, 1) {
 		t.Error("row 1 is there")
 	}
 }
@@ -593,7 +593,7 @@ func TestTwoProcessesWriteTheSameFile(t *testing.T) {
 			own++
 		}
 	}
-	if n := number(t, s, "SELECT count(*) FROM row"); n != 200+own {
+	if n := queryInt(t, s, "SELECT count(*) FROM row"); n != 200+own {
 		t.Errorf("%d rows, want %d", n, 200+own)
 	}
 	if n := commitSeq(t, s); n != 1+own+2*(1+100) {
@@ -663,10 +663,10 @@ func TestLateUnitsJoinTheGroup(t *testing.T) {
 			}()
 			eventually(t, "the unit is queued", func() bool { return len(s.writer.queue) == 1 })
 		})
-		if err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error { comes(); return insert(1)(ctx, tx) }); err != nil || !has(t, s, 1) {
+		if err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error { comes(); return insert(1)(ctx, tx) }); err != nil || !hasRow(t, s, 1) {
 			t.Errorf("%v: the first one: %v", c, err)
 		}
-		if err := <-late; !errors.Is(err, c.late) || has(t, s, 2) != (err == nil) {
+		if err := <-late; !errors.Is(err, c.late) || hasRow(t, s, 2) != (err == nil) {
 			t.Errorf("%v: the late one: %v", c, err)
 		}
 		if n := commitSeq(t, s) - before; n != c.commits {
