@@ -69,12 +69,12 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 		}
 		head.Bytes += size(r)
 		query, args := eventInsert, []any{prev, head.Branch, r.LSN, step, int64(r.Kind), r.PrevLSN, head.Bytes, r.Occurred, r.Recorded, r.Type,
-			text(r.Subject), text(r.Correlation), text(r.Causation), text(r.Trace), data}
+			sqlite.NullIfZero(r.Subject), sqlite.NullIfZero(r.Correlation), sqlite.NullIfZero(r.Causation), sqlite.NullIfZero(r.Trace), data}
 		switch r.Kind {
 		case record.Command:
-			query, args = commandInsert, append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops, number(r.Expires))
+			query, args = commandInsert, append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops, sqlite.NullIfZero(r.Expires))
 		case record.Message:
-			query, args = messageInsert, append(args, r.Topic, r.Retain, number(r.Expires))
+			query, args = messageInsert, append(args, r.Topic, r.Retain, sqlite.NullIfZero(r.Expires))
 		}
 		_, id, err := tx.Exec(ctx, query, args...)
 		if err != nil {
@@ -106,20 +106,6 @@ func SetCreator(ctx context.Context, tx *sqlite.Tx, id int64, c Creator) error {
 // size is what a record counts in backlog bytes: what its maker chose, without the envelope.
 func size(r *record.Record) int64 {
 	return int64(len(r.Data) + len(r.Type) + len(r.Subject) + len(r.Topic))
-}
-
-func text(s string) any {
-	if s == "" {
-		return nil
-	}
-	return s
-}
-
-func number(n int64) any {
-	if n == 0 {
-		return nil
-	}
-	return n
 }
 
 // Shipped says that every record of a branch up to LSN has its PUBACK, or had expired.

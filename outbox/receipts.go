@@ -8,13 +8,12 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
 
-const (
-	firstWait = 30 * time.Second // for a receipt; it doubles with each time that the command is sent
-	longWait  = time.Hour
-)
+// receiptBackoff is how long a command waits for its receipt before it is sent again.
+var receiptBackoff = retry.Backoff{Min: 30 * time.Second, Max: time.Hour}
 
 // Awaited is a command that was shipped to another node, which is to say what became of it.
 type Awaited struct {
@@ -26,7 +25,7 @@ type Awaited struct {
 func awaitReceipts(ctx context.Context, tx *sqlite.Tx, branch int64, sent []Awaited) error {
 	for _, s := range sent {
 		_, _, err := tx.Exec(ctx, "INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) VALUES (?, ?, ?, ?, 1, ?) ON CONFLICT DO NOTHING",
-			branch, s.LSN, s.Receiver, tx.NowUS, tx.SteadyUS+firstWait.Microseconds())
+			branch, s.LSN, s.Receiver, tx.NowUS, tx.SteadyUS+receiptBackoff.Min.Microseconds())
 		if err != nil {
 			return fmt.Errorf("note that command %d of branch %d has no receipt: %w", s.LSN, branch, err)
 		}
@@ -131,7 +130,7 @@ func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted)
 			if u.Over {
 				_, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn = ?", u.Branch, u.LSN)
 			} else {
-				wait := min(firstWait<<min(u.Sends, 16), longWait)
+				wait := receiptBackoff.Limit(u.Sends)
 				_, _, err = tx.Exec(ctx, "UPDATE unreceipted SET sends = sends + 1, next_us = ? WHERE branch = ? AND lsn = ?",
 					tx.SteadyUS+wait.Microseconds(), u.Branch, u.LSN)
 			}

@@ -65,7 +65,7 @@ func TestUnreceiptedCommands(t *testing.T) {
 		soon()
 		due()
 	}
-	if wait := b.queryInt("SELECT max(next_us) FROM unreceipted") - b.store.SteadyUS(); wait > longWait.Microseconds() || wait < longWait.Microseconds()/2 {
+	if wait := b.queryInt("SELECT max(next_us) FROM unreceipted") - b.store.SteadyUS(); wait > receiptBackoff.Max.Microseconds() || wait < receiptBackoff.Max.Microseconds()/2 {
 		t.Errorf("the longest pause is %d µs", wait)
 	}
 

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"postrider/internal/retry"
+
 	lib "modernc.org/sqlite/lib"
 )
 
@@ -157,16 +159,17 @@ func (s *Store) reportProgress(ctx context.Context, part string, progress func(d
 	if err != nil {
 		return func() {}
 	}
-	quit, done := make(chan struct{}), make(chan struct{})
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for sleep(quit, time.Second) == nil {
+		for retry.Sleep(ctx, time.Second) {
 			if fi, err := os.Stat(part); err == nil {
 				progress(fi.Size(), max(total, fi.Size()))
 			}
 		}
 	}()
-	return func() { close(quit); <-done }
+	return func() { cancel(); <-done }
 }
 
 // copyDatabase writes what a database holds at one moment to a file that is new or empty. The copy is no WAL database:

@@ -140,7 +140,7 @@ func (w *writer) begin() (seq int64, err error) {
 		if time.Now().After(deadline) {
 			return 0, ErrBusy
 		}
-		if sleep(w.quit, delay) != nil {
+		if !w.sleep(delay) {
 			return 0, ErrClosed
 		}
 		delay = min(delay*5/4, 2*time.Millisecond)

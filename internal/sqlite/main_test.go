@@ -302,7 +302,7 @@ func eventually(t testing.TB, what string, cond func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("never happened: %s", what)
 		}
-		_ = sleep(nil, time.Millisecond)
+		<-time.After(time.Millisecond)
 	}
 }
 

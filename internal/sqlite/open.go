@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"postrider/internal/retry"
+
 	lib "modernc.org/sqlite/lib"
 )
 
@@ -180,7 +182,7 @@ func create(ctx context.Context, abs string, schema Schema, o Options) error {
 		if resultCode(err)&0xff != lib.SQLITE_BUSY || time.Now().After(deadline) {
 			return err
 		}
-		if err := sleep(ctx.Done(), 2*time.Millisecond); err != nil {
+		if !retry.Sleep(ctx, 2*time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}

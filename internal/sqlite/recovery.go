@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"postrider/internal/retry"
+
 	lib "modernc.org/sqlite/lib"
 )
 
@@ -31,7 +33,7 @@ func (w *writer) recoverWAL(ctx context.Context) error {
 			w.log.Debug("the WAL is in use by another process and stays")
 			return nil
 		}
-		if err := sleep(ctx.Done(), time.Millisecond); err != nil {
+		if !retry.Sleep(ctx, time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}
@@ -51,17 +53,18 @@ func definitelyNotCommitted(err error) bool {
 // knows or the store is closed. No write returns meanwhile.
 func (w *writer) resolveCommit(seq int64, cause error) (committed bool, err error) {
 	w.log.Error("fate of a commit is unknown; nothing is answered until it is", "err", cause)
-	id, logged := w.id, time.Now()
-	for delay := time.Millisecond; ; delay = min(delay*2, 2*time.Second) {
+	var throttle retry.Throttle
+	throttle.Allow("unknown") // counts the line above
+	id, backoff := w.id, retry.Backoff{Min: time.Millisecond, Max: 2 * time.Second}
+	for failures := 0; ; failures++ {
 		if committed, err = w.tryResolveCommit(id, seq); err == nil {
 			w.log.Info("fate of the commit is known", "committed", committed)
 			return committed, nil
 		}
-		if time.Since(logged) > time.Minute {
+		if throttle.Allow("unknown") {
 			w.log.Error("fate of a commit is still unknown", "err", err)
-			logged = time.Now()
 		}
-		if sleep(w.quit, delay) != nil {
+		if !w.sleep(backoff.Limit(failures)) {
 			return false, ErrUnknown
 		}
 	}

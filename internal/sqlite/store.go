@@ -137,17 +137,3 @@ func (s *Store) prepared(ctx context.Context, query string) (*sql.Stmt, error) {
 	}
 	return st, nil
 }
-
-var errStopped = errors.New("stopped")
-
-// sleep waits for d, or fails as soon as stop is closed.
-func sleep(stop <-chan struct{}, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-stop:
-		return errStopped
-	}
-}

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"postrider/internal/retry"
+
 	lib "modernc.org/sqlite/lib"
 )
 
@@ -17,6 +19,8 @@ const walLimit = 6 << 20
 // walCheckInterval is how often the writer checks the size of the WAL. Checking on every commit would slow fsync down:
 // after a stat, Linux stores new timestamps with the file's next write.
 const walCheckInterval = 50 * time.Millisecond
+
+var truncateBackoff = retry.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
 
 // truncateWAL empties a WAL that has outgrown walLimit. SQLite's automatic checkpoint never waits, so with constantly
 // overlapping readers the WAL would never restart. This checkpoint blocks writers for up to 50 ms until the current
@@ -39,8 +43,8 @@ func (w *writer) truncateWAL() {
 	if err == nil {
 		w.truncateFailures = 0
 	} else {
-		w.truncateFailures = min(max(2*w.truncateFailures, 100*time.Millisecond), 10*time.Second)
-		w.nextWALCheck = time.Now().Add(w.truncateFailures)
+		w.nextWALCheck = time.Now().Add(truncateBackoff.Limit(w.truncateFailures))
+		w.truncateFailures++
 		w.log.Debug("the WAL stays long", "bytes", fi.Size(), "err", err)
 	}
 }

@@ -149,8 +149,12 @@ func TestWALTruncationBacksOffBesideALongReader(t *testing.T) {
 	look := func(due bool, tries int, delay time.Duration) {
 		t.Helper()
 		err := s.Write(t.Context(), func(context.Context, *Tx) error {
-			if n := f.hit("checkpoint") - before; n != tries || s.writer.truncateFailures != delay {
-				t.Errorf("%d tries, the next after %v, want %d and %v", n, s.writer.truncateFailures, tries, delay)
+			var got time.Duration
+			if s.writer.truncateFailures > 0 {
+				got = truncateBackoff.Limit(s.writer.truncateFailures - 1)
+			}
+			if n := f.hit("checkpoint") - before; n != tries || got != delay {
+				t.Errorf("%d tries, the next after %v, want %d and %v", n, got, tries, delay)
 			}
 			s.writer.nextWALCheck = time.Now().Add(time.Hour)
 			if due {

@@ -73,7 +73,7 @@ type writer struct {
 	connection
 	capacity         int // free places in the current group
 	nextWALCheck     time.Time
-	truncateFailures time.Duration // after the next failure
+	truncateFailures int // consecutive
 
 	groupStarted atomic.Pointer[time.Time]     // nil while no group is in flight
 	lastFailure  atomic.Pointer[commitFailure] // caused by the store, not by a unit; nil after a successful commit
@@ -219,4 +219,14 @@ func (w *writer) fillGroup(group []*request) []*request {
 		group = w.addToGroup(group, <-w.queue)
 	}
 	return group
+}
+
+// sleep waits for d. It returns false if the store is closed first.
+func (w *writer) sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-w.quit:
+		return false
+	}
 }
