@@ -4,11 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strconv"
-	"syscall"
 	"testing"
 
 	"postrider/agent"
@@ -97,6 +92,7 @@ func (n *node) paused() *claim {
 // A fault before any statement of a transaction leaves nothing of it behind, and the same transaction then goes through
 // as if the fault had not been.
 func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
+	t.Parallel()
 	fault := errors.New("fault")
 	for name, unit := range map[string]func(n *node) func() error{
 		"step": func(n *node) func() error {
@@ -185,7 +181,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 			prepare(n)
 			u := unit(n)
 			before := dump(t, n.store, false)
-			for k := 1; ; k += every {
+			for k := 1; ; k++ {
 				i := 0
 				n.before = func(string) error {
 					if i++; i == k {
@@ -211,126 +207,6 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 			mustEqual(t, "in the end", dump(t, n.store, true), dump(t, want.store, true))
 		})
 	}
-}
-
-// killedUnit is the child process of the tests below: it takes the step in hand, or rewinds, or removes what is old, and dies before the k-th
-// statement.
-func killedUnit(path string) {
-	at, err := strconv.Atoi(os.Getenv("POSTRIDER_TEST_KILL_AT"))
-	if err != nil {
-		panic(err)
-	}
-	armed, i := false, 0
-	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(string) error {
-		if i++; armed && i == at {
-			if err := syscall.Kill(os.Getpid(), syscall.SIGKILL); err != nil {
-				panic(err)
-			}
-			select {}
-		}
-		return nil
-	}})
-	if err != nil {
-		panic(err)
-	}
-	n := &node{Executor: New(store, "n1", one(scripted), quick), t: failNow{}}
-	unit := n.rewindToOne
-	if os.Getenv("POSTRIDER_TEST_KILL_WHAT") == "step" {
-		c, plan := n.claimed(n.t)
-		unit = n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
-			_, err := commitStep(ctx, tx, c, plan, false, 10)
-			return err
-		})
-	}
-	armed, i = true, 0
-	if os.Getenv("POSTRIDER_TEST_KILL_WHAT") == "retention" {
-		n.o.KeepShipped, n.o.KeepSteps = day, 2
-		n.tidied()
-	} else if err := unit(); err != nil {
-		panic(err)
-	}
-	if err := store.Close(); err != nil {
-		panic(err)
-	}
-	os.Exit(0) // there are fewer statements
-}
-
-// killAtEach has a child process do what on a copy of the node's database, once for each statement that it is killed before,
-// and hands over what is left of it.
-func killAtEach(t *testing.T, template *node, what string, look func(n *node, when string)) {
-	t.Helper()
-	if err := template.store.Close(); err != nil { // which folds the WAL into the file
-		t.Fatal(err)
-	}
-	for k := 1; ; k += every {
-		n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
-		template.copyTo(t, n.path)
-		child := exec.CommandContext(t.Context(), os.Args[0])
-		child.Env = append(os.Environ(), "POSTRIDER_TEST_KILL="+n.path, "POSTRIDER_TEST_KILL_AT="+strconv.Itoa(k), "POSTRIDER_TEST_KILL_WHAT="+what)
-		out, err := child.CombinedOutput()
-		if err == nil {
-			if k < 10 {
-				t.Fatalf("only %d statements", k-1)
-			}
-			t.Logf("%d statements", k-1)
-			return
-		}
-		var exit *exec.ExitError
-		if !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
-			t.Fatalf("child: %v\n%s", err, out)
-		}
-		look(n, fmt.Sprintf("killed at statement %d", k))
-	}
-}
-
-type failNow struct{}
-
-func (failNow) Helper()                           {}
-func (failNow) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
-func (failNow) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
-
-// A process killed before any statement of a step's transaction has not taken the step; the next one takes it, and the
-// run ends as if nothing had been.
-func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
-	want := newNode(t, one(scripted), quick)
-	prepare(want)
-	want.claimed(t)
-	inFlight := dump(t, want.store, true)
-	if err := want.recoverClaims(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	want.settle()
-	end := dump(t, want.store, true)
-
-	template := newNode(t, one(scripted), quick)
-	prepare(template)
-	killAtEach(t, template, "step", func(n *node, when string) {
-		store := openStore(t, n.path, nil)
-		mustEqual(t, when, dump(t, store, true), inFlight)
-		if err := store.Close(); err != nil {
-			t.Fatal(err)
-		}
-		n.open(t, one(scripted), quick)
-		n.settle()
-		mustEqual(t, "in the end, "+when, dump(t, n.store, true), end)
-		if err := n.store.Close(); err != nil {
-			t.Fatal(err)
-		}
-	})
-}
-
-// The same of a rewind, by a process that is none of the node's.
-func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
-	template := tangle(t)
-	template.shipped(0, nil) // takes the relay lease
-	before := dump(t, template.store, false)
-	killAtEach(t, template, "rewind", func(n *node, when string) {
-		store := openStore(t, n.path, nil)
-		mustEqual(t, when, dump(t, store, false), before)
-		if err := store.Close(); err != nil {
-			t.Fatal(err)
-		}
-	})
 }
 
 // rewindToOne rewinds run r to step 1 with every option. It holds the relay's lock, so pending records count as possibly sent.

@@ -197,6 +197,7 @@ func (l *bareLoop) step(r *bareRun, now int64) {
 
 // The yardstick does the work of steps: each of its statements finds its row.
 func TestBareLoopTakesSteps(t *testing.T) {
+	t.Parallel()
 	l := newBareLoop(t, 2)
 	l.rate(8, 4)
 	var got [5]int

@@ -10,15 +10,6 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func openBenchStore(b *testing.B, path string) *sqlite.Store {
-	b.Helper()
-	s, err := sqlite.Open(b.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
-	if err != nil {
-		b.Fatal(err)
-	}
-	return s
-}
-
 // feed stores the inputs of one round.
 func feed(b *testing.B, s *sqlite.Store, runs, inputs int) {
 	b.Helper()

@@ -1,23 +1,16 @@
 package executor
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
-	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,6 +21,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // takeInHand claims the next step of a run under h, and leaves it there.
@@ -55,6 +49,7 @@ func (n *node) stands(run string) string {
 }
 
 func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
+	t.Parallel()
 	const alone, beside = true, false
 	boot := func(n *node, alone bool) claimInfo { return claimInfo{alone, n.boot} }
 	for name, c := range map[string]struct {
@@ -129,6 +124,7 @@ func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 
 // A step that ends its process again and again is set aside after its last attempt, as one is whose agent fails.
 func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		first      string // fail: an agent's failure; continue: a step before it, so that it has no input
 		deadLetter bool
@@ -164,7 +160,7 @@ func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
 				if !strings.Contains(n.stands("r"), "waits") && strings.HasPrefix(n.stands("r"), "running") {
 					t.Fatalf("in hand: %s", n.stands("r"))
 				}
-				eventually(t, "the run can be claimed", func() bool {
+				testkit.Eventually(t, "the run can be claimed", func() bool {
 					return n.value("SELECT 1 FROM run WHERE name = 'r' AND (status = 'running' OR wake_us <= ?)", n.store.SteadyUS()) == "1"
 				})
 				n.takeInHand("r", n.claimInfo())
@@ -274,20 +270,22 @@ func suspected(t *testing.T, g *gauge, o Options, runs ...string) *node {
 }
 
 func TestTurnsAreTakenAloneBeforeAnythingElse(t *testing.T) {
-	g := &gauge{}
-	leave := g.hold("r1")
-	var log bytes.Buffer
-	n := suspected(t, g, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, "r0", "r1", "r2")
-	n.exec("UPDATE run SET alone_us = 5 WHERE name = 'r0'") // had its turn after an earlier end
-	n.send("a", "fresh", "1", "{}")
-	stop := n.start(t)
-	eventually(t, "the first turn", func() bool { started, _ := g.seen(); return len(started) == 1 })
-	n.send("a", "later", "1", "{}")
-	n.Wake()
-	if got := n.value("SELECT group_concat(status || COALESCE(claim_alone, ''), ' ') FROM (SELECT * FROM run WHERE name LIKE 'r%' ORDER BY name)"); got != "running running1 running" {
-		t.Errorf("in the first turn, runs are %s", got)
-	}
-	if err := testutil.CollectAndCompare(n.Executor, strings.NewReader(`# HELP postrider_runs Runs by status.
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := &gauge{}
+		leave := g.hold("r1")
+		var log testkit.Log
+		n := suspected(t, g, Options{Logger: log.Logger()}, "r0", "r1", "r2")
+		n.exec("UPDATE run SET alone_us = 5 WHERE name = 'r0'") // had its turn after an earlier end
+		n.send("a", "fresh", "1", "{}")
+		stop := n.start(t)
+		testkit.Eventually(t, "the first turn", func() bool { started, _ := g.seen(); return len(started) == 1 })
+		n.send("a", "later", "1", "{}")
+		n.Wake()
+		if got := n.value("SELECT group_concat(status || COALESCE(claim_alone, ''), ' ') FROM (SELECT * FROM run WHERE name LIKE 'r%' ORDER BY name)"); got != "running running1 running" {
+			t.Errorf("in the first turn, runs are %s", got)
+		}
+		if err := testutil.CollectAndCompare(n.Executor, strings.NewReader(`# HELP postrider_runs Runs by status.
 # TYPE postrider_runs gauge
 postrider_runs{status="done"} 0
 postrider_runs{status="failed"} 0
@@ -298,67 +296,75 @@ postrider_runs{status="running"} 1
 postrider_runs{status="unhosted"} 0
 postrider_runs{status="waiting"} 0
 `), "postrider_runs"); err != nil {
-		t.Error(err)
-	}
-	if d := n.show("r2"); d.Status != "ready" {
-		t.Errorf("who waits for its turn is shown as %s", d.Status)
-	}
-	leave()
-	eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
-	stop()
-	started, _ := g.seen()
-	// One step each; then all of it.
-	if len(started) != 8 || !slices.Equal(started[:3], []string{"r1", "r2", "r0"}) {
-		t.Errorf("steps were taken by %v", started)
-	}
-	for _, s := range []string{"runs=3", "runs go on side by side"} {
-		if !strings.Contains(log.String(), s) {
-			t.Errorf("the log lacks %q:\n%s", s, log.String())
+			t.Error(err)
 		}
-	}
+		if d := n.show("r2"); d.Status != "ready" {
+			t.Errorf("who waits for its turn is shown as %s", d.Status)
+		}
+		leave()
+		testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+		stop()
+		started, _ := g.seen()
+		// One step each; then all of it.
+		if len(started) != 8 || !slices.Equal(started[:3], []string{"r1", "r2", "r0"}) {
+			t.Errorf("steps were taken by %v", started)
+		}
+		for _, s := range []string{"runs=3", "runs go on side by side"} {
+			if !strings.Contains(log.String(), s) {
+				t.Errorf("the log lacks %q:\n%s", s, log.String())
+			}
+		}
+	})
 }
 
 // Nothing overtakes a turn: the most in hand is one until the last turn is over.
 func TestTurnsDoNotOverlap(t *testing.T) {
-	g := &gauge{}
-	var runs []string
-	for i := range 20 {
-		runs = append(runs, fmt.Sprint("r", i))
-	}
-	last := g.hold("r19")
-	n := suspected(t, g, Options{}, runs...)
-	for i := range 20 {
-		n.send("a", fmt.Sprint("fresh", i), "1", "{}")
-	}
-	n.start(t)
-	eventually(t, "the last turn", func() bool { started, _ := g.seen(); return len(started) == 20 })
-	if _, most := g.seen(); most != 1 {
-		t.Errorf("%d were in hand at once", most)
-	}
-	last()
-	eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
-	if got := n.value("SELECT sum(attempts) FROM run"); got != "0" {
-		t.Errorf("%s attempts are counted", got)
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := &gauge{}
+		var runs []string
+		for i := range 20 {
+			runs = append(runs, fmt.Sprint("r", i))
+		}
+		last := g.hold("r19")
+		n := suspected(t, g, Options{}, runs...)
+		for i := range 20 {
+			n.send("a", fmt.Sprint("fresh", i), "1", "{}")
+		}
+		n.start(t)
+		testkit.Eventually(t, "the last turn", func() bool { started, _ := g.seen(); return len(started) == 20 })
+		if _, most := g.seen(); most != 1 {
+			t.Errorf("%d were in hand at once", most)
+		}
+		last()
+		testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+		if got := n.value("SELECT sum(attempts) FROM run"); got != "0" {
+			t.Errorf("%s attempts are counted", got)
+		}
+	})
 }
 
 // A turn that takes too long gets company, and is not cut off.
 func TestTurnsEndInTime(t *testing.T) {
-	g := &gauge{}
-	leave := g.hold("r0")
-	n := suspected(t, g, Options{Alone: 30 * time.Millisecond, Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
-	n.send("a", "fresh", "1", "{}")
-	n.start(t)
-	eventually(t, "the others go on", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "3" })
-	if got := n.stands("r0"); got != "running, 0" {
-		t.Errorf("the long turn: %s", got)
-	}
-	leave()
-	eventually(t, "it commits", func() bool { return n.show("r0").Step == 2 && n.show("r0").Status == "idle" })
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := &gauge{}
+		leave := g.hold("r0")
+		n := suspected(t, g, Options{Alone: 30 * time.Millisecond, Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
+		n.send("a", "fresh", "1", "{}")
+		n.start(t)
+		testkit.Eventually(t, "the others go on", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "3" })
+		if got := n.stands("r0"); got != "running, 0" {
+			t.Errorf("the long turn: %s", got)
+		}
+		leave()
+		testkit.Eventually(t, "it commits", func() bool { return n.show("r0").Step == 2 && n.show("r0").Status == "idle" })
+	})
 }
 
 // No turn begins after their time, however many wait.
 func TestNoTurnBeginsLate(t *testing.T) {
+	t.Parallel()
 	g := &gauge{}
 	n := suspected(t, g, Options{}, "r0", "r1", "r2")
 	n.isolation.started = time.Now().Add(-time.Hour)
@@ -375,6 +381,7 @@ func TestNoTurnBeginsLate(t *testing.T) {
 
 // Whatever other processes do to a run that waits for its turn, it is not stuck, and nor are the turns.
 func TestWhoLeavesTheLineIsNotStuck(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		act  func(n *node, other *sqlite.Store)
 		want string // how r1 ends
@@ -404,16 +411,16 @@ func TestWhoLeavesTheLineIsNotStuck(t *testing.T) {
 		}, "paused, 0"},
 		"more input": {func(n *node, other *sqlite.Store) { n.send("a", "r1", "3", "{}") }, "idle, 0"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			for _, inTurn := range []string{"r0", "r1"} {
 				g := &gauge{}
 				leave := g.hold(inTurn)
 				n := suspected(t, g, Options{Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
 				n.start(t)
-				eventually(t, "a turn of "+inTurn, func() bool { started, _ := g.seen(); return slices.Contains(started, inTurn) })
+				testkit.Eventually(t, "a turn of "+inTurn, func() bool { started, _ := g.seen(); return slices.Contains(started, inTurn) })
 				c.act(n, n.second(t))
 				leave()
-				eventually(t, "all is done", func() bool {
+				testkit.Eventually(t, "all is done", func() bool {
 					return n.value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
 				})
 				if got := n.stands("r1"); got != c.want {
@@ -425,6 +432,7 @@ func TestWhoLeavesTheLineIsNotStuck(t *testing.T) {
 }
 
 func TestWhoseAgentIsGoneIsNotStuck(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "gone": agent.Func(scripted)}, quick)
 	n.send("gone", "g", "1", "{}")
 	n.send("gone", "h", "1", "{}")
@@ -433,33 +441,35 @@ func TestWhoseAgentIsGoneIsNotStuck(t *testing.T) {
 	n.takeInHand("h", claimInfo{false, n.boot})
 	n.restart(t, one(scripted), quick)
 	stop := n.start(t)
-	eventually(t, "the others go on", func() bool {
+	testkit.Eventually(t, "the others go on", func() bool {
 		return n.show("r").Step == 1 && n.stands("g") == "unhosted, 0" && n.stands("h") == "unhosted, 0"
 	})
 	stop()
 	n.restart(t, map[string]agent.Agent{"gone": agent.Func(scripted)}, quick)
 	n.start(t)
-	eventually(t, "they go on", func() bool { return n.show("g").Step == 1 && n.show("h").Step == 1 })
+	testkit.Eventually(t, "they go on", func() bool { return n.show("g").Step == 1 && n.show("h").Step == 1 })
 }
 
 // A step that outlives its timeout, or its process as others know it, while recovery takes its run over: one commit.
 func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
+	t.Parallel()
 	for name, deadline := range map[string]time.Duration{"late": 20 * time.Millisecond, "in time": time.Hour} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			old := &gauge{deaf: true}
 			leave := old.hold("r")
 			n := newNode(t, map[string]agent.Agent{"a": old}, Options{StepDeadline: deadline, MaxAttempts: 100, BackoffMin: 1, BackoffMax: 1})
 			n.send("a", "r", "1", "{}")
 			n.start(t)
-			eventually(t, "the step is in hand", func() bool { started, _ := old.seen(); return len(started) == 1 })
+			testkit.Eventually(t, "the step is in hand", func() bool { started, _ := old.seen(); return len(started) == 1 })
+			pass(time.Second) // beyond the short deadline
 
 			next := New(n.second(t), "n1", map[string]agent.Agent{"a": &gauge{}}, quick)
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error, 1)
 			go func() { done <- next.Run(ctx) }()
-			eventually(t, "the next process takes it", func() bool { return n.show("r").Step == 1 })
+			testkit.Eventually(t, "the next process takes it", func() bool { return n.show("r").Step == 1 })
 			leave()
-			eventually(t, "the late answer is dropped", func() bool {
+			testkit.Eventually(t, "the late answer is dropped", func() bool {
 				return testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")) == 1
 			})
 			cancel()
@@ -475,6 +485,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 
 // The old process answers while its run waits for its turn: neither a commit nor a failure gets through.
 func TestAClaimThatWaitsForItsTurnIsFenced(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
 	c := n.takeInHand("r", n.claimInfo())
@@ -510,69 +521,77 @@ func (n *node) takeOver(t *testing.T) {
 
 // An agent that does not mind the end of an orderly node does not look as if it had caused it.
 func TestAnEndInOrderDoesNotCount(t *testing.T) {
-	g := &gauge{deaf: true}
-	leave := g.hold("r")
-	n := newNode(t, map[string]agent.Agent{"a": g}, Options{Grace: 10 * time.Millisecond})
-	n.send("a", "r", "1", "{}")
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	eventually(t, "the step is in hand", func() bool { return n.value("SELECT claim_alone FROM run") == "1" })
-	cancel()
-	eventually(t, "it is not said to be alone", func() bool { return n.value("SELECT claim_alone FROM run") == "0" })
-	leave()
-	if err := receive(t, "the end", done); err != nil {
-		t.Error(err)
-	}
-	if got := n.stands("r"); got != "ready, 0" && got != "idle, 0" {
-		t.Errorf("the run is %s", got)
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := &gauge{deaf: true}
+		leave := g.hold("r")
+		n := newNode(t, map[string]agent.Agent{"a": g}, Options{Grace: 10 * time.Millisecond})
+		n.send("a", "r", "1", "{}")
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- n.Run(ctx) }()
+		testkit.Eventually(t, "the step is in hand", func() bool { return n.value("SELECT claim_alone FROM run") == "1" })
+		cancel()
+		testkit.Eventually(t, "it is not said to be alone", func() bool { return n.value("SELECT claim_alone FROM run") == "0" })
+		leave()
+		if err := testkit.Receive(t, "the end", done); err != nil {
+			t.Error(err)
+		}
+		if got := n.stands("r"); got != "ready, 0" && got != "idle, 0" {
+			t.Errorf("the run is %s", got)
+		}
+	})
 }
 
 // The same in one claim after the other: who has company does not say that it is alone.
 func TestClaimsSayWhetherTheyAreAlone(t *testing.T) {
-	g := &gauge{}
-	var leave []func()
-	for i := range 3 {
-		leave = append(leave, g.hold(fmt.Sprint("r", i)))
-	}
-	n := newNode(t, map[string]agent.Agent{"a": g}, Options{})
-	n.start(t)
-	for i := range 3 {
-		run := fmt.Sprint("r", i)
-		n.send("a", run, "1", "{}")
-		n.send("a", run, "2", "{}")
-		n.Wake()
-		eventually(t, "it is in hand", func() bool { started, _ := g.seen(); return slices.Contains(started, run) })
-	}
-	if got := n.value("SELECT group_concat(claim_alone, ' ') FROM (SELECT * FROM run ORDER BY name)"); got != "1 0 0" {
-		t.Errorf("alone: %s", got)
-	}
-	if got := n.value("SELECT group_concat(DISTINCT claim_boot = ?) FROM run", n.store.Boot()); got != "1" {
-		t.Errorf("of this boot: %s", got)
-	}
-	// A run's next step is claimed in the commit of the one before it, and is no longer alone.
-	next := g.hold("r0")
-	leave[0]()
-	eventually(t, "the next step is in hand", func() bool { started, _ := g.seen(); return len(started) == 4 })
-	if got := n.value("SELECT claim_alone FROM run WHERE name = 'r0'"); got != "0" {
-		t.Errorf("the next step's claim: %s", got)
-	}
-	next()
-	leave[1]()
-	eventually(t, "the others end", func() bool { // their workers too, who are what a claim counts
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return len(n.active) == 1
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := &gauge{}
+		var leave []func()
+		for i := range 3 {
+			leave = append(leave, g.hold(fmt.Sprint("r", i)))
+		}
+		n := newNode(t, map[string]agent.Agent{"a": g}, Options{})
+		n.start(t)
+		for i := range 3 {
+			run := fmt.Sprint("r", i)
+			n.send("a", run, "1", "{}")
+			n.send("a", run, "2", "{}")
+			n.Wake()
+			testkit.Eventually(t, "it is in hand", func() bool { started, _ := g.seen(); return slices.Contains(started, run) })
+		}
+		if got := n.value("SELECT group_concat(claim_alone, ' ') FROM (SELECT * FROM run ORDER BY name)"); got != "1 0 0" {
+			t.Errorf("alone: %s", got)
+		}
+		if got := n.value("SELECT group_concat(DISTINCT claim_boot = ?) FROM run", n.store.Boot()); got != "1" {
+			t.Errorf("of this boot: %s", got)
+		}
+		// A run's next step is claimed in the commit of the one before it, and is no longer alone.
+		next := g.hold("r0")
+		leave[0]()
+		testkit.Eventually(t, "the next step is in hand", func() bool { started, _ := g.seen(); return len(started) == 4 })
+		if got := n.value("SELECT claim_alone FROM run WHERE name = 'r0'"); got != "0" {
+			t.Errorf("the next step's claim: %s", got)
+		}
+		next()
+		leave[1]()
+		testkit.Eventually(t, "the others end", func() bool { // their workers too, who are what a claim counts
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			return len(n.active) == 1
+		})
+		synctest.Wait()
+		next = g.hold("r2")
+		leave[2]()
+		testkit.Eventually(t, "the last one is in hand", func() bool { return n.value("SELECT claim_alone FROM run WHERE status = 'running'") == "1" })
+		next()
 	})
-	next = g.hold("r2")
-	leave[2]()
-	eventually(t, "the last one is in hand", func() bool { return n.value("SELECT claim_alone FROM run WHERE status = 'running'") == "1" })
-	next()
 }
 
 // A fault before any statement of recovery, of a turn's claim or of the turns' end leaves nothing of it behind.
 func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
+	t.Parallel()
 	fault := errors.New("fault")
 	for name, act := range map[string]struct {
 		alone bool
@@ -602,7 +621,7 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 			}
 			before := dump(t, n.store, false)
 			k := 1
-			for ; ; k += every {
+			for ; ; k++ {
 				i := 0
 				n.before = func(string) error {
 					if i++; i == k {
@@ -633,225 +652,9 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 	}
 }
 
-// child runs this test binary as a node on n's database until it settles or dies, with the settings as environment.
-func (n *node) child(t *testing.T, env ...string) (died bool) {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(append(os.Environ(), "POSTRIDER_TEST_NODE="+n.path), env...)
-	out, err := cmd.CombinedOutput()
-	var exit *exec.ExitError
-	switch {
-	case err == nil:
-		return false
-	case !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL:
-		t.Fatalf("child: %v\n%s", err, out)
-	}
-	return true
-}
-
-func kill() {
-	if err := syscall.Kill(os.Getpid(), syscall.SIGKILL); err != nil {
-		panic(err)
-	}
-	select {}
-}
-
-// childNode is that node. Its agent kills the process in run "poison"; with TOGETHER, once that many steps are in hand,
-// none of which ends before; with LAST, once all others rest; with VICTIM, also in that run. With AT, the
-// process dies before that statement.
-func childNode(path string) {
-	number := func(name string) int64 {
-		i, err := strconv.ParseInt(cmp.Or(os.Getenv(name), "0"), 10, 64)
-		if err != nil {
-			panic(err)
-		}
-		return i
-	}
-	together, at := number("TOGETHER"), number("AT")
-	var inFlight, statements atomic.Int64
-	all := make(chan struct{})
-	n := &node{t: failNow{}}
-	decide := agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-		if together > 0 {
-			if inFlight.Add(1) == together {
-				close(all)
-			}
-			<-all
-		}
-		switch {
-		case s.Run == "poison" && os.Getenv("LAST") != "":
-			eventually(n.t, "all others rest", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "1" })
-			kill()
-		case s.Run == "poison", s.Run == os.Getenv("VICTIM"):
-			kill()
-		case together > 0:
-			<-ctx.Done()
-			return agent.Effects{}, context.Cause(ctx)
-		}
-		return agent.Effects{State: []byte(strconv.FormatInt(s.Number, 10)), Events: []agent.Event{{Type: "e"}}}, nil
-	})
-	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{
-		Clocks: sqlite.Clocks{Boot: os.Getenv("BOOT")},
-		BeforeStatement: func(string) error {
-			if statements.Add(1) == at {
-				kill()
-			}
-			return nil
-		}})
-	if err != nil {
-		panic(err)
-	}
-	n.Executor = New(store, "n1", one(decide), Options{DeadLetter: os.Getenv("DEAD_LETTER") != "", Poll: 2 * time.Millisecond})
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	eventually(n.t, "the node settles", func() bool {
-		return n.Health() == nil && n.value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
-	})
-	cancel()
-	if err := errors.Join(<-done, store.Close()); err != nil {
-		panic(err)
-	}
-	os.Exit(0)
-}
-
-// poisoned is a node that is not running, with 64 runs that have an input each, one of which kills its process.
-func poisoned(t *testing.T) *node {
-	t.Helper()
-	n := newNode(t, one(scripted), quick)
-	for i := range 64 {
-		run := fmt.Sprint("r", i)
-		if i == 40 {
-			run = "poison"
-		}
-		n.send("a", run, "1", "{}")
-	}
-	return n
-}
-
-// healthyOnce holds that the 63 others have taken their step once, and that nothing counts against them.
-func (n *node) healthyOnce() {
-	n.t.Helper()
-	got := n.value(`SELECT count(*) || ' runs, ' || count(DISTINCT i.id) || ' inputs, ' || sum(b.head_lsn) || ' records'
-		FROM run r JOIN branch b ON b.id = r.live JOIN inbox i ON i.run = r.id AND i.consumed_branch = b.id AND i.consumed_step = 1
-		WHERE r.name <> 'poison' AND r.status = 'idle' AND r.attempts = 0 AND b.head_step = 1 AND i.outcome IS NULL`)
-	if got != "63 runs, 63 inputs, 126 records" {
-		n.t.Errorf("of the healthy: %s", got)
-	}
-}
-
-// An input that kills its process ends paused, or as a dead letter, after its attempts; the 63 that are in hand with it
-// are decided once each, and nothing counts against them.
-func TestPoisonInputAmong64(t *testing.T) {
-	for name, c := range map[string]struct {
-		deadLetter, poison, input string
-		victim                    string // of another kill, in its turn
-		deaths                    int    // with all in hand, each attempt, and that one
-	}{
-		"paused":                             {"", "paused, 5", "", "", 6},
-		"dead letter":                        {"1", "idle, 0", "dead: " + errCrashed.Error(), "", 6},
-		"killed again between the turns":     {"", "paused, 5", "", "r20", 7},
-		"killed again by the last one":       {"1", "idle, 0", "dead: " + errCrashed.Error(), "r63", 7},
-		"killed again by the very first one": {"", "paused, 5", "", "r0", 7},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			n := poisoned(t)
-			deaths := 0
-			for env := []string{"TOGETHER=64"}; n.child(t, append(env, "DEAD_LETTER="+c.deadLetter)...); {
-				if deaths++; deaths > 20 {
-					t.Fatal("the node does not come to rest")
-				}
-				env = []string{}
-				if c.victim != "" && n.value("SELECT alone_us FROM run WHERE name = ?", c.victim) == "" {
-					env = append(env, "VICTIM="+c.victim)
-				}
-			}
-			if deaths != c.deaths {
-				t.Errorf("%d deaths, want %d", deaths, c.deaths)
-			}
-			n.healthyOnce()
-			if got := n.stands("poison"); got != c.poison {
-				t.Errorf("the poison is %s", got)
-			}
-			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE run_name = 'poison'"); got != c.input {
-				t.Errorf("its input is %q", got)
-			}
-			if got := n.show("poison").LastError; got != errCrashed.Error() {
-				t.Errorf("its last error is %q", got)
-			}
-			if n.child(t) {
-				t.Error("the node dies again")
-			}
-		})
-	}
-}
-
-// After power cuts nothing is suspected, however often one finds the same step in hand, and alone.
-func TestPowerCutsCountAgainstNobody(t *testing.T) {
-	t.Parallel()
-	n := poisoned(t)
-	for i := range 8 {
-		env := []string{"BOOT=" + strconv.Itoa(i)}
-		if i == 0 {
-			env = append(env, "TOGETHER=64")
-		} else {
-			env = append(env, "LAST=1")
-		}
-		if !n.child(t, env...) {
-			t.Fatal("the node settled")
-		}
-		if got := n.value("SELECT group_concat(name) FROM run WHERE attempts > 0 OR status IN ('paused', 'failed')"); got != "" {
-			t.Fatalf("after %d power cuts it counts against %s", i+1, got)
-		}
-	}
-	if got := n.value("SELECT count(*) FROM inbox WHERE outcome IS NOT NULL"); got != "0" {
-		t.Errorf("%s inputs were set aside", got)
-	}
-	if got := n.stands("poison"); got != "running, 0" {
-		t.Errorf("the poison is %s", got)
-	}
-	n.healthyOnce()
-}
-
-// A process that is killed before any statement of recovery and of the turns, by somebody else, is followed by one that
-// ends as if nothing had been: each step is taken once.
-func TestKillBetweenAnyTwoStatementsOfTheTurns(t *testing.T) {
-	t.Parallel()
-	template := newNode(t, one(scripted), quick)
-	for _, run := range []string{"r0", "r1", "r2"} {
-		template.send("a", run, "1", "{}")
-		template.takeInHand(run, claimInfo{false, template.boot})
-	}
-	if err := template.store.Close(); err != nil { // which folds the WAL into the file
-		t.Fatal(err)
-	}
-	var most int
-	for k := 1; ; k += every {
-		n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
-		template.copyTo(t, n.path)
-		died := n.child(t, "AT="+strconv.Itoa(k))
-		if died && n.child(t) {
-			t.Fatalf("killed at statement %d: the next process dies", k)
-		}
-		n.Executor = New(openStore(t, n.path, nil), "n1", one(scripted), quick)
-		if got := n.value(`SELECT group_concat(r.status || r.attempts || b.head_step || b.head_lsn) FROM run r JOIN branch b ON b.id = r.live`); got != "idle012,idle012,idle012" {
-			t.Errorf("killed at statement %d: in the end %s", k, got)
-		}
-		if err := n.store.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if most = k; !died {
-			break
-		}
-	}
-	if t.Logf("%d statements", most-1); most < 40 {
-		t.Errorf("only %d statements", most-1)
-	}
-}
-
 // No number of attempts and no bounds make a pause overflow, none is longer than its cap, and none is next to nothing.
 func TestBackoffAtAnyAttempt(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ least, most time.Duration }{
 		{time.Second, 5 * time.Minute}, {1, 1}, {1, math.MaxInt64}, {math.MaxInt64, math.MaxInt64}, {time.Hour, time.Second}, {3, 1 << 62}, {-5, -7}, {0, 0},
 	} {
@@ -871,6 +674,7 @@ func TestBackoffAtAnyAttempt(t *testing.T) {
 
 // However long or short an agent says it is busy, it is asked neither all the time nor never again, and it never counts.
 func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), Options{BackoffMin: 20 * time.Millisecond})
 	for after, want := range map[time.Duration]time.Duration{
 		math.MinInt64: 20 * time.Millisecond, -1: 20 * time.Millisecond, 0: 20 * time.Millisecond, 1: busyMin, time.Minute: time.Minute, math.MaxInt64: 24 * time.Hour,
@@ -888,6 +692,7 @@ func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
 
 // Attempts and the last error are the step's, whichever process makes the next attempt.
 func TestAttemptsSurviveRestarts(t *testing.T) {
+	t.Parallel()
 	var got []string
 	agents := one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		got = append(got, fmt.Sprintf("%d %s", s.Attempt, s.LastError))

@@ -30,6 +30,7 @@ func compared(c *fold.Comparison) string {
 
 // TestCompareNamesEachDifference: what arrived is changed on its way in one thing each.
 func TestCompareNamesEachDifference(t *testing.T) {
+	t.Parallel()
 	j := newJoint(t)
 	defer j.store.Close()
 	j.step("r1", 2)
@@ -116,6 +117,7 @@ func TestCompareNamesEachDifference(t *testing.T) {
 
 // TestCompareKnowsWhatIsNoDifference: what the node has yet to ship, has taken back, has given up or has removed.
 func TestCompareKnowsWhatIsNoDifference(t *testing.T) {
+	t.Parallel()
 	j := newJoint(t)
 	defer func() { j.store.Close() }()
 	f := j.folded(t)
@@ -179,6 +181,7 @@ func TestCompareKnowsWhatIsNoDifference(t *testing.T) {
 // TestCompareKnowsWhatRetentionCutOff: an event arrived whose PUBACK did not, and its step was taken back. Once retention has
 // removed what was withheld, the event is one that is no longer there, and not one that never was.
 func TestCompareKnowsWhatRetentionCutOff(t *testing.T) {
+	t.Parallel()
 	j := newJoint(t)
 	defer j.store.Close()
 	j.step("r1", 1)
@@ -205,6 +208,7 @@ func TestCompareKnowsWhatRetentionCutOff(t *testing.T) {
 
 // TestHistoryOfANodeThatGoesOn: what is shipped while it is read is not missing.
 func TestHistoryOfANodeThatGoesOn(t *testing.T) {
+	t.Parallel()
 	j := newJoint(t)
 	defer j.store.Close()
 	j.step("r1", 1)

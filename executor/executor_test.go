@@ -17,9 +17,11 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
+	t.Parallel()
 	const runs, inputs = 100, 8
 	var mu sync.Mutex
 	inFlight := map[string]bool{}
@@ -41,7 +43,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 		if s.Number == 1 {
 			select { // all workers are here at once
 			case <-together:
-			case <-time.After(20 * time.Second):
+			case <-time.After(testkit.Timeout):
 				t.Error("64 runs are never in hand together")
 			}
 		}
@@ -61,7 +63,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 		}
 	}
 	n.start(t)
-	eventually(t, "all steps", func() bool { return n.value("SELECT count(*) FROM inbox WHERE consumed_step IS NULL") == "0" })
+	testkit.Eventually(t, "all steps", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 	if most.Load() != 64 {
 		t.Errorf("%d runs were in hand at once, want all 64 workers", most.Load())
 	}
@@ -71,6 +73,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 }
 
 func TestMoreRunsThanWorkersStarveNobody(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, moreRunsThanWorkersStarveNobody)
 }
 
@@ -100,7 +103,7 @@ func moreRunsThanWorkersStarveNobody(t *testing.T) {
 		n.send("a", fmt.Sprint("r", r), "", "1")
 	}
 	n.start(t)
-	eventually(t, "all runs", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'done'") == "8" })
+	testkit.Eventually(t, "all runs", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'done'") == "8" })
 	if lead.Load() > 15 {
 		t.Errorf("a run was %d steps ahead of another", lead.Load())
 	}
@@ -119,6 +122,7 @@ func failing(times int64, how func(s agent.Step) error) agent.Func {
 }
 
 func TestFailedAttemptIsTriedAgain(t *testing.T) {
+	t.Parallel()
 	var ids []string
 	for name, how := range map[string]func(s agent.Step) error{
 		"error":     func(agent.Step) error { return errors.New("broken") },
@@ -149,6 +153,7 @@ func TestFailedAttemptIsTriedAgain(t *testing.T) {
 }
 
 func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
+	t.Parallel()
 	o := quick
 	o.MaxAttempts = 3
 	var rings atomic.Int64
@@ -184,6 +189,7 @@ func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
 }
 
 func TestDeadLetterSetsTheInputAside(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		deadLetter bool
 		attempts   int64
@@ -233,6 +239,7 @@ func TestDeadLetterSetsTheInputAside(t *testing.T) {
 }
 
 func TestBusyAgentIsAskedAgainAndNothingCounts(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(failing(1, func(s agent.Step) error { return &agent.Error{Code: agent.Busy, RetryAfter: time.Hour} })), quick)
 	n.send("a", "r", "x", "{}")
 	const hour = int64(time.Hour / time.Microsecond)
@@ -252,24 +259,28 @@ func TestBusyAgentIsAskedAgainAndNothingCounts(t *testing.T) {
 }
 
 func TestSlowStepIsEndedAtItsDeadline(t *testing.T) {
-	o := quick
-	o.StepDeadline, o.MaxAttempts = 50*time.Millisecond, 2
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-		if d, ok := ctx.Deadline(); !ok || !d.Equal(s.Deadline) || s.Deadline.Sub(s.Now) != o.StepDeadline || s.Now.Location() != time.UTC {
-			t.Errorf("step from %s to %s, context until %s", s.Now, s.Deadline, d)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		o := quick
+		o.StepDeadline, o.MaxAttempts = 50*time.Millisecond, 2
+		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			if d, ok := ctx.Deadline(); !ok || !d.Equal(s.Deadline) || s.Deadline.Sub(s.Now) != o.StepDeadline || s.Now.Location() != time.UTC {
+				t.Errorf("step from %s to %s, context until %s", s.Now, s.Deadline, d)
+			}
+			<-ctx.Done()
+			return agent.Effects{State: []byte("1")}, nil // an answer after its time
+		}), o)
+		n.send("a", "r", "x", "{}")
+		n.settle()
+		n.mustBe("r", "paused", "null")
+		if d := n.show("r"); !strings.Contains(d.LastError, "deadline") {
+			t.Errorf("last error %q", d.LastError)
 		}
-		<-ctx.Done()
-		return agent.Effects{State: []byte("1")}, nil // an answer after its time
-	}), o)
-	n.send("a", "r", "x", "{}")
-	n.settle()
-	n.mustBe("r", "paused", "null")
-	if d := n.show("r"); !strings.Contains(d.LastError, "deadline") {
-		t.Errorf("last error %q", d.LastError)
-	}
+	})
 }
 
 func TestBackoffGrowsWithinItsBounds(t *testing.T) {
+	t.Parallel()
 	for _, least := range []time.Duration{1, time.Second, 1<<39 + 1, 5 * time.Minute} {
 		for attempt, want := range map[int64]time.Duration{1: least, 2: 2 * least, 3: 4 * least, 26: 1 << 62, 33: 1 << 62, 34: 1 << 62, 63: 1 << 62, 64: 1 << 62, 65: 1 << 62, 1e6: 1 << 62} {
 			if attempt > 3 && least == 1 && attempt < 60 {
@@ -293,6 +304,7 @@ func TestBackoffGrowsWithinItsBounds(t *testing.T) {
 
 // However its agents fail, Run goes on.
 func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{
 		"a": agent.Func(scripted),
 		"panics": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
@@ -309,26 +321,30 @@ func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
 		}
 	}
 	n.Wake()
-	eventually(t, "healthy and poison runs", func() bool {
+	testkit.Eventually(t, "healthy and poison runs", func() bool {
 		return n.value("SELECT count(*) FROM run WHERE status = 'paused'") == "20" && n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "5"
 	})
 	n.send("a", "later", "", "{}")
 	n.Wake()
-	eventually(t, "a later run", func() bool { return n.show("later").Step == 1 })
+	testkit.Eventually(t, "a later run", func() bool { return n.show("later").Step == 1 })
 }
 
 func TestInputOfAnotherProcessIsFoundByThePoll(t *testing.T) {
-	n := newNode(t, one(scripted), quick)
-	n.start(t)
-	other := n.second(t)
-	if _, err := Submit(t.Context(), other, Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the step", func() bool { return n.show("r").Step == 1 })
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, one(scripted), quick)
+		n.start(t)
+		other := n.second(t)
+		if _, err := Submit(t.Context(), other, Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")}); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, "the step", func() bool { return n.show("r").Step == 1 })
+	})
 }
 
 // In a bubble the grace ends only when nobody has anything left to do, however slow the machine is.
 func TestShutdownEndsStepsInHandAndGivesBackTheRest(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, shutdownEndsSteps)
 }
 
@@ -351,12 +367,12 @@ func shutdownEndsSteps(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	receive(t, "a step", entered)
-	receive(t, "a step", entered)
+	testkit.Receive(t, "a step", entered)
+	testkit.Receive(t, "a step", entered)
 	cancel()
-	eventually(t, "Run notices", n.stopping.Load)
+	testkit.Eventually(t, "Run notices", n.stopping.Load)
 	close(leave)
-	if err := receive(t, "end of Run", done); err != nil {
+	if err := testkit.Receive(t, "end of Run", done); err != nil {
 		t.Errorf("Run: %v", err)
 	}
 	if d := n.show("quick"); d.Step != 1 || d.Status != "ready" || d.Pending != 1 {
@@ -376,6 +392,7 @@ func shutdownEndsSteps(t *testing.T) {
 }
 
 func TestNextProcessTakesStepsThatWereInHand(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	prepare(n)
 	c, plan := n.claimed(t)
@@ -409,6 +426,7 @@ func TestNextProcessTakesStepsThatWereInHand(t *testing.T) {
 }
 
 func TestUnhostedRunWaitsForItsAgent(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
 	n.send("b", "r", "x", "{}")
 	n.send("a", "other", "x", "{}")
@@ -426,6 +444,7 @@ func TestUnhostedRunWaitsForItsAgent(t *testing.T) {
 
 // An input may end outside any step while a step has it in hand: the step changes nothing, and the run goes on.
 func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
+	t.Parallel()
 	var n *node
 	n = newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.ID == "x" {
@@ -444,51 +463,56 @@ func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
 
 // A store that refuses a step for a while delays it and no more.
 func TestStepIsTakenAgainWhenTheStoreRefusedIt(t *testing.T) {
-	var asked atomic.Int64 // not statements are counted: one that fails in a group runs again
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-		asked.Add(1)
-		return scripted(ctx, s)
-	}), quick)
-	n.before = func(q string) error {
-		if strings.HasPrefix(q, "INSERT INTO checkpoint") && strings.Contains(q, "codec") && (asked.Load() == 1 || asked.Load() == 2) {
-			return errors.New("disk is full")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int64 // not statements are counted: one that fails in a group runs again
+		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			asked.Add(1)
+			return scripted(ctx, s)
+		}), quick)
+		n.before = func(q string) error {
+			if strings.HasPrefix(q, "INSERT INTO checkpoint") && strings.Contains(q, "codec") && (asked.Load() == 1 || asked.Load() == 2) {
+				return errors.New("disk is full")
+			}
+			return nil
 		}
-		return nil
-	}
-	n.send("a", "r", "x", `{"events": [{"type": "e"}]}`)
-	n.start(t)
-	eventually(t, "the step", func() bool { return n.show("r").Status == "idle" })
-	n.mustBe("r", "idle", "1")
-	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 e" {
-		t.Errorf("records %s", got)
-	}
-	if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "error")); got != 2 {
-		t.Errorf("%g steps are counted as errors, want 2", got)
-	}
+		n.send("a", "r", "x", `{"events": [{"type": "e"}]}`)
+		n.start(t)
+		testkit.Eventually(t, "the step", func() bool { return n.show("r").Status == "idle" })
+		n.mustBe("r", "idle", "1")
+		if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 e" {
+			t.Errorf("records %s", got)
+		}
+		if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "error")); got != 2 {
+			t.Errorf("%g steps are counted as errors, want 2", got)
+		}
+	})
 }
 
 func TestMetricsAreWellFormedAndTrue(t *testing.T) {
-	reg := prometheus.NewPedanticRegistry()
-	o := quick
-	o.Metrics, o.MaxAttempts = reg, 2
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-		if s.Input.Type == "t" {
-			return scripted(ctx, s)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		reg := prometheus.NewPedanticRegistry()
+		o := quick
+		o.Metrics, o.MaxAttempts = reg, 2
+		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			if s.Input.Type == "t" {
+				return scripted(ctx, s)
+			}
+			return agent.Effects{}, errors.New("broken")
+		}), o)
+		reg.MustRegister(n.Executor)
+		n.send("a", "ok", "", `{"commands": [{"type": "t", "in": "1h"}]}`)
+		n.send("a", "bad", "", `{"commands": [{"type": "poison", "data": {}}, {"run": "ok", "type": "t", "id": "x", "data": {}}, {"run": "ok", "type": "t", "id": "x"}]}`)
+		n.settle()
+		problems, err := testutil.GatherAndLint(reg)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return agent.Effects{}, errors.New("broken")
-	}), o)
-	reg.MustRegister(n.Executor)
-	n.send("a", "ok", "", `{"commands": [{"type": "t", "in": "1h"}]}`)
-	n.send("a", "bad", "", `{"commands": [{"type": "poison", "data": {}}, {"run": "ok", "type": "t", "id": "x", "data": {}}, {"run": "ok", "type": "t", "id": "x"}]}`)
-	n.settle()
-	problems, err := testutil.GatherAndLint(reg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range problems {
-		t.Errorf("%s: %s", p.Metric, p.Text)
-	}
-	want := `
+		for _, p := range problems {
+			t.Errorf("%s: %s", p.Metric, p.Text)
+		}
+		want := `
 # HELP postrider_inbox_dead Dead letters of the inbox.
 # TYPE postrider_inbox_dead gauge
 postrider_inbox_dead 1
@@ -515,8 +539,9 @@ postrider_steps_total{agent="a",outcome="paused"} 1
 postrider_steps_total{agent="a",outcome="stopped"} 0
 postrider_steps_total{agent="a",outcome="waiting"} 1
 `
-	err = testutil.GatherAndCompare(reg, strings.NewReader(want), "postrider_inbox_dead", "postrider_inbox_pending", "postrider_runs", "postrider_steps_total")
-	if err != nil {
-		t.Error(err)
-	}
+		err = testutil.GatherAndCompare(reg, strings.NewReader(want), "postrider_inbox_dead", "postrider_inbox_pending", "postrider_runs", "postrider_steps_total")
+		if err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -6,138 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
-// aged gives a node something of everything that retention removes, and lets ten days pass.
-func (n *node) aged(m *machine) {
-	n.t.Helper()
-	for i := range 18 {
-		n.send("a", "r", fmt.Sprint("in", i), `{"events": [{"type": "e"}], "commands": [{"type": "t", "in": "9999h", "id": "timer", "data": {}}], "cancel": ["timer"]}`)
-	}
-	n.send("a", "over", "end", `{"events": [{"type": "e"}], "next": "done"}`)
-	n.settle()
-	n.rewind("r", 15)
-	for i := range 3 {
-		n.send("a", "r", fmt.Sprint("more", i), "{}")
-	}
-	n.settle()
-	n.shipped(1000, func(i int) bool { return i == 3 })
-	n.send("a", "r", "dropped", `{"events": [{"type": "e"}]}`)
-	if _, err := admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dropped")}}, ""); err != nil {
-		n.t.Fatalf("%v", err)
-	}
-	n.settle()
-	n.shipped(1000, nil)
-	n.tidied()
-	for range 10 {
-		m.up.Add(int64(day))
-		n.tidied()
-	}
-	if err := n.removeWithoutSweep("over"); err != nil {
-		n.t.Fatalf("%v", err)
-	}
-}
-
-// A process that is killed before any statement of a pass leaves what the next one can finish: it comes to the same.
-func TestKilledRetentionIsFinishedByTheNext(t *testing.T) {
-	m := &machine{}
-	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.clocks()}
-	template.open(t, one(scripted), quick)
-	template.aged(m)
-	o := quick
-	o.KeepShipped, o.KeepSteps = day, 2
-	finished := func(n *node) map[string]string {
-		n.open(t, one(scripted), o)
-		n.tidied()
-		all := dump(t, n.store, true)
-		if err := n.store.Close(); err != nil {
-			t.Fatal(err)
-		}
-		left := map[string]string{}
-		for _, table := range []string{"run", "branch", "checkpoint", "outbox", "inbox", "seen", "dead", "remains", "ship_log"} {
-			left[table] = all[table]
-		}
-		return left
-	}
-	whole := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
-	if err := template.store.Close(); err != nil {
-		t.Fatal(err)
-	}
-	template.copyTo(t, whole.path)
-	want := finished(whole)
-	if lines := strings.Count(want["checkpoint"], "\n"); lines != 1 || strings.Count(want["outbox"], "\n") != 15 {
-		t.Fatalf("not as meant: %v", want)
-	}
-	killAtEach(t, template, "retention", func(n *node, when string) { mustEqual(t, when, finished(n), want) })
-}
-
-// The same of an error at any statement, after which the process goes on.
-func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
-	m := &machine{}
-	agents, o := one(scripted), quick
-	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.clocks()}
-	template.open(t, agents, o)
-	template.aged(m)
-	if err := template.store.Close(); err != nil { // which folds the WAL into the file
-		t.Fatal(err)
-	}
-	o.KeepShipped, o.KeepSteps = day, 2
-	dir := t.TempDir()
-	var want map[string]string
-	var err error
-	for k := 0; ; k += every {
-		n := &node{t: t, path: filepath.Join(dir, fmt.Sprint(k)), clocks: m.clocks()}
-		template.copyTo(t, n.path)
-		n.open(t, agents, o)
-		killed, i := errors.New("killed"), 0
-		n.before = func(string) error {
-			if i++; i == k {
-				return killed
-			}
-			return nil
-		}
-		n.newPass()
-		for more := true; more && err == nil; {
-			more, err = n.cleaner.RunBatch(t.Context())
-		}
-		n.before = nil
-		if k > 0 && !errors.Is(err, killed) {
-			if err != nil || k < 50 {
-				t.Fatalf("at statement %d: %v", k, err)
-			}
-			t.Logf("%d statements", k-1)
-			n.store.Close()
-			return
-		}
-		err = nil
-		n.tidied()
-		if got := dump(t, n.store, true); k == 0 {
-			want = got
-			if lines := strings.Count(got["checkpoint"], "\n"); lines != 1 || got["remains"] == "" || strings.Count(got["outbox"], "\n") != 15 {
-				t.Fatalf("not as meant: %v", got)
-			}
-		} else {
-			mustEqual(t, fmt.Sprintf("killed at statement %d", k), got, want)
-		}
-		if err := n.store.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if t.Failed() {
-			return
-		}
-	}
-}
-
 // States are stored upon those of earlier steps, in chains. What a step that stays needs stays, and nothing else.
 func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.stopping.Store(true)
 	const runs, last = 12, 40
@@ -189,16 +70,17 @@ func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 
 // A consumer that a process owns gets again what it lacks, as far as it is kept.
 func TestReshipAfterRetention(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
-	m := &machine{}
-	n.clocks = m.clocks()
+	m := &testkit.Clock{}
+	n.clocks = m.Clocks()
 	o := quick
 	o.KeepShipped = day
 	n.restart(t, one(scripted), o)
 	n.steps("r", 1, 20)
 	n.shipped(10, nil)
 	n.tidied()
-	m.up.Add(int64(day))
+	m.Advance(day)
 	n.tidied()
 	first := n.shipped(5, nil)[0]
 	records, err := outbox.New(n.store, "n1").Reship(t.Context(), func(context.Context, record.BranchKey) (int64, error) { return 3, nil })
@@ -216,6 +98,7 @@ func TestReshipAfterRetention(t *testing.T) {
 
 // What is removed leaves the file, in small portions, and a started node does all of it by itself.
 func TestANodeForgetsByItself(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	for i := range 60 {
 		n.send("a", "r", fmt.Sprint("in", i), `{"state": "`+strings.Repeat("x", 200_000)+`"}`)
@@ -230,8 +113,8 @@ func TestANodeForgetsByItself(t *testing.T) {
 	n.o.KeepSteps = 2
 	n.newPass()
 	n.start(t)
-	eventually(t, "the file is small", func() bool { return pages() < had/4 })
-	eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
+	testkit.Eventually(t, "the file is small", func() bool { return pages() < had/4 })
+	testkit.Eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
 	n.mustBe("r", "idle", "")
 }
 
@@ -246,6 +129,7 @@ func (n *node) shippedOff() {
 }
 
 func TestRemovedRunIsGone(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 11, 30)
 	n.rewind("r", 7)
@@ -277,6 +161,7 @@ func TestRemovedRunIsGone(t *testing.T) {
 
 // The rows of a removed run go one after the other. Until then, a new run of its name is not touched by that.
 func TestNewRunBesideTheRemainsOfTheOld(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.shippedOff()
 	if err := n.removeWithoutSweep("r"); err != nil {
@@ -299,6 +184,7 @@ func TestNewRunBesideTheRemainsOfTheOld(t *testing.T) {
 }
 
 func TestRunIsNotRemovedWhileItIsNeeded(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ do, state string }{
 		"pending":      {"UPDATE branch SET shipped = shipped - 1", "pending"},
 		"dead":         {"INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (1, 2, 'poison', 3, 1, 1)", "dead"},
@@ -322,6 +208,7 @@ func TestRunIsNotRemovedWhileItIsNeeded(t *testing.T) {
 
 // A rewind of the run that sent a command frees its id, also when the step that consumed it was taken back and forgotten since.
 func TestIDIsFreedAfterItsConsumerIsForgotten(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	const command = `{"commands": [{"run": "to", "type": "t", "id": "c1", "data": {}}]}`
 	n.send("a", "from", "in1", command)

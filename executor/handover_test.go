@@ -20,6 +20,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
@@ -97,6 +98,7 @@ func (n *node) receive(in ...record.Inbound) []record.Outcome {
 }
 
 func TestInputsGoWhereTheyBelong(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		agents  []string // hosted now; a was hosted before
 		routes  []string
@@ -147,6 +149,7 @@ func TestInputsGoWhereTheyBelong(t *testing.T) {
 
 // What waits for an agent that is away goes on when it is back.
 func TestUnhostedRunsWaitForTheirAgent(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 1)
 	n.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, routed("a=n2"))
@@ -161,6 +164,7 @@ func TestUnhostedRunsWaitForTheirAgent(t *testing.T) {
 
 // An id is kept on every way: what was handed over and comes back, since its agent is here again, is handled once.
 func TestOwnHandOverComesBack(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.restart(t, map[string]agent.Agent{}, routed("a=n2"))
 	n.send("a", "r", "x", "{}")
@@ -186,6 +190,7 @@ func TestOwnHandOverComesBack(t *testing.T) {
 }
 
 func TestHopsAreBounded(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2"))
 	n.receive(fromNode("n2", 1, 1, "a", "r", "seven", "{}", 7), fromNode("n2", 1, 2, "a", "r", "eight", "{}", 8), fromNode("n2", 1, 3, "a", "r", "nine", "{}", 9))
 	n.settle()
@@ -196,6 +201,7 @@ func TestHopsAreBounded(t *testing.T) {
 
 // The executor takes plain routes and leaves best-effort ones to whoever has a connection.
 func TestForwardSendsWhatIsBestEffort(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", `{"n":9007199254740993}`)
 	n.send("c", "r", "y", "{}")
@@ -223,6 +229,7 @@ func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 
 // A crowd that waits for a best-effort route does not keep others from going.
 func TestBestEffortInputsAreInNobodysWay(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
 	for i := range inbox.RouteBatchSize + 1 {
 		n.send("b", "r", fmt.Sprint("b", i), "{}")
@@ -235,6 +242,7 @@ func TestBestEffortInputsAreInNobodysWay(t *testing.T) {
 }
 
 func TestWhatCannotTravelIsADeadLetter(t *testing.T) {
+	t.Parallel()
 	o := routed("a=n2")
 	o.MaxRecord = 100
 	n := newNode(t, map[string]agent.Agent{}, o)
@@ -256,6 +264,7 @@ func TestWhatCannotTravelIsADeadLetter(t *testing.T) {
 
 // A fault before any statement leaves the input in the inbox or in the outbox, never in both and never in none.
 func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
+	t.Parallel()
 	fault := errors.New("fault")
 	for k := 1; ; k++ {
 		n := newNode(t, map[string]agent.Agent{}, routed("a=n2"))
@@ -286,6 +295,7 @@ func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
 
 // A timer for another node waits here until it is due, and may be cancelled.
 func TestTimersForElsewhereWaitHere(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), routed("b=n2"))
 	n.send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r", "type": "t", "in": "1h", "id": "one"}, {"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "two"},
 		{"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "three"}, {"agent": "b", "run": "now", "type": "t", "id": "four"}, {"agent": "c@n3", "run": "now", "type": "t", "id": "five"}]}`)
@@ -299,6 +309,7 @@ func TestTimersForElsewhereWaitHere(t *testing.T) {
 }
 
 func TestCommandsToNobodyAreRefused(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), routed("b=n1"))
 	for _, to := range []string{"b", "c", "c@n1"} {
 		n.send("a", "r-"+to[:1], to, `{"commands": [{"agent": "`+to+`", "run": "r", "type": "t"}]}`)
@@ -313,6 +324,7 @@ func TestCommandsToNobodyAreRefused(t *testing.T) {
 
 // A rewind of the run that created a handed-over input withholds it, unless it was shipped.
 func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
+	t.Parallel()
 	for _, shipped := range []bool{false, true} {
 		t.Run(fmt.Sprint("shipped ", shipped), func(t *testing.T) {
 			n := newNode(t, one(scripted), quick)
@@ -372,6 +384,7 @@ func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
 
 // A session that ends between the PUBACK and the retiring does not have it sent twice.
 func TestSentIsRetiredWhenTheSessionEnds(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
 	n.send("b", "r", "x", "{}")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -383,6 +396,7 @@ func TestSentIsRetiredWhenTheSessionEnds(t *testing.T) {
 
 // What belongs to nobody any more waits, and does not keep others from going.
 func TestStraysOfNobodyWait(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2", "c=n2"))
 	for i := range inbox.RouteBatchSize + 1 {
 		n.send("b", "r", fmt.Sprint("b", i), "{}")
@@ -400,6 +414,7 @@ func TestStraysOfNobodyWait(t *testing.T) {
 
 // A running executor passes on what other processes send, and rings the relay's bell after each.
 func TestExecutorPassesOn(t *testing.T) {
+	t.Parallel()
 	rung := make(chan struct{}, 1)
 	o := routed("b=n2")
 	o.Poll = time.Millisecond
@@ -412,12 +427,13 @@ func TestExecutorPassesOn(t *testing.T) {
 	n := newNode(t, map[string]agent.Agent{}, o)
 	n.start(t)
 	n.send("b", "r", "x", "{}")
-	receive(t, "the relay's bell", rung)
+	testkit.Receive(t, "the relay's bell", rung)
 	n.want("commands", n.commands(), []string{"~node 1: b@n2 r x {} hops 1"})
 }
 
 // Commands are made in one place: no other code of the product sets the kind, or calls a way.
 func TestOnlyHandOverMakesCommands(t *testing.T) {
+	t.Parallel()
 	root := moduleRoot()
 	made := map[string]int{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -478,6 +494,7 @@ func moduleRoot() string {
 // An agent that comes back while its input is on its way by a best-effort route gets it: that route may do it twice, and
 // never loses.
 func TestBestEffortMayBeTwiceAndIsNeverLost(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
 	n.send("a", "r", "x", "{}")
 	sent := 0
@@ -512,6 +529,7 @@ func (n *node) left() string {
 
 // An input of a best-effort route that could not be sent is not overtaken by others of its run. Other runs go on.
 func TestNothingOvertakesWhatCouldNotBeSent(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
 	for i := range 3 {
 		n.send("b", "r", fmt.Sprint("x", i), "{}")
@@ -546,6 +564,7 @@ func TestNothingOvertakesWhatCouldNotBeSent(t *testing.T) {
 // What goes to a run that is paused before its first step waits behind what it is paused at, whoever sent it; resumed,
 // all of it leaves in order.
 func TestInputsComeBehindThoseThatWaitAtTheirRun(t *testing.T) {
+	t.Parallel()
 	o := routed("b=n2")
 	o.MaxAttempts = 1
 	n := newNode(t, map[string]agent.Agent{"b": agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, errors.New("no") })}, o)
@@ -572,6 +591,7 @@ func TestInputsComeBehindThoseThatWaitAtTheirRun(t *testing.T) {
 
 // An agent that is back gets what waited for it before what comes then.
 func TestInputsComeBehindStrays(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
 	for i := range 3 {
 		n.send("a", "r", fmt.Sprint("x", i), "{}")
@@ -596,6 +616,7 @@ func TestInputsComeBehindStrays(t *testing.T) {
 
 // A command of a step does not overtake inputs that are about to leave for the same run.
 func TestCommandsComeBehindStrays(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), routed("b=n2"))
 	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "second"}]}`)
 	n.send("b", "r", "first", "{}")
@@ -631,6 +652,7 @@ func (n *node) claimRun(t *testing.T, run string) (c *claim) {
 
 // A crowd that waits is passed in looks of bounded length, which get to everything.
 func TestALookIsBounded(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", "{}")
 	n.exec(`WITH RECURSIVE k (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM k WHERE n < ?) INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
@@ -661,6 +683,7 @@ func TestALookIsBounded(t *testing.T) {
 
 // One input that the database refuses to pass on is a dead letter; the others of its batch go.
 func TestOneBadStrayDoesNotHoldUpTheOthers(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
 	n.exec("CREATE TRIGGER refuse BEFORE INSERT ON outbox WHEN NEW.input_id = 'bad' BEGIN SELECT RAISE(ABORT, 'no'); END")
 	for _, id := range []string{"1", "bad", "3"} {
@@ -677,6 +700,7 @@ func TestOneBadStrayDoesNotHoldUpTheOthers(t *testing.T) {
 
 // One id for two nodes, or here and there, is not taken for one input in silence.
 func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("b@n2", "r", "k", "{}")
 	if _, err := n.trySend("b@n3", "r", "k", "{}"); !errors.Is(err, ErrConflict) {
@@ -696,6 +720,7 @@ func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 
 // A command's id that was used while its agent was here is known when it has a route.
 func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
 	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}]}`)
 	n.settle()
@@ -710,6 +735,7 @@ func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
 
 // After a failure the next look begins at the front again: what failed is the first to be tried.
 func TestAFailedBatchIsTheNextToBeTried(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
 	for i := range inbox.RouteBatchSize + 1 {
 		n.send("b", fmt.Sprint("r", i), fmt.Sprint("x", i), "{}")

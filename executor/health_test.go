@@ -8,6 +8,7 @@ import (
 
 // An idle executor goes on looking; one that cannot read its database does not count as going on.
 func TestHealthIsASuccessfulLook(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, nil, Options{})
 		if n.Health() == nil {

@@ -58,6 +58,7 @@ func everyState(t *testing.T) (*node, map[string]string) {
 }
 
 func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
+	t.Parallel()
 	n, want := everyState(t)
 	got, why := map[string]string{}, map[string]string{}
 	for _, run := range []string{"r", "p", "g", "f", "w"} {
@@ -150,6 +151,7 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 
 // What was handed over is found as long as its id is remembered, whoever chose that, and looked for no longer.
 func TestFindInputThatWasHandedOver(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), routed("b=n2"))
 	named := n.send("b", "r", "x", "{}")
 	unnamed, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "b", Run: "r", Type: "t", Data: []byte("{}")})
@@ -175,6 +177,7 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 
 // After an unclean end, what waits for its turn alone is not in hand.
 func TestInputsThatWaitForATurnAreNotRunning(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "x", "{}")
 	n.inHand(t)
@@ -202,6 +205,7 @@ func TestInputsThatWaitForATurnAreNotRunning(t *testing.T) {
 // An input without a run is shown to be elsewhere only if it will leave: not when its run has steps here, or others that
 // go before it.
 func TestInputsSayWhereAStrayGoes(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"b": agent.Func(scripted)}, quick)
 	n.send("b", "began", "1", "{}")
 	n.settle()
@@ -230,6 +234,7 @@ func TestInputsSayWhereAStrayGoes(t *testing.T) {
 
 // An id stands for one input, whatever dead letters came under it later; without a memory of ids the newest counts.
 func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {}}, {"type": "t", "run": "r", "data": {}}]}`)
 	n.settle()
@@ -263,6 +268,7 @@ func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
 }
 
 func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "1", Type: "order", Source: "cli", Trace: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 		Data: []byte(`{"state": {"x": 1}, "events": [{"type": "e", "data": [1]}], "messages": [{"topic": "lamp", "text": "ON"}],
@@ -330,6 +336,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 
 // A record of the runtime's own that comes after a step is no effect of it.
 func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
+	t.Parallel()
 	m := moody{"2": agent.Retryable}
 	n := moodyNode(t, m, quick)
 	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
@@ -351,6 +358,7 @@ func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
 
 // What waits for a best-effort route says why the relay cannot send it, and when that is tried again.
 func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", "{}")
 	n.send("c", "r", "y", "{}")
@@ -382,6 +390,7 @@ func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 
 // A timer of a run that ended does not come due before the run is reopened.
 func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}); err != nil {
 		t.Fatal(err)
@@ -408,6 +417,7 @@ func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
 
 // A command for another node that was cancelled while it waited has no run here, and is listed by the run it was for.
 func TestCancelledStrayIsListedByItsRun(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), routed("b=n2"))
 	n.send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "c", "in": "1h"}]}`)
 	n.settle()

@@ -11,6 +11,7 @@ import (
 )
 
 func TestInputIDCountsOnce(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
 	if first := n.send("a", "r", "x", `{"a": 1}`); first.Duplicate {
 		t.Error("the first is called a duplicate")
@@ -49,6 +50,7 @@ func TestInputIDCountsOnce(t *testing.T) {
 }
 
 func TestConcurrentSendsOfOneIDAreOneInput(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	other := n.second(t)
 	var wg sync.WaitGroup
@@ -77,6 +79,7 @@ func TestConcurrentSendsOfOneIDAreOneInput(t *testing.T) {
 }
 
 func TestDoneRunTakesNoInput(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "done", "x", `{"next": "done"}`)
 	n.send("a", "failed", "x", `{"next": "fail"}`)
@@ -95,6 +98,7 @@ func TestDoneRunTakesNoInput(t *testing.T) {
 }
 
 func TestSubmitRefusesAndNamesWhatIsWrong(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	before := dump(t, n.store, false)
 	good := Input{Tenant: "d", Agent: "a", Run: "r", ID: "x", Type: "t", Data: []byte("{}"), Source: "cli"}
@@ -131,6 +135,7 @@ func TestSubmitRefusesAndNamesWhatIsWrong(t *testing.T) {
 }
 
 func TestInputsComeInOrderOfDueTimeThenArrival(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	for _, id := range []string{"1", "2", "3"} {
 		n.send("a", "r", id, "{}")
@@ -146,6 +151,7 @@ func TestInputsComeInOrderOfDueTimeThenArrival(t *testing.T) {
 
 // An id counts within a run, so it needs one: with a new run each time it would count every time.
 func TestIDWithoutARunIsRefused(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), Options{})
 	n.settle()
 	_, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", ID: "order-17", Type: "t", Data: []byte("{}")})

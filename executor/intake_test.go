@@ -4,16 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 const mib = 1 << 20
@@ -23,21 +23,11 @@ func limited(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 	t.Helper()
 	left = &atomic.Int64{}
 	left.Store(512 * mib)
-	path := filepath.Join(t.TempDir(), "node.db")
-	store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true,
-		Disk: func(string) (float64, float64, error) { return float64(left.Load()), 1024 * mib, nil }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := store.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	store := testkit.NewStore(t, sqlite.Options{Disk: func(string) (float64, float64, error) { return float64(left.Load()), 1024 * mib, nil }})
 	one := agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
 		return agent.Effects{Events: []agent.Event{{Type: "done"}}}, nil
 	})
-	n = &node{t: t, path: path, Executor: New(store, "n1", map[string]agent.Agent{"a": one}, Options{Limits: l})}
+	n = &node{t: t, path: store.Path(), Executor: New(store, "n1", map[string]agent.Agent{"a": one}, Options{Limits: l})}
 	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -47,50 +37,54 @@ func limited(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 // Less and less is left on the disk: first it shows, then no input is taken on any way, while steps go on; at last no step
 // begins, so that acknowledgements find room. With room all goes on.
 func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
-	n, left := limited(t, Limits{MinFree: 64 * mib})
-	send := func() error { _, err := n.trySend("a", "r", "", "1"); return err }
-	receive := func() error {
-		_, err := Receive(t.Context(), n.store, []record.Inbound{{Tenant: "default", Agent: "a", Run: "r", Type: "message", Data: []byte("1"), Source: "mqtt:t"}})
-		return err
-	}
-	for _, c := range []struct {
-		left          int64
-		near, refused bool
-	}{{129, false, false}, {127, true, false}, {64, true, false}, {63, false, true}, {0, false, true}, {129, false, false}} {
-		left.Store(c.left * mib)
-		near, err := Intake(t.Context(), n.store, "")
-		if (near != "") != c.near || errors.Is(err, ErrRefused) != c.refused || err != nil && !c.refused {
-			t.Errorf("%d MiB: near %q, %v", c.left, near, err)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, left := limited(t, Limits{MinFree: 64 * mib})
+		send := func() error { _, err := n.trySend("a", "r", "", "1"); return err }
+		receive := func() error {
+			_, err := Receive(t.Context(), n.store, []record.Inbound{{Tenant: "default", Agent: "a", Run: "r", Type: "message", Data: []byte("1"), Source: "mqtt:t"}})
+			return err
 		}
-		for _, err := range []error{send(), receive()} {
-			if errors.Is(err, ErrRefused) != c.refused || err != nil && !c.refused {
-				t.Errorf("%d MiB: an input: %v", c.left, err)
+		for _, c := range []struct {
+			left          int64
+			near, refused bool
+		}{{129, false, false}, {127, true, false}, {64, true, false}, {63, false, true}, {0, false, true}, {129, false, false}} {
+			left.Store(c.left * mib)
+			near, err := Intake(t.Context(), n.store, "")
+			if (near != "") != c.near || errors.Is(err, ErrRefused) != c.refused || err != nil && !c.refused {
+				t.Errorf("%d MiB: near %q, %v", c.left, near, err)
+			}
+			for _, err := range []error{send(), receive()} {
+				if errors.Is(err, ErrRefused) != c.refused || err != nil && !c.refused {
+					t.Errorf("%d MiB: an input: %v", c.left, err)
+				}
 			}
 		}
-	}
-	if got := n.value("SELECT count(*) FROM inbox"); got != "8" {
-		t.Errorf("%s inputs are stored, 8 were taken", got)
-	}
-	begin := func() {
-		t.Helper()
-		var wg sync.WaitGroup
-		if _, err := n.schedule(t.Context(), t.Context(), &wg); err != nil {
-			t.Fatal(err)
+		if got := n.value("SELECT count(*) FROM inbox"); got != "8" {
+			t.Errorf("%s inputs are stored, 8 were taken", got)
 		}
-		wg.Wait()
-	}
-	steps := "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL"
-	left.Store(15 * mib)
-	if begin(); n.value(steps) != "0" {
-		t.Error("a step began on a disk that is all but full")
-	}
-	left.Store(17 * mib)
-	if begin(); n.value(steps) != "8" {
-		t.Errorf("%s steps of 8 inputs, with room for them", n.value(steps))
-	}
+		begin := func() {
+			t.Helper()
+			var wg sync.WaitGroup
+			if _, err := n.schedule(t.Context(), t.Context(), &wg); err != nil {
+				t.Fatal(err)
+			}
+			wg.Wait()
+		}
+		steps := "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL"
+		left.Store(15 * mib)
+		if begin(); n.value(steps) != "0" {
+			t.Error("a step began on a disk that is all but full")
+		}
+		left.Store(17 * mib)
+		if begin(); n.value(steps) != "8" {
+			t.Errorf("%s steps of 8 inputs, with room for them", n.value(steps))
+		}
+	})
 }
 
 func TestLimitOfASmallDisk(t *testing.T) {
+	t.Parallel()
 	l := Limits{MinFree: 64 * mib}
 	for size, want := range map[float64]float64{0: 0, 32 * mib: 8 * mib, 256 * mib: 64 * mib, 1 << 40: 64 * mib} {
 		if got := l.Reserve(size); got != want {
@@ -101,6 +95,7 @@ func TestLimitOfASmallDisk(t *testing.T) {
 
 // Records that no broker takes: a tenant with too many has its own inputs refused, and all have with too many of all.
 func TestBacklogRefusesInputs(t *testing.T) {
+	t.Parallel()
 	n, _ := limited(t, Limits{MaxBacklog: 12, MaxTenantBacklog: 6})
 	send := func(tenant string, id int) error {
 		_, err := Submit(t.Context(), n.store, Input{Tenant: tenant, Agent: "a", Run: "r", ID: fmt.Sprint(id), Type: "message", Data: []byte("1"), Source: "cli"})
@@ -135,9 +130,10 @@ func TestBacklogRefusesInputs(t *testing.T) {
 // The limit of a tenant does not hold for MQTT, where all tenants wait in one line. What is said of it is true, and no other
 // limit that is near hides it.
 func TestLimitOfATenantIsToldAsItIs(t *testing.T) {
+	t.Parallel()
 	n, _ := limited(t, Limits{MaxBacklog: 4, MaxTenantBacklog: 2})
-	var log strings.Builder
-	n.log = slog.New(slog.NewTextHandler(&log, nil))
+	var log testkit.Log
+	n.log = log.Logger()
 	n.send("a", "r", "", "1")
 	n.settle()
 	n.watchLimits(t.Context())

@@ -264,6 +264,7 @@ func (j *joint) everything(f *fold.Fold) string {
 // TestNodeAndFoldAgree: whatever is decided, rewound, shipped, sent again, lost with its session and restored, and in whatever order it
 // arrives, however often: once everything has arrived the fold has what the node has.
 func TestNodeAndFoldAgree(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t1 *rapid.T) {
 		j := newJoint(t)
 		j.node.t = t1

@@ -2,7 +2,6 @@ package executor
 
 import (
 	"errors"
-	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,9 +12,10 @@ import (
 )
 
 func TestStepsThatCannotBeStoredAreOneLine(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var log strings.Builder
-		n := newNode(t, one(adder), Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		var log testkit.Log
+		n := newNode(t, one(adder), Options{Logger: log.Logger()})
 		n.send("a", "r", "", "1")
 		for range 3 {
 			n.before = func(string) error { n.before = nil; return sqlite.ErrFull }
@@ -28,6 +28,7 @@ func TestStepsThatCannotBeStoredAreOneLine(t *testing.T) {
 }
 
 func TestMaintenanceErrorsDoNotHideEachOther(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log testkit.Log
 		o := routed("b=n2")

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -23,26 +24,68 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
+// runChild is set under the faults tag. It does not return if this process is the child of a kill test.
+var runChild = func() {}
+
+// emptyDatabase is copied for most tests, which is cheaper than creating the schema each time.
+var emptyDatabase snapshot
+
 func TestMain(m *testing.M) {
-	if path := os.Getenv("POSTRIDER_TEST_KILL"); path != "" {
-		switch what := os.Getenv("POSTRIDER_TEST_KILL_WHAT"); what {
-		case "node":
-			killedNode(path)
-		case "requeue", "drop":
-			killedOperator(path, what)
-		}
-		killedUnit(path) // does not return
-	}
-	if path := os.Getenv("POSTRIDER_TEST_NODE"); path != "" {
-		childNode(path) // nor does this
-	}
-	// Each case commits some dozens of times; -rapid.checks on the command line asks for more of them.
-	if err := errors.Join(flag.Set("rapid.checks", strconv.Itoa(max(2, 10/every))), flag.Set("rapid.steps", strconv.Itoa(max(10, 30/every)))); err != nil {
+	runChild()
+	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
+	err := errors.Join(flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", strconv.Itoa(max(2, 10/every))),
+		flag.Set("rapid.steps", strconv.Itoa(max(10, 30/every))), createEmptyDatabase())
+	if err != nil {
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)
+}
+
+func createEmptyDatabase() error {
+	dir, err := os.MkdirTemp("", "executor")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "node.db")
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
+	if err == nil {
+		emptyDatabase, err = closeAndSnapshot(store)
+	}
+	return err
+}
+
+// snapshot is the content of a closed database and of its epoch file.
+type snapshot struct{ database, epoch []byte }
+
+// closeAndSnapshot closes store, which checkpoints its WAL, and reads its files. It clears the inode number in the epoch
+// file, so that a node does not detect a copy and fork its runs.
+func closeAndSnapshot(store *sqlite.Store) (snapshot, error) {
+	closeErr := store.Close()
+	database, readErr := os.ReadFile(store.Path())
+	epoch, epochErr := os.ReadFile(store.Path() + ".epoch")
+	return snapshot{database, regexp.MustCompile(`"file":\d+`).ReplaceAll(epoch, []byte(`"file":0`))}, errors.Join(closeErr, readErr, epochErr)
+}
+
+// clone writes the snapshot to a temporary directory and returns its node, not yet opened.
+func (s snapshot) clone(t *testing.T) *node {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "node.db")
+	if err := errors.Join(os.WriteFile(path, s.database, 0o600), os.WriteFile(path+".epoch", s.epoch, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return &node{t: t, path: path}
+}
+
+// inBubble reports whether the caller runs under testing/synctest.
+func inBubble() bool { return time.Now().Year() == 2000 }
+
+// runInBubble runs a subtest under testing/synctest.
+func runInBubble(t *testing.T, name string, test func(t *testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
 type tester interface {
@@ -63,25 +106,27 @@ type node struct {
 
 func newNode(t *testing.T, agents map[string]agent.Agent, o Options) *node {
 	t.Helper()
-	n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
+	var n *node
+	if inBubble() { // the times in emptyDatabase come from the real clock
+		n = &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
+	} else {
+		n = emptyDatabase.clone(t)
+	}
 	n.open(t, agents, o)
-	t.Cleanup(func() {
-		if err := n.store.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	return n
 }
 
 // open opens the node's database, as a new process does.
 func (n *node) open(t *testing.T, agents map[string]agent.Agent, o Options) {
 	t.Helper()
-	n.Executor = New(openStore(t, n.path, func(q string) error {
+	store := testkit.OpenStore(t, n.path, "n1", sqlite.Options{Clocks: n.clocks, BusyTimeout: testkit.Timeout, BeforeStatement: func(q string) error {
 		if n.before == nil {
 			return nil
 		}
 		return n.before(q)
-	}, n.clocks), "n1", agents, o)
+	}})
+	store.Reader().SetConnMaxLifetime(0) // in a bubble, readers would reconnect and parse the schema every simulated minute
+	n.Executor = New(store, "n1", agents, o)
 	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -96,46 +141,13 @@ func (n *node) restart(t *testing.T, agents map[string]agent.Agent, o Options) {
 	n.open(t, agents, o)
 }
 
-func openStore(t *testing.T, path string, before func(query string) error, clocks ...sqlite.Clocks) *sqlite.Store {
-	t.Helper()
-	o := sqlite.Options{Create: true, BeforeStatement: before}
-	if len(clocks) > 0 {
-		o.Clocks = clocks[0]
-	}
-	if time.Now().Year() == 2000 && o.Clocks.Uptime == nil { // in a bubble, whose time is not the machine's
-		o.Clocks.Uptime = func() time.Duration { return time.Since(time.Unix(0, 0)) }
-	}
-	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-// copyTo makes a file of the database at path that nobody takes for a copy: the number of the file is not in the epoch file.
-func (n *node) copyTo(t *testing.T, path string) {
-	t.Helper()
-	image, err := os.ReadFile(n.path)
-	beside, missing := os.ReadFile(n.path + ".epoch")
-	beside = regexp.MustCompile(`"file":\d+`).ReplaceAll(beside, []byte(`"file":0`))
-	if err = errors.Join(err, missing, os.WriteFile(path, image, 0o600), os.WriteFile(path+".epoch", beside, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // second opens the database once more, as another process does.
 func (n *node) second(t *testing.T) *sqlite.Store {
 	t.Helper()
-	s := openStore(t, n.path, nil)
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return s
+	return testkit.OpenStore(t, n.path, "n1", sqlite.Options{BusyTimeout: testkit.Timeout})
 }
 
-// start runs the executor until stop, or until the test ends.
+// start runs the executor until stop is called or the test ends. It returns after the first scan for ready runs.
 func (n *node) start(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -148,16 +160,15 @@ func (n *node) start(t *testing.T) (stop func()) {
 		}
 		ended = true
 		cancel()
-		select {
-		case err := <-done:
-			if err != nil {
-				t.Errorf("Run: %v", err)
-			}
-		case <-time.After(20 * time.Second):
-			t.Fatal("Run does not end")
+		if err := testkit.Receive(t, "Run returns", done); err != nil {
+			t.Errorf("Run: %v", err)
 		}
 	}
 	t.Cleanup(stop)
+	if inBubble() {
+		synctest.Wait()
+	}
+	testkit.Eventually(t, "the first scan", func() bool { return n.lastScan.Load() != nil || len(done) > 0 })
 	return stop
 }
 
@@ -171,7 +182,7 @@ func (n *node) settle() {
 				n.t.Fatalf("pass on: %v", err)
 			}
 		}
-		rows, err := n.store.Reader().Query(`SELECT id FROM run WHERE status IN ('ready', 'waiting') AND wake_us <= ?
+		rows, err := n.store.Query(context.Background(), `SELECT id FROM run WHERE status IN ('ready', 'waiting') AND wake_us <= ?
 			OR status = 'running' AND claim_alone IS NULL ORDER BY wake_us, id`, n.store.SteadyUS())
 		if err != nil {
 			n.t.Fatalf("%v", err)
@@ -212,7 +223,7 @@ func (n *node) exec(query string, args ...any) {
 func (n *node) value(query string, args ...any) string {
 	n.t.Helper()
 	var s sql.NullString
-	if err := n.store.Reader().QueryRow(query, args...).Scan(&s); err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err := n.store.Get(context.Background(), query, args, &s); err != nil && !errors.Is(err, sql.ErrNoRows) {
 		n.t.Fatalf("%s: %v", query, err)
 	}
 	return s.String
@@ -273,7 +284,7 @@ func (n *node) exported(run string) (list []string) {
 	n.t.Helper()
 	branch, upTo := n.value("SELECT live FROM run WHERE name = ?", run), "9000000000000000000"
 	for branch != "" {
-		rows, err := n.store.Reader().Query(`SELECT o.lsn || ' ' || CASE o.kind WHEN 3 THEN o.topic WHEN 2 THEN o.to_agent || '@' || o.to_node ELSE o.type END
+		rows, err := n.store.Query(context.Background(), `SELECT o.lsn || ' ' || CASE o.kind WHEN 3 THEN o.topic WHEN 2 THEN o.to_agent || '@' || o.to_node ELSE o.type END
 			FROM outbox o JOIN branch b ON b.id = o.branch WHERE o.branch = ? AND o.lsn <= CAST(? AS INTEGER) ORDER BY o.lsn DESC`, branch, upTo)
 		if err != nil {
 			n.t.Fatalf("%v", err)
@@ -311,9 +322,8 @@ func (n *node) stepInputs(run string) (list []string) {
 // their row, and inputs that nobody named not at all, so that dumps of two databases can be compared.
 func dump(t tester, s *sqlite.Store, plain bool) map[string]string {
 	t.Helper()
-	db := s.Reader()
-	list := func(query string) (out []string) {
-		rows, err := db.Query(query)
+	list := func(query string, args ...any) (out []string) {
+		rows, err := s.Query(context.Background(), query, args...)
 		if err != nil {
 			t.Fatalf("%s: %v", query, err)
 		}
@@ -343,7 +353,7 @@ func dump(t tester, s *sqlite.Store, plain bool) map[string]string {
 	all := map[string]string{}
 	for _, table := range list("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT IN ('writer', 'meta') ORDER BY name") {
 		var columns []string
-		for _, c := range list("SELECT name FROM pragma_table_info('" + table + "') ORDER BY cid") {
+		for _, c := range list("SELECT name FROM pragma_table_info(?) ORDER BY cid", table) {
 			if !plain || !strings.HasSuffix(c, "_us") && c != "hash" && c != "epoch" {
 				columns = append(columns, "quote(iif(typeof("+c+") = 'blob', CAST("+c+" AS TEXT), "+c+"))")
 			}
@@ -359,6 +369,9 @@ func dump(t tester, s *sqlite.Store, plain bool) map[string]string {
 func mustEqual(t tester, what string, got, want map[string]string) {
 	t.Helper()
 	for _, table := range slices.Sorted(maps.Keys(want)) {
+		if got[table] == want[table] {
+			continue
+		}
 		has, wants := strings.Split(got[table], "\n"), strings.Split(want[table], "\n")
 		for _, row := range has {
 			if !slices.Contains(wants, row) {
@@ -371,28 +384,6 @@ func mustEqual(t tester, what string, got, want map[string]string) {
 			}
 		}
 	}
-}
-
-// eventually asks until the answer is yes.
-func eventually(t tester, what string, yes func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(20 * time.Second); !yes(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
-}
-
-func receive[T any](t tester, what string, c <-chan T) (v T) {
-	t.Helper()
-	select {
-	case v = <-c:
-	case <-time.After(20 * time.Second):
-		t.Fatalf("not in time: %s", what)
-	}
-	return v
 }
 
 // scripted is an agent that does what its input's data says, in the JSON of effects, and keeps count in its state unless
@@ -416,3 +407,10 @@ func scripted(_ context.Context, s agent.Step) (agent.Effects, error) {
 func one(f agent.Func) map[string]agent.Agent { return map[string]agent.Agent{"a": f} }
 
 var quick = Options{BackoffMin: 1, BackoffMax: 1, Topics: record.Topics{}}
+
+// adder adds 1 and emits 1.
+func adder(_ context.Context, s agent.Step) (agent.Effects, error) {
+	var n int
+	fmt.Sscan(string(s.State), &n)
+	return agent.Effects{State: fmt.Append(nil, n+1), Events: []agent.Event{{Type: "added"}}}, nil
+}

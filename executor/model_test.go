@@ -312,6 +312,7 @@ func (m *model) ship(t *rapid.T, acked bool) {
 
 // Whatever is sent, decided, crashed, shipped and rewound: states, inputs and exported lineages are those of the model.
 func TestExecutorAgreesWithItsModel(t *testing.T) {
+	t.Parallel()
 	agents := one(agent.Func(scripted))
 	o := quick
 	o.MaxAttempts = 1e6 // ends of the process pause no run

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"postrider/agent"
@@ -20,6 +21,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // adminBatchSize is the number of dead letters that package admin handles in one transaction.
@@ -89,6 +91,7 @@ func (n *node) audited(t *testing.T, want ...string) {
 }
 
 func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
+	t.Parallel()
 	m := moody{"1": agent.Terminal, "2": agent.Terminal}
 	n := moodyNode(t, m, quick)
 	for _, id := range []string{"1", "2"} {
@@ -128,6 +131,7 @@ func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 
 // A requeued command of a step that a rewind keeps is pending again when its own step is taken back, as any other.
 func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
+	t.Parallel()
 	m := moody{}
 	n := moodyNode(t, m, quick)
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}]}`)
@@ -149,6 +153,7 @@ func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
 }
 
 func TestRequeueStartsAttemptsAnew(t *testing.T) {
+	t.Parallel()
 	m := moody{"1": agent.Retryable}
 	o := quick
 	o.MaxAttempts, o.DeadLetter = 3, true
@@ -169,6 +174,7 @@ func TestRequeueStartsAttemptsAnew(t *testing.T) {
 
 // What expired would do so again: an operator who wants it gets it.
 func TestRequeuedInputDoesNotExpireAgain(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", "{}")
 	n.exec("UPDATE inbox SET expires_us = 1")
@@ -184,6 +190,7 @@ func TestRequeuedInputDoesNotExpireAgain(t *testing.T) {
 }
 
 func TestRequeueRefusesWhatCannotBeGiven(t *testing.T) {
+	t.Parallel()
 	m := moody{"dead": agent.Terminal}
 	n := moodyNode(t, m, quick)
 	for _, run := range []string{"over", "gone", "r"} {
@@ -262,6 +269,7 @@ func TestRequeueRefusesWhatCannotBeGiven(t *testing.T) {
 
 // A dead letter that waits for nobody's agent goes on when somebody has it.
 func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
+	t.Parallel()
 	n := moodyNode(t, moody{}, quick)
 	in := []record.Inbound{{Tenant: "d", Agent: "c", Run: "r", ID: "1", Type: "t", Source: "mqtt:x", Data: []byte(`{}`)}}
 	if out, err := Receive(t.Context(), n.store, in); err != nil || out[0] != record.DeadInput {
@@ -283,6 +291,7 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 // Routes in a circle end an input as a dead letter. Once one of them is mended, it is handed over, and the node that passed
 // it on before takes it.
 func TestRequeueAfterACircleIsMended(t *testing.T) {
+	t.Parallel()
 	other := newNode(t, one(scripted), routed("b=n2")) // each is n1, and calls the other one n2
 	other.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops-1))
 	other.settle()
@@ -307,6 +316,7 @@ func TestRequeueAfterACircleIsMended(t *testing.T) {
 
 // One without a run overtakes no others that are not at their run yet.
 func TestRequeueGoesBehindStrays(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	for i, outcome := range []any{"dead", nil, "dead"} {
 		n.exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
@@ -323,6 +333,7 @@ func TestRequeueGoesBehindStrays(t *testing.T) {
 
 // Without its memory, an id may come again, and stand for another input even if that says the same.
 func TestRequeueCountsAnIDOnce(t *testing.T) {
+	t.Parallel()
 	m := moody{"x": agent.Terminal}
 	n := moodyNode(t, m, quick)
 	n.send("a", "r", "x", "{}")
@@ -357,6 +368,7 @@ func (q *inQueue) Done() <-chan struct{} {
 
 // A unit runs again when a neighbour in its group fails. What it answers is of its last time.
 func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
+	t.Parallel()
 	m := moody{"1": agent.Terminal, "2": agent.Terminal}
 	n := moodyNode(t, m, quick)
 	n.send("a", "r", "1", "{}")
@@ -374,7 +386,7 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 	go func() {
 		done <- n.store.Write(context.Background(), func(context.Context, *sqlite.Tx) error { close(holds); <-free; return nil })
 	}()
-	receive(t, "the writer is held", holds)
+	testkit.Receive(t, "the writer is held", holds)
 	var list []admin.Handled
 	requeue := &inQueue{Context: context.Background(), yes: make(chan struct{})}
 	neighbour := &inQueue{Context: context.Background(), yes: make(chan struct{})}
@@ -384,16 +396,16 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 		list, err = admin.Requeue(requeue, n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1"), n.row("r", "2")}}, "")
 		answer <- err
 	}()
-	receive(t, "the requeue is in the queue", requeue.yes)
+	testkit.Receive(t, "the requeue is in the queue", requeue.yes)
 	go func() {
 		done <- n.store.Write(neighbour, func(context.Context, *sqlite.Tx) error { return broken })
 	}()
-	receive(t, "its neighbour is in the queue", neighbour.yes)
+	testkit.Receive(t, "its neighbour is in the queue", neighbour.yes)
 	close(free)
-	if err := receive(t, "the requeue is answered", answer); err != nil || len(list) != 2 || list[0].ID != "1" || list[1].ID != "2" {
+	if err := testkit.Receive(t, "the requeue is answered", answer); err != nil || len(list) != 2 || list[0].ID != "1" || list[1].ID != "2" {
 		t.Errorf("%+v, %v", list, err)
 	}
-	if err := errors.Join(receive(t, "the first unit", done), receive(t, "the neighbour", done)); !errors.Is(err, broken) {
+	if err := errors.Join(testkit.Receive(t, "the first unit", done), testkit.Receive(t, "the neighbour", done)); !errors.Is(err, broken) {
 		t.Errorf("the neighbour says %v", err)
 	}
 	if requeued != 4 {
@@ -404,6 +416,7 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 
 // Dead letters of all tenants are handled in batches too, each of them once: by tenant, then in order of arrival.
 func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	const many = 2*adminBatchSize + 50
 	for i := range many {
@@ -426,8 +439,9 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 
 // An input that comes before the one its run waits to try again does not take over that one's attempts.
 func TestRequeueBeforeAnInputThatIsTriedAgain(t *testing.T) {
+	t.Parallel()
 	m := moody{"1": agent.Terminal, "2": agent.Retryable}
-	n := moodyNode(t, m, Options{BackoffMin: time.Hour})
+	n := moodyNode(t, m, Options{BackoffMin: time.Hour, BackoffMax: time.Hour})
 	n.send("a", "r", "1", "{}")
 	n.send("a", "r", "2", "{}")
 	n.settle()
@@ -444,6 +458,7 @@ func TestRequeueBeforeAnInputThatIsTriedAgain(t *testing.T) {
 }
 
 func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	const many = 2*adminBatchSize + 5
 	for i := range many {
@@ -465,6 +480,7 @@ func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
 }
 
 func TestDroppedInputIsGivenUp(t *testing.T) {
+	t.Parallel()
 	m := moody{"dead": agent.Terminal, "stuck": agent.Retryable}
 	n := moodyNode(t, m, quick)
 	for _, id := range []string{"0", "dead", "stuck", "next"} {
@@ -510,6 +526,7 @@ func TestDroppedInputIsGivenUp(t *testing.T) {
 
 // The step in hand with a dropped input changes nothing, and its run goes on with the next input.
 func TestDropFencesTheStepInHand(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
 	n.send("a", "r", "2", "{}")
@@ -539,39 +556,43 @@ func TestDropFencesTheStepInHand(t *testing.T) {
 
 // The agent that works on a dropped input is told to stop: its run does not wait for it.
 func TestDropTellsTheAgentToStop(t *testing.T) {
-	asked, told := make(chan string, 4), make(chan error, 1)
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-		asked <- s.Input.ID
-		if s.Input.ID == "1" {
-			<-ctx.Done()
-			told <- context.Cause(ctx)
-			return agent.Effects{}, ctx.Err()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		asked, told := make(chan string, 4), make(chan error, 1)
+		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			asked <- s.Input.ID
+			if s.Input.ID == "1" {
+				<-ctx.Done()
+				told <- context.Cause(ctx)
+				return agent.Effects{}, ctx.Err()
+			}
+			return scripted(ctx, s)
+		}), Options{Poll: time.Millisecond, Grace: time.Millisecond})
+		n.send("a", "r", "1", "{}")
+		n.send("a", "r", "2", "{}")
+		n.send("a", "busy", "3", "{}")
+		n.start(t)
+		for waits := map[string]bool{"1": true, "3": true}; len(waits) > 0; {
+			delete(waits, testkit.Receive(t, "both runs are asked", asked))
 		}
-		return scripted(ctx, s)
-	}), Options{Poll: time.Millisecond, Grace: time.Millisecond})
-	n.send("a", "r", "1", "{}")
-	n.send("a", "r", "2", "{}")
-	n.send("a", "busy", "3", "{}")
-	n.start(t)
-	for waits := map[string]bool{"1": true, "3": true}; len(waits) > 0; {
-		delete(waits, receive(t, "both runs are asked", asked))
-	}
-	if _, err := admin.Drop(t.Context(), n.second(t), admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
-		t.Fatal(err)
-	}
-	if err := receive(t, "it is told", told); !errors.Is(err, errRewound) {
-		t.Errorf("it is told: %v", err)
-	}
-	if id := receive(t, "the next input", asked); id != "2" {
-		t.Errorf("then %s", id)
-	}
-	eventually(t, "the step", func() bool { return n.inputs("r") == "1 dropped, 2 consumed" })
-	if d := n.show("r"); d.Attempts != 0 {
-		t.Errorf("it has %d attempts", d.Attempts)
-	}
+		if _, err := admin.Drop(t.Context(), n.second(t), admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
+			t.Fatal(err)
+		}
+		if err := testkit.Receive(t, "it is told", told); !errors.Is(err, errRewound) {
+			t.Errorf("it is told: %v", err)
+		}
+		if id := testkit.Receive(t, "the next input", asked); id != "2" {
+			t.Errorf("then %s", id)
+		}
+		testkit.Eventually(t, "the step", func() bool { return n.inputs("r") == "1 dropped, 2 consumed" })
+		if d := n.show("r"); d.Attempts != 0 {
+			t.Errorf("it has %d attempts", d.Attempts)
+		}
+	})
 }
 
 func TestResumeHasAPausedRunGoOn(t *testing.T) {
+	t.Parallel()
 	m := moody{"1": agent.Retryable}
 	o := quick
 	o.MaxContinue = 3
@@ -616,6 +637,7 @@ func TestResumeHasAPausedRunGoOn(t *testing.T) {
 
 // Steps without input are counted anew.
 func TestResumeAfterTooManyContinues(t *testing.T) {
+	t.Parallel()
 	o := quick
 	o.MaxContinue = 3
 	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
@@ -636,6 +658,7 @@ func TestResumeAfterTooManyContinues(t *testing.T) {
 }
 
 func TestReopenedRunTakesInputs(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "f", "1", `{"next": "fail"}`)
 	n.send("a", "r", "1", "{}")
@@ -695,6 +718,7 @@ func TestReopenedRunTakesInputs(t *testing.T) {
 }
 
 func TestResumeAndReopenRefuse(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", "{}")
 	n.settle()
@@ -725,6 +749,7 @@ func TestResumeAndReopenRefuse(t *testing.T) {
 
 // The reserved run is no run for operators.
 func TestNodeRunIsNoRun(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", "{}")
 	n.settle()
@@ -767,6 +792,7 @@ func TestNodeRunIsNoRun(t *testing.T) {
 // Operators act from another process while the node works. Whatever they hit, each input is consumed once or dropped, and
 // each run's steps follow from one another.
 func TestOperatorsBesideARunningNode(t *testing.T) {
+	t.Parallel()
 	var tries atomic.Int64
 	o := quick
 	o.MaxAttempts, o.Poll = 2, 5*time.Millisecond
@@ -786,7 +812,7 @@ func TestOperatorsBesideARunningNode(t *testing.T) {
 	stop := n.start(t)
 	other := n.second(t)
 	r := rand.New(rand.NewPCG(1, 2))
-	eventually(t, "all inputs are consumed or dropped", func() bool {
+	testkit.Eventually(t, "all inputs are consumed or dropped", func() bool {
 		list, _, err := query.Inputs(t.Context(), other, query.InputFilter{Tenant: "d", States: append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), Limit: 1000})
 		if err != nil {
 			t.Fatalf("%v", err)

@@ -9,6 +9,7 @@ import (
 )
 
 func TestRunsAreListedInPages(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	for i := range 5 {
 		for _, tenant := range []string{"t1", "t2"} {
@@ -50,6 +51,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 
 // The steps of a lineage are listed across its branches, newest first, from any step.
 func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 40)
 	root := n.show("r").Branch

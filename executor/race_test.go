@@ -2,6 +2,5 @@
 
 package executor
 
-// Where the race detector looks on, which makes all of it slow and knows a way when it has seen it once, tests that stop
-// at each statement do so at each 7th, and others are as much shorter.
+// every divides the size of the longest tests, because the race detector is slow and needs to see a code path only once.
 const every = 7

@@ -23,6 +23,7 @@ func foreign(agentName, run, id, data string) record.Inbound {
 }
 
 func TestReceivedInputsCountOnce(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "over", "end", `{"next": "done"}`)
 	n.send("a", "r", "mine", "{}")
@@ -68,6 +69,7 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 
 // A record of another node may come again when its id is long forgotten.
 func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.receive(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1))
 	n.exec("DELETE FROM seen")
@@ -78,6 +80,7 @@ func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
 
 // An input that the database refuses all the same is a dead letter, and the others of its batch are taken.
 func TestOneRefusedInputDoesNotHoldUpTheOthers(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.exec("CREATE TRIGGER refuse BEFORE INSERT ON inbox WHEN NEW.type = 'bad' AND NEW.outcome IS NULL BEGIN SELECT RAISE(ABORT, 'no'); END")
 	bad := foreign("a", "r", "2", "{}")
@@ -94,6 +97,7 @@ func TestOneRefusedInputDoesNotHoldUpTheOthers(t *testing.T) {
 
 // Data comes to the agent as it came, or not at all.
 func TestReceivedBytesAreKept(t *testing.T) {
+	t.Parallel()
 	var got string
 	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		got = string(s.Input.Data)
@@ -116,6 +120,7 @@ func TestReceivedBytesAreKept(t *testing.T) {
 
 // A batch is all or nothing, and a fault at any statement leaves nothing of it.
 func TestFaultInReceiveLeavesNothing(t *testing.T) {
+	t.Parallel()
 	fault := errors.New("fault")
 	n := newNode(t, one(scripted), routed("b=n2"))
 	in := []record.Inbound{foreign("a", "r", "f", `{}`), fromNode("n2", 1, 7, "b", "q", "pr:x", `{}`, 1), foreign("c", "r", "x", "{}"), {Fault: "odd"}}
@@ -146,6 +151,7 @@ func TestFaultInReceiveLeavesNothing(t *testing.T) {
 
 // What expires on its way is not given to anybody.
 func TestReceivedInputsExpire(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	late, soon := foreign("a", "r", "late", "{}"), foreign("a", "r", "soon", "{}")
 	late.Expires, soon.Expires = time.Now().Add(-time.Minute).UnixMicro(), time.Now().Add(time.Hour).UnixMicro()
@@ -156,6 +162,7 @@ func TestReceivedInputsExpire(t *testing.T) {
 
 // Twenty at once on different ways with one id are one input.
 func TestOneIDAtOnceIsOneInput(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	other := n.second(t)
 	var wg sync.WaitGroup
@@ -200,6 +207,7 @@ func TestOneIDAtOnceIsOneInput(t *testing.T) {
 }
 
 func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	const many = 3*inbox.ExpireBatchSize + 50
 	for i := range many {
@@ -247,6 +255,7 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 // From an input to its records, to a command's input and the records of that, one correlation and one traceparent go
 // through, and each names what it was made of.
 func TestCausesAreCarriedOn(t *testing.T) {
+	t.Parallel()
 	const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	n := newNode(t, one(scripted), quick)
 	_, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "in", Type: "t", Source: "http", Trace: trace,
@@ -281,6 +290,7 @@ func TestCausesAreCarriedOn(t *testing.T) {
 
 // A conflict that comes again, as a retained message does, is the dead letter that it was.
 func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.receive(foreign("a", "r", "x", "1"))
 	for range 3 {
@@ -300,6 +310,7 @@ func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
 
 // Ids are forgotten also while inputs cannot be passed on.
 func TestIDsAreForgottenBesideFailures(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "old", "{}")
 	n.settle()
@@ -324,6 +335,7 @@ func TestIDsAreForgottenBesideFailures(t *testing.T) {
 
 // An id from before schema 2, whose input nobody noted, is freed by a rewind, and kept while its input waits.
 func TestIDsOfTheFormerSchema(t *testing.T) {
+	t.Parallel()
 	const step = `{"commands": [{"type": "t", "in": "1h", "id": "k", "data": {}}]}`
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", step)

@@ -64,6 +64,7 @@ func (n *node) lives() (list []string) {
 }
 
 func TestRestoredRunsGoOnWhereTheBackupHasThem(t *testing.T) {
+	t.Parallel()
 	saved := filepath.Join(t.TempDir(), "backup")
 	o := routed("b=n2")
 	var n *node

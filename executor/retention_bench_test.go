@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // BenchmarkBesideRetention is what a small transaction waits for while retention removes as fast as it can: steps with 1 KiB or
@@ -19,8 +20,8 @@ func BenchmarkBesideRetention(b *testing.B) {
 			var beside, quiet []time.Duration
 			for b.Loop() {
 				n := &node{t: b, path: b.TempDir() + "/node.db"}
-				m := &machine{}
-				store, err := sqlite.Open(b.Context(), n.path, sqlite.NodeSchema("n1", n.path), sqlite.Options{Create: true, Clocks: m.clocks()})
+				m := &testkit.Clock{}
+				store, err := sqlite.Open(b.Context(), n.path, sqlite.NodeSchema("n1", n.path), sqlite.Options{Create: true, Clocks: m.Clocks()})
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -40,7 +41,7 @@ func BenchmarkBesideRetention(b *testing.B) {
 				if _, err := n.cleaner.RunBatch(b.Context()); err != nil { // the first batch of a pass records the age of rows
 					b.Fatal(err)
 				}
-				m.up.Add(int64(day))
+				m.Advance(day)
 				write := func() time.Duration {
 					begin := time.Now()
 					n.exec("UPDATE meta SET rewinds = rewinds")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,25 +14,11 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/retention"
 	"postrider/executor/query"
-	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
 const day = 24 * time.Hour
-
-// machine has clocks that a test moves.
-type machine struct {
-	up   atomic.Int64 // how much longer it has been up than the test
-	wall atomic.Int64 // how far its wall clock is ahead beside that
-}
-
-var testBegan = time.Now()
-
-func (m *machine) clocks() sqlite.Clocks {
-	return sqlite.Clocks{Boot: "boot",
-		Wall:   func() time.Time { return time.Now().Add(time.Duration(m.up.Load() + m.wall.Load())) },
-		Uptime: func() time.Duration { return time.Since(testBegan) + time.Duration(m.up.Load()) }}
-}
 
 // newPass makes retention start from its first stage, with the current options.
 func (n *node) newPass() { n.cleaner = retention.NewCleaner(n.store, n.o.retentionPolicy(), n.log) }
@@ -84,7 +69,7 @@ func (n *node) shipped(count int, dies func(i int) bool) []outbox.Item {
 // shipments first.
 type (
 	keeping struct {
-		machine   *machine
+		machine   *testkit.Clock
 		now       time.Duration
 		all, some *node
 		inputs    int
@@ -140,7 +125,7 @@ func (k *keeping) settle() {
 // forward lets an hour to a day pass, at the end of which retention sees what there is. Nobody saw more pass in which nothing was
 // written.
 func (k *keeping) forward(d time.Duration) {
-	k.machine.up.Add(int64(d))
+	k.machine.Advance(d)
 	k.now += d
 	k.settle() // timers
 	k.both(func(n *node) { n.tidied() })
@@ -334,11 +319,12 @@ func (k *keeping) empties() {
 // Whatever is decided, shipped and rewound, whatever is done to the wall clock, and wherever a node that forgets is stopped in
 // the midst of it: what it must keep is that of a node that keeps everything, and what is old goes.
 func TestRetentionAgreesWithItsModel(t *testing.T) {
+	t.Parallel()
 	agents := one(agent.Func(scripted))
 	rapid.Check(t, func(t1 *rapid.T) {
-		k := &keeping{machine: &machine{}, oldest: map[string]int64{}, steps: map[spot]time.Duration{}, records: map[spot]time.Duration{}, dead: map[spot]bool{}}
+		k := &keeping{machine: &testkit.Clock{}, oldest: map[string]int64{}, steps: map[spot]time.Duration{}, records: map[spot]time.Duration{}, dead: map[spot]bool{}}
 		open := func(o Options) *node {
-			n := &node{t: t1, path: filepath.Join(t.TempDir(), "node.db"), clocks: k.machine.clocks()}
+			n := &node{t: t1, path: filepath.Join(t.TempDir(), "node.db"), clocks: k.machine.Clocks()}
 			n.open(t, agents, o)
 			return n
 		}
@@ -399,7 +385,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 				clear(k.dead)
 			},
 			"time passes": func(t *rapid.T) { k.pass(rapid.IntRange(0, 3).Draw(t, "days")) },
-			"clock jumps": func(*rapid.T) { k.machine.wall.Add(int64(1000 * day)) },
+			"clock jumps": func(*rapid.T) { k.machine.ShiftWall(1000 * day) },
 			"kill in a pass": func(t2 *rapid.T) {
 				k.some.newPass()
 				for range rapid.IntRange(0, 12).Draw(t2, "pieces") {

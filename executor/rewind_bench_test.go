@@ -9,6 +9,8 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/admin"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // watchdog is an agent whose steps leave everything behind that a rewind looks at: it sets its timer anew, tells another run,
@@ -27,7 +29,7 @@ func watchdog(context.Context, agent.Step) (agent.Effects, error) {
 // the shortest run's or first rewinds' time over the others'.
 func BenchmarkRewind(b *testing.B) {
 	n := &node{t: b, path: filepath.Join(b.TempDir(), "node.db")}
-	n.Executor = New(openBenchStore(b, n.path), "n1", map[string]agent.Agent{"a": agent.Func(watchdog), "idle": agent.Func(scripted)}, quick)
+	n.Executor = New(testkit.OpenStore(b, n.path, "n1", sqlite.Options{}), "n1", map[string]agent.Agent{"a": agent.Func(watchdog), "idle": agent.Func(scripted)}, quick)
 	defer n.store.Close()
 	if err := n.recoverClaims(b.Context()); err != nil {
 		b.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -18,6 +19,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
@@ -54,6 +56,7 @@ func (n *node) ship(branch string, lsn int64) {
 }
 
 func TestRewindOpensABranchAtAStep(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 20)
 	root := n.show("r").Branch
@@ -100,6 +103,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 }
 
 func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 40)
 	a := n.show("r").Branch
@@ -135,6 +139,7 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 }
 
 func TestRewindToTheBeginningToTheHeadAndToNowhere(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 3)
 	before := dump(t, n.store, false)
@@ -169,6 +174,7 @@ func TestRewindToTheBeginningToTheHeadAndToNowhere(t *testing.T) {
 
 // Each rewind counts what it abandons itself, not what an earlier one did.
 func TestRewindOfARewindOfARewind(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 10) // LSN 11
 	n.ship(n.show("r").Branch, 9)
@@ -206,6 +212,7 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 }
 
 func TestRewindToAContinueGoesOnAtOnce(t *testing.T) {
+	t.Parallel()
 	var inputs []bool
 	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		inputs = append(inputs, s.Input != nil)
@@ -226,6 +233,7 @@ func TestRewindToAContinueGoesOnAtOnce(t *testing.T) {
 }
 
 func TestRewindOfADoneRun(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 2)
 	n.send("a", "r", "end", `{"next": "done"}`)
@@ -247,6 +255,7 @@ func TestRewindOfADoneRun(t *testing.T) {
 }
 
 func TestRewindResumesAPausedRun(t *testing.T) {
+	t.Parallel()
 	o := quick
 	o.MaxAttempts = 1
 	broken := true
@@ -273,6 +282,7 @@ func TestRewindResumesAPausedRun(t *testing.T) {
 
 // What was pending at the step is pending again; what came of abandoned steps has never been.
 func TestRewindRestoresTheInbox(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
 	// Step 1 leaves a command for later, a timer, and one for another run.
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "kept", "in": "1h", "data": {}}, {"type": "t", "id": "timer", "in": "2h", "data": {}},
@@ -327,6 +337,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 
 // A step that an earlier rewind of its run abandoned is no consumer any more: the command it consumed never was.
 func TestCommandConsumedByAnAbandonedStepOfAnotherRunIsForgotten(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
 	n.send("a", "r", "1", send)
@@ -343,6 +354,7 @@ func TestCommandConsumedByAnAbandonedStepOfAnotherRunIsForgotten(t *testing.T) {
 
 // Each abandoned step is undone once: a command whose consumer stood then keeps its id, whatever is rewound later.
 func TestLaterRewindsDoNotUndoAStepAgain(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
 	n.send("a", "r", "1", "{}")
@@ -358,6 +370,7 @@ func TestLaterRewindsDoNotUndoAStepAgain(t *testing.T) {
 
 // An input restored by one rewind and consumed on the new branch is restored once more by the next.
 func TestRewindRestoresAnInputOnce(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "data": {}}]}`)
 	n.settle()
@@ -377,6 +390,7 @@ func TestRewindRestoresAnInputOnce(t *testing.T) {
 
 // The run of a restored input may have gone to sleep without it.
 func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.send("a", "r", "1", `{"commands": [{"run": "peer", "type": "t", "in": "1h", "id": "timer", "data": {}}]}`)
 	n.settle()
@@ -394,6 +408,7 @@ func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
 
 // The other run may be in hand with, wait for, or be paused at an input that the rewind removes.
 func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
+	t.Parallel()
 	o := Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 1}
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "poison" {
@@ -414,51 +429,55 @@ func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
 }
 
 func TestRewindFencesTheStepInProgress(t *testing.T) {
-	entered, ended := make(chan struct{}, 1), make(chan error, 1)
-	blocking := true
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-		if s.Input.ID == "slow" && blocking {
-			blocking = false
-			entered <- struct{}{}
-			<-ctx.Done()
-			ended <- context.Cause(ctx)
-			return agent.Effects{State: []byte(`"late"`), Events: []agent.Event{{Type: "late"}}}, nil
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		entered, ended := make(chan struct{}, 1), make(chan error, 1)
+		blocking := true
+		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			if s.Input.ID == "slow" && blocking {
+				blocking = false
+				entered <- struct{}{}
+				<-ctx.Done()
+				ended <- context.Cause(ctx)
+				return agent.Effects{State: []byte(`"late"`), Events: []agent.Event{{Type: "late"}}}, nil
+			}
+			return scripted(ctx, s)
+		}), quick)
+		n.steps("r", 1, 3)
+		n.start(t)
+		n.send("a", "r", "slow", "{}")
+		n.send("a", "other", "x", "{}")
+		n.Wake()
+		testkit.Receive(t, "the step", entered)
+		if _, err := admin.Rewind(t.Context(), n.second(t), "d", "r", 2, ""); err != nil { // another process
+			t.Fatal(err)
 		}
-		return scripted(ctx, s)
-	}), quick)
-	n.steps("r", 1, 3)
-	n.start(t)
-	n.send("a", "r", "slow", "{}")
-	n.send("a", "other", "x", "{}")
-	n.Wake()
-	receive(t, "the step", entered)
-	if _, err := admin.Rewind(t.Context(), n.second(t), "d", "r", 2, ""); err != nil { // another process
-		t.Fatal(err)
-	}
-	if err := receive(t, "the agent is told", ended); !errors.Is(err, errRewound) {
-		t.Errorf("the agent is told %v", err)
-	}
-	// By the poll alone, which is what makes it half a second; how fast this machine is, is no matter of the test.
-	if n.o.Poll > 250*time.Millisecond {
-		t.Errorf("other processes' writes are looked for every %s", n.o.Poll)
-	}
-	// The input was pending at that step and still is: it is given again.
-	eventually(t, "both runs go on", func() bool { return n.show("r").Status == "idle" && n.show("other").Status == "idle" })
-	n.mustBe("r", "idle", "3")
-	if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "slow"}) {
-		t.Errorf("steps had inputs %v", got)
-	}
-	if got := n.value("SELECT count(*) FROM outbox WHERE type = 'late'"); got != "0" {
-		t.Error("a record of the fenced step is there")
-	}
-	if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")); got != 1 {
-		t.Errorf("%g steps are counted as fenced, want 1", got)
-	}
-	n.mustBe("other", "idle", "1")
+		if err := testkit.Receive(t, "the agent is told", ended); !errors.Is(err, errRewound) {
+			t.Errorf("the agent is told %v", err)
+		}
+		// By the poll alone, which is what makes it half a second; how fast this machine is, is no matter of the test.
+		if n.o.Poll > 250*time.Millisecond {
+			t.Errorf("other processes' writes are looked for every %s", n.o.Poll)
+		}
+		// The input was pending at that step and still is: it is given again.
+		testkit.Eventually(t, "both runs go on", func() bool { return n.show("r").Status == "idle" && n.show("other").Status == "idle" })
+		n.mustBe("r", "idle", "3")
+		if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "slow"}) {
+			t.Errorf("steps had inputs %v", got)
+		}
+		if got := n.value("SELECT count(*) FROM outbox WHERE type = 'late'"); got != "0" {
+			t.Error("a record of the fenced step is there")
+		}
+		if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")); got != 1 {
+			t.Errorf("%g steps are counted as fenced, want 1", got)
+		}
+		n.mustBe("other", "idle", "1")
+	})
 }
 
 // A timer may be cancelled and set anew under its id, also in one step; a rewind puts back the one of its time.
 func TestCancelledCommandLetsGoOfItsID(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	timers := func(want string) {
 		t.Helper()
@@ -488,15 +507,11 @@ func TestCancelledCommandLetsGoOfItsID(t *testing.T) {
 
 // A timer by the wall clock that a rewind puts back goes by the clock as it was set meanwhile.
 func TestRewoundTimerFollowsTheClock(t *testing.T) {
+	t.Parallel()
 	base := time.Now()
 	var set time.Duration
 	n := &node{t: t, path: filepath.Join(t.TempDir(), "n.db"), clocks: sqlite.Clocks{Wall: func() time.Time { return base.Add(time.Since(base) + set) }}}
 	n.open(t, one(scripted), quick)
-	t.Cleanup(func() {
-		if err := n.store.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "at": "`+base.Add(2*time.Hour).UTC().Format(time.RFC3339)+`", "id": "c", "data": {}}]}`)
 	n.settle()
 	n.send("a", "r", "2", `{"cancel": ["c"]}`)

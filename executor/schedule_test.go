@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/testkit"
 )
 
 // bounded takes so many steps at once.
@@ -22,6 +23,7 @@ func (b bounded) Slots() int { return b.slots }
 
 // An agent that hangs, with more runs than there are workers, leaves the others room.
 func TestHangingAgentStarvesNoOther(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		host func(agent.Func) agent.Agent
 		want int64 // of its runs in hand
@@ -29,7 +31,7 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 		"without a bound of its own": {func(f agent.Func) agent.Agent { return f }, 6}, // of 8 workers, one is kept for each other agent
 		"bounded":                    {func(f agent.Func) agent.Agent { return bounded{f, 2} }, 2},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			var inFlight atomic.Int64
 			leave := make(chan struct{})
 			hang := agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
@@ -46,18 +48,18 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 				n.send("hang", fmt.Sprintf("h%d", i), "", "{}")
 			}
 			n.start(t)
-			eventually(t, "the agent hangs", func() bool { return inFlight.Load() == c.want })
+			testkit.Eventually(t, "the agent hangs", func() bool { return inFlight.Load() == c.want })
 			for i := range 20 {
 				n.send("quick", fmt.Sprintf("q%d", i), "", "{}")
 			}
-			eventually(t, "the other agent's runs go on", func() bool {
+			testkit.Eventually(t, "the other agent's runs go on", func() bool {
 				return n.value("SELECT count(*) FROM run WHERE agent = 'quick' AND status = 'idle'") == "20"
 			})
 			if got := inFlight.Load(); got != c.want {
 				t.Errorf("%d runs of the hanging agent are in hand, not %d", got, c.want)
 			}
 			close(leave)
-			eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+			testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		})
 	}
 }
@@ -65,6 +67,7 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 // Recorded time may be ahead of the wall clock that was set back: what is due by the former is taken all the same, and
 // pauses are measured by it.
 func TestClockSetBackStopsNothing(t *testing.T) {
+	t.Parallel()
 	var failed atomic.Bool
 	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if !failed.Swap(true) {
@@ -81,7 +84,7 @@ func TestClockSetBackStopsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start(t)
-	eventually(t, "both steps are taken", func() bool { return n.show("r").Step == 1 && n.show("later").Step == 1 })
+	testkit.Eventually(t, "both steps are taken", func() bool { return n.show("r").Step == 1 && n.show("later").Step == 1 })
 	if d := n.show("much-later"); d.Status != "waiting" {
 		t.Errorf("what is due in an hour is %s", d.Status)
 	}
@@ -89,6 +92,7 @@ func TestClockSetBackStopsNothing(t *testing.T) {
 
 // An agent that ends its goroutine ends neither the process nor its run.
 func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
+	t.Parallel()
 	var calls atomic.Int64
 	n := newNode(t, one(func(context.Context, agent.Step) (agent.Effects, error) {
 		if calls.Add(1) == 1 {
@@ -98,11 +102,12 @@ func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
 	}), Options{})
 	n.send("a", "r", "1", "{}")
 	n.start(t)
-	eventually(t, "the step is taken again", func() bool { return n.show("r").Step == 1 })
+	testkit.Eventually(t, "the step is taken again", func() bool { return n.show("r").Step == 1 })
 }
 
 // A command that the last step of a run sends to its own run has no receiver any more.
 func TestCommandToTheRunThatEndsIsADeadLetter(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), Options{})
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}], "next": "done"}`)
 	n.settle()
@@ -116,10 +121,11 @@ func TestCommandToTheRunThatEndsIsADeadLetter(t *testing.T) {
 }
 
 func TestExpiredCommandIsADeadLetterAndTheNextIsTaken(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), Options{})
 	n.send("a", "r", "1", `{"commands": [{"type": "late", "expires_in": "1us", "in": "2ms", "data": {}}, {"type": "kept", "expires_in": "1h", "in": "3ms", "data": {}}]}`)
 	n.settle()
-	eventually(t, "the later one is taken", func() bool { n.settle(); return n.show("r").Step == 2 })
+	testkit.Eventually(t, "the later one is taken", func() bool { n.settle(); return n.show("r").Step == 2 })
 	if got := n.value("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'"); got != "late: expired before its step" {
 		t.Errorf("dead letters: %q", got)
 	}
@@ -128,6 +134,7 @@ func TestExpiredCommandIsADeadLetterAndTheNextIsTaken(t *testing.T) {
 // A quick agent with one slot has more runs in hand than that, so that their steps share commits, and is still asked one step at a
 // time. When it hangs, those that wait for the slot let go of their workers, and none of them has had an attempt.
 func TestRunsWaitInHandOnlyForAQuickAgent(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
 		answer := make(chan struct{})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // decide takes steps of run r, many in one transaction. The state after each is what next makes of the one before; nil is
@@ -62,12 +64,13 @@ func noise(r *rand.Rand, size int) []byte {
 // A state that grows by 1 KiB a step, which nothing can shorten, takes at most three times of what was added, the rest of
 // its steps' rows included.
 func TestStatesGrowByWhatIsNew(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	const steps, more = 2000 / every, 1024
 	r := rand.New(rand.NewPCG(1, 2))
 	before := n.fileBytes()
 	n.decide(steps, func(step int64, old []byte) []byte {
-		return append(fmt.Appendf(nil, "%d", step), append(old[len(fmt.Sprint(step-1)):], noise(r, more)...)...)
+		return slices.Concat(fmt.Append(nil, step), old[len(fmt.Sprint(step-1)):], noise(r, more))
 	})
 	ratio := float64(n.fileBytes()-before) / (steps * more)
 	t.Logf("%.2f bytes in the file for each that was added", ratio)
@@ -90,6 +93,7 @@ func (n *node) head() (checkpoint int64) {
 // Any step's state is what the agent gave, after any history of steps, rewinds and restarts, and what it takes to read it is
 // bounded. So it is for those that are kept when others are removed.
 func TestStatesKeepTheirBytes(t *testing.T) {
+	t.Parallel()
 	agents := one(scripted)
 	n := newNode(t, agents, quick)
 	rapid.Check(t, func(t1 *rapid.T) {
@@ -156,6 +160,7 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 // A long state is read after the claim. When a rewind came between, and its checkpoint may be gone, the claim is fenced;
 // else it is an error to say.
 func TestStateThatIsGone(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	r := rand.New(rand.NewPCG(1, 2))
 	n.decide(3, func(_ int64, old []byte) []byte { return append(old, noise(r, 5_000)...) })
@@ -177,6 +182,7 @@ func TestStateThatIsGone(t *testing.T) {
 
 // A step is not lost for what an earlier one left behind: its state is stored on its own.
 func TestStateWhoseBaseCannotBeRead(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	r := rand.New(rand.NewPCG(1, 2))
 	state := noise(r, 100_000)
@@ -203,7 +209,7 @@ func BenchmarkState(b *testing.B) {
 				name = "grows"
 			}
 			b.Run(fmt.Sprintf("%s/steps=%d", name, steps), func(b *testing.B) {
-				n := &node{t: b, Executor: New(openBenchStore(b, b.TempDir()+"/node.db"), "n1", one(scripted), quick)}
+				n := &node{t: b, Executor: New(testkit.NewStore(b, sqlite.Options{}), "n1", one(scripted), quick)}
 				defer n.store.Close()
 				if err := n.recoverClaims(b.Context()); err != nil {
 					b.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // returns makes an agent that returns the given effects one after the other, then none.
@@ -29,6 +30,7 @@ func returns(list ...agent.Effects) agent.Func {
 }
 
 func TestStepConsumesItsInputWhateverItReturns(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		effects agent.Effects
 		want    []string
@@ -63,6 +65,7 @@ func TestStepConsumesItsInputWhateverItReturns(t *testing.T) {
 const oddJSON = " {\"a\":9007199254740993,\t\"b\":0.10,\"c\":-0.0,\"d\":\"\\ud800 \\u00e9 <&> é\",\"a\":1e400,\n\"\":[ ]}\n"
 
 func TestStateAndDataKeepTheirBytes(t *testing.T) {
+	t.Parallel()
 	var seen []agent.Step
 	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		s.State = slices.Clone(s.State)
@@ -93,6 +96,7 @@ func TestStateAndDataKeepTheirBytes(t *testing.T) {
 }
 
 func TestAbsentStateStaysAndNullIsAState(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(returns(agent.Effects{State: json.RawMessage(`{"n": 1}`)}, agent.Effects{}, agent.Effects{}, agent.Effects{State: json.RawMessage("null")}, agent.Effects{})), quick)
 	for i, want := range []string{`{"n": 1}`, `{"n": 1}`, `{"n": 1}`, "null", "null"} {
 		n.send("a", "r", "", "1")
@@ -107,6 +111,7 @@ func TestAbsentStateStaysAndNullIsAState(t *testing.T) {
 }
 
 func TestAgentCannotChangeWhatIsStored(t *testing.T) {
+	t.Parallel()
 	buf := []byte(`{"n":1}`)
 	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Number == 1 {
@@ -128,6 +133,7 @@ func TestAgentCannotChangeWhatIsStored(t *testing.T) {
 }
 
 func TestContinueGoesOnAtOnceAndWithoutInput(t *testing.T) {
+	t.Parallel()
 	var inputs []string
 	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		id := "-"
@@ -150,6 +156,7 @@ func TestContinueGoesOnAtOnceAndWithoutInput(t *testing.T) {
 }
 
 func TestTooManyContinuesPauseTheRun(t *testing.T) {
+	t.Parallel()
 	o := quick
 	o.MaxContinue = 7
 	n := newNode(t, map[string]agent.Agent{
@@ -171,6 +178,7 @@ func TestTooManyContinuesPauseTheRun(t *testing.T) {
 
 // A run with many inputs never comes near the bound, whichever way it gets from one step to the next.
 func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
+	t.Parallel()
 	o := quick
 	o.MaxContinue = 3
 	agents := one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
@@ -234,6 +242,7 @@ func (n *node) commit(c *claim, yield bool) {
 
 // The attempts of a step are not those of the next one, also if the process dies before it knows how that one ends.
 func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
+	t.Parallel()
 	for name, yield := range map[string]bool{"next step in hand": false, "others come in between": true} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, one(scripted), quick)
@@ -265,6 +274,7 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 // An agent may answer after its attempt was written off. Whatever became of the run meanwhile, and whatever the step would
 // lead to, the answer changes nothing, and the attempt that counts is free to commit.
 func TestLateAnswerChangesNothing(t *testing.T) {
+	t.Parallel()
 	fail := func(n *node, c *claim, v failure) {
 		v.reason, v.attempts = "silence", 1
 		n.write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, v) })
@@ -344,6 +354,7 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 }
 
 func TestDoneRunTakesNoStep(t *testing.T) {
+	t.Parallel()
 	for next, status := range map[string]string{"done": "done", "fail": "failed"} {
 		n := newNode(t, one(scripted), quick)
 		n.send("a", "r", "1", `{"next": "`+next+`"}`)
@@ -357,6 +368,7 @@ func TestDoneRunTakesNoStep(t *testing.T) {
 }
 
 func TestInvalidEffectsNameTheirFieldAndAreTriedAgain(t *testing.T) {
+	t.Parallel()
 	big := strings.Repeat("x", 256<<10)
 	many := make([]agent.Event, 1001)
 	for i := range many {
@@ -447,24 +459,28 @@ func TestInvalidEffectsNameTheirFieldAndAreTriedAgain(t *testing.T) {
 }
 
 func TestRecordsCarryWhatCausedThem(t *testing.T) {
-	n := newNode(t, one(scripted), quick)
-	n.send("a", "r", "in-1", `{"events": [{"type": "e"}], "commands": [{"agent": "b@n2", "run": "x", "type": "c", "id": "k", "expires_in": "1h"}, {"run": "r2", "type": "c",
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, one(scripted), quick)
+		n.send("a", "r", "in-1", `{"events": [{"type": "e"}], "commands": [{"agent": "b@n2", "run": "x", "type": "c", "id": "k", "expires_in": "1h"}, {"run": "r2", "type": "c",
 		"data": {"commands": [{"agent": "b@n2", "run": "y", "type": "c"}]}}]}`)
-	n.settle()
-	for query, want := range map[string]string{
-		"SELECT correlation || ' ' || causation FROM outbox WHERE type = 'e'": "in-1 in-1",
-		// The id is the sender's own name for it within its run, or the place of the command.
-		"SELECT input_id || ' ' || hops || ' ' || to_node || ' ' || to_agent || ' ' || to_run || ' ' || ((expires_us - occurred_us + 500000) / 1000000) FROM outbox WHERE to_run = 'x'": "pr:n1/d/r/k 1 n2 b x 3600",
-		"SELECT input_id = 'pr:' || (SELECT ulid FROM branch WHERE id = o.branch) || '/1/0' AND hops = 1 FROM outbox o WHERE to_run = 'y'":                                              "1",
-		"SELECT correlation FROM outbox WHERE to_run = 'y'": "in-1",
-	} {
-		if got := n.value(query); got != want {
-			t.Errorf("%s: %q, want %q", query, got, want)
+		n.settle()
+		for query, want := range map[string]string{
+			"SELECT correlation || ' ' || causation FROM outbox WHERE type = 'e'": "in-1 in-1",
+			// The id is the sender's own name for it within its run, or the place of the command.
+			"SELECT input_id || ' ' || hops || ' ' || to_node || ' ' || to_agent || ' ' || to_run || ' ' || ((expires_us - occurred_us + 500000) / 1000000) FROM outbox WHERE to_run = 'x'": "pr:n1/d/r/k 1 n2 b x 3600",
+			"SELECT input_id = 'pr:' || (SELECT ulid FROM branch WHERE id = o.branch) || '/1/0' AND hops = 1 FROM outbox o WHERE to_run = 'y'":                                              "1",
+			"SELECT correlation FROM outbox WHERE to_run = 'y'": "in-1",
+		} {
+			if got := n.value(query); got != want {
+				t.Errorf("%s: %q, want %q", query, got, want)
+			}
 		}
-	}
+	})
 }
 
 func TestLocalCommandsAreInputsWithinTheStep(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
 	n.send("a", "over", "", `{"next": "done"}`)
 	n.send("b", "others", "", `{}`)
@@ -493,29 +509,33 @@ func TestLocalCommandsAreInputsWithinTheStep(t *testing.T) {
 }
 
 func TestTimerComesWhenItIsDueUnlessCancelled(t *testing.T) {
-	n := newNode(t, one(scripted), quick)
-	n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "1h", "id": "late", "data": {"state": "late"}}, {"type": "t", "at": "2100-01-01T00:00:00Z", "id": "later", "data": {"state": "later"}},
-		{"type": "t", "at": "2001-01-01T00:00:00Z", "data": {"state": "past"}}]}`)
-	n.settle()
-	n.mustBe("r", "waiting", `"past"`)
-	if d := n.show("r"); d.Pending != 2 || time.Until(time.UnixMicro(d.WakeUS)).Round(time.Minute) != time.Hour {
-		t.Errorf("%d inputs wait, wake in %s, want 2 in 1h", d.Pending, time.Until(time.UnixMicro(d.WakeUS)))
-	}
-	if got := n.value("SELECT source || at_us FROM inbox WHERE command_id = 'later'"); got != "timer4102444800000000" {
-		t.Errorf("timer %s", got)
-	}
-	n.send("a", "r", "y", `{"cancel": ["late", "no such"]}`) // does not wait for the timer
-	n.settle()
-	if d := n.show("r"); d.Status != "waiting" || d.Pending != 1 || d.WakeUS != 4102444800000000 {
-		t.Errorf("after the cancellation: %+v", d)
-	}
-	n.exec("UPDATE inbox SET due_us = 1") // the hours pass
-	n.exec("UPDATE run SET wake_us = 1")
-	n.settle()
-	n.mustBe("r", "idle", `"later"`)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, one(scripted), quick)
+		n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "1h", "id": "late", "data": {"state": "late"}}, {"type": "t", "at": "2100-01-01T00:00:00Z", "id": "later", "data": {"state": "later"}},
+		{"type": "t", "at": "1991-01-01T00:00:00Z", "data": {"state": "past"}}]}`)
+		n.settle()
+		n.mustBe("r", "waiting", `"past"`)
+		if d := n.show("r"); d.Pending != 2 || time.Until(time.UnixMicro(d.WakeUS)).Round(time.Minute) != time.Hour {
+			t.Errorf("%d inputs wait, wake in %s, want 2 in 1h", d.Pending, time.Until(time.UnixMicro(d.WakeUS)))
+		}
+		if got := n.value("SELECT source || at_us FROM inbox WHERE command_id = 'later'"); got != "timer4102444800000000" {
+			t.Errorf("timer %s", got)
+		}
+		n.send("a", "r", "y", `{"cancel": ["late", "no such"]}`) // does not wait for the timer
+		n.settle()
+		if d := n.show("r"); d.Status != "waiting" || d.Pending != 1 || d.WakeUS != 4102444800000000 {
+			t.Errorf("after the cancellation: %+v", d)
+		}
+		n.exec("UPDATE inbox SET due_us = 1") // the hours pass
+		n.exec("UPDATE run SET wake_us = 1")
+		n.settle()
+		n.mustBe("r", "idle", `"later"`)
+	})
 }
 
 func TestTimerFiresInARunningExecutor(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, timerFiresInARunningExecutor)
 }
 
@@ -524,7 +544,7 @@ func timerFiresInARunningExecutor(t *testing.T) {
 	n.start(t)
 	n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "300ms", "data": {"state": "fired"}}]}`)
 	n.Wake()
-	eventually(t, "timer", func() bool {
+	testkit.Eventually(t, "timer", func() bool {
 		return n.value("SELECT count(*) FROM checkpoint WHERE CAST(state AS TEXT) = '\"fired\"'") == "1"
 	})
 	early := n.value("SELECT c.started_us - i.due_us < 0 FROM checkpoint c JOIN inbox i ON i.id = c.input WHERE i.source = 'timer'")
@@ -535,6 +555,7 @@ func timerFiresInARunningExecutor(t *testing.T) {
 
 // A run may be in hand with the input that another run cancels, be between two attempts at it, or be paused at it.
 func TestCancelledCommandFreesItsRun(t *testing.T) {
+	t.Parallel()
 	for name, prepare := range map[string]func(n *node){
 		"waiting": func(n *node) { n.settle() },
 		"paused": func(n *node) {
@@ -597,6 +618,7 @@ func runByName(n *node, run string) (id int64, err error) {
 
 // A step in hand whose input another run cancels changes nothing, and its run goes on with the next one.
 func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
+	t.Parallel()
 	entered, leave := make(chan struct{}, 1), make(chan struct{})
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "slow" {
@@ -608,18 +630,19 @@ func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
 	n.start(t)
 	n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "slow", "id": "p", "data": {"state": "late"}}]}`)
 	n.Wake()
-	receive(t, "the step", entered)
+	testkit.Receive(t, "the step", entered)
 	n.send("a", "from", "y", `{"cancel": ["p"]}`)
 	n.Wake()
-	eventually(t, "cancellation", func() bool { return n.value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1" })
+	testkit.Eventually(t, "cancellation", func() bool { return n.value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1" })
 	n.send("b", "to", "z", `{"state": "next"}`)
 	close(leave)
-	eventually(t, "next input", func() bool { return n.show("to").Status == "idle" && n.show("to").Step == 1 })
+	testkit.Eventually(t, "next input", func() bool { return n.show("to").Status == "idle" && n.show("to").Step == 1 })
 	n.mustBe("to", "idle", `"next"`)
 }
 
 // What the transactions ask looks rows up by an index and sorts nothing, however big the tables are.
 func TestHotStatementsScanNoTable(t *testing.T) {
+	t.Parallel()
 	queries := map[string]bool{}
 	n := newNode(t, one(scripted), quick)
 	note := func(q string) error { queries[q] = true; return nil }

@@ -1,8 +1,10 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -14,6 +16,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 func formatEvent(e query.Event) string {
@@ -49,8 +52,9 @@ func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit
 // Tails that look at different times, with different limits, all see the same history, each event once, in order. What was
 // set aside has no place in the order of steps.
 func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
-	seed := uint64(time.Now().UnixNano())
+	seed := cmp.Or(flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64), rand.Uint64())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
 	n.send("a", "r", "", "{}")
@@ -120,6 +124,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 
 // Another process follows a node that works, while a third one rewinds.
 func TestTailFollowsARunningNode(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	reader, err := sqlite.Open(t.Context(), n.path, sqlite.NodeSchema("", n.path), sqlite.Options{ReadOnly: true})
 	if err != nil {
@@ -129,13 +134,15 @@ func TestTailFollowsARunningNode(t *testing.T) {
 	other := n.second(t)
 	n.send("a", "r", "first", "{}")
 	n.start(t)
-	ended := make(chan error, 1)
+	ended, submitted := make(chan error, 1), make(chan struct{}, 1)
 	go func() {
 		for i := range 160 {
 			if _, err := Submit(t.Context(), other, Input{Tenant: "d", Agent: "a", Run: "r", ID: fmt.Sprint(i), Type: "t", Data: []byte("{}")}); err != nil {
 				ended <- err
 				return
 			}
+			n.Wake()
+			signal(submitted)
 			if i%20 == 19 {
 				d, err := query.Show(t.Context(), other, "d", "r")
 				if err == nil {
@@ -157,9 +164,9 @@ func TestTailFollowsARunningNode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the run rests", func() bool { return n.show("r").Status == "idle" })
+			testkit.Eventually(t, "the run rests", func() bool { return n.show("r").Status == "idle" })
 			done = true
-		default:
+		case <-submitted:
 		}
 		seen = append(seen, n.tail(reader, "r", &at, 7)...)
 	}
@@ -179,6 +186,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 }
 
 func TestTailTellsHowTheRunStands(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 2})
 	n.send("a", "r", "in1", `{"state": {"a": "<1>" }, "commands": [{"type": "tick", "in": "1h"}]}`)
 	n.settle()
@@ -204,6 +212,7 @@ func TestTailTellsHowTheRunStands(t *testing.T) {
 }
 
 func TestNamesForCompletion(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
 	for _, run := range []string{"r-1", "r-2", "s", "R"} {
 		n.send("a", run, "", "{}")

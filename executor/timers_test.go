@@ -81,22 +81,15 @@ func pass(d time.Duration) {
 // newTimed opens a node on the machine; its database is made outside the bubble, in dir.
 func newTimed(t *testing.T, w *watch, dir string, agents map[string]agent.Agent, o Options) *node {
 	t.Helper()
-	if o.Poll == 0 {
-		o.Poll = every * 200 * time.Millisecond // hours pass
-	}
 	n := &node{t: t, path: filepath.Join(dir, "node.db"), clocks: w.clocks()}
 	n.open(t, agents, o)
-	t.Cleanup(func() {
-		if err := n.store.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	return n
 }
 
 // Whatever is done to the wall clock, and whatever starts again meanwhile: timers by a duration, pauses and expiry keep to
 // their time, timers by the wall clock to its, and the step in hand goes on.
 func TestClockThatIsSetFiresAndSilencesNothing(t *testing.T) {
+	t.Parallel()
 	const back = "at 2h0m0s"
 	n := 0
 	for _, c := range []struct {
@@ -241,6 +234,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 
 // The time that the machine was off counts for timers, and past due is due now.
 func TestTimersSurviveRestart(t *testing.T) {
+	t.Parallel()
 	for _, off := range []time.Duration{0, 30 * time.Minute, 5 * time.Hour, 400 * 24 * time.Hour} {
 		t.Run(off.String(), func(t *testing.T) {
 			dir := t.TempDir()
@@ -294,6 +288,7 @@ func TestTimersSurviveRestart(t *testing.T) {
 // A timer by the wall clock whose time passed while no process lived is not due if the wall clock has been set back
 // meanwhile.
 func TestTimerIsNotDueAtStartWhenTheClockWasSetBack(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		w, d := newWatch(today), &diary{start: time.Now()}
@@ -322,6 +317,7 @@ func TestTimerIsNotDueAtStartWhenTheClockWasSetBack(t *testing.T) {
 
 // Many timers are set in several transactions. What is in hand, or waits for its next attempt, stays as it is.
 func TestTimersFollowTheClockInBatches(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "broken": agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
 		return agent.Effects{}, &agent.Error{Code: agent.Busy, RetryAfter: time.Hour}
 	})}, Options{})
@@ -336,9 +332,13 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	}
 	hour := time.Now().Truncate(time.Millisecond).Add(time.Hour)
 	const many = 2*inbox.TimerBatchSize + 7
-	for i := range many {
-		at("a", fmt.Sprintf("r%d", i%20), hour.Add(time.Duration(i%3)*time.Second))
-	}
+	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		for i := 0; i < many && err == nil; i++ {
+			err = inbox.DeliverLocal(ctx, tx, inbox.Arrival{Tenant: "d", Agent: "a", Run: fmt.Sprint("r", i%20), ID: fmt.Sprint(i), Type: "t", Source: "cli",
+				Data: []byte("{}"), AtUS: hour.Add(time.Duration(i%3) * time.Second).UnixMicro()})
+		}
+		return err
+	})
 	at("broken", "paused", time.Now().Add(-time.Minute)) // due, and fails
 	at("broken", "paused", hour)
 	n.settle()
@@ -388,6 +388,7 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 
 // Order within a run is by max(arrival, due), then arrival, also of timers that moved.
 func TestOrderOfTimersThatMoved(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), Options{})
 	var ahead atomic.Int64
 	n.clocks.Wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
@@ -425,6 +426,7 @@ func TestOrderOfTimersThatMoved(t *testing.T) {
 
 // A node that has nothing to do lets the next process know that it saw the time pass; without one, a day counts.
 func TestWindowsCountADayOfDowntime(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatch(today)
@@ -478,6 +480,7 @@ func TestWindowsCountADayOfDowntime(t *testing.T) {
 
 // A database of schema 1 goes on where its node stopped.
 func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "node.db")
 	oldNode(t, path)
@@ -564,6 +567,7 @@ func oldNode(t *testing.T, path string) {
 
 // A time that can only be a mistake is refused by its name, and nothing is stored.
 func TestAbsurdTimesAreRefused(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	before := dump(t, n.store, false)
 	for _, c := range []struct {

@@ -51,6 +51,7 @@ func tangle(t *testing.T) *node {
 
 // The rule of undo, each row of its table, as it is said and as it is done.
 func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
+	t.Parallel()
 	want := map[string]string{
 		"cancelled": admin.PendingAgain, "done": admin.PendingAgain, "from-peer": admin.LeftConsumed, "from-nobody": admin.LeftConsumed, "late": admin.LeftConsumed,
 		"waits": admin.Removed, "taken": admin.Stands, "not-yet": admin.Removed,
@@ -101,6 +102,7 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 }
 
 func TestRewindThatCannotBeChangesNothing(t *testing.T) {
+	t.Parallel()
 	n := tangle(t)
 	n.send("a", "over", "end", `{"next": "done"}`)
 	n.settle()
@@ -131,6 +133,7 @@ func TestRewindThatCannotBeChangesNothing(t *testing.T) {
 
 // Retention says what the oldest step is.
 func TestRewindNamesTheOldestStep(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 5)
 	n.exec("UPDATE run SET oldest = 3")
@@ -144,6 +147,7 @@ func TestRewindNamesTheOldestStep(t *testing.T) {
 
 // What is injected comes before all that waits, also before what another rewind injected, and after it nothing is lost.
 func TestInjectedInputComesFirst(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 3)
 	n.send("a", "r", "waits", "{}")
@@ -166,6 +170,7 @@ func TestInjectedInputComesFirst(t *testing.T) {
 
 // A run that is paused at an input goes on when that never was; one that was there before is tried anew.
 func TestRewindPastAPoisonInput(t *testing.T) {
+	t.Parallel()
 	o := quick
 	o.MaxAttempts = 2
 	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
@@ -196,6 +201,7 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 
 // A timer that a kept step set and an abandoned one consumed fires again, one that an abandoned step set never does.
 func TestTimersAcrossARewind(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		d := &diary{start: time.Now()}
@@ -219,6 +225,7 @@ func TestTimersAcrossARewind(t *testing.T) {
 
 // Ancestry is by the reference to the parent alone: each time the machine starts anew its clock may be years behind.
 func TestLineageKnowsNoClock(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 4)
 	var parents []string
@@ -251,6 +258,7 @@ func TestLineageKnowsNoClock(t *testing.T) {
 // What went out cannot be taken back: what was acknowledged did, and of what was not, as much as a relay has on its way may
 // have, while one runs or after it was killed.
 func TestRewindListsWhatWasSent(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	n.steps("r", 1, 1)
 	for i := range 3 {

@@ -11,6 +11,7 @@ import (
 // Somebody keeps a transaction open, and the WAL grows: first it shows, then no input is taken. With that reader gone they are
 // again, although nothing was committed since.
 func TestStalledReaderBoundsTheWAL(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, one(adder), Options{Limits: Limits{MaxWAL: mib}})
 		reader, err := n.second(t).Reader().Begin()

@@ -1,12 +1,11 @@
+//go:build faults
+
 package executor
 
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 
 	"postrider/executor/admin"
@@ -21,8 +20,7 @@ func killedOperator(path, action string) {
 	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(query string) error {
 		if strings.Contains(query, "INTO audit") {
 			if lines++; lines == 500 {
-				_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
-				select {}
+				kill()
 			}
 		}
 		return nil
@@ -36,6 +34,7 @@ func killedOperator(path, action string) {
 // A thousand dead letters are requeued, and then dropped, by a process that is killed half-way: each is handled with its audit
 // line or not at all, and the same command again does the rest, and none twice.
 func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	for _, run := range []string{"r1", "r2"} {
 		n.send("a", run, "", `{"events":[`+strings.Repeat(`{"type":"e"},`, 499)+`{"type":"e"}]}`)
@@ -52,10 +51,8 @@ func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
 				t.Errorf("%s: %s are handled, not %d; audit lines: %s", c.action, letters, want, lines)
 			}
 		}
-		child := exec.CommandContext(t.Context(), os.Args[0])
-		child.Env = append(os.Environ(), "POSTRIDER_TEST_KILL="+n.path, "POSTRIDER_TEST_KILL_WHAT="+c.action)
-		if out, err := child.CombinedOutput(); fmt.Sprint(err) != "signal: killed" {
-			t.Fatalf("child: %v\n%s", err, out)
+		if killed, out := n.spawn(t, c.action); !killed {
+			t.Fatalf("the child was not killed:\n%s", out)
 		}
 		handled(499 / adminBatchSize * adminBatchSize)
 		if _, err := onLetters[c.action](t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {

@@ -1,0 +1,211 @@
+//go:build faults
+
+package executor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+const killInputs = 200
+
+// take gives a node its k-th input, on two ways in turn, and takes the step.
+func (n *node) take(k int) {
+	id := fmt.Sprint("in", k)
+	if k%2 == 0 {
+		n.send("a", "r", id, "{}")
+	} else {
+		n.receive(fromNode("n2", 1, int64(k), "a", "r", id, "{}", 1))
+	}
+	n.settle()
+}
+
+// killedNode is the child process of the test below: it gives the node all inputs again, as a sender does that does not
+// know what became of them, and dies before the k-th statement after those that are steps already.
+func killedNode(path string) {
+	at, err := strconv.Atoi(os.Getenv("POSTRIDER_TEST_KILL_AT"))
+	if err != nil {
+		panic(err)
+	}
+	armed, i := false, 0
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true, BeforeStatement: func(query string) error {
+		if !armed {
+			return nil
+		}
+		if i++; i == at {
+			fmt.Fprint(os.Stderr, query)
+			kill()
+		}
+		return nil
+	}})
+	if err != nil {
+		panic(err)
+	}
+	n := &node{Executor: New(store, "n1", one(adder), quick), t: failNow{}}
+	done := 0
+	if n.value("SELECT count(*) FROM run") != "0" {
+		fmt.Sscan(string(n.show("r").State), &done)
+	}
+	armed = done == 0
+	if err := n.recoverClaims(context.Background()); err != nil {
+		panic(err)
+	}
+	for k := 1; k <= killInputs; k++ {
+		armed = armed || k > done
+		n.take(k)
+	}
+	if err := store.Close(); err != nil {
+		panic(err)
+	}
+	os.Exit(0)
+}
+
+// Two hundred inputs that each add one and emit one, given again and again to a node that is killed before each statement
+// of taking an input in and of a step: the counter is 200, there are 200 records, and nothing waits.
+func TestKilledNodeCountsEachInputOnce(t *testing.T) {
+	t.Parallel()
+	// What it is killed at, in the end: all that a node does from its start to its third step.
+	want := map[string]bool{}
+	whole := newNode(t, one(adder), quick)
+	whole.before = func(query string) error { want[query] = true; return nil }
+	for k := 1; k <= 3; k++ {
+		whole.take(k)
+	}
+	n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
+	kills := 0
+	for at := 1; ; at = at%90 + 1 {
+		killed, last := n.spawn(t, "inputs", "POSTRIDER_TEST_KILL_AT="+strconv.Itoa(at))
+		if !killed {
+			break
+		}
+		kills++
+		delete(want, last)
+	}
+	t.Logf("%d kills", kills)
+	for query := range want {
+		t.Errorf("it was never killed before: %s", query)
+	}
+	n.open(t, one(adder), quick)
+	defer n.store.Close()
+	n.settle()
+	n.mustBe("r", "idle", fmt.Sprint(killInputs))
+	added := map[int64]bool{}
+	for _, it := range n.pending() {
+		if it.Type == "added" && it.Kind == record.Event {
+			added[it.LSN] = true
+		}
+	}
+	if waits := n.value("SELECT count(*) FROM inbox WHERE consumed_branch IS NULL"); len(added) != killInputs || waits != "0" {
+		t.Errorf("%d records, and %s inputs wait", len(added), waits)
+	}
+}
+
+// killedUnit is the child process of the tests below: it takes the step in hand, or rewinds, or removes what is old, and dies before the k-th
+// statement.
+func killedUnit(path, role string) {
+	at, err := strconv.Atoi(os.Getenv("POSTRIDER_TEST_KILL_AT"))
+	if err != nil {
+		panic(err)
+	}
+	armed, i := false, 0
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(string) error {
+		if i++; armed && i == at {
+			kill()
+		}
+		return nil
+	}})
+	if err != nil {
+		panic(err)
+	}
+	n := &node{Executor: New(store, "n1", one(scripted), quick), t: failNow{}}
+	unit := n.rewindToOne
+	if role == "step" {
+		c, plan := n.claimed(n.t)
+		unit = n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
+			_, err := commitStep(ctx, tx, c, plan, false, 10)
+			return err
+		})
+	}
+	armed, i = true, 0
+	if role == "retention" {
+		n.o.KeepShipped, n.o.KeepSteps = day, 2
+		n.tidied()
+	} else if err := unit(); err != nil {
+		panic(err)
+	}
+	if err := store.Close(); err != nil {
+		panic(err)
+	}
+	os.Exit(0) // there are fewer statements
+}
+
+// killAtEach has a child process do what on a copy of the node's database, once for each statement that it is killed before,
+// and hands over what is left of it.
+func killAtEach(t *testing.T, template *node, what string, look func(n *node, when string)) {
+	t.Helper()
+	image := template.snapshot(t)
+	for k := 1; ; k++ {
+		n := image.clone(t)
+		if killed, _ := n.spawn(t, what, "POSTRIDER_TEST_KILL_AT="+strconv.Itoa(k)); !killed {
+			if k < 10 {
+				t.Fatalf("only %d statements", k-1)
+			}
+			t.Logf("%d statements", k-1)
+			return
+		}
+		look(n, fmt.Sprintf("killed at statement %d", k))
+	}
+}
+
+// A process killed before any statement of a step's transaction has not taken the step; the next one takes it, and the
+// run ends as if nothing had been.
+func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
+	t.Parallel()
+	want := newNode(t, one(scripted), quick)
+	prepare(want)
+	want.claimed(t)
+	inFlight := dump(t, want.store, true)
+	if err := want.recoverClaims(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	want.settle()
+	end := dump(t, want.store, true)
+
+	template := newNode(t, one(scripted), quick)
+	prepare(template)
+	killAtEach(t, template, "step", func(n *node, when string) {
+		store := n.second(t)
+		mustEqual(t, when, dump(t, store, true), inFlight)
+		if err := store.Close(); err != nil {
+			t.Fatal(err)
+		}
+		n.open(t, one(scripted), quick)
+		n.settle()
+		mustEqual(t, "in the end, "+when, dump(t, n.store, true), end)
+		if err := n.store.Close(); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// The same of a rewind, by a process that is none of the node's.
+func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
+	t.Parallel()
+	template := tangle(t)
+	template.shipped(0, nil) // takes the relay lease
+	before := dump(t, template.store, false)
+	killAtEach(t, template, "rewind", func(n *node, when string) {
+		store := n.second(t)
+		mustEqual(t, when, dump(t, store, false), before)
+		if err := store.Close(); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

@@ -1,0 +1,218 @@
+//go:build faults
+
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+)
+
+// child runs this test binary as a node on n's database until it settles or dies, with the settings as environment.
+func (n *node) child(t *testing.T, env ...string) (died bool) {
+	t.Helper()
+	died, _ = n.spawn(t, "recovery", env...)
+	return died
+}
+
+// childNode is that node. Its agent kills the process in run "poison"; with TOGETHER, once that many steps are in hand,
+// none of which ends before; with LAST, once all others rest; with VICTIM, also in that run. With AT, the
+// process dies before that statement.
+func childNode(path string) {
+	number := func(name string) int64 {
+		i, err := strconv.ParseInt(cmp.Or(os.Getenv(name), "0"), 10, 64)
+		if err != nil {
+			panic(err)
+		}
+		return i
+	}
+	together, at := number("TOGETHER"), number("AT")
+	var inFlight, statements atomic.Int64
+	all := make(chan struct{})
+	n := &node{t: failNow{}}
+	decide := agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		if together > 0 {
+			if inFlight.Add(1) == together {
+				close(all)
+			}
+			<-all
+		}
+		switch {
+		case s.Run == "poison" && os.Getenv("LAST") != "":
+			testkit.Eventually(n.t, "all others rest", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "1" })
+			kill()
+		case s.Run == "poison", s.Run == os.Getenv("VICTIM"):
+			kill()
+		case together > 0:
+			<-ctx.Done()
+			return agent.Effects{}, context.Cause(ctx)
+		}
+		return agent.Effects{State: []byte(strconv.FormatInt(s.Number, 10)), Events: []agent.Event{{Type: "e"}}}, nil
+	})
+	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{
+		Clocks: sqlite.Clocks{Boot: os.Getenv("BOOT")},
+		BeforeStatement: func(string) error {
+			if statements.Add(1) == at {
+				kill()
+			}
+			return nil
+		}})
+	if err != nil {
+		panic(err)
+	}
+	n.Executor = New(store, "n1", one(decide), Options{DeadLetter: os.Getenv("DEAD_LETTER") != "", Poll: 2 * time.Millisecond, Alone: time.Hour, Grace: testkit.Timeout})
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- n.Run(ctx) }()
+	testkit.Eventually(n.t, "the node settles", func() bool {
+		return n.lastScan.Load() != nil && n.value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
+	})
+	cancel()
+	if err := errors.Join(<-done, store.Close()); err != nil {
+		panic(err)
+	}
+	os.Exit(0)
+}
+
+// poisoned is a node that is not running, with 64 runs that have an input each, one of which kills its process.
+func poisoned(t *testing.T) *node {
+	t.Helper()
+	n := newNode(t, one(scripted), quick)
+	for i := range 64 {
+		run := fmt.Sprint("r", i)
+		if i == 40 {
+			run = "poison"
+		}
+		n.send("a", run, "1", "{}")
+	}
+	return n
+}
+
+// healthyOnce holds that the 63 others have taken their step once, and that nothing counts against them.
+func (n *node) healthyOnce() {
+	n.t.Helper()
+	got := n.value(`SELECT count(*) || ' runs, ' || count(DISTINCT i.id) || ' inputs, ' || sum(b.head_lsn) || ' records'
+		FROM run r JOIN branch b ON b.id = r.live JOIN inbox i ON i.run = r.id AND i.consumed_branch = b.id AND i.consumed_step = 1
+		WHERE r.name <> 'poison' AND r.status = 'idle' AND r.attempts = 0 AND b.head_step = 1 AND i.outcome IS NULL`)
+	if got != "63 runs, 63 inputs, 126 records" {
+		n.t.Errorf("of the healthy: %s", got)
+	}
+}
+
+// An input that kills its process ends paused, or as a dead letter, after its attempts; the 63 that are in hand with it
+// are decided once each, and nothing counts against them.
+func TestPoisonInputAmong64(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		deadLetter, poison, input string
+		victim                    string // of another kill, in its turn
+		deaths                    int    // with all in hand, each attempt, and that one
+	}{
+		"paused":                             {"", "paused, 5", "", "", 6},
+		"dead letter":                        {"1", "idle, 0", "dead: " + errCrashed.Error(), "", 6},
+		"killed again between the turns":     {"", "paused, 5", "", "r20", 7},
+		"killed again by the last one":       {"1", "idle, 0", "dead: " + errCrashed.Error(), "r63", 7},
+		"killed again by the very first one": {"", "paused, 5", "", "r0", 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := poisoned(t)
+			deaths := 0
+			for env := []string{"TOGETHER=64"}; n.child(t, append(env, "DEAD_LETTER="+c.deadLetter)...); {
+				if deaths++; deaths > 20 {
+					t.Fatal("the node does not come to rest")
+				}
+				env = []string{}
+				if c.victim != "" && n.value("SELECT alone_us FROM run WHERE name = ?", c.victim) == "" {
+					env = append(env, "VICTIM="+c.victim)
+				}
+			}
+			if deaths != c.deaths {
+				t.Errorf("%d deaths, want %d", deaths, c.deaths)
+			}
+			n.healthyOnce()
+			if got := n.stands("poison"); got != c.poison {
+				t.Errorf("the poison is %s", got)
+			}
+			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE run_name = 'poison'"); got != c.input {
+				t.Errorf("its input is %q", got)
+			}
+			if got := n.show("poison").LastError; got != errCrashed.Error() {
+				t.Errorf("its last error is %q", got)
+			}
+			if n.child(t) {
+				t.Error("the node dies again")
+			}
+		})
+	}
+}
+
+// After power cuts nothing is suspected, however often one finds the same step in hand, and alone.
+func TestPowerCutsCountAgainstNobody(t *testing.T) {
+	t.Parallel()
+	n := poisoned(t)
+	for i := range 8 {
+		env := []string{"BOOT=" + strconv.Itoa(i)}
+		if i == 0 {
+			env = append(env, "TOGETHER=64")
+		} else {
+			env = append(env, "LAST=1")
+		}
+		if !n.child(t, env...) {
+			t.Fatal("the node settled")
+		}
+		if got := n.value("SELECT group_concat(name) FROM run WHERE attempts > 0 OR status IN ('paused', 'failed')"); got != "" {
+			t.Fatalf("after %d power cuts it counts against %s", i+1, got)
+		}
+	}
+	if got := n.value("SELECT count(*) FROM inbox WHERE outcome IS NOT NULL"); got != "0" {
+		t.Errorf("%s inputs were set aside", got)
+	}
+	if got := n.stands("poison"); got != "running, 0" {
+		t.Errorf("the poison is %s", got)
+	}
+	n.healthyOnce()
+}
+
+// A process that is killed before any statement of recovery and of the turns, by somebody else, is followed by one that
+// ends as if nothing had been: each step is taken once.
+func TestKillBetweenAnyTwoStatementsOfTheTurns(t *testing.T) {
+	t.Parallel()
+	template := newNode(t, one(scripted), quick)
+	for _, run := range []string{"r0", "r1", "r2"} {
+		template.send("a", run, "1", "{}")
+		template.takeInHand(run, claimInfo{false, template.boot})
+	}
+	image := template.snapshot(t)
+	var most int
+	for k := 1; ; k++ {
+		n := image.clone(t)
+		died := n.child(t, "AT="+strconv.Itoa(k))
+		if died && n.child(t) {
+			t.Fatalf("killed at statement %d: the next process dies", k)
+		}
+		n.Executor = New(n.second(t), "n1", one(scripted), quick)
+		if got := n.value(`SELECT group_concat(r.status || r.attempts || b.head_step || b.head_lsn) FROM run r JOIN branch b ON b.id = r.live`); got != "idle012,idle012,idle012" {
+			t.Errorf("killed at statement %d: in the end %s", k, got)
+		}
+		if err := n.store.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if most = k; !died {
+			break
+		}
+	}
+	if t.Logf("%d statements", most-1); most < 40 {
+		t.Errorf("only %d statements", most-1)
+	}
+}

@@ -1,0 +1,130 @@
+//go:build faults
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"postrider/executor/admin"
+	"postrider/internal/testkit"
+)
+
+// aged gives a node something of everything that retention removes, and lets ten days pass.
+func (n *node) aged(m *testkit.Clock) {
+	n.t.Helper()
+	for i := range 18 {
+		n.send("a", "r", fmt.Sprint("in", i), `{"events": [{"type": "e"}], "commands": [{"type": "t", "in": "9999h", "id": "timer", "data": {}}], "cancel": ["timer"]}`)
+	}
+	n.send("a", "over", "end", `{"events": [{"type": "e"}], "next": "done"}`)
+	n.settle()
+	n.rewind("r", 15)
+	for i := range 3 {
+		n.send("a", "r", fmt.Sprint("more", i), "{}")
+	}
+	n.settle()
+	n.shipped(1000, func(i int) bool { return i == 3 })
+	n.send("a", "r", "dropped", `{"events": [{"type": "e"}]}`)
+	if _, err := admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dropped")}}, ""); err != nil {
+		n.t.Fatalf("%v", err)
+	}
+	n.settle()
+	n.shipped(1000, nil)
+	n.tidied()
+	for range 10 {
+		m.Advance(day)
+		n.tidied()
+	}
+	if err := n.removeWithoutSweep("over"); err != nil {
+		n.t.Fatalf("%v", err)
+	}
+}
+
+// A process that is killed before any statement of a pass leaves what the next one can finish: it comes to the same.
+func TestKilledRetentionIsFinishedByTheNext(t *testing.T) {
+	t.Parallel()
+	m := &testkit.Clock{}
+	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()}
+	template.open(t, one(scripted), quick)
+	template.aged(m)
+	o := quick
+	o.KeepShipped, o.KeepSteps = day, 2
+	finished := func(n *node) map[string]string {
+		n.open(t, one(scripted), o)
+		n.tidied()
+		all := dump(t, n.store, true)
+		if err := n.store.Close(); err != nil {
+			t.Fatal(err)
+		}
+		left := map[string]string{}
+		for _, table := range []string{"run", "branch", "checkpoint", "outbox", "inbox", "seen", "dead", "remains", "ship_log"} {
+			left[table] = all[table]
+		}
+		return left
+	}
+	image := template.snapshot(t)
+	want := finished(image.clone(t))
+	if lines := strings.Count(want["checkpoint"], "\n"); lines != 1 || strings.Count(want["outbox"], "\n") != 15 {
+		t.Fatalf("not as meant: %v", want)
+	}
+	killAtEach(t, template, "retention", func(n *node, when string) { mustEqual(t, when, finished(n), want) })
+}
+
+// The same of an error at any statement, after which the process goes on.
+func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
+	t.Parallel()
+	m := &testkit.Clock{}
+	agents, o := one(scripted), quick
+	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()}
+	template.open(t, agents, o)
+	template.aged(m)
+	image := template.snapshot(t)
+	o.KeepShipped, o.KeepSteps = day, 2
+	var want map[string]string
+	var err error
+	for k := 0; ; k++ {
+		n := image.clone(t)
+		n.clocks = m.Clocks()
+		n.open(t, agents, o)
+		killed, i := errors.New("killed"), 0
+		n.before = func(string) error {
+			if i++; i == k {
+				return killed
+			}
+			return nil
+		}
+		n.newPass()
+		for more := true; more && err == nil; {
+			more, err = n.cleaner.RunBatch(t.Context())
+		}
+		n.before = nil
+		if k > 0 && !errors.Is(err, killed) {
+			if err != nil || k < 50 {
+				t.Fatalf("at statement %d: %v", k, err)
+			}
+			t.Logf("%d statements", k-1)
+			n.store.Close()
+			return
+		}
+		err = nil
+		n.tidied()
+		if got := dump(t, n.store, true); k == 0 {
+			want = got
+			if lines := strings.Count(got["checkpoint"], "\n"); lines != 1 || got["remains"] == "" || strings.Count(got["outbox"], "\n") != 15 {
+				t.Fatalf("not as meant: %v", got)
+			}
+		} else {
+			mustEqual(t, fmt.Sprintf("killed at statement %d", k), got, want)
+		}
+		if err := n.store.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if t.Failed() {
+			return
+		}
+	}
+}
