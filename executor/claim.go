@@ -14,27 +14,27 @@ import (
 	"postrider/outbox"
 )
 
-// claim is one step in hand: what the agent is given, and what the commit is fenced by.
+// claim is a step in flight: the data for the agent, and the values that fence the commit.
 type claim struct {
 	run           int64
 	tenant, name  string
 	agent         string
 	token         int64 // run.claim
-	claimInfo           // at the claim; while the step commits, at that of the next one
+	claimInfo           // as of this claim; during the commit, as of the next claim
 	branch        string
 	step, attempt int64
 	state         []byte         // nil: see Executor.loadState
-	bases         []history.Base // that it is made of
-	headID        int64          // the checkpoint before this step; its branch's if ownHead
+	bases         []history.Base // the checkpoints that state is built from
+	headID        int64          // the checkpoint before this step; on the same branch if ownHead
 	ownHead       bool
 	head          outbox.Head
-	isolated      bool          // after an unclean end, alone
+	isolated      bool          // an isolated retry after a crash
 	input         *claimedInput // nil: a step after next: continue
-	cause         cause         // of what the step makes: its input, or the last one before it
+	cause         cause         // from the step's input, or else from the run's last input
 	continues     int64
 	lastError     string
 	startedUS     int64
-	readyUS       int64 // steady time since which the run has had this step to do: its place in the queue
+	readyUS       int64 // steady time at which the step became ready; its position in the queue
 }
 
 // inputRow is the inbox row of the step's input, or NULL.
@@ -45,8 +45,8 @@ func (c *claim) inputRow() any {
 	return c.input.row
 }
 
-// cause is what a record or an input is found by: what it goes back to in the end, what it was made of, and a W3C
-// traceparent.
+// cause links a record or input to its origin: the ID at the start of the chain, the ID of the input that directly caused
+// it, and a W3C traceparent.
 type cause struct{ correlation, causation, trace string }
 
 type claimedInput struct {
@@ -57,11 +57,11 @@ type claimedInput struct {
 	hops                            int64
 }
 
-// claimStep takes the next step of a run in hand: a continue, or the first due input. No claim is returned when there
-// is nothing to do; the run then waits for its next timer, or is idle. hosted says whether its agent is here. A run that
-// waits for its turn alone may be claimed at any time: when that is, its caller knows.
-func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, h claimInfo) (*claim, error) {
-	c := claim{run: run, claimInfo: h}
+// claimStep claims the next step of a run: a continue, or the first due input. It returns nil if there is nothing to do;
+// the run then waits for its next timer or is idle. hosted reports whether an agent runs on this node. A run that awaits an
+// isolated retry can always be claimed, so the caller must choose the time.
+func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, info claimInfo) (*claim, error) {
+	c := claim{run: run, claimInfo: info}
 	var next string
 	var checkpointBranch int64
 	err := tx.Get(ctx, `SELECT r.tenant, r.name, r.agent, r.claim + 1, r.attempts + 1, r.continues, COALESCE(r.last_error, ''), r.status = 'running',
@@ -79,7 +79,7 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 		return nil, fmt.Errorf("claim run %d: %w", run, err)
 	}
 	if !hosted(c.agent) {
-		if gone, err := inbox.UnassignInputs(ctx, tx, run, inbox.Arrival{Tenant: c.tenant, Run: c.name, Agent: c.agent}); err != nil || gone {
+		if unassigned, err := inbox.UnassignInputs(ctx, tx, run, inbox.Arrival{Tenant: c.tenant, Run: c.name, Agent: c.agent}); err != nil || unassigned {
 			return nil, err
 		}
 		_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?", tx.NowUS, run)
@@ -97,7 +97,8 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 	return recordClaim(ctx, tx, &c, agent.Next(next))
 }
 
-// recordClaim records what a run that rests does next: the claim of a step, or until when it goes on resting.
+// recordClaim stores the claim on the run's next step. If there is no step to take, it marks the run as waiting or idle and
+// returns nil.
 func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (*claim, error) {
 	restStatus, wakeUS, err := nextWork(ctx, tx, c, next)
 	if err != nil {
@@ -117,12 +118,12 @@ func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) 
 	return c, nil
 }
 
-// nextWork chooses what a run does after its head step: c's step, which gets its input and its start here, or, with a
-// status, no step until wakeUS.
+// nextWork decides what a run does after its head step. If a step is due, it sets c's input and start time and returns an
+// empty status. Otherwise it returns the run's new status and wake time.
 func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (restStatus string, wakeUS any, err error) {
 	c.input, c.startedUS = nil, tx.NowUS
 	if next == agent.Continue {
-		return "", nil, nil // for the same cause
+		return "", nil, nil // c.cause stays the same
 	}
 	in, due, err := nextInput(ctx, tx, c.run)
 	switch {
@@ -137,7 +138,7 @@ func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (re
 	return "idle", nil, nil
 }
 
-// lastCause is that of the last step with an input, from a checkpoint down its branch.
+// lastCause returns the cause of the newest step that had an input, searching back from a checkpoint within its branch.
 func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, err error) {
 	err = tx.Get(ctx, `WITH RECURSIVE walk (prev_id, input) AS (SELECT prev_id, input FROM checkpoint WHERE id = ?
 		UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.input IS NULL)
@@ -149,8 +150,8 @@ func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, e
 	return c, nil
 }
 
-// nextInput is the first due input of a run, by max(arrival, due), then arrival. When none is due, it says when. Those
-// that expired before their step are dead letters.
+// nextInput returns the first due input of a run, ordered by max(arrival, due) and then by arrival. If none is due, it
+// returns the next due time, or 0. Expired inputs that it passes become dead letters.
 func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, int64, error) {
 	for {
 		in := claimedInput{}
@@ -180,7 +181,8 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 	}
 }
 
-// releaseClaim puts a claimed step back untouched, in its place: the process stops, or its agent has no slot free.
+// releaseClaim returns a claimed step to its position in the queue without counting an attempt. It is used at shutdown and
+// when the agent has no free slot.
 func releaseClaim(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
 		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.token)

@@ -10,29 +10,30 @@ import (
 )
 
 const (
-	// clockStepThreshold is by how much the wall clock has to depart from steady time before it counts as set, in microseconds.
+	// clockStepThreshold is the change in the wall clock's offset from steady time, in microseconds, that counts as setting
+	// the clock.
 	clockStepThreshold = 500_000
-	// heartbeatInterval is how often a node commits something, so that its next process knows until when this one saw time pass.
-	// The time after it counts as downtime, and windows count of that a day at most.
+	// heartbeatInterval is how often even an idle node commits, so that the next process knows how long this one ran. Time
+	// after the last commit is downtime, of which at most one day counts toward retention and deduplication windows.
 	heartbeatInterval = time.Hour
 )
 
-// clockWatch is what the loop knows of the wall clock and of the time that passed.
+// clockWatch is the scheduler's last observation of the clocks.
 type clockWatch struct {
 	known       bool
-	offset      int64 // of the wall clock from steady time, as of the timers' due times
-	heartbeatUS int64 // steady time of the last commit for seenEvery
+	offset      int64 // wall clock minus steady time when timers were last scheduled
+	heartbeatUS int64 // steady time of the last heartbeat
 }
 
-// watchClocks has the timers by the wall clock follow it when it was set, and once at start; timers by a duration,
-// pauses after errors and expiry go by steady time and know nothing of it. Run calls it before it looks for runs.
+// watchClocks reschedules wall-clock timers at startup and whenever the wall clock was set, and commits the heartbeat.
+// Duration timers, retry delays and expiry use steady time and are not affected. Run calls it before each scan.
 func (e *Executor) watchClocks(ctx context.Context) error {
 	now := e.store.SteadyUS()
 	offset := e.store.Wall(now) - now
 	if d := offset - e.clock.offset; !e.clock.known || d > clockStepThreshold || d < -clockStepThreshold {
 		since := now
 		if !e.clock.known {
-			since = e.store.FoundUS() // what came due while no process lived has not been due for anybody
+			since = e.store.FoundUS() // include timers that came due while no process was running
 		}
 		moved, err := inbox.RescheduleTimers(ctx, e.store, since)
 		if err != nil {

@@ -12,10 +12,10 @@ import (
 	"postrider/outbox"
 )
 
-// commitStep is the step: in one transaction it consumes the input, stores the new state, hands local commands to their
-// runs, appends the records, moves the branch head and claims the next step (unless yield). Each guard is in a write's
-// WHERE; a step whose claim, branch, head or input is no longer the run's changes nothing: errFenced.
-func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *stepPlan, yield bool, maxContinue int64) (next *claim, err error) {
+// commitStep commits a step. In one transaction it consumes the input, stores the new state, delivers local commands,
+// appends the records, moves the branch head and, unless yield is set, claims the next step. Each guard is in a write's
+// WHERE clause. If the claim, branch, head or input is stale, it returns history.ErrFenced, which rolls everything back.
+func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yield bool, maxContinue int64) (next *claim, err error) {
 	if c.input != nil {
 		n, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?, consumed_step = ?, next_us = NULL
 			WHERE id = ? AND run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
@@ -27,15 +27,15 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *stepPlan, yield
 			return nil, history.ErrFenced
 		}
 	}
-	if err := inbox.CancelCommands(ctx, tx, c.run, c.head.Branch, c.step, e.cancel); err != nil {
+	if err := inbox.CancelCommands(ctx, tx, c.run, c.head.Branch, c.step, plan.cancel); err != nil {
 		return nil, err
 	}
-	records := slices.Clip(e.records) // the unit may run again
-	for _, a := range e.local {
+	records := slices.Clip(plan.records) // the unit may run again
+	for _, a := range plan.local {
 		switch {
 		case a.Routed:
-			records, err = inbox.DeliverRouted(ctx, tx, a, records, e.occurred)
-		case a.Tenant == c.tenant && a.Run == c.name && (e.next == agent.Done || e.next == agent.Fail):
+			records, err = inbox.DeliverRouted(ctx, tx, a, records, plan.occurred)
+		case a.Tenant == c.tenant && a.Run == c.name && (plan.next == agent.Done || plan.next == agent.Fail):
 			err = inbox.InsertDeadLetter(ctx, tx, a, "the run ended with the step that sent it")
 		default:
 			err = inbox.DeliverLocal(ctx, tx, a)
@@ -52,12 +52,12 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *stepPlan, yield
 	if c.ownHead {
 		prev = c.headID
 	}
-	if e.state != nil {
-		state = e.encoded.Bytes
+	if plan.state != nil {
+		state = plan.encoded.Bytes
 	}
 	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (branch, step, prev_id, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id, state)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		c.head.Branch, c.step, prev, string(e.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes, c.startedUS, tx.NowUS, int64(e.encoded.Codec), e.encoded.BaseID(), state)
+		c.head.Branch, c.step, prev, string(plan.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes, c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state)
 	if err != nil {
 		return nil, fmt.Errorf("store checkpoint: %w", err)
 	}
@@ -73,34 +73,35 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, e *stepPlan, yield
 		return nil, history.ErrFenced
 	}
 	continues := int64(0)
-	if e.next == agent.Continue {
+	if plan.next == agent.Continue {
 		continues = c.continues + 1
 	}
 	after := &claim{run: c.run, tenant: c.tenant, name: c.name, agent: c.agent, token: c.token + 1, claimInfo: c.claimInfo, branch: c.branch, step: c.step + 1, attempt: 1,
 		state: c.state, bases: c.bases, headID: checkpoint, ownHead: true, head: head, continues: continues, cause: c.cause, readyUS: tx.SteadyUS}
-	if e.state != nil {
-		after.state, after.bases = e.state, e.encoded.BasesWith(checkpoint, c.step)
+	if plan.state != nil {
+		after.state, after.bases = plan.state, plan.encoded.BasesWith(checkpoint, c.step)
 	}
 	var restStatus string
 	var wakeUS any
 	switch {
-	case e.next == agent.Done:
+	case plan.next == agent.Done:
 		restStatus = "done"
-	case e.next == agent.Fail:
+	case plan.next == agent.Fail:
 		restStatus = "failed"
-	case e.next == agent.Continue && continues >= maxContinue:
+	case plan.next == agent.Continue && continues >= maxContinue:
 		restStatus = "paused"
 	case yield:
 		restStatus, wakeUS = "ready", tx.SteadyUS
 	default:
-		if restStatus, wakeUS, err = nextWork(ctx, tx, after, e.next); err != nil {
+		if restStatus, wakeUS, err = nextWork(ctx, tx, after, plan.next); err != nil {
 			return nil, err
 		}
 	}
-	// One write ends the claim and records what follows. The guard is here, so that a fenced claim ends in this statement.
+	// One write ends the claim and records what follows. Its guard rejects a fenced claim.
 	const guard = " WHERE id = ? AND live = ? AND claim = ? AND status = 'running'"
 	if restStatus == "" {
-		// Status, wake_us and claim_boot stay as they are for a run in hand: if they were named, SQLite would write its index entries anew.
+		// Leave out status, wake_us and claim_boot, which do not change: naming them would make SQLite rewrite the run's
+		// index entries.
 		n, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_step = ?, claim_input = ?, claim_alone = ?, attempts = 0, continues = ?, last_error = NULL, updated_us = ?"+guard,
 			after.step, after.inputRow(), after.alone, continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	} else {

@@ -14,25 +14,25 @@ import (
 	"postrider/internal/record"
 )
 
-// Dry is what an agent answered to a step that changes nothing.
+// Dry is the result of DryStep.
 type Dry struct {
 	Took                       time.Duration
 	Events, Commands, Messages int
-	Said                       string // the agent's own verdict, where it refused the input; "": it did not
+	Said                       string // the agent's message if it returned an *agent.Error; otherwise ""
 }
 
-// DryStep has an agent decide the first step of a run that does not exist, with the input that `postrider send` gives where
-// nothing else is said. The effects are checked as those of any step, but for whether the agents that they name exist, and
-// thrown away. What the agent itself does meanwhile is done.
+// DryStep invokes an agent for the first step of a run that does not exist, with the default input of `postrider send`. It
+// validates the effects as for any step, except that commands may name unknown agents, and then discards them. The agent's
+// own side effects do happen.
 func DryStep(ctx context.Context, a agent.Agent, name string, topics record.Topics, limit time.Duration) (_ *Dry, err error) {
 	defer recoverAsError(&err)
 	now := time.Now().UTC()
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
 	defer cancel()
 	c := &claim{tenant: "default", name: "doctor-" + ulid.Make().String(), agent: name, branch: ulid.Make().String(), step: 1, attempt: 1}
-	answer, err := a.Step(ctx, agent.Step{Tenant: c.tenant, Run: c.name, Branch: c.branch, Agent: name, Number: 1, Attempt: 1, Now: now, Deadline: now.Add(limit),
+	effects, err := a.Step(ctx, agent.Step{Tenant: c.tenant, Run: c.name, Branch: c.branch, Agent: name, Number: 1, Attempt: 1, Now: now, Deadline: now.Add(limit),
 		State: json.RawMessage("null"), Input: &agent.Input{ID: ulid.Make().String(), Type: "message", Data: json.RawMessage("null"), At: now, Source: "cli"}})
-	out := &Dry{Took: time.Since(now), Events: len(answer.Events), Commands: len(answer.Commands), Messages: len(answer.Messages)}
+	out := &Dry{Took: time.Since(now), Events: len(effects.Events), Commands: len(effects.Commands), Messages: len(effects.Messages)}
 	if agentErr, ok := errors.AsType[*agent.Error](err); ok {
 		out.Said = cmp.Or(agentErr.Message, string(agentErr.Code))
 		return out, nil
@@ -41,8 +41,8 @@ func DryStep(ctx context.Context, a agent.Agent, name string, topics record.Topi
 		err = context.Cause(ctx)
 	}
 	if err == nil {
-		l := planner{node: "doctor", topics: topics, maxRecord: maxBytes, hosted: func(string) bool { return true }}
-		_, err = l.plan(c, answer, now.UnixMicro(), now.UnixMicro())
+		pl := planner{node: "doctor", topics: topics, maxRecord: maxBytes, hosted: func(string) bool { return true }}
+		_, err = pl.plan(c, effects, now.UnixMicro(), now.UnixMicro())
 	}
 	return out, err
 }

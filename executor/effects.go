@@ -18,21 +18,21 @@ import (
 const (
 	maxState   = delta.Max
 	maxRecords = 1000
-	maxBytes   = 8 << 20 // records of one step together
+	maxBytes   = 8 << 20 // total data of one step's records
 )
 
-// stepPlan is what a step asked for, checked and turned into what its transaction writes.
+// stepPlan holds a step's validated effects in the form that its transaction writes.
 type stepPlan struct {
 	state    []byte          // nil: unchanged
-	encoded  history.Encoded // by Executor.encode
+	encoded  history.Encoded // set from Executor.encode
 	records  []record.Record
-	local    []inbox.Arrival // commands: for runs here, or, routed, for elsewhere
+	local    []inbox.Arrival // commands for local runs, and those that the transaction must route
 	occurred int64
 	cancel   []string
 	next     agent.Next
 }
 
-// planner are the bounds and routes that effects are checked against.
+// planner holds the limits and routes that effects are validated against.
 type planner struct {
 	node      string
 	routes    map[string]Route
@@ -41,9 +41,9 @@ type planner struct {
 	hosted    func(agent string) bool
 }
 
-// plan checks everything a step asked for, before its transaction, and names the field that is wrong. occurred is when
-// the agent answered, in microseconds; steady is the same in steady time.
-func (l planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepPlan, error) {
+// plan validates a step's effects before its transaction. An error names the invalid field. occurred is the time at which
+// the agent returned, in microseconds, and steady is the same moment in steady time.
+func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepPlan, error) {
 	p := &stepPlan{state: bytes.Clone(e.State), next: e.Next, cancel: e.Cancel, occurred: occurred}
 	switch p.next {
 	case "":
@@ -67,27 +67,27 @@ func (l planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepP
 	for i, ev := range e.Events {
 		r := stamp
 		r.Kind, r.Type, r.Subject, r.Data = record.Event, ev.Type, ev.Subject, orNull(ev.Data)
-		if err := l.event(&r); err != nil {
+		if err := pl.event(&r); err != nil {
 			return nil, fmt.Errorf("events[%d].%w", i, err)
 		}
 		p.records = append(p.records, r)
 	}
 	for i, cmd := range e.Commands {
-		if err := l.command(c, p, stamp, i, cmd, steady); err != nil {
+		if err := pl.command(c, p, stamp, i, cmd, steady); err != nil {
 			return nil, fmt.Errorf("commands[%d].%w", i, err)
 		}
 	}
 	for i, m := range e.Messages {
 		r := stamp
 		r.Kind, r.Topic, r.Retain, r.Data, r.Expires = record.Message, m.Topic, m.Retain, m.Payload, expiryTime(steady, m.ExpiresIn)
-		if err := l.topics.CheckTopic(m.Topic); err != nil {
+		if err := pl.topics.CheckTopic(m.Topic); err != nil {
 			return nil, fmt.Errorf("messages[%d].topic: %w", i, err)
 		}
 		if err := checkExpiry(occurred, m.ExpiresIn); err != nil {
 			return nil, fmt.Errorf("messages[%d].%w", i, err)
 		}
-		if len(m.Payload) > l.maxRecord {
-			return nil, fmt.Errorf("messages[%d]: payload has %d bytes; at most %d are allowed", i, len(m.Payload), l.maxRecord)
+		if len(m.Payload) > pl.maxRecord {
+			return nil, fmt.Errorf("messages[%d]: payload has %d bytes; at most %d are allowed", i, len(m.Payload), pl.maxRecord)
 		}
 		p.records = append(p.records, r)
 	}
@@ -113,7 +113,7 @@ func (l planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepP
 	return p, nil
 }
 
-func (l planner) event(r *record.Record) error {
+func (pl planner) event(r *record.Record) error {
 	if err := validate.Type(r.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
@@ -126,15 +126,15 @@ func (l planner) event(r *record.Record) error {
 	if err := record.CheckText(r.Subject); err != nil {
 		return fmt.Errorf("subject: %w", err)
 	}
-	if err := validate.JSON(r.Data, l.maxRecord); err != nil {
+	if err := validate.JSON(r.Data, pl.maxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
 	return nil
 }
 
-// command sends a command on the one of two ways: into an inbox of this node, within the step's own transaction, or as a
-// record to another node.
-func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd agent.Command, steady int64) error {
+// command validates a command and adds it to p, either as an input that the step's transaction delivers or as a record for
+// another node.
+func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd agent.Command, steady int64) error {
 	name, node, remote := strings.Cut(cmd.Agent, "@")
 	if cmd.Agent == "" {
 		name = c.agent
@@ -147,7 +147,7 @@ func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd 
 			return fmt.Errorf("agent: node %w", err)
 		}
 	}
-	here := !remote || node == l.node
+	here := !remote || node == pl.node
 	run := cmd.Run
 	switch {
 	case run == "" && name == c.agent && here:
@@ -161,10 +161,10 @@ func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd 
 	if err := validate.Type(cmd.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
-	if err := validate.JSON(orNull(cmd.Data), l.maxRecord); err != nil {
+	if err := validate.JSON(orNull(cmd.Data), pl.maxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
-	// The id is the same on every path, and on every attempt of the step.
+	// The ID is the same on every delivery path and in every attempt of the step.
 	id := fmt.Sprintf("%s%s/%d/%d", validate.CommandIDPrefix, c.branch, c.step, i)
 	if cmd.ID != "" {
 		if len(cmd.ID) > 255 {
@@ -173,7 +173,7 @@ func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd 
 		if err := record.CheckText(cmd.ID); err != nil {
 			return fmt.Errorf("id: %w", err)
 		}
-		id = validate.CommandIDPrefix + l.node + "/" + c.tenant + "/" + c.name + "/" + cmd.ID
+		id = validate.CommandIDPrefix + pl.node + "/" + c.tenant + "/" + c.name + "/" + cmd.ID
 	}
 	if err := checkDue(stamp.Occurred, cmd.In, cmd.At); err != nil {
 		return err
@@ -185,21 +185,21 @@ func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd 
 	if err := checkExpiry(stamp.Occurred, cmd.ExpiresIn); err != nil {
 		return err
 	}
-	route, routed := l.routes[name]
-	away := remote && node != l.node
+	route, routed := pl.routes[name]
+	otherNode := remote && node != pl.node
 	switch {
-	case away || l.hosted(name):
-	case !routed || route.Node == l.node:
+	case otherNode || pl.hosted(name):
+	case !routed || route.Node == pl.node:
 		return fmt.Errorf("agent: %s is not hosted here, and has no route and no node", name)
 	}
 	a := inbox.Arrival{Tenant: c.tenant, Run: run, Agent: name, Node: node, ID: id, ExplicitID: cmd.ID != "", Type: cmd.Type,
-		Source: "/" + l.node + "/" + c.tenant + "/" + c.name + "/" + c.branch, Data: orNull(cmd.Data), In: cmd.In, AtUS: atUS,
+		Source: "/" + pl.node + "/" + c.tenant + "/" + c.name + "/" + c.branch, Data: orNull(cmd.Data), In: cmd.In, AtUS: atUS,
 		Expires: expiryTime(steady, cmd.ExpiresIn), Correlation: stamp.Correlation, Causation: stamp.Causation,
-		Trace: stamp.Trace, CreatedBranch: c.head.Branch, CreatedStep: c.step, CommandID: cmd.ID, Routed: away || !l.hosted(name)}
+		Trace: stamp.Trace, CreatedBranch: c.head.Branch, CreatedStep: c.step, CommandID: cmd.ID, Routed: otherNode || !pl.hosted(name)}
 	if timer {
 		a.Source = "timer"
 	}
-	if away && !timer {
+	if otherNode && !timer {
 		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred))
 	} else {
 		p.local = append(p.local, a)
@@ -207,7 +207,7 @@ func (l planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd 
 	return nil
 }
 
-// checkDue refuses what is no time for a timer. now is in microseconds.
+// checkDue validates the delay or time of a timer. now is in microseconds.
 func checkDue(now int64, in time.Duration, at time.Time) error {
 	switch {
 	case in < 0:
@@ -222,7 +222,7 @@ func checkDue(now int64, in time.Duration, at time.Time) error {
 	return nil
 }
 
-// checkExpiry refuses what is no time to expire in.
+// checkExpiry validates an expires_in duration. now is in microseconds.
 func checkExpiry(now int64, in time.Duration) error {
 	switch {
 	case in < 0:

@@ -21,27 +21,27 @@ import (
 	"postrider/outbox"
 )
 
-// Options of New; the zero value works.
+// Options configures an Executor. The zero value works.
 type Options struct {
-	Workers      int              // runs in hand at once; 0: 64
-	Poll         time.Duration    // how often other processes' writes are looked for; 0: 200 ms
-	MaxAttempts  int              // failed attempts of one step; 0: 5
-	DeadLetter   bool             // after them, the input is set aside; default: the run is paused at it
-	BackoffMin   time.Duration    // 0: 1 s
-	BackoffMax   time.Duration    // 0: 5 min
-	StepDeadline time.Duration    // hard limit of one attempt; 0: 15 min
-	MaxContinue  int64            // steps in a row without input; 0: 10,000
-	MaxRecord    int              // bytes of one record's data; 0: 256 KiB
-	Alone        time.Duration    // after an unclean end: how long turns alone begin, and the longest of one; 0: 1 min
-	Grace        time.Duration    // at the end, for steps in hand, before their context ends; 0: 2 s
-	DedupWindow  time.Duration    // how long ids are remembered; 0: 7 days
-	KeepShipped  time.Duration    // how long records stay after they were shipped; 0: for ever
-	KeepSteps    int64            // how many steps of a run stay at least; KeepFor 0 too: all
-	KeepFor      time.Duration    // how long steps stay at least; KeepSteps 0 too: all
-	Routes       map[string]Route // by agent: where inputs go that this node has no agent for
-	Limits       Limits           // with which inputs from outside are refused
-	Topics       record.Topics    // where messages may not go: the node's own topics
-	Notify       func()           // after a commit with records; must not block
+	Workers      int              // maximum runs in flight; 0: 64
+	Poll         time.Duration    // interval of polling for other processes' writes; 0: 200 ms
+	MaxAttempts  int              // maximum failed attempts of one step; 0: 5
+	DeadLetter   bool             // after MaxAttempts, make the input a dead letter instead of pausing the run
+	BackoffMin   time.Duration    // limit of the first retry delay; 0: 1 s
+	BackoffMax   time.Duration    // limit of any retry delay; 0: 5 min
+	StepDeadline time.Duration    // timeout of one attempt; 0: 15 min
+	MaxContinue  int64            // maximum consecutive steps without input; 0: 10,000
+	MaxRecord    int              // maximum bytes of one record's data; 0: 256 KiB
+	Alone        time.Duration    // after a crash, how long isolated retries may start, and how long each runs alone; 0: 1 min
+	Grace        time.Duration    // time for steps in flight to finish at shutdown; 0: 2 s
+	DedupWindow  time.Duration    // how long input IDs are remembered; 0: 7 days
+	KeepShipped  time.Duration    // how long shipped records are kept; 0: forever
+	KeepSteps    int64            // minimum number of steps kept per run
+	KeepFor      time.Duration    // minimum time that steps are kept; if KeepSteps is also 0, all steps are kept
+	Routes       map[string]Route // by agent name: where to send inputs for agents that are not hosted here
+	Limits       Limits           // thresholds at which outside inputs are refused
+	Topics       record.Topics    // the node's own topics, to which agents may not send messages
+	Notify       func()           // called after a commit with records; must not block
 	Logger       *slog.Logger
 	Metrics      prometheus.Registerer // nil: none
 }
@@ -116,40 +116,10 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	return e
 }
 
-// Wake has the executor look now, instead of at its next poll, for ready runs and for inputs to pass on. It may be called
-// from anywhere.
-func (e *Executor) Wake() {
-	signal(e.wakeScheduler)
-	signal(e.wakeMaintenance)
-}
-
-func signal(bell chan struct{}) {
-	select {
-	case bell <- struct{}{}:
-	default:
-	}
-}
-
-// stuckAfter is how long Run may go without a successful look for runs, which it takes several times a second.
-const stuckAfter = 10 * time.Second
-
-// Health fails when Run has not looked for runs for ten seconds: it did not start, the database cannot be read, or
-// scheduling hangs. Agents that fail or hang are no matter of it.
-func (e *Executor) Health() error {
-	at := e.lastScan.Load()
-	if at == nil {
-		return errors.New("no run was looked for yet")
-	}
-	if ago := time.Since(*at); ago > stuckAfter {
-		return fmt.Errorf("no run was looked for since %s", ago.Round(time.Second))
-	}
-	return nil
-}
-
 var errStopped = errors.New("the node stops")
 
-// Run executes steps until ctx ends, then lets those in hand finish for the grace period, gives the rest back, and
-// returns nil. A fault of an agent never ends it; an error is the store's.
+// Run executes steps until ctx ends. It then gives steps in flight the grace period to finish, releases the rest, and
+// returns nil. An agent's failure never ends it; any error comes from the store.
 func (e *Executor) Run(ctx context.Context) error {
 	if err := e.recoverClaims(ctx); err != nil {
 		return fmt.Errorf("start executor: %w", err)
@@ -177,7 +147,7 @@ func (e *Executor) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	wg.Go(func() { e.runMaintenance(ctx) })
-	fence := false
+	checkFenced := false
 	for {
 		select {
 		case <-ctx.Done():
@@ -189,12 +159,12 @@ func (e *Executor) Run(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil { // its connection may be broken
 			if again, werr := box.Watch(ctx); werr == nil {
 				watch.Close()
-				watch, rewound = again, true // what it missed is looked for
+				watch, rewound = again, true // a rewind may have been missed
 			}
 		}
-		if fence = fence || rewound; fence {
+		if checkFenced = checkFenced || rewound; checkFenced {
 			var ferr error
-			fence, ferr = e.cancelFenced(ctx)
+			checkFenced, ferr = e.cancelFenced(ctx)
 			err = errors.Join(err, ferr)
 		}
 		err = errors.Join(err, e.watchClocks(ctx))
@@ -208,6 +178,36 @@ func (e *Executor) Run(ctx context.Context) error {
 		}
 		timer.Reset(delay)
 	}
+}
+
+// Wake makes the executor scan for ready runs and unassigned inputs now instead of at its next poll. It is safe for
+// concurrent use.
+func (e *Executor) Wake() {
+	signal(e.wakeScheduler)
+	signal(e.wakeMaintenance)
+}
+
+func signal(wake chan struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
+// stuckAfter is how long Run may go without a successful scan. It normally scans several times a second.
+const stuckAfter = 10 * time.Second
+
+// Health returns an error unless Run has scanned for ready runs in the last ten seconds. An error means that Run has not
+// started, the database cannot be read, or the scheduler hangs. Failing or hanging agents do not affect it.
+func (e *Executor) Health() error {
+	at := e.lastScan.Load()
+	if at == nil {
+		return errors.New("no run was looked for yet")
+	}
+	if ago := time.Since(*at); ago > stuckAfter {
+		return fmt.Errorf("no run was looked for since %s", ago.Round(time.Second))
+	}
+	return nil
 }
 
 func (e *Executor) hosted(name string) bool { return e.agents[name] != nil }

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// checkDisk says whether so little is left on the disk that no step may begin: the rest is for acknowledgements, and for
-// removing old rows, which both need room to be committed. Those in hand let go of their run after their step.
+// checkDisk reports whether the disk is too full to start a step. The remaining space is for acknowledgements and
+// retention, which both need it to commit. Workers then release their run after the current step.
 func (e *Executor) checkDisk() bool {
 	if e.o.Limits.MinFree == 0 {
 		return false
 	}
-	left, size, err := e.store.Disk()
-	is := err == nil && left < e.o.Limits.Reserve(size)/4
-	e.diskLow.Store(is)
-	return is
+	free, size, err := e.store.Disk()
+	low := err == nil && free < e.o.Limits.Reserve(size)/4
+	e.diskLow.Store(low)
+	return low
 }
 
-// watchLimits looks at the limits, at most once a second, and says when one is near or reached, once a minute. It is for one
-// goroutine.
+// watchLimits checks the limits at most once a second, and logs once a minute while one is near or reached. Only the
+// scheduler loop calls it.
 func (e *Executor) watchLimits(ctx context.Context) {
 	now := time.Now()
 	if e.o.Limits == (Limits{}) || now.Sub(e.limitsChecked) < time.Second {
@@ -32,7 +32,7 @@ func (e *Executor) watchLimits(ctx context.Context) {
 	if refused {
 		e.m.refused.Set(1)
 	}
-	switch { // what else fails here fails elsewhere too, which says so
+	switch { // other errors also occur elsewhere and are logged there
 	case refused && e.throttle.Allow("limit reached"):
 		e.log.Warn("inputs are refused; steps and the relay go on", "err", err)
 	case near != "" && e.throttle.Allow("limit near"):

@@ -90,7 +90,7 @@ func (e *Executor) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(descInboxDead, prometheus.GaugeValue, float64(dead))
 }
 
-// inboxCounts counts entries of indexes that hold nothing else: what is over must not make a scrape slow.
+// inboxCounts counts through partial indexes, so that ended inputs do not slow down a scrape.
 const inboxCounts = `SELECT
 	(SELECT count(*) FROM inbox INDEXED BY inbox_pending WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL),
 	(SELECT count(*) FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead')`

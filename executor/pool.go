@@ -9,23 +9,24 @@ import (
 )
 
 const (
-	targetSlotWait = 100 * time.Millisecond // of a run in hand for a slot of its agent
+	targetSlotWait = 100 * time.Millisecond // how long a claimed run should wait for an agent slot
 	maxSlotWait    = 5 * targetSlotWait
 )
 
-// pool is the room that one agent has for runs in hand. Agents do not share all of it: one that hangs must leave room for the
-// others, and runs must not hold workers for long while they wait for one of its slots, its processes say. But with no more
-// runs in hand than slots, these would idle through every commit, and no commit would be shared. So there is room for as many
-// as the slots get through in usualWait, at the pace of the last answer.
+// pool limits the runs in flight of one agent. A hanging agent must leave workers for the others, and a run must not hold a
+// worker for long while it waits for a slot, such as one of the agent's processes. But with only one run per slot, the
+// slots would idle during every commit, and commits would never be grouped. So the capacity is the number of steps that the
+// slots complete in targetSlotWait, at the speed of the last invocation.
 type pool struct {
-	slots       chan struct{} // a token for each step that the agent is asked now
-	maxCapacity int64         // room; with fewer slots than workers, the agent's share of them
+	slots       chan struct{} // one token per invocation in progress
+	maxCapacity int64         // the number of slots or the agent's share of the workers, whichever is larger
 	capacity    atomic.Int64
-	active      int64       // runs in hand; under Executor.mu
-	saturated   atomic.Bool // more of its runs are ready than it has room for: those in hand let go after their step
+	active      int64       // runs in flight; guarded by Executor.mu
+	saturated   atomic.Bool // more runs are ready than fit, so workers release their run after each step
 }
 
-// newPool makes the pool of one of so many agents, which may say by a method how many steps it takes at once.
+// newPool returns the pool for an agent, given the total numbers of workers and agents. An agent can limit its concurrency
+// with a Slots method.
 func newPool(a agent.Agent, workers, agents int) *pool {
 	slots := workers
 	if s, ok := a.(interface{ Slots() int }); ok {
@@ -36,7 +37,7 @@ func newPool(a agent.Agent, workers, agents int) *pool {
 	return p
 }
 
-// withSlot calls ask as soon as a slot is free; not at all if that takes longer than longestWait, or than ctx lasts.
+// withSlot calls invoke as soon as a slot is free. It gives up after maxSlotWait or when ctx ends.
 func (p *pool) withSlot(ctx context.Context, invoke func(waited bool)) {
 	slots, waited := int64(cap(p.slots)), false
 	select {

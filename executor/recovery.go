@@ -11,34 +11,36 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A step that did not commit has not happened, so what a process had in hand when it ended is taken again by the next
-// one. One of those steps may be what ended it, and would do so for ever, taking its neighbours along. Therefore:
+// A step that did not commit has not happened, so the next process retries the steps that were in flight at a crash. One of
+// them may have caused the crash, and would then crash every later process together with the other steps. Therefore:
 //
-//   - A claim says, in the write that makes it, whether anything else was in hand and which boot of the machine it was.
-//   - What is found in hand after an end within the same boot waits for a turn: one step of each run, alone, before
-//     anything else is scheduled. After another boot nothing is suspected: the power was cut.
-//   - An end counts as a failed attempt of a step only when just that one was in hand and was claimed alone. So the step
-//     that ends its process is the only one that comes to --max-attempts; its neighbours commit in their turns.
-//   - Turns are no outage: none begins later than Options.Alone after the start, and one that takes longer than that gets
-//     company. Those whose last turn is longest ago come first, so that repeated ends come to each of them.
+//   - Each claim records the machine's boot ID and whether any other step was in flight.
+//   - After a crash within the same boot, each step that was in flight gets an isolated retry: it runs alone, before anything
+//     else is scheduled. A different boot ID suggests a power cut, so no step is suspected.
+//   - A crash counts as a failed attempt only if the step was claimed alone and was the only one in flight. So only the step
+//     that causes the crashes reaches Options.MaxAttempts, and the others commit in their isolated retries.
+//   - Isolation must not become an outage. No retry starts later than Options.Alone after startup, and normal scheduling
+//     resumes if one takes longer than that. The least recently isolated run goes first, so repeated crashes reach them all.
 //
-// An end in order never counts. One from outside (kill -9, the kernel short of memory) does when a step is alone in hand;
-// its next success resets the attempts.
+// A clean shutdown never counts. An external kill (kill -9, the OOM killer) counts if a step was alone in flight; the
+// step's success then resets its attempts.
 
-// claimInfo is what a claim says of the moment it was made in.
+// claimInfo is the data that a claim records for crash recovery.
 type claimInfo struct {
-	alone bool   // nothing else was in hand in this process
-	boot  string // of the machine
+	alone bool   // no other step was in flight in this process
+	boot  string // boot ID of the machine
 }
 
-// claimInfo is that of a claim in a transaction that runs now, by a worker that is among the active ones.
+// claimInfo returns the boot ID and whether the caller's step is the only one in flight. An active worker calls it inside
+// the claiming transaction.
 func (e *Executor) claimInfo() claimInfo {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return claimInfo{alone: len(e.active) <= 1 && !e.stopping.Load(), boot: e.boot}
 }
 
-// markCleanShutdown says of what is in hand that it is not alone: the process is about to end, and not by it.
+// markCleanShutdown clears the alone flag of the steps in flight, so that a kill during shutdown does not count against
+// them.
 func (e *Executor) markCleanShutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, e.o.Grace)
 	defer cancel()
@@ -51,40 +53,34 @@ func (e *Executor) markCleanShutdown(ctx context.Context) {
 	}
 }
 
-// isolation is the time after an unclean end in which what was in hand gets its turns. Only Run's goroutine uses it.
-type isolation struct {
-	active   bool
-	started  time.Time
-	deadline time.Time // of the present turn, at the latest
-}
-
-// errCrashed counts against a step that was alone in hand when its process ended.
+// errCrashed is recorded for a step that was alone in flight when its process crashed.
 var errCrashed = errors.New("the node ended while this step was alone in hand")
 
-// recoverClaims registers the hosted agents and takes over what a former process had in hand: it finds out whether a step
-// ended that process, and has what was in hand wait for its turn alone, or, after another boot, returns it to the queue.
+// recoverClaims registers the hosted agents and takes over the previous process's claims. It counts a failed attempt if one
+// step can be blamed for the crash. Claims from this boot then await an isolated retry, and those from another boot return
+// to the queue.
 func (e *Executor) recoverClaims(ctx context.Context) error {
 	if err := e.forkCopy(ctx); err != nil {
 		return err
 	}
-	var ended *claim
-	var v failure
-	var wait int64
+	var suspect *claim
+	var f failure
+	var retries int64
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if err := e.register(ctx, tx); err != nil {
 			return err
 		}
-		if ended, err = crashSuspect(ctx, tx, e.boot); err != nil {
+		if suspect, err = crashSuspect(ctx, tx, e.boot); err != nil {
 			return err
 		}
-		if ended != nil {
-			v = e.classify(ended, errCrashed)
-			if err := failStep(ctx, tx, ended, v); err != nil {
+		if suspect != nil {
+			f = e.classify(suspect, errCrashed)
+			if err := failStep(ctx, tx, suspect, f); err != nil {
 				return err
 			}
-			if v.status == "waiting" { // not for a time: its turn comes, after all others'
-				if _, _, err := tx.Exec(ctx, "UPDATE run SET status = 'running', wake_us = NULL WHERE id = ?", ended.run); err != nil {
-					return fmt.Errorf("have run %s wait for its turn: %w", ended.name, err)
+			if f.status == "waiting" { // no retry delay: the step joins the isolated retries
+				if _, _, err := tx.Exec(ctx, "UPDATE run SET status = 'running', wake_us = NULL WHERE id = ?", suspect.run); err != nil {
+					return fmt.Errorf("have run %s wait for its turn: %w", suspect.name, err)
 				}
 			}
 		}
@@ -93,8 +89,8 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("return claims of another boot: %w", err)
 		}
-		// A new number fences who still works under the old one.
-		if wait, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running'"); err != nil {
+		// A new claim token fences any worker that still has the old one.
+		if retries, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running'"); err != nil {
 			return fmt.Errorf("have runs wait for their turns: %w", err)
 		}
 		return nil
@@ -102,22 +98,22 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e.isolation = isolation{active: wait > 0, started: time.Now()}
-	if ended != nil {
-		e.m.steps.WithLabelValues(ended.agent, v.status).Inc()
-		e.stepLog(ended).Warn("step failed", "err", errCrashed, "then", v.status)
-		if v.status == "paused" {
+	e.isolation = isolation{active: retries > 0, started: time.Now()}
+	if suspect != nil {
+		e.m.steps.WithLabelValues(suspect.agent, f.status).Inc()
+		e.stepLog(suspect).Warn("step failed", "err", errCrashed, "then", f.status)
+		if f.status == "paused" {
 			e.o.Notify()
 		}
 	}
-	if wait > 0 {
-		e.log.Info("after an unclean end, what was in hand runs one at a time first", "runs", wait)
+	if retries > 0 {
+		e.log.Info("after an unclean end, what was in hand runs one at a time first", "runs", retries)
 	}
 	return nil
 }
 
-// crashSuspect is the claim that a former process of this boot had in hand when it ended, if it was the only one and was made
-// alone; nil: there is no telling what ended that process.
+// crashSuspect returns the claim that a previous process of this boot left in flight, if it was the only one and was made
+// alone. Otherwise the cause of the crash is unknown, and it returns nil.
 func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, error) {
 	var c claim
 	var input sql.NullInt64
@@ -139,11 +135,18 @@ func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, erro
 	return &c, nil
 }
 
-// nextIsolatedQuery finds whose turn alone it is.
+// isolation tracks the isolated retries after a crash. Only Run's goroutine uses it.
+type isolation struct {
+	active   bool
+	started  time.Time
+	deadline time.Time // until when the current retry may run alone
+}
+
+// nextIsolatedQuery selects the run for the next isolated retry.
 const nextIsolatedQuery = "SELECT id, agent FROM run WHERE status = 'running' AND claim_alone IS NULL ORDER BY alone_us, id LIMIT 1"
 
-// scheduleIsolated gives the next run its turn when the one before is over, and ends the turns when there is none left or their
-// time is. It says when to look again.
+// scheduleIsolated starts the next isolated retry once the previous one has finished. It ends isolation when no retry is
+// left or the time is up. It returns the delay until the next scan.
 func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGroup) (time.Duration, error) {
 	now := time.Now()
 	e.mu.Lock()
@@ -158,8 +161,8 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return e.o.Poll, fmt.Errorf("find whose turn it is: %w", err)
 	}
-	left := err == nil
-	if left && !busy && now.Sub(e.isolation.started) < e.o.Alone {
+	found := err == nil
+	if found && !busy && now.Sub(e.isolation.started) < e.o.Alone {
 		p := e.pools[name]
 		if p == nil {
 			p = e.unhosted
@@ -168,7 +171,7 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 		e.start(steps, run, p, wg)
 		return min(e.o.Poll, e.o.Alone), nil
 	}
-	if left {
+	if found {
 		err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'ready', wake_us = ?, updated_us = ? WHERE status = 'running' AND claim_alone IS NULL",
 				tx.SteadyUS, tx.NowUS)

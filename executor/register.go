@@ -17,8 +17,8 @@ func (e *Executor) Register(ctx context.Context) error {
 	return e.store.Write(ctx, e.register)
 }
 
-// register notes which agents this process hosts and which routes it has, for every process that takes inputs. Runs that
-// waited for either are looked at again.
+// register stores the hosted agents, routes and limits for every process that accepts inputs. It also reschedules the runs
+// and inputs that were waiting for an agent or route.
 func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 	_, _, err := tx.Exec(ctx, "UPDATE meta SET max_record = ?, min_free = ?, max_wal = ?, max_backlog = ?, max_tenant_backlog = ? WHERE id = 1",
 		e.o.MaxRecord, e.o.Limits.MinFree, e.o.Limits.MaxWAL, e.o.Limits.MaxBacklog, e.o.Limits.MaxTenantBacklog)
@@ -54,7 +54,7 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 	return nil
 }
 
-// kindOf is how an agent is hosted; an agent may say so by a method.
+// kindOf returns how an agent is hosted: the result of its Kind method, or "go" if it has none.
 func kindOf(a agent.Agent) string {
 	if k, ok := a.(interface{ Kind() string }); ok {
 		return k.Kind()

@@ -14,7 +14,8 @@ const (
 	readyQuery  = "SELECT id, wake_us FROM run WHERE agent = ? AND status IN ('ready', 'waiting') ORDER BY wake_us, id LIMIT ?"
 )
 
-// schedule starts a worker for each ready run while there is room, agents in turn, and says when to look again.
+// schedule starts a worker for each ready run while there is capacity, rotating through the agents. It returns the delay
+// until the next scan.
 func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -36,7 +37,7 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 		name := names[(e.firstAgent+i)%len(names)]
 		p := e.pools[name]
 		if p == nil {
-			p = e.unhosted // its worker only says so in the run's status
+			p = e.unhosted // this worker only marks the run as unhosted or unassigns its inputs
 		}
 		next, err := e.scheduleAgent(ctx, steps, name, p, wg)
 		if err != nil {
@@ -47,7 +48,7 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	return delay, nil
 }
 
-// knownAgents lists the agents that were ever hosted here: no run has another.
+// knownAgents lists the agents that were ever hosted here. Every run belongs to one of them.
 func (e *Executor) knownAgents(ctx context.Context) (names []string, err error) {
 	rows, err := e.store.Query(ctx, agentsQuery)
 	if err != nil {
@@ -89,7 +90,7 @@ func (e *Executor) scheduleAgent(ctx, steps context.Context, name string, p *poo
 	return delay, rows.Err()
 }
 
-// start gives a run to a new worker; false when there is no room. A run in hand is left there.
+// start starts a worker for a run, unless the run has one. It returns false if there is no capacity.
 func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.WaitGroup) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -104,12 +105,12 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 	e.active[run] = w
 	p.active++
 	wg.Go(func() {
-		ended := false
-		defer func() { // also when an agent ends the goroutine
+		returned := false
+		defer func() { // also runs if an agent calls runtime.Goexit
 			if p := recover(); p != nil {
 				e.log.Error("step panicked", "run_id", run, "err", p, "stack", string(debug.Stack()))
 			}
-			if !ended {
+			if !returned {
 				e.releaseRun(ctx, run)
 			}
 			cancel(nil)
@@ -117,34 +118,34 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 			delete(e.active, run)
 			p.active--
 			e.mu.Unlock()
-			signal(e.wakeScheduler) // there is room again
+			signal(e.wakeScheduler) // capacity is free again
 		}()
 		e.work(ctx, run, w)
-		ended = true
+		returned = true
 	})
 	return true
 }
 
-// hasCapacity says whether one more run fits into a pool. A place is kept for every agent that has none in hand.
+// hasCapacity reports whether one more run fits into a pool. One worker is reserved for each agent that has no run in
+// flight.
 func (e *Executor) hasCapacity(p *pool) bool {
 	if p.active >= p.capacity.Load() {
 		return false
 	}
-	kept := 0
+	reserved := 0
 	for _, other := range e.pools {
 		if other != p && other.active == 0 {
-			kept++
+			reserved++
 		}
 	}
 	if e.o.Workers <= len(e.pools) {
-		kept = 0 // too few for that
+		reserved = 0 // too few workers to reserve any
 	}
-	return len(e.active)+kept < e.o.Workers
+	return len(e.active)+reserved < e.o.Workers
 }
 
-// cancelFenced cancels the steps in hand whose branch a rewind has abandoned, or whose input was taken away, by any process.
-// Their commits would change nothing anyway; their agents need not go on. again asks for another look: a claim was on
-// its way.
+// cancelFenced cancels the steps in flight whose branch was abandoned or whose input was withdrawn, by any process. They
+// could not commit, so their agents can stop. again requests another call, because a worker was still making its claim.
 func (e *Executor) cancelFenced(ctx context.Context) (again bool, err error) {
 	e.mu.Lock()
 	inFlight := maps.Clone(e.active)
@@ -155,12 +156,12 @@ func (e *Executor) cancelFenced(ctx context.Context) (again bool, err error) {
 			again = true
 			continue
 		}
-		asked := w.claim.Load()
+		token := w.claim.Load()
 		var live, claim int64
 		if err := e.store.Get(ctx, "SELECT live, claim FROM run WHERE id = ?", []any{run}, &live, &claim); err != nil {
 			return true, fmt.Errorf("look for rewinds: %w", err)
 		}
-		if live != branch || asked != 0 && claim != asked && w.claim.Load() == asked { // still asked: its own commit did not move it
+		if live != branch || token != 0 && claim != token && w.claim.Load() == token { // reloaded, because the worker's own commit also changes the token
 			w.cancel(errRewound)
 		}
 	}

@@ -17,19 +17,19 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// worker is a run in hand.
+// worker executes the steps of one run.
 type worker struct {
-	branch   atomic.Int64 // that its steps belong to, always one; 0: no claim yet
-	claim    atomic.Int64 // that the agent is asked under; 0: it is not asked now
-	isolated bool         // it has one step, alone
+	branch   atomic.Int64 // the branch of all its steps; 0: no claim yet
+	claim    atomic.Int64 // claim token of the current invocation; 0: none in progress
+	isolated bool         // it takes a single step, as an isolated retry
 	cancel   context.CancelCauseFunc
 	pool     *pool
 }
 
-// errRewound cancels a step in hand whose branch is no longer live, or whose input was taken away.
+// errRewound cancels a step in flight whose branch is no longer live or whose input was withdrawn.
 var errRewound = errors.New("the run was rewound, or its input withdrawn")
 
-// work decides and commits steps of one run until it rests, waits, ends or is fenced.
+// work executes the steps of a run until the run is idle, waits, ends, yields or is fenced.
 func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 	var c *claim
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
@@ -49,7 +49,8 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 	case errors.Is(err, history.ErrFenced):
 		e.log.Info("late step changed nothing", "run_id", run)
 	default:
-		// The run stays as the database has it: in hand, and no worker. A pause keeps a broken disk from being hammered.
+		// The run may still be claimed in the database. Wait before releasing it, so that a failing disk is not retried in
+		// a tight loop.
 		if e.throttle.Allow("commit") {
 			e.log.Error("step could not be stored", "run_id", run, "err", err)
 		}
@@ -60,7 +61,8 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 	e.releaseRun(ctx, run)
 }
 
-// releaseRun returns a run to the queue whose claim has no worker any more, trying until the store takes it.
+// releaseRun returns a claimed run to the queue when its worker gives up. It retries until the write succeeds, ctx ends or
+// the store closes.
 func (e *Executor) releaseRun(ctx context.Context, run int64) {
 	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	for failures := 0; ; failures++ {
@@ -69,41 +71,41 @@ func (e *Executor) releaseRun(ctx context.Context, run int64) {
 			return err
 		})
 		if err == nil || errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, backoff.Limit(failures)) {
-			return // at worst the next process finds it in hand
+			return // at worst, the next process recovers the claim
 		}
 	}
 }
 
-// step asks the agent and commits its answer, or what its failure means. It returns the claim of the run's next step.
+// step invokes the agent and commits its effects or its failure. It returns the claim on the run's next step, if any.
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
 	// The commit is not cancelled with the step: it is short, and its outcome counts.
 	commit := context.WithoutCancel(ctx)
 	w.claim.Store(c.token)
 	var begin time.Time
-	var answer agent.Effects
-	var aerr error
+	var effects agent.Effects
+	var stepErr error
 	w.pool.withSlot(ctx, func(waited bool) {
 		if !waited || !e.stopping.Load() && !e.diskLow.Load() {
 			begin = time.Now()
-			answer, aerr = e.invoke(ctx, c, begin)
+			effects, stepErr = e.invoke(ctx, c, begin)
 		}
 	})
 	w.claim.Store(0)
-	if begin.IsZero() { // the agent was not asked: this is no attempt
+	if begin.IsZero() { // the agent was not invoked, so no attempt counts
 		return nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 	}
 	var plan *stepPlan
-	if aerr == nil {
-		l := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
-		if plan, aerr = l.plan(c, answer, e.store.NowUS(), e.store.SteadyUS()); aerr != nil {
-			aerr = fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, aerr)
+	if stepErr == nil {
+		pl := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
+		if plan, stepErr = pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS()); stepErr != nil {
+			stepErr = fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, stepErr)
 		}
 	}
 	var next *claim
 	var err error
 	outcome := "ok"
 	switch {
-	case aerr == nil:
+	case stepErr == nil:
 		if plan.encoded, err = e.encode(commit, c, plan.state); err != nil {
 			e.stepLog(c).Warn("state is stored on its own: its base cannot be read", "err", err)
 		}
@@ -112,7 +114,7 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 			next, err = commitStep(tctx, tx, c, plan, w.isolated || w.pool.saturated.Load() || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil, e.o.MaxContinue)
 			return err
 		})
-		if err == nil && len(plan.records)+len(plan.local) > 0 { // a command may start a run, and that is a record
+		if err == nil && len(plan.records)+len(plan.local) > 0 { // a local command may start a run, which appends a record
 			e.o.Notify()
 		}
 		if err == nil && len(plan.local) > 0 {
@@ -124,11 +126,11 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 	case errors.Is(context.Cause(ctx), errRewound):
 		err = history.ErrFenced
 	default:
-		v := e.classify(c, aerr)
-		outcome = v.status
-		e.stepLog(c).Warn("step failed", "err", aerr, "then", v.status)
-		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, v) })
-		if err == nil && v.status == "paused" {
+		f := e.classify(c, stepErr)
+		outcome = f.status
+		e.stepLog(c).Warn("step failed", "err", stepErr, "then", f.status)
+		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, f) })
+		if err == nil && f.status == "paused" {
 			e.o.Notify()
 		}
 	}
@@ -164,15 +166,15 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		in.At = time.UnixMicro(c.input.atUS).UTC()
 		s.Input = &in
 	}
-	answer, err := e.agents[c.agent].Step(ctx, s)
+	effects, err := e.agents[c.agent].Step(ctx, s)
 	if err == nil && ctx.Err() != nil {
-		err = context.Cause(ctx) // it answered after its time
+		err = context.Cause(ctx) // the agent returned too late
 	}
-	return answer, err
+	return effects, err
 }
 
-// loadState reads the state of a claim that came without it. A long one is not for the writer to read. It stays as it is,
-// unless a rewind, and a removal after it, came between: then the claim is fenced.
+// loadState reads the state of a claim that came without it, so that large states do not occupy the writer. Checkpoints do
+// not change, but a rewind followed by retention may have deleted this one. The claim is then fenced.
 func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
 	ctx = context.WithoutCancel(ctx)
 	if c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery, c.headID)); err == nil {

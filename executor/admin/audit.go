@@ -7,7 +7,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// audit notes what an operator did.
+// audit records an operator action.
 func audit(ctx context.Context, tx *sqlite.Tx, action, subject, detail string) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, ?, ?, ?)", tx.NowUS, action, subject, sqlite.NullIfZero(detail))
 	if err != nil {

@@ -15,23 +15,27 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Requeue gives dead letters to their runs again: under the same id, at the same place in the order, with attempts from 0.
-// One that expired does not expire again, and one that was handed over too often may be once more: an operator wants it. Rows are requeued all or none; of Run and All, some at a
-// time, and those that cannot be are left. Errors: ErrInvalid, ErrNotFound, ErrConflict (it is not dead or not well-formed,
-// its run is over or another agent's, or its id belongs to another input by now).
+// Requeue makes dead inputs pending again. Each keeps its ID and its position in the run's order, and its attempts start
+// from 0. Because an operator asked for it, an expired input loses its expiry, and an input at the hop limit may be handed
+// over once more.
+//
+// Selection.Rows are requeued atomically. Run and All work in batches and skip inputs that cannot be requeued. Errors:
+// ErrInvalid, ErrNotFound, ErrConflict (the input is not dead or is malformed, its run has ended or belongs to another
+// agent, or its ID now belongs to another input).
 func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, requeue, deadInputs)
 }
 
-// Drop gives up inputs that are dead or not over yet: they stay as dropped, with the reason, and their ids stay seen. The
-// step in hand with one is fenced, and a run that is paused at one goes on. Of Run and All, dead letters are meant. Errors:
-// ErrInvalid, ErrNotFound, ErrConflict (it is over otherwise).
+// Drop discards dead or live inputs. Their rows stay in state dropped, with the reason, and their IDs still count for
+// deduplication. A step in flight for a dropped input is fenced, and a run that is paused at it resumes. Selection.Run and
+// All select only dead letters. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed
+// over).
 func Drop(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, drop, deadInputs)
 }
 
-// deadQuery selects dead letters: ?1 tenant, ?2 run, those behind row ?3 of tenant ?4, at most ?5. Each batch is found
-// where the one before ended, without a look at the rest: by tenant and then arrival in all tenants, else by arrival.
+// deadQuery selects at most ?5 dead letters of tenant ?1 and run ?2, after row ?3 of tenant ?4. Each batch seeks to the end
+// of the previous one instead of scanning. The order is by arrival; when all tenants are selected, by tenant first.
 func (s Selection) deadQuery() string {
 	switch {
 	case s.Run == "" && s.Tenant == "":
@@ -47,107 +51,107 @@ func (s Selection) deadQuery() string {
 	return dead + "run IN (SELECT id FROM run WHERE " + tenant + "name = ?2) UNION ALL " + dead + "run IS NULL AND " + tenant + "run_name = ?2 ORDER BY id LIMIT ?5"
 }
 
-// deadInputs is the next batch of a selection.
+// deadInputs is the selector for the inbox.
 func deadInputs(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
-	return sqlite.RowIDs(ctx, tx, "look for dead letters", which.deadQuery(), which.Tenant, which.Run, after.Row, after.Tenant, operatorBatch)
+	return sqlite.RowIDs(ctx, tx, "look for dead letters", which.deadQuery(), which.Tenant, which.Run, after.Row, after.Tenant, batchSize)
 }
 
-// storedInput is an input as it is stored, and how its run stands.
+// storedInput is an inbox row with the status of its run.
 type storedInput struct {
 	inbox.Arrival
-	row, runID          int64 // runID 0: none
+	row, runID          int64 // runID 0: unassigned
 	state               string
-	reason              string // of that state
+	reason              string // why the input is in that state
 	dueUS               int64
 	runAgent, runStatus string
 }
 
-func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (k storedInput, err error) {
-	k.row, k.ExplicitID = row, true
+func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (stored storedInput, err error) {
+	stored.row, stored.ExplicitID = row, true
 	err = tx.Get(ctx, `SELECT i.tenant, i.run_name, i.agent, COALESCE(i.node, ''), i.input_id, i.type, i.source, i.hops, COALESCE(i.expires_us, 0), i.due_us, i.data,
 		COALESCE(i.run, 0), COALESCE(r.agent, ''), COALESCE(r.status, ''), COALESCE(i.reason, ''), `+inbox.StateSQL+`
 		FROM inbox i `+inbox.StateJoinsSQL+` WHERE i.id = ?2 AND (?3 = '' OR i.tenant = ?3)`, []any{tx.SteadyUS, row, tenant},
-		&k.Tenant, &k.Run, &k.Agent, &k.Node, &k.ID, &k.Type, &k.Source, &k.Hops, &k.Expires, &k.dueUS, &k.Data,
-		&k.runID, &k.runAgent, &k.runStatus, &k.reason, &k.state)
+		&stored.Tenant, &stored.Run, &stored.Agent, &stored.Node, &stored.ID, &stored.Type, &stored.Source, &stored.Hops, &stored.Expires, &stored.dueUS, &stored.Data,
+		&stored.runID, &stored.runAgent, &stored.runStatus, &stored.reason, &stored.state)
 	if errors.Is(err, sql.ErrNoRows) {
 		return storedInput{}, fmt.Errorf("%w: there is no input %d", validate.ErrNotFound, row)
 	}
 	if err != nil {
 		return storedInput{}, fmt.Errorf("read input %d: %w", row, err)
 	}
-	return k, nil
+	return stored, nil
 }
 
-func (k *storedInput) handled() Handled {
-	return Handled{Row: k.row, Tenant: k.Tenant, Run: k.Run, ID: k.ID}
+func (stored *storedInput) handled() Handled {
+	return Handled{Row: stored.row, Tenant: stored.Tenant, Run: stored.Run, ID: stored.ID}
 }
 
-// subject names an input in the audit.
-func (k *storedInput) subject() string {
-	return k.Tenant + "/" + k.Run + " input " + strconv.FormatInt(k.row, 10) + " " + k.ID
+// subject names the input in the audit table.
+func (stored *storedInput) subject() string {
+	return stored.Tenant + "/" + stored.Run + " input " + strconv.FormatInt(stored.row, 10) + " " + stored.ID
 }
 
-// wellFormed says why an input cannot be given to any agent. What came as none has no id: what it said of itself stands
-// for nothing.
-func (k *storedInput) wellFormed() error {
-	in := inbox.Input{Tenant: k.Tenant, Agent: k.Agent, Run: k.Run, Type: k.Type, Data: k.Data}
+// validate returns an error if no agent can be given the input. A message that could not be parsed is stored without an ID,
+// because its own fields cannot be trusted, and so fails here.
+func (stored *storedInput) validate() error {
+	in := inbox.Input{Tenant: stored.Tenant, Agent: stored.Agent, Run: stored.Run, Type: stored.Type, Data: stored.Data}
 	if err := in.Validate(); err != nil {
 		return err
 	}
-	if k.Hops > inbox.MaxHops {
-		return &validate.FieldError{Field: "hops", Err: fmt.Errorf("%d are too many", k.Hops)}
+	if stored.Hops > inbox.MaxHops {
+		return &validate.FieldError{Field: "hops", Err: fmt.Errorf("%d are too many", stored.Hops)}
 	}
-	if err := validate.ID(k.ID); err != nil {
+	if err := validate.ID(stored.ID); err != nil {
 		return &validate.FieldError{Field: "id", Err: err}
 	}
-	if strings.HasPrefix(k.ID, validate.CommandIDPrefix) && !strings.HasPrefix(k.Source, "/") && k.Source != "timer" {
+	if strings.HasPrefix(stored.ID, validate.CommandIDPrefix) && !strings.HasPrefix(stored.Source, "/") && stored.Source != "timer" {
 		return &validate.FieldError{Field: "id", Err: errors.New("is kept for agents' commands")}
 	}
 	return nil
 }
 
 func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
-	k, err := readInput(ctx, tx, tenant, row)
+	stored, err := readInput(ctx, tx, tenant, row)
 	if err != nil {
 		return Handled{Row: row}, err
 	}
-	h := k.handled()
-	refuse := func(helps, format string, args ...any) (Handled, error) {
-		return h, &Refusal{row, fmt.Sprintf("input %d %s", row, fmt.Sprintf(format, args...)), helps}
+	h := stored.handled()
+	refuse := func(remedy, format string, args ...any) (Handled, error) {
+		return h, &Refusal{row, fmt.Sprintf("input %d %s", row, fmt.Sprintf(format, args...)), remedy}
 	}
 	switch {
-	case k.state == query.InputPaused:
-		return refuse("resume", "is not dead: run %s is paused at it", k.Run)
-	case k.state != query.InputDead:
-		return refuse("", "is %s, not dead", k.state)
+	case stored.state == query.InputPaused:
+		return refuse("resume", "is not dead: run %s is paused at it", stored.Run)
+	case stored.state != query.InputDead:
+		return refuse("", "is %s, not dead", stored.state)
 	}
-	if err := k.wellFormed(); err != nil {
-		return refuse("drop", "is malformed, and no agent can be given it: %s", cmp.Or(k.reason, err.Error()))
+	if err := stored.validate(); err != nil {
+		return refuse("drop", "is malformed, and no agent can be given it: %s", cmp.Or(stored.reason, err.Error()))
 	}
-	// An id stands for one input. If it is another's by now, this one would count under it a second time.
+	// If the ID now belongs to another input, requeuing this one would process the ID twice.
 	var hash []byte
 	var owner int64
-	err = tx.Get(ctx, "SELECT hash, COALESCE(input, ?4) FROM seen WHERE tenant = ?1 AND run_name = ?2 AND input_id = ?3", []any{k.Tenant, k.Run, k.ID, row}, &hash, &owner)
+	err = tx.Get(ctx, "SELECT hash, COALESCE(input, ?4) FROM seen WHERE tenant = ?1 AND run_name = ?2 AND input_id = ?3", []any{stored.Tenant, stored.Run, stored.ID, row}, &hash, &owner)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 	case err != nil:
-		return h, fmt.Errorf("look up input %s: %w", k.ID, err)
-	case string(hash) != string(k.Hash()) || owner != row:
-		return refuse("drop", "cannot be requeued: its id %q belongs to another input of run %s", k.ID, k.Run)
+		return h, fmt.Errorf("look up input %s: %w", stored.ID, err)
+	case string(hash) != string(stored.Hash()) || owner != row:
+		return refuse("drop", "cannot be requeued: its id %q belongs to another input of run %s", stored.ID, stored.Run)
 	}
 	switch {
-	case k.runID == 0:
-		to, err := inbox.Resolve(ctx, tx, k.Arrival)
+	case stored.runID == 0:
+		to, err := inbox.Resolve(ctx, tx, stored.Arrival)
 		if errors.Is(err, validate.ErrNotFound) {
-			return refuse("", "has nowhere to go: agent %s was never hosted here and has no route", k.Agent)
+			return refuse("", "has nowhere to go: agent %s was never hosted here and has no route", stored.Agent)
 		}
 		if err != nil {
 			return h, err
 		}
 		if to.Local() {
-			k.runID, err = inbox.OpenRun(ctx, tx, k.Arrival)
-			if behind, serr := inbox.HasUnassignedBefore(ctx, tx, k.Arrival); err == nil && (behind || serr != nil) {
-				k.runID, err = 0, serr // it goes the same way as those before it
+			stored.runID, err = inbox.OpenRun(ctx, tx, stored.Arrival)
+			if behind, serr := inbox.HasUnassignedBefore(ctx, tx, stored.Arrival); err == nil && (behind || serr != nil) {
+				stored.runID, err = 0, serr // stay unassigned, so as not to overtake earlier inputs
 			}
 		}
 		if errors.Is(err, validate.ErrConflict) {
@@ -156,42 +160,42 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 		if err != nil {
 			return h, err
 		}
-	case k.runAgent != k.Agent:
-		return refuse("drop", "is for agent %s, and run %s belongs to agent %s", k.Agent, k.Run, k.runAgent)
-	case k.runStatus == "done" || k.runStatus == "failed":
-		return refuse("reopen", "cannot be requeued: run %s is %s and takes no input", k.Run, k.runStatus)
+	case stored.runAgent != stored.Agent:
+		return refuse("drop", "is for agent %s, and run %s belongs to agent %s", stored.Agent, stored.Run, stored.runAgent)
+	case stored.runStatus == "done" || stored.runStatus == "failed":
+		return refuse("reopen", "cannot be requeued: run %s is %s and takes no input", stored.Run, stored.runStatus)
 	}
-	// Whoever asks for it has mended the routes that went round in a circle. From 0 its hops must not count again: a node that
-	// passed it on takes it for the same one unless it comes with more of them.
-	k.Hops = min(k.Hops, inbox.MaxHops-1)
-	h.NoExpiry = k.Expires != 0 && k.Expires <= tx.SteadyUS
+	// Assume that the operator has fixed the routing loop, and allow one more hop. The count must not restart from 0: a
+	// node that handed the input over treats it as a duplicate unless it returns with more hops.
+	stored.Hops = min(stored.Hops, inbox.MaxHops-1)
+	h.NoExpiry = stored.Expires != 0 && stored.Expires <= tx.SteadyUS
 	_, _, err = tx.Exec(ctx, `UPDATE inbox SET run = ?2, ended_us = NULL, outcome = NULL, reason = NULL, attempts = 0, next_us = NULL, last_error = NULL,
-		expires_us = iif(expires_us <= ?3, NULL, expires_us), hops = ?4 WHERE id = ?1`, row, sqlite.NullIfZero(k.runID), tx.SteadyUS, k.Hops)
+		expires_us = iif(expires_us <= ?3, NULL, expires_us), hops = ?4 WHERE id = ?1`, row, sqlite.NullIfZero(stored.runID), tx.SteadyUS, stored.Hops)
 	if err != nil {
 		return h, fmt.Errorf("requeue input %d: %w", row, err)
 	}
-	if err := inbox.RememberID(ctx, tx, k.Arrival, row, ""); err != nil {
+	if err := inbox.RememberID(ctx, tx, stored.Arrival, row, ""); err != nil {
 		return h, err
 	}
-	if k.runID != 0 {
-		if err := inbox.WakeForRequeued(ctx, tx, k.runID, k.dueUS, row); err != nil {
+	if stored.runID != 0 {
+		if err := inbox.WakeForRequeued(ctx, tx, stored.runID, stored.dueUS, row); err != nil {
 			return h, err
 		}
 	}
-	return h, audit(ctx, tx, "requeue", k.subject(), reason)
+	return h, audit(ctx, tx, "requeue", stored.subject(), reason)
 }
 
 func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
-	k, err := readInput(ctx, tx, tenant, row)
+	stored, err := readInput(ctx, tx, tenant, row)
 	if err != nil {
 		return Handled{Row: row}, err
 	}
-	h := k.handled()
-	switch k.state {
+	h := stored.handled()
+	switch stored.state {
 	case query.InputDropped:
 		return h, nil
 	case query.InputConsumed, query.InputCancelled, query.InputHanded:
-		return h, &Refusal{row, fmt.Sprintf("input %d is %s", row, k.state), ""}
+		return h, &Refusal{row, fmt.Sprintf("input %d is %s", row, stored.state), ""}
 	}
 	if reason == "" {
 		reason = "by an operator"
@@ -200,13 +204,13 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 	if err != nil {
 		return h, fmt.Errorf("drop input %d: %w", row, err)
 	}
-	if k.runID != 0 {
-		if err := inbox.ReleaseRun(ctx, tx, k.runID, row); err != nil {
+	if stored.runID != 0 {
+		if err := inbox.ReleaseRun(ctx, tx, stored.runID, row); err != nil {
 			return h, err
 		}
 	}
-	if k.reason != "" { // why it was dead is not lost
-		reason += "; " + k.state + ": " + k.reason
+	if stored.reason != "" { // keep the dead letter's reason in the audit table
+		reason += "; " + stored.state + ": " + stored.reason
 	}
-	return h, audit(ctx, tx, "drop", k.subject(), reason)
+	return h, audit(ctx, tx, "drop", stored.subject(), reason)
 }

@@ -13,32 +13,34 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// RemovedRun says what RemoveRun removed.
+// RemovedRun is the result of RemoveRun.
 type RemovedRun struct {
 	Tenant     string `json:"tenant"`
 	Run        string `json:"run"`
-	Status     string `json:"status"` // that it had
+	Status     string `json:"status"` // status before the removal
 	Steps      int64  `json:"steps"`
-	Inputs     int64  `json:"inputs"`      // that it had not taken: they are gone, too
-	DeadInputs int64  `json:"dead_inputs"` // likewise
+	Inputs     int64  `json:"inputs"`      // pending inputs deleted with the run
+	DeadInputs int64  `json:"dead_inputs"` // dead letters deleted with the run
 }
 
-// Kept is an ErrConflict: a run cannot be removed, since somebody still needs its records.
+// Kept is an ErrConflict: a run cannot be removed because some of its records are still needed.
 type Kept struct {
 	Run, Why string
-	State    string  // of those records, as in outbox.States; "": they wait for a receipt
-	Awaited  []int64 // outbox.ids of the first ones that do
+	State    string  // state of those records, from outbox.States; "": they await a receipt
+	Awaited  []int64 // outbox.id of the first records that await a receipt
 }
 
+// Error describes the conflict.
 func (k *Kept) Error() string {
 	return validate.ErrConflict.Error() + ": run " + k.Run + " cannot be removed: " + k.Why
 }
 
+// Unwrap returns ErrConflict.
 func (k *Kept) Unwrap() error { return validate.ErrConflict }
 
-// RemoveRun removes a run that is done or failed, with all its rows and ids: a later run of that name may be given the same
-// inputs again. The run is gone with the first transaction; its rows go after it, a few at a time. If this is interrupted, the
-// node does the rest. Errors: ErrInvalid, ErrNotFound, ErrConflict (it is not over), Kept.
+// RemoveRun deletes a done or failed run with all its rows and input IDs, so a later run of the same name accepts the same
+// inputs again. The first transaction removes the run, and later ones delete its rows in batches. If they are interrupted,
+// the node finishes the work. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not ended), *Kept.
 func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason string) (out RemovedRun, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return RemovedRun{}, err
@@ -59,7 +61,8 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 	return out, nil
 }
 
-// awaitedQuery finds the first commands of a run that have no receipt, each from the mark above it, or the newest record.
+// awaitedQuery finds the first commands of a run that await a receipt. It walks back to each from the next indexed record,
+// or from the newest.
 const awaitedQuery = `WITH RECURSIVE walk (id, wanted) AS (
 	SELECT * FROM (SELECT COALESCE((SELECT id FROM outbox m WHERE m.branch = b.id AND m.lsn = (u.lsn + 15) / 16 * 16 AND m.lsn % 16 = 0), b.tail_id), u.lsn
 		FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = ? ORDER BY b.gen, u.lsn LIMIT 20)
@@ -109,7 +112,7 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		"DELETE FROM resend WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
 		"DELETE FROM resend_vain WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
 		"DELETE FROM receipt WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
-		"DELETE FROM branch WHERE run = ?", // ship_log forgets them when it is old
+		"DELETE FROM branch WHERE run = ?", // their ship_log rows expire through retention
 		"DELETE FROM run WHERE id = ?",
 	} {
 		if _, _, err := tx.Exec(ctx, q, run); err != nil {

@@ -17,63 +17,56 @@ import (
 	"postrider/outbox"
 )
 
-// Rewinding says which run is to go back, and how.
+// Rewinding is a request to rewind a run.
 type Rewinding struct {
 	Tenant, Run string
-	To          int64        // step of its live lineage
-	Reason      string       // exported with the new branch; "": rewind
-	Expect      *int64       // the run must be at this step; nil: at any
-	AllInputs   bool         // give the inputs from outside that abandoned steps consumed again; see undo
-	Inputs      []string     // only these, by id. What is no id as a whole is a list of them, with commas
-	Inject      *inbox.Input // one new input, of which Type and Data count; the new branch consumes it before all others
-	DryRun      bool         // only say what would be: nothing is changed
+	To          int64        // a step of the run's live lineage
+	Reason      string       // exported with the new branch; "": "rewind"
+	Expect      *int64       // fail unless the run is at this step; nil: no check
+	AllInputs   bool         // redeliver all outside inputs that abandoned steps consumed
+	Inputs      []string     // redeliver only these IDs; a value that matches no ID is split at commas
+	Inject      *inbox.Input // a new input that the branch consumes first; only Type, Data and Source are used
+	DryRun      bool         // report the result without changing anything
 }
 
-// Rewound says what a rewind did, or would do.
+// Rewound reports what a rewind did, or what a dry run would do.
 type Rewound struct {
 	Tenant    string        `json:"tenant"`
 	Run       string        `json:"run"`
-	Branch    string        `json:"branch"` // the new live one; "" of a dry run
+	Branch    string        `json:"branch"` // the new live branch; "" in a dry run
 	Gen       int64         `json:"gen"`
 	Parent    string        `json:"parent"`
 	ForkStep  int64         `json:"fork_step"`
 	ForkLSN   int64         `json:"fork_lsn"`
 	DryRun    bool          `json:"dry_run"`
-	Abandoned int64         `json:"abandoned"` // steps
+	Abandoned int64         `json:"abandoned"` // number of abandoned steps
 	Withheld  int64         `json:"withheld"`  // their records that were not shipped and will not be
-	Possibly  int64         `json:"possibly"`  // of those, the ones that may be on their way: a relay runs, or had no answer
-	Shipped   int64         `json:"shipped"`   // their records that were shipped before: consumers undo the events among them
-	Restored  int64         `json:"restored"`  // inputs that are pending again, the given ones among them
-	Removed   int64         `json:"removed"`   // inputs that never existed: abandoned steps created them
-	Injected  string        `json:"injected"`  // id of the new input; "": none, or a dry run
-	Sent      []outbox.Sent `json:"sent"`      // commands and messages that cannot be taken back
-	Inputs    []Undone      `json:"inputs"`    // those that abandoned steps touched, but for what they both made and consumed
+	Possibly  int64         `json:"possibly"`  // withheld records that may be in flight: a relay is running, or got no PUBACK
+	Shipped   int64         `json:"shipped"`   // records of abandoned steps that were already shipped; consumers undo the events
+	Restored  int64         `json:"restored"`  // inputs that are pending again, including redelivered ones
+	Removed   int64         `json:"removed"`   // inputs deleted because abandoned steps created them
+	Injected  string        `json:"injected"`  // ID of the injected input; "": none, or a dry run
+	Sent      []outbox.Sent `json:"sent"`      // commands and messages that cannot be recalled
+	Inputs    []Undone      `json:"inputs"`    // inputs that abandoned steps touched, except those they both created and consumed
 }
 
-// abandonedRange is the part of one branch that a rewind abandons: steps (from, to], and the records after keep.
-type abandonedRange struct {
-	branch, from, to    int64
-	keep, keepBytes     int64 // LSN
-	exportable, shipped int64
-	gone                int64 // LSN up to which retention removed records
-	unanswered          bool  // records went out and had no PUBACK
-}
-
-// Rewind is Rewinding.Do with no more than a reason.
+// Rewind is shorthand for Rewinding.Do with default options.
 func Rewind(ctx context.Context, store *sqlite.Store, tenant, run string, to int64, reason string) (Rewound, error) {
 	return Rewinding{Tenant: tenant, Run: run, To: to, Reason: reason}.Do(ctx, store)
 }
 
-// errDryRun takes back what a dry run did.
+// errDryRun rolls back the transaction of a dry run.
 var errDryRun = errors.New("dry run")
 
-// Do opens a new live branch of a run at a step of its live lineage, in one transaction: the step in progress is fenced,
-// records after the fork that were not shipped are withheld, the inboxes are as undo says, and postrider.branch.opened is
-// the first record of the new branch. A run goes on at once where that step was followed by one without input, and with
-// its first input else; one that the step ended stays over. A dry run is the same transaction, taken back.
+// Do opens a new live branch at a step of the run's live lineage. In one transaction it fences the step in flight,
+// withholds unshipped records after the fork, undoes the abandoned steps' changes to the inbox (see Undone), and appends
+// postrider.branch.opened as the branch's first record.
 //
-// Errors: ErrInvalid, ErrNotFound (no such run, step or consumed input), ErrConflict (the run is not at the expected step, or
-// takes no input there; an input whose creator was taken back).
+// If the target step returned continue, the run takes its next step at once. If it ended the run, the run stays ended.
+// Otherwise the run takes its first input. A dry run executes the same transaction and rolls it back.
+//
+// Errors: ErrInvalid, ErrNotFound (no such run, step or consumed input), ErrConflict (the run is not at the expected step
+// or accepts no input at the target step, or a rewound step created a requested input).
 func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error) {
 	if err := validate.Reason(r.Reason); err != nil {
 		return Rewound{}, err
@@ -101,7 +94,7 @@ func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error)
 		return err
 	})
 	if r.DryRun && errors.Is(err, errDryRun) {
-		out.Branch, out.Injected, out.DryRun, err = "", "", true, nil // which have no meaning to anybody
+		out.Branch, out.Injected, out.DryRun, err = "", "", true, nil // these IDs were rolled back
 	}
 	if err != nil {
 		return Rewound{}, err
@@ -112,7 +105,7 @@ func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error)
 func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (Rewound, error) {
 	var run, head, oldest int64
 	err := tx.Get(ctx, "SELECT r.id, b.head_step, r.oldest FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?",
-		[]any{r.Tenant, r.Run, record.NodeRun}, &run, &head, &oldest) // ~node is no run, and is never rewound
+		[]any{r.Tenant, r.Run, record.NodeRun}, &run, &head, &oldest) // the reserved run ~node is never rewound
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return Rewound{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, r.Tenant, r.Run)
@@ -125,34 +118,34 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 	case r.To < oldest:
 		return Rewound{}, fmt.Errorf("%w: step %d of run %s is no longer kept; the oldest is %d", validate.ErrNotFound, r.To, r.Run, oldest)
 	}
-	gone, err := abandonedRanges(ctx, tx, run, r.To)
+	ranges, err := abandonedRanges(ctx, tx, run, r.To)
 	if err != nil {
 		return Rewound{}, err
 	}
 	// The parent is the branch that holds the step's checkpoint.
-	holder := &gone[len(gone)-1]
+	parent := &ranges[len(ranges)-1]
 	out := Rewound{Tenant: r.Tenant, Run: r.Run, ForkStep: r.To, Abandoned: head - r.To, Sent: []outbox.Sent{}, Inputs: []Undone{}}
 	var checkpoint, eventLSN int64
 	var next string
-	err = tx.Get(ctx, stepQuery, []any{holder.branch, r.To}, &checkpoint, &next, &holder.keep, &eventLSN, &holder.keepBytes)
+	err = tx.Get(ctx, stepQuery, []any{parent.branch, r.To}, &checkpoint, &next, &parent.keep, &eventLSN, &parent.keepBytes)
 	if err == nil {
-		err = tx.Get(ctx, "SELECT ulid FROM branch WHERE id = ?", []any{holder.branch}, &out.Parent)
+		err = tx.Get(ctx, "SELECT ulid FROM branch WHERE id = ?", []any{parent.branch}, &out.Parent)
 	}
 	if err != nil {
 		return Rewound{}, fmt.Errorf("find step %d of run %s: %w", r.To, r.Run, err)
 	}
-	out.ForkLSN = holder.keep
+	out.ForkLSN = parent.keep
 
-	if err := withhold(ctx, tx, gone, relaying, &out); err != nil {
+	if err := withhold(ctx, tx, ranges, relaying, &out); err != nil {
 		return Rewound{}, err
 	}
-	if err := (&inboxRewind{run: run, to: r.To, ranges: gone, all: r.AllInputs}).apply(ctx, tx, r.Inputs, &out); err != nil {
+	if err := (&inboxRewind{run: run, to: r.To, ranges: ranges, all: r.AllInputs}).apply(ctx, tx, r.Inputs, &out); err != nil {
 		return Rewound{}, err
 	}
 
 	opened := record.BranchOpened{Parent: out.Parent, ForkStep: r.To, ForkLSN: out.ForkLSN, Reason: r.Reason}
 	first := record.Record{Kind: record.Event, Type: record.TypeBranchOpened, Data: opened.AppendData(nil), Occurred: tx.NowUS}
-	live, err := history.OpenBranch(ctx, tx, history.BranchStart{Run: run, Tenant: r.Tenant, Parent: holder.branch, Step: r.To, LSN: out.ForkLSN, EventLSN: eventLSN,
+	live, err := history.OpenBranch(ctx, tx, history.BranchStart{Run: run, Tenant: r.Tenant, Parent: parent.branch, Step: r.To, LSN: out.ForkLSN, EventLSN: eventLSN,
 		Checkpoint: checkpoint, Reason: r.Reason}, first)
 	if err != nil {
 		return Rewound{}, err
@@ -169,7 +162,7 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 			return Rewound{}, err
 		}
 	}
-	// A new claim number fences the step in progress; what the run does next is decided when it is claimed.
+	// A new claim token fences the step in flight. The next claim decides what the run does.
 	wakeUS := any(nil)
 	if status == "" {
 		status, wakeUS = "ready", tx.SteadyUS
@@ -188,7 +181,8 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 	return out, audit(ctx, tx, "rewind", r.Tenant+"/"+r.Run, fmt.Sprintf("from step %d to %d: %s", head, r.To, r.Reason))
 }
 
-// stepQuery finds the checkpoint of (branch, step): from the next mark, or the branch's newest, down the chain.
+// stepQuery finds the checkpoint of step ?2 on branch ?1. Only every 16th step is indexed, so it follows prev_id back from
+// the next indexed step, or from the branch's newest.
 const stepQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
 	SELECT id, prev_id, step FROM checkpoint WHERE id = COALESCE(
 		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
@@ -196,8 +190,17 @@ const stepQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
 	UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
 	SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes FROM walk w JOIN checkpoint c ON c.id = w.id WHERE w.step = ?2 AND c.branch = ?1`
 
-// abandonedRanges lists what a rewind to a step abandons of a run's live lineage, from the live branch up to the one that holds
-// the step: the first that forked before it. What is older is not looked at.
+// abandonedRange is the part of one branch that a rewind abandons: steps (from, to], and the records after keep.
+type abandonedRange struct {
+	branch, from, to    int64
+	keep, keepBytes     int64 // LSN of the last kept record, and the branch's bytes up to it
+	exportable, shipped int64
+	prunedLSN           int64 // LSN up to which retention removed records
+	unacked             bool  // records were published and got no PUBACK
+}
+
+// abandonedRanges lists the parts of a run's live lineage that a rewind to a step abandons. It starts at the live branch
+// and stops at the branch that holds the step, which is the first that forked before it.
 func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []abandonedRange, err error) {
 	rows, err := tx.Query(ctx, `WITH RECURSIVE walk (id, parent, fork_step, last) AS (
 		SELECT b.id, b.parent, b.fork_step, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?1
@@ -210,7 +213,7 @@ func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []
 	defer rows.Close()
 	for rows.Next() {
 		var s abandonedRange
-		if err := rows.Scan(&s.branch, &s.from, &s.to, &s.keep, &s.exportable, &s.shipped, &s.gone, &s.unanswered); err != nil {
+		if err := rows.Scan(&s.branch, &s.from, &s.to, &s.keep, &s.exportable, &s.shipped, &s.prunedLSN, &s.unacked); err != nil {
 			return nil, fmt.Errorf("read lineage: %w", err)
 		}
 		list = append(list, s)
@@ -218,14 +221,14 @@ func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []
 	return list, rows.Err()
 }
 
-// withhold keeps the records of abandoned steps that were not shipped from being so, and says which were.
-func withhold(ctx context.Context, tx *sqlite.Tx, gone []abandonedRange, relaying bool, out *Rewound) error {
-	for _, s := range gone {
+// withhold stops the unshipped records of abandoned steps from being shipped, and reports those already sent in out.
+func withhold(ctx context.Context, tx *sqlite.Tx, ranges []abandonedRange, relaying bool, out *Rewound) error {
+	for _, s := range ranges {
 		window := int64(0)
-		if relaying || s.unanswered {
+		if relaying || s.unacked {
 			window = outbox.InDoubt
 		}
-		sent, err := outbox.SentOf(ctx, tx, s.branch, max(s.keep, s.gone), min(s.exportable, s.shipped+window))
+		sent, err := outbox.SentOf(ctx, tx, s.branch, max(s.keep, s.prunedLSN), min(s.exportable, s.shipped+window))
 		if err != nil {
 			return err
 		}
@@ -239,7 +242,7 @@ func withhold(ctx context.Context, tx *sqlite.Tx, gone []abandonedRange, relayin
 		out.Withheld += max(0, s.exportable-pending)
 		out.Possibly += max(0, min(s.exportable, s.shipped+window)-pending)
 	}
-	for _, s := range gone { // what they had handed over
+	for _, s := range ranges { // their commands that were handed over through ~node
 		withheld, sent, err := outbox.WithholdCreated(ctx, tx, s.branch, s.from, s.to, relaying)
 		if err != nil {
 			return err
@@ -257,7 +260,7 @@ func withhold(ctx context.Context, tx *sqlite.Tx, gone []abandonedRange, relayin
 	return nil
 }
 
-// inject stores a new input before all others that its run may still take.
+// inject stores a new input ahead of all pending inputs of its run.
 func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run int64) (id string, err error) {
 	a := inbox.Arrival{Tenant: r.Tenant, Run: r.Run, ID: ulid.Make().String(), Type: r.Inject.Type, Source: r.Inject.Source, Data: r.Inject.Data}
 	var first int64

@@ -11,58 +11,57 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// inboxRewind takes back what abandoned steps did to the inboxes of this node, so that what was pending at the step that a run goes
-// back to is pending again. This is the whole rule, and fate is its code; any other input stays as it is:
-//
-//	created by                          and by now                                 becomes
-//	----------------------------------  -----------------------------------------  ---------------------------------------------
-//	an abandoned step                   consumed by a step of another run, which   stands: it cannot be taken back
-//	                                    is on that run's live lineage
-//	an abandoned step                   anything else: waiting, in hand, dead …    removed with its id, as if it had never been
-//	a kept step of this run             consumed or cancelled by an abandoned one  pending again
-//	a person, another run or node       consumed by an abandoned step              left consumed; given again if --inputs asks
-//	a step of another run that a        consumed by an abandoned step              left consumed, whatever is asked for
-//	rewind took back since
-//
-// What is pending again has its old id and its old place in the order.
-type inboxRewind struct {
-	run, to   int64
-	ranges    []abandonedRange
-	all       bool            // --inputs all
-	requested map[string]bool // --inputs ID,…
-}
-
-// What becomes of an input that abandoned steps touched.
+// Values of Undone.Becomes.
 const (
-	Stands       = "stands"
-	Removed      = "removed"
-	PendingAgain = "pending again"
-	GivenAgain   = "given again"
-	LeftConsumed = "left consumed"
+	Stands       = "stands"        // created by an abandoned step, but a live step of another run has consumed it
+	Removed      = "removed"       // created by an abandoned step, and deleted with its ID
+	PendingAgain = "pending again" // created by a kept step of the run, and restored
+	GivenAgain   = "given again"   // came from outside the run, and is redelivered on request
+	LeftConsumed = "left consumed" // came from outside the run, and is not redelivered
 )
 
-// Undone is such an input.
+// Undone is an input that an abandoned step created, consumed or cancelled.
 type Undone struct {
 	Row     int64  `json:"n"` // inbox.id
 	Run     string `json:"run"`
 	ID      string `json:"id"`
 	Type    string `json:"type"`
-	Becomes string `json:"becomes"` // as above
+	Becomes string `json:"becomes"` // Stands, Removed, PendingAgain, GivenAgain or LeftConsumed
 
 	run               int64 // run.id; 0: none
-	handed            bool  // over to another node
+	handedOver        bool  // to another node
 	creator, consumer struct{ run, branch, step int64 }
 }
 
-// stepClass is who created or consumed an input, as the rewind leaves it.
+// inboxRewind undoes the changes that abandoned steps made to this node's inbox, so that inputs that were pending at the
+// target step are pending again. The method outcome implements this table. All other inputs stay unchanged.
+//
+//	created by                      and since then                          becomes
+//	------------------------------  --------------------------------------  ----------------------------------------
+//	an abandoned step               consumed by a live step of another run  Stands
+//	an abandoned step               anything else: pending, dead, etc.      Removed, with its ID
+//	a kept step of this run         consumed or cancelled by an abandoned   PendingAgain
+//	                                step
+//	a user, another run or a node   consumed by an abandoned step           LeftConsumed, or GivenAgain on request
+//	a rewound step of another run   consumed by an abandoned step           LeftConsumed, even on request
+//
+// An input that is pending again keeps its ID and its position in the order.
+type inboxRewind struct {
+	run, to   int64
+	ranges    []abandonedRange
+	all       bool            // Rewinding.AllInputs
+	requested map[string]bool // the IDs in Rewinding.Inputs
+}
+
+// stepClass classifies the step that created or consumed an input, as it will be after the rewind.
 type stepClass int
 
 const (
 	byNobody stepClass = iota
 	byKept             // a step of this run
 	byAbandoned
-	byLive    // a step of another run
-	byRewound // the same, rewound before
+	byLive    // a step on another run's live lineage
+	byRewound // a step of another run that an earlier rewind abandoned
 )
 
 func (u *inboxRewind) outcome(id string, creator, consumer stepClass) string {
@@ -79,9 +78,9 @@ func (u *inboxRewind) outcome(id string, creator, consumer stepClass) string {
 	return LeftConsumed
 }
 
-// apply undoes the steps of u.gone, and notes each input that something is to be said of.
+// apply undoes the steps in u.ranges and reports the affected inputs in out.
 func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, out *Rewound) error {
-	// Created by them. This comes first: it frees ids that those which are pending again may have had before.
+	// Inputs that the steps created come first, because removing them frees IDs that restored inputs may need.
 	for _, s := range u.ranges {
 		created, err := readUndone(ctx, tx, "SELECT "+undoneColumns+" FROM inbox WHERE created_branch = ? AND created_step > ? AND created_step <= ? ORDER BY created_step, id",
 			s.branch, s.from, s.to)
@@ -97,7 +96,7 @@ func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, ou
 				if err := u.remove(ctx, tx, in); err != nil {
 					return err
 				}
-				if in.handed || consumer != byNobody { // its record tells what became of it; or it was nothing but steps that are no more
+				if in.handedOver || consumer != byNobody { // reported through its record, or seen only by abandoned steps
 					continue
 				}
 				out.Removed++
@@ -105,8 +104,8 @@ func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, ou
 			out.Inputs = append(out.Inputs, in)
 		}
 	}
-	// Consumed by them.
-	var consumed, again []Undone
+	// Inputs that the steps consumed.
+	var consumed, restored []Undone
 	for _, s := range u.ranges {
 		some, err := readUndone(ctx, tx, stepsBack+"SELECT "+undoneColumns+` FROM walk CROSS JOIN inbox ON id = input
 			WHERE step > ?2 AND step <= ?3 AND consumed_branch = ?1 AND consumed_step = step`, s.branch, s.from, s.to)
@@ -128,14 +127,15 @@ func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, ou
 			return fmt.Errorf("%w: input %q cannot be given again: the step that sent it is taken back", validate.ErrConflict, in.ID)
 		}
 		switch in.Becomes = u.outcome(in.ID, creator, byAbandoned); in.Becomes {
-		case Removed: // above
+		case Removed: // handled above
 		case LeftConsumed:
 			out.Inputs = append(out.Inputs, in)
 		default:
-			again = append(again, in)
+			restored = append(restored, in)
 		}
 	}
-	// Cancelled by them, which only the run that created it can. One whose id was set anew and counted is not given too.
+	// Inputs that the steps cancelled; only the creating run can cancel one. An input stays cancelled if its ID was reused
+	// and still counts.
 	for _, s := range u.ranges {
 		cancelled, err := readUndone(ctx, tx, "SELECT "+undoneColumns+` FROM inbox i WHERE cancelled_branch = ? AND cancelled_step > ? AND cancelled_step <= ?
 			AND NOT EXISTS (SELECT 1 FROM seen s WHERE s.tenant = i.tenant AND s.run_name = i.run_name AND s.input_id = i.input_id) ORDER BY cancelled_step, id`, s.branch, s.from, s.to)
@@ -144,32 +144,32 @@ func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, ou
 		}
 		for _, in := range cancelled {
 			in.Becomes = u.outcome(in.ID, byKept, byNobody)
-			again = append(again, in)
+			restored = append(restored, in)
 		}
 	}
-	for _, in := range again {
+	for _, in := range restored {
 		if err := redeliver(ctx, tx, in); err != nil {
 			return err
 		}
 	}
-	out.Restored = int64(len(again))
-	out.Inputs = append(out.Inputs, again...)
+	out.Restored = int64(len(restored))
+	out.Inputs = append(out.Inputs, restored...)
 	return nil
 }
 
-// resolveRequested takes in what --inputs names. An id may have commas: only what is none as a whole is a list.
+// resolveRequested fills u.requested. An ID may contain commas, so a value is split only if it matches no ID as a whole.
 func (u *inboxRewind) resolveRequested(consumed []Undone, ids []string) error {
 	u.requested = map[string]bool{}
 	for _, value := range ids {
-		is := func(id string) bool {
+		wasConsumed := func(id string) bool {
 			return slices.ContainsFunc(consumed, func(in Undone) bool { return in.ID == id })
 		}
 		list := []string{value}
-		if !is(value) {
+		if !wasConsumed(value) {
 			list = strings.Split(value, ",")
 		}
 		for _, id := range list {
-			if !is(id) {
+			if !wasConsumed(id) {
 				return fmt.Errorf("%w: no step after %d consumed an input %q", validate.ErrNotFound, u.to, id)
 			}
 			u.requested[id] = true
@@ -178,8 +178,8 @@ func (u *inboxRewind) resolveRequested(consumed []Undone, ids []string) error {
 	return nil
 }
 
-// classify looks at the creator or consumer of an input that an abandoned step consumed or created. Within the run, steps
-// stood or fell together until now.
+// classify returns the class of the step that created or consumed an input which an abandoned step touched. Within this
+// run, both steps were live until now, so the step number decides.
 func (u *inboxRewind) classify(ctx context.Context, tx *sqlite.Tx, by struct{ run, branch, step int64 }) (stepClass, error) {
 	switch {
 	case by.branch == 0:
@@ -189,28 +189,28 @@ func (u *inboxRewind) classify(ctx context.Context, tx *sqlite.Tx, by struct{ ru
 	case by.run == u.run:
 		return byAbandoned, nil
 	}
-	// A parent is older than its child, so branches below the step's are not looked at. Of a run that was removed nobody can
-	// tell that anything was taken back.
-	var yes bool
+	// A parent is older than its child, so the walk stops at the step's branch. A step of a removed run counts as live,
+	// because no evidence of a rewind is left.
+	var live bool
 	err := tx.Get(ctx, `WITH RECURSIVE walk (id, parent, fork_step, last) AS (
 		SELECT l.id, l.parent, l.fork_step, l.head_step FROM branch b JOIN run r ON r.id = b.run JOIN branch l ON l.id = r.live WHERE b.id = ?1
 		UNION ALL SELECT p.id, p.parent, p.fork_step, w.fork_step FROM walk w JOIN branch p ON p.id = w.parent WHERE w.id > ?1)
-		SELECT EXISTS (SELECT 1 FROM walk WHERE id = ?1 AND last >= ?2) OR NOT EXISTS (SELECT 1 FROM branch WHERE id = ?1)`, []any{by.branch, by.step}, &yes)
+		SELECT EXISTS (SELECT 1 FROM walk WHERE id = ?1 AND last >= ?2) OR NOT EXISTS (SELECT 1 FROM branch WHERE id = ?1)`, []any{by.branch, by.step}, &live)
 	if err != nil {
 		return byNobody, fmt.Errorf("look up step %d of another run: %w", by.step, err)
 	}
-	if yes {
+	if live {
 		return byLive, nil
 	}
 	return byRewound, nil
 }
 
-// undoneColumns are those of an Undone.
+// undoneColumns selects the fields of an Undone.
 const undoneColumns = `id, run_name, input_id, type, COALESCE(run, 0), outcome IS 'handed-over',
 	COALESCE((SELECT run FROM branch WHERE branch.id = created_branch), 0), COALESCE(created_branch, 0), COALESCE(created_step, 0),
 	COALESCE((SELECT run FROM branch WHERE branch.id = consumed_branch), 0), COALESCE(consumed_branch, 0), COALESCE(consumed_step, 0)`
 
-// stepsBack walks the steps of branch ?1 from ?3, or a few above it, down to the one after ?2. They are found as in stepQuery.
+// stepsBack walks branch ?1 from step ?3, or the next indexed step, back to step ?2 + 1. See stepQuery.
 const stepsBack = `WITH RECURSIVE walk (prev_id, step, input) AS (
 	SELECT prev_id, step, input FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
 		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
@@ -226,7 +226,7 @@ func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (
 	defer rows.Close()
 	for rows.Next() {
 		var in Undone
-		if err := rows.Scan(&in.Row, &in.Run, &in.ID, &in.Type, &in.run, &in.handed,
+		if err := rows.Scan(&in.Row, &in.Run, &in.ID, &in.Type, &in.run, &in.handedOver,
 			&in.creator.run, &in.creator.branch, &in.creator.step, &in.consumer.run, &in.consumer.branch, &in.consumer.step); err != nil {
 			return nil, fmt.Errorf("trace inputs: %w", err)
 		}
@@ -235,13 +235,13 @@ func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (
 	return list, rows.Err()
 }
 
-// remove takes back an input that an abandoned step created. The row of one that was consumed stays for the history of those
-// steps.
+// remove deletes an input that an abandoned step created, and frees its ID. A consumed input keeps its row for the history
+// of the step that consumed it.
 func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 	if err := inbox.ForgetID(ctx, tx, in.Row); err != nil || in.consumer.branch != 0 {
 		return err
 	}
-	if in.run != u.run { // whose claim ends anyway
+	if in.run != u.run { // the rewound run loses its claim anyway
 		if err := inbox.ReleaseRun(ctx, tx, in.run, in.Row); err != nil {
 			return err
 		}
@@ -252,8 +252,8 @@ func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) erro
 	return nil
 }
 
-// redeliver makes an input pending again. A timer by the wall clock may have missed that the clock was set. One that was
-// asked for does not expire: an operator wants it.
+// redeliver makes an input pending again. It recomputes the due time of a wall-clock timer, because the clock may have been
+// set meanwhile. An expired input that the operator requested loses its expiry.
 func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 	_, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = NULL, consumed_step = NULL, cancelled_branch = NULL, cancelled_step = NULL,
 		attempts = 0, next_us = NULL, last_error = NULL, due_us = iif(at_us IS NULL, due_us, `+inbox.WallTimerDueSQL+`),
@@ -266,7 +266,7 @@ func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 	var due int64
 	err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data, hops, due_us FROM inbox WHERE id = ?", []any{in.Row},
 		&a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data, &a.Hops, &due)
-	if err == nil { // cancelled, or consumed long ago, it has let go of its id
+	if err == nil { // cancellation or the deduplication window may have freed its ID
 		err = inbox.RememberID(ctx, tx, a, in.Row, "")
 	}
 	if err != nil {

@@ -13,24 +13,25 @@ import (
 	"postrider/outbox"
 )
 
-// Resumed says where a run goes on.
+// Resumed is the result of Resume or Reopen.
 type Resumed struct {
 	Tenant string `json:"tenant"`
 	Run    string `json:"run"`
 	Branch string `json:"branch"`
-	Step   int64  `json:"step"` // the last one
+	Step   int64  `json:"step"` // the last committed step
 	LSN    int64  `json:"lsn"`  // of postrider.run.resumed
-	Was    string `json:"was"`  // its status until then
+	Was    string `json:"was"`  // the previous status
 }
 
-// Resume has a paused run go on, with attempts and steps without input counted from 0, and says so on its topic. Errors:
-// ErrInvalid, ErrNotFound, ErrConflict (it is not paused).
+// Resume continues a paused run and emits postrider.run.resumed. The counts of attempts and of steps without input restart
+// from 0. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run is not paused).
 func Resume(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
 	return restartRun(ctx, store, tenant, run, reason, resume)
 }
 
-// Reopen has a run that is done or failed take inputs again, those among them that it left, and says so on its topic. A
-// rewind to the step that ended it ends it again. Errors: ErrInvalid, ErrNotFound, ErrConflict (it is not over).
+// Reopen lets a done or failed run consume inputs again, including those it left pending, and emits postrider.run.resumed.
+// A rewind to the step that ended the run ends it again. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not
+// ended).
 func Reopen(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
 	return restartRun(ctx, store, tenant, run, reason, reopen)
 }
@@ -64,7 +65,8 @@ func reopen(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Res
 	return restart(ctx, tx, tenant, run, "reopen", "reopened"+reason, "done", "failed")
 }
 
-// restart makes a run of one of the statuses ready. What it does next is decided when it is claimed.
+// restart makes a run ready if its status is in from, which has one or two entries. The next claim decides what the run
+// does.
 func restart(ctx context.Context, tx *sqlite.Tx, tenant, name, action, reason string, from ...string) (Resumed, error) {
 	out := Resumed{Tenant: tenant, Run: name}
 	var run int64

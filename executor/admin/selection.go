@@ -9,7 +9,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Selection names inputs, or records: Rows, or all dead letters of a Run, or All of the tenant's.
+// Selection selects inputs or records: the given Rows, the dead letters of a Run, or All dead letters of the tenant.
 type Selection struct {
 	Tenant string  // "": any
 	Rows   []int64 // inbox.id, or outbox.id
@@ -17,34 +17,37 @@ type Selection struct {
 	All    bool
 }
 
-// Handled is an input that an operator did something with, or a record, whose ID is branch/LSN.
+// Handled is the result of an action for one input or record. The ID of a record is branch/LSN.
 type Handled struct {
 	Row             int64
 	Tenant, Run, ID string
-	Refused         *Refusal // of Run and All: why it was left as it is; nil: it was not
-	NoExpiry        bool     // Requeue: it was too late for it, which no longer counts
+	Refused         *Refusal // with Selection.Run or All: why the row was skipped; nil: it was handled
+	NoExpiry        bool     // Requeue removed an expiry that had passed
 }
 
-// Refusal is an ErrConflict: what was asked for cannot be done with an input.
+// Refusal is an ErrConflict: the action cannot be applied to an input or record.
 type Refusal struct {
 	Row   int64
 	Text  string
-	Helps string // what there is to do instead: resume or reopen its run, or drop it; "": nothing
+	Helps string // the action to try instead: "resume", "reopen" or "drop"; "": none
 }
 
+// Error describes the conflict.
 func (r *Refusal) Error() string { return validate.ErrConflict.Error() + ": " + r.Text }
 
+// Unwrap returns ErrConflict.
 func (r *Refusal) Unwrap() error { return validate.ErrConflict }
 
-// operatorBatch bounds one transaction of a selection that may be of any size: steps wait for it.
-const operatorBatch = 200
+// batchSize limits the rows per transaction for a selection of unknown size, because steps wait for that transaction.
+const batchSize = 200
 
-// operation handles one. With a Refusal it has changed nothing.
+// operation handles one row. If it returns a Refusal, it has changed nothing.
 type operation func(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error)
 
-// selector lists the next dead letters of a selection, at most operatorBatch.
+// selector lists the next dead letters of a selection, at most batchSize.
 type selector func(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error)
 
+// applyToSelection applies do to the given rows in one transaction, or to the selected dead letters in batches.
 func applyToSelection(ctx context.Context, store *sqlite.Store, which Selection, reason string, do operation, dead selector) (all []Handled, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return nil, err
@@ -90,7 +93,7 @@ func applyToSelection(ctx context.Context, store *sqlite.Store, which Selection,
 		if err != nil {
 			return all, err
 		}
-		if all, more = append(all, some...), len(some) == operatorBatch; more {
+		if all, more = append(all, some...), len(some) == batchSize; more {
 			after = some[len(some)-1]
 		}
 	}

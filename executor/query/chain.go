@@ -12,14 +12,14 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Link is a step with what went in and what came of it: one link of the chain from input to record to the next input.
+// Link is a step with its input and effects: one link in the chain from input to record to the next input.
 type Link struct {
 	StepInfo
-	Live     bool         // no rewind took it back
-	State    []byte       // after it, JSON as the agent gave it; nil unless asked for
+	Live     bool         // no rewind has abandoned the step
+	State    []byte       // JSON state after the step, as the agent returned it; set only by EffectsOf
 	In       *InputInfo   // nil: none
 	Records  []RecordInfo // ascending by LSN
-	Commands []InputInfo  // inputs that it gave to runs of this node, timers among them
+	Commands []InputInfo  // inputs that the step created on this node, including timers
 }
 
 // RecordInfo is a record that a step made.
@@ -31,10 +31,11 @@ type RecordInfo struct {
 	Run, InputID                  string // of a command
 	State                         string // as in outbox.States
 	Correlation, Causation, Trace string
-	Data                          []byte // nil unless asked for
+	Data                          []byte // set only by EffectsOf
 }
 
-// Chain reads the newest steps of a run's live lineage, at most limit, in their order; ErrNotFound when there is no such run.
+// Chain returns the newest steps of a run's live lineage, at most limit, oldest first. It returns ErrNotFound if there is
+// no such run.
 func Chain(ctx context.Context, store *sqlite.Store, tenant, run string, limit int) ([]Link, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
@@ -56,7 +57,7 @@ func Chain(ctx context.Context, store *sqlite.Store, tenant, run string, limit i
 	return list, nil
 }
 
-// EffectsOf reads one step of any branch, with all data; ErrNotFound when there is none.
+// EffectsOf returns one step of any branch with its state and all data, or ErrNotFound.
 func EffectsOf(ctx context.Context, store *sqlite.Store, branch string, step int64) (Link, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
@@ -125,9 +126,9 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx *sql.Tx, data b
 	return rows.Err()
 }
 
-// stepRecordsQuery lists the records of step ?3 of branch ?1, the last of which is at most at LSN ?2: from the next mark, or
-// the branch's newest, down the chain to the step before. The runtime's own, which came after the step's checkpoint, are
-// above ?2.
+// stepRecordsQuery lists the records of step ?3 of branch ?1, which end at LSN ?2. It walks back from the next indexed
+// record, or from the newest, to the previous step. Runtime records appended after the step's checkpoint are above ?2 and
+// are left out.
 const stepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn, step) AS (
 	SELECT id, prev_id, lsn, step FROM outbox WHERE id = COALESCE(
 		(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?2 + 15) / 16 * 16 AND lsn % 16 = 0),

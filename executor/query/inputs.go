@@ -14,13 +14,13 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// The states of an input. Those up to Elsewhere are not over yet.
+// The states of an input. Those up to InputElsewhere are live: the input has not ended.
 const (
-	InputWaiting   = "waiting"   // its time has not come
+	InputWaiting   = "waiting"   // not due yet
 	InputPending   = "pending"   // due; waits for its run
-	InputRunning   = "running"   // in hand
+	InputRunning   = "running"   // its step is in flight
 	InputPaused    = "paused"    // its run is paused at it
-	InputUnhosted  = "unhosted"  // due, and nobody here has its agent
+	InputUnhosted  = "unhosted"  // due, but its agent is not hosted here
 	InputElsewhere = "elsewhere" // due, and belongs to another node: will be handed over
 	InputConsumed  = "consumed"
 	InputCancelled = "cancelled" // by the agent that sent it
@@ -29,34 +29,35 @@ const (
 	InputDropped   = "dropped" // by an operator
 )
 
-// InputStates are all states of an input; the first LiveStates of them are those that are not over.
+// InputStates lists all states of an input, live states first.
 var InputStates = []string{InputWaiting, InputPending, InputRunning, InputPaused, InputUnhosted, InputElsewhere,
 	InputConsumed, InputCancelled, InputDead, InputHanded, InputDropped}
 
-// LiveStates is how many of InputStates are not over.
+// LiveStates is the number of live states at the start of InputStates.
 const LiveStates = 6
 
 // InputInfo is an input as an operator sees it.
 type InputInfo struct {
 	Row                           int64 // inbox.id: in order of arrival, unique in this database
 	Tenant, Run, Agent            string
-	Node                          string // an explicit @node; of one that is elsewhere or handed over, the node it goes or went to
+	Node                          string // an explicit @node, or the destination of an input that is elsewhere or handed over
 	ID, Type, Source              string
-	State                         string // of InputStates
+	State                         string // one of InputStates
 	ArrivedUS                     int64
 	DueUS, NextUS, ExpiresUS      int64 // wall clock; 0: none
 	Attempts, Hops                int64
 	LastError                     string
-	Reason                        string // of a state that ended it; of one that is not over, what it waits for, unless just for its turn
+	Reason                        string // why the input ended, or what blocks a live input other than its position in the queue
 	Branch                        string // where it was consumed, or cancelled
 	Step                          int64
-	EndedUS                       int64 // 0: not over, consumed or cancelled
+	EndedUS                       int64 // 0 if the input is live, consumed or cancelled
 	Correlation, Causation, Trace string
-	Data                          []byte // as it came; nil unless asked for
+	Data                          []byte // as received; nil unless requested
 	RunStatus                     string // run.status; "": there is no such run here
 }
 
-// inputQuery reads inputs with what became of them; ?1 is steady time, ?2 asks for data. The part after it chooses rows i.
+// inputQuery selects the fields of InputInfo. ?1 is steady time, and ?2 requests the data. Callers append a WHERE clause on
+// i.
 const inputQuery = `SELECT i.id, i.tenant, i.run_name, i.agent, COALESCE(i.node, t.node, ''), i.input_id, i.type, i.source, ` + inbox.StateSQL + `,
 	i.arrived_us, i.due_us, COALESCE(i.next_us, 0), COALESCE(i.expires_us, 0), iif(r.claim_input = i.id, max(r.attempts, i.attempts), i.attempts), i.hops,
 	COALESCE(i.last_error, ''), COALESCE(i.reason, ''), COALESCE(b.ulid, ''), COALESCE(i.consumed_step, i.cancelled_step, 0), COALESCE(i.ended_us, 0),
@@ -69,12 +70,12 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 	now := store.Wall(store.SteadyUS())
 	for rows.Next() {
 		var in InputInfo
-		var inFlight, sessionUS int64
-		var noSession string // best effort: why the relay, which takes it from here, has no connection, and when it tries again
+		var inFlight, reconnectUS int64
+		var relayError string // for a best-effort route, why the relay is disconnected; it retries at reconnectUS
 		if err := rows.Scan(&in.Row, &in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.State,
 			&in.ArrivedUS, &in.DueUS, &in.NextUS, &in.ExpiresUS, &in.Attempts, &in.Hops, &in.LastError, &in.Reason, &in.Branch, &in.Step, &in.EndedUS,
 			&in.Correlation, &in.Causation, &in.Trace, &in.Data, &in.RunStatus, &inFlight,
-			&noSession, &sessionUS); err != nil {
+			&relayError, &reconnectUS); err != nil {
 			return nil, err
 		}
 		for _, us := range []*int64{&in.DueUS, &in.NextUS, &in.ExpiresUS} {
@@ -82,15 +83,15 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 				*us = store.Wall(*us)
 			}
 		}
-		if in.State == InputElsewhere && noSession != "" {
-			in.NextUS = max(in.NextUS, sessionUS)
+		if in.State == InputElsewhere && relayError != "" {
+			in.NextUS = max(in.NextUS, reconnectUS)
 		}
-		if in.NextUS <= now { // it is over, or what it waits for is not that time
+		if in.NextUS <= now { // the retry time has passed, so it no longer delays the input
 			in.NextUS = 0
 		}
 		switch {
 		case in.Reason == "":
-			in.Reason = in.waitsFor(inFlight, noSession)
+			in.Reason = in.waitsFor(inFlight, relayError)
 		case in.State == InputHanded && in.Node == "":
 			in.Node = strings.TrimPrefix(in.Reason, inbox.HandOverPrefix)
 		}
@@ -99,8 +100,8 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 	return list, rows.Err()
 }
 
-// waitsFor says what keeps an input that is not over; "" when that is only its turn.
-func (in *InputInfo) waitsFor(inFlight int64, noSession string) string {
+// waitsFor describes what blocks a live input. It returns "" if the input is only queued.
+func (in *InputInfo) waitsFor(inFlight int64, relayError string) string {
 	if in.RunOver() {
 		return "its run is " + in.RunStatus
 	}
@@ -115,15 +116,15 @@ func (in *InputInfo) waitsFor(inFlight int64, noSession string) string {
 	case InputUnhosted:
 		return "agent " + in.Agent + " is not hosted here"
 	case InputElsewhere:
-		if noSession != "" {
-			return "goes to node " + in.Node + ", and the relay has no session: " + noSession
+		if relayError != "" {
+			return "goes to node " + in.Node + ", and the relay has no session: " + relayError
 		}
 		return "goes to node " + in.Node
 	}
 	return ""
 }
 
-// RunOver says that an input which is not over waits in vain: its run is done or failed, and takes none before it is reopened.
+// RunOver reports whether the input is live but its run is done or failed. The run must be reopened to consume it.
 func (in *InputInfo) RunOver() bool {
 	return slices.Contains(InputStates[:LiveStates], in.State) && (in.RunStatus == "done" || in.RunStatus == "failed")
 }
@@ -131,15 +132,15 @@ func (in *InputInfo) RunOver() bool {
 // InputFilter chooses what Inputs lists. The zero value of a field does not filter, but States and Limit must be set.
 type InputFilter struct {
 	Tenant, Run, Agent string
-	States             []string // of InputStates
-	After              int64    // only inputs behind the one with this Row
+	States             []string // values from InputStates
+	After              int64    // only inputs that sort after the one with this Row
 	Limit              int
-	Data               bool // with the data
+	Data               bool // include the data
 }
 
-// Inputs lists inputs in order of their due time, then of arrival, at most Limit of them, and says whether there are more.
-// What was consumed is read only when it is asked for, and then only that of Run, which must be given. Errors: ErrInvalid,
-// ErrNotFound (there is no input After).
+// Inputs lists at most f.Limit inputs, ordered by due time and then by arrival, and reports whether there are more.
+// Consumed inputs are read only if f.States includes them, which requires f.Run. Errors: ErrInvalid, ErrNotFound (f.After
+// is not an input).
 func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []InputInfo, more bool, err error) {
 	if slices.Contains(f.States, InputConsumed) && f.Run == "" {
 		return nil, false, fmt.Errorf("%w states: consumed inputs are listed of one run", validate.ErrInvalid)
@@ -159,7 +160,7 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 			return nil, false, fmt.Errorf("list inputs: %w", err)
 		}
 	}
-	// The rows are chosen by small columns alone; only those that are listed are read with their data.
+	// Choose the page by small columns, so that data is read only for the rows returned.
 	chosen, args := f.query()
 	rows, err := tx.QueryContext(ctx, inputQuery+"WHERE i.id IN ("+chosen+") ORDER BY i.due_us, i.id",
 		append([]any{store.SteadyUS(), f.Data, f.Tenant, f.Run, f.Agent, afterDue, f.After, f.Limit + 1}, args...)...)
@@ -175,8 +176,9 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 	return list, more, nil
 }
 
-// query selects the ids of one page: ?1 steady time, ?3 tenant, ?4 run, ?5 agent, ?6 and ?7 the due time and row before
-// it, ?8 the limit, and the states from ?9. Each state is found by an index that holds nothing else.
+// query selects the row IDs of one page. Parameters: ?1 steady time, ?3 tenant, ?4 run, ?5 agent, ?6 and ?7 the due time
+// and row that precede the page, ?8 the limit, and the states from ?9. Partial indexes keep it from reading inputs in
+// unrelated states.
 func (f InputFilter) query() (query string, states []any) {
 	wants := func(some ...string) bool {
 		return slices.ContainsFunc(some, func(s string) bool { return slices.Contains(f.States, s) })
@@ -193,14 +195,14 @@ func (f InputFilter) query() (query string, states []any) {
 		}
 		from = append(from, "SELECT i.id FROM inbox i INDEXED BY "+index+" WHERE "+where+" AND i.run IN "+runs)
 	}
-	without := func(index, where string) { // a run; it has only the name of one
+	addUnassigned := func(index, where string) { // these inputs have only the name of a run
 		if f.Run != "" {
 			from = append(from, "SELECT i.id FROM inbox i INDEXED BY "+index+" WHERE "+where+" AND i.run IS NULL AND i.run_name = ?4"+tenant)
 		}
 	}
 	if wants(InputStates[:LiveStates]...) {
 		add("inbox_pending", inbox.PendingSQL)
-		without("inbox_stray", inbox.PendingSQL)
+		addUnassigned("inbox_stray", inbox.PendingSQL)
 	}
 	ended := slices.DeleteFunc([]string{InputDead, InputHanded, InputDropped}, func(s string) bool { return !slices.Contains(f.States, s) })
 	if i := slices.Index(ended, InputDead); i >= 0 && f.Run == "" {
@@ -210,28 +212,28 @@ func (f InputFilter) query() (query string, states []any) {
 	if len(ended) > 0 {
 		outcomes := "i.outcome IN ('" + strings.Join(ended, "', '") + "')"
 		add("inbox_ended", outcomes)
-		without("inbox_ended", outcomes)
+		addUnassigned("inbox_ended", outcomes)
 	}
 	if wants(InputCancelled) {
 		add("inbox_cancelled", "i.cancelled_branch IS NOT NULL")
-		without("inbox_cancelled", "i.cancelled_branch IS NOT NULL")
+		addUnassigned("inbox_cancelled", "i.cancelled_branch IS NOT NULL")
 	}
 	if wants(InputConsumed) {
 		from = append(from, `SELECT input FROM (WITH RECURSIVE walk (prev_id, input) AS (
 			SELECT c.prev_id, c.input FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run IN `+runs+`
 			UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id) SELECT input FROM walk WHERE input IS NOT NULL)`)
 	}
-	marks := make([]string, len(f.States))
+	placeholders := make([]string, len(f.States))
 	for i, s := range f.States {
-		marks[i] = fmt.Sprint("?", 9+i)
+		placeholders[i] = fmt.Sprint("?", 9+i)
 		states = append(states, s)
 	}
 	return "SELECT i.id FROM (" + strings.Join(from, " UNION ") + ") x JOIN inbox i ON i.id = x.id" + inbox.StateJoinsSQL + `
 		WHERE (?3 = '' OR i.tenant = ?3) AND (?5 = '' OR i.agent = ?5) AND (i.due_us, i.id) > (?6, ?7)
-		AND ` + inbox.StateSQL + " IN (" + strings.Join(marks, ", ") + ") ORDER BY i.due_us, i.id LIMIT ?8", states
+		AND ` + inbox.StateSQL + " IN (" + strings.Join(placeholders, ", ") + ") ORDER BY i.due_us, i.id LIMIT ?8", states
 }
 
-// ReadInput reads one input, with its data; ErrNotFound when there is none.
+// ReadInput returns the input with the given Row, including its data, or ErrNotFound.
 func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, error) {
 	rows, err := store.Reader().QueryContext(ctx, inputQuery+"WHERE i.id = ?3", store.SteadyUS(), true, row)
 	if err != nil {
@@ -247,11 +249,12 @@ func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, 
 	return list[0], nil
 }
 
-// findQueries find an input by its id where no id remembers its row: one that nobody chose, or an old one. Each takes the
-// tenant, the run and the id. They look at what is not over, then at what ended, then down the checkpoints of the run's
-// branches from the newest, in that order (CROSS JOIN) and no further than the first; no index on ids slows down every
-// input for that. What was handed over is not looked for: the node may have any number of those, and each has its id
-// remembered, as has a command that another run cancelled.
+// findQueries find an input whose ID is not in table seen, because the ID was generated or has expired. Each takes the
+// tenant, the run and the ID. They search pending inputs, then ended ones, then the run's checkpoints from the newest
+// (CROSS JOIN fixes that order), and stop at the first match. An index on IDs would slow down every insert.
+//
+// Handed-over inputs are not searched: there can be any number of them, and their IDs are remembered. Neither are commands
+// that another run cancelled.
 var findQueries = []string{
 	"SELECT id FROM inbox i WHERE i.run = (" + runID + ") AND " + inbox.PendingSQL + " AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
 	"SELECT id FROM inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND " + inbox.PendingSQL + " AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
@@ -267,8 +270,8 @@ var findQueries = []string{
 
 const runID = "SELECT id FROM run WHERE tenant = ?1 AND name = ?2 AND name <> '" + record.NodeRun + "'"
 
-// FindInput finds an input by its id in a run, with its data; of several under one id, as dead letters with other content,
-// the one that the id stands for. ErrNotFound when there is none.
+// FindInput returns the input with the given ID in a run, including its data, or ErrNotFound. If dead letters with other
+// content share the ID, it returns the input that owns the ID.
 func FindInput(ctx context.Context, store *sqlite.Store, tenant, run, id string) (InputInfo, error) {
 	var row sql.NullInt64
 	err := store.Reader().QueryRowContext(ctx, "SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?", tenant, run, id).Scan(&row)

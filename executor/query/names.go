@@ -9,7 +9,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// RunNames lists a tenant's runs that begin with prefix, by name: those of one agent, or for "" of all.
+// RunNames lists, in order, the names of a tenant's runs that begin with prefix. A non-empty agent limits them to that
+// agent's runs.
 func RunNames(ctx context.Context, store *sqlite.Store, tenant, agent, prefix string, limit int) ([]string, error) {
 	return names(ctx, store, "SELECT name FROM run WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND ? IN ('', agent) ORDER BY name LIMIT ?",
 		tenant, prefix, prefix+"~", record.NodeRun, agent, limit)
@@ -21,19 +22,19 @@ func RunNamesIn(ctx context.Context, store *sqlite.Store, tenant string, statuse
 		tenant, prefix, prefix+"~", record.NodeRun, " "+strings.Join(statuses, " ")+" ", limit)
 }
 
-// AgentNames lists the agents that were ever hosted here, or have a route, and begin with prefix.
+// AgentNames lists the agents whose names begin with prefix, among those that were ever hosted here or have a route.
 func AgentNames(ctx context.Context, store *sqlite.Store, prefix string, limit int) ([]string, error) {
 	return names(ctx, store, "SELECT name FROM (SELECT name FROM agent UNION SELECT agent FROM route) WHERE name >= ? AND name < ? ORDER BY name LIMIT ?",
 		prefix, prefix+"~", limit)
 }
 
-// NodeNames lists the nodes that this one knows, itself among them, and begin with prefix.
+// NodeNames lists the nodes whose names begin with prefix, among this node and the targets of its routes.
 func NodeNames(ctx context.Context, store *sqlite.Store, prefix string, limit int) ([]string, error) {
 	return names(ctx, store, "SELECT node FROM (SELECT node FROM meta UNION SELECT node FROM route) WHERE node >= ? AND node < ? ORDER BY node LIMIT ?",
 		prefix, prefix+"~", limit)
 }
 
-// names runs a query for names. No name has a ~ in it, or anything that sorts after it.
+// names runs a query for names. Valid names contain only characters below ~, so prefix+"~" is an upper bound.
 func names(ctx context.Context, store *sqlite.Store, query string, args ...any) (list []string, err error) {
 	rows, err := store.Reader().QueryContext(ctx, query, args...)
 	if err != nil {

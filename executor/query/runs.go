@@ -15,18 +15,18 @@ import (
 // RunInfo is a run as an operator sees it.
 type RunInfo struct {
 	Tenant, Run, Agent, Status string
-	Branch                     string // the live one
+	Branch                     string // the live branch
 	Gen                        int64
 	Step, LSN                  int64  // head of the live branch
-	Pending                    int64  // inputs that wait, timers among them
-	Dead                       int64  // inputs that were set aside
-	Attempts                   int64  // failed ones of the step in hand
-	LastError                  string // of the step in hand, else why the newest dead input was set aside
+	Pending                    int64  // pending inputs, including timers
+	Dead                       int64  // dead letters in the inbox
+	Attempts                   int64  // failed attempts of the current step
+	LastError                  string // error of the current step, or else the reason of the newest dead letter
 	WakeUS, UpdatedUS          int64  // WakeUS by the wall clock; 0: nothing scheduled
 }
 
-// Runs lists runs in order of tenant and name, those after the given pair: tenant "" lists all tenants. The reserved ~node
-// is no run, here and in all that follows.
+// Runs lists the runs after (afterTenant, afterRun), ordered by tenant and name. An empty tenant selects all tenants. Like
+// the rest of this package, it does not treat the reserved ~node as a run.
 func Runs(ctx context.Context, store *sqlite.Store, tenant string, afterTenant, afterRun string, limit int) ([]RunInfo, error) {
 	rows, err := store.Reader().QueryContext(ctx, runQuery+`
 		WHERE (?1 = '' OR r.tenant = ?1) AND (r.tenant, r.name) > (?2, ?3) AND r.name <> ?5 ORDER BY r.tenant, r.name LIMIT ?4`, tenant, afterTenant, afterRun, limit, record.NodeRun)
@@ -46,24 +46,24 @@ func Runs(ctx context.Context, store *sqlite.Store, tenant string, afterTenant, 
 	return list, rows.Err()
 }
 
-// toWallClock turns a time that the run is scheduled by into what people read.
+// runQuery selects the fields of RunInfo. A run that awaits an isolated retry is not in flight, so it is shown as ready.
+const runQuery = `SELECT r.tenant, r.name, r.agent, iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status), b.ulid, b.gen, b.head_step, b.head_lsn,
+	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL),
+	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
+	r.attempts, COALESCE(r.last_error, (SELECT reason FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead' ORDER BY i.id DESC LIMIT 1), ''), COALESCE(r.wake_us, 0), r.updated_us FROM run r JOIN branch b ON b.id = r.live`
+
+// toWallClock converts WakeUS from steady time to wall-clock time.
 func (r *RunInfo) toWallClock(store *sqlite.Store) {
 	if r.WakeUS != 0 {
 		r.WakeUS = store.Wall(r.WakeUS)
 	}
 }
 
-// A run that waits for its turn alone is ready: it is not in hand.
-const runQuery = `SELECT r.tenant, r.name, r.agent, iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status), b.ulid, b.gen, b.head_step, b.head_lsn,
-	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL),
-	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
-	r.attempts, COALESCE(r.last_error, (SELECT reason FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead' ORDER BY i.id DESC LIMIT 1), ''), COALESCE(r.wake_us, 0), r.updated_us FROM run r JOIN branch b ON b.id = r.live`
-
 func (r *RunInfo) dest() []any {
 	return []any{&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Branch, &r.Gen, &r.Step, &r.LSN, &r.Pending, &r.Dead, &r.Attempts, &r.LastError, &r.WakeUS, &r.UpdatedUS}
 }
 
-// BranchInfo is one line of a run's history.
+// BranchInfo describes one branch of a run's history.
 type BranchInfo struct {
 	Branch   string `json:"branch"`
 	Gen      int64  `json:"gen"`
@@ -79,11 +79,11 @@ type BranchInfo struct {
 // RunDetail is a run with its state and branches.
 type RunDetail struct {
 	RunInfo
-	State    []byte // JSON, as the agent gave it
+	State    []byte // JSON, as the agent returned it
 	Branches []BranchInfo
 }
 
-// Show reads one run in one snapshot; ErrNotFound when there is none.
+// Show reads a run from one snapshot. It returns ErrNotFound if there is no such run.
 func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDetail, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
@@ -123,14 +123,14 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 	return d, rows.Err()
 }
 
-// Stuck is what may not go on without a person, in all tenants; outbox.Stats has the dead and unreceipted records.
+// Stuck counts the work in all tenants that may need an operator. outbox.Stats counts dead and unreceipted records.
 type Stuck struct {
 	Paused     int64 // runs
 	DeadInputs int64
-	Held       int64 // branches that wait with a record which the broker has not taken several times
+	Held       int64 // branches held up by a record whose delivery has failed repeatedly
 }
 
-// CountStuck counts it.
+// CountStuck counts paused runs, dead inputs and held branches.
 func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
 	err = store.Get(ctx, `SELECT (SELECT count(*) FROM run WHERE status = 'paused'), (SELECT count(*) FROM inbox WHERE outcome = 'dead'),
 		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable)`, nil, &s.Paused, &s.DeadInputs, &s.Held)

@@ -15,7 +15,7 @@ import (
 type StepInfo struct {
 	Branch      string `json:"branch"`
 	Step        int64  `json:"step"`
-	Input       string `json:"input"` // input id; "": none
+	Input       string `json:"input"` // input ID; "": none
 	InputType   string `json:"input_type"`
 	LSN         int64  `json:"lsn"` // head after the step
 	Next        string `json:"next"`
@@ -25,7 +25,7 @@ type StepInfo struct {
 	InputSource                   string
 	Correlation, Causation, Trace string // of the input
 
-	branch, row, input int64 // of the tables branch, checkpoint and inbox; input 0: none
+	branch, row, input int64 // row IDs in tables branch, checkpoint and inbox; input 0: none
 }
 
 func (s *StepInfo) dest() []any {
@@ -33,8 +33,8 @@ func (s *StepInfo) dest() []any {
 		&s.row, &s.input}
 }
 
-// Steps lists the newest steps of a run's live lineage that are below before (0: from the head), newest first;
-// ErrNotFound when there is no such run.
+// Steps lists at most limit steps of a run's live lineage, newest first. It starts below step before, or at the head if
+// before is 0. It returns ErrNotFound if there is no such run.
 func Steps(ctx context.Context, store *sqlite.Store, tenant, run string, before int64, limit int) ([]StepInfo, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
@@ -75,7 +75,7 @@ func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64
 				if err := rows.Scan(s.dest()...); err != nil {
 					return err
 				}
-				if s.Step < oldest { // what is still there is for the states of later ones
+				if s.Step < oldest { // older checkpoints exist only as bases of later states
 					next = 0
 					break
 				}
@@ -91,8 +91,8 @@ func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64
 	return list, nil
 }
 
-// stepsQuery lists a branch's own steps from ?2 down, found as in stepQuery. A branch without a step of its own has its
-// parent's checkpoint as head: the condition on branch leaves it out.
+// stepsQuery lists at most ?3 steps of branch ?1, from step ?2 down. It walks back from the next indexed step, or from the
+// newest. The head of a branch without steps is its parent's checkpoint, which the condition on branch excludes.
 const stepsQuery = `WITH RECURSIVE walk (id, prev_id, step, input, lsn, next, started_us, committed_us) AS (
 	SELECT id, prev_id, step, input, lsn, next, started_us, committed_us FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
 		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),

@@ -14,53 +14,54 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// TailCursor is a place in a run's history: after which events Tail goes on. The zero value is before the first.
+// TailCursor is the position in a run's history from which Tail continues. The zero value is the start.
 //
-// A run's branches are live one after the other, in order of gen, and an abandoned one gets no step any more. So (gen,
-// step) orders all that ever happened in a run, also across rewinds; a branch opens at its fork step.
+// A run's branches become live in order of generation, and an abandoned branch gets no more steps. So (gen, step) orders a
+// run's whole history, even across rewinds. A branch starts at its fork step.
 type TailCursor struct {
 	gen, step    int64
-	deadUS, dead int64 // the last input that was set aside: when, and its row
+	deadUS, dead int64 // end time and row of the last dead letter returned
 }
 
-// Event is one thing that happened in a run.
+// Event is an entry in a run's history. Some fields are set only for the kinds that their comments name.
 type Event struct {
-	Kind      string // step; rewind: a branch was opened; dead: an input was set aside
+	Kind      string // "step", "rewind" (a branch was opened) or "dead" (an input became a dead letter)
 	Branch    string
 	Gen       int64
-	Step      int64  // of a rewind: the fork step
-	LSN       int64  // head after it; of a rewind: the fork LSN
+	Step      int64  // for a rewind, the fork step
+	LSN       int64  // head after the step; for a rewind, the fork LSN
 	Next      string // step
-	Input     string // step, dead: input id; "": none
+	Input     string // step, dead: input ID; "": none
 	InputType string
 	Parent    string // rewind
 	Reason    string // rewind, dead
 	StartedUS int64  // step
 	AtUS      int64
-	Data      []byte // of the input, if asked for; nil: there is none
-	State     []byte // after the step, if asked for
+	Data      []byte // the input's data, if requested; nil: no input
+	State     []byte // the state after the step, if requested
 }
 
-// Tailed is one look at a run: what happened since the last one, in order, and how the run stands after it.
+// Tailed is the result of Tail: the new events in order, and the run's current status.
 type Tailed struct {
 	Events []Event
-	More   bool // events were left for the next look, which should follow at once
+	More   bool // more events are ready; call Tail again at once
 	RunInfo
-	Claim int64 // grows with each step and attempt: two equal looks are of one and the same rest
+	Claim int64 // grows with each step and attempt; if two results have the same value, the run did not step in between
 
-	oldest int64 // step that is kept
+	oldest int64 // the oldest step kept
 }
 
-// Tail reads at most limit events of a run after the cursor, which it moves, in one short snapshot. Called again and
-// again it gives each event exactly once, however many commits and rewinds lie between two calls. withData adds the
-// inputs' data and the states. RunInfo has no counts and no dead letter's reason. ErrNotFound when there is no such run.
+// Tail reads a run's events after the cursor from one short snapshot, and advances the cursor. It returns at most limit
+// steps and rewinds, and at most limit dead letters. Repeated calls return each event exactly once, however many commits
+// and rewinds happen in between. withData adds input data and states. The RunInfo has no input counts and no dead-letter
+// reason. Tail returns ErrNotFound if there is no such run.
 func Tail(ctx context.Context, store *sqlite.Store, tenant, run string, after *TailCursor, limit int, withData bool) (Tailed, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
 	defer tx.Rollback()
-	id, t, err := tailedRun(ctx, tx, tenant, run)
+	id, t, err := readRunStatus(ctx, tx, tenant, run)
 	if err != nil {
 		return Tailed{}, err
 	}
@@ -73,7 +74,7 @@ func Tail(ctx context.Context, store *sqlite.Store, tenant, run string, after *T
 
 func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCursor, limit int, withData bool) error {
 	at := *after
-	branches, err := tailedBranches(ctx, tx, run, tailBranchesQuery, at.gen, limit+2) // the first may be told already, the last tells that there are more
+	branches, err := readBranches(ctx, tx, run, tailBranchesQuery, at.gen, limit+2) // the first may be reported already, and the last shows that there are more
 	if err != nil {
 		return err
 	}
@@ -91,13 +92,13 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 		}
 		at.step = max(at.step, t.oldest-1)
 		upTo := b.headStep
-		if room := int64(limit - len(t.Events)); upTo-at.step > room {
-			upTo, t.More = at.step+room, true
+		if remaining := int64(limit - len(t.Events)); upTo-at.step > remaining {
+			upTo, t.More = at.step+remaining, true
 		}
 		if upTo <= at.step {
 			continue
 		}
-		steps, err := tailedSteps(ctx, tx, b, at.step, upTo, withData)
+		steps, err := readStepEvents(ctx, tx, b, at.step, upTo, withData)
 		if err != nil {
 			return err
 		}
@@ -107,7 +108,7 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 		}
 	}
 	if !t.More {
-		dead, err := tailedDead(ctx, tx, run, &at, limit, withData)
+		dead, err := readDeadLetters(ctx, tx, run, &at, limit, withData)
 		if err != nil {
 			return err
 		}
@@ -117,7 +118,7 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 	return nil
 }
 
-// merge puts the dead where they belong by time. The steps keep their order, whatever clocks said.
+// merge inserts dead letters among the steps by time. The steps keep their order even if their timestamps do not.
 func merge(steps, dead []Event) (all []Event) {
 	for _, e := range steps {
 		for len(dead) > 0 && dead[0].AtUS < e.AtUS {
@@ -128,19 +129,19 @@ func merge(steps, dead []Event) (all []Event) {
 	return append(all, dead...)
 }
 
-// TailFrom is the cursor before the last steps and rewinds of a run, of which there may be fewer, and the inputs that were
-// set aside among them. ErrNotFound when there is no such run.
+// TailFrom returns a cursor before a run's newest steps and rewinds, at most last of them, and before the dead letters of
+// that period. It returns ErrNotFound if there is no such run.
 func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last int) (TailCursor, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
 	defer tx.Rollback()
-	id, t, err := tailedRun(ctx, tx, tenant, run)
+	id, t, err := readRunStatus(ctx, tx, tenant, run)
 	if err != nil {
 		return TailCursor{}, err
 	}
-	newest, err := tailedBranches(ctx, tx, id, newestBranchesQuery, 0, last+1)
+	newest, err := readBranches(ctx, tx, id, newestBranchesQuery, 0, last+1)
 	if err != nil {
 		return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
@@ -151,15 +152,15 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 		if left -= b.headStep - at.step; left == 0 {
 			break
 		}
-		if at.gen--; b.parent != "" { // its rewind is one more
+		if at.gen--; b.parent != "" { // the rewind that opened the branch is an event too
 			left--
 		}
-		at.step = math.MaxInt64 // all of the one before
+		at.step = math.MaxInt64 // after all steps of the previous branch
 		if left == 0 {
 			break
 		}
 	}
-	// Of those set aside, as many at most.
+	// Include at most last dead letters.
 	err = tx.QueryRowContext(ctx, "SELECT ended_us, id FROM inbox WHERE run = ? AND outcome = 'dead' ORDER BY ended_us DESC, id DESC LIMIT 1 OFFSET ?", id, last).
 		Scan(&at.deadUS, &at.dead)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
@@ -167,7 +168,7 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 	}
 	if left == 0 && last > 0 {
 		first, ahead := Tailed{oldest: t.oldest}, at
-		ahead.deadUS = math.MaxInt64 // none
+		ahead.deadUS = math.MaxInt64 // skip dead letters
 		if err := first.read(ctx, tx, id, &ahead, 1, false); err != nil {
 			return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
 		}
@@ -178,7 +179,7 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 	return at, nil
 }
 
-func tailedRun(ctx context.Context, tx *sql.Tx, tenant, run string) (id int64, t Tailed, err error) {
+func readRunStatus(ctx context.Context, tx *sql.Tx, tenant, run string) (id int64, t Tailed, err error) {
 	err = tx.QueryRowContext(ctx, `SELECT r.id, r.tenant, r.name, r.agent,
 		iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status), b.ulid, b.gen, b.head_step, b.head_lsn, r.attempts,
 		COALESCE(r.last_error, ''), COALESCE(r.wake_us, 0), r.updated_us, r.claim, r.oldest FROM run r JOIN branch b ON b.id = r.live
@@ -193,7 +194,7 @@ func tailedRun(ctx context.Context, tx *sql.Tx, tenant, run string) (id int64, t
 	return id, t, nil
 }
 
-type tailedBranch struct {
+type branchRow struct {
 	id, gen            int64
 	ulid, parent       string // parent "": root
 	forkStep, forkLSN  int64
@@ -208,14 +209,14 @@ const (
 	newestBranchesQuery = branchColumns + "WHERE b.run = ? AND b.gen > ? ORDER BY b.gen DESC LIMIT ?"
 )
 
-func tailedBranches(ctx context.Context, tx *sql.Tx, run int64, query string, gen int64, limit int) (list []tailedBranch, err error) {
+func readBranches(ctx context.Context, tx *sql.Tx, run int64, query string, gen int64, limit int) (list []branchRow, err error) {
 	rows, err := tx.QueryContext(ctx, query, run, gen, limit)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var b tailedBranch
+		var b branchRow
 		if err := rows.Scan(&b.id, &b.gen, &b.ulid, &b.parent, &b.forkStep, &b.forkLSN, &b.headStep, &b.openedUS, &b.reason); err != nil {
 			return nil, err
 		}
@@ -224,7 +225,7 @@ func tailedBranches(ctx context.Context, tx *sql.Tx, run int64, query string, ge
 	return list, rows.Err()
 }
 
-// tailQuery lists a branch's steps (?2, ?3], newest first, from the next mark or the branch's newest down the chain.
+// tailQuery lists steps (?2, ?3] of branch ?1, newest first. It walks back like stepsQuery.
 const tailQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
 	SELECT id, prev_id, step FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
 		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
@@ -234,7 +235,7 @@ const tailQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
 		iif(?4, i.data, NULL), c.id
 	FROM walk w JOIN checkpoint c ON c.id = w.id LEFT JOIN inbox i ON i.id = c.input WHERE w.step > ?2 AND w.step <= ?3`
 
-func tailedSteps(ctx context.Context, tx *sql.Tx, b tailedBranch, after, upTo int64, withData bool) (list []Event, err error) {
+func readStepEvents(ctx context.Context, tx *sql.Tx, b branchRow, after, upTo int64, withData bool) (list []Event, err error) {
 	rows, err := tx.QueryContext(ctx, tailQuery, b.id, after, upTo, withData)
 	if err != nil {
 		return nil, err
@@ -261,9 +262,9 @@ func tailedSteps(ctx context.Context, tx *sql.Tx, b tailedBranch, after, upTo in
 	return list, nil
 }
 
-// tailedDead reads the inputs that were set aside after the cursor, and moves it. One of an earlier row may die later: the
-// order is that of their deaths.
-func tailedDead(ctx context.Context, tx *sql.Tx, run int64, at *TailCursor, limit int, withData bool) (list []Event, err error) {
+// readDeadLetters reads the dead letters after the cursor and advances it. They are ordered by end time, because an earlier
+// row may fail later.
+func readDeadLetters(ctx context.Context, tx *sql.Tx, run int64, at *TailCursor, limit int, withData bool) (list []Event, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT id, ended_us, input_id, type, COALESCE(reason, ''), iif(?4, data, NULL) FROM inbox
 		WHERE run = ?1 AND outcome = 'dead' AND (ended_us, id) > (?2, ?3) ORDER BY ended_us, id LIMIT ?5`, run, at.deadUS, at.dead, withData, limit)
 	if err != nil {

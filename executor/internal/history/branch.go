@@ -16,23 +16,23 @@ import (
 	"postrider/outbox"
 )
 
-// ErrFenced: the claim is no longer the run's. A rewind, a withdrawn input or a later claim came first; the result of
-// the step changes nothing.
+// ErrFenced means that a rewind, a withdrawn input or a later claim has invalidated a claim. The step's result is
+// discarded.
 var ErrFenced = errors.New("the step is no longer the run's")
 
-// BranchStart is where a new branch begins; parent 0 makes a root.
+// BranchStart is the point at which a new branch begins. A root branch has Parent 0.
 type BranchStart struct {
 	Run        int64
 	Tenant     string
 	Parent     int64
-	Step, LSN  int64 // fork
+	Step, LSN  int64 // the fork point
 	EventLSN   int64
-	Checkpoint int64 // the fork step's
+	Checkpoint int64 // checkpoint.id of the fork step
 	Reason     string
 }
 
-// OpenBranch makes a branch with the next gen of its run, appends its first record and makes it live. Only ~node begins
-// without one.
+// OpenBranch creates a branch with the run's next generation number, appends its first records and makes it live. Only
+// ~node starts without a record.
 func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...record.Record) (outbox.Head, error) {
 	var epoch, gen int64
 	err := tx.Get(ctx, "UPDATE run SET gens = gens + 1 WHERE id = ? RETURNING gens, (SELECT epoch FROM meta WHERE id = 1)", []any{at.Run}, &gen, &epoch)
@@ -62,7 +62,7 @@ func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...rec
 	return head, nil
 }
 
-// Append appends records at the head of a live branch and moves the branch with them. The step stays.
+// Append appends records to a live branch and moves its head, without adding a step. It returns ErrFenced if head is stale.
 func Append(ctx context.Context, tx *sqlite.Tx, head outbox.Head, step int64, records []record.Record) (outbox.Head, error) {
 	next, err := outbox.Append(ctx, tx, head, step, records)
 	if err != nil {
@@ -81,7 +81,7 @@ func Append(ctx context.Context, tx *sqlite.Tx, head outbox.Head, step int64, re
 	return next, nil
 }
 
-// ReasonData writes {"reason": …}; the text may hold what an agent printed.
+// ReasonData encodes {"reason": …}. It truncates the text and repairs its UTF-8, because the text may be an agent's output.
 func ReasonData(reason string) []byte {
 	b, err := json.Marshal(struct {
 		Reason string `json:"reason"`
@@ -92,7 +92,7 @@ func ReasonData(reason string) []byte {
 	return b
 }
 
-// NodeHead is the head of the tenant's ~node branch, which is made with its first command. It is never rewound.
+// NodeHead returns the head of the tenant's ~node branch, which it creates on first use. That branch is never rewound.
 func NodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, error) {
 	var h outbox.Head
 	err := tx.Get(ctx, `SELECT b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?`,

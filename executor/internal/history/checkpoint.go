@@ -12,35 +12,37 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A state is stored as what differs from that of an earlier step, its base, which may have a base itself, and so on to one
-// that stands alone. It builds on the newest, and when a block of 128 steps is full, on that block's first; so does the first
-// of a block of 128 blocks, and so on. So a state has at most 128 bases for each power of 128 in the number of steps, and what
-// it grows by is written about once for each.
+// A state is stored as a delta against the state of an earlier step, its base. The base may be a delta too, and the chain
+// ends in a full state. The base is normally the newest state, but after a full block of 128 steps it is that block's first
+// state. The same holds for blocks of 128 blocks, and so on. A state therefore has at most 128 bases per power of 128 in
+// the number of steps, and added bytes are written about once per power.
 //
-// The bases of a step's state are among those of the step before it in the lineage, and that step itself: who keeps a step
-// with its bases can read all that follow.
+// The bases of a step are a subset of the previous step in the lineage and that step's bases. Keeping a step with its bases
+// therefore keeps all later steps readable.
 
 const (
+	// BlockBits is the base-2 logarithm of the number of steps in a block.
 	BlockBits    = 7
-	baseReadCost = 512 // bytes that take as long to read as it takes to find one more checkpoint, or less
+	baseReadCost = 512 // the cost of finding one more checkpoint, as a number of bytes that take at most as long to read
 )
 
-// Base is a checkpoint that a state is made of, and how many bytes it adds to what is read.
+// Base is a checkpoint that a state is built from. Size is the number of bytes that it adds to a read.
 type Base struct{ ID, Step, Size int64 }
 
-// WithBases begins a query in which base lists the checkpoints that the state of checkpoint ?1 is made of, that one among
-// them: as long as it is kept, so are they.
+// WithBases defines the CTE base, which lists checkpoint ?1 and all checkpoints that its state is built from. They must be
+// kept as long as ?1 is.
 const WithBases = `WITH RECURSIVE base (id, base_id) AS (SELECT id, base_id FROM checkpoint WHERE id = ?1
 	UNION ALL SELECT c.id, c.base_id FROM base b JOIN checkpoint c ON c.id = b.base_id) `
 
-// StateQuery is what readState reads, of checkpoint ?1: the oldest comes first.
+// StateQuery selects the rows that ReadState needs for checkpoint ?1, oldest first.
 const StateQuery = WithBases + "SELECT id, step, codec, COALESCE(base_id, 0), state FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id"
 
-// ErrPruned: the checkpoint was removed, or one that its state is made of.
+// ErrPruned means that a checkpoint or one of its bases was deleted.
 var ErrPruned = errors.New("the state is no longer kept")
 
-// ReadState puts a state together from what stateQuery found: readState(tx.QueryContext(ctx, stateQuery, checkpoint)). All
-// who read a state do it here.
+// ReadState rebuilds a state from the result of StateQuery, and closes rows:
+//
+//	ReadState(tx.QueryContext(ctx, StateQuery, checkpoint))
 func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) {
 	if err != nil {
 		return nil, nil, err
@@ -79,13 +81,13 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 	return state, bases, err
 }
 
-// Encoded is what a checkpoint says of its state.
+// Encoded is a state in the form that a checkpoint stores.
 type Encoded struct {
 	delta.Stored
-	bases []Base // without itself
+	bases []Base // excluding its own checkpoint
 }
 
-// BaseID is the checkpoint that it builds on, or NULL.
+// BaseID returns the ID of the checkpoint that s builds on, or nil.
 func (s *Encoded) BaseID() any {
 	if len(s.bases) == 0 {
 		return nil
@@ -93,13 +95,13 @@ func (s *Encoded) BaseID() any {
 	return s.bases[len(s.bases)-1].ID
 }
 
-// BasesWith are the bases of the states that build on it, once it is a checkpoint.
+// BasesWith returns the bases for later states, once s is stored as the given checkpoint and step.
 func (s *Encoded) BasesWith(checkpoint, step int64) []Base {
 	return append(slices.Clip(s.bases), Base{checkpoint, step, int64(s.Size)}) // clipped: the unit may run again
 }
 
-// encode says how the state after c's step is best stored; nil is an unchanged one. With an error, which is that its base
-// could not be read, it is stored on its own.
+// EncodeState chooses how to store the state after a step. A nil state means unchanged. An error means that the base could
+// not be read; the result is then a full state and can still be stored.
 func EncodeState(ctx context.Context, store *sqlite.Store, step int64, state, previous []byte, previousBases []Base) (Encoded, error) {
 	if state == nil {
 		return Encoded{delta.Stored{Codec: delta.Same}, previousBases}, nil
@@ -111,7 +113,7 @@ func EncodeState(ctx context.Context, store *sqlite.Store, step int64, state, pr
 		size += b.Size + baseReadCost
 	}
 	switch {
-	case len(state) < delta.Small || size > 2*int64(len(state)): // to begin anew costs little more, and saves who reads it a lot
+	case len(state) < delta.Small || size > 2*int64(len(state)): // a full state costs little more to write and much less to read
 		on = nil
 	case len(bases) < len(previousBases):
 		on, _, err = ReadState(store.Query(ctx, StateQuery, bases[len(bases)-1].ID))
@@ -123,7 +125,7 @@ func EncodeState(ctx context.Context, store *sqlite.Store, step int64, state, pr
 	return s, err
 }
 
-// basesOf chooses, of the bases of a step's state, those of the state after a later step.
+// basesOf returns the prefix of bases on which the state of a later step builds.
 func basesOf(bases []Base, step int64) []Base {
 	top := bases[len(bases)-1].Step
 	shift := (bits.Len64(uint64(step^top)) - 1) / BlockBits * BlockBits

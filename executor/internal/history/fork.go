@@ -8,8 +8,9 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// ForkAll has every run, ~node too, go on in a new branch, which begins with branch.opened and then has first. It forks at the
-// head LSN and not at the last step's: whatever was committed stays and is exported, and the run rests or goes on as it did.
+// ForkAll moves every run, including ~node, to a new branch that starts with postrider.branch.opened, followed by first. It
+// forks at the head LSN instead of the last step's LSN, so every committed record stays exported. The runs keep their
+// status.
 func ForkAll(ctx context.Context, tx *sqlite.Tx, reason string, first ...record.Record) error {
 	runs, err := liveHeads(ctx, tx)
 	if err != nil {
@@ -26,7 +27,7 @@ func ForkAll(ctx context.Context, tx *sqlite.Tx, reason string, first ...record.
 	return nil
 }
 
-// liveHead is where a run's live branch ends, and the next one may begin.
+// liveHead is the end of a run's live branch, as the start of a new branch.
 type liveHead struct {
 	BranchStart
 	ulid string

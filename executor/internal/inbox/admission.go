@@ -10,19 +10,20 @@ import (
 	"postrider/outbox"
 )
 
-// ErrRefused: a limit of the node is reached, and until it is not, no input is taken from outside. Nothing was stored.
+// ErrRefused means that the node has reached a limit and refuses outside inputs for now. Nothing was stored.
 var ErrRefused = errors.New("no input is taken now")
 
-// Limits are where a node stops to take inputs from outside. Steps, the relay and its acknowledgements go on, so that it
-// gets clear of them. Each shows before: while the disk has less than twice as much left, or half of any other is reached.
+// Limits are the thresholds at which a node refuses outside inputs. Steps, the relay and its acknowledgements continue, so
+// that the node can recover. A limit is reported as near when free space is below twice MinFree, or at half of any other
+// limit. Zero turns a limit off.
 type Limits struct {
-	MinFree          int64 // bytes on the disk, at most a quarter of it; 0: none. With a quarter of that left no step begins
-	MaxBacklog       int64 // pending records; 0: any number
-	MaxTenantBacklog int64 // pending records of one tenant, for whose inputs it counts in Submit, not in Receive; 0: any number
-	MaxWAL           int64 // bytes of the WAL, which nobody can empty while a reader stalls; 0: any number
+	MinFree          int64 // free bytes on the disk, capped at a quarter of its size; below a quarter of this, no step starts
+	MaxBacklog       int64 // pending records
+	MaxTenantBacklog int64 // pending records of one tenant; applies to Submit but not to Receive
+	MaxWAL           int64 // bytes of the WAL, which cannot be truncated while a reader stalls
 }
 
-// Reserve is how much of a disk is to be left.
+// Reserve returns the number of bytes to keep free on a disk of the given size.
 func (l Limits) Reserve(size float64) float64 {
 	if size == 0 {
 		return 0
@@ -30,33 +31,33 @@ func (l Limits) Reserve(size float64) float64 {
 	return min(float64(l.MinFree), size/4)
 }
 
-// Intake says whether inputs are taken from outside, by whatever process, as the node's last one was told: it fails with
-// ErrRefused when a limit is reached, and near says which ones soon are, "" for none. The limit of one tenant refuses only that
-// tenant's inputs; without a tenant it just shows, also when it is reached.
+// Intake checks the limits that the node last registered, so it works in any process. It returns ErrRefused if one is
+// reached. Otherwise near describes those that are close, if any. A tenant's limit refuses only that tenant's inputs; with
+// an empty tenant it is reported in near even when reached.
 func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near string, err error) {
 	var l Limits
 	err = store.Get(ctx, "SELECT min_free, max_wal, max_backlog, max_tenant_backlog FROM meta WHERE id = 1", nil, &l.MinFree, &l.MaxWAL, &l.MaxBacklog, &l.MaxTenantBacklog)
 	if err != nil {
 		return "", fmt.Errorf("read limits: %w", err)
 	}
-	var shown, reached []string
-	say := func(refuses bool, format string, args ...any) {
+	var warnings, reached []string
+	report := func(refuses bool, format string, args ...any) {
 		if text := fmt.Sprintf(format, args...); refuses {
 			reached = append(reached, text)
 		} else {
-			shown = append(shown, text)
+			warnings = append(warnings, text)
 		}
 	}
-	left, size, err := store.Disk()
+	free, size, err := store.Disk()
 	if err != nil {
 		return "", err
 	}
-	if keep := l.Reserve(size); left < 2*keep {
-		say(left < keep, "%.1f MiB are left on the disk, and below %.1f MiB no input is taken", left/(1<<20), keep/(1<<20))
+	if reserve := l.Reserve(size); free < 2*reserve {
+		report(free < reserve, "%.1f MiB are left on the disk, and below %.1f MiB no input is taken", free/(1<<20), reserve/(1<<20))
 	}
-	if most := l.MaxWAL; most > 0 {
-		if n := store.WAL(ctx, most/2); n >= most/2 {
-			say(n >= most, "the WAL has %d MiB and cannot be emptied (does a program keep a transaction open?), and with %d MiB no input is taken", n>>20, most>>20)
+	if limit := l.MaxWAL; limit > 0 {
+		if n := store.WAL(ctx, limit/2); n >= limit/2 {
+			report(n >= limit, "the WAL has %d MiB and cannot be emptied (does a program keep a transaction open?), and with %d MiB no input is taken", n>>20, limit>>20)
 		}
 	}
 	var pending map[string]int64
@@ -65,21 +66,35 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 			return "", err
 		}
 	}
-	all, of := int64(0), tenant
+	all, checkedTenant := int64(0), tenant
 	for name, n := range pending {
 		all += n
-		if tenant == "" && n > pending[of] {
-			of = name
+		if tenant == "" && n > pending[checkedTenant] {
+			checkedTenant = name
 		}
 	}
-	if n, most := pending[of], l.MaxTenantBacklog; most > 0 && 2*n >= most {
-		say(n >= most && tenant != "", "%d records of tenant %s are pending, and with %d its inputs are refused, except those over MQTT", n, of, most)
+	if n, limit := pending[checkedTenant], l.MaxTenantBacklog; limit > 0 && 2*n >= limit {
+		report(n >= limit && tenant != "", "%d records of tenant %s are pending, and with %d its inputs are refused, except those over MQTT", n, checkedTenant, limit)
 	}
-	if most := l.MaxBacklog; most > 0 && 2*all >= most {
-		say(all >= most, "%d records are pending, and with %d no input is taken", all, most)
+	if limit := l.MaxBacklog; limit > 0 && 2*all >= limit {
+		report(all >= limit, "%d records are pending, and with %d no input is taken", all, limit)
 	}
 	if len(reached) > 0 {
 		return "", fmt.Errorf("%w: %s", ErrRefused, strings.Join(reached, "; "))
 	}
-	return strings.Join(shown, "; "), nil
+	return strings.Join(warnings, "; "), nil
+}
+
+// Registered returns an error until an executor has registered its agents or routes in the database. Before that, every
+// received input would become a dead letter.
+func Registered(ctx context.Context, store *sqlite.Store) error {
+	var known bool
+	err := store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM agent) OR EXISTS (SELECT 1 FROM route)", nil, &known)
+	if err != nil {
+		return fmt.Errorf("look for agents: %w", err)
+	}
+	if !known {
+		return errors.New("its node has not run yet: no agent is known here")
+	}
+	return nil
 }

@@ -8,28 +8,28 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Arrival is an input on its way into the inbox, on any path.
+// Arrival is an input that is about to be stored, from any source.
 type Arrival struct {
 	Tenant, Run, Agent string
 	Node               string // an explicit @node
 	ID                 string
-	ExplicitID         bool // the id was chosen by somebody: it may come again
+	ExplicitID         bool // the sender chose the ID and may repeat it
 	Type, Source       string
 	Data               []byte
-	In                 time.Duration // due after
-	AtUS               int64         // due at, by the wall clock; neither: now
+	In                 time.Duration // delay until it is due
+	AtUS               int64         // due time by the wall clock; if In is also 0, it is due now
 	Expires            int64         // steady time; 0: never
 	Hops               int64
 	Correlation        string
 	Causation          string
 	Trace              string
-	CreatedBranch      int64 // by a step; 0: from outside
+	CreatedBranch      int64 // branch of the step that created it; 0: an outside input
 	CreatedStep        int64
 	CommandID          string
-	Routed             bool // its agent is not hosted here: a step's command that may leave
+	Routed             bool // a step's command that may have to go to another node
 }
 
-// due is max(arrival, due) in steady time.
+// due returns max(arrival, due) in steady time.
 func (a *Arrival) due(tx *sqlite.Tx) int64 {
 	if a.AtUS != 0 {
 		return max(tx.SteadyUS, tx.SteadyUS+a.AtUS-tx.WallUS)
@@ -37,7 +37,7 @@ func (a *Arrival) due(tx *sqlite.Tx) int64 {
 	return tx.SteadyUS + max(0, a.In.Microseconds())
 }
 
-// correlationID is what the input and all that comes of it are found by: the sender's correlation, or its own id.
+// correlationID returns the ID shared by the input and all its effects: the sender's correlation, or else the input's ID.
 func (a *Arrival) correlationID() string {
 	if a.Correlation == "" {
 		return a.ID
@@ -45,7 +45,7 @@ func (a *Arrival) correlationID() string {
 	return a.Correlation
 }
 
-// Hash is the content that an id stands for: a second arrival with another hash is a conflict.
+// Hash returns a digest of the agent, type and data. The same ID with another hash is a conflict.
 func (a *Arrival) Hash() []byte {
 	h := sha256.New()
 	for _, part := range [][]byte{[]byte(a.Agent), []byte(a.Type), a.Data} {

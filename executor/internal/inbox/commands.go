@@ -10,19 +10,19 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// DeliverLocal hands a command to a run of this node within the sender's step. What its run cannot take is a dead letter
-// of the receiver; the sender's step commits all the same.
+// DeliverLocal delivers a command to a local run in the sender's transaction. A command that the run cannot accept becomes
+// the receiver's dead letter, and the sender's step still commits.
 func DeliverLocal(ctx context.Context, tx *sqlite.Tx, a Arrival) error {
-	_, _, err := enqueue(ctx, tx, a, destination{})
+	_, _, err := enqueue(ctx, tx, a, Destination{})
 	if errors.Is(err, validate.ErrConflict) {
 		return InsertDeadLetter(ctx, tx, a, err.Error())
 	}
 	return err
 }
 
-// DeliverRouted has a command for an agent that is not hosted here leave with the sender's step: as one more record of it,
-// where a plain route takes it; else it waits in the inbox, until it is due, or for the best-effort route, or, when its run
-// has steps here, for its agent.
+// DeliverRouted delivers a step's command for an agent that is not hosted here. If the command is due and has a durable
+// route, it is appended to the step's records. Otherwise it waits in the inbox: for its due time, for earlier unassigned
+// inputs, for the Forwarder, or for its agent if its run has steps here.
 func DeliverRouted(ctx context.Context, tx *sqlite.Tx, a Arrival, records []record.Record, occurred int64) ([]record.Record, error) {
 	to, err := Resolve(ctx, tx, a)
 	if err == nil && !to.Local() && !to.bestEffort && a.due(tx) <= tx.SteadyUS {
@@ -43,8 +43,9 @@ func DeliverRouted(ctx context.Context, tx *sqlite.Tx, a Arrival, records []reco
 	return records, err
 }
 
-// appendCommand is deliverRouted for a command that nothing holds up. Its id may have been used while its agent was here.
-func appendCommand(ctx context.Context, tx *sqlite.Tx, a Arrival, to destination, records []record.Record, occurred int64) ([]record.Record, error) {
+// appendCommand appends a command that can leave at once. It deduplicates first, because the ID may have been used while
+// the agent was hosted here.
+func appendCommand(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination, records []record.Record, occurred int64) ([]record.Record, error) {
 	fresh, err := isNew(ctx, tx, a)
 	switch {
 	case errors.Is(err, validate.ErrConflict):

@@ -12,8 +12,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// isNew says whether the explicit id of an input is new in its run. What was handed over to another node and comes back
-// is: it has more hops than when it was here. ErrConflict: the id stands for other content.
+// isNew reports whether an input's ID is new in its run. An input that was handed over and returns with more hops counts as
+// new. It returns ErrConflict if the ID was used for other content or another node.
 func isNew(ctx context.Context, tx *sqlite.Tx, a Arrival) (fresh bool, err error) {
 	if !a.ExplicitID {
 		return true, nil
@@ -26,7 +26,7 @@ func isNew(ctx context.Context, tx *sqlite.Tx, a Arrival) (fresh bool, err error
 		FROM seen s JOIN meta m ON m.id = 1 LEFT JOIN inbox i ON i.id = s.input LEFT JOIN tombstone t ON t.tenant = s.tenant AND t.name = s.run_name
 		WHERE s.tenant = ?1 AND s.run_name = ?2 AND s.input_id = ?3`,
 		[]any{a.Tenant, a.Run, a.ID, a.Node}, &hash, &hops, &outcome, &elsewhere, &removed)
-	if err == nil && removed { // with its run, whose rows are still going
+	if err == nil && removed { // the ID belongs to a removed run whose rows are not all deleted yet
 		_, _, err = tx.Exec(ctx, "DELETE FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?", a.Tenant, a.Run, a.ID)
 		return err == nil, err
 	}
@@ -45,11 +45,11 @@ func isNew(ctx context.Context, tx *sqlite.Tx, a Arrival) (fresh bool, err error
 	return false, nil
 }
 
-// RememberID notes the id of an input that the same transaction stored as row, or, with outcome handed-over, has leave.
-// Other content keeps an id that it has.
+// RememberID records the ID of an input that this transaction stored as row or, with outcome HandedOver, sent to another
+// node. An ID that is recorded for other content stays unchanged.
 func RememberID(ctx context.Context, tx *sqlite.Tx, a Arrival, row int64, outcome string) error {
 	if !a.ExplicitID && outcome == "" {
-		return nil // nobody can send it again
+		return nil // a generated ID cannot be repeated
 	}
 	_, _, err := tx.Exec(ctx, `INSERT INTO seen (tenant, run_name, input_id, hash, input, hops, outcome, at_us)
 		VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8 - (SELECT skip_us FROM meta WHERE id = 1))
@@ -61,13 +61,38 @@ func RememberID(ctx context.Context, tx *sqlite.Tx, a Arrival, row int64, outcom
 	return nil
 }
 
+// ForgetID frees the ID of a rewound or cancelled input, and its dead-letter key (see InsertDeadLetter). If a dead letter
+// shares its ID with another input, that input keeps the ID.
+func ForgetID(ctx context.Context, tx *sqlite.Tx, input int64) error {
+	n, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name) = (SELECT tenant, run_name FROM inbox WHERE id = ?1)
+		AND input_id >= (SELECT input_id FROM inbox WHERE id = ?1) AND input_id < (SELECT input_id || char(1) FROM inbox WHERE id = ?1) AND input = ?1`, input)
+	if err == nil && n == 0 { // IDs from schema 1 have no input column, so match by content
+		var a Arrival
+		err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data FROM inbox WHERE id = ?", []any{input}, &a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data)
+		if err == nil {
+			_, _, err = tx.Exec(ctx, "DELETE FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ? AND input IS NULL AND hash = ?", a.Tenant, a.Run, a.ID, a.Hash())
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("forget input %d: %w", input, err)
+	}
+	return nil
+}
+
+// FreedIDSQL is true if an ID belongs to an input of a removed run. It needs the seen row s, its inbox row i (outer join)
+// and the tombstone t of the run's name. An input for another node may use the same run name, and its ID is not freed.
+const FreedIDSQL = "COALESCE(s.input, 0) <= t.input AND (i.id IS NULL OR i.run IS NOT NULL)"
+
 // ExpireBatchSize is the number of IDs that one transaction examines, so that steps do not wait long for the writer.
 const ExpireBatchSize = 200
 
-// ExpireIDs forgets ids that are older than the window, a batch at a time, and says whether there may be more. Those of
-// inputs that still wait get another window.
+// expiredIDs selects, through index seen_age, the ?3 oldest IDs that are more than ?2 microseconds old at steady time ?1.
+const expiredIDs = `SELECT tenant, run_name, input_id, input FROM seen WHERE at_us < ?1 - ?2 - (SELECT skip_us FROM meta WHERE id = 1) ORDER BY at_us LIMIT ?3`
+
+// ExpireIDs deletes one batch of IDs that are older than window, and reports whether there may be more. IDs of pending
+// inputs in the oldest batch are first renewed for another window.
 func ExpireIDs(ctx context.Context, store *sqlite.Store, window time.Duration) (more bool, err error) {
-	// Looked for outside the transaction: mostly there is nothing.
+	// Check outside the write transaction, because usually nothing has expired.
 	var old int
 	before := store.SteadyUS() - window.Microseconds()
 	err = store.Get(ctx, "SELECT 1 FROM seen WHERE at_us < ? - (SELECT skip_us FROM meta WHERE id = 1) LIMIT 1", []any{before}, &old)
@@ -79,7 +104,7 @@ func ExpireIDs(ctx context.Context, store *sqlite.Store, window time.Duration) (
 	}
 	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		more = false
-		waits, _, err := tx.Exec(ctx, `UPDATE seen SET at_us = ?1 - (SELECT skip_us FROM meta WHERE id = 1) WHERE (tenant, run_name, input_id) IN (
+		renewed, _, err := tx.Exec(ctx, `UPDATE seen SET at_us = ?1 - (SELECT skip_us FROM meta WHERE id = 1) WHERE (tenant, run_name, input_id) IN (
 			SELECT s.tenant, s.run_name, s.input_id FROM (`+expiredIDs+`) s
 			WHERE EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+PendingSQL+`)
 			OR s.input IS NULL AND EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id WHERE r.tenant = s.tenant AND r.name = s.run_name AND i.input_id = s.input_id AND `+PendingSQL+`))`,
@@ -87,32 +112,29 @@ func ExpireIDs(ctx context.Context, store *sqlite.Store, window time.Duration) (
 		if err != nil {
 			return fmt.Errorf("keep ids of inputs that wait: %w", err)
 		}
-		gone, _, err := tx.Exec(ctx, "DELETE FROM seen WHERE (tenant, run_name, input_id) IN (SELECT tenant, run_name, input_id FROM ("+expiredIDs+"))",
+		deleted, _, err := tx.Exec(ctx, "DELETE FROM seen WHERE (tenant, run_name, input_id) IN (SELECT tenant, run_name, input_id FROM ("+expiredIDs+"))",
 			tx.SteadyUS, window.Microseconds(), ExpireBatchSize)
 		if err != nil {
 			return fmt.Errorf("forget old input ids: %w", err)
 		}
-		more = waits+gone >= ExpireBatchSize
+		more = renewed+deleted >= ExpireBatchSize
 		return nil
 	})
 	return more, err
 }
 
-// expiredIDs is the ?3 oldest ids of more than ?2 microseconds at steady time ?1, by index seen_age.
-const expiredIDs = `SELECT tenant, run_name, input_id, input FROM seen WHERE at_us < ?1 - ?2 - (SELECT skip_us FROM meta WHERE id = 1) ORDER BY at_us LIMIT ?3`
-
-// recordLSN notes a record of another node, and says whether it is the first time. Neighbours become one range.
+// recordLSN records the LSN of another node's record and reports whether it is new. Adjacent LSNs merge into one range.
 func recordLSN(ctx context.Context, tx *sqlite.Tx, node string, key record.BranchKey, lsn int64) (fresh bool, err error) {
 	var lo, hi, next int64
-	of := []any{node, key.Tenant, key.Run, key.Branch, lsn}
-	err = tx.Get(ctx, `SELECT lo, hi FROM seen_lsn WHERE node = ? AND tenant = ? AND run_name = ? AND branch = ? AND lo <= ? ORDER BY lo DESC LIMIT 1`, of, &lo, &hi)
+	args := []any{node, key.Tenant, key.Run, key.Branch, lsn}
+	err = tx.Get(ctx, `SELECT lo, hi FROM seen_lsn WHERE node = ? AND tenant = ? AND run_name = ? AND branch = ? AND lo <= ? ORDER BY lo DESC LIMIT 1`, args, &lo, &hi)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return false, fmt.Errorf("look up record %d of %s: %w", lsn, key.Branch, err)
 	}
 	if hi >= lsn {
 		return false, nil
 	}
-	err = tx.Get(ctx, "DELETE FROM seen_lsn WHERE node = ? AND tenant = ? AND run_name = ? AND branch = ? AND lo = ? + 1 RETURNING hi", of, &next)
+	err = tx.Get(ctx, "DELETE FROM seen_lsn WHERE node = ? AND tenant = ? AND run_name = ? AND branch = ? AND lo = ? + 1 RETURNING hi", args, &next)
 	if errors.Is(err, sql.ErrNoRows) {
 		err, next = nil, lsn
 	}
@@ -121,32 +143,10 @@ func recordLSN(ctx context.Context, tx *sqlite.Tx, node string, key record.Branc
 	case hi == lsn-1 && lo > 0:
 		_, _, err = tx.Exec(ctx, "UPDATE seen_lsn SET hi = ?6 WHERE node = ?1 AND tenant = ?2 AND run_name = ?3 AND branch = ?4 AND lo = ?5", node, key.Tenant, key.Run, key.Branch, lo, next)
 	default:
-		_, _, err = tx.Exec(ctx, "INSERT INTO seen_lsn (node, tenant, run_name, branch, lo, hi) VALUES (?, ?, ?, ?, ?, ?)", append(of, next)...)
+		_, _, err = tx.Exec(ctx, "INSERT INTO seen_lsn (node, tenant, run_name, branch, lo, hi) VALUES (?, ?, ?, ?, ?, ?)", append(args, next)...)
 	}
 	if err != nil {
 		return false, fmt.Errorf("remember record %d of %s: %w", lsn, key.Branch, err)
 	}
 	return true, nil
-}
-
-// FreedIDSQL says of an id in seen s, with its input i if that is still there, and the tombstone t of its run's name, that it stands
-// for an input of the removed run. An input for another node may have an id under that name too: it is not the run's.
-const FreedIDSQL = "COALESCE(s.input, 0) <= t.input AND (i.id IS NULL OR i.run IS NOT NULL)"
-
-// ForgetID makes the id of an input that is taken back, or cancelled, usable again, and the mark of a dead letter under it: see
-// deadLetter. What a dead letter has its id from stays.
-func ForgetID(ctx context.Context, tx *sqlite.Tx, input int64) error {
-	n, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name) = (SELECT tenant, run_name FROM inbox WHERE id = ?1)
-		AND input_id >= (SELECT input_id FROM inbox WHERE id = ?1) AND input_id < (SELECT input_id || char(1) FROM inbox WHERE id = ?1) AND input = ?1`, input)
-	if err == nil && n == 0 { // before schema 2 an id was known by its content alone
-		var a Arrival
-		err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data FROM inbox WHERE id = ?", []any{input}, &a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data)
-		if err == nil {
-			_, _, err = tx.Exec(ctx, "DELETE FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ? AND input IS NULL AND hash = ?", a.Tenant, a.Run, a.ID, a.Hash())
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("forget input %d: %w", input, err)
-	}
-	return nil
 }

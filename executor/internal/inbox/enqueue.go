@@ -29,7 +29,7 @@ func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate
 //
 // An input for another node is stored unassigned, without a run, until the Router hands it over. So is a local input that
 // would otherwise overtake unassigned inputs for the same run.
-func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to destination) (row int64, duplicate bool, err error) {
+func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row int64, duplicate bool, err error) {
 	if fresh, err := isNew(ctx, tx, a); err != nil || !fresh {
 		return 0, err == nil, err
 	}
@@ -55,7 +55,7 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to destination) (row
 	return row, false, err
 }
 
-// Insert adds the inbox row, with run 0 without a run; with a reason it is a dead letter from the start.
+// Insert adds an inbox row. With run 0 the input is unassigned. With a deadReason it is stored as a dead letter.
 func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason string) (row int64, err error) {
 	var ended, outcome, reason any
 	if deadReason != "" {
@@ -76,13 +76,13 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	return row, nil
 }
 
-// InsertDeadLetter stores an input that nobody can take, at its run if there is one. The sender need not send it again; if it
-// does, with an explicit id, nothing is changed.
+// InsertDeadLetter stores an undeliverable input, attached to its run if that exists. The sender need not retry; a repeat
+// with the same explicit ID and content changes nothing.
 func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason string) error {
-	// The id may stand for another input. Its own mark among the ids is one that nobody can choose.
-	mark := a
-	mark.ID += "\x00" + hex.EncodeToString(a.Hash())
-	if fresh, err := isNew(ctx, tx, mark); err != nil || !fresh {
+	// The ID may belong to another input, so deduplicate the dead letter under a key that no sender can choose.
+	deadKey := a
+	deadKey.ID += "\x00" + hex.EncodeToString(a.Hash())
+	if fresh, err := isNew(ctx, tx, deadKey); err != nil || !fresh {
 		return err
 	}
 	run, _, _, err := findRun(ctx, tx, a.Tenant, a.Run)
@@ -93,7 +93,7 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason stri
 	if err != nil {
 		return err
 	}
-	if err := RememberID(ctx, tx, mark, row, ""); err != nil {
+	if err := RememberID(ctx, tx, deadKey, row, ""); err != nil {
 		return err
 	}
 	return RememberID(ctx, tx, a, row, "")

@@ -9,23 +9,23 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Forwarder lends the due inputs of best-effort routes to whoever has a connection.
+// Forwarder sends the due inputs of best-effort routes over a connection that its caller provides.
 type Forwarder struct {
 	store  *sqlite.Store
 	node   string
-	branch string // of these commands' keys: no record of the outbox has it
+	branch string // branch ID in the commands' keys; no outbox record uses it
 	epoch  int64
 	lsn    int64
 	cursor cursor
 }
 
-// NewForwarder returns the forwarder of a node's store. It is for one caller at a time.
+// NewForwarder returns a Forwarder for a node's store. It is not safe for concurrent use.
 func NewForwarder(store *sqlite.Store, id sqlite.Node) *Forwarder {
 	return &Forwarder{store: store, node: id.Name, epoch: id.Epoch, branch: ulid.Make().String()}
 }
 
-// Forward calls send for each due input of a best-effort route, and retires it once send returned nil; n says how many
-// were. An error of send ends the round: they stay, and are sent again.
+// Forward calls send for a batch of due inputs of best-effort routes, and marks each as handed over once send returns nil.
+// It returns the number sent. An error from send ends the batch, and the unsent inputs stay for a retry.
 func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error) {
 	rows, err := f.cursor.next(ctx, f.store, bestEffortOnly, RouteBatchSize)
 	if err != nil {
@@ -33,10 +33,10 @@ func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, 
 	}
 	defer func() {
 		if err != nil {
-			f.cursor = cursor{} // they are still there
+			f.cursor = cursor{} // rescan the inputs that were not sent
 		}
 	}()
-	w := directTransport{f, func(ctx context.Context, r *record.Record) error {
+	tr := directTransport{f, func(ctx context.Context, r *record.Record) error {
 		err := send(ctx, r)
 		if err == nil {
 			n++
@@ -44,21 +44,22 @@ func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, 
 		return err
 	}}
 	for len(rows) > 0 && err == nil {
-		err = handOver(ctx, f.store, w, rows[:1])
+		err = handOver(ctx, f.store, tr, rows[:1])
 		rows = rows[1:]
 	}
 	return n, err
 }
 
-// directTransport is the way of a best-effort route. It has no Store.
+// directTransport serves best-effort routes. It is not durable.
 type directTransport struct {
 	f    *Forwarder
 	send func(ctx context.Context, r *record.Record) error
 }
 
-func (w directTransport) Send(ctx context.Context, r *record.Record) error {
-	w.f.lsn++
-	r.Node, r.Epoch, r.Gen, r.LSN, r.Recorded = w.f.node, w.f.epoch, 1, w.f.lsn, r.Occurred
-	r.Key = record.BranchKey{Tenant: r.Key.Tenant, Run: record.NodeRun, Branch: w.f.branch}
-	return w.send(ctx, r)
+// Send gives the command its key and LSN, and passes it to the caller's function.
+func (tr directTransport) Send(ctx context.Context, r *record.Record) error {
+	tr.f.lsn++
+	r.Node, r.Epoch, r.Gen, r.LSN, r.Recorded = tr.f.node, tr.f.epoch, 1, tr.f.lsn, r.Occurred
+	r.Key = record.BranchKey{Tenant: r.Key.Tenant, Run: record.NodeRun, Branch: tr.f.branch}
+	return tr.send(ctx, r)
 }

@@ -13,10 +13,10 @@ import (
 	"postrider/outbox"
 )
 
-// MaxHops bounds how often an input is handed over: nodes whose routes form a circle would pass it on for ever.
+// MaxHops limits how often an input is handed over, so that a routing loop cannot forward it forever.
 const MaxHops = 8
 
-// CommandRecord is the one form in which an input leaves this node, on every path.
+// CommandRecord builds the record in which an input leaves this node. Every delivery path uses it.
 func CommandRecord(a Arrival, node string, occurred int64) record.Record {
 	return record.Record{Kind: record.Command, Type: a.Type, Data: a.Data, Occurred: occurred, Correlation: a.correlationID(), Causation: a.Causation, Trace: a.Trace,
 		ToNode: node, ToAgent: a.Agent, ToRun: a.Run, InputID: a.ID, Hops: a.Hops + 1, Expires: a.Expires}
@@ -24,22 +24,23 @@ func CommandRecord(a Arrival, node string, occurred int64) record.Record {
 
 // transport is how a command leaves this node.
 type transport interface {
-	// Send has a command go. Of a durable way it only rings a bell: what is stored goes.
+	// Send sends a command. A durable transport only wakes the relay, which sends what Store wrote.
 	Send(ctx context.Context, r *record.Record) error
 }
 
-// durableTransport is a way with an outbox behind it. What it stored goes when there is a broker, whatever comes between, and so
-// an input may be retired before it is sent. Without Store, sending comes first.
+// durableTransport is a transport backed by the outbox. A stored command survives any failure until a broker takes it, so
+// the input may be marked as handed over before it is sent. Other transports must send first.
 type durableTransport interface {
 	transport
-	// Store puts the command into the outbox; created says which step of this node made it, if one did.
+	// Store writes the command to the outbox. created identifies the local step that created it, if any.
 	Store(ctx context.Context, tx *sqlite.Tx, tenant string, r record.Record, created outbox.Creator) error
 }
 
-// outboxTransport is the way of every plain route, and of inputs that are addressed to a node.
+// outboxTransport serves durable routes and inputs that are addressed to a node.
 type outboxTransport struct{ notify func() }
 
-func (w outboxTransport) Send(context.Context, *record.Record) error { w.notify(); return nil }
+// Send wakes the relay.
+func (tr outboxTransport) Send(context.Context, *record.Record) error { tr.notify(); return nil }
 
 // Store appends to the branch of the reserved run ~node, of which each tenant has one.
 func (outboxTransport) Store(ctx context.Context, tx *sqlite.Tx, tenant string, r record.Record, created outbox.Creator) error {
@@ -54,13 +55,14 @@ func (outboxTransport) Store(ctx context.Context, tx *sqlite.Tx, tenant string, 
 	return outbox.SetCreator(ctx, tx, head.TailID, created)
 }
 
-// handOver passes inputs on by a way: store, retire, send by a durable one, the first two in one transaction, and send,
-// retire by any other. What belongs here, since its agent is back, is given to its run.
-func handOver(ctx context.Context, store *sqlite.Store, w transport, rows []int64) error {
-	d, stored := w.(durableTransport)
-	if !stored {
+// handOver sends unassigned inputs to other nodes. With a durable transport it stores and marks them in one transaction,
+// and then sends. With any other it sends first and marks afterwards. An input whose agent is hosted here again is assigned
+// to its run.
+func handOver(ctx context.Context, store *sqlite.Store, tr transport, rows []int64) error {
+	d, durable := tr.(durableTransport)
+	if !durable {
 		for _, row := range rows {
-			if err := sendThenMark(ctx, store, w, row); err != nil {
+			if err := sendThenMark(ctx, store, tr, row); err != nil {
 				return err
 			}
 		}
@@ -70,17 +72,17 @@ func handOver(ctx context.Context, store *sqlite.Store, w transport, rows []int6
 	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		sent = sent[:0]
 		for _, row := range rows {
-			s, r, err := prepareHandOver(ctx, tx, row, false)
+			in, r, err := prepareHandOver(ctx, tx, row, false)
 			if err != nil {
 				return err
 			}
 			if r == nil {
 				continue
 			}
-			if err := d.Store(ctx, tx, s.Tenant, *r, outbox.Creator{Branch: s.CreatedBranch, Step: s.CreatedStep}); err != nil {
-				return fmt.Errorf("store input %s for node %s: %w", s.ID, r.ToNode, err)
+			if err := d.Store(ctx, tx, in.Tenant, *r, outbox.Creator{Branch: in.CreatedBranch, Step: in.CreatedStep}); err != nil {
+				return fmt.Errorf("store input %s for node %s: %w", in.ID, r.ToNode, err)
 			}
-			if err := markHandedOver(ctx, tx, s, r.ToNode); err != nil {
+			if err := markHandedOver(ctx, tx, in, r.ToNode); err != nil {
 				return err
 			}
 			sent = append(sent, *r)
@@ -91,18 +93,18 @@ func handOver(ctx context.Context, store *sqlite.Store, w transport, rows []int6
 		return err
 	}
 	for i := range sent {
-		if err := w.Send(ctx, &sent[i]); err != nil {
+		if err := tr.Send(ctx, &sent[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func sendThenMark(ctx context.Context, store *sqlite.Store, w transport, row int64) error {
-	var s *unassigned
+func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row int64) error {
+	var in *unassigned
 	var r *record.Record
 	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		s, r, err = prepareHandOver(ctx, tx, row, true)
+		in, r, err = prepareHandOver(ctx, tx, row, true)
 		return err
 	})
 	if err != nil || r == nil {
@@ -111,7 +113,7 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, w transport, row int
 	if r.Expires != 0 {
 		r.Expires = store.Wall(r.Expires)
 	}
-	if err := w.Send(ctx, r); err != nil { // other runs go first next time: perhaps it is this one that no broker takes
+	if err := tr.Send(ctx, r); err != nil { // delay the retry so that other runs go first, in case the broker rejects only this input
 		werr := store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, `UPDATE inbox SET attempts = attempts + 1, next_us = ? + ? * min(60, attempts + 1), last_error = ?
 				WHERE id = ? AND run IS NULL AND ended_us IS NULL`, tx.SteadyUS, time.Second.Microseconds(), validate.Truncate(err.Error(), 1024), row)
@@ -119,43 +121,44 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, w transport, row int
 		})
 		return errors.Join(err, werr)
 	}
-	return store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error { // also when its session ends now
+	return store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error { // even if the session is ending
 		if again, err := readUnassigned(ctx, tx, row); err != nil || again == nil {
-			return err // cancelled, or its agent came back: it may be handled twice, as best effort says
+			return err // cancelled, or assigned to a local run; best effort allows it to be handled twice
 		}
-		return markHandedOver(ctx, tx, s, r.ToNode)
+		return markHandedOver(ctx, tx, in, r.ToNode)
 	})
 }
 
-// prepareHandOver decides what becomes of a stray: the command that it leaves as, or nil when it does not leave by this way,
-// with all that comes of it done: it was given to its run, is a dead letter, or waits for somebody to know its agent.
+// prepareHandOver returns an unassigned input and the command that carries it. It returns nil if the input does not leave
+// by this kind of transport. Where that applies, it has then assigned the input to its run, made it a dead letter, or
+// postponed it because its agent is unknown.
 func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort bool) (*unassigned, *record.Record, error) {
-	s, err := readUnassigned(ctx, tx, row)
-	if err != nil || s == nil {
+	in, err := readUnassigned(ctx, tx, row)
+	if err != nil || in == nil {
 		return nil, nil, err
 	}
-	to, err := Resolve(ctx, tx, s.Arrival)
+	to, err := Resolve(ctx, tx, in.Arrival)
 	switch {
 	case errors.Is(err, validate.ErrNotFound):
 		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ?, last_error = ? WHERE id = ?", tx.SteadyUS+unroutableDelay.Microseconds(),
-			"agent "+s.Agent+" is not hosted here, and has no route", row)
+			"agent "+in.Agent+" is not hosted here, and has no route", row)
 		return nil, nil, err
 	case err != nil:
 		return nil, nil, err
-	case s.Expires != 0 && s.Expires <= tx.SteadyUS:
+	case in.Expires != 0 && in.Expires <= tx.SteadyUS:
 		return nil, nil, markDead(ctx, tx, row, "expired before it was handed over")
 	case to.Local():
-		return nil, nil, assignToRun(ctx, tx, s)
+		return nil, nil, assignToRun(ctx, tx, in)
 	case to.bestEffort != bestEffort:
-		return nil, nil, nil // the other way's
-	case s.Hops >= MaxHops:
-		return nil, nil, markDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the routes of the nodes go round in a circle", s.Hops))
-	case len(s.Data) > to.limit:
-		return nil, nil, markDead(ctx, tx, row, tooLarge(s.Arrival, to).Error())
+		return nil, nil, nil // the other transport handles it
+	case in.Hops >= MaxHops:
+		return nil, nil, markDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the routes of the nodes go round in a circle", in.Hops))
+	case len(in.Data) > to.limit:
+		return nil, nil, markDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
 	}
-	r := CommandRecord(s.Arrival, to.node, tx.NowUS)
-	r.Key.Tenant = s.Tenant
-	return s, &r, nil
+	r := CommandRecord(in.Arrival, to.node, tx.NowUS)
+	r.Key.Tenant = in.Tenant
+	return in, &r, nil
 }
 
 // markDead makes a dead letter of a pending input.
@@ -167,12 +170,13 @@ func markDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) erro
 	return nil
 }
 
-// markHandedOver ends the inbox row of an input that left for another node. Row and id are the ones that it was stored under.
-func markHandedOver(ctx context.Context, tx *sqlite.Tx, s *unassigned, node string) error {
+// markHandedOver ends the inbox row of an input that left for another node, and records that outcome under the input's
+// original ID and row.
+func markHandedOver(ctx context.Context, tx *sqlite.Tx, in *unassigned, node string) error {
 	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'handed-over', reason = ?, next_us = NULL, last_error = NULL WHERE id = ?",
-		tx.NowUS, HandOverPrefix+node, s.row)
+		tx.NowUS, HandOverPrefix+node, in.row)
 	if err != nil {
-		return fmt.Errorf("retire input %s: %w", s.ID, err)
+		return fmt.Errorf("retire input %s: %w", in.ID, err)
 	}
-	return RememberID(ctx, tx, s.Arrival, s.row, HandedOver)
+	return RememberID(ctx, tx, in.Arrival, in.row, HandedOver)
 }

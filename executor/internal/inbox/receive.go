@@ -13,17 +13,18 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Receive takes in what came from a broker, all of it in one transaction, and says what became of each: stored, duplicate
-// (nothing was changed), conflict or dead (set aside, with its reason). After nil all of it is durable, and may be
-// acknowledged; after an error nothing is. What cannot be an input is a dead letter and never an error, so that it does
-// not come again for ever. ErrRefused: a limit of the node, for now; not that of a tenant, whose inputs come in one line with
-// the others'.
+// Receive stores messages from a broker in one transaction and returns the outcome of each: stored, duplicate (no change),
+// or conflict or dead (a dead letter with its reason). If the error is nil, all are durable and may be acknowledged;
+// otherwise none may be. A malformed message becomes a dead letter instead of an error, so that the broker does not
+// redeliver it forever.
+//
+// It returns ErrRefused while a node limit is reached. Tenant limits do not apply, because all tenants share one queue.
 func Receive(ctx context.Context, store *sqlite.Store, in []record.Inbound) ([]record.Outcome, error) {
 	if _, err := Intake(ctx, store, ""); err != nil {
 		return nil, err
 	}
 	out := make([]record.Outcome, len(in))
-	take := func(from, to int) error {
+	storeRange := func(from, to int) error {
 		return store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			for i := from; i < to; i++ {
 				if out[i], err = receiveOne(ctx, tx, &in[i]); err != nil {
@@ -33,35 +34,21 @@ func Receive(ctx context.Context, store *sqlite.Store, in []record.Inbound) ([]r
 			return nil
 		})
 	}
-	err := take(0, len(in))
+	err := storeRange(0, len(in))
 	if err == nil || !sqlite.IsConstraint(err) {
 		return out, err
 	}
-	// One of them is such that the database refuses it, though it passed all checks: it must not hold up the others.
+	// A message passed validation but violates a constraint. Store them one by one, so that it does not block the others.
 	for i := range in {
-		if err = take(i, i+1); sqlite.IsConstraint(err) {
+		if err = storeRange(i, i+1); sqlite.IsConstraint(err) {
 			in[i].Fault, in[i].LSN = "cannot be stored: "+err.Error(), 0
-			err = take(i, i+1)
+			err = storeRange(i, i+1)
 		}
 		if err != nil {
-			return nil, err // those before are stored, and will be duplicates
+			return nil, err // earlier messages are stored, and will be duplicates when redelivered
 		}
 	}
 	return out, nil
-}
-
-// Registered fails while no node has ever written down in this database which agents and routes it has: every input would
-// be a dead letter.
-func Registered(ctx context.Context, store *sqlite.Store) error {
-	var known bool
-	err := store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM agent) OR EXISTS (SELECT 1 FROM route)", nil, &known)
-	if err != nil {
-		return fmt.Errorf("look for agents: %w", err)
-	}
-	if !known {
-		return errors.New("its node has not run yet: no agent is known here")
-	}
-	return nil
 }
 
 func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.Outcome, error) {
@@ -106,11 +93,11 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 	return record.Stored, nil
 }
 
-// validateInbound says what keeps a message from being an input, as Submit does for others.
+// validateInbound applies Submit's checks to a message. It returns why the message is invalid, or "".
 func validateInbound(in *record.Inbound) string {
 	i := Input{Tenant: in.Tenant, Agent: in.Agent, Run: in.Run, ID: in.ID, Type: in.Type, Data: in.Data, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace}
 	if strings.HasPrefix(in.ID, validate.CommandIDPrefix) && in.LSN != 0 {
-		i.ID = strings.TrimPrefix(in.ID, validate.CommandIDPrefix) // a node's commands have such ids
+		i.ID = strings.TrimPrefix(in.ID, validate.CommandIDPrefix) // only a node's commands may use the prefix
 	}
 	if err := i.Validate(); err != nil {
 		return strings.TrimPrefix(err.Error(), validate.ErrInvalid.Error()+" ")

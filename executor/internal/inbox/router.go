@@ -21,49 +21,48 @@ func NewRouter(store *sqlite.Store, notify func()) *Router {
 	return &Router{store: store, notify: notify}
 }
 
-// RouteBatch gives each due input without a run to where it belongs: to its run here, or, stored in the outbox and retired
-// in one transaction, to another node. But for steps and best-effort routes (Forwarder) it is the only way out of the
-// inbox: due timers, requeued and received inputs and those whose agent is gone (detach) all come here. more says that
-// there may be others.
+// RouteBatch assigns a batch of due unassigned inputs to their local runs or hands them over through the outbox. It reports
+// whether there may be more. Apart from steps and the Forwarder, only RouteBatch takes inputs out of the inbox: it handles
+// due timers, requeued and received inputs, and those released by UnassignInputs.
 func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 	rows, err := r.cursor.next(ctx, r.store, "NOT "+bestEffortOnly, RouteBatchSize)
 	if err != nil || len(rows) == 0 {
 		return false, err
 	}
-	w := outboxTransport{r.notify}
-	err = handOver(ctx, r.store, w, rows)
-	if sqlite.IsConstraint(err) { // one that the database refuses must not hold up the others
+	tr := outboxTransport{r.notify}
+	err = handOver(ctx, r.store, tr, rows)
+	if sqlite.IsConstraint(err) { // retry one by one, so that a rejected input does not block the others
 		err = nil
 		for i := 0; i < len(rows) && err == nil; i++ {
-			if err = handOver(ctx, r.store, w, rows[i:i+1]); sqlite.IsConstraint(err) {
+			if err = handOver(ctx, r.store, tr, rows[i:i+1]); sqlite.IsConstraint(err) {
 				reason := "cannot be passed on: " + err.Error()
 				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return markDead(ctx, tx, rows[i], reason) })
 			}
 		}
 	}
 	if err != nil {
-		r.cursor = cursor{} // they are still there
+		r.cursor = cursor{} // rescan the failed batch
 	}
 	return err == nil && len(rows) == RouteBatchSize, err
 }
 
-// assignToRun gives a stray to its run here.
-func assignToRun(ctx context.Context, tx *sqlite.Tx, s *unassigned) error {
-	run, err := OpenRun(ctx, tx, s.Arrival)
+// assignToRun attaches an unassigned input to its local run.
+func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
+	run, err := OpenRun(ctx, tx, in.Arrival)
 	if errors.Is(err, validate.ErrConflict) {
-		return markDead(ctx, tx, s.row, err.Error())
+		return markDead(ctx, tx, in.row, err.Error())
 	}
 	if err != nil {
 		return err
 	}
-	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET run = ?, next_us = NULL, last_error = NULL WHERE id = ?", run, s.row); err != nil {
-		return fmt.Errorf("give input %s to run %s: %w", s.ID, s.Run, err)
+	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET run = ?, next_us = NULL, last_error = NULL WHERE id = ?", run, in.row); err != nil {
+		return fmt.Errorf("give input %s to run %s: %w", in.ID, in.Run, err)
 	}
 	return wake(ctx, tx, run, tx.SteadyUS)
 }
 
-// UnassignInputs takes what waits from a run that never had a step and whose agent is at another node now, so that it is passed
-// on; false when the run stays.
+// UnassignInputs detaches the pending inputs from a run that has no step and whose agent has moved to another node, so that
+// they are handed over. It returns false if the run stays here.
 func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (bool, error) {
 	to, err := resolveRoute(ctx, tx, a)
 	if errors.Is(err, validate.ErrNotFound) || err == nil && to.Local() {

@@ -13,7 +13,7 @@ import (
 	"postrider/outbox"
 )
 
-// OpenRun finds the run that takes an input, or makes it. ErrConflict: it takes no such input.
+// OpenRun finds or creates the run for an input. It returns ErrConflict if the run has ended or belongs to another agent.
 func OpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (run int64, err error) {
 	run, agent, status, err := findRun(ctx, tx, a.Tenant, a.Run)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -39,8 +39,8 @@ func findRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (id int64,
 	return id, agent, status, err
 }
 
-// startRun makes the run of its first input, with its root branch, its step 0 (state null) and its first record, postrider.run.started. Gens
-// go on where a removed run of that name stopped, so that consumers take the new one for the later.
+// startRun creates a run for its first input, with a root branch, step 0 (state null) and the record postrider.run.started.
+// Generation numbers continue from a removed run of the same name, so that consumers treat the new run as the later one.
 func startRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (id int64, err error) {
 	tenant, name, agentName := a.Tenant, a.Run, a.Agent
 	var gens int64
@@ -70,7 +70,7 @@ func startRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (id int64, err erro
 	return id, nil
 }
 
-// wake schedules a run at due at the latest, unless it is in hand, or waits out a pause after an error, or for a person.
+// wake schedules a run for due at the latest, unless it is in flight, in a retry delay, or waiting for an operator.
 func wake(ctx context.Context, tx *sqlite.Tx, run, due int64) error {
 	_, _, err := tx.Exec(ctx, `UPDATE run SET status = iif(?2 <= ?4, 'ready', 'waiting'), wake_us = min(COALESCE(wake_us, ?2), ?2), updated_us = ?3
 		WHERE id = ?1 AND (status IN ('idle', 'ready') OR status = 'waiting' AND claim_step IS NULL) AND (wake_us IS NULL OR wake_us > ?2)`,
@@ -81,8 +81,8 @@ func wake(ctx context.Context, tx *sqlite.Tx, run, due int64) error {
 	return nil
 }
 
-// WakeForRequeued wakes a run for an input that was pending before and is again, at its old place in the order. It may come before the
-// one that the run waits to try again, whose attempts are not its own.
+// WakeForRequeued wakes a run for an input that is pending again at its old position. If that is ahead of the input which
+// the run is waiting to retry, the retry state is reset, because those attempts belong to the other input.
 func WakeForRequeued(ctx context.Context, tx *sqlite.Tx, run, due, row int64) error {
 	_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?4, claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL, updated_us = ?5
 		WHERE id = ?1 AND status = 'waiting' AND (SELECT (i.due_us, i.id) > (?2, ?3) FROM inbox i WHERE i.id = run.claim_input)`,
@@ -93,8 +93,8 @@ func WakeForRequeued(ctx context.Context, tx *sqlite.Tx, run, due, row int64) er
 	return wake(ctx, tx, run, max(due, tx.SteadyUS))
 }
 
-// ReleaseRun frees a run from an input that was just withdrawn: the step in hand that was to consume it is fenced, a pause
-// after an error ends, and a run that was paused at it goes on and says so.
+// ReleaseRun clears a run's claim on an input that was just withdrawn. A step in flight is fenced, a retry delay ends, and
+// a run that was paused at the input resumes and emits postrider.run.resumed.
 func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	var status string
 	var step int64
@@ -115,7 +115,7 @@ func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	}
 	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0,
 		last_error = NULL, updated_us = ? WHERE id = ?`, tx.SteadyUS, tx.NowUS, run)
-	if err == nil && status == "running" { // its agent is told to stop: see Executor.fence
+	if err == nil && status == "running" { // makes Executor.cancelFenced cancel the agent
 		_, _, err = tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1")
 	}
 	if err != nil {

@@ -1,19 +1,20 @@
 package inbox
 
-// HandedOver is the outcome of an input that left for another node, in inbox and seen.
+// HandedOver is the outcome, in tables inbox and seen, of an input that left for another node.
 const HandedOver = "handed-over"
 
-// HandOverPrefix begins the reason of an input that was handed over; the node follows.
+// HandOverPrefix precedes the node's name in the reason of a handed-over input.
 const HandOverPrefix = "to node "
 
 const (
-	// Where one without a run goes is decided as in placeOf: a run that has a step here, or inputs that go before this one,
-	// takes it.
+	// StateJoinsSQL joins the tables that StateSQL needs to inbox row i. As in Resolve, a route does not apply to an
+	// unassigned input whose run has steps or pending inputs here.
 	StateJoinsSQL = ` LEFT JOIN run r ON r.id = i.run LEFT JOIN agent g ON i.run IS NULL AND g.name = i.agent
 		LEFT JOIN route t ON i.run IS NULL AND i.node IS NULL AND i.ended_us IS NULL AND NOT COALESCE(g.hosted, 0) AND t.agent = i.agent AND NOT EXISTS (
 			SELECT 1 FROM run o WHERE o.tenant = i.tenant AND o.name = i.run_name AND o.agent = i.agent AND (
 				EXISTS (SELECT 1 FROM branch WHERE run = o.id AND head_step > 0)
 				OR EXISTS (SELECT 1 FROM inbox w WHERE w.run = o.id AND w.consumed_branch IS NULL AND w.cancelled_branch IS NULL AND w.ended_us IS NULL))) `
+	// StateSQL is the state of inbox row i at steady time ?1.
 	StateSQL = `CASE WHEN i.outcome IS NOT NULL THEN i.outcome
 		WHEN i.cancelled_branch IS NOT NULL THEN 'cancelled'
 		WHEN i.consumed_branch IS NOT NULL THEN 'consumed'
@@ -23,5 +24,6 @@ const (
 		WHEN r.status = 'unhosted' THEN 'unhosted'
 		WHEN r.claim_input = i.id AND (r.status = 'running' AND r.claim_alone IS NOT NULL OR r.status = 'paused') THEN r.status
 		ELSE 'pending' END`
+	// PendingSQL is true if inbox row i is not consumed, cancelled or ended.
 	PendingSQL = "i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL"
 )

@@ -14,34 +14,31 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Input is one message for an agent, from outside the steps.
+// Input is a message for an agent from outside the node's steps.
 type Input struct {
 	Tenant string
-	Agent  string // NAME, or NAME@NODE for another node's
+	Agent  string // NAME, or NAME@NODE for an agent on another node
 	Run    string // "": a new run, named by a ULID
-	ID     string // the sender's; "": a new one
+	ID     string // deduplication key within the run; "": generated
 	Type   string
-	Data   []byte        // JSON; kept as it came
+	Data   []byte        // JSON, stored byte for byte
 	Source string        // a CloudEvents source, or cli, http, mqtt:<topic>
-	In     time.Duration // due after
-	AtUS   int64         // due at, in microseconds since 1970 by the wall clock; excludes In; neither: now
+	In     time.Duration // delay until it is due
+	AtUS   int64         // due time by the wall clock, in microseconds since 1970; excludes In; if both are 0, it is due now
 
-	Correlation, Causation, Trace string // "": none; without a correlation the id is it
+	Correlation, Causation, Trace string // optional; Correlation defaults to the ID
 }
 
-// Submitted says where an input went.
+// Submitted is the result of Submit.
 type Submitted struct {
 	Tenant    string `json:"tenant"`
 	Run       string `json:"run"`
 	ID        string `json:"id"`
 	Duplicate bool   `json:"duplicate"` // the same input was stored before; nothing was changed
-	Row       int64  `json:"-"`         // inbox.id; 0 of a duplicate
+	Row       int64  `json:"-"`         // inbox.id; 0 for a duplicate
 }
 
-// Submit stores an input durably and returns. It needs no running node: one that runs finds the input by its poll, or
-// at once when its Wake is called. Errors: ErrInvalid, ErrNotFound (an agent that was never hosted here, and has no route
-// and no node), ErrConflict (the id with other content, a run of another agent, a run that is over), ErrRefused (a limit of
-// the node, for now).
+// Submit validates an input, checks the node's limits and stores the input durably. executor.Submit documents the errors.
 func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, error) {
 	if err := in.Validate(); err != nil {
 		return Submitted{}, err
@@ -71,6 +68,7 @@ func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, erro
 	return out, nil
 }
 
+// Validate returns a *FieldError for the first invalid field.
 func (in *Input) Validate() error {
 	agent, node, remote := strings.Cut(in.Agent, "@")
 	for _, f := range []struct{ field, name string }{{"tenant", in.Tenant}, {"agent", agent}} {

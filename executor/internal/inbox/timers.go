@@ -11,8 +11,9 @@ import (
 // TimerBatchSize is the number of timers that one transaction examines.
 const TimerBatchSize = 500
 
-// RescheduleTimers gives the pending timers by the wall clock that were not due at steady time since their due time by the wall
-// clock as it is now, in bounded transactions, and wakes their runs then. It says how many have another one now.
+// RescheduleTimers recomputes, from the current wall clock, the due times of pending wall-clock timers that were not yet
+// due at steady time since. It works in batches, updates the wake times of the runs, and returns the number of timers
+// moved.
 func RescheduleTimers(ctx context.Context, store *sqlite.Store, since int64) (moved int64, err error) {
 	for after := int64(0); after < math.MaxInt64; {
 		var n int64
@@ -29,11 +30,12 @@ func RescheduleTimers(ctx context.Context, store *sqlite.Store, since int64) (mo
 	return moved, nil
 }
 
-// WallTimerDueSQL is the steady time of a timer by the wall clock, ?3 and ?4 being what the two are now. One that was due before
-// the wall clock got there is due now; one that was due all the time keeps its place.
+// WallTimerDueSQL is the due time of a wall-clock timer in steady time, given the current steady time ?3 and wall clock ?4.
+// A timer that the wall clock has jumped past is due now. A timer that was already due keeps its position.
 const WallTimerDueSQL = "iif(at_us <= ?4, min(due_us, ?3), ?3 + at_us - ?4)"
 
-// rescheduleBatch does that for the first timers after a row, and says after which row the next are.
+// rescheduleBatch reschedules the first batch of timers after a row. It returns the row to continue after, or math.MaxInt64
+// at the end.
 func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (moved, next int64, err error) {
 	var last, found int64
 	err = tx.Get(ctx, `SELECT COALESCE(max(id), 0), count(*) FROM (SELECT id FROM inbox INDEXED BY inbox_at WHERE id > ? AND at_us IS NOT NULL
@@ -44,7 +46,7 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 	if next = last; found < TimerBatchSize {
 		next = math.MaxInt64
 	}
-	// What a run has in hand, also during a pause, was due before since.
+	// A claimed input, even during a retry delay, was due before since and so does not move.
 	moved, _, err = tx.Exec(ctx, `UPDATE inbox INDEXED BY inbox_at SET due_us = `+WallTimerDueSQL+` WHERE id > ?1 AND id <= ?2 AND at_us IS NOT NULL
 		AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL AND due_us > ?5
 		AND abs(due_us - `+WallTimerDueSQL+`) > 1000`,
@@ -55,7 +57,7 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 	if moved == 0 {
 		return 0, next, nil
 	}
-	// Runs that wait for a timer; one in a pause after an error has a claim, and goes on waiting.
+	// Update the runs that wait for a timer. A run in a retry delay has a claim and keeps its wake time.
 	_, _, err = tx.Exec(ctx, `UPDATE run SET wake_us = w.due, status = iif(w.due <= ?3, 'ready', 'waiting'), updated_us = ?4
 		FROM (SELECT i.run AS run, (SELECT min(p.due_us) FROM inbox p WHERE p.run = i.run
 				AND p.consumed_branch IS NULL AND p.cancelled_branch IS NULL AND p.ended_us IS NULL) AS due

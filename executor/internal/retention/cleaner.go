@@ -37,7 +37,7 @@ func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger) *Cleaner {
 	return &Cleaner{store: store, policy: policy, log: log}
 }
 
-// RunBatch does the next piece of a pass, a transaction or two, and says whether the pass goes on.
+// RunBatch runs the next batch of a pass, at most two transactions, and reports whether the pass has more work.
 func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	p, begin := &c.pass, time.Now()
 	if begin.Before(p.next) {
@@ -59,7 +59,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	return false, err
 }
 
-// shortestWindow is the shortest time that anything is kept.
+// shortestWindow returns the shortest retention period of the policy.
 func (c *Cleaner) shortestWindow() time.Duration {
 	d := c.policy.DedupWindow
 	for _, keep := range []time.Duration{c.policy.KeepShipped, c.policy.KeepFor} {
@@ -70,7 +70,7 @@ func (c *Cleaner) shortestWindow() time.Duration {
 	return d
 }
 
-// budget is what still fits into a transaction.
+// budget is the number of rows and bytes that still fit into a transaction.
 type budget struct {
 	rows  int
 	bytes int64
@@ -80,12 +80,12 @@ const batchRows = 16
 
 var fullBudget = budget{batchRows, 64 << 10}
 
-// take says whether a row of size bytes fits, and has it take its place. The first one always does.
-func (r *budget) take(size int64) bool {
-	if r.rows == 0 || size > r.bytes && *r != fullBudget {
+// take deducts a row of size bytes and reports whether it fit. The first row always fits.
+func (b *budget) take(size int64) bool {
+	if b.rows == 0 || size > b.bytes && *b != fullBudget {
 		return false
 	}
-	r.rows--
-	r.bytes = max(0, r.bytes-size)
+	b.rows--
+	b.bytes = max(0, b.bytes-size)
 	return true
 }

@@ -8,8 +8,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// removeEndedInputs removes inputs that were handed over, dropped or withdrawn and are older than the window in which ids are
-// remembered. One that an id still stands for stays: by it, a rewind of its creator frees the id.
+// removeEndedInputs deletes handed-over, dropped and withdrawn inputs that are older than the deduplication window. An
+// input stays while its ID is remembered, because a rewind of its creator needs the row to free the ID.
 func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) {
 	old, err := c.watermarksAt(ctx, c.policy.DedupWindow)
 	if err != nil {

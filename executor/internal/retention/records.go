@@ -10,19 +10,19 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// shipment is a row of ship_log, of which records (from, upto] are still there.
+// shipment is a ship_log row whose records (from, upto] are not deleted yet.
 type shipment struct {
 	seq, branch, run int64 // branch 0: its run was removed
 	from, upto       int64
 
-	to      int64           // this time
-	records []int64         // that go
-	pinned  []pendingDelete // what stays for a dead letter
+	to      int64           // the last LSN that this batch covers
+	records []int64         // rows to delete
+	pinned  []pendingDelete // blocks kept for a dead letter or a missing receipt
 }
 
-// removeShipped removes the records that were shipped long enough ago, in the order in which they were shipped. Records that
-// are dead letters, or commands without a receipt, stay, and with them the others of their block of 16: they are found from the
-// mark at its end, down the chain.
+// removeShipped deletes records that were shipped more than KeepShipped ago, in shipping order. A dead letter or a command
+// without a receipt pins its whole block of 16 records, because it is found by walking back from the indexed record at the
+// block's end.
 func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepShipped == 0 {
 		return false, nil
@@ -32,7 +32,7 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	var list []*shipment
-	gone := map[int64]int64{} // by branch, with what goes now
+	deletedLSN := map[int64]int64{} // last deleted LSN by branch, including this batch
 	err = sqlite.EachRow(ctx, c.store, "list what was shipped", `SELECT s.seq, COALESCE(b.id, 0), COALESCE(b.run, 0), COALESCE(max(b.gone_lsn, b.fork_lsn), 0), COALESCE(min(s.upto, b.shipped), 0)
 		FROM ship_log s LEFT JOIN branch b ON b.id = s.branch WHERE s.seq <= ? ORDER BY s.seq LIMIT ?`, []any{old.ship, batchRows}, func(rows *sql.Rows) error {
 		s := &shipment{}
@@ -44,14 +44,14 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	}
 	left := fullBudget
 	for i, s := range list {
-		s.from = max(s.from, gone[s.branch])
+		s.from = max(s.from, deletedLSN[s.branch])
 		s.to = s.from
 		for full := false; s.to < s.upto && !full; {
 			if full, err = s.read(ctx, c.store, &left); err != nil {
 				return false, err
 			}
 		}
-		gone[s.branch] = s.to
+		deletedLSN[s.branch] = s.to
 		if s.to < s.upto {
 			list = list[:i+1]
 			break
@@ -74,30 +74,30 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	return true, nil
 }
 
-// nextIndexed is the LSN or step, at or above that of ?3, which the sparse indexes have.
+// nextIndexed is the first LSN or step at or above ?3 that is in the sparse indexes.
 const nextIndexed = "(?3 + 15) / 16 * 16"
 
-// recordsQuery lists records (?2, ?3] of branch ?1, from the mark above them, or the newest, down the chain.
+// recordsQuery lists records (?2, ?3] of branch ?1. It walks back from the next indexed record, or from the newest.
 const recordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = ` + nextIndexed + ` AND lsn % 16 = 0),
 		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < ` + nextIndexed + `))
 	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)
 	SELECT o.id, o.lsn, length(o.data) FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn > ?2 AND w.lsn <= ?3 ORDER BY w.lsn`
 
-// neededRecordsSQL lists the records of a branch between two LSNs, the lower one left out, that somebody still needs although their time
-// is over.
+// UndeliveredSQL is true for a row d of table dead whose record may still be requeued.
+const UndeliveredSQL = "d.reason = 'poison' AND d.dropped_us IS NULL"
+
+// neededRecordsSQL lists the records (lo, hi] of a branch that must outlive their retention: dead letters and commands
+// without a receipt.
 func neededRecordsSQL(branch, lo, hi string) string {
 	return fmt.Sprintf(`SELECT d.lsn FROM dead d WHERE d.branch = %[1]s AND d.lsn > %[2]s AND d.lsn <= %[3]s AND `+UndeliveredSQL+`
 		UNION ALL SELECT u.lsn FROM unreceipted u WHERE u.branch = %[1]s AND u.lsn > %[2]s AND u.lsn <= %[3]s`, branch, lo, hi)
 }
 
-// UndeliveredSQL says of a row d of table dead that its record may still be wanted.
-const UndeliveredSQL = "d.reason = 'poison' AND d.dropped_us IS NULL"
-
-// read chooses the next records that go, or stay beside others, and moves to; full says that there is no room for more.
+// read chooses the next records to delete or pin, and advances s.to. It reports whether the budget is used up.
 func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) (full bool, err error) {
 	lo, hi := s.to, s.upto
-	if aligned := (lo + batchRows) / 16 * 16; hi > aligned { // where reading goes on by the index
+	if aligned := (lo + batchRows) / 16 * 16; hi > aligned { // stop at an indexed record
 		hi = aligned
 	}
 	blocks := map[int64]bool{}
@@ -115,19 +115,19 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) 
 		if err := rows.Scan(&id, &lsn, &size); err != nil || full {
 			return err
 		}
-		stays := blocks[(lsn-1)/16]
-		if stays && s.to == lsn-1 && lsn%16 != 1 && len(s.pinned) > 0 { // of the same block
+		pinned := blocks[(lsn-1)/16]
+		if pinned && s.to == lsn-1 && lsn%16 != 1 && len(s.pinned) > 0 { // extends the last pinned block
 			s.pinned[len(s.pinned)-1].row = id
 			s.to = lsn
 			return nil
 		}
-		if stays {
+		if pinned {
 			size = 0
 		}
 		if full = !left.take(size); full {
 			return nil
 		}
-		if s.to = lsn; stays {
+		if s.to = lsn; pinned {
 			s.pinned = append(s.pinned, pendingDelete{run: s.run, kind: kindPinnedRecords, row: id, low: lsn - 1})
 		} else {
 			s.records = append(s.records, id)
@@ -135,12 +135,12 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) 
 		return nil
 	})
 	if err == nil && !full {
-		s.to = hi // also where a record is missing: nothing can be done about that here
+		s.to = hi // also skips missing records, which cannot be repaired here
 	}
 	return full, err
 }
 
-// remove does it; moved says that the branch is not as it was read.
+// remove deletes and pins the records that read chose. It does nothing and reports moved if the branch has changed since.
 func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err error) {
 	if s.to > s.from {
 		n, _, err := tx.Exec(ctx, "UPDATE branch SET gone_lsn = ?3 WHERE id = ?1 AND max(gone_lsn, fork_lsn) = ?2 AND shipped >= ?3", s.branch, s.from, s.to)
@@ -169,7 +169,7 @@ func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err e
 	return false, nil
 }
 
-// removeRecord removes a record, and what is said of it if it ended without a PUBACK.
+// removeRecord deletes a record with its rows in tables dead and receipt.
 func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 	var branch, lsn, kind int64
 	err := tx.Get(ctx, "DELETE FROM outbox WHERE id = ? RETURNING branch, lsn, kind", []any{id}, &branch, &lsn, &kind)
@@ -188,24 +188,24 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 	return nil
 }
 
-// unpinRecords lets records go that stayed for a dead letter, where nobody needs that any more.
+// unpinRecords queues pinned blocks for deletion once none of their records is needed.
 func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
 	var list []pendingDelete
 	err = sqlite.EachRow(ctx, c.store, "list records beside dead letters", `SELECT r.run, r.row, r.low FROM remains r LEFT JOIN outbox o ON o.id = r.row WHERE r.what = 4
 		AND NOT EXISTS (`+neededRecordsSQL("o.branch", "(o.lsn - 1) / 16 * 16", "(o.lsn + 15) / 16 * 16")+`) LIMIT ?`, []any{batchRows}, func(rows *sql.Rows) error {
-		t := pendingDelete{kind: kindRecords}
-		err := rows.Scan(&t.run, &t.row, &t.low)
-		list = append(list, t)
+		d := pendingDelete{kind: kindRecords}
+		err := rows.Scan(&d.run, &d.row, &d.low)
+		list = append(list, d)
 		return err
 	})
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for _, t := range list {
-			n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = 4 AND row = ?", t.run, t.row)
+		for _, d := range list {
+			n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = 4 AND row = ?", d.run, d.row)
 			if err == nil && n == 1 {
-				err = t.queue(ctx, tx)
+				err = d.queue(ctx, tx)
 			}
 			if err != nil {
 				return fmt.Errorf("let go of records beside dead letters: %w", err)

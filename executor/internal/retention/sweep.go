@@ -11,14 +11,14 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// The kinds of entries in table remains.
+// Kinds of pending deletes, stored in remains.what.
 const (
-	kindSteps          = 1 // with the inputs that they consumed or cancelled
-	kindAbandonedSteps = 2 // the same; but a step of another run may still be rewound that created such an input, and frees its id then
+	kindSteps          = 1 // checkpoints, with the inputs that their steps consumed or cancelled
+	kindAbandonedSteps = 2 // likewise, but inputs from another run stay, because a rewind of that run must free their IDs
 	kindRecords        = 3
-	kindPinnedRecords  = 4 // records that wait for a dead letter
-	kindRunInputs      = 5 // inputs of a removed run, and ids that stand for them
-	kindStepInputs     = 6 // those of steps that stay since later states are stored upon theirs
+	kindPinnedRecords  = 4 // records kept for a dead letter or a missing receipt
+	kindRunInputs      = 5 // inputs of a removed run, with their IDs
+	kindStepInputs     = 6 // only the inputs of steps whose checkpoints stay as bases of later states
 )
 
 // pendingDelete is a row of table remains.
@@ -26,143 +26,14 @@ type pendingDelete struct {
 	run, kind int64
 	row, low  int64
 
-	rows []int64 // that go now
-	next int64   // the row where it goes on; 0: this is all
+	rows []int64 // rows to delete in this batch
+	next int64   // the row to continue from; 0: finished
 }
 
-func (t pendingDelete) queue(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO remains (run, what, row, low) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET low = min(low, excluded.low)", t.run, t.kind, t.row, t.low)
+func (d pendingDelete) queue(ctx context.Context, tx *sqlite.Tx) error {
+	_, _, err := tx.Exec(ctx, "INSERT INTO remains (run, what, row, low) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET low = min(low, excluded.low)", d.run, d.kind, d.row, d.low)
 	if err != nil {
-		return fmt.Errorf("note what is left of run %d: %w", t.run, err)
-	}
-	return nil
-}
-
-// Sweep removes one transaction's worth of what is left of the runs from first to last; worked is false when there was nothing.
-func Sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked bool, removed int, err error) {
-	var list []*pendingDelete
-	err = sqlite.EachRow(ctx, store, "list what is left of runs", "SELECT run, what, row, low FROM remains WHERE run >= ? AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?",
-		[]any{first, last, batchRows}, func(rows *sql.Rows) error {
-			t := &pendingDelete{}
-			list = append(list, t)
-			return rows.Scan(&t.run, &t.kind, &t.row, &t.low)
-		})
-	if err != nil || len(list) == 0 {
-		return false, 0, err
-	}
-	left := fullBudget
-	for i, t := range list {
-		if err := t.read(ctx, store, &left); err != nil {
-			return false, 0, err
-		}
-		removed += len(t.rows)
-		if t.next != 0 {
-			list = list[:i+1]
-			break
-		}
-	}
-	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for _, t := range list {
-			if err := t.remove(ctx, tx); err != nil {
-				return fmt.Errorf("remove what is left of run %d: %w", t.run, err)
-			}
-		}
-		return nil
-	})
-	return err == nil, removed, err
-}
-
-const (
-	// From the newest to the oldest: what is found from a mark is there as long as the mark is.
-	remainingSteps = `WITH RECURSIVE walk (id, prev_id, step) AS (SELECT id, prev_id, step FROM checkpoint WHERE id = ?1 AND step > ?2
-		UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE c.step > ?2)
-		SELECT c.id, COALESCE(length(c.state), 0) + COALESCE((SELECT length(data) FROM inbox WHERE id = c.input), 0)
-			+ COALESCE((SELECT sum(length(data)) FROM inbox WHERE cancelled_branch = c.branch AND cancelled_step = c.step), 0) FROM walk w CROSS JOIN checkpoint c ON c.id = w.id LIMIT ?3`
-	remainingRecords = `WITH RECURSIVE walk (id, prev_id, lsn) AS (SELECT id, prev_id, lsn FROM outbox WHERE id = ?1 AND lsn > ?2
-		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE o.lsn > ?2)
-		SELECT o.id, length(o.data) FROM walk w CROSS JOIN outbox o ON o.id = w.id LIMIT ?3`
-	remainingInputs = `SELECT id, length(data) FROM inbox WHERE id IN (
-		SELECT id FROM inbox WHERE run = ?1 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
-		UNION ALL SELECT id FROM inbox WHERE run = ?1 AND outcome IS NOT NULL LIMIT ?3)`
-)
-
-// read chooses the next rows of an entry.
-func (t *pendingDelete) read(ctx context.Context, store *sqlite.Store, left *budget) error {
-	q := map[int64]string{kindSteps: remainingSteps, kindAbandonedSteps: remainingSteps, kindStepInputs: remainingSteps, kindRecords: remainingRecords, kindRunInputs: remainingInputs}[t.kind]
-	return sqlite.EachRow(ctx, store, "list what is left of a run", q, []any{t.row, t.low, left.rows + 1}, func(rows *sql.Rows) error {
-		var id, size int64
-		if err := rows.Scan(&id, &size); err != nil {
-			return err
-		}
-		switch {
-		case t.next != 0:
-		case left.take(size):
-			t.rows = append(t.rows, id)
-		case t.kind == kindRunInputs:
-			t.next = t.row
-		default:
-			t.next = id
-		}
-		return nil
-	})
-}
-
-func (t *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
-	for _, id := range t.rows {
-		var err error
-		switch t.kind {
-		case kindRecords:
-			err = removeRecord(ctx, tx, id)
-		case kindRunInputs:
-			_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE id = ?", id)
-		default:
-			err = removeStep(ctx, tx, id, t.kind)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if t.kind == kindRunInputs && t.next == 0 {
-		n, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name, input_id) IN (
-			SELECT s.tenant, s.run_name, s.input_id FROM tombstone t JOIN seen s ON s.tenant = t.tenant AND s.run_name = t.name LEFT JOIN inbox i ON i.id = s.input
-			WHERE t.run = ? AND `+inbox.FreedIDSQL+` LIMIT ?)`, t.row, batchRows)
-		if err != nil || n == batchRows {
-			return err // there may be more
-		}
-	}
-	n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = ? AND row = ?", t.run, t.kind, t.row)
-	if err != nil || n == 0 || t.next == 0 { // n = 0: another process did the same
-		return err
-	}
-	return pendingDelete{run: t.run, kind: t.kind, row: t.next, low: t.low}.queue(ctx, tx)
-}
-
-// removeStep removes a checkpoint, unless only its inputs go, with those that its step consumed or cancelled. One that was
-// given again belongs to another step by now.
-func removeStep(ctx context.Context, tx *sqlite.Tx, id, what int64) error {
-	q := "DELETE FROM checkpoint WHERE id = ? RETURNING branch, step, COALESCE(input, 0)"
-	if what == kindStepInputs {
-		q = "SELECT branch, step, COALESCE(input, 0) FROM checkpoint WHERE id = ?"
-	}
-	var branch, step, input int64
-	err := tx.Get(ctx, q, []any{id}, &branch, &step, &input)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil
-	}
-	if err == nil && input != 0 && what == kindAbandonedSteps {
-		_, _, err = tx.Exec(ctx, `UPDATE inbox SET ended_us = ?4, outcome = 'withdrawn', reason = 'the step that consumed it was taken back, and is no longer kept'
-			WHERE id = ?1 AND consumed_branch = ?2 AND consumed_step = ?3 AND ended_us IS NULL AND (SELECT run FROM branch WHERE id = created_branch) <> run
-			AND EXISTS (SELECT 1 FROM seen s WHERE s.tenant = inbox.tenant AND s.run_name = inbox.run_name AND s.input_id = inbox.input_id AND s.input = inbox.id)`,
-			input, branch, step, tx.NowUS)
-	}
-	if err == nil && input != 0 {
-		_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE id = ? AND consumed_branch = ? AND consumed_step = ? AND ended_us IS NULL", input, branch, step)
-	}
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE cancelled_branch = ? AND cancelled_step = ?", branch, step)
-	}
-	if err != nil {
-		return fmt.Errorf("remove step %d of branch %d: %w", step, branch, err)
+		return fmt.Errorf("note what is left of run %d: %w", d.run, err)
 	}
 	return nil
 }
@@ -206,4 +77,133 @@ func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
 	worked, removed, err := Sweep(ctx, c.store, 0, math.MaxInt64)
 	c.pass.removed += removed
 	return worked, err
+}
+
+// Sweep executes one batch of pending deletes for the runs with IDs from first to last. worked is false if there were none.
+func Sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked bool, removed int, err error) {
+	var list []*pendingDelete
+	err = sqlite.EachRow(ctx, store, "list what is left of runs", "SELECT run, what, row, low FROM remains WHERE run >= ? AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?",
+		[]any{first, last, batchRows}, func(rows *sql.Rows) error {
+			d := &pendingDelete{}
+			list = append(list, d)
+			return rows.Scan(&d.run, &d.kind, &d.row, &d.low)
+		})
+	if err != nil || len(list) == 0 {
+		return false, 0, err
+	}
+	left := fullBudget
+	for i, d := range list {
+		if err := d.read(ctx, store, &left); err != nil {
+			return false, 0, err
+		}
+		removed += len(d.rows)
+		if d.next != 0 {
+			list = list[:i+1]
+			break
+		}
+	}
+	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		for _, d := range list {
+			if err := d.remove(ctx, tx); err != nil {
+				return fmt.Errorf("remove what is left of run %d: %w", d.run, err)
+			}
+		}
+		return nil
+	})
+	return err == nil, removed, err
+}
+
+const (
+	// Rows are deleted from newest to oldest, so the rows reached from an indexed row exist as long as it does.
+	sweepStepsQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (SELECT id, prev_id, step FROM checkpoint WHERE id = ?1 AND step > ?2
+		UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE c.step > ?2)
+		SELECT c.id, COALESCE(length(c.state), 0) + COALESCE((SELECT length(data) FROM inbox WHERE id = c.input), 0)
+			+ COALESCE((SELECT sum(length(data)) FROM inbox WHERE cancelled_branch = c.branch AND cancelled_step = c.step), 0) FROM walk w CROSS JOIN checkpoint c ON c.id = w.id LIMIT ?3`
+	sweepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (SELECT id, prev_id, lsn FROM outbox WHERE id = ?1 AND lsn > ?2
+		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE o.lsn > ?2)
+		SELECT o.id, length(o.data) FROM walk w CROSS JOIN outbox o ON o.id = w.id LIMIT ?3`
+	sweepInputsQuery = `SELECT id, length(data) FROM inbox WHERE id IN (
+		SELECT id FROM inbox WHERE run = ?1 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
+		UNION ALL SELECT id FROM inbox WHERE run = ?1 AND outcome IS NOT NULL LIMIT ?3)`
+)
+
+// read chooses the next rows to delete, within the budget.
+func (d *pendingDelete) read(ctx context.Context, store *sqlite.Store, left *budget) error {
+	q := map[int64]string{kindSteps: sweepStepsQuery, kindAbandonedSteps: sweepStepsQuery, kindStepInputs: sweepStepsQuery, kindRecords: sweepRecordsQuery, kindRunInputs: sweepInputsQuery}[d.kind]
+	return sqlite.EachRow(ctx, store, "list what is left of a run", q, []any{d.row, d.low, left.rows + 1}, func(rows *sql.Rows) error {
+		var id, size int64
+		if err := rows.Scan(&id, &size); err != nil {
+			return err
+		}
+		switch {
+		case d.next != 0:
+		case left.take(size):
+			d.rows = append(d.rows, id)
+		case d.kind == kindRunInputs:
+			d.next = d.row
+		default:
+			d.next = id
+		}
+		return nil
+	})
+}
+
+func (d *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
+	for _, id := range d.rows {
+		var err error
+		switch d.kind {
+		case kindRecords:
+			err = removeRecord(ctx, tx, id)
+		case kindRunInputs:
+			_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE id = ?", id)
+		default:
+			err = removeStep(ctx, tx, id, d.kind)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if d.kind == kindRunInputs && d.next == 0 {
+		n, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name, input_id) IN (
+			SELECT s.tenant, s.run_name, s.input_id FROM tombstone t JOIN seen s ON s.tenant = t.tenant AND s.run_name = t.name LEFT JOIN inbox i ON i.id = s.input
+			WHERE t.run = ? AND `+inbox.FreedIDSQL+` LIMIT ?)`, d.row, batchRows)
+		if err != nil || n == batchRows {
+			return err // there may be more
+		}
+	}
+	n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = ? AND row = ?", d.run, d.kind, d.row)
+	if err != nil || n == 0 || d.next == 0 { // n == 0: another process ran the same batch
+		return err
+	}
+	return pendingDelete{run: d.run, kind: d.kind, row: d.next, low: d.low}.queue(ctx, tx)
+}
+
+// removeStep deletes the inputs that a step consumed or cancelled and, except for kindStepInputs, its checkpoint. A
+// redelivered input stays, because it no longer belongs to this step.
+func removeStep(ctx context.Context, tx *sqlite.Tx, id, kind int64) error {
+	q := "DELETE FROM checkpoint WHERE id = ? RETURNING branch, step, COALESCE(input, 0)"
+	if kind == kindStepInputs {
+		q = "SELECT branch, step, COALESCE(input, 0) FROM checkpoint WHERE id = ?"
+	}
+	var branch, step, input int64
+	err := tx.Get(ctx, q, []any{id}, &branch, &step, &input)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	}
+	if err == nil && input != 0 && kind == kindAbandonedSteps {
+		_, _, err = tx.Exec(ctx, `UPDATE inbox SET ended_us = ?4, outcome = 'withdrawn', reason = 'the step that consumed it was taken back, and is no longer kept'
+			WHERE id = ?1 AND consumed_branch = ?2 AND consumed_step = ?3 AND ended_us IS NULL AND (SELECT run FROM branch WHERE id = created_branch) <> run
+			AND EXISTS (SELECT 1 FROM seen s WHERE s.tenant = inbox.tenant AND s.run_name = inbox.run_name AND s.input_id = inbox.input_id AND s.input = inbox.id)`,
+			input, branch, step, tx.NowUS)
+	}
+	if err == nil && input != 0 {
+		_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE id = ? AND consumed_branch = ? AND consumed_step = ? AND ended_us IS NULL", input, branch, step)
+	}
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE cancelled_branch = ? AND cancelled_step = ?", branch, step)
+	}
+	if err != nil {
+		return fmt.Errorf("remove step %d of branch %d: %w", step, branch, err)
+	}
+	return nil
 }

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	freePages   = 256 // that the file may have for what comes next, besides a sixteenth of it
-	vacuumPages = 16  // of one transaction
+	freePages   = 256 // free pages kept for reuse, in addition to a sixteenth of the file
+	vacuumPages = 16  // pages released per transaction
 )
 
-// vacuum gives free pages of the file back to the file system, some at a time.
+// vacuum returns a batch of free pages to the file system.
 func (c *Cleaner) vacuum(ctx context.Context) (more bool, err error) {
 	var free, pages, after int64
 	const count = "SELECT (SELECT freelist_count FROM pragma_freelist_count), (SELECT page_count FROM pragma_page_count)"
@@ -24,7 +24,7 @@ func (c *Cleaner) vacuum(ctx context.Context) (more bool, err error) {
 		return false, nil
 	}
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		// Each row gives back one page, once it is read.
+		// The pragma releases one page for each row that is read.
 		err := sqlite.EachRow(ctx, tx, "vacuum", fmt.Sprintf("PRAGMA incremental_vacuum(%d)", vacuumPages), nil, func(*sql.Rows) error { return nil })
 		if err != nil {
 			return err
@@ -34,5 +34,5 @@ func (c *Cleaner) vacuum(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("give free pages back: %w", err)
 	}
-	return after < free, nil // a file from elsewhere may not know how
+	return after < free, nil // a file created elsewhere may not have incremental vacuum enabled
 }

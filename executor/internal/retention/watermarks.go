@@ -10,19 +10,19 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// observedNow is the time that processes saw pass until steady time ?1, as if a transaction had just counted it.
+// observedNow is steady time ?1 minus all downtime beyond one day per gap, as a transaction would compute it now.
 const observedNow = "(SELECT ?1 - skip_us - max(0, ?1 - steady_us - 86400000000) FROM meta WHERE id = 1)"
 
-// watermarks are the highest of the big tables at some time.
+// watermarks are the highest row IDs of the large tables at one time.
 type watermarks struct{ checkpoint, input, ship int64 }
 
-// recordWatermarks writes down how far the big tables are: so often that rows stay little longer than they have to, and at least every
-// hour, since only transactions count the time that passes.
+// recordWatermarks stores the current watermarks. It does so often enough that rows barely outlive their retention, and at
+// least hourly, because only transactions record that time has passed.
 func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 	const last = "COALESCE((SELECT seq FROM sqlite_sequence WHERE name = '%s'), 0)"
-	var noted bool
-	err := c.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM age WHERE seen_us > "+observedNow+" - ?2)", []any{c.store.SteadyUS(), min(time.Hour, c.shortestWindow()/64).Microseconds()}, &noted)
-	if err == nil && !noted {
+	var recent bool
+	err := c.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM age WHERE seen_us > "+observedNow+" - ?2)", []any{c.store.SteadyUS(), min(time.Hour, c.shortestWindow()/64).Microseconds()}, &recent)
+	if err == nil && !recent {
 		err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, fmt.Sprintf("INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+observedNow+", "+last+", "+last+", "+last,
 				"checkpoint", "inbox", "ship_log"), tx.SteadyUS)
@@ -40,7 +40,7 @@ func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// watermarksAt is what was there d ago.
+// watermarksAt returns the newest watermarks that are at least d old.
 func (c *Cleaner) watermarksAt(ctx context.Context, d time.Duration) (at watermarks, err error) {
 	err = c.store.Get(ctx, "SELECT checkpoint, input, ship_seq FROM age WHERE seen_us <= "+observedNow+" - ?2 ORDER BY seen_us DESC LIMIT 1",
 		[]any{c.store.SteadyUS(), d.Microseconds()}, &at.checkpoint, &at.input, &at.ship)

@@ -3,11 +3,11 @@ package validate
 import "errors"
 
 var (
-	// ErrInvalid: the request itself is wrong; the message names the field.
+	// ErrInvalid means that the request itself is wrong. The message names the field.
 	ErrInvalid = errors.New("invalid")
-	// ErrNotFound: there is no such agent, run or step here.
+	// ErrNotFound means that the node has no such agent, run, step or input.
 	ErrNotFound = errors.New("not found")
-	// ErrConflict: the request contradicts what is stored.
+	// ErrConflict means that the request contradicts what is stored.
 	ErrConflict = errors.New("conflict")
 )
 
@@ -18,6 +18,8 @@ type FieldError struct {
 	Err   error
 }
 
+// Error names the field and its fault.
 func (e *FieldError) Error() string { return ErrInvalid.Error() + " " + e.Field + ": " + e.Err.Error() }
 
+// Unwrap returns ErrInvalid and Err.
 func (e *FieldError) Unwrap() []error { return []error{ErrInvalid, e.Err} }

@@ -9,7 +9,7 @@ import (
 	"postrider/internal/record"
 )
 
-// MaxInput is the most data of one input: what a frame to an agent has room for beside the largest state.
+// MaxInput is the maximum size of an input's data. It fits into a frame to an agent together with the largest state.
 const MaxInput = 8 << 20
 
 // The latest time that can be stored: the end of MaxYear, in microseconds since 1970.
@@ -18,9 +18,10 @@ const (
 	MaxUS   = 253402300799_999999
 )
 
-// CommandIDPrefix starts the input ids of agents' commands, and of nothing else.
+// CommandIDPrefix is reserved for the input IDs of agents' commands.
 const CommandIDPrefix = "pr:"
 
+// ID checks that s is 1 to 512 bytes of valid text.
 func ID(s string) error {
 	if s == "" || len(s) > 512 {
 		return fmt.Errorf("has %d bytes; 1 to 512 are allowed", len(s))
@@ -28,6 +29,7 @@ func ID(s string) error {
 	return record.CheckText(s)
 }
 
+// Type checks that s is 1 to 255 bytes of valid text.
 func Type(s string) error {
 	if s == "" || len(s) > 255 {
 		return fmt.Errorf("has %d bytes; 1 to 255 are allowed", len(s))
@@ -35,6 +37,7 @@ func Type(s string) error {
 	return record.CheckText(s)
 }
 
+// JSON checks that b is one JSON value in UTF-8 of at most limit bytes.
 func JSON(b []byte, limit int) error {
 	switch {
 	case len(b) > limit:
@@ -54,6 +57,7 @@ func JSON(b []byte, limit int) error {
 	return fmt.Errorf("is not JSON: %w", err)
 }
 
+// Reason checks an operator's reason, which may be empty. Its error wraps ErrInvalid.
 func Reason(reason string) error {
 	if err := record.CheckText(reason); err != nil || len(reason) > 1024 {
 		return fmt.Errorf("%w reason: at most 1024 bytes of text without control characters", ErrInvalid)
@@ -61,7 +65,7 @@ func Reason(reason string) error {
 	return nil
 }
 
-// Truncate shortens s to n bytes at a character's start.
+// Truncate shortens s to at most n bytes without splitting a character.
 func Truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
