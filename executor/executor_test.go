@@ -57,11 +57,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 		}
 		return agent.Effects{State: []byte(`"` + state + s.Input.ID + `"`), Events: []agent.Event{{Type: "e"}}}, nil
 	}), quick)
-	for i := range inputs {
-		for r := range runs {
-			n.send("a", fmt.Sprint("r", r), fmt.Sprint(i), "1")
-		}
-	}
+	n.sendMany(runs*inputs, runs)
 	n.start(t)
 	testkit.Eventually(t, "all steps", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 	if most.Load() != 64 {

@@ -23,11 +23,7 @@ func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 	n.stopping.Store(true)
 	const runs, last = 12, 40
 	random := rand.New(rand.NewPCG(1, 2))
-	for r := range runs {
-		for i := range last {
-			n.send("a", fmt.Sprint("r", r), fmt.Sprint("in", i), "{}")
-		}
-	}
+	n.sendMany(runs*last, runs)
 	n.settle()
 	for r := range runs {
 		if r%3 == 0 {

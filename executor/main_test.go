@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,13 +31,17 @@ import (
 // runChild is set under the faults tag. It does not return if this process is the child of a kill test.
 var runChild = func() {}
 
+// Sizes of the property and scale tests. The faults tag raises them.
+var propertyCases, growingStateSteps = 2, 300
+
 // emptyDatabase is copied for most tests, which is cheaper than creating the schema each time.
 var emptyDatabase snapshot
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the live heap is small, so the default collects very often
 	runChild()
 	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
-	err := errors.Join(flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", strconv.Itoa(max(2, 10/every))),
+	err := errors.Join(flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", strconv.Itoa(propertyCases)),
 		flag.Set("rapid.steps", strconv.Itoa(max(10, 30/every))), createEmptyDatabase())
 	if err != nil {
 		panic(err)
@@ -237,6 +242,17 @@ func (n *node) send(agentName, run, id, data string) Submitted {
 		n.t.Fatalf("send: %v", err)
 	}
 	return out
+}
+
+// sendMany stores count inputs for agent a in one transaction, spread over runs r0, r1 and so on. The IDs of each run count
+// from 0.
+func (n *node) sendMany(count, runs int) {
+	n.t.Helper()
+	batch := make([]record.Inbound, count)
+	for i := range batch {
+		batch[i] = foreign("a", fmt.Sprint("r", i%runs), fmt.Sprint(i/runs), "{}")
+	}
+	n.receive(batch...)
 }
 
 func (n *node) trySend(agentName, run, id, data string) (Submitted, error) {

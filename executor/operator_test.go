@@ -419,10 +419,9 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	const many = 2*adminBatchSize + 50
-	for i := range many {
-		n.exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
-			VALUES (?, 'r', 'a', ?, 't', 'cli', 1, 1, 1, 'dead', 'x', x'7b7d')`, []string{"e", "d", "f"}[i%3], fmt.Sprint(i))
-	}
+	n.exec(`WITH RECURSIVE k (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM k WHERE i + 1 < ?)
+		INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
+		SELECT substr('edf', i % 3 + 1, 1), 'r', 'a', i, 't', 'cli', 1, 1, 1, 'dead', 'x', x'7b7d' FROM k`, many)
 	list, err := admin.Drop(t.Context(), n.store, admin.Selection{All: true}, "")
 	if err != nil || len(list) != many {
 		t.Fatalf("%d dropped, %v", len(list), err)
@@ -461,9 +460,7 @@ func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	const many = 2*adminBatchSize + 5
-	for i := range many {
-		n.send("a", fmt.Sprint("r", i%3), fmt.Sprint(i), "{}")
-	}
+	n.sendMany(many, 3)
 	n.exec("UPDATE inbox SET ended_us = 1, outcome = 'dead', reason = 'x'")
 	list, err := admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Run: "r1"}, "")
 	if err != nil || len(list) != many/3 {

@@ -210,9 +210,7 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, one(scripted), quick)
 	const many = 3*inbox.ExpireBatchSize + 50
-	for i := range many {
-		n.send("a", fmt.Sprint("r", i%7), fmt.Sprint("id", i), "{}")
-	}
+	n.sendMany(many, 7)
 	n.settle()
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r0", ID: "waits", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}); err != nil {
 		t.Fatal(err)
@@ -247,7 +245,7 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "waits" {
 		t.Errorf("left are %s, want the one that waits", got)
 	}
-	if out := n.send("a", "r1", "id1", "{}"); out.Duplicate {
+	if out := n.send("a", "r1", "0", "{}"); out.Duplicate {
 		t.Error("a forgotten id is still a duplicate")
 	}
 }

@@ -66,13 +66,13 @@ func noise(r *rand.Rand, size int) []byte {
 func TestStatesGrowByWhatIsNew(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, one(scripted), quick)
-	const steps, more = 2000 / every, 1024
+	steps, more := growingStateSteps, 1024
 	r := rand.New(rand.NewPCG(1, 2))
 	before := n.fileBytes()
 	n.decide(steps, func(step int64, old []byte) []byte {
 		return slices.Concat(fmt.Append(nil, step), old[len(fmt.Sprint(step-1)):], noise(r, more))
 	})
-	ratio := float64(n.fileBytes()-before) / (steps * more)
+	ratio := float64(n.fileBytes()-before) / float64(steps*more)
 	t.Logf("%.2f bytes in the file for each that was added", ratio)
 	if ratio > 3 {
 		t.Errorf("the file grew by %.2f times of what was added, want at most 3", ratio)
