@@ -3,401 +3,131 @@ package executor
 import (
 	"context"
 	"fmt"
-	"path/filepath"
-	"slices"
+	"math/rand/v2"
+	"strings"
 	"testing"
-	"time"
 
-	"pgregory.net/rapid"
-
-	"postrider/agent"
-	"postrider/executor/internal/inbox"
-	"postrider/executor/internal/retention"
 	"postrider/executor/query"
+	"postrider/internal/record"
 	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
-const day = 24 * time.Hour
-
-// newPass makes retention start from its first stage, with the current options.
-func (n *node) newPass() { n.cleaner = retention.NewCleaner(n.store, n.o.retentionPolicy(), n.log) }
-
-// tidied does one whole pass of retention.
-func (n *node) tidied() {
-	n.t.Helper()
-	n.newPass()
-	for more := true; more; {
-		var err error
-		if more, err = inbox.ExpireIDs(context.Background(), n.store, n.o.DedupWindow); err != nil {
-			n.t.Fatalf("purge: %v", err)
-		}
-	}
-	for more, pieces := true, 0; more; pieces++ {
-		var err error
-		if more, err = n.cleaner.RunBatch(context.Background()); err != nil || pieces > 10_000 {
-			n.t.Fatalf("retain, piece %d: %v", pieces, err)
-		}
-	}
-}
-
-// shipped acknowledges the first pending records, at most count. Those that dies names, by their place among these, are dead
-// letters.
-func (n *node) shipped(count int, dies func(i int) bool) []outbox.Item {
-	n.t.Helper()
-	box := outbox.New(n.store, "n1")
-	fence, err := box.Lease(context.Background(), "test")
-	if err != nil {
-		n.t.Fatalf("lease: %v", err)
-	}
-	items := n.pending()
-	items = items[:min(count, len(items))]
-	marks := make([]outbox.Shipped, len(items))
-	for i, it := range items {
-		if dies != nil && dies(i) {
-			n.exec("INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, 'poison', 3, 1, 1)", it.Branch, it.LSN)
-		}
-		marks[i] = outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
-	}
-	if err := box.Ack(context.Background(), fence, marks); err != nil {
-		n.t.Fatalf("acknowledge: %v", err)
-	}
-	return items
-}
-
-// The model of retention: a node that keeps everything, beside one that does not, and when this one saw their steps and
-// shipments first.
-type (
-	keeping struct {
-		machine   *testkit.Clock
-		now       time.Duration
-		all, some *node
-		inputs    int
-		oldest    map[string]int64       // by run
-		steps     map[spot]time.Duration // -1: not yet
-		records   map[spot]time.Duration // shipped ones, likewise
-		dead      map[spot]bool          // and not dropped
-	}
-	spot struct {
-		run    string
-		gen, n int64 // step or LSN
-	}
-)
-
-var keepingRuns = []string{"r0", "r1"}
-
-func (k *keeping) both(do func(n *node)) { do(k.all); do(k.some) }
-
-// lineage lists the live lineage of a run of the node that keeps everything, from step 0.
-func (k *keeping) lineage(run string) (places []spot, steps []query.StepInfo) {
-	gens := map[string]int64{}
-	for _, b := range k.all.show(run).Branches {
-		gens[b.Branch] = b.Gen
-	}
-	for _, s := range k.all.stepsFrom(run) {
-		places, steps = append(places, spot{run, gens[s.Branch], s.Step}), append(steps, s)
-	}
-	return places, steps
-}
-
-func (n *node) stepsFrom(run string) []query.StepInfo {
-	n.t.Helper()
-	steps, err := query.Steps(context.Background(), n.store, "d", run, 0, 10_000)
-	if err != nil {
-		n.t.Fatalf("steps: %v", err)
-	}
-	slices.Reverse(steps)
-	return steps
-}
-
-func (k *keeping) settle() {
-	k.both(func(n *node) { n.settle() })
-	for _, run := range keepingRuns {
-		places, _ := k.lineage(run)
-		for _, p := range places {
-			if _, ok := k.steps[p]; !ok {
-				k.steps[p] = -1
-			}
-		}
-	}
-}
-
-// forward lets an hour to a day pass, at the end of which retention sees what there is. Nobody saw more pass in which nothing was
-// written.
-func (k *keeping) forward(d time.Duration) {
-	k.machine.Advance(d)
-	k.now += d
-	k.settle() // timers
-	k.both(func(n *node) { n.tidied() })
-	for _, all := range []map[spot]time.Duration{k.steps, k.records} {
-		for p, at := range all {
-			if at < 0 {
-				all[p] = k.now
-			}
-		}
-	}
-}
-
-// pass lets an hour and some days pass.
-func (k *keeping) pass(days int) {
-	k.forward(time.Hour)
-	for range days {
-		k.forward(day)
-	}
-	for _, run := range keepingRuns {
-		places, steps := k.lineage(run)
-		shipped := map[string]int64{}
-		for _, b := range k.all.show(run).Branches {
-			shipped[b.Branch] = b.Shipped
-		}
-		for i, p := range places[k.oldest[run]:] {
-			s := steps[k.oldest[run]+int64(i)]
-			if at := k.steps[p]; p.n > int64(len(places))-1-max(1, k.some.o.KeepSteps) || at < 0 || k.now-at < k.some.o.KeepFor || s.LSN > shipped[s.Branch] {
-				k.oldest[run] = p.n
-				break
-			}
-		}
-	}
-	k.forgets()
-	k.agree()
-}
-
-// forgets says that shipped records stay as long as they must, and no longer.
-func (k *keeping) forgets() {
-	there, blocks := map[spot]bool{}, map[spot]bool{}
-	for _, p := range slices.Concat(k.some.listed("shipped"), k.some.listed("dead"), k.some.listed("dropped")) {
-		there[p] = true
-	}
-	block := func(p spot) spot { return spot{p.run, p.gen, (p.n - 1) / 16} }
-	for p := range k.dead {
-		blocks[block(p)] = true
-	}
-	for p, at := range k.records {
-		young := k.now-at < k.some.o.KeepShipped
-		if (young || k.dead[p]) && !there[p] || !young && !blocks[block(p)] && there[p] {
-			k.some.t.Fatalf("record %v, a dead letter: %v, shipped %v ago, is there: %v", p, k.dead[p], k.now-at, there[p])
-		}
-	}
-}
-
-// told lists the last steps and rewinds of a run.
-func (n *node) told(run string, last int) (list []string) {
-	n.t.Helper()
-	at, err := query.TailFrom(context.Background(), n.store, "d", run, last)
-	if err != nil {
-		n.t.Fatalf("%v", err)
-	}
-	out, err := query.Tail(context.Background(), n.store, "d", run, &at, last+10, true)
-	if err != nil || out.More {
-		n.t.Fatalf("%v", err)
-	}
-	for _, e := range out.Events {
-		if e.Kind != "dead" {
-			list = append(list, fmt.Sprint(e.Kind, e.Gen, ":", e.Step, " ", e.Input, " ", string(e.State)))
-		}
-	}
-	return list
-}
-
-// listed lists the records of a state.
-func (n *node) listed(state string) (places []spot) {
-	n.t.Helper()
-	list, more, err := outbox.New(n.store, "n1").List(context.Background(), outbox.Filter{Tenant: "d", States: []string{state}, Limit: 10_000})
-	if err != nil || more {
-		n.t.Fatalf("list: %v", err)
-	}
-	for _, l := range list {
-		places = append(places, spot{l.Run, l.Gen, l.LSN})
-	}
-	return places
-}
-
-// agree says that a node that forgets has what it must have as the other one has it.
-func (k *keeping) agree() {
-	t := k.some.t
-	for _, run := range keepingRuns {
-		all, some := k.all.show(run), k.some.show(run)
-		if fmt.Sprint(all.Status, all.Step, all.LSN, all.Gen, string(all.State), all.Pending, all.Dead) !=
-			fmt.Sprint(some.Status, some.Step, some.LSN, some.Gen, string(some.State), some.Pending, some.Dead) {
-			t.Fatalf("run %s is\n%+v\nwant\n%+v", run, some, all)
-		}
-		if oldest := k.some.value("SELECT oldest FROM run WHERE name = ?", run); oldest != fmt.Sprint(k.oldest[run]) {
-			t.Fatalf("run %s can be rewound to step %s, want %d; it is at %d", run, oldest, k.oldest[run], all.Step)
-		}
-		_, want := k.lineage(run)
-		want = want[k.oldest[run]:]
-		got := k.some.stepsFrom(run)
-		if !slices.EqualFunc(got, want, func(a, b query.StepInfo) bool {
-			return fmt.Sprint(a.Step, a.Input, a.InputType, a.LSN, a.Next) == fmt.Sprint(b.Step, b.Input, b.InputType, b.LSN, b.Next)
-		}) {
-			t.Fatalf("run %s has the steps\n%+v\nwant\n%+v", run, got, want)
-		}
-		// The first has the most to lose: its state may be stored upon what goes.
-		for _, i := range slices.Compact([]int{0, len(got) - 1}) {
-			some, err := query.EffectsOf(context.Background(), k.some.store, got[i].Branch, got[i].Step)
-			if err != nil {
-				t.Fatalf("%v", err)
-			}
-			all, err := query.EffectsOf(context.Background(), k.all.store, want[i].Branch, want[i].Step)
-			if err != nil {
-				t.Fatalf("%v", err)
-			}
-			if string(some.State) != string(all.State) || (some.In == nil) != (all.In == nil) || some.In != nil && string(some.In.Data) != string(all.In.Data) {
-				t.Fatalf("step %d of run %s is\n%+v\nwant\n%+v", got[i].Step, run, some, all)
-			}
-		}
-	}
-	// What is told of a run leaves out what is gone, and nothing else.
-	for _, run := range keepingRuns {
-		all, some := k.all.told(run, 1000), k.some.told(run, 5)
-		for _, e := range some {
-			i := slices.Index(all, e)
-			if i < 0 {
-				t.Fatalf("run %s is told with %s, which never was", run, e)
-			}
-			all = all[i+1:]
-		}
-		if len(all) > 0 {
-			t.Fatalf("run %s is told up to %q, and %q came after it", run, some, all)
-		}
-	}
-	pending := func(n *node) (list []string) {
-		for _, it := range n.pending() {
-			list = append(list, fmt.Sprint(it.Key.Run, " ", it.Gen, " ", it.LSN, it.PrevLSN, it.Bytes, it.Type, len(it.Data)))
-		}
-		return list
-	}
-	if all, some := pending(k.all), pending(k.some); !slices.Equal(all, some) {
-		t.Fatalf("pending are\n%q\nwant\n%q", some, all)
-	}
-	if all, some := k.all.listed("pending"), k.some.listed("pending"); !slices.Equal(all, some) {
-		t.Fatalf("pending are listed as\n%v\nwant\n%v", some, all)
-	}
-	dead := k.some.listed("dead")
-	for p := range k.dead {
-		if !slices.Contains(dead, p) {
-			t.Fatalf("dead letter %v is not listed", p)
-		}
-	}
-	stats, err := outbox.New(k.some.store, "n1").Stats(context.Background(), "d")
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
-	if has, want := fmt.Sprint(stats.Shipped, stats.Dead), fmt.Sprint(len(k.some.listed("shipped")), len(dead)); has != want {
-		t.Fatalf("shipped and dead are counted as %s, want %s", has, want)
-	}
-}
-
-// empties has a node forget all that it may: the last step of each run is left, and what its state is stored upon.
-func (k *keeping) empties() {
-	n := k.some
-	for _, run := range keepingRuns { // what was abandoned goes with the step that the run went back to
-		k.both(func(n *node) { n.send("a", run, "last", "{}") })
-	}
-	k.settle()
-	n.exec("UPDATE dead SET dropped_us = 1")
-	for len(n.shipped(1000, nil)) > 0 {
-	}
-	n.o.KeepSteps, n.o.KeepFor = 1, 0
-	for range 10 {
-		k.forward(day)
-	}
-	for _, table := range []string{"outbox", "dead", "ship_log", "remains", "seen"} {
-		if rows := n.value("SELECT count(*) FROM " + table); rows != "0" {
-			n.t.Errorf("%s rows of %s are left", rows, table)
-		}
-	}
-	steps := n.value(`SELECT group_concat(id || ': ' || branch || '/' || step, ', ') FROM checkpoint WHERE id NOT IN (
-		SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live UNION SELECT c.base_id FROM run r JOIN branch b ON b.id = r.live JOIN checkpoint c ON c.id = b.head_id WHERE c.base_id IS NOT NULL)`)
-	inputs := n.value(`SELECT group_concat(id || ' ' || input_id, ', ') FROM inbox WHERE id NOT IN (SELECT input FROM checkpoint WHERE input IS NOT NULL)
-		AND (cancelled_branch, cancelled_step) NOT IN (SELECT branch, step FROM checkpoint)`)
-	if steps != "" || inputs != "" {
-		n.t.Errorf("steps %s and inputs %s are left", steps, inputs)
-	}
-}
-
-// Whatever is decided, shipped and rewound, whatever is done to the wall clock, and wherever a node that forgets is stopped in
-// the midst of it: what it must keep is that of a node that keeps everything, and what is old goes.
-func TestRetentionAgreesWithItsModel(t *testing.T) {
+// States are stored upon those of earlier steps, in chains. What a step that stays needs stays, and nothing else.
+func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 	t.Parallel()
-	agents := one(agent.Func(scripted))
-	rapid.Check(t, func(t1 *rapid.T) {
-		k := &keeping{machine: &testkit.Clock{}, oldest: map[string]int64{}, steps: map[spot]time.Duration{}, records: map[spot]time.Duration{}, dead: map[spot]bool{}}
-		open := func(o Options) *node {
-			n := &node{t: t1, path: filepath.Join(t.TempDir(), "node.db"), clocks: k.machine.Clocks()}
-			n.open(t, agents, o)
-			return n
+	n := newNode(t, one(scripted), quick)
+	n.stopping.Store(true)
+	const runs, last = 12, 40
+	random := rand.New(rand.NewPCG(1, 2))
+	n.sendMany(runs*last, runs)
+	n.settle()
+	for r := range runs {
+		if r%3 == 0 {
+			n.rewind(fmt.Sprint("r", r), random.Int64N(last))
 		}
-		o := quick
-		o.DedupWindow = 5 * day
-		k.all = open(o)
-		o.KeepShipped = day * time.Duration(rapid.IntRange(1, 3).Draw(t1, "keep shipped"))
-		o.KeepSteps = rapid.Int64Range(1, 20).Draw(t1, "keep steps")
-		o.KeepFor = day * time.Duration(rapid.IntRange(0, 3).Draw(t1, "keep for"))
-		k.some = open(o)
-		defer func() { k.all.store.Close(); k.some.store.Close() }()
-		for _, run := range keepingRuns {
-			k.both(func(n *node) { n.send("a", run, "first", "{}") })
+	}
+	n.shipped(10_000, nil)
+	row := func(s query.StepInfo) string {
+		return n.value("SELECT c.id FROM checkpoint c JOIN branch b ON b.id = c.branch WHERE b.ulid = ? AND c.step = ?", s.Branch, s.Step)
+	}
+	for r := range runs {
+		steps := n.stepsFrom(fmt.Sprint("r", r))
+		chain := []string{row(steps[0])}
+		for _, s := range steps[1:] { // each upon the one before, or upon one that this is stored upon
+			chain = chain[:1+random.IntN(len(chain))]
+			n.exec("UPDATE checkpoint SET codec = 2, base_id = ?, state = x'78' WHERE id = ?", chain[len(chain)-1], row(s))
+			chain = append(chain, row(s))
 		}
-		k.settle()
-		run := func(t *rapid.T) string { return rapid.SampledFrom(keepingRuns).Draw(t, "run") }
-		t1.Repeat(map[string]func(*rapid.T){
-			"steps": func(t *rapid.T) {
-				run := run(t)
-				for range rapid.IntRange(1, 12).Draw(t, "inputs") {
-					k.inputs++
-					s := mScript{Events: rapid.IntRange(0, 5).Draw(t, "events")}
-					if rapid.IntRange(0, 2).Draw(t, "command") == 0 {
-						s.Commands = []mCommand{{ID: fmt.Sprint("c", rapid.IntRange(0, 2).Draw(t, "id")), To: rapid.IntRange(0, 1).Draw(t, "to"), Timer: rapid.Bool().Draw(t, "timer")}}
-					}
-					if rapid.IntRange(0, 3).Draw(t, "cancels") == 0 {
-						s.Cancel = []string{`"c0"`, `"c1"`}
-					}
-					data := s.json(&model{runs: []*mRun{{name: keepingRuns[0]}, {name: keepingRuns[1]}}})
-					k.both(func(n *node) { n.send("a", run, fmt.Sprint("i", k.inputs), data) })
-				}
-				k.settle()
-			},
-			"ship": func(t *rapid.T) {
-				count := rapid.IntRange(1, 60).Draw(t, "count")
-				dead := rapid.SliceOfN(rapid.IntRange(0, 59), 0, 2).Draw(t, "dead")
-				dies := func(i int) bool { return slices.Contains(dead, i) }
-				k.all.shipped(count, dies)
-				for i, it := range k.some.shipped(count, dies) {
-					p := spot{it.Key.Run, it.Gen, it.LSN}
-					if k.records[p] = -1; dies(i) {
-						k.dead[p] = true
-					}
-				}
-			},
-			"rewind": func(t *rapid.T) {
-				run := run(t)
-				to := rapid.Int64Range(k.oldest[run], k.all.show(run).Step).Draw(t, "to")
-				all, some := k.all.rewind(run, to), k.some.rewind(run, to)
-				if has, want := fmt.Sprint(some.Gen, some.ForkLSN, some.Withheld, some.Shipped, some.Restored, some.Removed),
-					fmt.Sprint(all.Gen, all.ForkLSN, all.Withheld, all.Shipped, all.Restored, all.Removed); has != want {
-					t.Fatalf("the rewind did %s, want %s", has, want)
-				}
-				k.settle()
-			},
-			"drop dead letters": func(*rapid.T) {
-				k.both(func(n *node) { n.exec("UPDATE dead SET dropped_us = 1") })
-				clear(k.dead)
-			},
-			"time passes": func(t *rapid.T) { k.pass(rapid.IntRange(0, 3).Draw(t, "days")) },
-			"clock jumps": func(*rapid.T) { k.machine.ShiftWall(1000 * day) },
-			"kill in a pass": func(t2 *rapid.T) {
-				k.some.newPass()
-				for range rapid.IntRange(0, 12).Draw(t2, "pieces") {
-					if _, err := k.some.cleaner.RunBatch(context.Background()); err != nil {
-						t2.Fatal(err)
-					}
-				}
-				k.some.restart(t, agents, k.some.o)
-				k.pass(0)
-			},
-		})
-		k.pass(4)
-		k.empties()
-	})
+	}
+	for keep := int64(last); keep > 0; keep -= 1 + random.Int64N(5) {
+		n.o.KeepSteps = keep
+		n.tidied()
+		if rows := n.value("SELECT group_concat(id) FROM checkpoint c WHERE base_id IS NOT NULL AND NOT EXISTS (SELECT 1 FROM checkpoint WHERE id = c.base_id)"); rows != "" {
+			t.Fatalf("%d steps are kept, and what the states of rows %s are stored upon is gone", keep, rows)
+		}
+		for r := range runs {
+			run := fmt.Sprint("r", r)
+			if r%3 == 0 {
+				continue
+			}
+			const needed = `WITH RECURSIVE need (id, base_id) AS (SELECT c.id, c.base_id FROM run r JOIN checkpoint c ON c.branch = r.live AND c.step >= r.oldest WHERE r.name = ?1
+				UNION SELECT c.id, c.base_id FROM need n JOIN checkpoint c ON c.id = n.base_id) SELECT count(*) FROM need`
+			has, needs, kept := n.value("SELECT count(*) FROM checkpoint WHERE branch = (SELECT live FROM run WHERE name = ?)", run), n.value(needed, run), len(n.stepsFrom(run))
+			if has != needs || kept != int(min(keep, last+1)) {
+				t.Fatalf("run %s has %s checkpoints and needs %s; %d steps are kept, not %d", run, has, needs, kept, keep)
+			}
+		}
+	}
+}
+
+// A consumer that a process owns gets again what it lacks, as far as it is kept.
+func TestReshipAfterRetention(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, one(scripted), quick)
+	m := &testkit.Clock{}
+	n.clocks = m.Clocks()
+	o := quick
+	o.KeepShipped = day
+	n.restart(t, one(scripted), o)
+	n.steps("r", 1, 20)
+	n.shipped(10, nil)
+	n.tidied()
+	m.Advance(day)
+	n.tidied()
+	first := n.shipped(5, nil)[0]
+	records, err := outbox.New(n.store, "n1").Reship(t.Context(), func(context.Context, record.BranchKey) (int64, error) { return 3, nil })
+	if items := n.pending(); err != nil || records != 5 || len(items) != 11 || items[0].LSN != 11 || items[0].Bytes != first.Bytes {
+		t.Errorf("%d records are shipped again, %d pending from %+v: %v", records, len(items), items[0], err)
+	}
+	var bytes int64
+	for _, it := range n.pending() {
+		bytes += int64(len(it.Data) + len(it.Type))
+	}
+	if stats, err := outbox.New(n.store, "n1").Stats(t.Context(), "d"); err != nil || stats.PendingBytes != bytes {
+		t.Errorf("%d bytes are pending, want %d: %v", stats.PendingBytes, bytes, err)
+	}
+}
+
+// What is removed leaves the file, in small portions, and a started node does all of it by itself.
+func TestANodeForgetsByItself(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, one(scripted), quick)
+	for i := range 60 {
+		n.send("a", "r", fmt.Sprint("in", i), `{"state": "`+strings.Repeat("x", 200_000)+`"}`)
+	}
+	n.settle()
+	n.shipped(1000, nil)
+	pages := func() (p int) {
+		fmt.Sscan(n.value("SELECT page_count FROM pragma_page_count"), &p)
+		return p
+	}
+	had := pages()
+	n.o.KeepSteps = 2
+	n.newPass()
+	n.start(t)
+	testkit.Eventually(t, "the file is small", func() bool { return pages() < had/4 })
+	testkit.Eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
+	n.mustBe("r", "idle", "")
+}
+
+// A rewind of the run that sent a command frees its id, also when the step that consumed it was taken back and forgotten since.
+func TestIDIsFreedAfterItsConsumerIsForgotten(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, one(scripted), quick)
+	const command = `{"commands": [{"run": "to", "type": "t", "id": "c1", "data": {}}]}`
+	n.send("a", "from", "in1", command)
+	n.settle()
+	n.rewind("to", 0)
+	n.steps("to", 1, 4)
+	n.shipped(1000, nil)
+	n.o.KeepSteps = 2
+	n.tidied()
+	if left := n.value("SELECT count(*) FROM checkpoint c JOIN branch b ON b.id = c.branch JOIN run r ON r.id = b.run WHERE r.name = 'to'"); left != "2" {
+		t.Fatalf("%s steps are left", left)
+	}
+	n.rewind("from", 0)
+	n.send("a", "from", "in2", command)
+	n.settle()
+	n.mustBe("to", "idle", "5")
 }

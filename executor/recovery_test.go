@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -649,67 +648,5 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 				t.Errorf("%s of 2 runs come to rest", got)
 			}
 		})
-	}
-}
-
-// No number of attempts and no bounds make a pause overflow, none is longer than its cap, and none is next to nothing.
-func TestBackoffAtAnyAttempt(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct{ least, most time.Duration }{
-		{time.Second, 5 * time.Minute}, {1, 1}, {1, math.MaxInt64}, {math.MaxInt64, math.MaxInt64}, {time.Hour, time.Second}, {3, 1 << 62}, {-5, -7}, {0, 0},
-	} {
-		for _, attempt := range []int64{math.MinInt64, 0, 1, 2, 33, 62, 63, 64, 65, 1e6, math.MaxInt64} {
-			limit := max(c.most, 1)
-			if least := max(c.least, 1); attempt < 62 && least < limit>>(max(attempt, 1)-1) {
-				limit = least << (max(attempt, 1) - 1)
-			}
-			for range 100 {
-				if d := retryDelay(c.least, c.most, attempt); d <= 0 || d > limit || d < min(c.least, limit)/10 {
-					t.Fatalf("attempt %d from %s to %s: %s, want at most %s", attempt, c.least, c.most, d, limit)
-				}
-			}
-		}
-	}
-}
-
-// However long or short an agent says it is busy, it is asked neither all the time nor never again, and it never counts.
-func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, one(scripted), Options{BackoffMin: 20 * time.Millisecond})
-	for after, want := range map[time.Duration]time.Duration{
-		math.MinInt64: 20 * time.Millisecond, -1: 20 * time.Millisecond, 0: 20 * time.Millisecond, 1: busyMin, time.Minute: time.Minute, math.MaxInt64: 24 * time.Hour,
-	} {
-		for _, attempt := range []int64{1, 5, 1e6} {
-			begin := n.store.SteadyUS()
-			v := n.classify(&claim{attempt: attempt}, fmt.Errorf("wrapped: %w", &agent.Error{Code: agent.Busy, RetryAfter: after}))
-			end := n.store.SteadyUS()
-			if v.status != "waiting" || v.attempts != attempt-1 || v.wakeUS < begin+want.Microseconds() || v.wakeUS > end+want.Microseconds() {
-				t.Errorf("retry after %s at attempt %d: %+v, want %s from %d", after, attempt, v, want, begin)
-			}
-		}
-	}
-}
-
-// Attempts and the last error are the step's, whichever process makes the next attempt.
-func TestAttemptsSurviveRestarts(t *testing.T) {
-	t.Parallel()
-	var got []string
-	agents := one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
-		got = append(got, fmt.Sprintf("%d %s", s.Attempt, s.LastError))
-		return agent.Effects{}, fmt.Errorf("broken %d", s.Attempt)
-	})
-	o := Options{MaxAttempts: 3, BackoffMin: time.Hour, BackoffMax: time.Hour}
-	n := newNode(t, agents, o)
-	n.send("a", "r", "1", "{}")
-	for range 5 {
-		n.exec("UPDATE run SET wake_us = 0 WHERE status = 'waiting'")
-		n.settle()
-		n.restart(t, agents, o)
-	}
-	if want := []string{"1 ", "2 broken 1", "3 broken 2"}; !slices.Equal(got, want) {
-		t.Errorf("attempts: %q", got)
-	}
-	if got := n.stands("r"); got != "paused, 3" {
-		t.Errorf("the run is %s", got)
 	}
 }

@@ -1,0 +1,122 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"postrider/executor/admin"
+)
+
+// shippedOff has run r, which is over, and nobody who needs its records.
+func (n *node) shippedOff() {
+	n.t.Helper()
+	n.send("a", "r", "in1", `{"events": [{"type": "e"}], "commands": [{"type": "t", "id": "c1", "in": "1h", "data": {}}]}`)
+	n.send("a", "r", "in2", `{"commands": [{"run": "other", "type": "t", "id": "c1", "data": {}}]}`)
+	n.send("a", "r", "end", `{"next": "done"}`)
+	n.settle()
+	n.shipped(1000, nil)
+}
+
+// removeWithoutSweep interrupts admin.RemoveRun after its first transaction, which ends with the audit row. The run is
+// then gone, and its rows are queued for deletion.
+func (n *node) removeWithoutSweep(run string) error {
+	interrupted, audited, hook := errors.New("interrupted"), false, n.before
+	defer func() { n.before = hook }()
+	n.before = func(statement string) error {
+		if audited {
+			return interrupted
+		}
+		audited = strings.Contains(statement, "INTO audit")
+		if hook != nil {
+			return hook(statement)
+		}
+		return nil
+	}
+	out, err := admin.RemoveRun(context.Background(), n.store, "d", run, "")
+	if out.Run == run && errors.Is(err, interrupted) {
+		return nil
+	}
+	return cmp.Or(err, errors.New("the removal was not interrupted"))
+}
+
+func TestRemovedRunIsGone(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, one(scripted), quick)
+	n.steps("r", 11, 30)
+	n.rewind("r", 7)
+	n.shippedOff()
+	n.o.KeepSteps = 2
+	n.tidied()
+	gens, other := n.show("r").Gen, n.show("other").RunInfo
+	out, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "test")
+	if want := (admin.RemovedRun{Tenant: "d", Run: "r", Status: "done", Steps: 10, Inputs: 1}); err != nil || out != want {
+		t.Fatalf("%+v, %v; want %+v", out, err, want)
+	}
+	for _, q := range []string{"SELECT count(*) FROM checkpoint WHERE branch NOT IN (SELECT id FROM branch)", "SELECT count(*) FROM outbox WHERE branch NOT IN (SELECT id FROM branch)",
+		"SELECT count(*) FROM inbox WHERE run_name = 'r'", "SELECT count(*) FROM seen WHERE run_name = 'r'", "SELECT count(*) FROM remains", "SELECT count(*) FROM run WHERE name = 'r'"} {
+		if rows := n.value(q); rows != "0" {
+			t.Errorf("%s rows: %s", rows, q)
+		}
+	}
+	if now := n.show("other").RunInfo; now != other {
+		t.Errorf("another run is %+v, was %+v", now, other)
+	}
+	if in := n.send("a", "r", "in1", "{}"); in.Duplicate { // with other content
+		t.Error("the id of an input is still taken")
+	}
+	n.settle()
+	if d := n.show("r"); d.Gen != gens+1 || d.Step != 1 {
+		t.Errorf("the new run is %+v, after gen %d", d.RunInfo, gens)
+	}
+}
+
+// The rows of a removed run go one after the other. Until then, a new run of its name is not touched by that.
+func TestNewRunBesideTheRemainsOfTheOld(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, one(scripted), quick)
+	n.shippedOff()
+	if err := n.removeWithoutSweep("r"); err != nil {
+		n.t.Fatalf("%v", err)
+	}
+	n.send("a", "r", "in1", `{"events": [{"type": "new"}]}`)
+	n.send("a", "r", "later", `{}`)
+	n.settle()
+	want := n.show("r")
+	n.tidied()
+	if got := n.show("r"); fmt.Sprint(got) != fmt.Sprint(want) || got.Step != 2 {
+		t.Errorf("run %+v, was %+v", got, want)
+	}
+	if in := n.send("a", "r", "in1", `{"events": [{"type": "new"}]}`); !in.Duplicate {
+		t.Error("an id of the new run was freed")
+	}
+	if ids := n.value("SELECT group_concat(input_id) FROM (SELECT input_id FROM seen WHERE run_name = 'r' ORDER BY input_id)"); ids != "in1,later" {
+		t.Errorf("ids %s are taken", ids)
+	}
+}
+
+func TestRunIsNotRemovedWhileItIsNeeded(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ do, state string }{
+		"pending":      {"UPDATE branch SET shipped = shipped - 1", "pending"},
+		"dead":         {"INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (1, 2, 'poison', 3, 1, 1)", "dead"},
+		"unreceipted":  {"INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) VALUES (1, 2, 'n2', 1, 1, 1)", ""},
+		"still paused": {"UPDATE run SET status = 'paused'", "-"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t, one(scripted), quick)
+			n.shippedOff()
+			n.exec(c.do)
+			before := dump(t, n.store, false)
+			_, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "")
+			kept, ok := errors.AsType[*admin.Kept](err)
+			if !errors.Is(err, ErrConflict) || ok != (c.state != "-") || ok && kept.State != c.state {
+				t.Errorf("error %v", err)
+			}
+			mustEqual(t, name, dump(t, n.store, false), before)
+		})
+	}
+}

@@ -1,0 +1,299 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/testkit"
+)
+
+// failing is an agent whose first attempts fail in some way.
+func failing(times int64, how func(s agent.Step) error) agent.Func {
+	return func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		if s.Attempt <= times {
+			if err := how(s); err != nil {
+				return agent.Effects{}, err
+			}
+		}
+		return scripted(ctx, s)
+	}
+}
+
+func TestFailedAttemptIsTriedAgain(t *testing.T) {
+	t.Parallel()
+	var ids []string
+	for name, how := range map[string]func(s agent.Step) error{
+		"error":     func(agent.Step) error { return errors.New("broken") },
+		"panic":     func(agent.Step) error { panic("broken") },
+		"nil map":   func(agent.Step) error { map[string]int(nil)["broken"] = 1; return nil }, //nolint:staticcheck // it is to panic
+		"retryable": func(agent.Step) error { return &agent.Error{Code: agent.Retryable, Message: "broken"} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			ids = nil
+			n := newNode(t, one(failing(3, func(s agent.Step) error {
+				ids = append(ids, s.ID())
+				if s.Attempt > 1 && s.LastError == "" {
+					t.Error("an attempt does not know why the last one failed")
+				}
+				return how(s)
+			})), quick)
+			n.send("a", "r", "x", "{}")
+			n.settle()
+			n.mustBe("r", "idle", "1")
+			if len(ids) != 3 || ids[0] != ids[2] {
+				t.Errorf("attempts had ids %v", ids)
+			}
+			if d := n.show("r"); d.Attempts != 0 || d.LastError != "" {
+				t.Errorf("after success: %d attempts, last error %q", d.Attempts, d.LastError)
+			}
+		})
+	}
+}
+
+func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
+	t.Parallel()
+	o := quick
+	o.MaxAttempts = 3
+	var rings atomic.Int64
+	o.Notify = func() { rings.Add(1) }
+	n := newNode(t, map[string]agent.Agent{"a": failing(100, func(s agent.Step) error {
+		return fmt.Errorf("attempt %d: \xff \"quoted\"\n", s.Attempt)
+	}), "b": agent.Func(scripted)}, o)
+	n.send("a", "r", "x", "{}")
+	n.send("a", "r", "y", "{}")
+	n.send("b", "healthy", "", "{}")
+	n.settle()
+	n.mustBe("r", "paused", "null")
+	n.mustBe("healthy", "idle", "1")
+	d := n.show("r")
+	if d.Pending != 2 || d.Attempts != 3 || !strings.HasPrefix(d.LastError, "attempt 3: ") {
+		t.Errorf("run %+v", d.RunInfo)
+	}
+	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused" {
+		t.Errorf("records %s", got)
+	}
+	if got := n.value("SELECT CAST(data AS TEXT) FROM outbox WHERE type = 'postrider.run.paused'"); got != `{"reason":"3 failed attempts"}` {
+		t.Errorf("reason %s", got)
+	}
+	if got := n.value("SELECT attempts FROM inbox WHERE input_id = 'x'"); got != "3" {
+		t.Errorf("the input has %s attempts", got)
+	}
+	if rings.Load() == 0 {
+		t.Error("nobody was told of the record")
+	}
+	n.send("a", "r", "z", "{}") // nothing overtakes
+	n.settle()
+	n.mustBe("r", "paused", "null")
+}
+
+func TestDeadLetterSetsTheInputAside(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		deadLetter bool
+		attempts   int64
+		err        error
+	}{
+		"exhausted": {true, 3, errors.New("broken")},
+		"terminal":  {false, 1, &agent.Error{Code: agent.Terminal, Message: "broken"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := quick
+			o.MaxAttempts, o.DeadLetter = 3, c.deadLetter
+			asked := int64(0)
+			n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+				if s.Input.ID == "x" {
+					asked++
+					return agent.Effects{}, c.err
+				}
+				if s.Attempt != 1 || s.Number != 1 || s.LastError != "" {
+					t.Errorf("the next input comes as step %d, attempt %d, last error %q", s.Number, s.Attempt, s.LastError)
+				}
+				return scripted(ctx, s)
+			}), o)
+			n.send("a", "r", "x", "{}")
+			n.send("a", "r", "y", "{}")
+			n.settle()
+			n.mustBe("r", "idle", "1")
+			if asked != c.attempts {
+				t.Errorf("%d attempts, want %d", asked, c.attempts)
+			}
+			if got := n.value("SELECT reason FROM inbox WHERE outcome = 'dead' AND input_id = 'x' AND ended_us > 0"); !strings.Contains(got, "broken") {
+				t.Errorf("dead letter with reason %q", got)
+			}
+		})
+	}
+	// A step without input has none to set aside.
+	o := quick
+	o.DeadLetter, o.MaxAttempts = true, 2
+	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+		if s.Input != nil {
+			return agent.Effects{Next: agent.Continue}, nil
+		}
+		return agent.Effects{}, errors.New("broken")
+	}), o)
+	n.send("a", "r", "x", "{}")
+	n.settle()
+	n.mustBe("r", "paused", "null")
+}
+
+func TestBusyAgentIsAskedAgainAndNothingCounts(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, one(failing(1, func(s agent.Step) error { return &agent.Error{Code: agent.Busy, RetryAfter: time.Hour} })), quick)
+	n.send("a", "r", "x", "{}")
+	const hour = int64(time.Hour / time.Microsecond)
+	for range 20 {
+		before := n.store.SteadyUS()
+		n.settle()
+		after := n.store.SteadyUS()
+		var wake int64
+		if err := n.store.Get(t.Context(), "SELECT COALESCE(wake_us, 0) FROM run", nil, &wake); err != nil {
+			t.Fatal(err)
+		}
+		if d := n.show("r"); d.Status != "waiting" || d.Attempts != 0 || wake < before+hour || wake > after+hour {
+			t.Fatalf("run %+v, wakes %s after it was asked", d.RunInfo, time.Duration(wake-before)*time.Microsecond)
+		}
+		n.exec("UPDATE run SET wake_us = 1")
+	}
+}
+
+// However long or short an agent says it is busy, it is asked neither all the time nor never again, and it never counts.
+func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, one(scripted), Options{BackoffMin: 20 * time.Millisecond})
+	for after, want := range map[time.Duration]time.Duration{
+		math.MinInt64: 20 * time.Millisecond, -1: 20 * time.Millisecond, 0: 20 * time.Millisecond, 1: busyMin, time.Minute: time.Minute, math.MaxInt64: 24 * time.Hour,
+	} {
+		for _, attempt := range []int64{1, 5, 1e6} {
+			begin := n.store.SteadyUS()
+			v := n.classify(&claim{attempt: attempt}, fmt.Errorf("wrapped: %w", &agent.Error{Code: agent.Busy, RetryAfter: after}))
+			end := n.store.SteadyUS()
+			if v.status != "waiting" || v.attempts != attempt-1 || v.wakeUS < begin+want.Microseconds() || v.wakeUS > end+want.Microseconds() {
+				t.Errorf("retry after %s at attempt %d: %+v, want %s from %d", after, attempt, v, want, begin)
+			}
+		}
+	}
+}
+
+func TestSlowStepIsEndedAtItsDeadline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		o := quick
+		o.StepDeadline, o.MaxAttempts = 50*time.Millisecond, 2
+		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			if d, ok := ctx.Deadline(); !ok || !d.Equal(s.Deadline) || s.Deadline.Sub(s.Now) != o.StepDeadline || s.Now.Location() != time.UTC {
+				t.Errorf("step from %s to %s, context until %s", s.Now, s.Deadline, d)
+			}
+			<-ctx.Done()
+			return agent.Effects{State: []byte("1")}, nil // an answer after its time
+		}), o)
+		n.send("a", "r", "x", "{}")
+		n.settle()
+		n.mustBe("r", "paused", "null")
+		if d := n.show("r"); !strings.Contains(d.LastError, "deadline") {
+			t.Errorf("last error %q", d.LastError)
+		}
+	})
+}
+
+func TestBackoffGrowsWithinItsBounds(t *testing.T) {
+	t.Parallel()
+	for _, least := range []time.Duration{1, time.Second, 1<<39 + 1, 5 * time.Minute} {
+		for attempt, want := range map[int64]time.Duration{1: least, 2: 2 * least, 3: 4 * least, 26: 1 << 62, 33: 1 << 62, 34: 1 << 62, 63: 1 << 62, 64: 1 << 62, 65: 1 << 62, 1e6: 1 << 62} {
+			if attempt > 3 && least == 1 && attempt < 60 {
+				want = 1 << (attempt - 1)
+			}
+			want = min(want, 20*time.Minute)
+			most := time.Duration(0)
+			for range 200 {
+				d := retryDelay(least, 20*time.Minute, attempt)
+				if d <= 0 || d > want {
+					t.Fatalf("attempt %d from %s: %s, want at most %s", attempt, least, d, want)
+				}
+				most = max(most, d)
+			}
+			if most < want/2 {
+				t.Errorf("attempt %d from %s: at most %s of %s in 200", attempt, least, most, want)
+			}
+		}
+	}
+}
+
+// No number of attempts and no bounds make a pause overflow, none is longer than its cap, and none is next to nothing.
+func TestBackoffAtAnyAttempt(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ least, most time.Duration }{
+		{time.Second, 5 * time.Minute}, {1, 1}, {1, math.MaxInt64}, {math.MaxInt64, math.MaxInt64}, {time.Hour, time.Second}, {3, 1 << 62}, {-5, -7}, {0, 0},
+	} {
+		for _, attempt := range []int64{math.MinInt64, 0, 1, 2, 33, 62, 63, 64, 65, 1e6, math.MaxInt64} {
+			limit := max(c.most, 1)
+			if least := max(c.least, 1); attempt < 62 && least < limit>>(max(attempt, 1)-1) {
+				limit = least << (max(attempt, 1) - 1)
+			}
+			for range 100 {
+				if d := retryDelay(c.least, c.most, attempt); d <= 0 || d > limit || d < min(c.least, limit)/10 {
+					t.Fatalf("attempt %d from %s to %s: %s, want at most %s", attempt, c.least, c.most, d, limit)
+				}
+			}
+		}
+	}
+}
+
+// Attempts and the last error are the step's, whichever process makes the next attempt.
+func TestAttemptsSurviveRestarts(t *testing.T) {
+	t.Parallel()
+	var got []string
+	agents := one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+		got = append(got, fmt.Sprintf("%d %s", s.Attempt, s.LastError))
+		return agent.Effects{}, fmt.Errorf("broken %d", s.Attempt)
+	})
+	o := Options{MaxAttempts: 3, BackoffMin: time.Hour, BackoffMax: time.Hour}
+	n := newNode(t, agents, o)
+	n.send("a", "r", "1", "{}")
+	for range 5 {
+		n.exec("UPDATE run SET wake_us = 0 WHERE status = 'waiting'")
+		n.settle()
+		n.restart(t, agents, o)
+	}
+	if want := []string{"1 ", "2 broken 1", "3 broken 2"}; !slices.Equal(got, want) {
+		t.Errorf("attempts: %q", got)
+	}
+	if got := n.stands("r"); got != "paused, 3" {
+		t.Errorf("the run is %s", got)
+	}
+}
+
+// However its agents fail, Run goes on.
+func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, map[string]agent.Agent{
+		"a": agent.Func(scripted),
+		"panics": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			panic(s)
+		}),
+		"errs":    agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, context.Canceled }),
+		"invalid": agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{Next: "?"}, nil }),
+		"nil":     agent.Func(nil),
+	}, quick)
+	n.start(t)
+	for name := range n.agents {
+		for i := range 5 {
+			n.send(name, fmt.Sprint(name, i), "", "{}")
+		}
+	}
+	n.Wake()
+	testkit.Eventually(t, "healthy and poison runs", func() bool {
+		return n.value("SELECT count(*) FROM run WHERE status = 'paused'") == "20" && n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "5"
+	})
+	n.send("a", "later", "", "{}")
+	n.Wake()
+	testkit.Eventually(t, "a later run", func() bool { return n.show("later").Step == 1 })
+}
