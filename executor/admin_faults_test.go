@@ -12,10 +12,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-var onLetters = map[string]func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error){"requeue": admin.RequeueRecords, "drop": admin.DropRecords}
+var recordActions = map[string]func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error){"requeue": admin.RequeueRecords, "drop": admin.DropRecords}
 
-// killedOperator is the child process of the test below: it dies between the change of its 500th letter and the audit line.
-func killedOperator(path, action string) {
+// adminChild is the child process of the test below: it dies between the change of its 500th letter and the audit line.
+func adminChild(path, action string) {
 	lines := 0
 	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(query string) error {
 		if strings.Contains(query, "INTO audit") {
@@ -26,7 +26,7 @@ func killedOperator(path, action string) {
 		return nil
 	}})
 	if err == nil {
-		_, err = onLetters[action](context.Background(), store, admin.Selection{All: true}, "")
+		_, err = recordActions[action](context.Background(), store, admin.Selection{All: true}, "")
 	}
 	panic(fmt.Sprint("not killed: ", err))
 }
@@ -35,7 +35,7 @@ func killedOperator(path, action string) {
 // line or not at all, and the same command again does the rest, and none twice.
 func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	for _, run := range []string{"r1", "r2"} {
 		n.send("a", run, "", `{"events":[`+strings.Repeat(`{"type":"e"},`, 499)+`{"type":"e"}]}`)
 	}
@@ -55,7 +55,7 @@ func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
 			t.Fatalf("the child was not killed:\n%s", out)
 		}
 		handled(499 / adminBatchSize * adminBatchSize)
-		if _, err := onLetters[c.action](t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {
+		if _, err := recordActions[c.action](t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {
 			t.Fatal(err)
 		}
 		handled(1000)

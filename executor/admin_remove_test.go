@@ -11,14 +11,14 @@ import (
 	"postrider/executor/admin"
 )
 
-// shippedOff has run r, which is over, and nobody who needs its records.
-func (n *node) shippedOff() {
+// finishAndShipRun has run r, which is over, and nobody who needs its records.
+func (n *node) finishAndShipRun() {
 	n.t.Helper()
 	n.send("a", "r", "in1", `{"events": [{"type": "e"}], "commands": [{"type": "t", "id": "c1", "in": "1h", "data": {}}]}`)
 	n.send("a", "r", "in2", `{"commands": [{"run": "other", "type": "t", "id": "c1", "data": {}}]}`)
 	n.send("a", "r", "end", `{"next": "done"}`)
 	n.settle()
-	n.shipped(1000, nil)
+	n.ackPending(1000, nil)
 }
 
 // removeWithoutSweep interrupts admin.RemoveRun after its first transaction, which ends with the audit row. The run is
@@ -45,12 +45,12 @@ func (n *node) removeWithoutSweep(run string) error {
 
 func TestRemovedRunIsGone(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 11, 30)
 	n.rewind("r", 7)
-	n.shippedOff()
+	n.finishAndShipRun()
 	n.o.KeepSteps = 2
-	n.tidied()
+	n.runRetention()
 	gens, other := n.show("r").Gen, n.show("other").RunInfo
 	out, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "test")
 	if want := (admin.RemovedRun{Tenant: "d", Run: "r", Status: "done", Steps: 10, Inputs: 1}); err != nil || out != want {
@@ -75,10 +75,10 @@ func TestRemovedRunIsGone(t *testing.T) {
 }
 
 // The rows of a removed run go one after the other. Until then, a new run of its name is not touched by that.
-func TestNewRunBesideTheRemainsOfTheOld(t *testing.T) {
+func TestPendingDeletesSpareANewRunOfTheSameName(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
-	n.shippedOff()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.finishAndShipRun()
 	if err := n.removeWithoutSweep("r"); err != nil {
 		n.t.Fatalf("%v", err)
 	}
@@ -86,7 +86,7 @@ func TestNewRunBesideTheRemainsOfTheOld(t *testing.T) {
 	n.send("a", "r", "later", `{}`)
 	n.settle()
 	want := n.show("r")
-	n.tidied()
+	n.runRetention()
 	if got := n.show("r"); fmt.Sprint(got) != fmt.Sprint(want) || got.Step != 2 {
 		t.Errorf("run %+v, was %+v", got, want)
 	}
@@ -107,8 +107,8 @@ func TestRunIsNotRemovedWhileItIsNeeded(t *testing.T) {
 		"still paused": {"UPDATE run SET status = 'paused'", "-"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, one(scripted), quick)
-			n.shippedOff()
+			n := newNode(t, singleAgent(scripted), noBackoff)
+			n.finishAndShipRun()
 			n.exec(c.do)
 			before := dump(t, n.store, false)
 			_, err := admin.RemoveRun(t.Context(), n.store, "d", "r", "")

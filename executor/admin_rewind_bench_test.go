@@ -32,7 +32,7 @@ func watchdog(context.Context, agent.Step) (agent.Effects, error) {
 // the shortest run's or first rewinds' time over the others'.
 func BenchmarkRewind(b *testing.B) {
 	n := &node{t: b, path: filepath.Join(b.TempDir(), "node.db")}
-	n.Executor = New(testkit.OpenStore(b, n.path, "n1", sqlite.Options{}), "n1", map[string]agent.Agent{"a": agent.Func(watchdog), "idle": agent.Func(scripted)}, quick)
+	n.Executor = New(testkit.OpenStore(b, n.path, "n1", sqlite.Options{}), "n1", map[string]agent.Agent{"a": agent.Func(watchdog), "idle": agent.Func(scripted)}, noBackoff)
 	defer n.store.Close()
 	if err := n.recoverClaims(b.Context()); err != nil {
 		b.Fatal(err)
@@ -40,7 +40,7 @@ func BenchmarkRewind(b *testing.B) {
 	rewind := func(by int64, dry bool) time.Duration {
 		r := admin.Rewinding{Run: "r0", To: n.show("r0").Step - by, DryRun: dry}
 		began := time.Now()
-		n.undo(r)
+		n.rewindWith(r)
 		return time.Since(began)
 	}
 	median := func(list []time.Duration) time.Duration {

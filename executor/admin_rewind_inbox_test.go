@@ -20,8 +20,8 @@ import (
 	"postrider/outbox"
 )
 
-// became is what a rewind says of inputs, by the last part of their ids.
-func became(out admin.Rewound) map[string]string {
+// inputOutcomes is what a rewind says of inputs, by the last part of their ids.
+func inputOutcomes(out admin.Rewound) map[string]string {
 	all := map[string]string{}
 	for _, in := range out.Inputs {
 		all[in.ID[strings.LastIndex(in.ID, "/")+1:]] = in.Becomes
@@ -29,10 +29,10 @@ func became(out admin.Rewound) map[string]string {
 	return all
 }
 
-// tangle has every kind of input that a rewind of run r to step 1 meets.
-func tangle(t *testing.T) *node {
+// rewindFixture has every kind of input that a rewind of run r to step 1 meets.
+func rewindFixture(t *testing.T) *node {
 	t.Helper()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	n.send("a", "r", "first", `{"commands": [{"type": "t", "id": "untouched", "in": "1h"}, {"type": "t", "id": "cancelled", "in": "1h"}, {"type": "t", "id": "done", "data": {}}]}`)
 	n.settle() // step 2 consumes done
 	n.send("b", "sender", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-peer", "data": {}}]}`)
@@ -49,7 +49,7 @@ func tangle(t *testing.T) *node {
 	return n
 }
 
-// The rule of undo, each row of its table, as it is said and as it is done.
+// The rule of admin.inboxRewind, each row of its table, as it is said and as it is done.
 func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 	t.Parallel()
 	want := map[string]string{
@@ -68,20 +68,20 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 		{"list", admin.Rewinding{Inputs: []string{"late,pr:n1/d/sender/from-peer"}}, []string{"from-peer", "late"}, "done from-peer late untouched cancelled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			n := tangle(t)
+			n := rewindFixture(t)
 			before := dump(t, n.store, false)
 			c.how.Run, c.how.To = "r", 1
 			dry := c.how
 			dry.DryRun = true
-			would := n.undo(dry)
+			would := n.rewindWith(dry)
 			mustEqual(t, "after a dry run", dump(t, n.store, false), before)
 			want := maps.Clone(want)
 			for _, id := range c.given {
 				want[id] = admin.GivenAgain
 			}
-			did := n.undo(c.how)
-			if got := became(did); !maps.Equal(got, want) || !maps.Equal(became(would), want) {
-				t.Errorf("inputs became\n%v\nand a dry run said\n%v\nwant\n%v", got, became(would), want)
+			did := n.rewindWith(c.how)
+			if got := inputOutcomes(did); !maps.Equal(got, want) || !maps.Equal(inputOutcomes(would), want) {
+				t.Errorf("inputs became\n%v\nand a dry run said\n%v\nwant\n%v", got, inputOutcomes(would), want)
 			}
 			if did.Restored != int64(2+len(c.given)) || did.Removed != 2 || would.Restored != did.Restored || would.Branch != "" || !would.DryRun {
 				t.Errorf("%+v, and a dry run said %+v", did, would)
@@ -103,7 +103,7 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 
 func TestRewindThatCannotBeChangesNothing(t *testing.T) {
 	t.Parallel()
-	n := tangle(t)
+	n := rewindFixture(t)
 	n.send("a", "over", "end", `{"next": "done"}`)
 	n.settle()
 	before := dump(t, n.store, false)
@@ -134,7 +134,7 @@ func TestRewindThatCannotBeChangesNothing(t *testing.T) {
 // Retention says what the oldest step is.
 func TestRewindNamesTheOldestStep(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 5)
 	n.exec("UPDATE run SET oldest = 3")
 	if _, err := admin.Rewind(t.Context(), n.store, "d", "r", 2, ""); !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "step 2 of run r is no longer kept; the oldest is 3") {
@@ -148,11 +148,11 @@ func TestRewindNamesTheOldestStep(t *testing.T) {
 // What is injected comes before all that waits, also before what another rewind injected, and after it nothing is lost.
 func TestInjectedInputComesFirst(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 3)
 	n.send("a", "r", "waits", "{}")
 	hint := func(to int64) string {
-		return n.undo(admin.Rewinding{Run: "r", To: to, Reason: "a hint", AllInputs: true, Inject: &Input{Type: "hint", Data: []byte(`{"events": [{"type": "hinted"}]}`), Source: "cli"}}).Injected
+		return n.rewindWith(admin.Rewinding{Run: "r", To: to, Reason: "a hint", AllInputs: true, Inject: &Input{Type: "hint", Data: []byte(`{"events": [{"type": "hinted"}]}`), Source: "cli"}}).Injected
 	}
 	first := hint(2)
 	second := hint(1)
@@ -171,9 +171,9 @@ func TestInjectedInputComesFirst(t *testing.T) {
 // A run that is paused at an input goes on when that never was; one that was there before is tried anew.
 func TestRewindPastAPoisonInput(t *testing.T) {
 	t.Parallel()
-	o := quick
+	o := noBackoff
 	o.MaxAttempts = 2
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "poison" {
 			return agent.Effects{}, errors.New("no")
 		}
@@ -204,35 +204,35 @@ func TestTimersAcrossARewind(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{start: time.Now()}
-		n := newTimed(t, newWatch(today), dir, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-			d.note(s.Input.Type)
+		d := &stepTimes{start: time.Now()}
+		n := newNodeOn(t, newFakeMachine(today), dir, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			d.record(s.Input.Type)
 			return scripted(ctx, s)
 		}), Options{Poll: time.Minute})
 		n.send("a", "r", "1", `{"commands": [{"type": "kept", "in": "1h", "data": {"commands": [{"type": "of a timer", "in": "1h"}]}}, {"type": "later", "in": "4h"}]}`)
 		stop := n.start(t)
-		pass(90 * time.Minute)
+		advanceTime(90 * time.Minute)
 		n.send("a", "r", "2", `{"commands": [{"type": "gone", "in": "1h"}]}`)
 		n.Wake()
-		pass(10 * time.Minute)
+		advanceTime(10 * time.Minute)
 		n.rewind("r", 1)
 		n.Wake()
-		pass(10 * time.Hour)
+		advanceTime(10 * time.Hour)
 		stop()
-		d.mustSay(t, "t 0s", "kept 1h0m0s", "t 1h30m0s", "kept 1h40m0s", "of a timer 2h40m0s", "later 4h0m0s")
+		d.want(t, "t 0s", "kept 1h0m0s", "t 1h30m0s", "kept 1h40m0s", "of a timer 2h40m0s", "later 4h0m0s")
 	})
 }
 
 // Ancestry is by the reference to the parent alone: each time the machine starts anew its clock may be years behind.
 func TestLineageKnowsNoClock(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 4)
 	var parents []string
 	for i, to := range []int64{3, 3, 2, 4, 0, 1} { // a fork step twice, an ancestor's step, the head, the beginning
 		behind, booted := -time.Duration(i+1)*365*24*time.Hour, time.Now()
 		n.clocks = sqlite.Clocks{Wall: func() time.Time { return time.Now().Add(behind) }, Uptime: func() time.Duration { return time.Since(booted) }, Boot: fmt.Sprint("boot ", i)}
-		n.restart(t, one(scripted), quick)
+		n.restart(t, singleAgent(scripted), noBackoff)
 		out := n.rewind("r", to)
 		parents = append(parents, n.value("SELECT gen FROM branch WHERE ulid = ?", out.Parent))
 		if out.Gen != int64(i+2) || n.show("r").Branch != out.Branch {
@@ -259,7 +259,7 @@ func TestLineageKnowsNoClock(t *testing.T) {
 // have, while one runs or after it was killed.
 func TestRewindListsWhatWasSent(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 1)
 	for i := range 3 {
 		n.send("a", "r", fmt.Sprint("m", i), fmt.Sprintf(`{"events": [{"type": "e"}], "messages": [{"topic": "lamp/%d", "data": 1}], "commands": [{"agent": "x@far", "run": "z", "type": "go"}]}`, i))
@@ -270,7 +270,7 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 	n.ship(branch, 6)
 	sent := func(withheld, possibly, shipped int64, want ...string) {
 		t.Helper()
-		out := n.undo(admin.Rewinding{Run: "r", To: 1, DryRun: true})
+		out := n.rewindWith(admin.Rewinding{Run: "r", To: 1, DryRun: true})
 		var got []string
 		for _, s := range out.Sent {
 			got = append(got, fmt.Sprint(s.LSN, " ", s.Kind, " ", s.Destination, " ", s.Possibly))

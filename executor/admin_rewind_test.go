@@ -57,7 +57,7 @@ func (n *node) ship(branch string, lsn int64) {
 
 func TestRewindOpensABranchAtAStep(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 20)
 	root := n.show("r").Branch
 	n.ship(root, 13)
@@ -104,7 +104,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 
 func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 40)
 	a := n.show("r").Branch
 	b := n.rewind("r", 20).Branch
@@ -140,7 +140,7 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 
 func TestRewindToTheBeginningToTheHeadAndToNowhere(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 3)
 	before := dump(t, n.store, false)
 	for _, c := range []struct {
@@ -175,7 +175,7 @@ func TestRewindToTheBeginningToTheHeadAndToNowhere(t *testing.T) {
 // Each rewind counts what it abandons itself, not what an earlier one did.
 func TestRewindOfARewindOfARewind(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 10) // LSN 11
 	n.ship(n.show("r").Branch, 9)
 	first := n.rewind("r", 7) // keeps 8; 9 is shipped, 10 and 11 withheld
@@ -214,13 +214,13 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 func TestRewindToAContinueGoesOnAtOnce(t *testing.T) {
 	t.Parallel()
 	var inputs []bool
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		inputs = append(inputs, s.Input != nil)
 		if s.Input == nil {
 			return agent.Effects{State: []byte(fmt.Sprint(s.Number * 10))}, nil
 		}
 		return scripted(ctx, s)
-	}), quick)
+	}), noBackoff)
 	n.send("a", "r", "x", `{"next": "continue"}`)
 	n.settle()
 	n.mustBe("r", "idle", "20")
@@ -234,7 +234,7 @@ func TestRewindToAContinueGoesOnAtOnce(t *testing.T) {
 
 func TestRewindOfADoneRun(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 2)
 	n.send("a", "r", "end", `{"next": "done"}`)
 	n.send("a", "r", "behind", `{}`)
@@ -256,10 +256,10 @@ func TestRewindOfADoneRun(t *testing.T) {
 
 func TestRewindResumesAPausedRun(t *testing.T) {
 	t.Parallel()
-	o := quick
+	o := noBackoff
 	o.MaxAttempts = 1
 	broken := true
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.ID == "bad" && broken {
 			return agent.Effects{}, errors.New("broken")
 		}
@@ -283,7 +283,7 @@ func TestRewindResumesAPausedRun(t *testing.T) {
 // What was pending at the step is pending again; what came of abandoned steps has never been.
 func TestRewindRestoresTheInbox(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	// Step 1 leaves a command for later, a timer, and one for another run.
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "kept", "in": "1h", "data": {}}, {"type": "t", "id": "timer", "in": "2h", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "peer-timer", "in": "1h", "data": {}}]}`)
@@ -338,7 +338,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 // A step that an earlier rewind of its run abandoned is no consumer any more: the command it consumed never was.
 func TestCommandConsumedByAnAbandonedStepOfAnotherRunIsForgotten(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
 	n.send("a", "r", "1", send)
 	n.settle()
@@ -355,7 +355,7 @@ func TestCommandConsumedByAnAbandonedStepOfAnotherRunIsForgotten(t *testing.T) {
 // Each abandoned step is undone once: a command whose consumer stood then keeps its id, whatever is rewound later.
 func TestLaterRewindsDoNotUndoAStepAgain(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
 	n.send("a", "r", "1", "{}")
 	n.send("a", "r", "2", send)
@@ -371,7 +371,7 @@ func TestLaterRewindsDoNotUndoAStepAgain(t *testing.T) {
 // An input restored by one rewind and consumed on the new branch is restored once more by the next.
 func TestRewindRestoresAnInputOnce(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "data": {}}]}`)
 	n.settle()
 	for range 3 {
@@ -391,7 +391,7 @@ func TestRewindRestoresAnInputOnce(t *testing.T) {
 // The run of a restored input may have gone to sleep without it.
 func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", `{"commands": [{"run": "peer", "type": "t", "in": "1h", "id": "timer", "data": {}}]}`)
 	n.settle()
 	n.send("a", "r", "2", `{"cancel": ["timer"]}`)
@@ -406,7 +406,7 @@ func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
 	}
 }
 
-// The other run may be in hand with, wait for, or be paused at an input that the rewind removes.
+// The other run may be in flight with, wait for, or be paused at an input that the rewind removes.
 func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
 	t.Parallel()
 	o := Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 1}
@@ -433,7 +433,7 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		entered, ended := make(chan struct{}, 1), make(chan error, 1)
 		blocking := true
-		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			if s.Input.ID == "slow" && blocking {
 				blocking = false
 				entered <- struct{}{}
@@ -442,14 +442,14 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 				return agent.Effects{State: []byte(`"late"`), Events: []agent.Event{{Type: "late"}}}, nil
 			}
 			return scripted(ctx, s)
-		}), quick)
+		}), noBackoff)
 		n.steps("r", 1, 3)
 		n.start(t)
 		n.send("a", "r", "slow", "{}")
 		n.send("a", "other", "x", "{}")
 		n.Wake()
 		testkit.Receive(t, "the step", entered)
-		if _, err := admin.Rewind(t.Context(), n.second(t), "d", "r", 2, ""); err != nil { // another process
+		if _, err := admin.Rewind(t.Context(), n.openSecondStore(t), "d", "r", 2, ""); err != nil { // another process
 			t.Fatal(err)
 		}
 		if err := testkit.Receive(t, "the agent is told", ended); !errors.Is(err, errRewound) {
@@ -478,7 +478,7 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 // A timer may be cancelled and set anew under its id, also in one step; a rewind puts back the one of its time.
 func TestCancelledCommandLetsGoOfItsID(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	timers := func(want string) {
 		t.Helper()
 		n.settle()
@@ -511,7 +511,7 @@ func TestRewoundTimerFollowsTheClock(t *testing.T) {
 	base := time.Now()
 	var set time.Duration
 	n := &node{t: t, path: filepath.Join(t.TempDir(), "n.db"), clocks: sqlite.Clocks{Wall: func() time.Time { return base.Add(time.Since(base) + set) }}}
-	n.open(t, one(scripted), quick)
+	n.open(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "at": "`+base.Add(2*time.Hour).UTC().Format(time.RFC3339)+`", "id": "c", "data": {}}]}`)
 	n.settle()
 	n.send("a", "r", "2", `{"cancel": ["c"]}`)

@@ -24,21 +24,21 @@ import (
 	"postrider/internal/testkit"
 )
 
-// adminBatchSize is the number of dead letters that package admin handles in one transaction.
+// adminBatchSize is the number of dead letters that package admin flightles in one transaction.
 // TestKilledRequeueAndDropLoseAndDoubleNone checks where the transactions end.
 const adminBatchSize = 200
 
-// moody is scripted, but fails inputs by their ids: terminal or retryable, until it is told otherwise.
-type moody map[string]agent.Code
+// failByID is scripted, but fails inputs by their ids: terminal or retryable, until it is told otherwise.
+type failByID map[string]agent.Code
 
-func (m moody) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
+func (m failByID) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	if s.Input != nil && m[s.Input.ID] != "" {
 		return agent.Effects{}, &agent.Error{Code: m[s.Input.ID], Message: "no " + s.Input.ID}
 	}
 	return scripted(ctx, s)
 }
 
-func moodyNode(t *testing.T, m moody, o Options) *node {
+func newFailingNode(t *testing.T, m failByID, o Options) *node {
 	t.Helper()
 	return newNode(t, map[string]agent.Agent{"a": m, "b": agent.Func(scripted)}, o)
 }
@@ -83,7 +83,7 @@ func (n *node) inputs(run string) string {
 	return strings.Join(out, ", ")
 }
 
-func (n *node) audited(t *testing.T, want ...string) {
+func (n *node) wantAudit(t *testing.T, want ...string) {
 	t.Helper()
 	if got := n.value("SELECT group_concat(action || ' ' || subject || ' ' || COALESCE(detail, ''), ', ') FROM (SELECT * FROM audit ORDER BY id)"); got != strings.Join(want, ", ") {
 		t.Errorf("audit: %s, want %s", got, strings.Join(want, ", "))
@@ -92,8 +92,8 @@ func (n *node) audited(t *testing.T, want ...string) {
 
 func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 	t.Parallel()
-	m := moody{"1": agent.Terminal, "2": agent.Terminal}
-	n := moodyNode(t, m, quick)
+	m := failByID{"1": agent.Terminal, "2": agent.Terminal}
+	n := newFailingNode(t, m, noBackoff)
 	for _, id := range []string{"1", "2"} {
 		n.send("a", "r", id, "{}")
 	}
@@ -116,7 +116,7 @@ func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2 3" {
 		t.Errorf("inputs came as %s", got)
 	}
-	n.audited(t, fmt.Sprintf("requeue d/r input %d 2 ", two), fmt.Sprintf("requeue d/r input %d 1 ", one))
+	n.wantAudit(t, fmt.Sprintf("requeue d/r input %d 2 ", two), fmt.Sprintf("requeue d/r input %d 1 ", one))
 	if out := n.send("a", "r", "1", "{}"); !out.Duplicate {
 		t.Error("a consumed input's id is taken again")
 	}
@@ -132,8 +132,8 @@ func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 // A requeued command of a step that a rewind keeps is pending again when its own step is taken back, as any other.
 func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
 	t.Parallel()
-	m := moody{}
-	n := moodyNode(t, m, quick)
+	m := failByID{}
+	n := newFailingNode(t, m, noBackoff)
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}]}`)
 	id := validate.CommandIDPrefix + "n1/d/r/c"
 	m[id] = agent.Terminal
@@ -154,10 +154,10 @@ func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
 
 func TestRequeueStartsAttemptsAnew(t *testing.T) {
 	t.Parallel()
-	m := moody{"1": agent.Retryable}
-	o := quick
+	m := failByID{"1": agent.Retryable}
+	o := noBackoff
 	o.MaxAttempts, o.DeadLetter = 3, true
-	n := moodyNode(t, m, o)
+	n := newFailingNode(t, m, o)
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	row := n.row("r", "1")
@@ -175,7 +175,7 @@ func TestRequeueStartsAttemptsAnew(t *testing.T) {
 // What expired would do so again: an operator who wants it gets it.
 func TestRequeuedInputDoesNotExpireAgain(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", "{}")
 	n.exec("UPDATE inbox SET expires_us = 1")
 	n.settle()
@@ -191,8 +191,8 @@ func TestRequeuedInputDoesNotExpireAgain(t *testing.T) {
 
 func TestRequeueRefusesWhatCannotBeGiven(t *testing.T) {
 	t.Parallel()
-	m := moody{"dead": agent.Terminal}
-	n := moodyNode(t, m, quick)
+	m := failByID{"dead": agent.Terminal}
+	n := newFailingNode(t, m, noBackoff)
 	for _, run := range []string{"over", "gone", "r"} {
 		n.send("a", run, "dead", "{}")
 	}
@@ -270,7 +270,7 @@ func TestRequeueRefusesWhatCannotBeGiven(t *testing.T) {
 // A dead letter that waits for nobody's agent goes on when somebody has it.
 func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 	t.Parallel()
-	n := moodyNode(t, moody{}, quick)
+	n := newFailingNode(t, failByID{}, noBackoff)
 	in := []record.Inbound{{Tenant: "d", Agent: "c", Run: "r", ID: "1", Type: "t", Source: "mqtt:x", Data: []byte(`{}`)}}
 	if out, err := Receive(t.Context(), n.store, in); err != nil || out[0] != record.DeadInput {
 		t.Fatalf("%v, %v", out, err)
@@ -279,7 +279,7 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Rows: []int64{row}}, ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "nowhere to go") {
 		t.Errorf("without the agent: %v", err)
 	}
-	n.restart(t, map[string]agent.Agent{"c": agent.Func(scripted)}, quick)
+	n.restart(t, map[string]agent.Agent{"c": agent.Func(scripted)}, noBackoff)
 	n.requeue(row)
 	n.settle()
 	n.mustBe("r", "idle", "1")
@@ -292,12 +292,12 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 // it on before takes it.
 func TestRequeueAfterACircleIsMended(t *testing.T) {
 	t.Parallel()
-	other := newNode(t, one(scripted), routed("b=n2")) // each is n1, and calls the other one n2
+	other := newNode(t, singleAgent(scripted), routed("b=n2")) // each is n1, and calls the other one n2
 	other.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops-1))
 	other.settle()
 	other.want("of the other node", other.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
 
-	n := newNode(t, one(scripted), routed("b=n2"))
+	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops))
 	n.settle()
 	n.want("inbox", n.inbox(), []string{"x dead nowhere: was handed over 8 times; the routes of the nodes go round in a circle"})
@@ -306,7 +306,7 @@ func TestRequeueAfterACircleIsMended(t *testing.T) {
 	n.want("inbox", n.inbox(), []string{"x handed-over nowhere: to node n2"})
 	n.want("commands", n.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
 
-	other.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, quick)
+	other.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
 	if out := other.receive(fromNode("n2", 2, 1, "b", "r", "x", "{}", inbox.MaxHops)); out[0] != record.Stored {
 		t.Errorf("the mended node says it is %s", out)
 	}
@@ -315,9 +315,9 @@ func TestRequeueAfterACircleIsMended(t *testing.T) {
 }
 
 // One without a run overtakes no others that are not at their run yet.
-func TestRequeueGoesBehindStrays(t *testing.T) {
+func TestRequeueDoesNotOvertakeUnassignedInputs(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	for i, outcome := range []any{"dead", nil, "dead"} {
 		n.exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
 			VALUES ('d', ?1, 'a', ?2, 't', 'cli', 1, ?3, iif(?4 IS NULL, NULL, 1), ?4, iif(?4 IS NULL, NULL, 'x'), x'7b7d')`,
@@ -334,8 +334,8 @@ func TestRequeueGoesBehindStrays(t *testing.T) {
 // Without its memory, an id may come again, and stand for another input even if that says the same.
 func TestRequeueCountsAnIDOnce(t *testing.T) {
 	t.Parallel()
-	m := moody{"x": agent.Terminal}
-	n := moodyNode(t, m, quick)
+	m := failByID{"x": agent.Terminal}
+	n := newFailingNode(t, m, noBackoff)
 	n.send("a", "r", "x", "{}")
 	n.settle()
 	clear(m)
@@ -352,14 +352,14 @@ func TestRequeueCountsAnIDOnce(t *testing.T) {
 	}
 }
 
-// inQueue is a context that says when the writer has what was submitted with it.
-type inQueue struct {
+// queuedContext is a context that says when the writer has what was submitted with it.
+type queuedContext struct {
 	context.Context
 	asked atomic.Int64
 	yes   chan struct{}
 }
 
-func (q *inQueue) Done() <-chan struct{} {
+func (q *queuedContext) Done() <-chan struct{} {
 	if q.asked.Add(1) == 2 { // before it is in the queue, and when it is
 		close(q.yes)
 	}
@@ -369,8 +369,8 @@ func (q *inQueue) Done() <-chan struct{} {
 // A unit runs again when a neighbour in its group fails. What it answers is of its last time.
 func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 	t.Parallel()
-	m := moody{"1": agent.Terminal, "2": agent.Terminal}
-	n := moodyNode(t, m, quick)
+	m := failByID{"1": agent.Terminal, "2": agent.Terminal}
+	n := newFailingNode(t, m, noBackoff)
 	n.send("a", "r", "1", "{}")
 	n.send("a", "r", "2", "{}")
 	n.settle()
@@ -388,8 +388,8 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 	}()
 	testkit.Receive(t, "the writer is held", holds)
 	var list []admin.Handled
-	requeue := &inQueue{Context: context.Background(), yes: make(chan struct{})}
-	neighbour := &inQueue{Context: context.Background(), yes: make(chan struct{})}
+	requeue := &queuedContext{Context: context.Background(), yes: make(chan struct{})}
+	neighbour := &queuedContext{Context: context.Background(), yes: make(chan struct{})}
 	answer := make(chan error, 1)
 	go func() {
 		var err error
@@ -411,13 +411,13 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 	if requeued != 4 {
 		t.Errorf("%d inputs were requeued, want 2, twice", requeued)
 	}
-	n.audited(t, fmt.Sprintf("requeue d/r input %d 1 ", n.row("r", "1")), fmt.Sprintf("requeue d/r input %d 2 ", n.row("r", "2")))
+	n.wantAudit(t, fmt.Sprintf("requeue d/r input %d 1 ", n.row("r", "1")), fmt.Sprintf("requeue d/r input %d 2 ", n.row("r", "2")))
 }
 
 // Dead letters of all tenants are handled in batches too, each of them once: by tenant, then in order of arrival.
 func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 2*adminBatchSize + 50
 	n.exec(`WITH RECURSIVE k (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM k WHERE i + 1 < ?)
 		INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, ended_us, outcome, reason, data)
@@ -439,8 +439,8 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 // An input that comes before the one its run waits to try again does not take over that one's attempts.
 func TestRequeueBeforeAnInputThatIsTriedAgain(t *testing.T) {
 	t.Parallel()
-	m := moody{"1": agent.Terminal, "2": agent.Retryable}
-	n := moodyNode(t, m, Options{BackoffMin: time.Hour, BackoffMax: time.Hour})
+	m := failByID{"1": agent.Terminal, "2": agent.Retryable}
+	n := newFailingNode(t, m, Options{BackoffMin: time.Hour, BackoffMax: time.Hour})
 	n.send("a", "r", "1", "{}")
 	n.send("a", "r", "2", "{}")
 	n.settle()
@@ -458,7 +458,7 @@ func TestRequeueBeforeAnInputThatIsTriedAgain(t *testing.T) {
 
 func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 2*adminBatchSize + 5
 	n.sendMany(many, 3)
 	n.exec("UPDATE inbox SET ended_us = 1, outcome = 'dead', reason = 'x'")
@@ -478,8 +478,8 @@ func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
 
 func TestDroppedInputIsGivenUp(t *testing.T) {
 	t.Parallel()
-	m := moody{"dead": agent.Terminal, "stuck": agent.Retryable}
-	n := moodyNode(t, m, quick)
+	m := failByID{"dead": agent.Terminal, "stuck": agent.Retryable}
+	n := newFailingNode(t, m, noBackoff)
 	for _, id := range []string{"0", "dead", "stuck", "next"} {
 		n.send("a", "r", id, "{}")
 	}
@@ -504,7 +504,7 @@ func TestDroppedInputIsGivenUp(t *testing.T) {
 	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.paused, 3 postrider.run.resumed" {
 		t.Errorf("records: %s", got)
 	}
-	n.audited(t, fmt.Sprintf("drop d/r input %d dead by an operator; dead: agent says terminal: no dead", n.row("r", "dead")),
+	n.wantAudit(t, fmt.Sprintf("drop d/r input %d dead by an operator; dead: agent says terminal: no dead", n.row("r", "dead")),
 		fmt.Sprintf("drop d/r input %d stuck broken", n.row("r", "stuck")))
 	for _, id := range []string{"dead", "stuck"} {
 		if out := n.send("a", "r", id, "{}"); !out.Duplicate {
@@ -521,14 +521,14 @@ func TestDroppedInputIsGivenUp(t *testing.T) {
 	}
 }
 
-// The step in hand with a dropped input changes nothing, and its run goes on with the next input.
+// The step in flight with a dropped input changes nothing, and its run goes on with the next input.
 func TestDropFencesTheStepInHand(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
 	n.send("a", "r", "2", "{}")
-	c, plan := n.claimed(t)
-	other := n.second(t)
+	c, plan := n.claimAndPlan(t)
+	other := n.openSecondStore(t)
 	if _, err := admin.Drop(t.Context(), other, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -556,7 +556,7 @@ func TestDropTellsTheAgentToStop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		asked, told := make(chan string, 4), make(chan error, 1)
-		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			asked <- s.Input.ID
 			if s.Input.ID == "1" {
 				<-ctx.Done()
@@ -572,7 +572,7 @@ func TestDropTellsTheAgentToStop(t *testing.T) {
 		for waits := map[string]bool{"1": true, "3": true}; len(waits) > 0; {
 			delete(waits, testkit.Receive(t, "both runs are asked", asked))
 		}
-		if _, err := admin.Drop(t.Context(), n.second(t), admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
+		if _, err := admin.Drop(t.Context(), n.openSecondStore(t), admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
 			t.Fatal(err)
 		}
 		if err := testkit.Receive(t, "it is told", told); !errors.Is(err, errRewound) {
@@ -590,10 +590,10 @@ func TestDropTellsTheAgentToStop(t *testing.T) {
 
 func TestResumeHasAPausedRunGoOn(t *testing.T) {
 	t.Parallel()
-	m := moody{"1": agent.Retryable}
-	o := quick
+	m := failByID{"1": agent.Retryable}
+	o := noBackoff
 	o.MaxContinue = 3
-	n := moodyNode(t, m, o)
+	n := newFailingNode(t, m, o)
 	n.send("a", "r", "1", "{}")
 	n.send("a", "r", "2", "{}")
 	n.send("a", "c", "1", "{}")
@@ -626,7 +626,7 @@ func TestResumeHasAPausedRunGoOn(t *testing.T) {
 	if got := n.value("SELECT group_concat(CAST(data AS TEXT)) FROM outbox WHERE type = ?", record.TypeRunResumed); got != `{"reason":"mended"},{"reason":"by an operator"}` {
 		t.Errorf("events: %s", got)
 	}
-	n.audited(t, "resume d/p mended", "resume d/p by an operator")
+	n.wantAudit(t, "resume d/p mended", "resume d/p by an operator")
 	n.rewind("p", 0)
 	n.settle()
 	n.mustBe("p", "idle", "null")
@@ -635,9 +635,9 @@ func TestResumeHasAPausedRunGoOn(t *testing.T) {
 // Steps without input are counted anew.
 func TestResumeAfterTooManyContinues(t *testing.T) {
 	t.Parallel()
-	o := quick
+	o := noBackoff
 	o.MaxContinue = 3
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		e, err := scripted(ctx, s)
 		if e.Next = agent.Continue; s.Number >= 5 {
 			e.Next = agent.Wait
@@ -656,7 +656,7 @@ func TestResumeAfterTooManyContinues(t *testing.T) {
 
 func TestReopenedRunTakesInputs(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "f", "1", `{"next": "fail"}`)
 	n.send("a", "r", "1", "{}")
 	n.send("a", "r", "2", `{"next": "done", "commands": [{"type": "t", "id": "c", "data": {}}]}`)
@@ -716,7 +716,7 @@ func TestReopenedRunTakesInputs(t *testing.T) {
 
 func TestResumeAndReopenRefuse(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
@@ -747,7 +747,7 @@ func TestResumeAndReopenRefuse(t *testing.T) {
 // The reserved run is no run for operators.
 func TestNodeRunIsNoRun(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
@@ -791,9 +791,9 @@ func TestNodeRunIsNoRun(t *testing.T) {
 func TestOperatorsBesideARunningNode(t *testing.T) {
 	t.Parallel()
 	var tries atomic.Int64
-	o := quick
+	o := noBackoff
 	o.MaxAttempts, o.Poll = 2, 5*time.Millisecond
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		switch i := tries.Add(1); {
 		case i%3 == 0:
 			return agent.Effects{}, &agent.Error{Code: agent.Terminal, Message: "no"}
@@ -807,7 +807,7 @@ func TestOperatorsBesideARunningNode(t *testing.T) {
 		n.send("a", fmt.Sprint("r", i%runs), fmt.Sprint(i), "{}")
 	}
 	stop := n.start(t)
-	other := n.second(t)
+	other := n.openSecondStore(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	testkit.Eventually(t, "all inputs are consumed or dropped", func() bool {
 		list, _, err := query.Inputs(t.Context(), other, query.InputFilter{Tenant: "d", States: append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), Limit: 1000})

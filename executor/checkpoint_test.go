@@ -19,12 +19,12 @@ import (
 	"postrider/internal/testkit"
 )
 
-// decide takes steps of run r, many in one transaction. The state after each is what next makes of the one before; nil is
+// commitStates takes steps of run r, many in one transaction. The state after each is what next makes of the one before; nil is
 // the same.
-func (n *node) decide(steps int, next func(step int64, old []byte) []byte) {
+func (n *node) commitStates(steps int, next func(step int64, old []byte) []byte) {
 	n.t.Helper()
 	n.send("a", "r", "", "1")
-	c := n.inHand(n.t)
+	c := n.claimNext(n.t)
 	for steps > 0 {
 		n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			for first := c.step; steps > 0 && c.step>>history.BlockBits == first>>history.BlockBits; steps-- { // the next block builds on what is committed
@@ -65,11 +65,11 @@ func noise(r *rand.Rand, size int) []byte {
 // its steps' rows included.
 func TestStatesGrowByWhatIsNew(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	steps, more := growingStateSteps, 1024
 	r := rand.New(rand.NewPCG(1, 2))
 	before := n.fileBytes()
-	n.decide(steps, func(step int64, old []byte) []byte {
+	n.commitStates(steps, func(step int64, old []byte) []byte {
 		return slices.Concat(fmt.Append(nil, step), old[len(fmt.Sprint(step-1)):], noise(r, more))
 	})
 	ratio := float64(n.fileBytes()-before) / float64(steps*more)
@@ -94,8 +94,8 @@ func (n *node) head() (checkpoint int64) {
 // bounded. So it is for those that are kept when others are removed.
 func TestStatesKeepTheirBytes(t *testing.T) {
 	t.Parallel()
-	agents := one(scripted)
-	n := newNode(t, agents, quick)
+	agents := singleAgent(scripted)
+	n := newNode(t, agents, noBackoff)
 	rapid.Check(t, func(t1 *rapid.T) {
 		n.t = t1
 		n.exec("UPDATE run SET name = 'r' || id WHERE name = 'r'") // each case has a run of its own
@@ -118,7 +118,7 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 		for range rapid.IntRange(1, 5).Draw(t1, "stretches") {
 			grow, keep := rapid.IntRange(0, 1000).Draw(t1, "grow"), rapid.SampledFrom([]int{100, 5_000, 50_000}).Draw(t1, "keep")
 			var made [][]byte
-			n.decide(rapid.IntRange(1, 150).Draw(t1, "steps"), func(step int64, old []byte) []byte {
+			n.commitStates(rapid.IntRange(1, 150).Draw(t1, "steps"), func(step int64, old []byte) []byte {
 				var state []byte
 				if r.IntN(4) > 0 {
 					state = append(fmt.Appendf(nil, "%d ", step), old[max(0, len(old)-keep):]...)
@@ -135,7 +135,7 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 				states[lineage[len(lineage)-1]] = state
 			}
 			if rapid.Bool().Draw(t1, "restart") {
-				n.restart(t, agents, quick)
+				n.restart(t, agents, noBackoff)
 			}
 			to := rapid.IntRange(max(1, len(lineage)-200), len(lineage)).Draw(t1, "to")
 			n.rewind("r", int64(to))
@@ -161,38 +161,38 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 // else it is an error to say.
 func TestStateThatIsGone(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	r := rand.New(rand.NewPCG(1, 2))
-	n.decide(3, func(_ int64, old []byte) []byte { return append(old, noise(r, 5_000)...) })
+	n.commitStates(3, func(_ int64, old []byte) []byte { return append(old, noise(r, 5_000)...) })
 	n.send("a", "r", "", "1")
-	c := n.inHand(t)
+	c := n.claimNext(t)
 	n.exec("DELETE FROM checkpoint WHERE step < 3")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrPruned) {
-		t.Errorf("its base is gone: %v, want errGone", err)
+		t.Errorf("its base is gone: %v, want ErrPruned", err)
 	}
 	n.exec("DELETE FROM checkpoint")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrPruned) {
-		t.Errorf("it is gone: %v, want errGone", err)
+		t.Errorf("it is gone: %v, want ErrPruned", err)
 	}
 	n.exec("UPDATE run SET claim = claim + 1")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrFenced) {
-		t.Errorf("the claim is fenced: %v, want errFenced", err)
+		t.Errorf("the claim is fenced: %v, want ErrFenced", err)
 	}
 }
 
 // A step is not lost for what an earlier one left behind: its state is stored on its own.
 func TestStateWhoseBaseCannotBeRead(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	r := rand.New(rand.NewPCG(1, 2))
 	state := noise(r, 100_000)
-	n.decide(1<<history.BlockBits-1, func(step int64, old []byte) []byte { return append(fmt.Appendf(nil, "%02d", step), state...) })
+	n.commitStates(1<<history.BlockBits-1, func(step int64, old []byte) []byte { return append(fmt.Appendf(nil, "%02d", step), state...) })
 	n.send("a", "r", "", "1")
-	c := n.inHand(t)
+	c := n.claimNext(t)
 	n.exec("DELETE FROM checkpoint WHERE step = 1")
 	s, err := n.encode(t.Context(), c, state)
 	if !errors.Is(err, history.ErrPruned) || s.BaseID() != nil {
-		t.Errorf("error %v, stored on %v; want errGone and nothing", err, s.BaseID())
+		t.Errorf("error %v, stored on %v; want ErrPruned and nothing", err, s.BaseID())
 	}
 }
 
@@ -209,14 +209,14 @@ func BenchmarkState(b *testing.B) {
 				name = "grows"
 			}
 			b.Run(fmt.Sprintf("%s/steps=%d", name, steps), func(b *testing.B) {
-				n := &node{t: b, Executor: New(testkit.NewStore(b, sqlite.Options{}), "n1", one(scripted), quick)}
+				n := &node{t: b, Executor: New(testkit.NewStore(b, sqlite.Options{}), "n1", singleAgent(scripted), noBackoff)}
 				defer n.store.Close()
 				if err := n.recoverClaims(b.Context()); err != nil {
 					b.Fatal(err)
 				}
 				r := rand.New(rand.NewPCG(1, 2))
 				before := n.fileBytes()
-				n.decide(steps, func(_ int64, old []byte) []byte {
+				n.commitStates(steps, func(_ int64, old []byte) []byte {
 					if !grows {
 						old = old[max(0, len(old)+more-window):]
 					}

@@ -16,8 +16,8 @@ import (
 
 const killInputs = 200
 
-// take gives a node its k-th input, on two ways in turn, and takes the step.
-func (n *node) take(k int) {
+// deliverAndStep gives a node its k-th input, on two ways in turn, and takes the step.
+func (n *node) deliverAndStep(k int) {
 	id := fmt.Sprint("in", k)
 	if k%2 == 0 {
 		n.send("a", "r", id, "{}")
@@ -27,9 +27,9 @@ func (n *node) take(k int) {
 	n.settle()
 }
 
-// killedNode is the child process of the test below: it gives the node all inputs again, as a sender does that does not
+// inputsChild is the child process of the test below: it gives the node all inputs again, as a sender does that does not
 // know what became of them, and dies before the k-th statement after those that are steps already.
-func killedNode(path string) {
+func inputsChild(path string) {
 	at, err := strconv.Atoi(os.Getenv("POSTRIDER_TEST_KILL_AT"))
 	if err != nil {
 		panic(err)
@@ -48,7 +48,7 @@ func killedNode(path string) {
 	if err != nil {
 		panic(err)
 	}
-	n := &node{Executor: New(store, "n1", one(adder), quick), t: failNow{}}
+	n := &node{Executor: New(store, "n1", singleAgent(adder), noBackoff), t: panicTester{}}
 	done := 0
 	if n.value("SELECT count(*) FROM run") != "0" {
 		fmt.Sscan(string(n.show("r").State), &done)
@@ -59,7 +59,7 @@ func killedNode(path string) {
 	}
 	for k := 1; k <= killInputs; k++ {
 		armed = armed || k > done
-		n.take(k)
+		n.deliverAndStep(k)
 	}
 	if err := store.Close(); err != nil {
 		panic(err)
@@ -73,10 +73,10 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	t.Parallel()
 	// What it is killed at, in the end: all that a node does from its start to its third step.
 	want := map[string]bool{}
-	whole := newNode(t, one(adder), quick)
+	whole := newNode(t, singleAgent(adder), noBackoff)
 	whole.before = func(query string) error { want[query] = true; return nil }
 	for k := 1; k <= 3; k++ {
-		whole.take(k)
+		whole.deliverAndStep(k)
 	}
 	n := &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}
 	kills := 0
@@ -92,7 +92,7 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	for query := range want {
 		t.Errorf("it was never killed before: %s", query)
 	}
-	n.open(t, one(adder), quick)
+	n.open(t, singleAgent(adder), noBackoff)
 	defer n.store.Close()
 	n.settle()
 	n.mustBe("r", "idle", fmt.Sprint(killInputs))
@@ -107,9 +107,9 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	}
 }
 
-// killedUnit is the child process of the tests below: it takes the step in hand, or rewinds, or removes what is old, and dies before the k-th
+// transactionChild is the child process of the tests below: it commits a step, or rewinds, or removes what is old, and dies before the k-th
 // statement.
-func killedUnit(path, role string) {
+func transactionChild(path, role string) {
 	at, err := strconv.Atoi(os.Getenv("POSTRIDER_TEST_KILL_AT"))
 	if err != nil {
 		panic(err)
@@ -124,10 +124,10 @@ func killedUnit(path, role string) {
 	if err != nil {
 		panic(err)
 	}
-	n := &node{Executor: New(store, "n1", one(scripted), quick), t: failNow{}}
+	n := &node{Executor: New(store, "n1", singleAgent(scripted), noBackoff), t: panicTester{}}
 	unit := n.rewindToOne
 	if role == "step" {
-		c, plan := n.claimed(n.t)
+		c, plan := n.claimAndPlan(n.t)
 		unit = n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 			_, err := commitStep(ctx, tx, c, plan, false, 10)
 			return err
@@ -136,7 +136,7 @@ func killedUnit(path, role string) {
 	armed, i = true, 0
 	if role == "retention" {
 		n.o.KeepShipped, n.o.KeepSteps = day, 2
-		n.tidied()
+		n.runRetention()
 	} else if err := unit(); err != nil {
 		panic(err)
 	}
@@ -168,9 +168,9 @@ func killAtEach(t *testing.T, template *node, what string, look func(n *node, wh
 // run ends as if nothing had been.
 func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	t.Parallel()
-	want := newNode(t, one(scripted), quick)
+	want := newNode(t, singleAgent(scripted), noBackoff)
 	prepare(want)
-	want.claimed(t)
+	want.claimAndPlan(t)
 	inFlight := dump(t, want.store, true)
 	if err := want.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
@@ -178,15 +178,15 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	want.settle()
 	end := dump(t, want.store, true)
 
-	template := newNode(t, one(scripted), quick)
+	template := newNode(t, singleAgent(scripted), noBackoff)
 	prepare(template)
 	killAtEach(t, template, "step", func(n *node, when string) {
-		store := n.second(t)
+		store := n.openSecondStore(t)
 		mustEqual(t, when, dump(t, store, true), inFlight)
 		if err := store.Close(); err != nil {
 			t.Fatal(err)
 		}
-		n.open(t, one(scripted), quick)
+		n.open(t, singleAgent(scripted), noBackoff)
 		n.settle()
 		mustEqual(t, "in the end, "+when, dump(t, n.store, true), end)
 		if err := n.store.Close(); err != nil {
@@ -198,11 +198,11 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 // The same of a rewind, by a process that is none of the node's.
 func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
 	t.Parallel()
-	template := tangle(t)
-	template.shipped(0, nil) // takes the relay lease
+	template := rewindFixture(t)
+	template.ackPending(0, nil) // takes the relay lease
 	before := dump(t, template.store, false)
 	killAtEach(t, template, "rewind", func(n *node, when string) {
-		store := n.second(t)
+		store := n.openSecondStore(t)
 		mustEqual(t, when, dump(t, store, false), before)
 		if err := store.Close(); err != nil {
 			t.Fatal(err)

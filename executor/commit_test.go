@@ -30,8 +30,8 @@ func prepare(n *node) {
 	n.send("a", "r", "last", `{"events": [{"type": "e3"}]}`)
 }
 
-// inHand takes the next step of run r in hand.
-func (n *node) inHand(t tester) *claim {
+// claimNext claims the next step of run r.
+func (n *node) claimNext(t tester) *claim {
 	t.Helper()
 	var c *claim
 	n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
@@ -72,17 +72,17 @@ func (n *node) plan(c *claim) *stepPlan {
 	return plan
 }
 
-// claimed takes the next step of run r in hand and plans what its agent answers.
-func (n *node) claimed(t tester) (*claim, *stepPlan) {
+// claimAndPlan claims the next step of run r and plans what its agent answers.
+func (n *node) claimAndPlan(t tester) (*claim, *stepPlan) {
 	t.Helper()
-	c := n.inHand(t)
+	c := n.claimNext(t)
 	return c, n.plan(c)
 }
 
-// paused has run r paused at its next step.
-func (n *node) paused() *claim {
+// pauseAtNextStep has run r paused at its next step.
+func (n *node) pauseAtNextStep() *claim {
 	n.t.Helper()
-	c, _ := n.claimed(n.t)
+	c, _ := n.claimAndPlan(n.t)
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
 		return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
 	})
@@ -96,14 +96,14 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	fault := errors.New("fault")
 	for name, unit := range map[string]func(n *node) func() error{
 		"step": func(n *node) func() error {
-			c, plan := n.claimed(n.t)
+			c, plan := n.claimAndPlan(n.t)
 			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				_, err := commitStep(ctx, tx, c, plan, false, 10)
 				return err
 			})
 		},
 		"step that pauses": func(n *node) func() error {
-			c, plan := n.claimed(n.t)
+			c, plan := n.claimAndPlan(n.t)
 			plan.next = agent.Continue
 			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				_, err := commitStep(ctx, tx, c, plan, false, 1)
@@ -111,13 +111,13 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 			})
 		},
 		"failure, paused": func(n *node) func() error {
-			c, _ := n.claimed(n.t)
+			c, _ := n.claimAndPlan(n.t)
 			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
 			})
 		},
 		"failure, dead letter": func(n *node) func() error {
-			c, _ := n.claimed(n.t)
+			c, _ := n.claimAndPlan(n.t)
 			return n.transaction(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "dead", attempts: 5})
 			})
@@ -129,7 +129,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 			})
 		},
 		"requeue": func(n *node) func() error {
-			c, _ := n.claimed(n.t)
+			c, _ := n.claimAndPlan(n.t)
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "x", status: "dead", attempts: 5})
 			})
@@ -137,20 +137,20 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 				return errorOf(admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
 			}
 		},
-		"drop of the input in hand": func(n *node) func() error {
-			c, _ := n.claimed(n.t)
+		"drop of the input in flight": func(n *node) func() error {
+			c, _ := n.claimAndPlan(n.t)
 			return func() error {
 				return errorOf(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
 			}
 		},
 		"drop of the input it is paused at": func(n *node) func() error {
-			c := n.paused()
+			c := n.pauseAtNextStep()
 			return func() error {
 				return errorOf(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
 			}
 		},
 		"resume": func(n *node) func() error {
-			n.paused()
+			n.pauseAtNextStep()
 			return func() error { return errorOf(admin.Resume(t.Context(), n.store, "d", "r", "test")) }
 		},
 		"reopen": func(n *node) func() error {
@@ -158,17 +158,17 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 		},
 		"removal": func(n *node) func() error {
 			n.settle()
-			n.shipped(1000, nil)
+			n.ackPending(1000, nil)
 			return func() error { return n.removeWithoutSweep("over") }
 		},
 		"rewind": func(n *node) func() error {
 			n.settle()
-			n.shipped(0, nil) // takes the relay lease
+			n.ackPending(0, nil) // takes the relay lease
 			return n.rewindToOne
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			want := newNode(t, one(scripted), quick)
+			want := newNode(t, singleAgent(scripted), noBackoff)
 			prepare(want)
 			if err := unit(want)(); err != nil {
 				t.Fatal(err)
@@ -177,7 +177,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 				return
 			}
 
-			n := newNode(t, one(scripted), quick)
+			n := newNode(t, singleAgent(scripted), noBackoff)
 			prepare(n)
 			u := unit(n)
 			before := dump(t, n.store, false)

@@ -12,7 +12,7 @@ import (
 	"postrider/internal/record"
 )
 
-func TestDryStepJudgesTheAnswer(t *testing.T) {
+func TestDryStepValidatesEffects(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {

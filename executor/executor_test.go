@@ -27,7 +27,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 	inFlight := map[string]bool{}
 	var now, most atomic.Int64
 	together := make(chan struct{})
-	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		mu.Lock()
 		if inFlight[s.Run] {
 			t.Errorf("two steps of run %s at once", s.Run)
@@ -44,7 +44,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 			select { // all workers are here at once
 			case <-together:
 			case <-time.After(testkit.Timeout):
-				t.Error("64 runs are never in hand together")
+				t.Error("64 runs are never in flight together")
 			}
 		}
 		now.Add(-1)
@@ -56,12 +56,12 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 			state = ""
 		}
 		return agent.Effects{State: []byte(`"` + state + s.Input.ID + `"`), Events: []agent.Event{{Type: "e"}}}, nil
-	}), quick)
+	}), noBackoff)
 	n.sendMany(runs*inputs, runs)
 	n.start(t)
 	testkit.Eventually(t, "all steps", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 	if most.Load() != 64 {
-		t.Errorf("%d runs were in hand at once, want all 64 workers", most.Load())
+		t.Errorf("%d runs were in flight at once, want all 64 workers", most.Load())
 	}
 	for r := range runs {
 		n.mustBe(fmt.Sprint("r", r), "idle", `"01234567"`)
@@ -74,12 +74,12 @@ func TestMoreRunsThanWorkersStarveNobody(t *testing.T) {
 }
 
 func moreRunsThanWorkersStarveNobody(t *testing.T) {
-	o := quick
+	o := noBackoff
 	o.Workers = 2
 	steps := map[string]int{}
 	var mu sync.Mutex
 	var lead atomic.Int64
-	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		<-time.After(time.Millisecond) // of the bubble: no worker gets ahead because the machine holds up another
 		mu.Lock()
 		defer mu.Unlock()
@@ -108,9 +108,9 @@ func moreRunsThanWorkersStarveNobody(t *testing.T) {
 func TestInputOfAnotherProcessIsFoundByThePoll(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t, one(scripted), quick)
+		n := newNode(t, singleAgent(scripted), noBackoff)
 		n.start(t)
-		other := n.second(t)
+		other := n.openSecondStore(t)
 		if _, err := Submit(t.Context(), other, Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")}); err != nil {
 			t.Fatal(err)
 		}
@@ -119,22 +119,22 @@ func TestInputOfAnotherProcessIsFoundByThePoll(t *testing.T) {
 }
 
 // In a bubble the grace ends only when nobody has anything left to do, however slow the machine is.
-func TestShutdownEndsStepsInHandAndGivesBackTheRest(t *testing.T) {
+func TestShutdownFinishesOrReleasesStepsInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, shutdownEndsSteps)
 }
 
 func shutdownEndsSteps(t *testing.T) {
-	o := quick
+	o := noBackoff
 	o.Grace = time.Second
-	entered, leave := make(chan string, 10), make(chan struct{})
-	n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	entered, release := make(chan string, 10), make(chan struct{})
+	n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		entered <- s.Run
 		if s.Run == "slow" {
 			<-ctx.Done()
 			return agent.Effects{}, ctx.Err()
 		}
-		<-leave
+		<-release
 		return scripted(ctx, s)
 	}), o)
 	n.send("a", "slow", "x", "{}")
@@ -147,32 +147,32 @@ func shutdownEndsSteps(t *testing.T) {
 	testkit.Receive(t, "a step", entered)
 	cancel()
 	testkit.Eventually(t, "Run notices", n.stopping.Load)
-	close(leave)
+	close(release)
 	if err := testkit.Receive(t, "end of Run", done); err != nil {
 		t.Errorf("Run: %v", err)
 	}
 	if d := n.show("quick"); d.Step != 1 || d.Status != "ready" || d.Pending != 1 {
-		t.Errorf("the step in hand was to end and no other to begin: %+v", d.RunInfo)
+		t.Errorf("the step in flight was to end and no other to begin: %+v", d.RunInfo)
 	}
 	if d := n.show("slow"); d.Step != 0 || d.Status != "ready" || d.Attempts != 0 || d.LastError != "" {
-		t.Errorf("the slow step was to be given back untouched: %+v", d.RunInfo)
+		t.Errorf("the slow step was to be released untouched: %+v", d.RunInfo)
 	}
 	if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "stopped")); got != 1 {
 		t.Errorf("%g steps are counted as stopped", got)
 	}
 	// The next life goes on.
-	n.restart(t, one(scripted), quick)
+	n.restart(t, singleAgent(scripted), noBackoff)
 	n.settle()
 	n.mustBe("slow", "idle", "1")
 	n.mustBe("quick", "idle", "2")
 }
 
-func TestNextProcessTakesStepsThatWereInHand(t *testing.T) {
+func TestNextProcessRetriesStepsInFlight(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	prepare(n)
-	c, plan := n.claimed(t)
-	n.restart(t, one(scripted), quick) // without a word
+	c, plan := n.claimAndPlan(t)
+	n.restart(t, singleAgent(scripted), noBackoff) // without a word
 	n.settle()
 	n.mustBe("r", "idle", "")
 	if got := strings.Join(n.stepInputs("r")[:3], " "); got != "first busy last" {
@@ -185,17 +185,17 @@ func TestNextProcessTakesStepsThatWereInHand(t *testing.T) {
 		return err
 	})
 	if !errors.Is(err, history.ErrFenced) {
-		t.Errorf("late step: %v, want errFenced", err)
+		t.Errorf("late step: %v, want ErrFenced", err)
 	}
 	for name, unit := range map[string]sqlite.Unit{
 		"failure": func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, failure{status: "paused"}) },
 		"retry": func(ctx context.Context, tx *sqlite.Tx) error {
 			return failStep(ctx, tx, c, failure{status: "waiting", wakeUS: 1})
 		},
-		"give back": func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) },
+		"release": func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) },
 	} {
 		if err := n.store.Write(t.Context(), unit); !errors.Is(err, history.ErrFenced) {
-			t.Errorf("late %s: %v, want errFenced", name, err)
+			t.Errorf("late %s: %v, want ErrFenced", name, err)
 		}
 	}
 	mustEqual(t, "after late results", dump(t, n.store, false), before)
@@ -203,31 +203,31 @@ func TestNextProcessTakesStepsThatWereInHand(t *testing.T) {
 
 func TestUnhostedRunWaitsForItsAgent(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	n.send("b", "r", "x", "{}")
 	n.send("a", "other", "x", "{}")
-	n.restart(t, one(scripted), quick)
+	n.restart(t, singleAgent(scripted), noBackoff)
 	n.settle()
 	n.mustBe("r", "unhosted", "null")
 	n.mustBe("other", "idle", "1")
 	n.send("b", "r", "y", "{}") // known, so taken
 	n.settle()
 	n.mustBe("r", "unhosted", "null")
-	n.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, quick)
+	n.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
 	n.settle()
 	n.mustBe("r", "idle", "2")
 }
 
-// An input may end outside any step while a step has it in hand: the step changes nothing, and the run goes on.
+// An input may end outside any step while a step has it in flight: the step changes nothing, and the run goes on.
 func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
 	t.Parallel()
 	var n *node
-	n = newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	n = newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.ID == "x" {
 			n.exec("UPDATE inbox SET ended_us = 1, outcome = 'withdrawn' WHERE input_id = 'x'")
 		}
 		return scripted(ctx, s)
-	}), quick)
+	}), noBackoff)
 	n.send("a", "r", "x", `{"events": [{"type": "late"}]}`)
 	n.send("a", "r", "y", `{}`)
 	n.settle()
@@ -242,10 +242,10 @@ func TestStepIsTakenAgainWhenTheStoreRefusedIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64 // not statements are counted: one that fails in a group runs again
-		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			asked.Add(1)
 			return scripted(ctx, s)
-		}), quick)
+		}), noBackoff)
 		n.before = func(q string) error {
 			if strings.HasPrefix(q, "INSERT INTO checkpoint") && strings.Contains(q, "codec") && (asked.Load() == 1 || asked.Load() == 2) {
 				return errors.New("disk is full")
@@ -269,9 +269,9 @@ func TestMetricsAreWellFormedAndTrue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewPedanticRegistry()
-		o := quick
+		o := noBackoff
 		o.Metrics, o.MaxAttempts = reg, 2
-		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			if s.Input.Type == "t" {
 				return scripted(ctx, s)
 			}

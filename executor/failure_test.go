@@ -39,13 +39,13 @@ func TestFailedAttemptIsTriedAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ids = nil
-			n := newNode(t, one(failing(3, func(s agent.Step) error {
+			n := newNode(t, singleAgent(failing(3, func(s agent.Step) error {
 				ids = append(ids, s.ID())
 				if s.Attempt > 1 && s.LastError == "" {
 					t.Error("an attempt does not know why the last one failed")
 				}
 				return how(s)
-			})), quick)
+			})), noBackoff)
 			n.send("a", "r", "x", "{}")
 			n.settle()
 			n.mustBe("r", "idle", "1")
@@ -61,10 +61,10 @@ func TestFailedAttemptIsTriedAgain(t *testing.T) {
 
 func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
 	t.Parallel()
-	o := quick
+	o := noBackoff
 	o.MaxAttempts = 3
-	var rings atomic.Int64
-	o.Notify = func() { rings.Add(1) }
+	var notifications atomic.Int64
+	o.Notify = func() { notifications.Add(1) }
 	n := newNode(t, map[string]agent.Agent{"a": failing(100, func(s agent.Step) error {
 		return fmt.Errorf("attempt %d: \xff \"quoted\"\n", s.Attempt)
 	}), "b": agent.Func(scripted)}, o)
@@ -87,7 +87,7 @@ func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
 	if got := n.value("SELECT attempts FROM inbox WHERE input_id = 'x'"); got != "3" {
 		t.Errorf("the input has %s attempts", got)
 	}
-	if rings.Load() == 0 {
+	if notifications.Load() == 0 {
 		t.Error("nobody was told of the record")
 	}
 	n.send("a", "r", "z", "{}") // nothing overtakes
@@ -95,7 +95,7 @@ func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
 	n.mustBe("r", "paused", "null")
 }
 
-func TestDeadLetterSetsTheInputAside(t *testing.T) {
+func TestFailedInputBecomesADeadLetter(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		deadLetter bool
@@ -106,10 +106,10 @@ func TestDeadLetterSetsTheInputAside(t *testing.T) {
 		"terminal":  {false, 1, &agent.Error{Code: agent.Terminal, Message: "broken"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := quick
+			o := noBackoff
 			o.MaxAttempts, o.DeadLetter = 3, c.deadLetter
 			asked := int64(0)
-			n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 				if s.Input.ID == "x" {
 					asked++
 					return agent.Effects{}, c.err
@@ -131,10 +131,10 @@ func TestDeadLetterSetsTheInputAside(t *testing.T) {
 			}
 		})
 	}
-	// A step without input has none to set aside.
-	o := quick
+	// A step without input has no input to dead-letter.
+	o := noBackoff
 	o.DeadLetter, o.MaxAttempts = true, 2
-	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input != nil {
 			return agent.Effects{Next: agent.Continue}, nil
 		}
@@ -147,7 +147,7 @@ func TestDeadLetterSetsTheInputAside(t *testing.T) {
 
 func TestBusyAgentIsAskedAgainAndNothingCounts(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(failing(1, func(s agent.Step) error { return &agent.Error{Code: agent.Busy, RetryAfter: time.Hour} })), quick)
+	n := newNode(t, singleAgent(failing(1, func(s agent.Step) error { return &agent.Error{Code: agent.Busy, RetryAfter: time.Hour} })), noBackoff)
 	n.send("a", "r", "x", "{}")
 	const hour = int64(time.Hour / time.Microsecond)
 	for range 20 {
@@ -168,7 +168,7 @@ func TestBusyAgentIsAskedAgainAndNothingCounts(t *testing.T) {
 // However long or short an agent says it is busy, it is asked neither all the time nor never again, and it never counts.
 func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), Options{BackoffMin: 20 * time.Millisecond})
+	n := newNode(t, singleAgent(scripted), Options{BackoffMin: 20 * time.Millisecond})
 	for after, want := range map[time.Duration]time.Duration{
 		math.MinInt64: 20 * time.Millisecond, -1: 20 * time.Millisecond, 0: 20 * time.Millisecond, 1: busyMin, time.Minute: time.Minute, math.MaxInt64: 24 * time.Hour,
 	} {
@@ -186,9 +186,9 @@ func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
 func TestSlowStepIsEndedAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := quick
+		o := noBackoff
 		o.StepDeadline, o.MaxAttempts = 50*time.Millisecond, 2
-		n := newNode(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			if d, ok := ctx.Deadline(); !ok || !d.Equal(s.Deadline) || s.Deadline.Sub(s.Now) != o.StepDeadline || s.Now.Location() != time.UTC {
 				t.Errorf("step from %s to %s, context until %s", s.Now, s.Deadline, d)
 			}
@@ -251,7 +251,7 @@ func TestBackoffAtAnyAttempt(t *testing.T) {
 func TestAttemptsSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	var got []string
-	agents := one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	agents := singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		got = append(got, fmt.Sprintf("%d %s", s.Attempt, s.LastError))
 		return agent.Effects{}, fmt.Errorf("broken %d", s.Attempt)
 	})
@@ -266,7 +266,7 @@ func TestAttemptsSurviveRestarts(t *testing.T) {
 	if want := []string{"1 ", "2 broken 1", "3 broken 2"}; !slices.Equal(got, want) {
 		t.Errorf("attempts: %q", got)
 	}
-	if got := n.stands("r"); got != "paused, 3" {
+	if got := n.stepStatus("r"); got != "paused, 3" {
 		t.Errorf("the run is %s", got)
 	}
 }
@@ -282,7 +282,7 @@ func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
 		"errs":    agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, context.Canceled }),
 		"invalid": agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{Next: "?"}, nil }),
 		"nil":     agent.Func(nil),
-	}, quick)
+	}, noBackoff)
 	n.start(t)
 	for name := range n.agents {
 		for i := range 5 {

@@ -11,8 +11,8 @@ import (
 	"postrider/outbox"
 )
 
-// compared is a Comparison as "kind LSN detail" of each difference, and the numbers that are not 0.
-func compared(c *fold.Comparison) string {
+// formatComparison is a Comparison as "kind LSN detail" of each difference, and the numbers that are not 0.
+func formatComparison(c *fold.Comparison) string {
 	var list []string
 	for _, n := range []struct {
 		name string
@@ -31,12 +31,12 @@ func compared(c *fold.Comparison) string {
 // TestCompareNamesEachDifference: what arrived is changed on its way in one thing each.
 func TestCompareNamesEachDifference(t *testing.T) {
 	t.Parallel()
-	j := newJoint(t)
+	j := newPipeline(t)
 	defer j.store.Close()
 	j.step("r1", 2)
 	j.step("r1", 1, aCommand)
 	j.ship()
-	j.back("r1", 1)
+	j.rewindTo("r1", 1)
 	j.step("r2", 0)
 	j.step("r1", 1)
 	j.ship()
@@ -102,11 +102,11 @@ func TestCompareNamesEachDifference(t *testing.T) {
 			}, `["7 same" "2 faults" "lineage r1 0 another branch is live" "extra r1 4 "]`,
 		},
 	} {
-		f := j.folded(t)
+		f := j.openFold(t)
 		if _, err := f.Apply(t.Context(), c.change(slices.Clone(j.arrived))); err != nil {
 			t.Fatal(err)
 		}
-		if got := compared(j.compare(f)); got != c.want {
+		if got := formatComparison(j.compare(f)); got != c.want {
 			t.Errorf("%s: %s, not %s", c.what, got, c.want)
 		}
 		if err := f.Close(); err != nil {
@@ -118,14 +118,14 @@ func TestCompareNamesEachDifference(t *testing.T) {
 // TestCompareKnowsWhatIsNoDifference: what the node has yet to ship, has taken back, has given up or has removed.
 func TestCompareKnowsWhatIsNoDifference(t *testing.T) {
 	t.Parallel()
-	j := newJoint(t)
+	j := newPipeline(t)
 	defer func() { j.store.Close() }()
-	f := j.folded(t)
+	f := j.openFold(t)
 	defer f.Close()
 	must := func(what, want string) {
 		t.Helper()
 		j.apply(f, j.arrived)
-		if got := compared(j.compare(f)); got != want {
+		if got := formatComparison(j.compare(f)); got != want {
 			t.Errorf("%s: %s, not %s", what, got, want)
 		}
 	}
@@ -133,7 +133,7 @@ func TestCompareKnowsWhatIsNoDifference(t *testing.T) {
 	must("nothing was shipped", `["3 pending"]`)
 	j.ship()
 	j.step("r1", 3)
-	j.back("r1", 1)
+	j.rewindTo("r1", 1)
 	must("rewound before it was shipped", `["3 same" "1 pending" "3 withheld"]`)
 	j.ship()
 	must("shipped", `["4 same" "3 withheld"]`)
@@ -167,14 +167,14 @@ func TestCompareKnowsWhatIsNoDifference(t *testing.T) {
 	must("and another one", `["4 same" "3 withheld" "4 removed"]`)
 
 	// What came after the backup has not happened.
-	j.keep(t)
+	j.takeBackup(t)
 	j.step("r1", 2)
 	j.step("r4", 0)
 	j.ship()
 	must("before the restore", `["7 same" "3 withheld" "4 removed"]`)
 	j.restore(t)
 	if c := j.compare(f); c.Faults != 0 || c.Undone != 3 {
-		t.Errorf("restored: %s", compared(c))
+		t.Errorf("restored: %s", formatComparison(c))
 	}
 }
 
@@ -182,7 +182,7 @@ func TestCompareKnowsWhatIsNoDifference(t *testing.T) {
 // removed what was withheld, the event is one that is no longer there, and not one that never was.
 func TestCompareKnowsWhatRetentionCutOff(t *testing.T) {
 	t.Parallel()
-	j := newJoint(t)
+	j := newPipeline(t)
 	defer j.store.Close()
 	j.step("r1", 1)
 	j.ship()
@@ -190,18 +190,18 @@ func TestCompareKnowsWhatRetentionCutOff(t *testing.T) {
 	j.session()
 	j.drain(100)
 	j.arrive(j.out...)
-	j.back("r1", 1)
+	j.rewindTo("r1", 1)
 	j.step("r1", 1)
 	j.ship()
-	f := j.folded(t)
+	f := j.openFold(t)
 	defer f.Close()
 	j.apply(f, j.arrived)
-	if got, want := compared(j.compare(f)), `["5 same"]`; got != want {
+	if got, want := formatComparison(j.compare(f)), `["5 same"]`; got != want {
 		t.Errorf("before: %s, not %s", got, want)
 	}
 	j.o.KeepSteps = 1
-	j.tidied()
-	if got, want := compared(j.compare(f)), `["4 same" "1 removed"]`; got != want {
+	j.runRetention()
+	if got, want := formatComparison(j.compare(f)), `["4 same" "1 removed"]`; got != want {
 		t.Errorf("after: %s, not %s", got, want)
 	}
 }
@@ -209,33 +209,33 @@ func TestCompareKnowsWhatRetentionCutOff(t *testing.T) {
 // TestHistoryOfANodeThatGoesOn: what is shipped while it is read is not missing.
 func TestHistoryOfANodeThatGoesOn(t *testing.T) {
 	t.Parallel()
-	j := newJoint(t)
+	j := newPipeline(t)
 	defer j.store.Close()
 	j.step("r1", 1)
 	j.ship()
-	f := j.folded(t)
+	f := j.openFold(t)
 	defer f.Close()
 	j.apply(f, j.arrived)
 	c, err := f.Compare(t.Context(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
-		return outbox.History(context.Background(), j.store, during{c, func() {
+		return outbox.History(context.Background(), j.store, hookedComparer{c, func() {
 			j.step("r1", 1)
 			j.step("r2", 1)
-			j.back("r1", 1)
+			j.rewindTo("r1", 1)
 			j.ship()
 		}})
 	})
-	if err != nil || compared(c) != `["2 same" "3 pending" "1 withheld"]` {
-		t.Errorf("%s, %v", compared(c), err)
+	if err != nil || formatComparison(c) != `["2 same" "3 pending" "1 withheld"]` {
+		t.Errorf("%s, %v", formatComparison(c), err)
 	}
 }
 
-// during does something once the snapshot of what is held has begun.
-type during struct {
+// hookedComparer does something once the snapshot of what is held has begun.
+type hookedComparer struct {
 	*fold.Comparer
 	act func()
 }
 
-func (d during) Begin(node string, epoch int64) error {
+func (d hookedComparer) Begin(node string, epoch int64) error {
 	err := d.Comparer.Begin(node, epoch)
 	d.act()
 	return err

@@ -19,9 +19,9 @@ import (
 	"postrider/outbox"
 )
 
-// joint is a node, a relay's session as far as the outbox sees it, and what has reached the broker; and beside them what was
+// pipeline is a node, a relay's session as far as the outbox sees it, and what has reached the broker; and beside them what was
 // decided: the numbers in the agent's events, by run and step.
-type joint struct {
+type pipeline struct {
 	*node
 	serial  int
 	decided map[string][][]int
@@ -34,15 +34,15 @@ type joint struct {
 	arrived []fold.Arrived
 }
 
-func newJoint(t *testing.T) *joint {
-	j := &joint{node: &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}, decided: map[string][][]int{}}
-	j.open(t, one(agent.Func(scripted)), quick)
+func newPipeline(t *testing.T) *pipeline {
+	j := &pipeline{node: &node{t: t, path: filepath.Join(t.TempDir(), "node.db")}, decided: map[string][][]int{}}
+	j.open(t, singleAgent(agent.Func(scripted)), noBackoff)
 	j.session()
 	return j
 }
 
 // session begins a relay's session, and forgets what was out in the one before.
-func (j *joint) session() {
+func (j *pipeline) session() {
 	j.t.Helper()
 	var err error
 	if j.fence, err = outbox.New(j.store, "n1").Lease(context.Background(), "test"); err != nil {
@@ -51,7 +51,7 @@ func (j *joint) session() {
 	j.cursor, j.out = new(outbox.Cursor), nil
 }
 
-func (j *joint) drain(limit int) (n int) {
+func (j *pipeline) drain(limit int) (n int) {
 	j.t.Helper()
 	items, err := outbox.New(j.store, "n1").Drain(context.Background(), "", j.cursor, limit)
 	if err != nil {
@@ -62,7 +62,7 @@ func (j *joint) drain(limit int) (n int) {
 }
 
 // arrive has records go the way over the wire. A fold sees events only.
-func (j *joint) arrive(items ...outbox.Item) {
+func (j *pipeline) arrive(items ...outbox.Item) {
 	for _, it := range items {
 		if it.Kind == record.Event {
 			var topics record.Topics
@@ -72,7 +72,7 @@ func (j *joint) arrive(items ...outbox.Item) {
 }
 
 // ack has the first n records that are out arrive, and their PUBACKs come back.
-func (j *joint) ack(n int) {
+func (j *pipeline) ack(n int) {
 	j.t.Helper()
 	marks := map[int64]outbox.Shipped{}
 	for _, it := range j.out[:n] {
@@ -89,7 +89,7 @@ func (j *joint) ack(n int) {
 }
 
 // ship has all that is pending arrive.
-func (j *joint) ship() {
+func (j *pipeline) ship() {
 	j.t.Helper()
 	for j.session(); j.drain(100) > 0; {
 		j.ack(len(j.out))
@@ -97,7 +97,7 @@ func (j *joint) ship() {
 }
 
 // step gives a run an input whose step has so many events, and other records, which have LSNs too: a message, a command.
-func (j *joint) step(run string, events int, others ...string) {
+func (j *pipeline) step(run string, events int, others ...string) {
 	j.t.Helper()
 	var numbers []int
 	var list []string
@@ -117,15 +117,15 @@ const (
 	aCommand = `, "commands": [{"agent": "b@n2", "run": "x", "type": "t"}]`
 )
 
-// back rewinds a run.
-func (j *joint) back(run string, to int) {
+// rewindTo rewinds a run.
+func (j *pipeline) rewindTo(run string, to int) {
 	j.t.Helper()
 	j.rewind(run, int64(to))
 	j.decided[run] = j.decided[run][:to]
 }
 
 // crash ends the process and begins its next life. between has the database to itself.
-func (j *joint) crash(t *testing.T, between func() error) {
+func (j *pipeline) crash(t *testing.T, between func() error) {
 	t.Helper()
 	if err := j.store.Close(); err != nil {
 		t.Fatal(err)
@@ -133,11 +133,11 @@ func (j *joint) crash(t *testing.T, between func() error) {
 	if err := between(); err != nil {
 		t.Fatal(err)
 	}
-	j.open(t, one(agent.Func(scripted)), quick)
+	j.open(t, singleAgent(agent.Func(scripted)), noBackoff)
 	j.session()
 }
 
-func (j *joint) keep(t *testing.T) {
+func (j *pipeline) takeBackup(t *testing.T) {
 	t.Helper()
 	j.saved++
 	if _, err := sqlite.Backup(t.Context(), j.path, fmt.Sprint(j.path, j.saved), nil); err != nil {
@@ -147,7 +147,7 @@ func (j *joint) keep(t *testing.T) {
 }
 
 // restore puts the last backup in the place of the database.
-func (j *joint) restore(t *testing.T) {
+func (j *pipeline) restore(t *testing.T) {
 	t.Helper()
 	j.crash(t, func() error {
 		_, err := sqlite.Restore(t.Context(), fmt.Sprint(j.path, j.saved), j.path, Renew, sqlite.RestoreOptions{})
@@ -157,7 +157,7 @@ func (j *joint) restore(t *testing.T) {
 }
 
 // lineage is a run's live lineage as the node's own database has it, in the form in which a fold shows it.
-func (j *joint) lineage(run string) string {
+func (j *pipeline) lineage(run string) string {
 	j.t.Helper()
 	rows, err := j.store.Reader().Query(`WITH RECURSIVE line (branch, ulid, parent, fork, upto) AS (
 		SELECT b.id, b.ulid, b.parent, b.fork_lsn, b.head_lsn FROM run r JOIN branch b ON b.id = r.live WHERE r.name = ?
@@ -179,8 +179,8 @@ func (j *joint) lineage(run string) string {
 	return string(s.AppendJSON(nil))
 }
 
-// folded opens a fold on a file of its own; the caller closes it.
-func (j *joint) folded(t *testing.T) *fold.Fold {
+// openFold opens a fold on a file of its own; the caller closes it.
+func (j *pipeline) openFold(t *testing.T) *fold.Fold {
 	t.Helper()
 	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Name: "f", Store: sqlite.Options{Create: true}})
 	if err != nil {
@@ -189,7 +189,7 @@ func (j *joint) folded(t *testing.T) *fold.Fold {
 	return f
 }
 
-func (j *joint) apply(f *fold.Fold, arrived []fold.Arrived) {
+func (j *pipeline) apply(f *fold.Fold, arrived []fold.Arrived) {
 	j.t.Helper()
 	res, err := f.Apply(context.Background(), arrived)
 	if err != nil || res.Stored+res.Duplicates != len(arrived) {
@@ -197,7 +197,7 @@ func (j *joint) apply(f *fold.Fold, arrived []fold.Arrived) {
 	}
 }
 
-func (j *joint) compare(f *fold.Fold) *fold.Comparison {
+func (j *pipeline) compare(f *fold.Fold) *fold.Comparison {
 	j.t.Helper()
 	c, err := f.Compare(context.Background(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
 		return outbox.History(context.Background(), j.store, c)
@@ -210,7 +210,7 @@ func (j *joint) compare(f *fold.Fold) *fold.Comparison {
 
 // mustAgree: everything has been shipped and has arrived, so the fold shows each run's live lineage byte for byte as the node has it,
 // which is what was decided, and says that nothing is missing.
-func (j *joint) mustAgree(f *fold.Fold) {
+func (j *pipeline) mustAgree(f *fold.Fold) {
 	j.t.Helper()
 	for run, steps := range j.decided {
 		s, err := f.Show(context.Background(), "d", run, "n1")
@@ -238,8 +238,8 @@ func (j *joint) mustAgree(f *fold.Fold) {
 	}
 }
 
-// everything is all that a fold says of the runs, but for the number of duplicates.
-func (j *joint) everything(f *fold.Fold) string {
+// dumpFold is all that a fold says of the runs, but for the number of duplicates.
+func (j *pipeline) dumpFold(f *fold.Fold) string {
 	j.t.Helper()
 	v, err := f.Verify(context.Background())
 	if err != nil {
@@ -266,9 +266,9 @@ func (j *joint) everything(f *fold.Fold) string {
 func TestNodeAndFoldAgree(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t1 *rapid.T) {
-		j := newJoint(t)
+		j := newPipeline(t)
 		j.node.t = t1
-		f := j.folded(t) // takes what arrives as time passes
+		f := j.openFold(t) // takes what arrives as time passes
 		defer func() {
 			if err := f.Close(); err != nil {
 				t.Error(err)
@@ -290,7 +290,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 				name := run(t)
 				if steps, ok := j.decided[name]; ok {
 					oldest, _ := strconv.Atoi(j.value("SELECT oldest FROM run WHERE name = ?", name))
-					j.back(name, some(t, "to", oldest, len(steps)))
+					j.rewindTo(name, some(t, "to", oldest, len(steps)))
 				}
 			},
 			"drain": func(t *rapid.T) { j.drain(some(t, "records", 1, 10)) },
@@ -301,10 +301,10 @@ func TestNodeAndFoldAgree(t *testing.T) {
 			},
 			"forget": func(t *rapid.T) {
 				j.o.KeepSteps = int64(some(t, "kept steps", 1, 4))
-				j.tidied()
+				j.runRetention()
 			},
 			"crash":  func(*rapid.T) { j.crash(t, func() error { return nil }) },
-			"backup": func(*rapid.T) { j.keep(t) },
+			"backup": func(*rapid.T) { j.takeBackup(t) },
 			"restore": func(*rapid.T) {
 				if j.backup != nil {
 					j.restore(t)
@@ -328,7 +328,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 		j.apply(f, j.arrived[taken:])
 		j.mustAgree(f)
 
-		again := j.folded(t)
+		again := j.openFold(t)
 		defer again.Close()
 		more := rapid.SliceOfN(rapid.IntRange(0, max(0, len(j.arrived)-1)), 0, len(j.arrived)).Draw(t1, "duplicates")
 		for _, i := range more {
@@ -339,7 +339,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 			j.apply(again, rest[:n])
 			rest = rest[n:]
 		}
-		if got, want := j.everything(again), j.everything(f); got != want {
+		if got, want := j.dumpFold(again), j.dumpFold(f); got != want {
 			t1.Fatalf("in another order the fold comes to\n%s\nnot\n%s", got, want)
 		}
 	})

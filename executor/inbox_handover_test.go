@@ -26,7 +26,7 @@ import (
 
 // routed is quick with routes, each AGENT=NODE or AGENT=NODE,best-effort.
 func routed(routes ...string) Options {
-	o := quick
+	o := noBackoff
 	o.Routes = map[string]Route{}
 	for _, r := range routes {
 		name, to, _ := strings.Cut(r, "=")
@@ -125,7 +125,7 @@ func TestInputsGoWhereTheyBelong(t *testing.T) {
 		"a stranger":              {to: "b", err: ErrNotFound},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, one(scripted), quick)
+			n := newNode(t, singleAgent(scripted), noBackoff)
 			if c.steps || c.waiting {
 				n.send("a", "r", "first", "{}")
 			}
@@ -150,13 +150,13 @@ func TestInputsGoWhereTheyBelong(t *testing.T) {
 // What waits for an agent that is away goes on when it is back.
 func TestUnhostedRunsWaitForTheirAgent(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 1)
 	n.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, routed("a=n2"))
 	n.send("a", "r", "x", "{}")
 	n.settle()
 	n.mustBe("r", "unhosted", "1")
-	n.restart(t, one(scripted), routed("a=n2"))
+	n.restart(t, singleAgent(scripted), routed("a=n2"))
 	n.settle()
 	n.mustBe("r", "idle", "2")
 	n.want("commands", n.commands(), nil)
@@ -165,7 +165,7 @@ func TestUnhostedRunsWaitForTheirAgent(t *testing.T) {
 // An id is kept on every way: what was handed over and comes back, since its agent is here again, is handled once.
 func TestOwnHandOverComesBack(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.restart(t, map[string]agent.Agent{}, routed("a=n2"))
 	n.send("a", "r", "x", "{}")
 	n.settle()
@@ -173,7 +173,7 @@ func TestOwnHandOverComesBack(t *testing.T) {
 	if out := n.send("a", "r", "x", "{}"); !out.Duplicate {
 		t.Error("what was handed over is taken again")
 	}
-	n.restart(t, one(scripted), routed("a=n2"))
+	n.restart(t, singleAgent(scripted), routed("a=n2"))
 	if out := n.receive(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2)); out[0] != record.Stored {
 		t.Errorf("it was %s", out[0])
 	}
@@ -202,7 +202,7 @@ func TestHopsAreBounded(t *testing.T) {
 // The executor takes plain routes and leaves best-effort ones to whoever has a connection.
 func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), routed("b=n2,best-effort", "c=n2"))
+	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", `{"n":9007199254740993}`)
 	n.send("c", "r", "y", "{}")
 	n.send("b@n3", "r", "z", "{}") // addressed: no best effort
@@ -227,8 +227,8 @@ func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 	}
 }
 
-// A crowd that waits for a best-effort route does not keep others from going.
-func TestBestEffortInputsAreInNobodysWay(t *testing.T) {
+// A backlog that waits for a best-effort route does not keep others from going.
+func TestBestEffortBacklogDoesNotBlockRouter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
 	for i := range inbox.RouteBatchSize + 1 {
@@ -254,7 +254,7 @@ func TestWhatCannotTravelIsADeadLetter(t *testing.T) {
 	if _, err := n.trySend("a", "r", "large", large); !errors.As(err, &field) || field.Field != "data" || !strings.Contains(err.Error(), "at most 100 (--max-record) go to another node") {
 		t.Errorf("a large one: %v", err)
 	}
-	n.receive(foreign("a", "r", "large", large))
+	n.receive(mqttInput("a", "r", "large", large))
 	n.send("a", "r", "fits", `"`+strings.Repeat("x", 98)+`"`)
 	n.exec("UPDATE inbox SET data = CAST(? AS BLOB) WHERE input_id = 'fits'", large) // as if the limit had been another
 	n.settle()
@@ -296,7 +296,7 @@ func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
 // A timer for another node waits here until it is due, and may be cancelled.
 func TestTimersForElsewhereWaitHere(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), routed("b=n2"))
+	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r", "type": "t", "in": "1h", "id": "one"}, {"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "two"},
 		{"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "three"}, {"agent": "b", "run": "now", "type": "t", "id": "four"}, {"agent": "c@n3", "run": "now", "type": "t", "id": "five"}]}`)
 	n.settle()
@@ -310,7 +310,7 @@ func TestTimersForElsewhereWaitHere(t *testing.T) {
 
 func TestCommandsToNobodyAreRefused(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), routed("b=n1"))
+	n := newNode(t, singleAgent(scripted), routed("b=n1"))
 	for _, to := range []string{"b", "c", "c@n1"} {
 		n.send("a", "r-"+to[:1], to, `{"commands": [{"agent": "`+to+`", "run": "r", "type": "t"}]}`)
 	}
@@ -327,7 +327,7 @@ func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
 	t.Parallel()
 	for _, shipped := range []bool{false, true} {
 		t.Run(fmt.Sprint("shipped ", shipped), func(t *testing.T) {
-			n := newNode(t, one(scripted), quick)
+			n := newNode(t, singleAgent(scripted), noBackoff)
 			n.send("a", "r", "one", "{}")
 			n.send("a", "r", "two", `{"commands": [{"agent": "b@n2", "run": "far", "type": "t", "in": "1h", "id": "c"}]}`)
 			n.settle()
@@ -395,7 +395,7 @@ func TestSentIsRetiredWhenTheSessionEnds(t *testing.T) {
 }
 
 // What belongs to nobody any more waits, and does not keep others from going.
-func TestStraysOfNobodyWait(t *testing.T) {
+func TestUnroutableInputsWait(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2", "c=n2"))
 	for i := range inbox.RouteBatchSize + 1 {
@@ -412,26 +412,26 @@ func TestStraysOfNobodyWait(t *testing.T) {
 	}
 }
 
-// A running executor passes on what other processes send, and rings the relay's bell after each.
-func TestExecutorPassesOn(t *testing.T) {
+// A running executor passes on what other processes send, and wakes the relay after each.
+func TestRunningExecutorRoutesInputs(t *testing.T) {
 	t.Parallel()
-	rung := make(chan struct{}, 1)
+	notified := make(chan struct{}, 1)
 	o := routed("b=n2")
 	o.Poll = time.Millisecond
 	o.Notify = func() {
 		select {
-		case rung <- struct{}{}:
+		case notified <- struct{}{}:
 		default:
 		}
 	}
 	n := newNode(t, map[string]agent.Agent{}, o)
 	n.start(t)
 	n.send("b", "r", "x", "{}")
-	testkit.Receive(t, "the relay's bell", rung)
+	testkit.Receive(t, "the relay is woken", notified)
 	n.want("commands", n.commands(), []string{"~node 1: b@n2 r x {} hops 1"})
 }
 
-// Commands are made in one place: no other code of the product sets the kind, or calls a way.
+// Commands are made in one place: no other code of the product sets the kind.
 func TestOnlyHandOverMakesCommands(t *testing.T) {
 	t.Parallel()
 	root := moduleRoot()
@@ -500,7 +500,7 @@ func TestBestEffortMayBeTwiceAndIsNeverLost(t *testing.T) {
 	sent := 0
 	_, err := NewForwarder(n.store, sqlite.Node{Name: "n1"}).Forward(t.Context(), func(context.Context, *record.Record) error {
 		sent++
-		n.restartBeside(t, one(scripted))
+		n.replaceExecutor(t, singleAgent(scripted))
 		return nil
 	})
 	if err != nil || sent != 1 {
@@ -510,10 +510,10 @@ func TestBestEffortMayBeTwiceAndIsNeverLost(t *testing.T) {
 	n.mustBe("r", "idle", "1")
 }
 
-// restartBeside makes the node one with other agents, while something of its former life is still under way.
-func (n *node) restartBeside(t *testing.T, agents map[string]agent.Agent) {
+// replaceExecutor makes the node one with other agents, while something of its former life is still under way.
+func (n *node) replaceExecutor(t *testing.T, agents map[string]agent.Agent) {
 	t.Helper()
-	n.Executor = New(n.store, "n1", agents, quick)
+	n.Executor = New(n.store, "n1", agents, noBackoff)
 	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -522,8 +522,8 @@ func (n *node) restartBeside(t *testing.T, agents map[string]agent.Agent) {
 	}
 }
 
-// left lists the inputs that left for other nodes, in order.
-func (n *node) left() string {
+// sentCommandIDs lists the inputs that left for other nodes, in order.
+func (n *node) sentCommandIDs() string {
 	return n.value("SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM outbox WHERE kind = 2 ORDER BY id)")
 }
 
@@ -571,26 +571,26 @@ func TestInputsComeBehindThoseThatWaitAtTheirRun(t *testing.T) {
 	n.send("b", "r", "first", "{}")
 	n.settle()
 	n.mustBe("r", "paused", "null")
-	n.restart(t, one(scripted), o)
+	n.restart(t, singleAgent(scripted), o)
 	n.send("b", "r", "second", "{}")
 	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "third"}]}`)
 	n.settle()
-	n.receive(foreign("b", "r", "fourth", "{}"))
+	n.receive(mqttInput("b", "r", "fourth", "{}"))
 	n.settle()
-	if got := n.left(); got != "" {
+	if got := n.sentCommandIDs(); got != "" {
 		t.Errorf("%s left", got)
 	}
 	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
-	if got := n.left(); got != "first second pr:n1/d/s/third fourth" {
+	if got := n.sentCommandIDs(); got != "first second pr:n1/d/s/third fourth" {
 		t.Errorf("%s left", got)
 	}
 }
 
 // An agent that is back gets what waited for it before what comes then.
-func TestInputsComeBehindStrays(t *testing.T) {
+func TestInputsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
 	for i := range 3 {
@@ -599,7 +599,7 @@ func TestInputsComeBehindStrays(t *testing.T) {
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "q", ID: "timer", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	n.restart(t, one(scripted), quick)
+	n.restart(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "late", "{}")
 	n.send("a", "q", "now", "{}") // not behind what is due later
 	if got := n.value("SELECT group_concat(name) FROM run"); got != "q" {
@@ -615,9 +615,9 @@ func TestInputsComeBehindStrays(t *testing.T) {
 }
 
 // A command of a step does not overtake inputs that are about to leave for the same run.
-func TestCommandsComeBehindStrays(t *testing.T) {
+func TestCommandsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), routed("b=n2"))
+	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "second"}]}`)
 	n.send("b", "r", "first", "{}")
 	n.exec("UPDATE inbox SET due_us = 1 WHERE input_id = 'first'") // before
@@ -629,7 +629,7 @@ func TestCommandsComeBehindStrays(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.settle()
-	if got := n.left(); got != "first pr:n1/d/s/second" {
+	if got := n.sentCommandIDs(); got != "first pr:n1/d/s/second" {
 		t.Errorf("%s left", got)
 	}
 }
@@ -650,29 +650,29 @@ func (n *node) claimRun(t *testing.T, run string) (c *claim) {
 	return c
 }
 
-// A crowd that waits is passed in looks of bounded length, which get to everything.
-func TestALookIsBounded(t *testing.T) {
+// A backlog that waits is read in scans of bounded length, which get to everything.
+func TestRouterScanIsBounded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", "{}")
 	n.exec(`WITH RECURSIVE k (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM k WHERE n < ?) INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
 		SELECT tenant, run_name || n, agent, input_id || n, type, source, arrived_us, due_us, data FROM inbox, k`, inbox.MaxScanRows)
 	n.send("c", "r", "y", "{}")
-	looks := 0
-	for ; n.left() == ""; looks++ {
-		if looks == 10 {
+	scans := 0
+	for ; n.sentCommandIDs() == ""; scans++ {
+		if scans == 10 {
 			t.Fatal("it does not get there")
 		}
 		if _, err := n.router.RouteBatch(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if looks != 2 {
-		t.Errorf("it took %d looks", looks)
+	if scans != 2 {
+		t.Errorf("it took %d looks", scans)
 	}
 	n.send("c", "r", "z", "{}")
-	for looks = 0; n.left() == "y"; looks++ {
-		if looks == 10 {
+	for scans = 0; n.sentCommandIDs() == "y"; scans++ {
+		if scans == 10 {
 			t.Fatal("it does not begin anew")
 		}
 		if _, err := n.router.RouteBatch(t.Context()); err != nil {
@@ -682,7 +682,7 @@ func TestALookIsBounded(t *testing.T) {
 }
 
 // One input that the database refuses to pass on is a dead letter; the others of its batch go.
-func TestOneBadStrayDoesNotHoldUpTheOthers(t *testing.T) {
+func TestRejectedHandOverDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
 	n.exec("CREATE TRIGGER refuse BEFORE INSERT ON outbox WHEN NEW.input_id = 'bad' BEGIN SELECT RAISE(ABORT, 'no'); END")
@@ -690,7 +690,7 @@ func TestOneBadStrayDoesNotHoldUpTheOthers(t *testing.T) {
 		n.send("b", "r"+id, id, "{}")
 	}
 	n.settle()
-	if got := n.left(); got != "1 3" {
+	if got := n.sentCommandIDs(); got != "1 3" {
 		t.Errorf("%s left", got)
 	}
 	if got := n.value("SELECT outcome || ' ' || reason FROM inbox WHERE input_id = 'bad'"); !strings.HasPrefix(got, "dead cannot be passed on: ") {
@@ -701,7 +701,7 @@ func TestOneBadStrayDoesNotHoldUpTheOthers(t *testing.T) {
 // One id for two nodes, or here and there, is not taken for one input in silence.
 func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("b@n2", "r", "k", "{}")
 	if _, err := n.trySend("b@n3", "r", "k", "{}"); !errors.Is(err, ErrConflict) {
 		t.Errorf("for another node: %v", err)
@@ -721,14 +721,14 @@ func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 // A command's id that was used while its agent was here is known when it has a route.
 func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}]}`)
 	n.settle()
 	n.exec("UPDATE run SET name = 'other' WHERE name = 'r'") // so that its run has no step here
-	n.restart(t, one(scripted), routed("b=n2"))
+	n.restart(t, singleAgent(scripted), routed("b=n2"))
 	n.send("a", "s", "2", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}, {"agent": "b", "run": "r", "type": "t", "id": "l"}]}`)
 	n.settle()
-	if got := n.left(); got != "pr:n1/d/s/l" {
+	if got := n.sentCommandIDs(); got != "pr:n1/d/s/l" {
 		t.Errorf("%s left", got)
 	}
 }
@@ -749,7 +749,7 @@ func TestAFailedBatchIsTheNextToBeTried(t *testing.T) {
 	if _, err := n.router.RouteBatch(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := n.left(); !strings.HasPrefix(got, "x0 x1 ") {
+	if got := n.sentCommandIDs(); !strings.HasPrefix(got, "x0 x1 ") {
 		t.Errorf("then left %s", got)
 	}
 }

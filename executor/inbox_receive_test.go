@@ -17,14 +17,14 @@ import (
 	"postrider/internal/testkit"
 )
 
-// foreign is an input of somebody who is no node.
-func foreign(agentName, run, id, data string) record.Inbound {
+// mqttInput is an input of somebody who is no node.
+func mqttInput(agentName, run, id, data string) record.Inbound {
 	return record.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "mqtt:x", Data: []byte(data)}
 }
 
 func TestReceivedInputsCountOnce(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "over", "end", `{"next": "done"}`)
 	n.send("a", "r", "mine", "{}")
 	n.settle()
@@ -34,27 +34,27 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 		in   record.Inbound
 		want record.Outcome
 	}{
-		{"fresh", foreign("a", "r", "f", `{}`), record.Stored},
-		{"again", foreign("a", "r", "f", `{}`), record.Duplicate},
-		{"other content", foreign("a", "r", "f", `{"next":"wait"}`), record.Conflict},
-		{"and again", foreign("a", "r", "f", `{}`), record.Duplicate},
-		{"sent here before", foreign("a", "r", "mine", `{}`), record.Duplicate},
-		{"of the other run", foreign("a", "s", "mine", `{}`), record.Stored},
+		{"fresh", mqttInput("a", "r", "f", `{}`), record.Stored},
+		{"again", mqttInput("a", "r", "f", `{}`), record.Duplicate},
+		{"other content", mqttInput("a", "r", "f", `{"next":"wait"}`), record.Conflict},
+		{"and again", mqttInput("a", "r", "f", `{}`), record.Duplicate},
+		{"sent here before", mqttInput("a", "r", "mine", `{}`), record.Duplicate},
+		{"of the other run", mqttInput("a", "s", "mine", `{}`), record.Stored},
 		{"a node's", fromNode("n2", 1, 7, "a", "r", "pr:n2/d/q/c", `{}`, 1), record.Stored},
 		{"the same record", fromNode("n2", 1, 7, "a", "r", "pr:n2/d/q/c", `{}`, 1), record.Duplicate},
 		{"the same id by another record", fromNode("n2", 1, 9, "a", "r", "pr:n2/d/q/c", `{}`, 1), record.Duplicate},
 		{"a run that is done", fromNode("n2", 1, 10, "a", "over", "pr:1", `{}`, 1), record.Conflict},
 		{"another agent's run", fromNode("n2", 1, 11, "b@", "r", "pr:1", `{}`, 1), record.DeadInput},
-		{"a stranger", foreign("b", "r9", "f", `{}`), record.DeadInput},
-		{"not JSON", foreign("a", "r", "g", `{`), record.DeadInput},
-		{"no UTF-8", foreign("a", "r", "g", "\"\xff\""), record.DeadInput},
-		{"a long id", foreign("a", "r", long, `{}`), record.DeadInput},
-		{"an id of a command", foreign("a", "r", "pr:x", `{}`), record.DeadInput},
+		{"a stranger", mqttInput("b", "r9", "f", `{}`), record.DeadInput},
+		{"not JSON", mqttInput("a", "r", "g", `{`), record.DeadInput},
+		{"no UTF-8", mqttInput("a", "r", "g", "\"\xff\""), record.DeadInput},
+		{"a long id", mqttInput("a", "r", long, `{}`), record.DeadInput},
+		{"an id of a command", mqttInput("a", "r", "pr:x", `{}`), record.DeadInput},
 		{"a fault", record.Inbound{Fault: "no CloudEvent", Data: []byte{0xff, 0}}, record.DeadInput},
-		{"no id", foreign("a", "r", "", `{}`), record.Stored},
-		{"no id again", foreign("a", "r", "", `{}`), record.Stored},
-		{"no run", foreign("a", "", "", `{}`), record.Stored},
-		{"after all that", foreign("a", "r", "g", `{}`), record.Stored},
+		{"no id", mqttInput("a", "r", "", `{}`), record.Stored},
+		{"no id again", mqttInput("a", "r", "", `{}`), record.Stored},
+		{"no run", mqttInput("a", "", "", `{}`), record.Stored},
+		{"after all that", mqttInput("a", "r", "g", `{}`), record.Stored},
 	} {
 		if out := n.receive(c.in); out[0] != c.want {
 			t.Errorf("%s: %s, want %s", c.what, out[0], c.want)
@@ -70,7 +70,7 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 // A record of another node may come again when its id is long forgotten.
 func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.receive(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1))
 	n.exec("DELETE FROM seen")
 	if out := n.receive(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1)); out[0] != record.Duplicate {
@@ -81,11 +81,11 @@ func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
 // An input that the database refuses all the same is a dead letter, and the others of its batch are taken.
 func TestOneRefusedInputDoesNotHoldUpTheOthers(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.exec("CREATE TRIGGER refuse BEFORE INSERT ON inbox WHEN NEW.type = 'bad' AND NEW.outcome IS NULL BEGIN SELECT RAISE(ABORT, 'no'); END")
-	bad := foreign("a", "r", "2", "{}")
+	bad := mqttInput("a", "r", "2", "{}")
 	bad.Type = "bad"
-	if out := n.receive(foreign("a", "r", "1", "{}"), bad, foreign("a", "r", "3", "{}")); !slices.Equal(out, []record.Outcome{record.Stored, record.DeadInput, record.Stored}) {
+	if out := n.receive(mqttInput("a", "r", "1", "{}"), bad, mqttInput("a", "r", "3", "{}")); !slices.Equal(out, []record.Outcome{record.Stored, record.DeadInput, record.Stored}) {
 		t.Errorf("they were %s", out)
 	}
 	n.settle()
@@ -99,20 +99,20 @@ func TestOneRefusedInputDoesNotHoldUpTheOthers(t *testing.T) {
 func TestReceivedBytesAreKept(t *testing.T) {
 	t.Parallel()
 	var got string
-	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		got = string(s.Input.Data)
 		return agent.Effects{}, nil
-	}), quick)
+	}), noBackoff)
 	for i, data := range []string{"9007199254740993", "[0.10, -0.0, 1E400]", `"\ud800"`, `{"a":1,"a":2}`, " {\t} \n", strings.Repeat("[", 9999) + strings.Repeat("]", 9999)} {
 		got = "nothing"
-		n.receive(foreign("a", "r", fmt.Sprint(i), data))
+		n.receive(mqttInput("a", "r", fmt.Sprint(i), data))
 		n.settle()
 		if got != data {
 			t.Errorf("%.40q came as %.40q", data, got)
 		}
 	}
 	for _, data := range []string{"", " ", "NaN", "{} {}", strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), `"` + strings.Repeat("x", validate.MaxInput) + `"`} {
-		if out := n.receive(foreign("a", "r", "bad", data)); out[0] != record.DeadInput {
+		if out := n.receive(mqttInput("a", "r", "bad", data)); out[0] != record.DeadInput {
 			t.Errorf("%.40q was %s", data, out[0])
 		}
 	}
@@ -122,8 +122,8 @@ func TestReceivedBytesAreKept(t *testing.T) {
 func TestFaultInReceiveLeavesNothing(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("fault")
-	n := newNode(t, one(scripted), routed("b=n2"))
-	in := []record.Inbound{foreign("a", "r", "f", `{}`), fromNode("n2", 1, 7, "b", "q", "pr:x", `{}`, 1), foreign("c", "r", "x", "{}"), {Fault: "odd"}}
+	n := newNode(t, singleAgent(scripted), routed("b=n2"))
+	in := []record.Inbound{mqttInput("a", "r", "f", `{}`), fromNode("n2", 1, 7, "b", "q", "pr:x", `{}`, 1), mqttInput("c", "r", "x", "{}"), {Fault: "odd"}}
 	before := dump(t, n.store, false)
 	for k := 1; ; k++ {
 		i := 0
@@ -152,8 +152,8 @@ func TestFaultInReceiveLeavesNothing(t *testing.T) {
 // What expires on its way is not given to anybody.
 func TestReceivedInputsExpire(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
-	late, soon := foreign("a", "r", "late", "{}"), foreign("a", "r", "soon", "{}")
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	late, soon := mqttInput("a", "r", "late", "{}"), mqttInput("a", "r", "soon", "{}")
 	late.Expires, soon.Expires = time.Now().Add(-time.Minute).UnixMicro(), time.Now().Add(time.Hour).UnixMicro()
 	n.receive(late, soon)
 	n.settle()
@@ -163,8 +163,8 @@ func TestReceivedInputsExpire(t *testing.T) {
 // Twenty at once on different ways with one id are one input.
 func TestOneIDAtOnceIsOneInput(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
-	other := n.second(t)
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	other := n.openSecondStore(t)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	stored := 0
@@ -173,7 +173,7 @@ func TestOneIDAtOnceIsOneInput(t *testing.T) {
 			var fresh bool
 			switch i % 3 {
 			case 0:
-				out, err := Receive(t.Context(), n.store, []record.Inbound{foreign("a", "r", "x", "{}")})
+				out, err := Receive(t.Context(), n.store, []record.Inbound{mqttInput("a", "r", "x", "{}")})
 				if err != nil {
 					t.Error(err)
 					return
@@ -208,7 +208,7 @@ func TestOneIDAtOnceIsOneInput(t *testing.T) {
 
 func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 3*inbox.ExpireBatchSize + 50
 	n.sendMany(many, 7)
 	n.settle()
@@ -255,7 +255,7 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 func TestCausesAreCarriedOn(t *testing.T) {
 	t.Parallel()
 	const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	_, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "in", Type: "t", Source: "http", Trace: trace,
 		Data: []byte(`{"events": [{"type": "e"}], "commands": [{"agent": "b@n2", "run": "far", "type": "t"}, {"run": "next", "type": "t", "id": "c", "data": {"next": "continue"}}]}`)})
 	if err != nil {
@@ -263,7 +263,7 @@ func TestCausesAreCarriedOn(t *testing.T) {
 	}
 	// The step after next: continue fails once, with a restart before.
 	calls := 0
-	n.restart(t, one(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	n.restart(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input != nil {
 			return scripted(ctx, s)
 		}
@@ -271,7 +271,7 @@ func TestCausesAreCarriedOn(t *testing.T) {
 			return agent.Effects{}, errors.New("not yet")
 		}
 		return agent.Effects{Events: []agent.Event{{Type: "later"}}}, nil
-	}), quick)
+	}), noBackoff)
 	n.settle()
 	var got []string
 	for _, it := range n.pending() {
@@ -289,11 +289,11 @@ func TestCausesAreCarriedOn(t *testing.T) {
 // A conflict that comes again, as a retained message does, is the dead letter that it was.
 func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
-	n.receive(foreign("a", "r", "x", "1"))
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.receive(mqttInput("a", "r", "x", "1"))
 	for range 3 {
 		for _, data := range []string{"2", "3"} {
-			if out := n.receive(foreign("a", "r", "x", data)); out[0] != record.Conflict {
+			if out := n.receive(mqttInput("a", "r", "x", data)); out[0] != record.Conflict {
 				t.Errorf("%s was %s", data, out[0])
 			}
 		}
@@ -301,7 +301,7 @@ func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
 	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "2" {
 		t.Errorf("%s dead letters of two contents", got)
 	}
-	if out := n.receive(foreign("a", "r", "x", "1")); out[0] != record.Duplicate {
+	if out := n.receive(mqttInput("a", "r", "x", "1")); out[0] != record.Duplicate {
 		t.Errorf("the first was %s", out[0])
 	}
 }
@@ -309,7 +309,7 @@ func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
 // Ids are forgotten also while inputs cannot be passed on.
 func TestIDsAreForgottenBesideFailures(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "old", "{}")
 	n.settle()
 	n.exec("UPDATE seen SET at_us = 1")
@@ -335,7 +335,7 @@ func TestIDsAreForgottenBesideFailures(t *testing.T) {
 func TestIDsOfTheFormerSchema(t *testing.T) {
 	t.Parallel()
 	const step = `{"commands": [{"type": "t", "in": "1h", "id": "k", "data": {}}]}`
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", step)
 	n.settle()
 	n.exec("UPDATE seen SET input = NULL, at_us = 1")

@@ -12,7 +12,7 @@ import (
 
 func TestInputIDCountsOnce(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	if first := n.send("a", "r", "x", `{"a": 1}`); first.Duplicate {
 		t.Error("the first is called a duplicate")
 	}
@@ -51,8 +51,8 @@ func TestInputIDCountsOnce(t *testing.T) {
 
 func TestConcurrentSendsOfOneIDAreOneInput(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
-	other := n.second(t)
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	other := n.openSecondStore(t)
 	var wg sync.WaitGroup
 	results := make(chan Submitted, 20)
 	for i := range 20 {
@@ -80,7 +80,7 @@ func TestConcurrentSendsOfOneIDAreOneInput(t *testing.T) {
 
 func TestDoneRunTakesNoInput(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "done", "x", `{"next": "done"}`)
 	n.send("a", "failed", "x", `{"next": "fail"}`)
 	n.settle()
@@ -99,7 +99,7 @@ func TestDoneRunTakesNoInput(t *testing.T) {
 
 func TestSubmitRefusesAndNamesWhatIsWrong(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	before := dump(t, n.store, false)
 	good := Input{Tenant: "d", Agent: "a", Run: "r", ID: "x", Type: "t", Data: []byte("{}"), Source: "cli"}
 	for _, c := range []struct {
@@ -136,7 +136,7 @@ func TestSubmitRefusesAndNamesWhatIsWrong(t *testing.T) {
 
 func TestInputsComeInOrderOfDueTimeThenArrival(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	for _, id := range []string{"1", "2", "3"} {
 		n.send("a", "r", id, "{}")
 	}
@@ -152,7 +152,7 @@ func TestInputsComeInOrderOfDueTimeThenArrival(t *testing.T) {
 // An id counts within a run, so it needs one: with a new run each time it would count every time.
 func TestIDWithoutARunIsRefused(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), Options{})
+	n := newNode(t, singleAgent(scripted), Options{})
 	n.settle()
 	_, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", ID: "order-17", Type: "t", Data: []byte("{}")})
 	if !errors.Is(err, ErrInvalid) {

@@ -19,8 +19,8 @@ import (
 
 const mib = 1 << 20
 
-// limited is a node on a disk of 1 GiB, of which so many bytes are left as left says.
-func limited(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
+// limitedNode is a node on a disk of 1 GiB, of which so many bytes are left as left says.
+func limitedNode(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 	t.Helper()
 	left = &atomic.Int64{}
 	left.Store(512 * mib)
@@ -40,7 +40,7 @@ func limited(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n, left := limited(t, Limits{MinFree: 64 * mib})
+		n, left := limitedNode(t, Limits{MinFree: 64 * mib})
 		send := func() error { _, err := n.trySend("a", "r", "", "1"); return err }
 		receive := func() error {
 			_, err := Receive(t.Context(), n.store, []record.Inbound{{Tenant: "default", Agent: "a", Run: "r", Type: "message", Data: []byte("1"), Source: "mqtt:t"}})
@@ -97,7 +97,7 @@ func TestLimitOfASmallDisk(t *testing.T) {
 // Records that no broker takes: a tenant with too many has its own inputs refused, and all have with too many of all.
 func TestBacklogRefusesInputs(t *testing.T) {
 	t.Parallel()
-	n, _ := limited(t, Limits{MaxBacklog: 12, MaxTenantBacklog: 6})
+	n, _ := limitedNode(t, Limits{MaxBacklog: 12, MaxTenantBacklog: 6})
 	send := func(tenant string, id int) error {
 		_, err := Submit(t.Context(), n.store, Input{Tenant: tenant, Agent: "a", Run: "r", ID: fmt.Sprint(id), Type: "message", Data: []byte("1"), Source: "cli"})
 		n.settle()
@@ -132,7 +132,7 @@ func TestBacklogRefusesInputs(t *testing.T) {
 // limit that is near hides it.
 func TestLimitOfATenantIsToldAsItIs(t *testing.T) {
 	t.Parallel()
-	n, _ := limited(t, Limits{MaxBacklog: 4, MaxTenantBacklog: 2})
+	n, _ := limitedNode(t, Limits{MaxBacklog: 4, MaxTenantBacklog: 2})
 	var log testkit.Log
 	n.log = log.Logger()
 	n.send("a", "r", "", "1")
@@ -151,8 +151,8 @@ func TestLimitOfATenantIsToldAsItIs(t *testing.T) {
 func TestStalledReaderBoundsTheWAL(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t, one(adder), Options{Limits: Limits{MaxWAL: mib}})
-		reader, err := n.second(t).Reader().Begin()
+		n := newNode(t, singleAgent(adder), Options{Limits: Limits{MaxWAL: mib}})
+		reader, err := n.openSecondStore(t).Reader().Begin()
 		if err != nil {
 			t.Fatal(err)
 		}

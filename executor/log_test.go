@@ -15,7 +15,7 @@ func TestStepsThatCannotBeStoredAreOneLine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log testkit.Log
-		n := newNode(t, one(adder), Options{Logger: log.Logger()})
+		n := newNode(t, singleAgent(adder), Options{Logger: log.Logger()})
 		n.send("a", "r", "", "1")
 		for range 3 {
 			n.before = func(string) error { n.before = nil; return sqlite.ErrFull }

@@ -16,13 +16,13 @@ func init() {
 		path := os.Getenv("POSTRIDER_TEST_DATABASE")
 		switch role := os.Getenv("POSTRIDER_TEST_CHILD"); role {
 		case "step", "rewind", "retention":
-			killedUnit(path, role)
+			transactionChild(path, role)
 		case "inputs":
-			killedNode(path)
+			inputsChild(path)
 		case "requeue", "drop":
-			killedOperator(path, role)
+			adminChild(path, role)
 		case "recovery":
-			childNode(path)
+			recoveryChild(path)
 		}
 	}
 }
@@ -58,10 +58,10 @@ func kill() {
 	select {}
 }
 
-type failNow struct{}
+type panicTester struct{}
 
-func (failNow) Helper() {}
+func (panicTester) Helper() {}
 
-func (failNow) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+func (panicTester) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
-func (failNow) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+func (panicTester) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }

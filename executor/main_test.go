@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	runChild()
 	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
 	err := errors.Join(flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", strconv.Itoa(propertyCases)),
-		flag.Set("rapid.steps", strconv.Itoa(max(10, 30/every))), createEmptyDatabase())
+		flag.Set("rapid.steps", strconv.Itoa(max(10, 30/raceDivisor))), createEmptyDatabase())
 	if err != nil {
 		panic(err)
 	}
@@ -146,8 +146,8 @@ func (n *node) restart(t *testing.T, agents map[string]agent.Agent, o Options) {
 	n.open(t, agents, o)
 }
 
-// second opens the database once more, as another process does.
-func (n *node) second(t *testing.T) *sqlite.Store {
+// openSecondStore opens the database once more, as another process does.
+func (n *node) openSecondStore(t *testing.T) *sqlite.Store {
 	t.Helper()
 	return testkit.OpenStore(t, n.path, "n1", sqlite.Options{BusyTimeout: testkit.Timeout})
 }
@@ -177,7 +177,7 @@ func (n *node) start(t *testing.T) (stop func()) {
 	return stop
 }
 
-// settle takes steps, and passes inputs on, until no run has one that is due. Turns alone come as they come.
+// settle takes steps, and passes inputs on, until no run has one that is due. Runs that await an isolated retry count as due.
 func (n *node) settle() {
 	n.t.Helper()
 	for range 10_000 {
@@ -250,7 +250,7 @@ func (n *node) sendMany(count, runs int) {
 	n.t.Helper()
 	batch := make([]record.Inbound, count)
 	for i := range batch {
-		batch[i] = foreign("a", fmt.Sprint("r", i%runs), fmt.Sprint(i/runs), "{}")
+		batch[i] = mqttInput("a", fmt.Sprint("r", i%runs), fmt.Sprint(i/runs), "{}")
 	}
 	n.receive(batch...)
 }
@@ -277,8 +277,8 @@ func (n *node) rewind(run string, to int64) admin.Rewound {
 	return out
 }
 
-// undo is rewind with more to say.
-func (n *node) undo(r admin.Rewinding) admin.Rewound {
+// rewindWith is rewind with more to say.
+func (n *node) rewindWith(r admin.Rewinding) admin.Rewound {
 	n.t.Helper()
 	r.Tenant = "d"
 	out, err := r.Do(context.Background(), n.store)
@@ -420,9 +420,9 @@ func scripted(_ context.Context, s agent.Step) (agent.Effects, error) {
 	return e, nil
 }
 
-func one(f agent.Func) map[string]agent.Agent { return map[string]agent.Agent{"a": f} }
+func singleAgent(f agent.Func) map[string]agent.Agent { return map[string]agent.Agent{"a": f} }
 
-var quick = Options{BackoffMin: 1, BackoffMax: 1, Topics: record.Topics{}}
+var noBackoff = Options{BackoffMin: 1, BackoffMax: 1, Topics: record.Topics{}}
 
 // adder adds 1 and emits 1.
 func adder(_ context.Context, s agent.Step) (agent.Effects, error) {

@@ -20,14 +20,14 @@ import (
 type (
 	mRun struct {
 		name     string
-		live     *mLine
-		lines    []*mLine
+		live     *mBranch
+		lines    []*mBranch
 		claimed  *mInput // by a process that died, or by the present one
 		attempts int64   // that ended the process
 	}
-	mLine struct {
+	mBranch struct {
 		run                            *mRun
-		parent                         *mLine
+		parent                         *mBranch
 		fork                           int // step
 		forkLSN, lsn, exported, marked int64
 		steps                          []mStep // fork+1 and on
@@ -36,15 +36,15 @@ type (
 		input string
 		lsn   int64
 	}
-	mPlace struct {
-		line *mLine
+	mPosition struct {
+		line *mBranch
 		step int
 	}
 	mInput struct {
 		run                          *mRun
 		id, command                  string
 		timer                        bool // far off
-		created, consumed, cancelled *mPlace
+		created, consumed, cancelled *mPosition
 		script                       mScript
 	}
 	mScript struct {
@@ -86,7 +86,7 @@ func (s *mScript) json(m *model) string {
 }
 
 // on says whether a place is on its run's live lineage.
-func (p *mPlace) on() bool {
+func (p *mPosition) on() bool {
 	upTo := 1 << 60
 	for l := p.line.run.live; l != nil; l = l.parent {
 		if l == p.line {
@@ -124,8 +124,8 @@ func (m *model) pending(r *mRun) (list []*mInput) {
 	return list
 }
 
-// letGo frees a run from an input that it had in hand.
-func (r *mRun) letGo(in *mInput) {
+// releaseClaim frees a run from an input that it had in flight.
+func (r *mRun) releaseClaim(in *mInput) {
 	if r.claimed == in {
 		r.claimed, r.attempts = nil, 0
 	}
@@ -137,14 +137,14 @@ func (m *model) step(r *mRun) {
 		return
 	}
 	in, l := list[0], r.live
-	at := &mPlace{l, l.fork + len(l.steps) + 1}
+	at := &mPosition{l, l.fork + len(l.steps) + 1}
 	in.consumed = at
-	r.letGo(r.claimed)
+	r.releaseClaim(r.claimed)
 	for _, id := range in.script.Cancel {
 		for _, other := range m.inputs {
 			if other.pending() && other.created != nil && other.created.line.run == r && fmt.Sprintf("%q", other.command) == id {
 				other.cancelled = at
-				other.run.letGo(other)
+				other.run.releaseClaim(other)
 				delete(m.seen, other.run.name+" "+other.id) // it may be set anew
 			}
 		}
@@ -169,7 +169,7 @@ func (m *model) step(r *mRun) {
 }
 
 func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string) {
-	old := map[*mLine]int{} // up to which step it was live
+	old := map[*mBranch]int{} // up to which step it was live
 	upTo := 1 << 60
 	for l := r.live; l != nil; l = l.parent {
 		old[l] = min(upTo, l.fork+len(l.steps))
@@ -185,16 +185,16 @@ func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string)
 		lsn = holder.steps[to-holder.fork-1].lsn
 	}
 	holder.exported = lsn
-	r.live = &mLine{run: r, parent: holder, fork: to, forkLSN: lsn, lsn: lsn + 1, exported: lsn + 1, marked: lsn}
+	r.live = &mBranch{run: r, parent: holder, fork: to, forkLSN: lsn, lsn: lsn + 1, exported: lsn + 1, marked: lsn}
 	r.lines = append(r.lines, r.live)
 
-	abandoned := func(p *mPlace) bool { upTo, was := old[p.line]; return was && p.step <= upTo && p.step > to }
+	abandoned := func(p *mPosition) bool { upTo, was := old[p.line]; return was && p.step <= upTo && p.step > to }
 	kept := m.inputs[:0]
 	for _, in := range m.inputs {
 		if in.created != nil && abandoned(in.created) && !(in.consumed != nil && in.consumed.on()) {
 			delete(m.seen, in.run.name+" "+in.id)
 			if in.consumed == nil {
-				in.run.letGo(in)
+				in.run.releaseClaim(in)
 				continue
 			}
 		}
@@ -211,7 +211,7 @@ func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string)
 			m.seen[in.run.name+" "+in.id] = true
 		}
 	}
-	r.letGo(r.claimed)
+	r.releaseClaim(r.claimed)
 	if injected != "" {
 		at := len(m.inputs) // before the first one that is due, and those that came with it
 		if list := m.pending(r); len(list) > 0 && !list[0].timer {
@@ -313,8 +313,8 @@ func (m *model) ship(t *rapid.T, acked bool) {
 // Whatever is sent, decided, crashed, shipped and rewound: states, inputs and exported lineages are those of the model.
 func TestExecutorAgreesWithItsModel(t *testing.T) {
 	t.Parallel()
-	agents := one(agent.Func(scripted))
-	o := quick
+	agents := singleAgent(agent.Func(scripted))
+	o := noBackoff
 	o.MaxAttempts = 1e6 // ends of the process pause no run
 	n := newNode(t, agents, o)
 	n.stopping.Store(true) // one step at a time
@@ -328,8 +328,8 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 		n.exec("UPDATE run SET status = 'failed' WHERE status <> 'failed'")
 		for i := range 3 {
 			r := &mRun{name: fmt.Sprintf("%sr%d", m.prefix, i)}
-			r.live = &mLine{run: r, lsn: 1, exported: 1}
-			r.lines = []*mLine{r.live}
+			r.live = &mBranch{run: r, lsn: 1, exported: 1}
+			r.lines = []*mBranch{r.live}
 			m.runs = append(m.runs, r)
 			n.send("a", r.name, "first", "{}")
 			m.inputs = append(m.inputs, &mInput{run: r, id: "first"})
@@ -373,8 +373,8 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 			"crash in steps": func(t *rapid.T) {
 				boot := rapid.SampledFrom([]string{n.boot, n.boot, "before"}).Draw(t, "boot")
 				var inFlight []*mRun
-				alone := false // the last one in hand
-				for _, r := range m.runs[:rapid.IntRange(1, 3).Draw(t, "in hand")] {
+				alone := false // the last one in flight
+				for _, r := range m.runs[:rapid.IntRange(1, 3).Draw(t, "in flight")] {
 					h := claimInfo{rapid.Bool().Draw(t, "alone"), boot}
 					id, err := runByName(n, r.name)
 					if err != nil {
@@ -405,7 +405,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				}
 				dry := how
 				dry.DryRun = true
-				would, did := n.undo(dry), n.undo(how)
+				would, did := n.rewindWith(dry), n.rewindWith(how)
 				m.rewind(t, r, to, how.AllInputs, did.Injected)
 				did.Branch, did.DryRun, did.Injected = "", true, ""
 				if !reflect.DeepEqual(would, did) {

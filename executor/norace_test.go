@@ -2,4 +2,4 @@
 
 package executor
 
-const every = 1
+const raceDivisor = 1

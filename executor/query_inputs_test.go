@@ -18,8 +18,8 @@ import (
 // everyState brings a node to where there is an input in every state, and returns their ids by state.
 func everyState(t *testing.T) (*node, map[string]string) {
 	t.Helper()
-	m := moody{"dead": agent.Terminal, "stuck": agent.Retryable}
-	n := newNode(t, map[string]agent.Agent{"a": m, "gone": agent.Func(scripted)}, quick)
+	m := failByID{"dead": agent.Terminal, "stuck": agent.Retryable}
+	n := newNode(t, map[string]agent.Agent{"a": m, "gone": agent.Func(scripted)}, noBackoff)
 	n.send("gone", "g", "first", "{}")
 	n.send("a", "r", "first", `{"commands": [{"type": "t", "in": "1h", "id": "c", "data": {}}, {"run": "w", "type": "t", "id": "w", "data": {"commands": []}}]}`)
 	n.settle()
@@ -30,7 +30,7 @@ func everyState(t *testing.T) (*node, map[string]string) {
 	n.send("a", "p", "stuck", "{}")
 	n.send("a", "p", "behind", "{}")
 	n.settle()
-	o := quick
+	o := noBackoff
 	o.Routes = map[string]Route{"far": {Node: "n2"}}
 	n.restart(t, map[string]agent.Agent{"a": m}, o)
 	n.send("gone", "g", "unhosted", "{}")
@@ -51,7 +51,7 @@ func everyState(t *testing.T) (*node, map[string]string) {
 		t.Fatal(err)
 	}
 	n.send("a", "r", "running", "{}") // stored after the timer, due before it
-	n.inHand(t)
+	n.claimNext(t)
 	return n, map[string]string{"first": query.InputConsumed, "cancels": query.InputConsumed, validate.CommandIDPrefix + "n1/d/r/c": query.InputCancelled, "dead": query.InputDead, "given-up": query.InputDropped,
 		"stuck": query.InputPaused, "behind": query.InputPending, "unhosted": query.InputUnhosted, "handed": query.InputHanded, "elsewhere": query.InputElsewhere, "addressed": query.InputElsewhere,
 		"running": query.InputRunning, "timer": query.InputWaiting, validate.CommandIDPrefix + "n1/d/r/w": query.InputConsumed}
@@ -152,7 +152,7 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 // What was handed over is found as long as its id is remembered, whoever chose that, and looked for no longer.
 func TestFindInputThatWasHandedOver(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), routed("b=n2"))
+	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	named := n.send("b", "r", "x", "{}")
 	unnamed, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "b", Run: "r", Type: "t", Data: []byte("{}")})
 	if err != nil {
@@ -175,13 +175,13 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 	}
 }
 
-// After an unclean end, what waits for its turn alone is not in hand.
-func TestInputsThatWaitForATurnAreNotRunning(t *testing.T) {
+// After a crash, what awaits an isolated retry is not in flight.
+func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "x", "{}")
-	n.inHand(t)
-	n.exec("UPDATE run SET claim_alone = 0") // others were in hand too
+	n.claimNext(t)
+	n.exec("UPDATE run SET claim_alone = 0") // others were in flight too
 	state := func() string {
 		in, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
 		if err != nil {
@@ -190,27 +190,27 @@ func TestInputsThatWaitForATurnAreNotRunning(t *testing.T) {
 		return in.State
 	}
 	if got := state(); got != query.InputRunning {
-		t.Errorf("in hand it is %s", got)
+		t.Errorf("in flight it is %s", got)
 	}
-	n.restart(t, one(scripted), quick)
+	n.restart(t, singleAgent(scripted), noBackoff)
 	if got := state(); got != query.InputPending || n.show("r").Status != "ready" {
-		t.Errorf("while it waits for its turn it is %s, its run %s", got, n.show("r").Status)
+		t.Errorf("while it awaits an isolated retry it is %s, its run %s", got, n.show("r").Status)
 	}
 	n.settle()
 	if got := state(); got != query.InputConsumed {
-		t.Errorf("after its turn it is %s", got)
+		t.Errorf("after its isolated retry it is %s", got)
 	}
 }
 
 // An input without a run is shown to be elsewhere only if it will leave: not when its run has steps here, or others that
 // go before it.
-func TestInputsSayWhereAStrayGoes(t *testing.T) {
+func TestUnassignedInputShowsItsDestination(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
 	n.send("b", "began", "1", "{}")
 	n.settle()
 	n.send("b", "waits", "1", "{}")
-	n.restart(t, one(scripted), routed("b=n2"))
+	n.restart(t, singleAgent(scripted), routed("b=n2"))
 	for _, run := range []string{"began", "waits", "new"} {
 		n.exec(`INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
 			VALUES ('d', ?, 'b', 'stray', 't', 'cli', 1, 1, x'7b7d')`, run)
@@ -235,7 +235,7 @@ func TestInputsSayWhereAStrayGoes(t *testing.T) {
 // An id stands for one input, whatever dead letters came under it later; without a memory of ids the newest counts.
 func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {}}, {"type": "t", "run": "r", "data": {}}]}`)
 	n.settle()
 	n.send("a", "s", "2", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {"next": "wait"}}]}`)
@@ -269,7 +269,7 @@ func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
 
 func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "1", Type: "order", Source: "cli", Trace: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 		Data: []byte(`{"state": {"x": 1}, "events": [{"type": "e", "data": [1]}], "messages": [{"topic": "lamp", "text": "ON"}],
 			"commands": [{"agent": "b@n2", "run": "far", "type": "t", "id": "f", "data": 7}, {"run": "near", "type": "t", "id": "n", "data": {}}]}`)}); err != nil {
@@ -337,8 +337,8 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 // A record of the runtime's own that comes after a step is no effect of it.
 func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
 	t.Parallel()
-	m := moody{"2": agent.Retryable}
-	n := moodyNode(t, m, quick)
+	m := failByID{"2": agent.Retryable}
+	n := newFailingNode(t, m, noBackoff)
 	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
 	n.send("a", "r", "2", `{}`)
 	n.settle()
@@ -359,7 +359,7 @@ func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
 // What waits for a best-effort route says why the relay cannot send it, and when that is tried again.
 func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), routed("b=n2,best-effort", "c=n2"))
+	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", "{}")
 	n.send("c", "r", "y", "{}")
 	n.exec("UPDATE inbox SET next_us = ? WHERE input_id IN ('x', 'y')", n.store.SteadyUS()-1)
@@ -391,7 +391,7 @@ func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 // A timer of a run that ended does not come due before the run is reopened.
 func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
@@ -416,9 +416,9 @@ func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
 }
 
 // A command for another node that was cancelled while it waited has no run here, and is listed by the run it was for.
-func TestCancelledStrayIsListedByItsRun(t *testing.T) {
+func TestCancelledUnassignedInputIsListedByItsRun(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), routed("b=n2"))
+	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "c", "in": "1h"}]}`)
 	n.settle()
 	n.send("a", "r", "stop", `{"cancel": ["c"]}`)

@@ -10,7 +10,7 @@ import (
 
 func TestRunsAreListedInPages(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	for i := range 5 {
 		for _, tenant := range []string{"t1", "t2"} {
 			if _, err := Submit(t.Context(), n.store, Input{Tenant: tenant, Agent: "a", Run: fmt.Sprint("r", i), Type: "t", Data: []byte("{}")}); err != nil {
@@ -52,7 +52,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 // The steps of a lineage are listed across its branches, newest first, from any step.
 func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 40)
 	root := n.show("r").Branch
 	child := n.rewind("r", 20).Branch

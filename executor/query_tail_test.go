@@ -50,10 +50,10 @@ func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit
 }
 
 // Tails that look at different times, with different limits, all see the same history, each event once, in order. What was
-// set aside has no place in the order of steps.
+// dead-lettered has no place in the order of steps.
 func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	seed := cmp.Or(flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64), rand.Uint64())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -107,7 +107,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 		}
 		slices.Sort(set)
 		if len(set) != dead || len(slices.Compact(set)) != dead {
-			t.Errorf("limit %d saw %d inputs set aside of %d: %q", tl.limit, len(set), dead, set)
+			t.Errorf("limit %d saw %d inputs dead-lettered of %d: %q", tl.limit, len(set), dead, set)
 		}
 	}
 	for last := range len(history) + 3 {
@@ -125,13 +125,13 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 // Another process follows a node that works, while a third one rewinds.
 func TestTailFollowsARunningNode(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	reader, err := sqlite.Open(t.Context(), n.path, sqlite.NodeSchema("", n.path), sqlite.Options{ReadOnly: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { reader.Close() })
-	other := n.second(t)
+	other := n.openSecondStore(t)
 	n.send("a", "r", "first", "{}")
 	n.start(t)
 	ended, submitted := make(chan error, 1), make(chan struct{}, 1)
@@ -187,7 +187,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 
 func TestTailTellsHowTheRunStands(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 2})
+	n := newNode(t, singleAgent(scripted), Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 2})
 	n.send("a", "r", "in1", `{"state": {"a": "<1>" }, "commands": [{"type": "tick", "in": "1h"}]}`)
 	n.settle()
 	var at query.TailCursor
@@ -213,7 +213,7 @@ func TestTailTellsHowTheRunStands(t *testing.T) {
 
 func TestNamesForCompletion(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	for _, run := range []string{"r-1", "r-2", "s", "R"} {
 		n.send("a", run, "", "{}")
 	}

@@ -18,17 +18,17 @@ import (
 	"postrider/internal/testkit"
 )
 
-// child runs this test binary as a node on n's database until it settles or dies, with the settings as environment.
-func (n *node) child(t *testing.T, env ...string) (died bool) {
+// runInChild runs this test binary as a node on n's database until it settles or dies, with the settings as environment.
+func (n *node) runInChild(t *testing.T, env ...string) (died bool) {
 	t.Helper()
 	died, _ = n.spawn(t, "recovery", env...)
 	return died
 }
 
-// childNode is that node. Its agent kills the process in run "poison"; with TOGETHER, once that many steps are in hand,
+// recoveryChild is that node. Its agent kills the process in run "poison"; with TOGETHER, once that many steps are in flight,
 // none of which ends before; with LAST, once all others rest; with VICTIM, also in that run. With AT, the
 // process dies before that statement.
-func childNode(path string) {
+func recoveryChild(path string) {
 	number := func(name string) int64 {
 		i, err := strconv.ParseInt(cmp.Or(os.Getenv(name), "0"), 10, 64)
 		if err != nil {
@@ -39,7 +39,7 @@ func childNode(path string) {
 	together, at := number("TOGETHER"), number("AT")
 	var inFlight, statements atomic.Int64
 	all := make(chan struct{})
-	n := &node{t: failNow{}}
+	n := &node{t: panicTester{}}
 	decide := agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if together > 0 {
 			if inFlight.Add(1) == together {
@@ -70,7 +70,7 @@ func childNode(path string) {
 	if err != nil {
 		panic(err)
 	}
-	n.Executor = New(store, "n1", one(decide), Options{DeadLetter: os.Getenv("DEAD_LETTER") != "", Poll: 2 * time.Millisecond, Alone: time.Hour, Grace: testkit.Timeout})
+	n.Executor = New(store, "n1", singleAgent(decide), Options{DeadLetter: os.Getenv("DEAD_LETTER") != "", Poll: 2 * time.Millisecond, Alone: time.Hour, Grace: testkit.Timeout})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
@@ -84,10 +84,10 @@ func childNode(path string) {
 	os.Exit(0)
 }
 
-// poisoned is a node that is not running, with 64 runs that have an input each, one of which kills its process.
-func poisoned(t *testing.T) *node {
+// poisonedNode is a node that is not running, with 64 runs that have an input each, one of which kills its process.
+func poisonedNode(t *testing.T) *node {
 	t.Helper()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	for i := range 64 {
 		run := fmt.Sprint("r", i)
 		if i == 40 {
@@ -98,8 +98,8 @@ func poisoned(t *testing.T) *node {
 	return n
 }
 
-// healthyOnce holds that the 63 others have taken their step once, and that nothing counts against them.
-func (n *node) healthyOnce() {
+// checkHealthyRuns holds that the 63 others have taken their step once, and that nothing counts against them.
+func (n *node) checkHealthyRuns() {
 	n.t.Helper()
 	got := n.value(`SELECT count(*) || ' runs, ' || count(DISTINCT i.id) || ' inputs, ' || sum(b.head_lsn) || ' records'
 		FROM run r JOIN branch b ON b.id = r.live JOIN inbox i ON i.run = r.id AND i.consumed_branch = b.id AND i.consumed_step = 1
@@ -109,26 +109,26 @@ func (n *node) healthyOnce() {
 	}
 }
 
-// An input that kills its process ends paused, or as a dead letter, after its attempts; the 63 that are in hand with it
+// An input that kills its process ends paused, or as a dead letter, after its attempts; the 63 that are in flight with it
 // are decided once each, and nothing counts against them.
 func TestPoisonInputAmong64(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		deadLetter, poison, input string
-		victim                    string // of another kill, in its turn
-		deaths                    int    // with all in hand, each attempt, and that one
+		victim                    string // of another kill, in its isolated retry
+		deaths                    int    // with all in flight, each attempt, and that one
 	}{
-		"paused":                             {"", "paused, 5", "", "", 6},
-		"dead letter":                        {"1", "idle, 0", "dead: " + errCrashed.Error(), "", 6},
-		"killed again between the turns":     {"", "paused, 5", "", "r20", 7},
-		"killed again by the last one":       {"1", "idle, 0", "dead: " + errCrashed.Error(), "r63", 7},
-		"killed again by the very first one": {"", "paused, 5", "", "r0", 7},
+		"paused":      {"", "paused, 5", "", "", 6},
+		"dead letter": {"1", "idle, 0", "dead: " + errCrashed.Error(), "", 6},
+		"killed again between the isolated retries": {"", "paused, 5", "", "r20", 7},
+		"killed again by the last one":              {"1", "idle, 0", "dead: " + errCrashed.Error(), "r63", 7},
+		"killed again by the very first one":        {"", "paused, 5", "", "r0", 7},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := poisoned(t)
+			n := poisonedNode(t)
 			deaths := 0
-			for env := []string{"TOGETHER=64"}; n.child(t, append(env, "DEAD_LETTER="+c.deadLetter)...); {
+			for env := []string{"TOGETHER=64"}; n.runInChild(t, append(env, "DEAD_LETTER="+c.deadLetter)...); {
 				if deaths++; deaths > 20 {
 					t.Fatal("the node does not come to rest")
 				}
@@ -140,8 +140,8 @@ func TestPoisonInputAmong64(t *testing.T) {
 			if deaths != c.deaths {
 				t.Errorf("%d deaths, want %d", deaths, c.deaths)
 			}
-			n.healthyOnce()
-			if got := n.stands("poison"); got != c.poison {
+			n.checkHealthyRuns()
+			if got := n.stepStatus("poison"); got != c.poison {
 				t.Errorf("the poison is %s", got)
 			}
 			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE run_name = 'poison'"); got != c.input {
@@ -150,17 +150,17 @@ func TestPoisonInputAmong64(t *testing.T) {
 			if got := n.show("poison").LastError; got != errCrashed.Error() {
 				t.Errorf("its last error is %q", got)
 			}
-			if n.child(t) {
+			if n.runInChild(t) {
 				t.Error("the node dies again")
 			}
 		})
 	}
 }
 
-// After power cuts nothing is suspected, however often one finds the same step in hand, and alone.
+// After power cuts nothing is suspected, however often one finds the same step in flight, and alone.
 func TestPowerCutsCountAgainstNobody(t *testing.T) {
 	t.Parallel()
-	n := poisoned(t)
+	n := poisonedNode(t)
 	for i := range 8 {
 		env := []string{"BOOT=" + strconv.Itoa(i)}
 		if i == 0 {
@@ -168,7 +168,7 @@ func TestPowerCutsCountAgainstNobody(t *testing.T) {
 		} else {
 			env = append(env, "LAST=1")
 		}
-		if !n.child(t, env...) {
+		if !n.runInChild(t, env...) {
 			t.Fatal("the node settled")
 		}
 		if got := n.value("SELECT group_concat(name) FROM run WHERE attempts > 0 OR status IN ('paused', 'failed')"); got != "" {
@@ -176,32 +176,32 @@ func TestPowerCutsCountAgainstNobody(t *testing.T) {
 		}
 	}
 	if got := n.value("SELECT count(*) FROM inbox WHERE outcome IS NOT NULL"); got != "0" {
-		t.Errorf("%s inputs were set aside", got)
+		t.Errorf("%s inputs were dead-lettered", got)
 	}
-	if got := n.stands("poison"); got != "running, 0" {
+	if got := n.stepStatus("poison"); got != "running, 0" {
 		t.Errorf("the poison is %s", got)
 	}
-	n.healthyOnce()
+	n.checkHealthyRuns()
 }
 
-// A process that is killed before any statement of recovery and of the turns, by somebody else, is followed by one that
+// A process that is killed before any statement of recovery and of the isolated retries, by somebody else, is followed by one that
 // ends as if nothing had been: each step is taken once.
 func TestKillBetweenAnyTwoStatementsOfTheTurns(t *testing.T) {
 	t.Parallel()
-	template := newNode(t, one(scripted), quick)
+	template := newNode(t, singleAgent(scripted), noBackoff)
 	for _, run := range []string{"r0", "r1", "r2"} {
 		template.send("a", run, "1", "{}")
-		template.takeInHand(run, claimInfo{false, template.boot})
+		template.claimWith(run, claimInfo{false, template.boot})
 	}
 	image := template.snapshot(t)
 	var most int
 	for k := 1; ; k++ {
 		n := image.clone(t)
-		died := n.child(t, "AT="+strconv.Itoa(k))
-		if died && n.child(t) {
+		died := n.runInChild(t, "AT="+strconv.Itoa(k))
+		if died && n.runInChild(t) {
 			t.Fatalf("killed at statement %d: the next process dies", k)
 		}
-		n.Executor = New(n.second(t), "n1", one(scripted), quick)
+		n.Executor = New(n.openSecondStore(t), "n1", singleAgent(scripted), noBackoff)
 		if got := n.value(`SELECT group_concat(r.status || r.attempts || b.head_step || b.head_lsn) FROM run r JOIN branch b ON b.id = r.live`); got != "idle012,idle012,idle012" {
 			t.Errorf("killed at statement %d: in the end %s", k, got)
 		}

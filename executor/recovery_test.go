@@ -23,8 +23,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// takeInHand claims the next step of a run under h, and leaves it there.
-func (n *node) takeInHand(run string, h claimInfo) *claim {
+// claimWith claims the next step of a run under h, and leaves it there.
+func (n *node) claimWith(run string, h claimInfo) *claim {
 	n.t.Helper()
 	id, err := strconv.ParseInt(n.value("SELECT id FROM run WHERE name = ?", run), 10, 64)
 	if err != nil {
@@ -41,13 +41,13 @@ func (n *node) takeInHand(run string, h claimInfo) *claim {
 	return c
 }
 
-// stands is what a run's row says of its step: its status, whether it waits for its turn, and its failed attempts.
-func (n *node) stands(run string) string {
+// stepStatus is what a run's row says of its step: its status, whether it awaits an isolated retry, and its failed attempts.
+func (n *node) stepStatus(run string) string {
 	n.t.Helper()
 	return n.value("SELECT status || iif(status = 'running' AND claim_alone IS NULL, ', waits', '') || ', ' || attempts FROM run WHERE name = ?", run)
 }
 
-func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
+func TestCrashCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 	t.Parallel()
 	const alone, beside = true, false
 	boot := func(n *node, alone bool) claimInfo { return claimInfo{alone, n.boot} }
@@ -55,56 +55,56 @@ func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 		before func(n *node)
 		a, b   string // how the runs stand then
 	}{
-		"alone":            {func(n *node) { n.takeInHand("a", boot(n, alone)) }, "running, waits, 1", "ready, 0"},
-		"beside another":   {func(n *node) { n.takeInHand("a", boot(n, alone)); n.takeInHand("b", boot(n, beside)) }, "running, waits, 0", "running, waits, 0"},
-		"the other is out": {func(n *node) { n.takeInHand("a", boot(n, beside)) }, "running, waits, 0", "ready, 0"},
-		"another boot":     {func(n *node) { n.takeInHand("a", claimInfo{alone, "before"}) }, "ready, 0", "ready, 0"},
+		"alone":            {func(n *node) { n.claimWith("a", boot(n, alone)) }, "running, waits, 1", "ready, 0"},
+		"beside another":   {func(n *node) { n.claimWith("a", boot(n, alone)); n.claimWith("b", boot(n, beside)) }, "running, waits, 0", "running, waits, 0"},
+		"the other is out": {func(n *node) { n.claimWith("a", boot(n, beside)) }, "running, waits, 0", "ready, 0"},
+		"another boot":     {func(n *node) { n.claimWith("a", claimInfo{alone, "before"}) }, "ready, 0", "ready, 0"},
 		"an old database": {func(n *node) {
-			n.takeInHand("a", boot(n, alone))
+			n.claimWith("a", boot(n, alone))
 			n.exec("UPDATE run SET claim_alone = NULL, claim_boot = NULL")
 		}, "ready, 0", "ready, 0"},
-		"given back": {func(n *node) {
-			c := n.takeInHand("a", boot(n, alone))
+		"released": {func(n *node) {
+			c := n.claimWith("a", boot(n, alone))
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 		}, "ready, 0", "ready, 0"},
 		"an end in order began": {func(n *node) {
-			n.takeInHand("a", boot(n, alone))
+			n.claimWith("a", boot(n, alone))
 			n.markCleanShutdown(context.Background())
 		}, "running, waits, 0", "ready, 0"},
-		"in its turn, while another waits": {func(n *node) {
-			n.takeInHand("a", boot(n, alone))
-			n.takeInHand("b", boot(n, beside))
+		"in its isolated retry, while another waits": {func(n *node) {
+			n.claimWith("a", boot(n, alone))
+			n.claimWith("b", boot(n, beside))
 			if err := n.recoverClaims(context.Background()); err != nil {
 				n.t.Fatalf("%v", err)
 			}
-			n.takeInHand("b", boot(n, alone))
+			n.claimWith("b", boot(n, alone))
 		}, "running, waits, 0", "running, waits, 1"},
-		"all wait, nothing is in hand": {func(n *node) {
-			n.takeInHand("a", boot(n, alone))
-			n.takeInHand("b", boot(n, beside))
+		"all wait, nothing is in flight": {func(n *node) {
+			n.claimWith("a", boot(n, alone))
+			n.claimWith("b", boot(n, beside))
 			if err := n.recoverClaims(context.Background()); err != nil {
 				n.t.Fatalf("%v", err)
 			}
 		}, "running, waits, 0", "running, waits, 0"},
 		"all wait, then the power is cut": {func(n *node) {
-			n.takeInHand("a", boot(n, alone))
-			n.takeInHand("b", boot(n, beside))
+			n.claimWith("a", boot(n, alone))
+			n.claimWith("b", boot(n, beside))
 			n.exec("UPDATE run SET claim_alone = NULL, claim_boot = 'before'")
 		}, "ready, 0", "ready, 0"},
 		"the next step of a run": {func(n *node) {
 			n.send("a", "a", "2", "{}")
-			c := n.takeInHand("a", boot(n, beside))
+			c := n.claimWith("a", boot(n, beside))
 			c.claimInfo = boot(n, alone) // by now
 			n.commit(c, false)
 		}, "running, waits, 1", "ready, 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, one(scripted), quick)
+			n := newNode(t, singleAgent(scripted), noBackoff)
 			n.send("a", "a", "1", "{}")
 			n.send("a", "b", "1", "{}")
 			c.before(n)
-			n.restart(t, n.agents, quick)
-			if a, b := n.stands("a"), n.stands("b"); a != c.a || b != c.b {
+			n.restart(t, n.agents, noBackoff)
+			if a, b := n.stepStatus("a"), n.stepStatus("b"); a != c.a || b != c.b {
 				t.Errorf("a: %s, b: %s; want %s and %s", a, b, c.a, c.b)
 			}
 			if strings.HasSuffix(c.a, "1") && n.show("a").LastError != errCrashed.Error() {
@@ -114,15 +114,15 @@ func TestAnEndCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 				t.Errorf("turns are taken: %v", got)
 			}
 			n.settle()
-			if a, b := n.stands("a"), n.stands("b"); a != "idle, 0" || b != "idle, 0" {
+			if a, b := n.stepStatus("a"), n.stepStatus("b"); a != "idle, 0" || b != "idle, 0" {
 				t.Errorf("in the end: a: %s, b: %s", a, b)
 			}
 		})
 	}
 }
 
-// A step that ends its process again and again is set aside after its last attempt, as one is whose agent fails.
-func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
+// A step that ends its process again and again is dead-lettered after its last attempt, as one is whose agent fails.
+func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		first      string // fail: an agent's failure; continue: a step before it, so that it has no input
@@ -139,7 +139,7 @@ func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			reg := prometheus.NewRegistry()
 			o := Options{MaxAttempts: 3, BackoffMin: 1, BackoffMax: 1, DeadLetter: c.deadLetter, Metrics: reg}
-			n := newNode(t, one(scripted), o)
+			n := newNode(t, singleAgent(scripted), o)
 			next := "wait"
 			if c.first == "continue" {
 				next = c.first
@@ -147,26 +147,26 @@ func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
 			n.send("a", "r", "1", `{"events": [{"type": "e"}], "next": "`+next+`"}`)
 			ends := 3
 			if c.first == "fail" {
-				cl := n.takeInHand("r", n.claimInfo())
+				cl := n.claimWith("r", n.claimInfo())
 				v := n.classify(cl, errors.New("broken"))
 				n.write(func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, cl, v) })
 				ends = 2
 			}
 			if c.first == "continue" {
-				n.commit(n.takeInHand("r", n.claimInfo()), true)
+				n.commit(n.claimWith("r", n.claimInfo()), true)
 			}
 			for range ends {
-				if !strings.Contains(n.stands("r"), "waits") && strings.HasPrefix(n.stands("r"), "running") {
-					t.Fatalf("in hand: %s", n.stands("r"))
+				if !strings.Contains(n.stepStatus("r"), "waits") && strings.HasPrefix(n.stepStatus("r"), "running") {
+					t.Fatalf("in flight: %s", n.stepStatus("r"))
 				}
 				testkit.Eventually(t, "the run can be claimed", func() bool {
 					return n.value("SELECT 1 FROM run WHERE name = 'r' AND (status = 'running' OR wake_us <= ?)", n.store.SteadyUS()) == "1"
 				})
-				n.takeInHand("r", n.claimInfo())
+				n.claimWith("r", n.claimInfo())
 				o.Metrics = prometheus.NewRegistry()
 				n.restart(t, n.agents, o)
 			}
-			if got := n.stands("r"); got != c.end {
+			if got := n.stepStatus("r"); got != c.end {
 				t.Errorf("the run is %s", got)
 			}
 			d := n.show("r")
@@ -201,17 +201,17 @@ func TestAStepThatEndsItsNodeIsExhausted(t *testing.T) {
 	}
 }
 
-// gauge is an agent that knows what it has in hand, and holds each step until let go.
-type gauge struct {
-	mu      sync.Mutex
-	started []string // runs
-	inHand  int
-	most    int
-	held    map[string]chan struct{}
-	deaf    bool // to the end of a step's context
+// blockingAgent is an agent that knows what it has in flight, and holds each step until let go.
+type blockingAgent struct {
+	mu           sync.Mutex
+	started      []string // runs
+	inFlight     int
+	most         int
+	held         map[string]chan struct{}
+	ignoreCancel bool // to the end of a step's context
 }
 
-func (g *gauge) hold(run string) (leave func()) {
+func (g *blockingAgent) hold(run string) (release func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.held == nil {
@@ -222,21 +222,21 @@ func (g *gauge) hold(run string) (leave func()) {
 	return sync.OnceFunc(func() { close(c) })
 }
 
-func (g *gauge) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
+func (g *blockingAgent) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	g.mu.Lock()
 	g.started = append(g.started, s.Run)
-	g.inHand++
-	g.most = max(g.most, g.inHand)
+	g.inFlight++
+	g.most = max(g.most, g.inFlight)
 	held := g.held[s.Run]
 	g.mu.Unlock()
 	defer func() {
 		g.mu.Lock()
-		g.inHand--
+		g.inFlight--
 		g.mu.Unlock()
 	}()
 	if held != nil {
 		done := ctx.Done()
-		if g.deaf {
+		if g.ignoreCancel {
 			done = nil
 		}
 		select {
@@ -248,41 +248,41 @@ func (g *gauge) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	return agent.Effects{State: []byte(strconv.FormatInt(s.Number, 10))}, nil
 }
 
-func (g *gauge) seen() (started []string, most int) {
+func (g *blockingAgent) seen() (started []string, most int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.Clone(g.started), g.most
 }
 
-// suspected is a node whose former process ended with these runs in hand.
-func suspected(t *testing.T, g *gauge, o Options, runs ...string) *node {
+// crashedNode is a node whose former process ended with these runs in flight.
+func crashedNode(t *testing.T, g *blockingAgent, o Options, runs ...string) *node {
 	t.Helper()
 	agents := map[string]agent.Agent{"a": g}
 	n := newNode(t, agents, o)
 	for _, run := range runs {
 		n.send("a", run, "1", "{}")
 		n.send("a", run, "2", "{}")
-		n.takeInHand(run, claimInfo{false, n.boot})
+		n.claimWith(run, claimInfo{false, n.boot})
 	}
 	n.restart(t, agents, o)
 	return n
 }
 
-func TestTurnsAreTakenAloneBeforeAnythingElse(t *testing.T) {
+func TestIsolatedRetriesRunFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := &gauge{}
-		leave := g.hold("r1")
+		g := &blockingAgent{}
+		release := g.hold("r1")
 		var log testkit.Log
-		n := suspected(t, g, Options{Logger: log.Logger()}, "r0", "r1", "r2")
-		n.exec("UPDATE run SET alone_us = 5 WHERE name = 'r0'") // had its turn after an earlier end
+		n := crashedNode(t, g, Options{Logger: log.Logger()}, "r0", "r1", "r2")
+		n.exec("UPDATE run SET alone_us = 5 WHERE name = 'r0'") // had its isolated retry after an earlier end
 		n.send("a", "fresh", "1", "{}")
 		stop := n.start(t)
-		testkit.Eventually(t, "the first turn", func() bool { started, _ := g.seen(); return len(started) == 1 })
+		testkit.Eventually(t, "the first isolated retry", func() bool { started, _ := g.seen(); return len(started) == 1 })
 		n.send("a", "later", "1", "{}")
 		n.Wake()
 		if got := n.value("SELECT group_concat(status || COALESCE(claim_alone, ''), ' ') FROM (SELECT * FROM run WHERE name LIKE 'r%' ORDER BY name)"); got != "running running1 running" {
-			t.Errorf("in the first turn, runs are %s", got)
+			t.Errorf("in the first isolated retry, runs are %s", got)
 		}
 		if err := testutil.CollectAndCompare(n.Executor, strings.NewReader(`# HELP postrider_runs Runs by status.
 # TYPE postrider_runs gauge
@@ -298,9 +298,9 @@ postrider_runs{status="waiting"} 0
 			t.Error(err)
 		}
 		if d := n.show("r2"); d.Status != "ready" {
-			t.Errorf("who waits for its turn is shown as %s", d.Status)
+			t.Errorf("who awaits an isolated retry is shown as %s", d.Status)
 		}
-		leave()
+		release()
 		testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		stop()
 		started, _ := g.seen()
@@ -316,24 +316,24 @@ postrider_runs{status="waiting"} 0
 	})
 }
 
-// Nothing overtakes a turn: the most in hand is one until the last turn is over.
-func TestTurnsDoNotOverlap(t *testing.T) {
+// Nothing overtakes an isolated retry: the most in flight is one until the last isolated retry is over.
+func TestIsolatedRetriesDoNotOverlap(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := &gauge{}
+		g := &blockingAgent{}
 		var runs []string
 		for i := range 20 {
 			runs = append(runs, fmt.Sprint("r", i))
 		}
 		last := g.hold("r19")
-		n := suspected(t, g, Options{}, runs...)
+		n := crashedNode(t, g, Options{}, runs...)
 		for i := range 20 {
 			n.send("a", fmt.Sprint("fresh", i), "1", "{}")
 		}
 		n.start(t)
-		testkit.Eventually(t, "the last turn", func() bool { started, _ := g.seen(); return len(started) == 20 })
+		testkit.Eventually(t, "the last isolated retry", func() bool { started, _ := g.seen(); return len(started) == 20 })
 		if _, most := g.seen(); most != 1 {
-			t.Errorf("%d were in hand at once", most)
+			t.Errorf("%d were in flight at once", most)
 		}
 		last()
 		testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
@@ -343,29 +343,29 @@ func TestTurnsDoNotOverlap(t *testing.T) {
 	})
 }
 
-// A turn that takes too long gets company, and is not cut off.
-func TestTurnsEndInTime(t *testing.T) {
+// A slow isolated retry ends isolation and is not cancelled.
+func TestSlowRetryEndsIsolation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := &gauge{}
-		leave := g.hold("r0")
-		n := suspected(t, g, Options{Alone: 30 * time.Millisecond, Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
+		g := &blockingAgent{}
+		release := g.hold("r0")
+		n := crashedNode(t, g, Options{Alone: 30 * time.Millisecond, Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
 		n.send("a", "fresh", "1", "{}")
 		n.start(t)
 		testkit.Eventually(t, "the others go on", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "3" })
-		if got := n.stands("r0"); got != "running, 0" {
+		if got := n.stepStatus("r0"); got != "running, 0" {
 			t.Errorf("the long turn: %s", got)
 		}
-		leave()
+		release()
 		testkit.Eventually(t, "it commits", func() bool { return n.show("r0").Step == 2 && n.show("r0").Status == "idle" })
 	})
 }
 
-// No turn begins after their time, however many wait.
-func TestNoTurnBeginsLate(t *testing.T) {
+// No isolated retry starts after Options.Alone, however many wait.
+func TestNoIsolatedRetryStartsLate(t *testing.T) {
 	t.Parallel()
-	g := &gauge{}
-	n := suspected(t, g, Options{}, "r0", "r1", "r2")
+	g := &blockingAgent{}
+	n := crashedNode(t, g, Options{}, "r0", "r1", "r2")
 	n.isolation.started = time.Now().Add(-time.Hour)
 	var wg sync.WaitGroup
 	delay, err := n.scheduleIsolated(t.Context(), t.Context(), &wg)
@@ -378,8 +378,8 @@ func TestNoTurnBeginsLate(t *testing.T) {
 	}
 }
 
-// Whatever other processes do to a run that waits for its turn, it is not stuck, and nor are the turns.
-func TestWhoLeavesTheLineIsNotStuck(t *testing.T) {
+// Whatever other processes do to a run that awaits an isolated retry, it is not stuck, and nor are the isolated retries.
+func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		act  func(n *node, other *sqlite.Store)
@@ -411,40 +411,40 @@ func TestWhoLeavesTheLineIsNotStuck(t *testing.T) {
 		"more input": {func(n *node, other *sqlite.Store) { n.send("a", "r1", "3", "{}") }, "idle, 0"},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
-			for _, inTurn := range []string{"r0", "r1"} {
-				g := &gauge{}
-				leave := g.hold(inTurn)
-				n := suspected(t, g, Options{Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
+			for _, isolatedRun := range []string{"r0", "r1"} {
+				g := &blockingAgent{}
+				release := g.hold(isolatedRun)
+				n := crashedNode(t, g, Options{Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
 				n.start(t)
-				testkit.Eventually(t, "a turn of "+inTurn, func() bool { started, _ := g.seen(); return slices.Contains(started, inTurn) })
-				c.act(n, n.second(t))
-				leave()
+				testkit.Eventually(t, "an isolated retry of "+isolatedRun, func() bool { started, _ := g.seen(); return slices.Contains(started, isolatedRun) })
+				c.act(n, n.openSecondStore(t))
+				release()
 				testkit.Eventually(t, "all is done", func() bool {
 					return n.value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
 				})
-				if got := n.stands("r1"); got != c.want {
-					t.Errorf("in the turn of %s: r1 is %s", inTurn, got)
+				if got := n.stepStatus("r1"); got != c.want {
+					t.Errorf("in the turn of %s: r1 is %s", isolatedRun, got)
 				}
 			}
 		})
 	}
 }
 
-func TestWhoseAgentIsGoneIsNotStuck(t *testing.T) {
+func TestUnhostedRunDoesNotBlockIsolation(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "gone": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "gone": agent.Func(scripted)}, noBackoff)
 	n.send("gone", "g", "1", "{}")
 	n.send("gone", "h", "1", "{}")
 	n.send("a", "r", "1", "{}")
-	n.takeInHand("g", claimInfo{true, n.boot})
-	n.takeInHand("h", claimInfo{false, n.boot})
-	n.restart(t, one(scripted), quick)
+	n.claimWith("g", claimInfo{true, n.boot})
+	n.claimWith("h", claimInfo{false, n.boot})
+	n.restart(t, singleAgent(scripted), noBackoff)
 	stop := n.start(t)
 	testkit.Eventually(t, "the others go on", func() bool {
-		return n.show("r").Step == 1 && n.stands("g") == "unhosted, 0" && n.stands("h") == "unhosted, 0"
+		return n.show("r").Step == 1 && n.stepStatus("g") == "unhosted, 0" && n.stepStatus("h") == "unhosted, 0"
 	})
 	stop()
-	n.restart(t, map[string]agent.Agent{"gone": agent.Func(scripted)}, quick)
+	n.restart(t, map[string]agent.Agent{"gone": agent.Func(scripted)}, noBackoff)
 	n.start(t)
 	testkit.Eventually(t, "they go on", func() bool { return n.show("g").Step == 1 && n.show("h").Step == 1 })
 }
@@ -454,20 +454,20 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 	t.Parallel()
 	for name, deadline := range map[string]time.Duration{"late": 20 * time.Millisecond, "in time": time.Hour} {
 		runInBubble(t, name, func(t *testing.T) {
-			old := &gauge{deaf: true}
-			leave := old.hold("r")
+			old := &blockingAgent{ignoreCancel: true}
+			release := old.hold("r")
 			n := newNode(t, map[string]agent.Agent{"a": old}, Options{StepDeadline: deadline, MaxAttempts: 100, BackoffMin: 1, BackoffMax: 1})
 			n.send("a", "r", "1", "{}")
 			n.start(t)
-			testkit.Eventually(t, "the step is in hand", func() bool { started, _ := old.seen(); return len(started) == 1 })
-			pass(time.Second) // beyond the short deadline
+			testkit.Eventually(t, "the step is in flight", func() bool { started, _ := old.seen(); return len(started) == 1 })
+			advanceTime(time.Second) // beyond the short deadline
 
-			next := New(n.second(t), "n1", map[string]agent.Agent{"a": &gauge{}}, quick)
+			next := New(n.openSecondStore(t), "n1", map[string]agent.Agent{"a": &blockingAgent{}}, noBackoff)
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error, 1)
 			go func() { done <- next.Run(ctx) }()
 			testkit.Eventually(t, "the next process takes it", func() bool { return n.show("r").Step == 1 })
-			leave()
+			release()
 			testkit.Eventually(t, "the late answer is dropped", func() bool {
 				return testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")) == 1
 			})
@@ -482,12 +482,12 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 	}
 }
 
-// The old process answers while its run waits for its turn: neither a commit nor a failure gets through.
-func TestAClaimThatWaitsForItsTurnIsFenced(t *testing.T) {
+// The old process answers while its run awaits an isolated retry: neither a commit nor a failure gets through.
+func TestClaimAwaitingIsolatedRetryIsFenced(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
-	c := n.takeInHand("r", n.claimInfo())
+	c := n.claimWith("r", n.claimInfo())
 	plan := n.plan(c)
 	n.takeOver(t)
 	before := dump(t, n.store, false)
@@ -499,7 +499,7 @@ func TestAClaimThatWaitsForItsTurnIsFenced(t *testing.T) {
 		"failure": func(ctx context.Context, tx *sqlite.Tx) error {
 			return failStep(ctx, tx, c, failure{status: "waiting"})
 		},
-		"give back": func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) },
+		"release": func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) },
 	} {
 		if err := n.store.Write(t.Context(), unit); !errors.Is(err, history.ErrFenced) {
 			t.Errorf("%s: %v", name, err)
@@ -513,30 +513,30 @@ func TestAClaimThatWaitsForItsTurnIsFenced(t *testing.T) {
 // takeOver is what the next process does first, while this one lives on.
 func (n *node) takeOver(t *testing.T) {
 	t.Helper()
-	if err := New(n.store, "n1", n.agents, quick).recoverClaims(t.Context()); err != nil {
+	if err := New(n.store, "n1", n.agents, noBackoff).recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // An agent that does not mind the end of an orderly node does not look as if it had caused it.
-func TestAnEndInOrderDoesNotCount(t *testing.T) {
+func TestCleanShutdownDoesNotCount(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := &gauge{deaf: true}
-		leave := g.hold("r")
+		g := &blockingAgent{ignoreCancel: true}
+		release := g.hold("r")
 		n := newNode(t, map[string]agent.Agent{"a": g}, Options{Grace: 10 * time.Millisecond})
 		n.send("a", "r", "1", "{}")
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- n.Run(ctx) }()
-		testkit.Eventually(t, "the step is in hand", func() bool { return n.value("SELECT claim_alone FROM run") == "1" })
+		testkit.Eventually(t, "the step is in flight", func() bool { return n.value("SELECT claim_alone FROM run") == "1" })
 		cancel()
 		testkit.Eventually(t, "it is not said to be alone", func() bool { return n.value("SELECT claim_alone FROM run") == "0" })
-		leave()
+		release()
 		if err := testkit.Receive(t, "the end", done); err != nil {
 			t.Error(err)
 		}
-		if got := n.stands("r"); got != "ready, 0" && got != "idle, 0" {
+		if got := n.stepStatus("r"); got != "ready, 0" && got != "idle, 0" {
 			t.Errorf("the run is %s", got)
 		}
 	})
@@ -546,10 +546,10 @@ func TestAnEndInOrderDoesNotCount(t *testing.T) {
 func TestClaimsSayWhetherTheyAreAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := &gauge{}
-		var leave []func()
+		g := &blockingAgent{}
+		var release []func()
 		for i := range 3 {
-			leave = append(leave, g.hold(fmt.Sprint("r", i)))
+			release = append(release, g.hold(fmt.Sprint("r", i)))
 		}
 		n := newNode(t, map[string]agent.Agent{"a": g}, Options{})
 		n.start(t)
@@ -558,7 +558,7 @@ func TestClaimsSayWhetherTheyAreAlone(t *testing.T) {
 			n.send("a", run, "1", "{}")
 			n.send("a", run, "2", "{}")
 			n.Wake()
-			testkit.Eventually(t, "it is in hand", func() bool { started, _ := g.seen(); return slices.Contains(started, run) })
+			testkit.Eventually(t, "it is in flight", func() bool { started, _ := g.seen(); return slices.Contains(started, run) })
 		}
 		if got := n.value("SELECT group_concat(claim_alone, ' ') FROM (SELECT * FROM run ORDER BY name)"); got != "1 0 0" {
 			t.Errorf("alone: %s", got)
@@ -568,13 +568,13 @@ func TestClaimsSayWhetherTheyAreAlone(t *testing.T) {
 		}
 		// A run's next step is claimed in the commit of the one before it, and is no longer alone.
 		next := g.hold("r0")
-		leave[0]()
-		testkit.Eventually(t, "the next step is in hand", func() bool { started, _ := g.seen(); return len(started) == 4 })
+		release[0]()
+		testkit.Eventually(t, "the next step is in flight", func() bool { started, _ := g.seen(); return len(started) == 4 })
 		if got := n.value("SELECT claim_alone FROM run WHERE name = 'r0'"); got != "0" {
 			t.Errorf("the next step's claim: %s", got)
 		}
 		next()
-		leave[1]()
+		release[1]()
 		testkit.Eventually(t, "the others end", func() bool { // their workers too, who are what a claim counts
 			n.mu.Lock()
 			defer n.mu.Unlock()
@@ -582,13 +582,13 @@ func TestClaimsSayWhetherTheyAreAlone(t *testing.T) {
 		})
 		synctest.Wait()
 		next = g.hold("r2")
-		leave[2]()
-		testkit.Eventually(t, "the last one is in hand", func() bool { return n.value("SELECT claim_alone FROM run WHERE status = 'running'") == "1" })
+		release[2]()
+		testkit.Eventually(t, "the last one is in flight", func() bool { return n.value("SELECT claim_alone FROM run WHERE status = 'running'") == "1" })
 		next()
 	})
 }
 
-// A fault before any statement of recovery, of a turn's claim or of the turns' end leaves nothing of it behind.
+// A fault before any statement of recovery, of an isolated retry's claim or of the isolated retries' end leaves nothing of it behind.
 func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("fault")
@@ -597,22 +597,22 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 		o     Options
 		unit  func(n *node) error
 	}{
-		"recovery":             {false, quick, func(n *node) error { return n.recoverClaims(context.Background()) }},
-		"recovery that counts": {true, quick, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery":             {false, noBackoff, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery that counts": {true, noBackoff, func(n *node) error { return n.recoverClaims(context.Background()) }},
 		"recovery that pauses": {true, Options{MaxAttempts: 1}, func(n *node) error { return n.recoverClaims(context.Background()) }},
 		"recovery that buries": {true, Options{MaxAttempts: 1, DeadLetter: true}, func(n *node) error { return n.recoverClaims(context.Background()) }},
-		"end of the turns": {false, Options{Alone: 1}, func(n *node) error {
+		"end of the isolated retries": {false, Options{Alone: 1}, func(n *node) error {
 			_, err := n.scheduleIsolated(context.Background(), context.Background(), nil)
 			return err
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, one(scripted), act.o)
+			n := newNode(t, singleAgent(scripted), act.o)
 			n.send("a", "r0", "1", "{}")
 			n.send("a", "r1", "1", "{}")
-			n.takeInHand("r0", claimInfo{act.alone, n.boot})
+			n.claimWith("r0", claimInfo{act.alone, n.boot})
 			if !act.alone {
-				n.takeInHand("r1", claimInfo{false, n.boot})
+				n.claimWith("r1", claimInfo{false, n.boot})
 			}
 			if strings.HasPrefix(name, "end") {
 				n.takeOver(t)

@@ -12,8 +12,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// save is an agent's step that backs its node up, while it is in hand.
-func (n *node) save(to string) agent.Func {
+// backupAgent is an agent's step that backs its node up, while it is in flight.
+func (n *node) backupAgent(to string) agent.Func {
 	return func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		switch {
 		case s.Input == nil:
@@ -43,8 +43,8 @@ func (n *node) restore(t *testing.T, from string, agents map[string]agent.Agent,
 	return out
 }
 
-// lives lists every run as it rests: its status, attempts and state.
-func (n *node) lives() (list []string) {
+// runSummaries lists every run as it rests: its status, attempts and state.
+func (n *node) runSummaries() (list []string) {
 	n.t.Helper()
 	rows, err := n.store.Reader().Query("SELECT name, status, attempts, claim_step IS NULL FROM run WHERE name <> '~node' ORDER BY name")
 	if err != nil {
@@ -58,7 +58,7 @@ func (n *node) lives() (list []string) {
 		if err := rows.Scan(&name, &status, &attempts, &free); err != nil {
 			n.t.Fatalf("%v", err)
 		}
-		list = append(list, fmt.Sprintf("%s %s after %d attempts, in hand %v, state %s", name, status, attempts, !free, n.show(name).State))
+		list = append(list, fmt.Sprintf("%s %s after %d attempts, in flight %v, state %s", name, status, attempts, !free, n.show(name).State))
 	}
 	return list
 }
@@ -68,7 +68,7 @@ func TestRestoredRunsGoOnWhereTheBackupHasThem(t *testing.T) {
 	saved := filepath.Join(t.TempDir(), "backup")
 	o := routed("b=n2")
 	var n *node
-	agents := one(func(ctx context.Context, s agent.Step) (agent.Effects, error) { return n.save(saved)(ctx, s) })
+	agents := singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) { return n.backupAgent(saved)(ctx, s) })
 	n = newNode(t, agents, o)
 	submit := func(run, typ, data string) {
 		t.Helper()
@@ -85,7 +85,7 @@ func TestRestoredRunsGoOnWhereTheBackupHasThem(t *testing.T) {
 	n.settle()
 	submit("saver", "save", "{}")
 	n.settle()
-	before := n.lives()
+	before := n.runSummaries()
 	commands := n.commands()
 	if len(commands) != 1 {
 		t.Fatalf("handed over: %q", commands)
@@ -98,11 +98,11 @@ func TestRestoredRunsGoOnWhereTheBackupHasThem(t *testing.T) {
 	submit("late", "t", "{}")
 	n.settle()
 
-	out := n.restore(t, saved, one(scripted), o)
-	after := n.lives()
+	out := n.restore(t, saved, singleAgent(scripted), o)
+	after := n.runSummaries()
 	for i, s := range before {
 		if strings.HasPrefix(s, "saver ") { // its step did not commit
-			before[i] = "saver ready after 0 attempts, in hand false, state null"
+			before[i] = "saver ready after 0 attempts, in flight false, state null"
 		}
 	}
 	n.want("runs", after, before)

@@ -25,9 +25,9 @@ func BenchmarkBesideRetention(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				o := quick
+				o := noBackoff
 				o.KeepSteps, o.KeepShipped = 1, day
-				n.Executor = New(store, "n1", one(scripted), o)
+				n.Executor = New(store, "n1", singleAgent(scripted), o)
 				if err := n.recoverClaims(b.Context()); err != nil {
 					b.Fatal(err)
 				}
@@ -36,7 +36,7 @@ func BenchmarkBesideRetention(b *testing.B) {
 					n.send("a", fmt.Sprint("r", i%10), fmt.Sprint("in", i), data)
 				}
 				n.settle()
-				for len(n.shipped(1000, nil)) > 0 {
+				for len(n.ackPending(1000, nil)) > 0 {
 				}
 				if _, err := n.cleaner.RunBatch(b.Context()); err != nil { // the first batch of a pass records the age of rows
 					b.Fatal(err)

@@ -14,8 +14,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// aged gives a node something of everything that retention removes, and lets ten days pass.
-func (n *node) aged(m *testkit.Clock) {
+// addExpiredRows gives a node something of everything that retention removes, and lets ten days pass.
+func (n *node) addExpiredRows(m *testkit.Clock) {
 	n.t.Helper()
 	for i := range 18 {
 		n.send("a", "r", fmt.Sprint("in", i), `{"events": [{"type": "e"}], "commands": [{"type": "t", "in": "9999h", "id": "timer", "data": {}}], "cancel": ["timer"]}`)
@@ -27,17 +27,17 @@ func (n *node) aged(m *testkit.Clock) {
 		n.send("a", "r", fmt.Sprint("more", i), "{}")
 	}
 	n.settle()
-	n.shipped(1000, func(i int) bool { return i == 3 })
+	n.ackPending(1000, func(i int) bool { return i == 3 })
 	n.send("a", "r", "dropped", `{"events": [{"type": "e"}]}`)
 	if _, err := admin.Drop(context.Background(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dropped")}}, ""); err != nil {
 		n.t.Fatalf("%v", err)
 	}
 	n.settle()
-	n.shipped(1000, nil)
-	n.tidied()
+	n.ackPending(1000, nil)
+	n.runRetention()
 	for range 10 {
 		m.Advance(day)
-		n.tidied()
+		n.runRetention()
 	}
 	if err := n.removeWithoutSweep("over"); err != nil {
 		n.t.Fatalf("%v", err)
@@ -49,13 +49,13 @@ func TestKilledRetentionIsFinishedByTheNext(t *testing.T) {
 	t.Parallel()
 	m := &testkit.Clock{}
 	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()}
-	template.open(t, one(scripted), quick)
-	template.aged(m)
-	o := quick
+	template.open(t, singleAgent(scripted), noBackoff)
+	template.addExpiredRows(m)
+	o := noBackoff
 	o.KeepShipped, o.KeepSteps = day, 2
 	finished := func(n *node) map[string]string {
-		n.open(t, one(scripted), o)
-		n.tidied()
+		n.open(t, singleAgent(scripted), o)
+		n.runRetention()
 		all := dump(t, n.store, true)
 		if err := n.store.Close(); err != nil {
 			t.Fatal(err)
@@ -78,10 +78,10 @@ func TestKilledRetentionIsFinishedByTheNext(t *testing.T) {
 func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 	t.Parallel()
 	m := &testkit.Clock{}
-	agents, o := one(scripted), quick
+	agents, o := singleAgent(scripted), noBackoff
 	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()}
 	template.open(t, agents, o)
-	template.aged(m)
+	template.addExpiredRows(m)
 	image := template.snapshot(t)
 	o.KeepShipped, o.KeepSteps = day, 2
 	var want map[string]string
@@ -97,7 +97,7 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 			}
 			return nil
 		}
-		n.newPass()
+		n.resetCleaner()
 		for more := true; more && err == nil; {
 			more, err = n.cleaner.RunBatch(t.Context())
 		}
@@ -111,7 +111,7 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 			return
 		}
 		err = nil
-		n.tidied()
+		n.runRetention()
 		if got := dump(t, n.store, true); k == 0 {
 			want = got
 			if lines := strings.Count(got["checkpoint"], "\n"); lines != 1 || got["remains"] == "" || strings.Count(got["outbox"], "\n") != 15 {

@@ -20,13 +20,15 @@ import (
 
 const day = 24 * time.Hour
 
-// newPass makes retention start from its first stage, with the current options.
-func (n *node) newPass() { n.cleaner = retention.NewCleaner(n.store, n.o.retentionPolicy(), n.log) }
+// resetCleaner makes retention start from its first stage, with the current options.
+func (n *node) resetCleaner() {
+	n.cleaner = retention.NewCleaner(n.store, n.o.retentionPolicy(), n.log)
+}
 
-// tidied does one whole pass of retention.
-func (n *node) tidied() {
+// runRetention does one whole pass of retention.
+func (n *node) runRetention() {
 	n.t.Helper()
-	n.newPass()
+	n.resetCleaner()
 	for more := true; more; {
 		var err error
 		if more, err = inbox.ExpireIDs(context.Background(), n.store, n.o.DedupWindow); err != nil {
@@ -41,9 +43,9 @@ func (n *node) tidied() {
 	}
 }
 
-// shipped acknowledges the first pending records, at most count. Those that dies names, by their place among these, are dead
+// ackPending acknowledges the first pending records, at most count. Those that dies names, by their place among these, are dead
 // letters.
-func (n *node) shipped(count int, dies func(i int) bool) []outbox.Item {
+func (n *node) ackPending(count int, dies func(i int) bool) []outbox.Item {
 	n.t.Helper()
 	box := outbox.New(n.store, "n1")
 	fence, err := box.Lease(context.Background(), "test")
@@ -68,34 +70,34 @@ func (n *node) shipped(count int, dies func(i int) bool) []outbox.Item {
 // The model of retention: a node that keeps everything, beside one that does not, and when this one saw their steps and
 // shipments first.
 type (
-	keeping struct {
+	retentionModel struct {
 		machine   *testkit.Clock
 		now       time.Duration
 		all, some *node
 		inputs    int
-		oldest    map[string]int64       // by run
-		steps     map[spot]time.Duration // -1: not yet
-		records   map[spot]time.Duration // shipped ones, likewise
-		dead      map[spot]bool          // and not dropped
+		oldest    map[string]int64           // by run
+		steps     map[position]time.Duration // -1: not yet
+		records   map[position]time.Duration // shipped ones, likewise
+		dead      map[position]bool          // and not dropped
 	}
-	spot struct {
+	position struct {
 		run    string
 		gen, n int64 // step or LSN
 	}
 )
 
-var keepingRuns = []string{"r0", "r1"}
+var retentionRuns = []string{"r0", "r1"}
 
-func (k *keeping) both(do func(n *node)) { do(k.all); do(k.some) }
+func (k *retentionModel) both(do func(n *node)) { do(k.all); do(k.some) }
 
 // lineage lists the live lineage of a run of the node that keeps everything, from step 0.
-func (k *keeping) lineage(run string) (places []spot, steps []query.StepInfo) {
+func (k *retentionModel) lineage(run string) (places []position, steps []query.StepInfo) {
 	gens := map[string]int64{}
 	for _, b := range k.all.show(run).Branches {
 		gens[b.Branch] = b.Gen
 	}
 	for _, s := range k.all.stepsFrom(run) {
-		places, steps = append(places, spot{run, gens[s.Branch], s.Step}), append(steps, s)
+		places, steps = append(places, position{run, gens[s.Branch], s.Step}), append(steps, s)
 	}
 	return places, steps
 }
@@ -110,9 +112,9 @@ func (n *node) stepsFrom(run string) []query.StepInfo {
 	return steps
 }
 
-func (k *keeping) settle() {
+func (k *retentionModel) settle() {
 	k.both(func(n *node) { n.settle() })
-	for _, run := range keepingRuns {
+	for _, run := range retentionRuns {
 		places, _ := k.lineage(run)
 		for _, p := range places {
 			if _, ok := k.steps[p]; !ok {
@@ -124,12 +126,12 @@ func (k *keeping) settle() {
 
 // forward lets an hour to a day pass, at the end of which retention sees what there is. Nobody saw more pass in which nothing was
 // written.
-func (k *keeping) forward(d time.Duration) {
+func (k *retentionModel) forward(d time.Duration) {
 	k.machine.Advance(d)
 	k.now += d
 	k.settle() // timers
-	k.both(func(n *node) { n.tidied() })
-	for _, all := range []map[spot]time.Duration{k.steps, k.records} {
+	k.both(func(n *node) { n.runRetention() })
+	for _, all := range []map[position]time.Duration{k.steps, k.records} {
 		for p, at := range all {
 			if at < 0 {
 				all[p] = k.now
@@ -139,12 +141,12 @@ func (k *keeping) forward(d time.Duration) {
 }
 
 // pass lets an hour and some days pass.
-func (k *keeping) pass(days int) {
+func (k *retentionModel) pass(days int) {
 	k.forward(time.Hour)
 	for range days {
 		k.forward(day)
 	}
-	for _, run := range keepingRuns {
+	for _, run := range retentionRuns {
 		places, steps := k.lineage(run)
 		shipped := map[string]int64{}
 		for _, b := range k.all.show(run).Branches {
@@ -158,17 +160,17 @@ func (k *keeping) pass(days int) {
 			}
 		}
 	}
-	k.forgets()
-	k.agree()
+	k.checkRecords()
+	k.checkAgreement()
 }
 
-// forgets says that shipped records stay as long as they must, and no longer.
-func (k *keeping) forgets() {
-	there, blocks := map[spot]bool{}, map[spot]bool{}
-	for _, p := range slices.Concat(k.some.listed("shipped"), k.some.listed("dead"), k.some.listed("dropped")) {
+// checkRecords says that shipped records stay as long as they must, and no longer.
+func (k *retentionModel) checkRecords() {
+	there, blocks := map[position]bool{}, map[position]bool{}
+	for _, p := range slices.Concat(k.some.recordsInState("shipped"), k.some.recordsInState("dead"), k.some.recordsInState("dropped")) {
 		there[p] = true
 	}
-	block := func(p spot) spot { return spot{p.run, p.gen, (p.n - 1) / 16} }
+	block := func(p position) position { return position{p.run, p.gen, (p.n - 1) / 16} }
 	for p := range k.dead {
 		blocks[block(p)] = true
 	}
@@ -180,8 +182,8 @@ func (k *keeping) forgets() {
 	}
 }
 
-// told lists the last steps and rewinds of a run.
-func (n *node) told(run string, last int) (list []string) {
+// tailEvents lists the last steps and rewinds of a run.
+func (n *node) tailEvents(run string, last int) (list []string) {
 	n.t.Helper()
 	at, err := query.TailFrom(context.Background(), n.store, "d", run, last)
 	if err != nil {
@@ -199,23 +201,23 @@ func (n *node) told(run string, last int) (list []string) {
 	return list
 }
 
-// listed lists the records of a state.
-func (n *node) listed(state string) (places []spot) {
+// recordsInState lists the records of a state.
+func (n *node) recordsInState(state string) (places []position) {
 	n.t.Helper()
 	list, more, err := outbox.New(n.store, "n1").List(context.Background(), outbox.Filter{Tenant: "d", States: []string{state}, Limit: 10_000})
 	if err != nil || more {
 		n.t.Fatalf("list: %v", err)
 	}
 	for _, l := range list {
-		places = append(places, spot{l.Run, l.Gen, l.LSN})
+		places = append(places, position{l.Run, l.Gen, l.LSN})
 	}
 	return places
 }
 
-// agree says that a node that forgets has what it must have as the other one has it.
-func (k *keeping) agree() {
+// checkAgreement says that a node that forgets has what it must have as the other one has it.
+func (k *retentionModel) checkAgreement() {
 	t := k.some.t
-	for _, run := range keepingRuns {
+	for _, run := range retentionRuns {
 		all, some := k.all.show(run), k.some.show(run)
 		if fmt.Sprint(all.Status, all.Step, all.LSN, all.Gen, string(all.State), all.Pending, all.Dead) !=
 			fmt.Sprint(some.Status, some.Step, some.LSN, some.Gen, string(some.State), some.Pending, some.Dead) {
@@ -248,8 +250,8 @@ func (k *keeping) agree() {
 		}
 	}
 	// What is told of a run leaves out what is gone, and nothing else.
-	for _, run := range keepingRuns {
-		all, some := k.all.told(run, 1000), k.some.told(run, 5)
+	for _, run := range retentionRuns {
+		all, some := k.all.tailEvents(run, 1000), k.some.tailEvents(run, 5)
 		for _, e := range some {
 			i := slices.Index(all, e)
 			if i < 0 {
@@ -270,10 +272,10 @@ func (k *keeping) agree() {
 	if all, some := pending(k.all), pending(k.some); !slices.Equal(all, some) {
 		t.Fatalf("pending are\n%q\nwant\n%q", some, all)
 	}
-	if all, some := k.all.listed("pending"), k.some.listed("pending"); !slices.Equal(all, some) {
+	if all, some := k.all.recordsInState("pending"), k.some.recordsInState("pending"); !slices.Equal(all, some) {
 		t.Fatalf("pending are listed as\n%v\nwant\n%v", some, all)
 	}
-	dead := k.some.listed("dead")
+	dead := k.some.recordsInState("dead")
 	for p := range k.dead {
 		if !slices.Contains(dead, p) {
 			t.Fatalf("dead letter %v is not listed", p)
@@ -283,20 +285,20 @@ func (k *keeping) agree() {
 	if err != nil {
 		t.Fatalf("%v", err)
 	}
-	if has, want := fmt.Sprint(stats.Shipped, stats.Dead), fmt.Sprint(len(k.some.listed("shipped")), len(dead)); has != want {
+	if has, want := fmt.Sprint(stats.Shipped, stats.Dead), fmt.Sprint(len(k.some.recordsInState("shipped")), len(dead)); has != want {
 		t.Fatalf("shipped and dead are counted as %s, want %s", has, want)
 	}
 }
 
-// empties has a node forget all that it may: the last step of each run is left, and what its state is stored upon.
-func (k *keeping) empties() {
+// checkFullCleanup has a node forget all that it may: the last step of each run is left, and what its state is stored upon.
+func (k *retentionModel) checkFullCleanup() {
 	n := k.some
-	for _, run := range keepingRuns { // what was abandoned goes with the step that the run went back to
+	for _, run := range retentionRuns { // what was abandoned goes with the step that the run went back to
 		k.both(func(n *node) { n.send("a", run, "last", "{}") })
 	}
 	k.settle()
 	n.exec("UPDATE dead SET dropped_us = 1")
-	for len(n.shipped(1000, nil)) > 0 {
+	for len(n.ackPending(1000, nil)) > 0 {
 	}
 	n.o.KeepSteps, n.o.KeepFor = 1, 0
 	for range 10 {
@@ -320,15 +322,15 @@ func (k *keeping) empties() {
 // the midst of it: what it must keep is that of a node that keeps everything, and what is old goes.
 func TestRetentionAgreesWithItsModel(t *testing.T) {
 	t.Parallel()
-	agents := one(agent.Func(scripted))
+	agents := singleAgent(agent.Func(scripted))
 	rapid.Check(t, func(t1 *rapid.T) {
-		k := &keeping{machine: &testkit.Clock{}, oldest: map[string]int64{}, steps: map[spot]time.Duration{}, records: map[spot]time.Duration{}, dead: map[spot]bool{}}
+		k := &retentionModel{machine: &testkit.Clock{}, oldest: map[string]int64{}, steps: map[position]time.Duration{}, records: map[position]time.Duration{}, dead: map[position]bool{}}
 		open := func(o Options) *node {
 			n := &node{t: t1, path: filepath.Join(t.TempDir(), "node.db"), clocks: k.machine.Clocks()}
 			n.open(t, agents, o)
 			return n
 		}
-		o := quick
+		o := noBackoff
 		o.DedupWindow = 5 * day
 		k.all = open(o)
 		o.KeepShipped = day * time.Duration(rapid.IntRange(1, 3).Draw(t1, "keep shipped"))
@@ -336,11 +338,11 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 		o.KeepFor = day * time.Duration(rapid.IntRange(0, 3).Draw(t1, "keep for"))
 		k.some = open(o)
 		defer func() { k.all.store.Close(); k.some.store.Close() }()
-		for _, run := range keepingRuns {
+		for _, run := range retentionRuns {
 			k.both(func(n *node) { n.send("a", run, "first", "{}") })
 		}
 		k.settle()
-		run := func(t *rapid.T) string { return rapid.SampledFrom(keepingRuns).Draw(t, "run") }
+		run := func(t *rapid.T) string { return rapid.SampledFrom(retentionRuns).Draw(t, "run") }
 		t1.Repeat(map[string]func(*rapid.T){
 			"steps": func(t *rapid.T) {
 				run := run(t)
@@ -353,7 +355,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 					if rapid.IntRange(0, 3).Draw(t, "cancels") == 0 {
 						s.Cancel = []string{`"c0"`, `"c1"`}
 					}
-					data := s.json(&model{runs: []*mRun{{name: keepingRuns[0]}, {name: keepingRuns[1]}}})
+					data := s.json(&model{runs: []*mRun{{name: retentionRuns[0]}, {name: retentionRuns[1]}}})
 					k.both(func(n *node) { n.send("a", run, fmt.Sprint("i", k.inputs), data) })
 				}
 				k.settle()
@@ -362,9 +364,9 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 				count := rapid.IntRange(1, 60).Draw(t, "count")
 				dead := rapid.SliceOfN(rapid.IntRange(0, 59), 0, 2).Draw(t, "dead")
 				dies := func(i int) bool { return slices.Contains(dead, i) }
-				k.all.shipped(count, dies)
-				for i, it := range k.some.shipped(count, dies) {
-					p := spot{it.Key.Run, it.Gen, it.LSN}
+				k.all.ackPending(count, dies)
+				for i, it := range k.some.ackPending(count, dies) {
+					p := position{it.Key.Run, it.Gen, it.LSN}
 					if k.records[p] = -1; dies(i) {
 						k.dead[p] = true
 					}
@@ -387,7 +389,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			"time passes": func(t *rapid.T) { k.pass(rapid.IntRange(0, 3).Draw(t, "days")) },
 			"clock jumps": func(*rapid.T) { k.machine.ShiftWall(1000 * day) },
 			"kill in a pass": func(t2 *rapid.T) {
-				k.some.newPass()
+				k.some.resetCleaner()
 				for range rapid.IntRange(0, 12).Draw(t2, "pieces") {
 					if _, err := k.some.cleaner.RunBatch(context.Background()); err != nil {
 						t2.Fatal(err)
@@ -398,6 +400,6 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			},
 		})
 		k.pass(4)
-		k.empties()
+		k.checkFullCleanup()
 	})
 }

@@ -16,7 +16,7 @@ import (
 // States are stored upon those of earlier steps, in chains. What a step that stays needs stays, and nothing else.
 func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.stopping.Store(true)
 	const runs, last = 12, 40
 	random := rand.New(rand.NewPCG(1, 2))
@@ -27,7 +27,7 @@ func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 			n.rewind(fmt.Sprint("r", r), random.Int64N(last))
 		}
 	}
-	n.shipped(10_000, nil)
+	n.ackPending(10_000, nil)
 	row := func(s query.StepInfo) string {
 		return n.value("SELECT c.id FROM checkpoint c JOIN branch b ON b.id = c.branch WHERE b.ulid = ? AND c.step = ?", s.Branch, s.Step)
 	}
@@ -42,7 +42,7 @@ func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 	}
 	for keep := int64(last); keep > 0; keep -= 1 + random.Int64N(5) {
 		n.o.KeepSteps = keep
-		n.tidied()
+		n.runRetention()
 		if rows := n.value("SELECT group_concat(id) FROM checkpoint c WHERE base_id IS NOT NULL AND NOT EXISTS (SELECT 1 FROM checkpoint WHERE id = c.base_id)"); rows != "" {
 			t.Fatalf("%d steps are kept, and what the states of rows %s are stored upon is gone", keep, rows)
 		}
@@ -64,18 +64,18 @@ func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 // A consumer that a process owns gets again what it lacks, as far as it is kept.
 func TestReshipAfterRetention(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	m := &testkit.Clock{}
 	n.clocks = m.Clocks()
-	o := quick
+	o := noBackoff
 	o.KeepShipped = day
-	n.restart(t, one(scripted), o)
+	n.restart(t, singleAgent(scripted), o)
 	n.steps("r", 1, 20)
-	n.shipped(10, nil)
-	n.tidied()
+	n.ackPending(10, nil)
+	n.runRetention()
 	m.Advance(day)
-	n.tidied()
-	first := n.shipped(5, nil)[0]
+	n.runRetention()
+	first := n.ackPending(5, nil)[0]
 	records, err := outbox.New(n.store, "n1").Reship(t.Context(), func(context.Context, record.BranchKey) (int64, error) { return 3, nil })
 	if items := n.pending(); err != nil || records != 5 || len(items) != 11 || items[0].LSN != 11 || items[0].Bytes != first.Bytes {
 		t.Errorf("%d records are shipped again, %d pending from %+v: %v", records, len(items), items[0], err)
@@ -90,21 +90,21 @@ func TestReshipAfterRetention(t *testing.T) {
 }
 
 // What is removed leaves the file, in small portions, and a started node does all of it by itself.
-func TestANodeForgetsByItself(t *testing.T) {
+func TestRunningExecutorAppliesRetention(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	for i := range 60 {
 		n.send("a", "r", fmt.Sprint("in", i), `{"state": "`+strings.Repeat("x", 200_000)+`"}`)
 	}
 	n.settle()
-	n.shipped(1000, nil)
+	n.ackPending(1000, nil)
 	pages := func() (p int) {
 		fmt.Sscan(n.value("SELECT page_count FROM pragma_page_count"), &p)
 		return p
 	}
 	had := pages()
 	n.o.KeepSteps = 2
-	n.newPass()
+	n.resetCleaner()
 	n.start(t)
 	testkit.Eventually(t, "the file is small", func() bool { return pages() < had/4 })
 	testkit.Eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
@@ -114,15 +114,15 @@ func TestANodeForgetsByItself(t *testing.T) {
 // A rewind of the run that sent a command frees its id, also when the step that consumed it was taken back and forgotten since.
 func TestIDIsFreedAfterItsConsumerIsForgotten(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	const command = `{"commands": [{"run": "to", "type": "t", "id": "c1", "data": {}}]}`
 	n.send("a", "from", "in1", command)
 	n.settle()
 	n.rewind("to", 0)
 	n.steps("to", 1, 4)
-	n.shipped(1000, nil)
+	n.ackPending(1000, nil)
 	n.o.KeepSteps = 2
-	n.tidied()
+	n.runRetention()
 	if left := n.value("SELECT count(*) FROM checkpoint c JOIN branch b ON b.id = c.branch JOIN run r ON r.id = b.run WHERE r.name = 'to'"); left != "2" {
 		t.Fatalf("%s steps are left", left)
 	}

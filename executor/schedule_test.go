@@ -26,18 +26,18 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		host func(agent.Func) agent.Agent
-		want int64 // of its runs in hand
+		want int64 // of its runs in flight
 	}{
 		"without a bound of its own": {func(f agent.Func) agent.Agent { return f }, 6}, // of 8 workers, one is kept for each other agent
 		"bounded":                    {func(f agent.Func) agent.Agent { return bounded{f, 2} }, 2},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			var inFlight atomic.Int64
-			leave := make(chan struct{})
+			release := make(chan struct{})
 			hang := agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 				inFlight.Add(1)
 				select {
-				case <-leave:
+				case <-release:
 				case <-ctx.Done():
 				}
 				return agent.Effects{}, nil
@@ -56,9 +56,9 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 				return n.value("SELECT count(*) FROM run WHERE agent = 'quick' AND status = 'idle'") == "20"
 			})
 			if got := inFlight.Load(); got != c.want {
-				t.Errorf("%d runs of the hanging agent are in hand, not %d", got, c.want)
+				t.Errorf("%d runs of the hanging agent are in flight, not %d", got, c.want)
 			}
-			close(leave)
+			close(release)
 			testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		})
 	}
@@ -69,7 +69,7 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 func TestClockSetBackStopsNothing(t *testing.T) {
 	t.Parallel()
 	var failed atomic.Bool
-	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if !failed.Swap(true) {
 			return agent.Effects{}, fmt.Errorf("once")
 		}
@@ -94,7 +94,7 @@ func TestClockSetBackStopsNothing(t *testing.T) {
 func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int64
-	n := newNode(t, one(func(context.Context, agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(context.Context, agent.Step) (agent.Effects, error) {
 		if calls.Add(1) == 1 {
 			runtime.Goexit()
 		}
@@ -108,7 +108,7 @@ func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
 // A command that the last step of a run sends to its own run has no receiver any more.
 func TestCommandToTheRunThatEndsIsADeadLetter(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), Options{})
+	n := newNode(t, singleAgent(scripted), Options{})
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}], "next": "done"}`)
 	n.settle()
 	d := n.show("r")
@@ -122,7 +122,7 @@ func TestCommandToTheRunThatEndsIsADeadLetter(t *testing.T) {
 
 func TestExpiredCommandIsADeadLetterAndTheNextIsTaken(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), Options{})
+	n := newNode(t, singleAgent(scripted), Options{})
 	n.send("a", "r", "1", `{"commands": [{"type": "late", "expires_in": "1us", "in": "2ms", "data": {}}, {"type": "kept", "expires_in": "1h", "in": "3ms", "data": {}}]}`)
 	n.settle()
 	testkit.Eventually(t, "the later one is taken", func() bool { n.settle(); return n.show("r").Step == 2 })
@@ -131,9 +131,9 @@ func TestExpiredCommandIsADeadLetterAndTheNextIsTaken(t *testing.T) {
 	}
 }
 
-// A quick agent with one slot has more runs in hand than that, so that their steps share commits, and is still asked one step at a
+// A quick agent with one slot has more runs in flight than that, so that their steps share commits, and is still asked one step at a
 // time. When it hangs, those that wait for the slot let go of their workers, and none of them has had an attempt.
-func TestRunsWaitInHandOnlyForAQuickAgent(t *testing.T) {
+func TestClaimedRunsWaitOnlyForAFastAgent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64

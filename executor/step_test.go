@@ -44,7 +44,7 @@ func TestStepConsumesItsInputWhateverItReturns(t *testing.T) {
 		"fail": {agent.Effects{Next: agent.Fail}, []string{"2 postrider.run.failed"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, one(returns(c.effects)), quick)
+			n := newNode(t, singleAgent(returns(c.effects)), noBackoff)
 			n.send("a", "r", "x", "1")
 			n.settle()
 			if got, want := n.exported("r"), append([]string{"1 postrider.run.started"}, c.want...); !slices.Equal(got, want) {
@@ -67,12 +67,12 @@ const oddJSON = " {\"a\":9007199254740993,\t\"b\":0.10,\"c\":-0.0,\"d\":\"\\ud80
 func TestStateAndDataKeepTheirBytes(t *testing.T) {
 	t.Parallel()
 	var seen []agent.Step
-	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		s.State = slices.Clone(s.State)
 		seen = append(seen, s)
 		raw := json.RawMessage(oddJSON)
 		return agent.Effects{State: raw, Events: []agent.Event{{Type: "e", Data: raw}}, Commands: []agent.Command{{Agent: "b@n2", Run: "x", Type: "c", Data: raw}}}, nil
-	}), quick)
+	}), noBackoff)
 	n.send("a", "r", "1", oddJSON)
 	n.send("a", "r", "2", oddJSON)
 	n.settle()
@@ -97,7 +97,7 @@ func TestStateAndDataKeepTheirBytes(t *testing.T) {
 
 func TestAbsentStateStaysAndNullIsAState(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(returns(agent.Effects{State: json.RawMessage(`{"n": 1}`)}, agent.Effects{}, agent.Effects{}, agent.Effects{State: json.RawMessage("null")}, agent.Effects{})), quick)
+	n := newNode(t, singleAgent(returns(agent.Effects{State: json.RawMessage(`{"n": 1}`)}, agent.Effects{}, agent.Effects{}, agent.Effects{State: json.RawMessage("null")}, agent.Effects{})), noBackoff)
 	for i, want := range []string{`{"n": 1}`, `{"n": 1}`, `{"n": 1}`, "null", "null"} {
 		n.send("a", "r", "", "1")
 		n.settle()
@@ -113,7 +113,7 @@ func TestAbsentStateStaysAndNullIsAState(t *testing.T) {
 func TestAgentCannotChangeWhatIsStored(t *testing.T) {
 	t.Parallel()
 	buf := []byte(`{"n":1}`)
-	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Number == 1 {
 			return agent.Effects{State: buf, Next: agent.Continue}, nil
 		}
@@ -126,7 +126,7 @@ func TestAgentCannotChangeWhatIsStored(t *testing.T) {
 			return agent.Effects{Next: agent.Continue}, nil
 		}
 		return agent.Effects{Events: []agent.Event{{Type: "e"}}}, nil
-	}), quick)
+	}), noBackoff)
 	n.send("a", "r", "", "1")
 	n.settle()
 	n.mustBe("r", "idle", `{"n":1}`)
@@ -135,7 +135,7 @@ func TestAgentCannotChangeWhatIsStored(t *testing.T) {
 func TestContinueGoesOnAtOnceAndWithoutInput(t *testing.T) {
 	t.Parallel()
 	var inputs []string
-	n := newNode(t, one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		id := "-"
 		if s.Input != nil {
 			id = s.Input.ID
@@ -146,7 +146,7 @@ func TestContinueGoesOnAtOnceAndWithoutInput(t *testing.T) {
 			e.Next = agent.Wait
 		}
 		return e, nil
-	}), quick)
+	}), noBackoff)
 	n.send("a", "r", "one", "1")
 	n.send("a", "r", "two", "1")
 	n.settle()
@@ -157,7 +157,7 @@ func TestContinueGoesOnAtOnceAndWithoutInput(t *testing.T) {
 
 func TestTooManyContinuesPauseTheRun(t *testing.T) {
 	t.Parallel()
-	o := quick
+	o := noBackoff
 	o.MaxContinue = 7
 	n := newNode(t, map[string]agent.Agent{
 		"a": returns(slices.Repeat([]agent.Effects{{Next: agent.Continue}}, 100)...),
@@ -179,9 +179,9 @@ func TestTooManyContinuesPauseTheRun(t *testing.T) {
 // A run with many inputs never comes near the bound, whichever way it gets from one step to the next.
 func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 	t.Parallel()
-	o := quick
+	o := noBackoff
 	o.MaxContinue = 3
-	agents := one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	agents := singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Number%3 == 0 && s.Number <= 12 {
 			return agent.Effects{}, nil
 		}
@@ -192,7 +192,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 		"process dies in each step": func(t *testing.T, n *node) {
 			for range 10 {
 				if n.show("r").Status == "ready" {
-					n.commit(n.inHand(t), false)
+					n.commit(n.claimNext(t), false)
 					n.restart(t, agents, o)
 				}
 			}
@@ -243,19 +243,19 @@ func (n *node) commit(c *claim, yield bool) {
 // The attempts of a step are not those of the next one, also if the process dies before it knows how that one ends.
 func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 	t.Parallel()
-	for name, yield := range map[string]bool{"next step in hand": false, "others come in between": true} {
+	for name, yield := range map[string]bool{"next step in flight": false, "others come in between": true} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, one(scripted), quick)
+			n := newNode(t, singleAgent(scripted), noBackoff)
 			n.send("a", "r", "x", "{}")
 			n.send("a", "r", "y", "{}")
-			c := n.inHand(t)
+			c := n.claimNext(t)
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
 				return failStep(ctx, tx, c, failure{reason: "broken", status: "waiting", wakeUS: 1, attempts: 1})
 			})
 			if d := n.show("r"); d.Attempts != 1 || d.LastError != "broken" {
 				t.Errorf("after the failure: %+v", d.RunInfo)
 			}
-			if c = n.inHand(t); c.attempt != 2 || c.lastError != "broken" {
+			if c = n.claimNext(t); c.attempt != 2 || c.lastError != "broken" {
 				t.Errorf("attempt %d, last error %q, want 2 and the failure's", c.attempt, c.lastError)
 			}
 			c.alone = false // so that the end of the process does not count either
@@ -263,8 +263,8 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 			if d := n.show("r"); d.Step != 1 || d.Attempts != 0 || d.LastError != "" {
 				t.Errorf("after the success: %+v", d.RunInfo)
 			}
-			n.restart(t, one(scripted), quick)
-			if c = n.inHand(t); c.input.ID != "y" || c.attempt != 1 || c.lastError != "" {
+			n.restart(t, singleAgent(scripted), noBackoff)
+			if c = n.claimNext(t); c.input.ID != "y" || c.attempt != 1 || c.lastError != "" {
 				t.Errorf("input %s, attempt %d, last error %q, want the first at y", c.input.ID, c.attempt, c.lastError)
 			}
 		})
@@ -284,29 +284,29 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 			fail(n, late, failure{status: "waiting", wakeUS: 1 << 60})
 			return nil
 		},
-		"step was given back": func(n *node, late *claim) *claim {
+		"step was released": func(n *node, late *claim) *claim {
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, late) })
 			return nil
 		},
-		"second attempt is in hand": func(n *node, late *claim) *claim {
+		"second attempt is in flight": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
-			return n.inHand(n.t)
+			return n.claimNext(n.t)
 		},
 		"another branch is live": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
 			return nil
 		},
-		"another branch is in hand": func(n *node, late *claim) *claim {
+		"another branch is in flight": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
-			return n.inHand(n.t)
+			return n.claimNext(n.t)
 		},
 		// Numbers of claims do not come back; should they ever, the branch tells.
-		"another branch is in hand under the same number": func(n *node, late *claim) *claim {
+		"another branch is in flight under the same number": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
-			c := n.inHand(n.t)
+			c := n.claimNext(n.t)
 			n.exec("UPDATE run SET claim = ? WHERE name = 'r'", late.token)
 			c.token = late.token
 			return c
@@ -315,15 +315,15 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 			fail(n, late, failure{status: "paused"})
 			return nil
 		},
-		"input was set aside": func(n *node, late *claim) *claim {
+		"input was dead-lettered": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "dead"})
 			return nil
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, one(scripted), quick)
+			n := newNode(t, singleAgent(scripted), noBackoff)
 			prepare(n)
-			late, plan := n.claimed(t)
+			late, plan := n.claimAndPlan(t)
 			inFlight := meanwhile(n, late)
 			before := dump(t, n.store, false)
 			for _, next := range []agent.Next{agent.Wait, agent.Continue, agent.Done} {
@@ -334,7 +334,7 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 						return err
 					})
 					if !errors.Is(err, history.ErrFenced) {
-						t.Errorf("late answer, next %s, yield %v: %v, want errFenced", next, yield, err)
+						t.Errorf("late answer, next %s, yield %v: %v, want ErrFenced", next, yield, err)
 					}
 				}
 			}
@@ -356,7 +356,7 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 func TestDoneRunTakesNoStep(t *testing.T) {
 	t.Parallel()
 	for next, status := range map[string]string{"done": "done", "fail": "failed"} {
-		n := newNode(t, one(scripted), quick)
+		n := newNode(t, singleAgent(scripted), noBackoff)
 		n.send("a", "r", "1", `{"next": "`+next+`"}`)
 		n.send("a", "r", "2", `{}`) // waits for a reopen
 		n.settle()
@@ -447,7 +447,7 @@ func TestInvalidEffectsNameTheirFieldAndAreTriedAgain(t *testing.T) {
 					t.Errorf("%s inputs, want the one", got)
 				}
 				return agent.Effects{}, nil
-			})}, quick)
+			})}, noBackoff)
 			n.send("a", "r", "x", "1")
 			n.settle()
 			if !strings.Contains(lastError, "invalid effects: "+c.want) {
@@ -461,7 +461,7 @@ func TestInvalidEffectsNameTheirFieldAndAreTriedAgain(t *testing.T) {
 func TestRecordsCarryWhatCausedThem(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t, one(scripted), quick)
+		n := newNode(t, singleAgent(scripted), noBackoff)
 		n.send("a", "r", "in-1", `{"events": [{"type": "e"}], "commands": [{"agent": "b@n2", "run": "x", "type": "c", "id": "k", "expires_in": "1h"}, {"run": "r2", "type": "c",
 		"data": {"commands": [{"agent": "b@n2", "run": "y", "type": "c"}]}}]}`)
 		n.settle()
@@ -481,7 +481,7 @@ func TestRecordsCarryWhatCausedThem(t *testing.T) {
 
 func TestLocalCommandsAreInputsWithinTheStep(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, quick)
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	n.send("a", "over", "", `{"next": "done"}`)
 	n.send("b", "others", "", `{}`)
 	n.send("a", "taken", "", `{}`)
@@ -511,7 +511,7 @@ func TestLocalCommandsAreInputsWithinTheStep(t *testing.T) {
 func TestTimerComesWhenItIsDueUnlessCancelled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t, one(scripted), quick)
+		n := newNode(t, singleAgent(scripted), noBackoff)
 		n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "1h", "id": "late", "data": {"state": "late"}}, {"type": "t", "at": "2100-01-01T00:00:00Z", "id": "later", "data": {"state": "later"}},
 		{"type": "t", "at": "1991-01-01T00:00:00Z", "data": {"state": "past"}}]}`)
 		n.settle()
@@ -540,7 +540,7 @@ func TestTimerFiresInARunningExecutor(t *testing.T) {
 }
 
 func timerFiresInARunningExecutor(t *testing.T) {
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.start(t)
 	n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "300ms", "data": {"state": "fired"}}]}`)
 	n.Wake()
@@ -553,7 +553,7 @@ func timerFiresInARunningExecutor(t *testing.T) {
 	}
 }
 
-// A run may be in hand with the input that another run cancels, be between two attempts at it, or be paused at it.
+// A run may be in flight with the input that another run cancels, be between two attempts at it, or be paused at it.
 func TestCancelledCommandFreesItsRun(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(n *node){
@@ -565,7 +565,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 				n.settle()
 			}
 		},
-		"in hand": func(n *node) {
+		"in flight": func(n *node) {
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error {
 				c, err := claimStep(ctx, tx, 2, n.hosted, n.claimInfo())
 				if err == nil && c == nil {
@@ -594,7 +594,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 			n.work(t.Context(), id, &worker{pool: newPool(nil, 1, 1)})
 			n.send("b", "to", "next", `{}`)
 			prepare(n)
-			if name != "in hand" {
+			if name != "in flight" {
 				n.mustBe("to", name, "null")
 			}
 			n.send("a", "from", "y", `{"cancel": ["p"]}`)
@@ -616,17 +616,17 @@ func runByName(n *node, run string) (id int64, err error) {
 	return id, err
 }
 
-// A step in hand whose input another run cancels changes nothing, and its run goes on with the next one.
+// A step in flight whose input another run cancels changes nothing, and its run goes on with the next one.
 func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
 	t.Parallel()
-	entered, leave := make(chan struct{}, 1), make(chan struct{})
+	entered, release := make(chan struct{}, 1), make(chan struct{})
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "slow" {
 			entered <- struct{}{}
-			<-leave
+			<-release
 		}
 		return scripted(ctx, s)
-	})}, quick)
+	})}, noBackoff)
 	n.start(t)
 	n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "slow", "id": "p", "data": {"state": "late"}}]}`)
 	n.Wake()
@@ -635,7 +635,7 @@ func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
 	n.Wake()
 	testkit.Eventually(t, "cancellation", func() bool { return n.value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1" })
 	n.send("b", "to", "z", `{"state": "next"}`)
-	close(leave)
+	close(release)
 	testkit.Eventually(t, "next input", func() bool { return n.show("to").Status == "idle" && n.show("to").Step == 1 })
 	n.mustBe("to", "idle", `"next"`)
 }
@@ -644,7 +644,7 @@ func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
 func TestHotStatementsScanNoTable(t *testing.T) {
 	t.Parallel()
 	queries := map[string]bool{}
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	note := func(q string) error { queries[q] = true; return nil }
 	n.before = note
 	prepare(n)

@@ -20,8 +20,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// watch is a machine in a bubble: its uptime is the bubble's, its wall clock is set by the test.
-type watch struct {
+// fakeMachine is a machine in a bubble: its uptime is the bubble's, its wall clock is set by the test.
+type fakeMachine struct {
 	ahead  atomic.Int64 // of the wall clock, from the bubble's
 	booted time.Time
 	boot   string
@@ -29,39 +29,39 @@ type watch struct {
 
 var today = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-func newWatch(wall time.Time) *watch {
-	w := &watch{booted: time.Now().Add(-time.Hour), boot: "boot 1"}
+func newFakeMachine(wall time.Time) *fakeMachine {
+	w := &fakeMachine{booted: time.Now().Add(-time.Hour), boot: "boot 1"}
 	w.set(wall)
 	return w
 }
 
-func (w *watch) set(wall time.Time) { w.ahead.Store(int64(time.Until(wall))) }
+func (w *fakeMachine) set(wall time.Time) { w.ahead.Store(int64(time.Until(wall))) }
 
-func (w *watch) now() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }
+func (w *fakeMachine) now() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }
 
-func (w *watch) clocks() sqlite.Clocks {
+func (w *fakeMachine) clocks() sqlite.Clocks {
 	return sqlite.Clocks{Wall: w.now, Uptime: func() time.Duration { return time.Since(w.booted) }, Boot: w.boot}
 }
 
 // reboot has the machine start again; it was off for as long as the wall clock says.
-func (w *watch) reboot() {
+func (w *fakeMachine) reboot() {
 	w.booted, w.boot = time.Now(), w.boot+"+"
 }
 
-// diary is when steps were taken, by the type of their input.
-type diary struct {
+// stepTimes is when steps were taken, by the type of their input.
+type stepTimes struct {
 	mu    sync.Mutex
 	start time.Time
 	lines []string
 }
 
-func (d *diary) note(typ string) {
+func (d *stepTimes) record(typ string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lines = append(d.lines, fmt.Sprintf("%s %v", typ, time.Since(d.start).Truncate(time.Minute)))
 }
 
-func (d *diary) mustSay(t *testing.T, want ...string) {
+func (d *stepTimes) want(t *testing.T, want ...string) {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -72,14 +72,14 @@ func (d *diary) mustSay(t *testing.T, want ...string) {
 	}
 }
 
-// pass lets time pass in a bubble.
-func pass(d time.Duration) {
+// advanceTime lets time pass in a bubble.
+func advanceTime(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
-// newTimed opens a node on the machine; its database is made outside the bubble, in dir.
-func newTimed(t *testing.T, w *watch, dir string, agents map[string]agent.Agent, o Options) *node {
+// newNodeOn opens a node on the machine; its database is made outside the bubble, in dir.
+func newNodeOn(t *testing.T, w *fakeMachine, dir string, agents map[string]agent.Agent, o Options) *node {
 	t.Helper()
 	n := &node{t: t, path: filepath.Join(dir, "node.db"), clocks: w.clocks()}
 	n.open(t, agents, o)
@@ -87,7 +87,7 @@ func newTimed(t *testing.T, w *watch, dir string, agents map[string]agent.Agent,
 }
 
 // Whatever is done to the wall clock, and whatever starts again meanwhile: timers by a duration, pauses and expiry keep to
-// their time, timers by the wall clock to its, and the step in hand goes on.
+// their time, timers by the wall clock to its, and the step in flight goes on.
 func TestClockThatIsSetFiresAndSilencesNothing(t *testing.T) {
 	t.Parallel()
 	const back = "at 2h0m0s"
@@ -95,24 +95,24 @@ func TestClockThatIsSetFiresAndSilencesNothing(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		wall  time.Time // at start
-		set   func(w *watch)
-		again func(w *watch) // a quarter of an hour later
-		at    string         // when the timer for today in an hour comes
+		set   func(w *fakeMachine)
+		again func(w *fakeMachine) // a quarter of an hour later
+		at    string               // when the timer for today in an hour comes
 	}{
 		{name: "untouched", wall: today, at: "at 1h0m0s"},
-		{name: "1970, then now", wall: time.Unix(100, 0), set: func(w *watch) { w.set(today.Add(10 * time.Minute)) }, at: "at 1h0m0s"},
-		{name: "an hour back", wall: today, set: func(w *watch) { w.set(w.now().Add(-time.Hour)) }, at: back},
-		{name: "years ahead", wall: today, set: func(w *watch) { w.set(w.now().AddDate(30, 0, 0)) }, at: "at 10m0s"},
-		{name: "years ahead and back", wall: today, set: func(w *watch) { w.set(w.now().AddDate(30, 0, 0)) },
-			again: func(w *watch) { w.set(w.now().AddDate(-30, 0, 0)) }, at: "at 10m0s"},
-		{name: "years back and ahead", wall: today, set: func(w *watch) { w.set(w.now().AddDate(-30, 0, 0)) },
-			again: func(w *watch) { w.set(w.now().AddDate(30, 0, 0)) }, at: "at 1h0m0s"},
+		{name: "1970, then now", wall: time.Unix(100, 0), set: func(w *fakeMachine) { w.set(today.Add(10 * time.Minute)) }, at: "at 1h0m0s"},
+		{name: "an hour back", wall: today, set: func(w *fakeMachine) { w.set(w.now().Add(-time.Hour)) }, at: back},
+		{name: "years ahead", wall: today, set: func(w *fakeMachine) { w.set(w.now().AddDate(30, 0, 0)) }, at: "at 10m0s"},
+		{name: "years ahead and back", wall: today, set: func(w *fakeMachine) { w.set(w.now().AddDate(30, 0, 0)) },
+			again: func(w *fakeMachine) { w.set(w.now().AddDate(-30, 0, 0)) }, at: "at 10m0s"},
+		{name: "years back and ahead", wall: today, set: func(w *fakeMachine) { w.set(w.now().AddDate(-30, 0, 0)) },
+			again: func(w *fakeMachine) { w.set(w.now().AddDate(30, 0, 0)) }, at: "at 1h0m0s"},
 	} {
 		for _, mode := range []string{"running", "restarted later", "machine restarted later", "set while stopped", "set while off"} {
 			if mode == "set while off" && strings.HasPrefix(c.name, "years ahead") {
 				continue // nobody can tell that from a machine that was off for years
 			}
-			if n++; n%every != 0 {
+			if n++; n%raceDivisor != 0 {
 				continue
 			}
 			t.Run(c.name+", "+mode, func(t *testing.T) {
@@ -123,8 +123,8 @@ func TestClockThatIsSetFiresAndSilencesNothing(t *testing.T) {
 	}
 }
 
-func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(w *watch), at string) {
-	w, d := newWatch(wall), &diary{start: time.Now()}
+func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(w *fakeMachine), at string) {
+	w, d := newFakeMachine(wall), &stepTimes{start: time.Now()}
 	var busy, busyAgain atomic.Bool
 	agents := map[string]agent.Agent{"a": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		switch s.Input.Type {
@@ -144,12 +144,12 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 			}
 		}
 		if s.Input.Type != "t" {
-			d.note(s.Input.Type)
+			d.record(s.Input.Type)
 		}
 		return scripted(ctx, s)
 	})}
 	o := Options{Poll: 5 * time.Minute, StepDeadline: 25 * time.Minute}
-	n := newTimed(t, w, dir, agents, o)
+	n := newNodeOn(t, w, dir, agents, o)
 	for run, data := range map[string]string{
 		"in":      `{"commands": [{"type": "in", "in": "1h", "data": {}}]}`,
 		"at":      `{"commands": [{"type": "at", "at": "` + today.Add(time.Hour).Format(time.RFC3339) + `", "data": {}}]}`,
@@ -168,7 +168,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 	}
 	stop := n.start(t)
 	start := func() { n.clocks = w.clocks(); n.restart(t, agents, o); stop = n.start(t) }
-	change := func(f func(w *watch)) {
+	change := func(f func(w *fakeMachine)) {
 		switch {
 		case mode == "running" || f == nil:
 			if f != nil {
@@ -185,7 +185,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		default:
 			f(w)
 			n.Wake()
-			pass(time.Minute)
+			advanceTime(time.Minute)
 			stop()
 			if mode == "machine restarted later" {
 				w.reboot()
@@ -193,19 +193,19 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 			start()
 		}
 	}
-	pass(10 * time.Minute)
-	d.mustSay(t)
+	advanceTime(10 * time.Minute)
+	d.want(t)
 	change(set)
-	pass(time.Until(d.start.Add(25 * time.Minute)))
+	advanceTime(time.Until(d.start.Add(25 * time.Minute)))
 	change(again)
-	pass(time.Until(d.start.Add(27 * time.Minute)))
+	advanceTime(time.Until(d.start.Add(27 * time.Minute)))
 	for typ, in := range map[string]time.Duration{"busy again": 0, "after": 50 * time.Minute} {
 		if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: strings.ReplaceAll(typ, " ", "-"), Type: typ, Data: []byte("{}"), Source: "cli", In: in}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	n.Wake()
-	pass(time.Until(d.start.Add(100*time.Minute + 30*time.Second)))
+	advanceTime(time.Until(d.start.Add(100*time.Minute + 30*time.Second)))
 	want := []string{"busy 30m0s", "in 1h0m0s", "kept 1h30m0s", "busy again 57m0s", "after 1h17m0s"}
 	if mode == "running" {
 		want = append(want, "long 20m0s")
@@ -213,12 +213,12 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 	if at != "at 2h0m0s" {
 		want = append(want, at)
 	}
-	d.mustSay(t, want...)
-	pass(30 * time.Minute)
+	d.want(t, want...)
+	advanceTime(30 * time.Minute)
 	if at == "at 2h0m0s" {
 		want = append(want, at)
 	}
-	d.mustSay(t, want...)
+	d.want(t, want...)
 	if got := n.value("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'"); got != "late: expired before its step" {
 		t.Errorf("dead letters: %q", got)
 	}
@@ -239,13 +239,13 @@ func TestTimersSurviveRestart(t *testing.T) {
 		t.Run(off.String(), func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				w, d := newWatch(today), &diary{start: time.Now()}
-				agents := one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
-					d.note(s.Input.Type)
+				w, d := newFakeMachine(today), &stepTimes{start: time.Now()}
+				agents := singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+					d.record(s.Input.Type)
 					return agent.Effects{}, nil
 				})
 				o := Options{Poll: 10 * time.Second}
-				n := newTimed(t, w, dir, agents, o)
+				n := newNodeOn(t, w, dir, agents, o)
 				submit := func(run, typ string, in time.Duration, at time.Time) {
 					t.Helper()
 					input := Input{Tenant: "d", Agent: "a", Run: run, Type: typ, Data: []byte("{}"), Source: "cli", In: in}
@@ -261,25 +261,25 @@ func TestTimersSurviveRestart(t *testing.T) {
 				submit("r3", "past", 0, today.Add(-time.Hour))
 				submit("r4", "very past", 0, time.Unix(1, 0))
 				stop := n.start(t)
-				pass(time.Minute)
+				advanceTime(time.Minute)
 				stop()
 				w.set(w.now().Add(off))
 				w.reboot()
 				n.clocks = w.clocks()
 				n.restart(t, agents, o)
 				n.start(t)
-				pass(time.Minute)
+				advanceTime(time.Minute)
 				comes := max(time.Hour-off, time.Minute).String()
 				want := []string{"past 0s", "very past 0s"}
 				if off >= time.Hour {
 					want = append(want, "in 1m0s", "at 1m0s")
 				}
-				d.mustSay(t, want...)
+				d.want(t, want...)
 				if off < time.Hour {
-					pass(time.Hour - off)
+					advanceTime(time.Hour - off)
 					want = append(want, "in "+comes, "at "+comes)
 				}
-				d.mustSay(t, want...)
+				d.want(t, want...)
 			})
 		})
 	}
@@ -291,31 +291,31 @@ func TestTimerIsNotDueAtStartWhenTheClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		w, d := newWatch(today), &diary{start: time.Now()}
-		agents := one(func(_ context.Context, s agent.Step) (agent.Effects, error) {
-			d.note(s.Input.Type)
+		w, d := newFakeMachine(today), &stepTimes{start: time.Now()}
+		agents := singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			d.record(s.Input.Type)
 			return agent.Effects{}, nil
 		})
 		o := Options{Poll: 10 * time.Second}
-		n := newTimed(t, w, dir, agents, o)
+		n := newNodeOn(t, w, dir, agents, o)
 		if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", Type: "at", Data: []byte("{}"), Source: "cli", AtUS: today.Add(time.Hour).UnixMicro()}); err != nil {
 			t.Fatal(err)
 		}
 		stop := n.start(t)
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		stop()
-		pass(2 * time.Hour)
+		advanceTime(2 * time.Hour)
 		w.set(today.Add(30 * time.Minute))
 		n.restart(t, agents, o)
 		n.start(t)
-		pass(29 * time.Minute)
-		d.mustSay(t)
-		pass(2 * time.Minute)
-		d.mustSay(t, "at 2h31m0s")
+		advanceTime(29 * time.Minute)
+		d.want(t)
+		advanceTime(2 * time.Minute)
+		d.want(t, "at 2h31m0s")
 	})
 }
 
-// Many timers are set in several transactions. What is in hand, or waits for its next attempt, stays as it is.
+// Many timers are set in several transactions. What is in flight, or waits for its next attempt, stays as it is.
 func TestTimersFollowTheClockInBatches(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "broken": agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
@@ -342,8 +342,8 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	at("broken", "paused", time.Now().Add(-time.Minute)) // due, and fails
 	at("broken", "paused", hour)
 	n.settle()
-	const inHand = "SELECT wake_us || ' ' || due_us FROM run r JOIN inbox i ON i.id = r.claim_input WHERE r.name = 'paused'"
-	pausedBefore := n.value(inHand)
+	const inFlight = "SELECT wake_us || ' ' || due_us FROM run r JOIN inbox i ON i.id = r.claim_input WHERE r.name = 'paused'"
+	pausedBefore := n.value(inFlight)
 	if pausedBefore == "" {
 		t.Fatal("no run waits for its next attempt")
 	}
@@ -374,7 +374,7 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 		if got := n.value(`SELECT count(*) FROM run r WHERE agent = 'a' AND status = 'waiting' AND wake_us = (SELECT min(due_us) FROM inbox i WHERE i.run = r.id)`); got != "20" {
 			t.Errorf("set by %v: %s of 20 runs wait for their first timer", set, got)
 		}
-		if got := n.value(inHand); got != pausedBefore {
+		if got := n.value(inFlight); got != pausedBefore {
 			t.Errorf("set by %v: the end of a pause after an error, and its input's due time, are %s, not %s", set, got, pausedBefore)
 		}
 	}
@@ -389,10 +389,10 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 // Order within a run is by max(arrival, due), then arrival, also of timers that moved.
 func TestOrderOfTimersThatMoved(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), Options{})
+	n := newNode(t, singleAgent(scripted), Options{})
 	var ahead atomic.Int64
 	n.clocks.Wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	n.restart(t, one(scripted), Options{})
+	n.restart(t, singleAgent(scripted), Options{})
 	now := time.Now().Truncate(time.Millisecond)
 	submit := func(id string, in time.Duration, at time.Time) {
 		t.Helper()
@@ -429,10 +429,10 @@ func TestWindowsCountADayOfDowntime(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWatch(today)
-		agents := one(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, nil })
+		w := newFakeMachine(today)
+		agents := singleAgent(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, nil })
 		o := Options{Poll: 40 * time.Minute}
-		n := newTimed(t, w, dir, agents, o)
+		n := newNodeOn(t, w, dir, agents, o)
 		const day = 24 * time.Hour
 		skipped := func() time.Duration {
 			t.Helper()
@@ -444,21 +444,21 @@ func TestWindowsCountADayOfDowntime(t *testing.T) {
 			return d.Round(time.Hour)
 		}
 		stop := n.start(t)
-		pass(5 * day)
+		advanceTime(5 * day)
 		stop()
 		n.restart(t, agents, o)
 		if got := skipped(); got != 0 {
 			t.Errorf("%v of the time that a node saw pass are skipped", got)
 		}
 		stop = n.start(t)
-		pass(day)
+		advanceTime(day)
 		stop()
-		pass(20 * time.Hour)
+		advanceTime(20 * time.Hour)
 		n.restart(t, agents, o)
 		if got := skipped(); got != 0 {
 			t.Errorf("%v of 20 hours of downtime are skipped", got)
 		}
-		pass(5 * day)
+		advanceTime(5 * day)
 		n.restart(t, agents, o)
 		if got := skipped(); got != 4*day {
 			t.Errorf("%v of five days of downtime are skipped, want four", got)
@@ -483,20 +483,20 @@ func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "node.db")
-	oldNode(t, path)
+	createSchema1Database(t, path)
 	synctest.Test(t, func(t *testing.T) {
 		// The old node stopped a minute ago.
 		const last = 1796058084173101
-		w, d := newWatch(time.UnixMicro(last).Add(time.Minute)), &diary{start: time.Now()}
+		w, d := newFakeMachine(time.UnixMicro(last).Add(time.Minute)), &stepTimes{start: time.Now()}
 		agents := map[string]agent.Agent{}
 		for _, name := range []string{"a", "broken", "busy", "retry"} {
 			agents[name] = agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-				d.note(s.Run + " " + s.Input.ID)
+				d.record(s.Run + " " + s.Input.ID)
 				return scripted(ctx, s)
 			})
 		}
 		o := Options{Poll: 10 * time.Second}
-		n := newTimed(t, w, dir, agents, o)
+		n := newNodeOn(t, w, dir, agents, o)
 		if got := n.value("SELECT node || ' ' || epoch || ' ' || client_id FROM meta"); got != "n1 1796058085 postrider-n1-PI2DGVHAEZ" {
 			t.Errorf("the node is %s", got)
 		}
@@ -505,8 +505,8 @@ func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 			t.Errorf("paused run %+v, records %q", paused.RunInfo, plain)
 		}
 		n.start(t)
-		pass(time.Minute)
-		d.mustSay(t, "pending 1 0s", "hand 1 0s")
+		advanceTime(time.Minute)
+		d.want(t, "pending 1 0s", "hand 1 0s")
 		n.mustBe("pending", "idle", `{"kept": 12345678901234567890}`)
 		for id, dup := range map[string]bool{"3": true, "4": false} {
 			data := map[string]string{"3": `{"commands":[{"agent":"billing@hq","run":"inv-7","type":"charge","id":"c-1","data":{"sum":0.10}}]}`, "4": `{"state": 5}`}[id]
@@ -517,11 +517,11 @@ func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 		if _, err := n.trySend("a", "done", "2", "{}"); err == nil {
 			t.Error("a run that is done took an input")
 		}
-		pass(57 * time.Minute) // the hour began a minute before the bubble did
-		d.mustSay(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s")
-		pass(2 * time.Minute)
-		d.mustSay(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s", "timers pr:n1/d/timers/soon 58m0s", "busy 1 58m0s")
-		pass(time.Hour)
+		advanceTime(57 * time.Minute) // the hour began a minute before the bubble did
+		d.want(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s")
+		advanceTime(2 * time.Minute)
+		d.want(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s", "timers pr:n1/d/timers/soon 58m0s", "busy 1 58m0s")
+		advanceTime(time.Hour)
 		if got := n.value("SELECT group_concat(run_name || ' ' || input_id || ' ' || reason, ', ') FROM inbox WHERE outcome = 'dead' AND ended_us > ?", last); got != "timers pr:n1/d/timers/brief expired before its step" {
 			t.Errorf("dead letters: %s", got)
 		}
@@ -540,8 +540,8 @@ func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 	})
 }
 
-// oldNode makes a database as schema 1 left it.
-func oldNode(t *testing.T, path string) {
+// createSchema1Database makes a database as schema 1 left it.
+func createSchema1Database(t *testing.T, path string) {
 	t.Helper()
 	read := func(name string) string {
 		b, err := os.ReadFile(filepath.Join("..", "testdata", "schema", name))
@@ -568,7 +568,7 @@ func oldNode(t *testing.T, path string) {
 // A time that can only be a mistake is refused by its name, and nothing is stored.
 func TestAbsurdTimesAreRefused(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, one(scripted), quick)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	before := dump(t, n.store, false)
 	for _, c := range []struct {
 		in   time.Duration
