@@ -211,7 +211,7 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 3*inbox.ExpireBatchSize + 50
 	n.sendMany(many, 7)
-	n.settle()
+	n.consumeAll(t)
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r0", ID: "waits", Type: "t", Data: []byte("{}"), Source: "cli", In: time.Hour}); err != nil {
 		t.Fatal(err)
 	}

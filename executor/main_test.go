@@ -210,6 +210,17 @@ func (n *node) settle() {
 	n.t.Fatalf("the runs do not come to rest")
 }
 
+// consumeAll runs the executor until agent a has consumed all its inputs. With many runs it is cheaper than settle,
+// because their steps share commits.
+func (n *node) consumeAll(t *testing.T) {
+	t.Helper()
+	stop := n.start(t)
+	testkit.Eventually(t, "all inputs are consumed", func() bool {
+		return n.value("SELECT count(*) FROM inbox WHERE agent = 'a' AND consumed_step IS NULL") == "0"
+	})
+	stop()
+}
+
 func (n *node) write(unit sqlite.Unit) {
 	n.t.Helper()
 	if err := n.store.Write(context.Background(), unit); err != nil {

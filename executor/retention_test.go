@@ -17,11 +17,10 @@ import (
 func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	n.stopping.Store(true)
 	const runs, last = 12, 40
 	random := rand.New(rand.NewPCG(1, 2))
 	n.sendMany(runs*last, runs)
-	n.settle()
+	n.consumeAll(t) // interleaves the checkpoints of the runs
 	for r := range runs {
 		if r%3 == 0 {
 			n.rewind(fmt.Sprint("r", r), random.Int64N(last))

@@ -380,10 +380,7 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	}
 	ahead.Store(int64(3 * time.Hour)) // all are due
 	look()
-	n.settle()
-	if got := n.value("SELECT count(*) FROM inbox WHERE agent = 'a' AND consumed_step IS NULL"); got != "0" {
-		t.Errorf("%s timers were not taken when the clock reached them", got)
-	}
+	n.consumeAll(t)
 }
 
 // Order within a run is by max(arrival, due), then arrival, also of timers that moved.
