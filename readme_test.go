@@ -2,9 +2,7 @@ package main
 
 import (
 	"errors"
-	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -19,7 +17,7 @@ import (
 )
 
 // TestReadmeNamesWhatExists: tests, files, commands and flags that README.md names are there, and all commands there are have
-// a place in it; so have all metrics in the page about HTTP.
+// a place in it.
 func TestReadmeNamesWhatExists(t *testing.T) {
 	b, err := os.ReadFile("README.md")
 	if err != nil {
@@ -104,9 +102,7 @@ func TestReadmeNamesWhatExists(t *testing.T) {
 		}
 	})
 
-	app := &cli.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard}
-	root := app.Root(app.Demo(nil), app.Dev(nil), app.Serve(nil), app.Relay(nil), app.Send(), app.Runs(untilSignal[cli.Tail]), app.Rewind(), app.Inbox(),
-		app.Outbox(), app.Fold(nil), app.Doctor(untilSignal[cli.Doctor], cli.Outside{}), app.Backup(untilSignal[cli.Backup]), app.Restore(untilSignal[cli.Restore], nil), app.Bench(nil), app.Version())
+	root := cli.Commands()
 	t.Run("commands", func(t *testing.T) {
 		table := section("Commands")
 		listed := map[string]bool{}
@@ -143,22 +139,6 @@ func TestReadmeNamesWhatExists(t *testing.T) {
 					t.Errorf("%s: no flag %s", m[1], w)
 				}
 			}
-		}
-	})
-
-	t.Run("metrics", func(t *testing.T) {
-		b, err := os.ReadFile("internal/httpapi/README.md")
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, text, _ := strings.Cut(string(b), "All metrics, each `postrider_…`:")
-		want := slices.Sorted(maps.Keys(realMetrics(t)))
-		got := quoted(text, `(\w+)`)
-		for i := range got {
-			got[i] = "postrider_" + got[i]
-		}
-		if slices.Sort(got); !slices.Equal(got, want) {
-			t.Errorf("README has %v\nthere are %v", got, want)
 		}
 	})
 

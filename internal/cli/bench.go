@@ -10,29 +10,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/bench"
 	"postrider/internal/record"
+	"postrider/node"
 )
 
 // Bench is what `bench` is told.
 type Bench struct {
-	Dir      string
-	For      time.Duration
-	Broker   Broker // without a URL: one in this process
-	Topics   record.Topics
-	Progress func(what string, done, of int)
-	Print    func(Measured) error
+	Dir    string
+	For    time.Duration
+	Broker node.Broker // without a URL: one in this process
+	Topics record.Topics
 }
 
-// Measured is what `bench` prints.
-type Measured struct {
-	Fsync           []time.Duration // sorted
-	Alone, Together float64         // steps a second
-	Drain           float64         // records a second
-	Latency         []time.Duration // sorted
-}
-
-// Bench is `bench`; run measures.
-func (a *App) Bench(run func(ctx context.Context, b Bench) error) *cobra.Command {
+func (a *App) Bench() *cobra.Command {
 	var b Bench
 	c := &cobra.Command{
 		Use:   "bench",
@@ -48,9 +39,9 @@ below TOPIC/bench-RANDOM where no node or fold listens, with client ids of its o
 	}
 	c.Flags().StringVar(&b.Dir, "dir", ".", "`FOLDER` on the disk to measure")
 	c.Flags().DurationVar(&b.For, "for", 3*time.Second, "about how long each of the five measurements may take, `DURATION`")
-	b.Broker.flags(c.Flags(), " (default one in this process)")
+	brokerFlags(c.Flags(), &b.Broker, " (default one in this process)")
 	c.Flags().Lookup("broker-client-id").Usage = "`ID` that the client ids at the broker begin with (default postrider)"
-	topicRoot(c.Flags(), &b.Topics)
+	topicRoot(c.Flags(), &b.Topics.Root)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := b.check(); err != nil {
 			return err
@@ -58,13 +49,26 @@ below TOPIC/bench-RANDOM where no node or fold listens, with client ids of its o
 		if !c.Flags().Changed("log-level") {
 			a.Log = slog.New(warnings{a.Log.Handler()})
 		}
-		bar := a.progress()
-		defer bar.clear()
-		b.Progress = func(what string, done, of int) { bar.show(int64(done), int64(of), what) }
-		b.Print = func(m Measured) error { bar.clear(); return a.printMeasured(m) }
-		return run(c.Context(), b)
+		return untilSignal(c.Context(), a, a.runBench, b)
 	}
 	return c
+}
+
+func (a *App) runBench(ctx context.Context, b Bench) (err error) {
+	bar := a.progress()
+	o := bench.Options{Dir: b.Dir, For: b.For, Topics: b.Topics, Log: a.Log,
+		Progress: func(what string, done, of int) { bar.show(int64(done), int64(of), what) }}
+	if b.Broker.URL != "" {
+		if o.Broker, err = brokerOptions(b.Broker); err != nil {
+			return err
+		}
+	}
+	result, err := bench.Run(ctx, o)
+	bar.clear()
+	if err != nil {
+		return WithHint(err, "%s", advice(err))
+	}
+	return a.printMeasured(result)
 }
 
 func (b *Bench) check() error {
@@ -77,10 +81,10 @@ func (b *Bench) check() error {
 	if err := record.CheckRoot(b.Topics.Root); err != nil {
 		return Usagef("--topic-root: %w", err)
 	}
-	if b.Broker == (Broker{}) {
+	if b.Broker == (node.Broker{}) {
 		return nil
 	}
-	return b.Broker.check()
+	return checkBrokerFlags(b.Broker)
 }
 
 // warnings lets nothing less through.
@@ -89,7 +93,7 @@ type warnings struct{ slog.Handler }
 func (w warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
 func (w warnings) WithAttrs(as []slog.Attr) slog.Handler        { return warnings{w.Handler.WithAttrs(as)} }
 
-func (a *App) printMeasured(m Measured) error {
+func (a *App) printMeasured(m bench.Result) error {
 	fsync, latency := spreadOf(m.Fsync), spreadOf(m.Latency)
 	if a.output != "table" {
 		return a.printJSON(object("fsync", fsync, "steps_per_second_alone", int64(m.Alone), "steps_per_second_together", int64(m.Together),

@@ -1,26 +1,22 @@
 package cli
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
 	"github.com/spf13/pflag"
 
+	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/node"
 )
-
-// Broker is how a process reaches its broker.
-type Broker struct {
-	URL          string
-	ClientID     string // "": the database's own
-	User         string
-	PasswordFile string // with the password of User, or a token
-	CAFile       string // who vouches for the broker's certificate; "": whom the system trusts
-	CertFile     string // a certificate of this process's own
-	KeyFile      string // and its key
-}
 
 const brokerHelp = `Files with a password, token, key or certificate for the broker are read for every connection: a new one is taken without a
 restart. What waits at the broker for one --broker-client-id does not come to another.`
 
-func (b *Broker) flags(f *pflag.FlagSet, more string) {
+func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
 	f.StringVar(&b.URL, "broker", "", "`URL` of the broker: tcp://, mqtt://, tls://, ws://, wss:// or host:port"+more)
 	f.StringVar(&b.User, "broker-user", "", "`NAME` that the broker knows this process by")
 	f.StringVar(&b.PasswordFile, "broker-password-file", "", "`FILE` with the password or token that goes with it, one line; mode 0600 or 0640")
@@ -30,7 +26,7 @@ func (b *Broker) flags(f *pflag.FlagSet, more string) {
 	f.StringVar(&b.ClientID, "broker-client-id", "", "client `ID` at the broker, unique there (default one of the database's own); a node also connects as ID-in and ID-look")
 }
 
-func (b *Broker) check() error {
+func checkBrokerFlags(b node.Broker) error {
 	if b.URL == "" {
 		return Usagef("--broker URL is missing")
 	}
@@ -44,4 +40,37 @@ func (b *Broker) check() error {
 		return Usagef("--broker-client-id: %w", err)
 	}
 	return nil
+}
+
+// brokerOptions refuses, before a database is made, what no session could ever be had with.
+func brokerOptions(b node.Broker) (mqtt.Options, error) {
+	o := mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
+		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile}
+	err := o.Check()
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		err = &UsageError{Err: err}
+	}
+	return o, err
+}
+
+// epochAt asks a broker which epoch of a node it knows; 0: none.
+func epochAt(broker node.Broker, topics record.Topics) (func(ctx context.Context, node string) (int64, error), error) {
+	o, err := brokerOptions(broker)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, node string) (int64, error) {
+		o := o
+		if o.ClientID == "" {
+			o.ClientID = fmt.Sprintf("postrider-ask-%s-%d", node, os.Getpid())
+		} else {
+			o.ClientID += "-look" // the node's own would cut off a copy of it that ships
+		}
+		payload, err := mqtt.Retained(ctx, o, topics.NodeState(node))
+		if err != nil || len(payload) == 0 {
+			return 0, err
+		}
+		last, err := record.ParseBirth(payload)
+		return last.Epoch, err
+	}, nil
 }

@@ -1,10 +1,10 @@
-// Package cli is the command line of Postrider, one file a command: flags, environment, help, output. Commands that only
-// read or write a database do so here; what has to be wired (nodes, relays, folds) main hands in as a function. Errors
-// are returned, with a hint where the reader can do something; main prints them and chooses the exit code. What came from
-// runs, agents or a broker reaches a terminal only through clean, JSON output keeps it byte for byte.
+// Package cli is Postrider's command line: commands, flags, environment variables, output, signals and exit codes. Commands
+// return errors, with a hint where the user can act; Main prints them and chooses the exit code. Text from runs, agents or a
+// broker is escaped before it reaches a terminal. JSON output keeps users' JSON byte for byte.
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +22,21 @@ import (
 	"postrider/internal/sqlite"
 )
 
+// Main runs the command that os.Args names and returns the exit code.
+func Main() int {
+	a := &App{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	err := a.Execute(context.Background(), a.Root())
+	if err == nil {
+		return 0
+	}
+	code, hint := ending(err)
+	a.PrintError(err, cmp.Or(HintOf(err), hint))
+	return code
+}
+
+// Commands returns the command tree, for checking documentation against it.
+func Commands() *cobra.Command { return (&App{Stdout: io.Discard, Stderr: io.Discard}).Root() }
+
 // App is what all commands share. Main fills in the first group; the second is set before a command runs.
 type App struct {
 	Stdin          io.Reader
@@ -37,6 +52,9 @@ type App struct {
 	fromEnv             []string // flags that have their value from the environment
 
 	help helpOutput
+
+	// intercept, if set by a test, receives the parsed options of a long-running command instead of that command.
+	intercept func(options any) error
 }
 
 // helpOutput is where help goes. Cobra does not look at the error of writing it.
@@ -55,7 +73,7 @@ func (h *helpOutput) Write(p []byte) (int, error) {
 
 // Execute runs the command that the arguments name.
 func (a *App) Execute(ctx context.Context, root *cobra.Command) error {
-	err := root.ExecuteContext(ctx)
+	err := inFlagTerms(root.ExecuteContext(ctx))
 	if errors.Is(err, sqlite.ErrForeign) && slices.Contains(a.fromEnv, "db") {
 		hint := "POSTRIDER_DB names this database; --db FILE names another one"
 		if other := HintOf(err); other != "" {
@@ -106,7 +124,7 @@ func (a *App) PrintError(err error, hint string) {
 const envPrefix = "POSTRIDER_"
 
 // Root joins the commands under the flags that all of them take.
-func (a *App) Root(commands ...*cobra.Command) *cobra.Command {
+func (a *App) Root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "postrider",
 		Short: "Runs agents and carries what they decided to the world over MQTT, also after days without a broker",
@@ -142,8 +160,9 @@ Exit codes: 0 done, or stopped by a signal · 1 failure · 2 wrong usage · 3 no
 	f.StringVarP(&a.output, "output", "o", "table", "`FORM` of the output: table, json or jsonl")
 	f.StringVar(&a.logLevel, "log-level", "info", "least `LEVEL` of log lines on stderr: debug, info, warn or error")
 	f.StringVar(&a.logFormat, "log-format", "text", "`FORM` of log lines: text or json")
-	cobra.EnableCommandSorting = false // they are listed in the order that main has them in
-	root.AddCommand(commands...)
+	cobra.EnableCommandSorting = false // help lists them in this order
+	root.AddCommand(a.Demo(), a.Dev(), a.Serve(), a.Relay(), a.Send(), a.Runs(), a.Rewind(), a.Inbox(),
+		a.Outbox(), a.Fold(), a.Doctor(), a.Backup(), a.Restore(), a.Bench(), a.Version())
 	root.AddCommand(a.completion(root))
 	root.SetHelpCommand(a.helpCommand(root))
 	settle(root)

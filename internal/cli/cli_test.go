@@ -2,35 +2,36 @@ package cli
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/spf13/cobra"
+	"postrider/executor/query"
+	"postrider/node"
 
-	"postrider/executor"
+	"github.com/spf13/cobra"
 )
 
-// tree is the whole command line; what it would run is recorded.
-func tree(out *bytes.Buffer) (a *App, root *cobra.Command, ran *[]any) {
-	ran = &[]any{}
-	a = &App{Stdin: strings.NewReader(""), Stdout: out, Stderr: out}
-	node := func(_ context.Context, n Node) error { *ran = append(*ran, n); return nil }
-	root = a.Root(
-		a.Demo(func(_ context.Context, d Demo) error { *ran = append(*ran, d); return nil }),
-		a.Dev(node), a.Serve(node), a.Relay(func(_ context.Context, r Relay) error { *ran = append(*ran, r); return nil }),
-		a.Send(), a.Runs(func(f func(context.Context, Tail) error) func(context.Context, Tail) error { return f }), a.Rewind(), a.Inbox(), a.Outbox(), a.Fold(func(_ context.Context, f Fold) error { *ran = append(*ran, f); return nil }),
-		a.Doctor(func(f func(context.Context, Doctor) error) func(context.Context, Doctor) error { return f }, Outside{}), a.Version(),
-	)
-	return a, root, ran
+// invocation is a long-running command that would have run.
+type invocation struct {
+	options    any
+	db, foldDB string
 }
 
-func run(t *testing.T, args ...string) (ran []any, err error) {
+// tree is the whole command line; what it would run is recorded.
+func tree(out *bytes.Buffer) (a *App, root *cobra.Command, ran *[]invocation) {
+	ran = &[]invocation{}
+	a = &App{Stdin: strings.NewReader(""), Stdout: out, Stderr: out}
+	a.intercept = func(options any) error { *ran = append(*ran, invocation{options, a.db, a.foldDB}); return nil }
+	return a, a.Root(), ran
+}
+
+func run(t *testing.T, args ...string) (ran []invocation, err error) {
 	t.Helper()
 	var out bytes.Buffer
 	_, root, list := tree(&out)
@@ -109,7 +110,7 @@ func TestControlCharactersAreEscapedInJSON(t *testing.T) {
 
 func TestRestsAreTold(t *testing.T) {
 	rest := func(status, lastError string, wake, claim int64) string {
-		return restOf(&executor.Tailed{RunInfo: executor.RunInfo{Status: status, LastError: lastError, WakeUS: wake}, Claim: claim})
+		return restOf(&query.Tailed{RunInfo: query.RunInfo{Status: status, LastError: lastError, WakeUS: wake}, Claim: claim})
 	}
 	for _, status := range []string{"idle", "ready", "running"} {
 		if got := rest(status, "", 0, 1); got != "" {
@@ -173,9 +174,9 @@ func TestFlagsComeFromTheEnvironment(t *testing.T) {
 	if err != nil || len(ran) != 1 {
 		t.Fatalf("%v, ran %d", err, len(ran))
 	}
-	n := ran[0].(Node)
-	if !slices.Equal(n.Agents, []string{"one=go:counter", "two=exec:cat -"}) || n.Broker.URL != "from-flag" || !n.DeadLetter ||
-		n.StepTimeout != 3*time.Second || n.DB != "env.db" || n.Workers != 64 {
+	n := ran[0].options.(Node)
+	if !slices.Equal(n.agentSpecs, []string{"one=go:counter", "two=exec:cat -"}) || n.Broker.URL != "from-flag" || !n.Steps.DeadLetter ||
+		n.exec.StepTimeout != 3*time.Second || ran[0].db != "env.db" || n.Steps.Workers != 64 {
 		t.Errorf("%+v", n)
 	}
 	t.Setenv("POSTRIDER_STEP_TIMEOUT", "soon")
@@ -190,24 +191,24 @@ func TestDefaultDatabases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := ran[0].(Node); n.DB != "some/where.db" || n.FoldDB != "some/where.fold.db" || n.NewName == "" || n.Name != "" {
+	if n := ran[0].options.(Node); ran[0].db != "some/where.db" || node.DevFoldPath(ran[0].db) != "some/where.fold.db" || n.Dev == nil || n.Name != "" {
 		t.Errorf("dev: %+v", n)
 	}
-	if got := foldBeside("x"); got != "x.fold.db" {
-		t.Errorf("foldBeside: %s", got)
+	if got := node.DevFoldPath("x"); got != "x.fold.db" {
+		t.Errorf("fold path: %s", got)
 	}
 	ran, err = run(t, "fold", "--broker", "b", "--partitions", "3,0-1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f := ran[0].(Fold); f.DB != "postrider.fold.db" || f.Tenant != "" || !slices.Equal(f.Partitions, []int{0, 1, 3}) {
+	if f := ran[0].options.(node.FoldOptions); ran[0].foldDB != "postrider.fold.db" || f.Tenant != "" || !slices.Equal(f.Partitions, []int{0, 1, 3}) {
 		t.Errorf("fold: %+v", f)
 	}
 	ran, err = run(t, "relay", "--broker", "b")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := ran[0].(Relay); r.DB != "postrider.db" {
+	if r := ran[0].options.(node.RelayOptions); ran[0].db != "postrider.db" {
 		t.Errorf("relay: %+v", r)
 	}
 }
@@ -240,4 +241,21 @@ func TestHintsSurviveWrapping(t *testing.T) {
 	if want := "postrider: two\\nlines\nhint: and \\x1b more\n"; out.String() != want {
 		t.Errorf("%q, not %q", out.String(), want)
 	}
+}
+
+func TestFlagDefaultsAreThoseOfPackageNode(t *testing.T) {
+	want := node.Defaults()
+	check := func(flags ...string) {
+		t.Helper()
+		ran, err := run(t, append([]string{"serve", "--no-relay", "--listen=off", "--agent=a=go:counter"}, flags...)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := ran[0].options.(Node).Options; !reflect.DeepEqual(got, want) {
+			t.Errorf("%v:\n got %+v\nwant %+v", flags, got, want)
+		}
+	}
+	check()
+	want.Retention.KeepShipped, want.Limits.MinFree, want.Limits.MaxWAL = -1, -1, -1
+	check("--keep-shipped=0", "--min-free-disk=0", "--max-wal=0")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/fold"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -97,7 +97,7 @@ func (a *App) completeRun(before int) cobra.CompletionFunc {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
-			return executor.RunNames(ctx, store, a.tenant, strings.Join(given, ""), begun, completionMost)
+			return query.RunNames(ctx, store, a.tenant, strings.Join(given, ""), begun, completionMost)
 		})
 	}
 }
@@ -112,7 +112,7 @@ func (a *App) completeSend(c *cobra.Command, given []string, begun string) ([]st
 		return a.completeAgent(c, nil, begun)
 	}
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
-		nodes, err := executor.NodeNames(ctx, store, node, completionMost)
+		nodes, err := query.NodeNames(ctx, store, node, completionMost)
 		for i := range nodes {
 			nodes[i] = name + "@" + nodes[i]
 		}
@@ -123,7 +123,7 @@ func (a *App) completeSend(c *cobra.Command, given []string, begun string) ([]st
 // completeAgent offers agents.
 func (a *App) completeAgent(c *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
-		return executor.AgentNames(ctx, store, begun, completionMost)
+		return query.AgentNames(ctx, store, begun, completionMost)
 	})
 }
 
@@ -132,10 +132,10 @@ func (a *App) completeAgent(c *cobra.Command, _ []string, begun string) ([]strin
 func (a *App) completeInput(states []string, malformed bool) cobra.CompletionFunc {
 	return func(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
-			f := executor.InputFilter{Tenant: a.tenant, States: states, Limit: completionMost}
+			f := query.InputFilter{Tenant: a.tenant, States: states, Limit: completionMost}
 			for more := true; more && len(offers) < completionMost; {
-				var inputs []executor.InputInfo
-				if inputs, more, err = executor.Inputs(ctx, store, f); err != nil {
+				var inputs []query.InputInfo
+				if inputs, more, err = query.Inputs(ctx, store, f); err != nil {
 					return offers, err
 				}
 				for _, in := range inputs {
@@ -158,7 +158,7 @@ func (a *App) completeRunIn(statuses ...string) cobra.CompletionFunc {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
-			return executor.RunNamesIn(ctx, store, a.tenant, statuses, begun, completionMost)
+			return query.RunNamesIn(ctx, store, a.tenant, statuses, begun, completionMost)
 		})
 	}
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"os"
 	"slices"
@@ -108,7 +107,7 @@ func (full) Write([]byte) (int, error) { return 0, errors.New("disk full") }
 func TestHelpThatCannotBeWrittenIsAnError(t *testing.T) {
 	for _, args := range [][]string{{"--help"}, {"runs", "tail", "--help"}, {"help", "send"}, {}, {"completion", "fish"}} {
 		a := &App{Stdin: strings.NewReader(""), Stdout: full{}, Stderr: full{}}
-		root := a.Root(a.Send(), a.Runs(func(f func(context.Context, Tail) error) func(context.Context, Tail) error { return f }))
+		root := a.Root()
 		root.SetArgs(args)
 		if err := a.Execute(t.Context(), root); err == nil || err.Error() != "disk full" {
 			t.Errorf("%q: %v", args, err)

@@ -6,21 +6,19 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
 	"sync"
+	"syscall"
+
+	"postrider/internal/demo"
 
 	"github.com/spf13/cobra"
 )
 
-// Demo is what the demo is told.
-type Demo struct {
-	JSON  bool // only the figures
-	Plain bool // log lines share the terminal
-	Keep  bool // both databases
-}
-
-// Demo is `demo`; run shows it.
-func (a *App) Demo(run func(ctx context.Context, d Demo) error) *cobra.Command {
-	var d Demo
+func (a *App) Demo() *cobra.Command {
+	var d demo.Options
 	c := &cobra.Command{
 		Use:   "demo",
 		Short: "Show in ten seconds what Postrider promises",
@@ -41,7 +39,7 @@ printed. The parts log nothing unless --log-level is given, or something fails.`
 		if d.Plain = c.Flags().Changed("log-level"); !d.Plain {
 			a.Log = slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		}
-		err := run(c.Context(), d)
+		err := untilSignal(c.Context(), a, a.runDemo, d)
 		if stdout := (*os.PathError)(nil); err != nil && !(errors.As(err, &stdout) && stdout.Path == os.Stdout.Name()) {
 			_, _ = a.Stderr.Write(lines.b.Bytes())
 		}
@@ -63,4 +61,18 @@ func (l *firstLines) Write(p []byte) (int, error) {
 		l.b.Write(p)
 	}
 	return len(p), nil
+}
+
+// self is how this program was called.
+func self() string {
+	if strings.Contains(filepath.ToSlash(os.Args[0]), "/go-build") {
+		return "go run ."
+	}
+	return "postrider"
+}
+
+func (a *App) runDemo(ctx context.Context, o demo.Options) error {
+	signal.Ignore(syscall.SIGPIPE) // a closed pipe becomes a write error, so the demo can clean up
+	o.Out, o.Self, o.Log = a.Stdout, self(), a.Log
+	return demo.Run(ctx, o)
 }

@@ -2,10 +2,12 @@ package cli
 
 import (
 	"bytes"
-	"context"
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
+
+	"postrider/internal/demo"
 )
 
 func TestDemoRefusesWhatMeansNothingToIt(t *testing.T) {
@@ -19,9 +21,9 @@ func TestDemoRefusesWhatMeansNothingToIt(t *testing.T) {
 	t.Setenv("POSTRIDER_TENANT", "acme")
 	for _, c := range []struct {
 		args string
-		want Demo
-	}{{"demo", Demo{}}, {"demo --keep -o json", Demo{Keep: true, JSON: true}}, {"demo --log-level=info", Demo{Plain: true}}} {
-		if ran, err := run(t, strings.Fields(c.args)...); err != nil || len(ran) != 1 || ran[0] != c.want {
+		want demo.Options
+	}{{"demo", demo.Options{}}, {"demo --keep -o json", demo.Options{Keep: true, JSON: true}}, {"demo --log-level=info", demo.Options{Plain: true}}} {
+		if ran, err := run(t, strings.Fields(c.args)...); err != nil || len(ran) != 1 || !reflect.DeepEqual(ran[0].options, c.want) {
 			t.Errorf("%s: %v, %v", c.args, ran, err)
 		}
 	}
@@ -36,11 +38,12 @@ func TestDemoLogsOnlyWhenItFailsOrIsAsked(t *testing.T) {
 	}{{nil, nil, false}, {nil, broken, true}, {[]string{"--log-level", "warn"}, nil, true}} {
 		var out bytes.Buffer
 		a := &App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out}
-		root := a.Root(a.Demo(func(context.Context, Demo) error {
+		root := a.Root()
+		a.intercept = func(any) error {
 			a.Log.Warn("something is wrong", "component", "relay")
 			a.Log.Info("something is right")
 			return c.fails
-		}))
+		}
 		root.SetArgs(append([]string{"demo"}, c.args...))
 		if err := root.ExecuteContext(t.Context()); !errors.Is(err, c.fails) {
 			t.Errorf("%v", err)

@@ -14,29 +14,20 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/node"
 	"postrider/outbox"
 )
 
 // Doctor is what `doctor` is told.
 type Doctor struct {
-	Node        string // "": what the database says
-	Broker      Broker // its zero value: none is looked at
+	Node        string      // "": what the database says
+	Broker      node.Broker // its zero value: none is looked at
 	Topics      record.Topics
 	Agents      []string // NAME=KIND:SPEC
 	StepTimeout time.Duration
-}
-
-// Outside is how `doctor` reaches what is not in the database.
-type Outside struct {
-	// EpochAt checks the address of a broker, and gives a way to ask there for the epoch of a node, 0: none. To ask is to
-	// connect, to publish and to receive.
-	EpochAt func(broker Broker, topics record.Topics) (func(ctx context.Context, node string) (int64, error), error)
-	// DryStep starts an agent, has it decide a step that changes nothing, and ends it.
-	DryStep func(ctx context.Context, agent string, topics record.Topics, timeout time.Duration) (*executor.Dry, error)
-	// Advice says what the reader can do about an error that has no hint of its own; "": that is not known.
-	Advice func(err error) string
 }
 
 // finding is what one check comes to.
@@ -53,9 +44,7 @@ const (
 // errUnwell: at least one check failed.
 var errUnwell = errors.New("not well")
 
-// Doctor is `doctor`.
-func (a *App) Doctor(untilSignal func(func(context.Context, Doctor) error) func(context.Context, Doctor) error, out Outside) *cobra.Command {
-	run := untilSignal(func(ctx context.Context, d Doctor) error { return a.examine(ctx, d, out) })
+func (a *App) Doctor() *cobra.Command {
 	var d Doctor
 	c := &cobra.Command{
 		Use:   "doctor",
@@ -72,11 +61,11 @@ changed, and no database is made; the node may be running.`,
 		Args:    a.without(a.noArgs, "tenant"),
 	}
 	f := c.Flags()
-	d.Broker.flags(f, "; it is checked too")
+	brokerFlags(f, &d.Broker, "; it is checked too")
 	f.StringVar(&d.Node, "node", "", "`NAME` that the node will have, where there is no database yet")
 	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, `NAME=KIND:SPEC`; may be repeated")
 	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "how long an agent may take for the step, `DURATION`")
-	topicRoot(f, &d.Topics)
+	topicRoot(f, &d.Topics.Root)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if d.Node != "" {
 			if err := record.CheckName(d.Node); err != nil {
@@ -89,27 +78,27 @@ changed, and no database is made; the node may be running.`,
 		if d.StepTimeout < time.Millisecond {
 			return Usagef("--step-timeout: %s is too small, at least 1ms is allowed", d.StepTimeout)
 		}
-		if d.Broker != (Broker{}) {
-			if err := d.Broker.check(); err != nil {
+		if d.Broker != (node.Broker{}) {
+			if err := checkBrokerFlags(d.Broker); err != nil {
 				return err
 			}
 		}
-		return run(c.Context(), d)
+		return untilSignal(c.Context(), a, a.examine, d)
 	}
 	return c
 }
 
-func (a *App) examine(ctx context.Context, d Doctor, out Outside) error {
-	all, node, wallUS := a.checkStore(ctx, out)
+func (a *App) examine(ctx context.Context, d Doctor) error {
+	all, node, wallUS := a.checkStore(ctx)
 	all = append(all, a.checkLocks(), a.checkDisk(), checkClock(time.Now(), wallUS))
 	if node.Name == "" {
 		node.Name = d.Node
 	}
 	rest := make([]finding, 1+len(d.Agents)) // those that may take long, side by side
 	var each sync.WaitGroup
-	each.Go(func() { rest[0] = checkBroker(ctx, d, node, a.db, out) })
+	each.Go(func() { rest[0] = checkBroker(ctx, d, node, a.db) })
 	for i, agent := range d.Agents {
-		each.Go(func() { rest[1+i] = checkAgent(ctx, d, agent, out) })
+		each.Go(func() { rest[1+i] = checkAgent(ctx, d, agent) })
 	}
 	each.Wait()
 	if ctx.Err() != nil {
@@ -156,10 +145,10 @@ func (a *App) printFindings(all []finding) error {
 }
 
 // failed is a check that err has ended.
-func (o Outside) failed(check string, err error) finding {
+func failedCheck(check string, err error) finding {
 	hint := HintOf(err)
 	if hint == "" {
-		hint = o.Advice(err)
+		hint = advice(err)
 	}
 	return finding{check, failure, err.Error(), hint}
 }
@@ -168,7 +157,7 @@ func (o Outside) failed(check string, err error) finding {
 const reading = 5 * time.Second
 
 // checkStore looks at the file, its schema, pragmas and content. wallUS is what the clock said at the last transaction; 0: unknown.
-func (a *App) checkStore(ctx context.Context, out Outside) (all []finding, node sqlite.Node, wallUS int64) {
+func (a *App) checkStore(ctx context.Context) (all []finding, node sqlite.Node, wallUS int64) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	skip := func(why string, checks ...string) { // these, and all that need it open
@@ -186,15 +175,15 @@ func (a *App) checkStore(ctx context.Context, out Outside) (all []finding, node 
 		skip("there is no database", "schema")
 		return all, node, 0
 	case errors.Is(err, sqlite.ErrOlder):
-		all = append(all, finding{"file", fine, a.db, ""}, finding{"schema", worry, err.Error(), out.Advice(err)})
+		all = append(all, finding{"file", fine, a.db, ""}, finding{"schema", worry, err.Error(), advice(err)})
 		skip(closed)
 		return all, node, 0
 	case errors.Is(err, sqlite.ErrNewer):
-		all = append(all, finding{"file", fine, a.db, ""}, out.failed("schema", err))
+		all = append(all, finding{"file", fine, a.db, ""}, failedCheck("schema", err))
 		skip(closed)
 		return all, node, 0
 	case err != nil:
-		all = append(all, out.failed("file", err))
+		all = append(all, failedCheck("file", err))
 		skip(closed, "schema")
 		return all, node, 0
 	}
@@ -206,18 +195,18 @@ func (a *App) checkStore(ctx context.Context, out Outside) (all []finding, node 
 		x, err = store.Examine(ctx, soon, schema)
 	}
 	if err != nil {
-		all = append(all, out.failed("file", err))
+		all = append(all, failedCheck("file", err))
 		skip(closed, "schema")
 		return all, node, 0
 	}
-	all = append(all, checkFile(a.db, node, x), checkSchema(x), checkPragmas(x), checkInputs(ctx, store, out))
-	return append(all, checkStuck(ctx, store, out)...), node, x.WallUS
+	all = append(all, checkFile(a.db, node, x), checkSchema(x), checkPragmas(x), checkInputs(ctx, store))
+	return append(all, checkStuck(ctx, store)...), node, x.WallUS
 }
 
-func checkInputs(ctx context.Context, store *sqlite.Store, out Outside) finding {
+func checkInputs(ctx context.Context, store *sqlite.Store) finding {
 	switch near, err := executor.Intake(ctx, store, ""); {
 	case err != nil:
-		return out.failed("inputs", err)
+		return failedCheck("inputs", err)
 	case near != "":
 		return finding{"inputs", worry, near, "--min-free-disk, --max-wal and --max-backlog of the node set the limits"}
 	}
@@ -225,14 +214,14 @@ func checkInputs(ctx context.Context, store *sqlite.Store, out Outside) finding 
 }
 
 // checkStuck looks for what waits for a person, among runs and among records.
-func checkStuck(ctx context.Context, store *sqlite.Store, out Outside) []finding {
-	stuck, err := executor.CountStuck(ctx, store)
+func checkStuck(ctx context.Context, store *sqlite.Store) []finding {
+	stuck, err := query.CountStuck(ctx, store)
 	var s outbox.Stats
 	if err == nil {
 		s, err = outbox.New(store, "").Stats(ctx, "")
 	}
 	if err != nil {
-		return []finding{out.failed("runs", err), out.failed("outbox", err)}
+		return []finding{failedCheck("runs", err), failedCheck("outbox", err)}
 	}
 	runs := finding{"runs", fine, fmt.Sprintf("paused: %d, dead inputs: %d", stuck.Paused, stuck.DeadInputs), ""}
 	if stuck.Paused+stuck.DeadInputs > 0 {
@@ -349,13 +338,13 @@ func checkClock(now time.Time, lastUS int64) finding {
 	return f
 }
 
-func checkBroker(ctx context.Context, d Doctor, node sqlite.Node, db string, out Outside) finding {
-	if d.Broker == (Broker{}) {
+func checkBroker(ctx context.Context, d Doctor, node sqlite.Node, db string) finding {
+	if d.Broker.URL == "" {
 		return finding{"broker", skipped, "none is named", "--broker URL checks one"}
 	}
-	ask, err := out.EpochAt(d.Broker, d.Topics)
+	ask, err := epochAt(d.Broker, d.Topics)
 	if err != nil {
-		return out.failed("broker", err)
+		return failedCheck("broker", err)
 	}
 	name := node.Name
 	if name == "" {
@@ -365,7 +354,7 @@ func checkBroker(ctx context.Context, d Doctor, node sqlite.Node, db string, out
 	epoch, err := ask(ctx, name)
 	switch {
 	case err != nil:
-		return out.failed("broker", err)
+		return failedCheck("broker", err)
 	case node.Epoch != 0 && epoch > node.Epoch:
 		return finding{"broker", failure, fmt.Sprintf("it knows epoch %d of node %s, this database has epoch %d: it is an older copy, and its relay ships nothing", epoch, name, node.Epoch),
 			"stop the node; postrider restore " + db + " --broker URL begins a new life of it"}
@@ -373,13 +362,13 @@ func checkBroker(ctx context.Context, d Doctor, node sqlite.Node, db string, out
 	return finding{"broker", fine, fmt.Sprintf("a message on %s came back after %s", d.Topics.NodeState(name), time.Since(began).Truncate(time.Millisecond)+time.Millisecond), ""}
 }
 
-func checkAgent(ctx context.Context, d Doctor, agent string, out Outside) finding {
+func checkAgent(ctx context.Context, d Doctor, agent string) finding {
 	name, _, _ := strings.Cut(agent, "=")
 	check := "agent " + name
-	dry, err := out.DryStep(ctx, agent, d.Topics, d.StepTimeout)
+	dry, err := dryRunAgent(ctx, agent, d.Topics, d.StepTimeout)
 	switch {
 	case err != nil:
-		f := out.failed(check, err)
+		f := failedCheck(check, err)
 		if _, usage := errors.AsType[*UsageError](err); f.do == "" && !usage {
 			f.do = "agent/README.md has what an agent is asked and may answer"
 		}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"math"
 	"os"
@@ -12,8 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/executor"
-	"postrider/internal/record"
+	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
 )
 
@@ -61,29 +59,25 @@ func TestDoctorJudges(t *testing.T) {
 // What comes from a broker, an agent or a database is escaped, in either form; one check that fails is enough.
 func TestDoctorEscapesWhatItFinds(t *testing.T) {
 	const evil = "\x1b[2Jgone\nx ok \u009b31m"
-	outside := Outside{
-		EpochAt: func(Broker, record.Topics) (func(context.Context, string) (int64, error), error) {
-			return func(context.Context, string) (int64, error) { return 0, errors.New(evil) }, nil
-		},
-		DryStep: func(_ context.Context, agent string, _ record.Topics, _ time.Duration) (*executor.Dry, error) {
-			if agent == "a=go:a" {
-				return &executor.Dry{}, nil
-			}
-			return &executor.Dry{Said: evil}, nil
-		},
-		Advice: func(error) string { return evil },
+	// The agent refuses its step with that text. The broker check fails on a file with it in the name, before it connects.
+	script := filepath.Join(t.TempDir(), "refuse.sh")
+	reply := `{"id":"%s","error":{"code":"terminal","message":%s}}\n`
+	source := `while read -r step; do id=${step#*'"id":"'}; printf '` + reply + `' "${id%%'"'*}" '` + string(appendJSON(nil, evil)) + `'; done`
+	if err := os.WriteFile(script, []byte(source), 0o600); err != nil {
+		t.Fatal(err)
 	}
 	for _, form := range []string{"table", "json", "jsonl"} {
 		var out bytes.Buffer
 		a := &App{Stdout: &out, Stderr: &out}
 		db := filepath.Join(t.TempDir(), "none.db")
-		root := a.Root(a.Doctor(func(f func(context.Context, Doctor) error) func(context.Context, Doctor) error { return f }, outside))
-		root.SetArgs([]string{"doctor", "--db", db, "--broker", "x", "--agent", "a=go:a", "--agent", "b\x1b=go:b", "-o", form})
+		root := a.Root()
+		root.SetArgs([]string{"doctor", "--db", db, "--broker", mqtttest.Port(t), "--broker-password-file", db + evil,
+			"--agent", "a=exec:sh " + script, "--agent", "b\x1b=go:b", "-o", form})
 		err := root.ExecuteContext(t.Context())
-		if !errors.Is(err, errUnwell) || !strings.HasSuffix(err.Error(), ": broker") {
+		if !errors.Is(err, errUnwell) || !strings.HasSuffix(err.Error(), ": broker, agent b\x1b") {
 			t.Errorf("%s: %v", form, err)
 		}
-		if strings.ContainsAny(out.String(), "\x1b\u009b") || strings.Count(out.String(), "\n") != map[string]int{"table": 13, "json": 12, "jsonl": 12}[form] {
+		if strings.Count(out.String(), "gone") != 2 || strings.ContainsAny(out.String(), "\x1b\u009b") || strings.Count(out.String(), "\n") != map[string]int{"table": 13, "json": 12, "jsonl": 12}[form] {
 			t.Errorf("%s: %q", form, &out)
 		}
 		if _, err := os.Stat(db); !errors.Is(err, os.ErrNotExist) {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,27 +14,15 @@ import (
 	"postrider/fold"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/node"
 	"postrider/outbox"
 )
-
-// Fold is what a fold process is told.
-type Fold struct {
-	DB         string
-	Name       string // "": what the database says, or a new one
-	Broker     Broker
-	Topics     record.Topics
-	Tenant     string // "": all
-	Partitions []int
-	Listen     string // host:port of metrics and health; "": nowhere
-	RetryMarks bool   // ask again for what marks stand for
-}
 
 // errUnsound: a fold lacks records or has two contents for one.
 var errUnsound = errors.New("not sound")
 
-// Fold is `fold`; run subscribes.
-func (a *App) Fold(run func(ctx context.Context, f Fold) error) *cobra.Command {
-	var o Fold
+func (a *App) Fold() *cobra.Command {
+	var o node.FoldOptions
 	var partitions string
 	c := &cobra.Command{
 		Use:   "fold",
@@ -51,12 +38,12 @@ they keep it (--keep-shipped). An event that does not come even so is a mark aft
 		Args:    a.noArgs,
 	}
 	c.PersistentFlags().StringVar(&a.foldDB, "db", "postrider.fold.db", "database `FILE` of the fold")
-	o.Broker.flags(c.Flags(), " (required)")
+	brokerFlags(c.Flags(), &o.Broker, " (required)")
 	c.Flags().StringVar(&o.Name, "name", "", "`NAME` of the fold (default the host's name and a random suffix, kept in the database)")
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of the partitions to take, such as 0-3,7")
 	c.Flags().StringVar(&o.Tenant, "tenant", "", "`NAME` of the only tenant to take (default all)")
 	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "ask again for all events in whose place there are marks")
-	topicRoot(c.Flags(), &o.Topics)
+	topicRoot(c.Flags(), &o.TopicRoot)
 	listen(c.Flags(), &o.Listen, "127.0.0.1:8422")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Partitions, err = record.ParsePartitions(partitions); err != nil {
@@ -67,13 +54,13 @@ they keep it (--keep-shipped). An event that does not come even so is a mark aft
 				return Usagef("--name: %w", err)
 			}
 		}
-		if err := record.CheckRoot(o.Topics.Root); err != nil {
+		if err := record.CheckRoot(o.TopicRoot); err != nil {
 			return Usagef("--topic-root: %w", err)
 		}
 		if err := checkListen(&o.Listen); err != nil {
 			return err
 		}
-		if err := o.Broker.check(); err != nil {
+		if err := checkBrokerFlags(o.Broker); err != nil {
 			return err
 		}
 		if o.Tenant != "" {
@@ -81,11 +68,15 @@ they keep it (--keep-shipped). An event that does not come even so is a mark aft
 				return Usagef("--tenant: %w", err)
 			}
 		}
-		o.DB = a.foldDB
-		return run(c.Context(), o)
+		o.Logger = a.Log
+		return untilSignal(c.Context(), a, a.runFold, o)
 	}
 	c.AddCommand(a.foldShow(), a.foldVerify())
 	return c
+}
+
+func (a *App) runFold(ctx context.Context, o node.FoldOptions) error {
+	return node.RunFold(ctx, a.foldDB, o)
 }
 
 // wholeFold bounds what reads all that a fold holds.
@@ -96,7 +87,7 @@ func (a *App) withFold(c *cobra.Command, limit time.Duration, use func(ctx conte
 	defer cancel()
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true, Logger: a.Log}})
 	if errors.Is(err, sqlite.ErrForeign) {
-		if beside := foldBeside(a.foldDB); exists(beside) {
+		if beside := node.DevFoldPath(a.foldDB); exists(beside) {
 			err = WithHint(err, "the fold of a node of that name is in %s", beside)
 		}
 	}
@@ -349,29 +340,7 @@ func (a *App) verification(v verified) error {
 	return errors.Join(a.blank(), a.table([]string{"DIFFERENCE", "TENANT", "RUN", "BRANCH", "LSN", "DETAIL"}, rows))
 }
 
-// foldBeside names the fold's database of dev.
-func foldBeside(db string) string { return strings.TrimSuffix(db, ".db") + ".fold.db" }
-
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
-}
-
-// hostName is the host's name as far as it can be a node's.
-func hostName() string {
-	host, err := os.Hostname()
-	if err != nil {
-		host = ""
-	}
-	host, _, _ = strings.Cut(host, ".")
-	name := bytes.Map(func(r rune) rune {
-		if record.CheckName(string(r)) == nil {
-			return r
-		}
-		return '-'
-	}, []byte(host))
-	if len(name) == 0 {
-		return "dev"
-	}
-	return string(name[:min(len(name), 64)])
 }

@@ -15,10 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
 
-// Inbox is `inbox`.
 func (a *App) Inbox() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "inbox",
@@ -29,7 +30,7 @@ func (a *App) Inbox() *cobra.Command {
 
 func (a *App) inboxLs() *cobra.Command {
 	var states []string
-	f := executor.InputFilter{}
+	f := query.InputFilter{}
 	c := &cobra.Command{
 		Use:   "ls",
 		Short: "List inputs in the order in which they are due, those that are not over",
@@ -51,24 +52,24 @@ cancelled (by the agent that sent it), consumed (by a step; listed of one --run)
 	}
 	c.Flags().StringArrayVar(&states, "state", nil, "only inputs in this `STATE`, or all; may be repeated (default those that are not over)")
 	a.inputFlags(c, &f)
-	must(c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(append(slices.Clone(executor.InputStates), "all"), cobra.ShellCompDirectiveNoFileComp)))
+	must(c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(append(slices.Clone(query.InputStates), "all"), cobra.ShellCompDirectiveNoFileComp)))
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		for _, s := range states {
-			if s != "all" && !slices.Contains(executor.InputStates, s) {
-				return Usagef("--state: %q is not %s or all", s, strings.Join(executor.InputStates, ", "))
+			if s != "all" && !slices.Contains(query.InputStates, s) {
+				return Usagef("--state: %q is not %s or all", s, strings.Join(query.InputStates, ", "))
 			}
 		}
 		switch {
 		case len(states) == 0:
-			f.States = executor.InputStates[:executor.LiveStates]
+			f.States = query.InputStates[:query.LiveStates]
 		case !slices.Contains(states, "all"):
 			f.States = states
 		case f.Run != "":
-			f.States = executor.InputStates
+			f.States = query.InputStates
 		default:
-			f.States = slices.DeleteFunc(slices.Clone(executor.InputStates), func(s string) bool { return s == executor.InputConsumed })
+			f.States = slices.DeleteFunc(slices.Clone(query.InputStates), func(s string) bool { return s == query.InputConsumed })
 		}
-		if slices.Contains(f.States, executor.InputConsumed) && f.Run == "" {
+		if slices.Contains(f.States, query.InputConsumed) && f.Run == "" {
 			return Usagef("--state consumed: --run RUN is missing")
 		}
 		return a.listInputs(c, f, inboxColumns)
@@ -77,7 +78,7 @@ cancelled (by the agent that sent it), consumed (by a step; listed of one --run)
 }
 
 func (a *App) inboxDead() *cobra.Command {
-	f := executor.InputFilter{States: []string{executor.InputDead}}
+	f := query.InputFilter{States: []string{query.InputDead}}
 	c := &cobra.Command{
 		Use:   "dead",
 		Short: "List the dead letters: inputs that were set aside, and why",
@@ -97,7 +98,7 @@ requeued after postrider runs reopen RUN.`,
 }
 
 // inputFlags are those of what lists inputs.
-func (a *App) inputFlags(c *cobra.Command, f *executor.InputFilter) {
+func (a *App) inputFlags(c *cobra.Command, f *query.InputFilter) {
 	c.Flags().StringVar(&f.Run, "run", "", "only inputs of this `RUN`")
 	c.Flags().StringVar(&f.Agent, "agent", "", "only inputs for this `AGENT`")
 	c.Flags().BoolVar(&f.Data, "data", false, "with the data of each, as far as a table has room")
@@ -120,7 +121,7 @@ var (
 )
 
 // inputRow is an input under one of the heads above.
-func inputRow(in *executor.InputInfo, columns []string) []string {
+func inputRow(in *query.InputInfo, columns []string) []string {
 	agent := in.Agent
 	if in.Node != "" {
 		agent += "@" + in.Node
@@ -139,7 +140,7 @@ func inputRow(in *executor.InputInfo, columns []string) []string {
 	return row
 }
 
-func (a *App) listInputs(c *cobra.Command, f executor.InputFilter, columns []string) error {
+func (a *App) listInputs(c *cobra.Command, f query.InputFilter, columns []string) error {
 	switch {
 	case f.Limit < 1 || f.Limit > maxListed:
 		return Usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
@@ -155,7 +156,7 @@ func (a *App) listInputs(c *cobra.Command, f executor.InputFilter, columns []str
 // dataInputs is how many inputs one look reads with their data, each of which may have 8 MiB.
 const dataInputs = 16
 
-func (a *App) printInputs(ctx context.Context, store *sqlite.Store, f executor.InputFilter, columns []string) error {
+func (a *App) printInputs(ctx context.Context, store *sqlite.Store, f query.InputFilter, columns []string) error {
 	out := list{app: a}
 	var rows [][]string
 	listed, left, more := 0, f.Limit, true
@@ -163,9 +164,9 @@ func (a *App) printInputs(ctx context.Context, store *sqlite.Store, f executor.I
 		if f.Limit = left; f.Data {
 			f.Limit = min(left, dataInputs)
 		}
-		var inputs []executor.InputInfo
+		var inputs []query.InputInfo
 		var err error
-		inputs, more, err = executor.Inputs(ctx, store, f)
+		inputs, more, err = query.Inputs(ctx, store, f)
 		if err != nil {
 			return err
 		}
@@ -207,11 +208,11 @@ func (a *App) printInputs(ctx context.Context, store *sqlite.Store, f executor.I
 // knownRun fails when there is neither a run of that name nor an input for one: those for other nodes, and those that came
 // malformed, have no run here.
 func knownRun(ctx context.Context, store *sqlite.Store, tenant, run string) error {
-	_, err := executor.TailFrom(ctx, store, tenant, run, 0)
+	_, err := query.TailFrom(ctx, store, tenant, run, 0)
 	if !errors.Is(err, executor.ErrNotFound) {
 		return err
 	}
-	inputs, _, other := executor.Inputs(ctx, store, executor.InputFilter{Tenant: tenant, Run: run, States: executor.InputStates, Limit: 1})
+	inputs, _, other := query.Inputs(ctx, store, query.InputFilter{Tenant: tenant, Run: run, States: query.InputStates, Limit: 1})
 	if other != nil {
 		return other
 	}
@@ -222,7 +223,7 @@ func knownRun(ctx context.Context, store *sqlite.Store, tenant, run string) erro
 }
 
 // inputPairs is an input for object.
-func inputPairs(in *executor.InputInfo, data bool) []any {
+func inputPairs(in *query.InputInfo, data bool) []any {
 	pairs := []any{"n", in.Row, "tenant", in.Tenant, "run", in.Run, "agent", in.Agent, "node", in.Node, "id", in.ID, "type", in.Type, "source", in.Source,
 		"state", in.State, "reason", in.Reason, "attempts", in.Attempts, "last_error", in.LastError, "next_try_at", stampOrNull(in.NextUS),
 		"arrived_at", stampOrNull(in.ArrivedUS), "due_at", stampOrNull(in.DueUS), "expires_at", stampOrNull(in.ExpiresUS), "ended_at", stampOrNull(in.EndedUS),
@@ -249,7 +250,7 @@ With numbers, all of them are requeued or none; with --run or --all, those that 
 came in malformed cannot be; nor what is for a run that is done or failed, before postrider runs reopen RUN. The input
 that a run is paused at is not dead: postrider runs resume RUN tries it again.`,
 		"  postrider inbox requeue 17 18\n  postrider inbox requeue --run run-1 --reason 'disk replaced'\n  postrider inbox requeue --all --tenant ''",
-		executor.Requeue, a.completeInput([]string{executor.InputDead}, false)) // one that is malformed cannot be requeued
+		admin.Requeue, a.completeInput([]string{query.InputDead}, false)) // one that is malformed cannot be requeued
 }
 
 func (a *App) inboxDrop() *cobra.Command {
@@ -257,7 +258,7 @@ func (a *App) inboxDrop() *cobra.Command {
 hand with one changes nothing any more, and a run that is paused at one goes on with the next. Nothing is deleted: they
 stay listed with postrider inbox ls --state dropped, and their ids stay taken. The node may be running.`,
 		"  postrider inbox drop 17 --reason 'ordered twice'\n  postrider inbox drop --run run-1\n  postrider inbox drop --all",
-		executor.Drop, a.completeInput(append([]string{executor.InputDead}, executor.InputStates[:executor.LiveStates]...), true))
+		admin.Drop, a.completeInput(append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), true))
 }
 
 // listed is what the commands of a group are about.
@@ -265,8 +266,8 @@ var listed = map[string]string{"inbox": "input", "outbox": "record"}
 
 // operation is a command that handles inputs or records, of which offer completes the numbers.
 func (a *App) operation(name, short, long, example string,
-	do func(context.Context, *sqlite.Store, executor.Selection, string) ([]executor.Handled, error), offer cobra.CompletionFunc) *cobra.Command {
-	var which executor.Selection
+	do func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error), offer cobra.CompletionFunc) *cobra.Command {
+	var which admin.Selection
 	var reason string
 	c := &cobra.Command{
 		Use:               name + " {N… | --run RUN | --all}",
@@ -322,7 +323,7 @@ func getOn(group string, err error) error {
 	if errors.Is(err, executor.ErrNotFound) {
 		return WithHint(err, "postrider %[1]s dead --tenant '' lists the dead letters of a database, %[1]s ls what is not over", group)
 	}
-	r, ok := errors.AsType[*executor.Refusal](err)
+	r, ok := errors.AsType[*admin.Refusal](err)
 	if !ok {
 		return err
 	}
@@ -337,7 +338,7 @@ func getOn(group string, err error) error {
 	return WithHint(err, "postrider %s ls --run RUN --state all lists what became of a run's %ss", group, listed[group])
 }
 
-func (a *App) printHandled(group, action string, all []executor.Handled) error {
+func (a *App) printHandled(group, action string, all []admin.Handled) error {
 	done := action + map[string]string{"requeue": "d", "drop": "ped"}[action]
 	var refused error
 	n := 0

@@ -7,28 +7,11 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
-	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
-
-// onPoison is --on-poison.
-func onPoison(f *pflag.FlagSet) {
-	f.String("on-poison", "dead-letter", "`WHAT` becomes of a record that makes the broker hang up each time: dead-letter, or hold it and what comes after it in its run")
-}
-
-func holdPoison(f *pflag.FlagSet) (bool, error) {
-	switch what := f.Lookup("on-poison").Value.String(); what {
-	case "hold":
-		return true, nil
-	case "dead-letter":
-		return false, nil
-	default:
-		return false, Usagef("--on-poison: %q is not dead-letter or hold", what)
-	}
-}
 
 func (a *App) outboxDead() *cobra.Command {
 	f := outbox.Filter{States: []string{"dead"}}
@@ -96,7 +79,7 @@ running.
 With ids, all of them are requeued or none; with --run or --all, those that can be, and the others are named. What a rewind
 took back cannot be, nor what has expired.`,
 		"  postrider outbox requeue 17 18\n  postrider outbox requeue --run run-1 --reason 'limit raised'\n  postrider outbox requeue --all --tenant ''",
-		executor.RequeueRecords, a.completeRecord)
+		admin.RequeueRecords, a.completeRecord)
 }
 
 func (a *App) outboxDrop() *cobra.Command {
@@ -107,7 +90,7 @@ running.
 By its id, and never by --run or --all, also a command whose receiver has not said what became of it: it is not sent again,
 and may or may not have arrived.`,
 		"  postrider outbox drop 17 --reason 'no longer needed'\n  postrider outbox drop --run run-1\n  postrider outbox drop --all",
-		executor.DropRecords, a.completeRecord)
+		admin.DropRecords, a.completeRecord)
 }
 
 // completeRecord offers the ids of dead letters.

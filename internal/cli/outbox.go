@@ -8,12 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
 
-// Outbox is `outbox`.
 func (a *App) Outbox() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "outbox",
@@ -82,7 +81,7 @@ func (a *App) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 		return err
 	}
 	if len(records) == 0 && f.Run != "" && f.Tenant != "" { // is there nothing to list, or no such run?
-		if _, err := executor.TailFrom(ctx, store, f.Tenant, f.Run, 0); err != nil {
+		if _, err := query.TailFrom(ctx, store, f.Tenant, f.Run, 0); err != nil {
 			return noRun(err)
 		}
 	}

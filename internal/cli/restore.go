@@ -10,6 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/node"
 )
 
 // Restore is what `restore` is told.
@@ -18,11 +19,8 @@ type Restore struct {
 	Known func(ctx context.Context, node string) (epoch int64, err error) // nil: no broker was named
 }
 
-// Restore is `restore`. epochAt checks the address of a broker, and gives a way to ask there for the epoch of a node.
-func (a *App) Restore(untilSignal func(func(context.Context, Restore) error) func(context.Context, Restore) error,
-	epochAt func(broker Broker, topics record.Topics) (func(ctx context.Context, node string) (int64, error), error)) *cobra.Command {
-	run := untilSignal(a.restore)
-	var broker Broker
+func (a *App) Restore() *cobra.Command {
+	var broker node.Broker
 	var topics record.Topics
 	c := &cobra.Command{
 		Use:   "restore FILE",
@@ -38,22 +36,22 @@ those before. A clock that is right is enough for that; --broker also asks the b
 		Example: "  postrider restore /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider restore postrider.db --broker tcp://broker:1883",
 		Args:    a.without(args(1, "FILE"), "tenant"),
 	}
-	broker.flags(c.Flags(), "; it is asked which epoch it knows")
-	topicRoot(c.Flags(), &topics)
+	brokerFlags(c.Flags(), &broker, "; it is asked which epoch it knows")
+	topicRoot(c.Flags(), &topics.Root)
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := record.CheckRoot(topics.Root); err != nil {
 			return Usagef("--topic-root: %w", err)
 		}
 		r := Restore{File: given[0]}
-		if broker != (Broker{}) {
-			if err := broker.check(); err != nil {
+		if broker != (node.Broker{}) {
+			if err := checkBrokerFlags(broker); err != nil {
 				return err
 			}
 			if r.Known, err = epochAt(broker, topics); err != nil {
 				return err
 			}
 		}
-		return run(c.Context(), r)
+		return untilSignal(c.Context(), a, a.restore, r)
 	}
 	return c
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
 
-// Rewind is `rewind`.
 func (a *App) Rewind() *cobra.Command {
-	var r executor.Rewinding
+	var r admin.Rewinding
 	var expect int64
 	var inputs []string
 	var inject string
@@ -80,7 +81,7 @@ back. --dry-run lists the same and changes nothing.`,
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			out, err := r.Do(ctx, store)
 			if errors.Is(err, executor.ErrNotFound) {
-				if _, other := executor.TailFrom(ctx, store, a.tenant, given[0], 0); other != nil { // it is the run that there is not
+				if _, other := query.TailFrom(ctx, store, a.tenant, given[0], 0); other != nil { // it is the run that there is not
 					return noRun(err)
 				}
 			}
@@ -102,7 +103,7 @@ back. --dry-run lists the same and changes nothing.`,
 // rewoundRows is how much of a list of what a rewind did is shown; -o json has all.
 const rewoundRows = 50
 
-func (a *App) rewound(out *executor.Rewound) error {
+func (a *App) rewound(out *admin.Rewound) error {
 	shipped := number(out.Shipped)
 	if out.Possibly > 0 {
 		shipped = fmt.Sprintf("%s, and possibly %d of those withheld", shipped, out.Possibly)

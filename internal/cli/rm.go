@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/internal/sqlite"
 )
 
@@ -32,8 +33,8 @@ whose receiver has not said what became of them. A later run of that name is a n
 			return err
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			out, err := executor.RemoveRun(ctx, store, a.tenant, given[0], reason)
-			kept, ok := errors.AsType[*executor.Kept](err)
+			out, err := admin.RemoveRun(ctx, store, a.tenant, given[0], reason)
+			kept, ok := errors.AsType[*admin.Kept](err)
 			switch {
 			case ok && kept.State != "":
 				return WithHint(err, "postrider outbox ls --run %s --state %s lists them", given[0], kept.State)

@@ -9,16 +9,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
 
-// Runs is `runs`; untilSignal gives tail, which goes on until it is told to end, an orderly end.
-func (a *App) Runs(untilSignal func(func(context.Context, Tail) error) func(context.Context, Tail) error) *cobra.Command {
+func (a *App) Runs() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "runs",
 		Short:   "Look at runs, have those that stopped go on, remove old ones",
 		Example: "  postrider runs ls\n  postrider runs show run-1 -o json\n  postrider runs tail run-1\n  postrider runs resume run-1",
-	}, a.runsLs(), a.runsShow(), a.runsSteps(), a.runsTail(untilSignal(a.tail)), a.runsResume(), a.runsReopen(), a.runsRm())
+	}, a.runsLs(), a.runsShow(), a.runsSteps(), a.runsTail(), a.runsResume(), a.runsReopen(), a.runsRm())
 }
 
 // page is how many rows one look at a database reads.
@@ -35,7 +36,7 @@ func (a *App) runsLs() *cobra.Command {
 				out := list{app: a}
 				var tenant, run string
 				for {
-					runs, err := executor.Runs(ctx, store, a.tenant, tenant, run, page)
+					runs, err := query.Runs(ctx, store, a.tenant, tenant, run, page)
 					if err != nil {
 						return err
 					}
@@ -93,11 +94,11 @@ input, on every node; CAUSATION is the input, or BRANCH/STEP the step, that some
 				return err
 			}
 			return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
-				d, err := executor.Show(ctx, store, a.tenant, given[0])
+				d, err := query.Show(ctx, store, a.tenant, given[0])
 				if err != nil {
 					return noRun(err)
 				}
-				links, err := executor.Chain(ctx, store, a.tenant, given[0], chainSteps)
+				links, err := query.Chain(ctx, store, a.tenant, given[0], chainSteps)
 				if err != nil {
 					return noRun(err)
 				}
@@ -143,7 +144,7 @@ const (
 )
 
 // chainRows are the steps, each with what went in and what came of it.
-func chainRows(links []executor.Link) (rows [][]string) {
+func chainRows(links []query.Link) (rows [][]string) {
 	for i := range links {
 		l := &links[i]
 		step := number(l.Step)
@@ -170,7 +171,7 @@ func chainRows(links []executor.Link) (rows [][]string) {
 }
 
 // chainJSON is the same for runs show -o json.
-func chainJSON(links []executor.Link) raw {
+func chainJSON(links []query.Link) raw {
 	all := make([][]byte, len(links))
 	for i := range links {
 		l := &links[i]
@@ -196,7 +197,7 @@ func chainJSON(links []executor.Link) raw {
 }
 
 // goOn is a command that has a run go on which stopped.
-func (a *App) goOn(name, short, long, example string, do func(context.Context, *sqlite.Store, string, string, string) (executor.Resumed, error),
+func (a *App) goOn(name, short, long, example string, do func(context.Context, *sqlite.Store, string, string, string) (admin.Resumed, error),
 	hint string, statuses ...string) *cobra.Command {
 	var reason string
 	c := &cobra.Command{
@@ -232,7 +233,7 @@ func (a *App) goOn(name, short, long, example string, do func(context.Context, *
 func (a *App) runsResume() *cobra.Command {
 	return a.goOn("resume", "Have a paused run go on", `Have a paused run go on with what it stopped at, with all attempts again; the reason why it stopped is in runs show. The node
 may be running. To go on without the input that the run is paused at, drop it: postrider inbox drop N.`,
-		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'", executor.Resume,
+		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'", admin.Resume,
 		"postrider runs show %s shows what it does", "paused")
 }
 
@@ -240,7 +241,7 @@ func (a *App) runsReopen() *cobra.Command {
 	return a.goOn("reopen", "Have a run that is done or failed take inputs again", `Have a run that is done or failed take inputs again, beginning with those that it left. The node may be running. Dead
 letters that came after its end can be requeued then: postrider inbox dead --run RUN. A rewind to the step that ended the
 run ends it again.`,
-		"  postrider runs reopen run-1\n  postrider runs reopen run-1 --reason 'customer came back'", executor.Reopen,
+		"  postrider runs reopen run-1\n  postrider runs reopen run-1 --reason 'customer came back'", admin.Reopen,
 		"postrider runs show %s shows what it does; postrider runs resume is for a paused run", "done", "failed")
 }
 
@@ -264,7 +265,7 @@ func (a *App) runsSteps() *cobra.Command {
 			return Usagef("--limit is at least 1, and --before not negative")
 		}
 		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
-			steps, err := executor.Steps(ctx, store, a.tenant, given[0], before, limit)
+			steps, err := query.Steps(ctx, store, a.tenant, given[0], before, limit)
 			if err != nil {
 				return noRun(err)
 			}

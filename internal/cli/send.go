@@ -20,7 +20,6 @@ import (
 // maxData is how much of a file or of stdin is read; what an input may have is less.
 const maxData = 64 << 20
 
-// Send is `send`.
 func (a *App) Send() *cobra.Command {
 	in := executor.Input{Source: "cli"}
 	var data, at string

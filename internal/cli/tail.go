@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
 
@@ -26,7 +26,7 @@ const (
 	dataPage = 16                     // events per look where each may have a state of 16 MiB
 )
 
-func (a *App) runsTail(run func(ctx context.Context, o Tail) error) *cobra.Command {
+func (a *App) runsTail() *cobra.Command {
 	var o Tail
 	c := &cobra.Command{
 		Use:   "tail RUN",
@@ -56,7 +56,7 @@ The node need not be running. With -o jsonl each line is an object with its kind
 			return Usagef("--last: %d is negative", o.Last)
 		}
 		o.Run = given[0]
-		return run(c.Context(), o)
+		return untilSignal(c.Context(), a, a.tail, o)
 	}
 	return c
 }
@@ -82,13 +82,13 @@ func (a *App) follow(ctx context.Context, store *sqlite.Store, o Tail) error {
 	if o.Data {
 		limit = dataPage
 	}
-	var at executor.TailCursor
-	look := func() (t executor.Tailed, err error) {
+	var at query.TailCursor
+	look := func() (t query.Tailed, err error) {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		return executor.Tail(ctx, store, a.tenant, o.Run, &at, limit, o.Data)
+		return query.Tail(ctx, store, a.tenant, o.Run, &at, limit, o.Data)
 	}
-	at, err := executor.TailFrom(ctx, store, a.tenant, o.Run, o.Last)
+	at, err := query.TailFrom(ctx, store, a.tenant, o.Run, o.Last)
 	if err != nil {
 		return noRun(err)
 	}
@@ -138,7 +138,7 @@ func (a *App) follow(ctx context.Context, store *sqlite.Store, o Tail) error {
 }
 
 // restOf tells one rest of a run from another; "" while it goes on. Steps that leave a timer as it was are no news of it.
-func restOf(t *executor.Tailed) string {
+func restOf(t *query.Tailed) string {
 	switch {
 	case t.Status == "waiting" && t.LastError == "":
 		return fmt.Sprint(t.Status, t.WakeUS)
@@ -164,7 +164,7 @@ func (a *App) tailRow(us int64, kind string, step, lsn int64, branch, next, deta
 	return err
 }
 
-func (a *App) printEvent(e *executor.Event, withData bool) error {
+func (a *App) printEvent(e *query.Event, withData bool) error {
 	input := strings.TrimSpace(e.InputType + " " + e.Input)
 	if a.output == "table" {
 		detail := input
@@ -202,7 +202,7 @@ func (a *App) printEvent(e *executor.Event, withData bool) error {
 	return a.printLine(object(pairs...))
 }
 
-func (a *App) printRest(t *executor.Tailed) error {
+func (a *App) printRest(t *query.Tailed) error {
 	if a.output != "table" {
 		return a.printLine(object("kind", "status", "status", t.Status, "branch", t.Branch, "step", t.Step, "lsn", t.LSN, "attempts", t.Attempts,
 			"last_error", t.LastError, "wake_at", stampOrNull(t.WakeUS), "updated_at", stampOrNull(t.UpdatedUS)))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/internal/sqlite"
 )
 
@@ -51,7 +52,7 @@ func TestTailTellsEachThingOnce(t *testing.T) {
 			}
 		}
 		later(0, 1)
-		if _, err := executor.Rewind(t.Context(), store, "d", "r", 0, ""); err != nil {
+		if _, err := admin.Rewind(t.Context(), store, "d", "r", 0, ""); err != nil {
 			t.Fatal(err)
 		}
 		later(1, 1) // ready is no rest

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Version is `version`.
 func (a *App) Version() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
 
@@ -36,13 +37,13 @@ func (a *App) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	late := time.After(limit)
 	poll := time.NewTicker(waitPoll)
 	defer poll.Stop()
-	look := func() (executor.InputInfo, error) {
+	look := func() (query.InputInfo, error) {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		if sent.Row != 0 {
-			return executor.ReadInput(ctx, store, sent.Row)
+			return query.ReadInput(ctx, store, sent.Row)
 		}
-		return executor.FindInput(ctx, store, sent.Tenant, sent.Run, sent.ID)
+		return query.FindInput(ctx, store, sent.Tenant, sent.Run, sent.ID)
 	}
 	for {
 		in, err := look()
@@ -51,17 +52,17 @@ func (a *App) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		}
 		what := fmt.Sprintf("input %s of run %s", in.ID, in.Run)
 		switch in.State {
-		case executor.InputConsumed:
+		case query.InputConsumed:
 			return a.printEffects(ctx, store, sent, &in)
-		case executor.InputHanded:
+		case query.InputHanded:
 			return a.printHandedOver(sent, &in)
-		case executor.InputDead:
+		case query.InputDead:
 			return WithHint(fmt.Errorf("%s was set aside: %s", what, in.Reason), "postrider inbox requeue %d gives it again, postrider inbox drop %d gives it up", in.Row, in.Row)
-		case executor.InputDropped:
+		case query.InputDropped:
 			return fmt.Errorf("%s was %s: %s", what, in.State, in.Reason)
-		case executor.InputCancelled:
+		case query.InputCancelled:
 			return fmt.Errorf("%s was cancelled by the agent that sent it", what)
-		case executor.InputPaused:
+		case query.InputPaused:
 			return WithHint(fmt.Errorf("%s is not consumed: the run is paused at it: %s", what, in.LastError),
 				"postrider runs resume %s tries it again, postrider inbox drop %d has the run go on without it", in.Run, in.Row)
 		}
@@ -78,7 +79,7 @@ func (a *App) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 }
 
 // stuck says where an input is that was waited for in vain, and why.
-func stuck(what string, in *executor.InputInfo, limit time.Duration) error {
+func stuck(what string, in *query.InputInfo, limit time.Duration) error {
 	text := fmt.Sprintf("%s is not consumed after %s: %s", what, limit, in.State)
 	switch {
 	case in.LastError != "":
@@ -89,30 +90,30 @@ func stuck(what string, in *executor.InputInfo, limit time.Duration) error {
 		text += ": " + cause(in.LastError)
 	case in.Reason != "":
 		text += ", " + in.Reason
-	case in.State == executor.InputWaiting:
+	case in.State == query.InputWaiting:
 		text += " until " + stamp(in.DueUS)
 	}
 	hint := "postrider runs show " + in.Run + " shows its run; the input is stored, and waits on"
 	if in.RunStatus == "" { // there is no such run here
 		hint = "postrider inbox ls --run " + in.Run + " --state all shows what becomes of it; it is stored, and waits on"
 	}
-	if in.State == executor.InputPending && in.LastError == "" && in.Reason == "" {
+	if in.State == query.InputPending && in.LastError == "" && in.Reason == "" {
 		hint = "does a node run on this database? the input is stored, and waits on"
 	}
 	return WithHint(&lateError{text}, "%s", hint)
 }
 
-func (a *App) printHandedOver(sent executor.Submitted, in *executor.InputInfo) error {
+func (a *App) printHandedOver(sent executor.Submitted, in *query.InputInfo) error {
 	if a.output != "table" {
 		return a.printJSON(object("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", in.State, "node", in.Node))
 	}
 	return a.fields("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "outcome", in.State, "node", in.Node)
 }
 
-func (a *App) printEffects(ctx context.Context, store *sqlite.Store, sent executor.Submitted, in *executor.InputInfo) error {
+func (a *App) printEffects(ctx context.Context, store *sqlite.Store, sent executor.Submitted, in *query.InputInfo) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	l, err := executor.EffectsOf(ctx, store, in.Branch, in.Step)
+	l, err := query.EffectsOf(ctx, store, in.Branch, in.Step)
 	if err != nil {
 		return err
 	}
@@ -163,7 +164,7 @@ func (a *App) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 }
 
 // where is a record's destination; of a command also the run.
-func where(r *executor.RecordInfo) string {
+func where(r *query.RecordInfo) string {
 	if r.Run != "" {
 		return r.Destination + " " + r.Run
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/executor"
+	"postrider/executor/query"
 )
 
 func TestTraceparentIsTakenOrIgnored(t *testing.T) {
@@ -39,14 +39,14 @@ func TestPayloadIsAsItCame(t *testing.T) {
 }
 
 func TestStuckSaysWhereAndWhy(t *testing.T) {
-	for want, in := range map[string]executor.InputInfo{
-		"x is not consumed after 1s: pending":                                                                              {State: executor.InputPending},
-		"x is not consumed after 1s: pending, its run is paused at input 3":                                                {State: executor.InputPending, Reason: "its run is paused at input 3"},
-		"x is not consumed after 1s: waiting until 1970-01-01T00:00:01.000000Z":                                            {State: executor.InputWaiting, DueUS: 1e6},
-		"x is not consumed after 1s: unhosted, agent a is not hosted here":                                                 {State: executor.InputUnhosted, Reason: "agent a is not hosted here"},
-		"x is not consumed after 1s: pending, failed 2 times, next try at 1970-01-01T00:00:01.000000Z: boom":               {State: executor.InputPending, Attempts: 2, NextUS: 1e6, LastError: "boom"},
-		"x is not consumed after 1s: pending, failed 2 times, next try at 1970-01-01T00:00:02.000000Z: no such file or so": {State: executor.InputPending, Attempts: 2, NextUS: 2e6, LastError: "agent a, step 1 of d/r: no such file or so"},
-		"x is not consumed after 1s: running":                                                                              {State: executor.InputRunning},
+	for want, in := range map[string]query.InputInfo{
+		"x is not consumed after 1s: pending":                                                                              {State: query.InputPending},
+		"x is not consumed after 1s: pending, its run is paused at input 3":                                                {State: query.InputPending, Reason: "its run is paused at input 3"},
+		"x is not consumed after 1s: waiting until 1970-01-01T00:00:01.000000Z":                                            {State: query.InputWaiting, DueUS: 1e6},
+		"x is not consumed after 1s: unhosted, agent a is not hosted here":                                                 {State: query.InputUnhosted, Reason: "agent a is not hosted here"},
+		"x is not consumed after 1s: pending, failed 2 times, next try at 1970-01-01T00:00:01.000000Z: boom":               {State: query.InputPending, Attempts: 2, NextUS: 1e6, LastError: "boom"},
+		"x is not consumed after 1s: pending, failed 2 times, next try at 1970-01-01T00:00:02.000000Z: no such file or so": {State: query.InputPending, Attempts: 2, NextUS: 2e6, LastError: "agent a, step 1 of d/r: no such file or so"},
+		"x is not consumed after 1s: running":                                                                              {State: query.InputRunning},
 	} {
 		err := stuck("x", &in, time.Second)
 		if err.Error() != want || !errors.Is(err, context.DeadlineExceeded) || HintOf(err) == "" || strings.Contains(err.Error(), "deadline") {

@@ -18,12 +18,18 @@ type T interface {
 // a long wait leaves the processor to the code under test. The condition must stay true once it is reached.
 func Eventually(t T, what string, ok func() bool) {
 	t.Helper()
+	EventuallyEvery(t, time.Millisecond, what, ok)
+}
+
+// EventuallyEvery is Eventually with a minimum interval, for a condition that is expensive to check.
+func EventuallyEvery(t T, interval time.Duration, what string, ok func() bool) {
+	t.Helper()
 	for start := time.Now(); !ok(); {
 		waited := time.Since(start)
 		if waited > Timeout {
 			t.Fatalf("timed out after %s waiting for: %s", Timeout, what)
 		}
-		<-time.After(min(time.Millisecond+waited/10, 25*time.Millisecond))
+		<-time.After(interval + min(waited/10, 24*time.Millisecond))
 	}
 }
 

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// source is one package of the module, without its tests.
+type source struct {
+	docs    []string // files with a package comment
+	name    string
+	imports map[string]string // to one file that has it
+}
+
+// sources reads all packages whatever system their files are for, by path below the module.
+func sources(t *testing.T) map[string]*source {
+	t.Helper()
+	all := map[string]*source{}
+	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && file != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata"):
+			return filepath.SkipDir
+		case d.IsDir() || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
+			return nil
+		}
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly|parser.ParseComments)
+		if err != nil {
+			return err
+		}
+		dir := path.Dir(filepath.ToSlash(file))
+		s := all[dir]
+		if s == nil {
+			s = &source{name: f.Name.Name, imports: map[string]string{}}
+			all[dir] = s
+		}
+		if f.Doc != nil {
+			s.docs = append(s.docs, file)
+		}
+		for _, spec := range f.Imports {
+			name, err := strconv.Unquote(spec.Path.Value)
+			if err != nil {
+				return err
+			}
+			s.imports[name] = file
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// arrows lists the packages of this module that each package may import, besides internal/retry. A package that is
+// missing here fails the test, so that nobody forgets to decide.
+var arrows = map[string][]string{
+	".":                           {"internal/cli"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"examples/embed":              {"agent", "executor/query", "node"},
+	"internal/e2e":                {},
+	"executor":                    {"executor/admin", "executor/query", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
+	"executor/admin":              {"executor/query", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},
+	"executor/query":              {"executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "internal/record", "internal/sqlite"},
+	"executor/internal/retention": {"executor/internal/inbox", "executor/internal/history", "internal/record", "internal/sqlite"},
+	"executor/internal/inbox":     {"executor/internal/history", "executor/internal/validate", "outbox", "internal/record", "internal/sqlite"},
+	"executor/internal/history":   {"executor/internal/validate", "outbox", "internal/delta", "internal/record", "internal/sqlite"},
+	"executor/internal/validate":  {"internal/record"},
+	"relay":                       {"outbox", "internal/record", "internal/mqtt"},
+	"outbox":                      {"internal/record", "internal/sqlite"},
+	"fold":                        {"internal/record", "internal/mqtt", "internal/sqlite"},
+	"internal/kind":               {"agent"},
+	"agent":                       {},
+	"internal/delta":              {},
+	"internal/record":             {},
+	"internal/sqlite":             {},
+	"internal/mqtt":               {"internal/secret"},
+	"internal/demo":               {"executor", "executor/admin", "executor/query", "fold", "outbox", "relay", "agent", "internal/devbroker", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/bench":              {"executor", "executor/admin", "executor/query", "fold", "outbox", "relay", "agent", "internal/devbroker", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/benchtest":          {"agent", "internal/bench", "internal/mqtttest", "internal/sqlite", "internal/testkit"},
+	"internal/devbroker":          {},
+	"internal/mqtttest":           {"internal/testkit"},
+	"internal/testkit":            {"internal/sqlite"},
+	"internal/retry":              {},
+	"internal/secret":             {},
+	"internal/compat":             {},
+	"internal/httpapi":            {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},
+}
+
+// onlyImporters are the packages that may import what is outside, where one package stands for one technology.
+var onlyImporters = map[string][]string{
+	"modernc.org/":                  {"internal/sqlite"},
+	"github.com/eclipse/paho.mqtt":  {"internal/mqtt"},
+	"github.com/mochi-mqtt/":        {"internal/devbroker"},
+	"github.com/spf13/":             {"internal/cli"},
+	"golang.org/x/term":             {"internal/demo"},
+	"github.com/oklog/run":          {"node", "relay"},
+	"github.com/klauspost/compress": {"internal/delta"},
+	"os/signal":                     {"internal/cli", "examples/embed"},
+	"os/exec":                       {"internal/kind", "internal/benchtest"},
+	"net/http":                      {"internal/httpapi", "internal/mqtt", "internal/testkit"}, // mqtt: for websockets
+	"github.com/cloudevents/sdk-go": nil,                                                       // an independent reader, for tests
+}
+
+// TestImportArrows holds what a package may know of; README has the packages.
+func TestImportArrows(t *testing.T) {
+	all := sources(t)
+	for dir, s := range all {
+		may, known := arrows[dir]
+		if !known {
+			t.Errorf("package %s: which packages may it import? Say so in arrows", dir)
+			continue
+		}
+		for name, file := range s.imports {
+			if inner, ok := strings.CutPrefix(name, "postrider/"); ok && inner != "internal/retry" && !slices.Contains(may, inner) {
+				t.Errorf("%s: %s must not import %s", file, dir, inner)
+			}
+			for outside, importers := range onlyImporters {
+				if strings.HasPrefix(name, outside) && !slices.Contains(importers, dir) {
+					t.Errorf("%s: %s must not import %s", file, dir, name)
+				}
+			}
+			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); dir == "agent" && !standard {
+				t.Errorf("%s: the contract with agents is the standard library's alone, not %s", file, name)
+			}
+		}
+	}
+	for dir := range arrows {
+		if all[dir] == nil {
+			t.Errorf("arrows has %s, which does not exist", dir)
+		}
+	}
+	for _, pair := range [][2]string{{"executor", "relay"}, {"executor", "internal/mqtt"}, {"relay", "executor"}} {
+		if slices.Contains(reach(all, pair[0]), pair[1]) {
+			t.Errorf("%s reaches %s", pair[0], pair[1])
+		}
+	}
+}
+
+// reach lists the module's packages that dir imports, directly or not.
+func reach(all map[string]*source, dir string) []string {
+	var list []string
+	for name := range all[dir].imports {
+		if inner, ok := strings.CutPrefix(name, "postrider/"); ok {
+			list = append(append(list, inner), reach(all, inner)...)
+		}
+	}
+	return list
+}
+
+func TestPackageComments(t *testing.T) {
+	for dir, s := range sources(t) {
+		if len(s.docs) != 1 {
+			t.Errorf("package %s (%s): one file has the package comment, not %d %v", s.name, dir, len(s.docs), s.docs)
+		}
+	}
+}
+
+// TestLibcOfSQLite: modernc.org/sqlite works with exactly the libc that it was built with.
+func TestLibcOfSQLite(t *testing.T) {
+	wanted := func(module string) string {
+		out, err := exec.Command("go", "list", "-m", "-f", "{{.GoMod}} {{.Version}}", module).Output()
+		if err != nil {
+			t.Fatalf("go list %s: %v", module, err)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	mod, _, _ := strings.Cut(wanted("modernc.org/sqlite"), " ")
+	_, libc, _ := strings.Cut(wanted("modernc.org/libc"), " ")
+	b, err := os.ReadFile(mod)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`(?m)^\s*(require )?modernc\.org/libc ` + regexp.QuoteMeta(libc) + `$`).Match(b) {
+		t.Errorf("modernc.org/libc is %s, which is not what modernc.org/sqlite asks for in %s", libc, mod)
+	}
+}

@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor"
+	"postrider/internal/kind"
+	"postrider/internal/record"
+)
+
+// hostAgents turns the values of --agent into agents. No process starts before an agent's first step.
+func hostAgents(specs []string, o kind.ExecOptions) (map[string]agent.Agent, error) {
+	agents := map[string]agent.Agent{}
+	for _, spec := range specs {
+		name, hosted, err := hostAgent(spec, o)
+		if agents[name] != nil {
+			return nil, Usagef("agent %s is given twice", name)
+		}
+		if err != nil {
+			return nil, err
+		}
+		agents[name] = hosted
+	}
+	return agents, nil
+}
+
+func hostAgent(flag string, o kind.ExecOptions) (name string, hosted kind.Hosted, err error) {
+	name, kindName, spec, err := kind.ParseSpec(flag)
+	if err == nil {
+		hosted, err = kind.New(kindName, name, spec, o)
+	}
+	if err != nil && !errors.Is(err, kind.ErrNoProgram) {
+		err = &UsageError{err}
+	}
+	return name, hosted, err
+}
+
+// dryRunAgent starts the agent of one --agent, invokes it for a step that is not committed, and stops it.
+func dryRunAgent(ctx context.Context, spec string, topics record.Topics, timeout time.Duration) (*executor.Dry, error) {
+	name, hosted, err := hostAgent(spec, kind.ExecOptions{Procs: 1, StepTimeout: timeout})
+	if err != nil {
+		return nil, err
+	}
+	dry, err := executor.DryStep(ctx, hosted, name, topics, timeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout/2)
+	defer cancel()
+	return dry, errors.Join(err, hosted.Close(ctx))
+}

@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// shutdownTimeout bounds a graceful shutdown, whatever a broker, an agent or a disk does.
+const shutdownTimeout = 10 * time.Second
+
+// untilSignal runs a command that needs a graceful shutdown. The first SIGINT, SIGTERM or SIGHUP cancels its context; a second
+// one, or shutdownTimeout, exits the process. Other commands die at the first signal, since they write one transaction.
+func untilSignal[T any](ctx context.Context, a *App, command func(context.Context, T) error, options T) error {
+	if a.intercept != nil {
+		return a.intercept(options)
+	}
+	// The handler stays installed until the process exits, so that a late duplicate signal cannot change the exit code.
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
+		signal.Notify(signals, syscall.SIGHUP)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var watcher sync.WaitGroup
+	finished := make(chan struct{})
+	watcher.Go(func() {
+		if a.watchSignals(signals, cancel, finished) {
+			os.Exit(exitFailure) //nolint:forbidigo // the command is stuck, so it cannot return an exit code
+		}
+	})
+	err := command(ctx, options)
+	close(finished)
+	watcher.Wait()
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return nil // stopped during startup
+	}
+	return err
+}
+
+// watchSignals calls cancel at the first signal, and reports whether the process must exit before the command has finished.
+// The second signal's default action would not do: a shell starts background jobs with SIGINT ignored.
+func (a *App) watchSignals(signals <-chan os.Signal, cancel func(), finished <-chan struct{}) (exit bool) {
+	var first os.Signal
+	select {
+	case <-finished:
+		return false
+	case first = <-signals:
+	}
+	cancel()
+	start, timeout := time.Now(), time.After(shutdownTimeout)
+	for {
+		select {
+		case <-finished:
+			return false
+		case s := <-signals:
+			// timeout(1) sends the same signal to its child and to the child's process group. That counts as one.
+			if s != first || time.Since(start) > 200*time.Millisecond {
+				return true
+			}
+		case <-timeout:
+			fmt.Fprintf(a.Stderr, "postrider: the end took longer than %s\n", shutdownTimeout)
+			return true
+		}
+	}
+}

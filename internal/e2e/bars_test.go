@@ -1,0 +1,148 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"postrider/internal/bench"
+	"postrider/internal/benchtest"
+	"postrider/internal/mqtttest"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// BenchmarkBarGrowth compares a file of 5,000,000 pending records of 1,000 runs, which takes 6 GB, with one of 50,000.
+func BenchmarkBarGrowth(b *testing.B) {
+	const runs, few = 1000, 50_000
+	groups := sqlite.Options{MaxGroup: 32}
+	large := benchtest.Backlog(b, runs, 5_000_000, groups)
+	b.Run("drain", func(b *testing.B) {
+		// The same records each round, so that both are in the kernel's cache; else this would compare the disk with memory.
+		again := func(n *bench.Node) func() float64 {
+			return func() float64 { benchtest.Unship(b, n); return drainCost(b, n, few) }
+		}
+		benchtest.Compare(b, 15, "µs/record", again(large), again(benchtest.Backlog(b, runs, few, groups)))
+	})
+	b.Run("unread", func(b *testing.B) { // other records each round, from wherever the kernel has left them
+		small := benchtest.Backlog(b, runs, few, groups)
+		benchtest.Compare(b, 9, "µs/record", func() float64 { return drainCost(b, large, few) },
+			func() float64 { benchtest.Unship(b, small); return drainCost(b, small, few) })
+	})
+	b.Run("step", func(b *testing.B) {
+		cost := func(n *bench.Node) float64 { return 1e6 / benchtest.StepRate(b, n, bench.Step, runs, 16*runs) }
+		benchtest.Compare(b, 9, "µs/step", func() float64 { return cost(large) },
+			func() float64 { return cost(benchtest.Backlog(b, runs, few, groups)) })
+	})
+}
+
+// drainCost is the microseconds that each of so many records takes to be drained and acknowledged, without a broker.
+func drainCost(b *testing.B, n *bench.Node, records int) float64 {
+	fence, err := n.Box.Lease(b.Context(), "bench")
+	benchtest.Must(b, err)
+	var cursor outbox.Cursor
+	begin, done := time.Now(), 0
+	for done < records {
+		items, err := n.Box.Drain(b.Context(), "", &cursor, 512)
+		if err != nil || len(items) == 0 {
+			b.Fatalf("after %d records: %v", done, err)
+		}
+		var marks []outbox.Shipped
+		for i, it := range items {
+			if i+1 == len(items) || items[i+1].Branch != it.Branch {
+				marks = append(marks, outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded})
+			}
+		}
+		benchtest.Must(b, n.Box.Ack(b.Context(), fence, marks))
+		done += len(items)
+	}
+	return time.Since(begin).Seconds() * 1e6 / float64(done)
+}
+
+// BenchmarkBarProgram measures what make build makes, as serve beside mosquitto: on an empty database, and on one with 1,000,000
+// pending records of 10,000 runs.
+func BenchmarkBarProgram(b *testing.B) {
+	const pending = 1_000_000
+	bin := filepath.Join(b.TempDir(), "postrider")
+	if out, err := exec.Command("make", "-C", "../..", "build", "BINARY="+bin).CombinedOutput(); err != nil {
+		b.Fatalf("build: %v\n%s", err, out)
+	}
+	b.Run("binary", func(b *testing.B) {
+		fi, err := os.Stat(bin)
+		benchtest.Must(b, err)
+		b.ReportMetric(float64(fi.Size())/1e6, "MB")
+	})
+	closed := func(n *bench.Node) string { benchtest.Must(b, n.Store.Close()); return n.Store.Path() }
+	empty, full := closed(benchtest.Node(b, sqlite.Options{})), closed(benchtest.Backlog(b, 10_000, pending, sqlite.Options{}))
+	broker := map[string]string{empty: benchtest.Mosquitto(b), full: benchtest.Mosquitto(b)} // at one, either would be a copy of the other
+	b.Run("boot", func(b *testing.B) {                                                       // until /readyz says 200
+		boot := func(db string) func() float64 {
+			return func() float64 {
+				begin := time.Now()
+				defer stopProgram(b, startProgram(b, bin, db, broker[db]))
+				return time.Since(begin).Seconds() * 1e3
+			}
+		}
+		benchtest.Compare(b, 15, "ms", boot(full), boot(empty))
+	})
+	b.Run("idle", func(b *testing.B) {
+		p := startProgram(b, bin, empty, broker[empty])
+		defer stopProgram(b, p)
+		<-time.After(10 * time.Second)
+		b.ReportMetric(peak(b, p), "MiB")
+	})
+	b.Run("draining", func(b *testing.B) {
+		store, err := sqlite.Open(b.Context(), full, sqlite.NodeSchema("", full), sqlite.Options{})
+		benchtest.Must(b, err)
+		defer store.Close()
+		n := &bench.Node{Store: store}
+		benchtest.Unship(b, n)
+		p := startProgram(b, bin, full, broker[full])
+		defer stopProgram(b, p)
+		for shipped, deadline := int64(0), time.Now().Add(10*time.Minute); shipped < pending; time.Sleep(200 * time.Millisecond) {
+			if shipped, err = n.Shipped(b.Context()); err != nil || time.Now().After(deadline) {
+				b.Fatalf("%d records are shipped: %v", shipped, err)
+			}
+			if shipped < pending/2 {
+				b.ReportMetric(peak(b, p), "first-half-MiB")
+			}
+		}
+		b.ReportMetric(peak(b, p), "MiB")
+	})
+}
+
+// startProgram returns when the node is ready.
+func startProgram(b *testing.B, bin, db, broker string) *exec.Cmd {
+	addr := mqtttest.Port(b)
+	p := benchtest.Start(b, bin, "serve", "--agent", bench.AgentName+"=go:counter", "--db", db, "--broker", broker, "--listen", addr)
+	client := http.Client{Timeout: time.Minute}
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
+		if resp, err := client.Get("http://" + addr + "/readyz"); err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK {
+			return p
+		}
+	}
+	b.Fatal("the node does not get ready")
+	return nil
+}
+
+func stopProgram(b *testing.B, p *exec.Cmd) {
+	benchtest.Must(b, p.Process.Signal(syscall.SIGTERM))
+	benchtest.Must(b, p.Wait())
+}
+
+// peak is the most resident memory that a process has had, in MiB. Linux knows.
+func peak(b *testing.B, p *exec.Cmd) float64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Process.Pid))
+	benchtest.Must(b, err)
+	_, rest, _ := bytes.Cut(status, []byte("VmHWM:"))
+	var kib float64
+	_, err = fmt.Sscan(string(rest), &kib)
+	benchtest.Must(b, err)
+	return kib / 1024
+}

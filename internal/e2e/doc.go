@@ -1,0 +1,4 @@
+// Package e2e contains only tests and benchmarks. They run the release binary as separate processes against real brokers,
+// kills and failing disks. The tests have the build tag faults and need root, strace, mosquitto, and python3 with paho-mqtt.
+// A missing tool fails them; they never skip.
+package e2e

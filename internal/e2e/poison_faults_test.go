@@ -1,0 +1,81 @@
+//go:build faults
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
+)
+
+const echo = `import sys, json
+for line in sys.stdin:
+    step = json.loads(line)
+    print(json.dumps({"id": step["id"], "events": [{"type": "echo", "data": step["input"]["data"]}]}), flush=True)
+`
+
+// A real broker hangs up on a record that is too large for it. The record is set aside, the others of its run and all other runs
+// go on, and when the broker's limit is raised it takes its place at the consumer.
+func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
+	t.Parallel()
+	bin, dir, addr := binary(t), t.TempDir(), mqtttest.Port(t)
+	db, foldDB, script := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db"), filepath.Join(dir, "echo.py")
+	if err := os.WriteFile(script, []byte(echo), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	broker := mosquittoAt(t, addr, "max_packet_size 3000")
+	proxy := mqtttest.NewProxy(t, addr)
+	foldHTTP := startFold(t, proxy.Addr(), foldDB)
+	spawn(t, bin, "serve", "--broker", addr, "--node", "n", "--agent", "echo=exec:python3 "+script, "--db", db)
+	sent := 0
+	send := func(run, data string) {
+		t.Helper()
+		sent++
+		args := []string{"send", "echo", run, "--id", strconv.Itoa(sent), "--data", strconv.Quote(data), "--db", db}
+		if sent == 1 {
+			testkit.Eventually(t, "an input is taken", func() bool { return spawnedWell(t, bin, args...) })
+			return
+		}
+		output(t, bin, args...)
+	}
+	has := func(what string, args ...string) func() bool {
+		return func() bool { return strings.Contains(output(t, bin, args...), what) }
+	}
+	send("one", "small")
+	testkit.Eventually(t, "the fold has the first run", func() bool {
+		return spawnedWell(t, bin, "fold", "show", "one", "--db", foldDB)
+	})
+	large := strings.Repeat("large", 1000)
+	send("one", large)
+	send("one", "behind")
+	for range 5 {
+		send("two", "beside")
+	}
+	testkit.Eventually(t, "it is dead, and nothing else waits", has(`"pending":0,"pending_bytes":0,"shipped":9,"withheld":0,"dead":1,`, "outbox", "stats", "--db", db, "-o", "json"))
+	testkit.Eventually(t, "what came behind it is there", has(`"behind"`, "fold", "show", "one", "--db", foldDB, "-o", "json"))
+	output(t, bin, "fold", "verify", "--db", foldDB) // no gap: there is a mark
+	if out := output(t, bin, "outbox", "dead", "--causes", "--db", db); !strings.Contains(out, "closes the connection when it gets this record") {
+		t.Errorf("causes:\n%s", out)
+	}
+	before := proxy.Counts().Subscribes
+	broker.end(syscall.SIGKILL)
+	mosquittoAt(t, addr)
+	proxy.Await("the fold is subscribed again", func(c mqtttest.Counts) bool { return c.Subscribes > before })
+	awaitReady(t, foldHTTP)
+	output(t, bin, "outbox", "requeue", "--all", "--db", db)
+	testkit.Eventually(t, "it is no dead letter any more", has(`"dead":0,`, "outbox", "stats", "--db", db, "-o", "json"))
+	testkit.Eventually(t, "it takes its place", has(large, "fold", "show", "one", "--db", foldDB, "-o", "json"))
+	output(t, bin, "fold", "verify", "--db", foldDB)
+}
+
+func spawnedWell(t *testing.T, bin string, args ...string) bool {
+	s := spawn(t, bin, args...)
+	<-s.done
+	return s.err == nil
+}

@@ -1,0 +1,185 @@
+//go:build faults
+
+package e2e
+
+import (
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
+)
+
+// frozen is a database with a backlog, and a relay process that was stopped with records in flight.
+type frozen struct {
+	t       *testing.T
+	bin, db string
+	broker  *mqtttest.Fake
+	first   *spawned
+	said    func(what string) bool // by the first
+}
+
+func newFrozen(t *testing.T) *frozen {
+	f := &frozen{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), broker: mqtttest.NewFake(t)}
+	node := spawn(t, f.bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", f.db, "--listen", "off")
+	testkit.Eventually(t, "an input is taken", func() bool {
+		return exec.Command(f.bin, "send", "counter", "r", "--id", "1", "--db", f.db).Run() == nil
+	})
+	for i := 2; i <= 5; i++ {
+		output(t, f.bin, "send", "counter", "r", "--id", strconv.Itoa(i), "--db", f.db)
+	}
+	testkit.Eventually(t, "its steps", func() bool { return showRun(t, f.bin, f.db).Step == 5 })
+	node.end(syscall.SIGTERM)
+	f.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+		if strings.Contains(p.Topic, "/events/") {
+			return mqtttest.Ignore
+		}
+		return mqtttest.Ack
+	})
+	f.first, f.said = f.relay()
+	testkit.Eventually(t, "records are in flight", func() bool { return published(f.broker, `"n":5`) > 0 })
+	f.stop()
+	f.broker.OnPublish(nil)
+	return f
+}
+
+// stop stops the first relay between two of its transactions. Inside of one it would keep SQLite's write lock, and nobody
+// could write until its end.
+func (f *frozen) stop() {
+	f.t.Helper()
+	db, err := sql.Open("sqlite", "file:"+f.db+"?mode=rw&_txlock=immediate&_busy_timeout=60000")
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer db.Close()
+	tx, err := db.Begin()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer tx.Rollback()
+	if err := f.first.Process.Signal(syscall.SIGSTOP); err != nil {
+		f.t.Fatal(err)
+	}
+	testkit.Eventually(f.t, "all threads of the relay stand", func() bool {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(f.first.Process.Pid, &status, syscall.WUNTRACED|syscall.WNOHANG, nil)
+		return err == nil && pid != 0 && status.Stopped()
+	})
+}
+
+// relay starts a relay; said looks for what it has logged.
+func (f *frozen) relay() (p *spawned, said func(what string) bool) {
+	log := filepath.Join(f.t.TempDir(), "log")
+	p = spawn(f.t, "sh", "-c", `exec "$0" "$@" 2>`+log, f.bin, "relay", "--broker", f.broker.URL(), "--db", f.db, "--listen", "off")
+	return p, func(what string) bool {
+		b, err := os.ReadFile(log)
+		return err == nil && strings.Contains(string(b), what)
+	}
+}
+
+// A relay that hangs keeps the lock: a second one names it, ships nothing, and ships all when it is dead.
+func TestStoppedRelayIsNamedAndReplaced(t *testing.T) {
+	t.Parallel()
+	f := newFrozen(t)
+	before := published(f.broker, "")
+	_, said := f.relay()
+	testkit.Eventually(t, "the second one says who holds the lock", func() bool {
+		return said(fmt.Sprintf("locked by %d@", f.first.Process.Pid))
+	})
+	if n := published(f.broker, "") - before; n != 0 {
+		t.Errorf("the second one published %d messages", n)
+	}
+	f.first.end(syscall.SIGKILL)
+	awaitShipped(t, f.db)
+}
+
+// The lock is taken away under a relay that hangs, and another one ships. When the first goes on, and gets its PUBACKs at last,
+// it changes nothing in the store, and waits.
+func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
+	t.Parallel()
+	f := newFrozen(t)
+	late := f.broker.Published()
+	if err := os.Remove(f.db + ".relay"); err != nil {
+		t.Fatal(err)
+	}
+	second, _ := f.relay()
+	awaitShipped(t, f.db)
+	before := f.rows()
+	for _, p := range late {
+		f.broker.Send(p.Conn, mqtttest.Puback<<4, 2, byte(p.ID>>8), byte(p.ID))
+	}
+	if err := f.first.Process.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the first one waits for the second", func() bool {
+		return f.said(fmt.Sprintf("locked by %d@", second.Process.Pid))
+	})
+	if after := f.rows(); after != before {
+		t.Errorf("the stale relay changed the store from\n%s\nto\n%s", before, after)
+	}
+}
+
+// rows is what a relay writes.
+func (f *frozen) rows() string {
+	f.t.Helper()
+	db, err := sql.Open("sqlite", "file:"+f.db+"?mode=ro&_pragma=busy_timeout(60000)")
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer db.Close()
+	var all []string
+	for _, query := range []string{
+		"SELECT json_group_array(json_array(id, shipped, exportable, ship_seq, deliveries, attempts, attempt_us, last_error)) FROM branch",
+		"SELECT json_group_array(json_array(seq, branch, upto, at_us)) FROM ship_log",
+		"SELECT json_group_array(json_array(fence, holder, since_us, last_error, next_us)) FROM relay_lease",
+		"SELECT json_group_array(json_array(branch, lsn, reason)) FROM dead",
+	} {
+		var rows string
+		if err := db.QueryRow(query).Scan(&rows); err != nil {
+			f.t.Fatal(err)
+		}
+		all = append(all, rows)
+	}
+	return strings.Join(all, "\n")
+}
+
+// A broker that gives one message at a time and keeps a hundred for who is away: it has confirmed and dropped the rest of what was
+// shipped meanwhile, and the fold comes to all of it.
+func TestBrokerWithTightLimits(t *testing.T) {
+	t.Parallel()
+	bin, dir := binary(t), t.TempDir()
+	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
+	_, url := mosquitto(t, "max_inflight_messages 1", "max_queued_messages 100")
+	fold := func() *spawned { return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off") }
+	first := fold()
+	held := func() (n int64) {
+		var v struct{ Records int64 }
+		out, _ := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output() // fails while something is missing
+		if json.Unmarshal(out, &v) != nil {
+			return -1
+		}
+		return v.Records
+	}
+	node := &devNode{t: t, http: mqtttest.Port(t), http1: http.DefaultClient}
+	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http)
+	testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", "0", "{}") })
+	testkit.Eventually(t, "the fold is subscribed and has its step", func() bool { return held() == 2 })
+	first.end(syscall.SIGTERM)
+	for i := 1; i <= 150; i++ {
+		testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", strconv.Itoa(i), "{}") })
+	}
+	awaitShipped(t, db)
+	fold()
+	testkit.Eventually(t, "the fold has the node's history", func() bool {
+		return held() == 152 && exec.Command(bin, "fold", "verify", "--db", foldDB, "--against", db).Run() == nil
+	})
+}

@@ -1,0 +1,48 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+)
+
+// Broker says how to connect to an MQTT broker. The files are read for every connection, so updated credentials are used
+// without a restart.
+type Broker struct {
+	URL          string // tcp://, mqtt://, tls://, ws://, wss:// or host:port
+	ClientID     string // default an ID stored in the database; a node also connects as ID-in and ID-look
+	User         string
+	PasswordFile string // one line with the password or token; mode 0600 or 0640
+	CAFile       string // CA certificate in PEM format; default the system's
+	CertFile     string // client certificate in PEM format
+	KeyFile      string // its private key; mode 0600 or 0640
+}
+
+func (b Broker) clientOptions() mqtt.Options {
+	return mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
+		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile}
+}
+
+// validate rejects settings with which no connection could succeed. It does not connect.
+func (b Broker) validate() error {
+	if (b.CertFile == "") != (b.KeyFile == "") {
+		return optionError("Broker", errors.New("CertFile and KeyFile must be set together"))
+	}
+	return cmp.Or(
+		optionError("Broker.User", record.CheckText(b.User)),
+		optionError("Broker.ClientID", record.CheckText(b.ClientID)),
+		optionError("Broker", b.clientOptions().Check()),
+	)
+}
+
+// redactedURL is the URL for logs: without the password, and without the query, which may contain a token.
+func (b Broker) redactedURL() string {
+	u, err := mqtt.ParseBroker(b.URL)
+	if err != nil {
+		return "?"
+	}
+	u.RawQuery = ""
+	return u.Redacted()
+}

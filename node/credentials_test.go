@@ -1,0 +1,116 @@
+package node
+
+import (
+	"crypto/tls"
+	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
+)
+
+// Credentials that are wrong, missing or renewed while a node runs: the reason is seen in /readyz and once a minute in the
+// log, steps go on, and what is put right is taken with the next connection. No secret is shown.
+func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
+	t.Parallel()
+	broker, ca, dir, began := mqtttest.NewFake(t), mqtttest.NewAuthority(t), t.TempDir(), time.Now()
+	from, to := began.Add(-time.Hour), began.Add(time.Hour)
+	pair, err := tls.LoadX509KeyPair(ca.Issue("127.0.0.1", from, to))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var wanted atomic.Value // the name in the client's certificate
+	wanted.Store("old")
+	addr := mqtttest.TLS(t, &tls.Config{
+		Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool(),
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if s.PeerCertificates[0].Subject.CommonName != wanted.Load() {
+				return errors.New("another client's certificate")
+			}
+			return nil
+		},
+	}, broker.Addr())
+	password := filepath.Join(dir, "password")
+	broker.OnLogin(func(user, password string) bool { return user == "line-1" && password == "s3cret 1" })
+	write := func(secret string) {
+		t.Helper()
+		if err := os.WriteFile(password, []byte(secret+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("s3cret 0")
+	reach := Broker{URL: "tls://" + addr, User: "line-1", PasswordFile: password, CAFile: ca.File}
+	reach.CertFile, reach.KeyFile = ca.Issue("old", from, to)
+
+	var log testkit.Log
+	o := echoOptions(t)
+	o.Broker, o.Listen, o.Logger = reach, "127.0.0.1:0", log.Logger()
+	n := open(t, newPath(t), o)
+	stop, url := start(t, n.Run), "http://"+n.HTTPAddr()
+	defer func() {
+		if t.Failed() {
+			t.Log(log.String())
+		}
+	}()
+	says := func(why string) {
+		t.Helper()
+		testkit.Eventually(t, "/readyz says "+why+" of both connections", func() bool {
+			code, body, err := testkit.Fetch(t.Context(), url+"/readyz")
+			return err == nil && code == http.StatusOK && strings.Count(string(body), why) == 2 // relay and inbound
+		})
+	}
+	step := func(id string) {
+		t.Helper()
+		testkit.Eventually(t, "an input is taken", func() bool {
+			code, _, err := testkit.Fetch(t.Context(), url+"/v1/tenants/default/agents/a/runs/r/inputs", `{"n":`+id+`}`, "Idempotency-Key: "+id)
+			return err == nil && code == http.StatusAccepted
+		})
+	}
+	arrives := func(data string) {
+		t.Helper()
+		broker.Await(data+" is published", func(all []mqtttest.FakePublish) bool {
+			return slices.ContainsFunc(all, func(p mqtttest.FakePublish) bool { return strings.Contains(p.Payload, data) })
+		})
+	}
+
+	says("bad user name or password")
+	step("1")
+	write("s3cret 1")
+	arrives(`{"n":1}`)
+	testkit.Eventually(t, "both connections are there to be cut", func() bool { return strings.Contains(log.String(), "inputs are subscribed") })
+
+	if err := os.Remove(password); err != nil {
+		t.Fatal(err)
+	}
+	broker.Cut()
+	says("password: no such file")
+	step("2")
+	broker.OnLogin(func(_, password string) bool { return password == "s3cret 2" })
+	wanted.Store("new")
+	cert, key := ca.Issue("new", from, to)
+	if err := errors.Join(os.Rename(cert, reach.CertFile), os.Rename(key, reach.KeyFile)); err != nil {
+		t.Fatal(err)
+	}
+	write("s3cret 2")
+	arrives(`{"n":2}`)
+
+	stop()
+	text := log.String()
+	if strings.Contains(text, "s3cret") {
+		t.Errorf("the log has a password:\n%s", text)
+	}
+	for _, reason := range []string{"refused", "credentials"} {
+		lines := regexp.MustCompile(`component=relay.* reason=`+reason).FindAllString(text, -1)
+		if most := 1 + int(time.Since(began)/time.Minute); len(lines) == 0 || len(lines) > most {
+			t.Errorf("%d lines say %s, at most %d should:\n%s", len(lines), reason, most, text)
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+// database is an open node database.
+type database struct {
+	path  string // as the caller gave it
+	store *sqlite.Store
+	id    sqlite.Node
+	lock  *sqlite.Lock // nil for a separate relay
+	log   *slog.Logger
+}
+
+var errNoPath = errors.New("the database path is empty")
+
+// openDatabase opens a node database. A missing one is created for the node newName, unless that is empty.
+func openDatabase(ctx context.Context, path, newName string, log *slog.Logger, metrics prometheus.Registerer) (*database, error) {
+	if path == "" {
+		return nil, errNoPath
+	}
+	warnIfUnsafeDisk(path, log)
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(newName, path), sqlite.Options{Create: newName != "", Logger: log, Metrics: metrics})
+	if err != nil {
+		return nil, err
+	}
+	id, err := sqlite.ReadNode(ctx, store)
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return &database{path: path, store: store, id: id, log: log}, nil
+}
+
+// openLockedDatabase opens a database for the one process that executes its steps.
+func openLockedDatabase(ctx context.Context, path string, o *Options, metrics prometheus.Registerer) (*database, error) {
+	// If the file was removed under a running node, do not create another in its place.
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		if err := checkUnlocked(path, "node"); err != nil {
+			return nil, err
+		}
+	}
+	db, err := openDatabase(ctx, path, o.newName(), o.Logger, metrics)
+	if errors.Is(err, sqlite.ErrNotFound) && o.newName() == "" {
+		return nil, optionError("Name", fmt.Errorf("required to create the database: %w", err))
+	}
+	if err != nil {
+		return nil, err
+	}
+	if o.Name != "" && o.Name != db.id.Name {
+		return nil, errors.Join(fmt.Errorf("%s is %w: %s, not %s", path, sqlite.ErrOtherNode, db.id.Name, o.Name), db.close())
+	}
+	if db.lock, err = takeLock(path, "node"); err != nil {
+		return nil, errors.Join(err, db.close())
+	}
+	return db, nil
+}
+
+// updateEpochFile records the database's progress in the file next to it, so that an older copy put in its place is detected.
+func (db *database) updateEpochFile(ctx context.Context) {
+	if err := sqlite.Note(ctx, db.store, db.id); err != nil && ctx.Err() == nil {
+		db.log.Warn("an older copy of the database may not be recognised later", "err", err)
+	}
+}
+
+// keepEpochFileCurrent updates the epoch file at once and then every minute. close does it a last time.
+func (db *database) keepEpochFileCurrent(ctx context.Context) error {
+	for {
+		db.updateEpochFile(ctx)
+		if !retry.Sleep(ctx, time.Minute) {
+			return nil
+		}
+	}
+}
+
+func (db *database) close() error {
+	if db.lock == nil {
+		return db.store.Close()
+	}
+	if db.store.Check() == nil { // otherwise the epoch file may belong to another database by now
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		db.updateEpochFile(ctx)
+	}
+	return errors.Join(db.store.Close(), db.lock.Release())
+}
+
+// diskOf is a variable because tests have no network file system.
+var diskOf = sqlite.DiskOf
+
+// warnIfUnsafeDisk warns about a file system on which SQLite can corrupt a database.
+func warnIfUnsafeDisk(path string, log *slog.Logger) {
+	if d, err := diskOf(path); err == nil && d.Risk != "" {
+		log.Warn("the database is on a file system that is not fit for it", "file", path, "file_system", d.Kind, "risk", d.Risk)
+	}
+}

@@ -1,0 +1,37 @@
+package node
+
+import (
+	"errors"
+
+	"postrider/executor"
+	"postrider/internal/sqlite"
+)
+
+// Errors for use with errors.Is. The first four are those of package executor, which query and admin return too.
+var (
+	ErrInvalid  = executor.ErrInvalid  // the request is wrong; the message names the field
+	ErrNotFound = executor.ErrNotFound // there is no such agent, run, step or input
+	ErrConflict = executor.ErrConflict // the request contradicts what is stored
+	ErrRefused  = executor.ErrRefused  // one of the Limits is reached; try again later
+
+	ErrLocked      = sqlite.ErrLocked                     // another node or fold has the database open
+	ErrStopped     = errors.New("the node has stopped")   // Run has returned, or Close was called
+	ErrNotConsumed = errors.New("input was not consumed") // see Node.Wait
+)
+
+// OptionError reports an option that cannot be used.
+type OptionError struct {
+	Option string // field name, such as "Steps.Workers"
+	Err    error
+}
+
+func (e *OptionError) Error() string { return "option " + e.Option + ": " + e.Err.Error() }
+func (e *OptionError) Unwrap() error { return e.Err }
+
+// optionError attributes err to an option. It returns nil if err is nil.
+func optionError(option string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &OptionError{option, err}
+}

@@ -1,0 +1,93 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/oklog/run"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/fold"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// FoldOptions configure RunFold. Broker is required. Fields without a comment mean the same as in Options.
+type FoldOptions struct {
+	Name       string // fixed when the database is created; default the host name with a random suffix
+	Broker     Broker
+	TopicRoot  string
+	Tenant     string // the only tenant to store; default all
+	Partitions []int  // from 0 to 15; default all
+	RetryMarks bool   // request again the events that were marked as undeliverable
+	Listen     string // metrics and health only
+	Logger     *slog.Logger
+}
+
+// RunFold subscribes to the events of all nodes and stores each exactly once in the fold database at path, until ctx ends.
+// A missing database is created.
+func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
+	log, root := cmp.Or(o.Logger, Defaults().Logger), cmp.Or(o.TopicRoot, Defaults().TopicRoot)
+	err = cmp.Or(o.Broker.validate(), optionalName("Name", o.Name), optionalName("Tenant", o.Tenant), optionError("TopicRoot", record.CheckRoot(root)))
+	if err != nil {
+		return err
+	}
+	http, err := listen(o.Listen, log)
+	if err != nil {
+		return err
+	}
+	defer http.close()
+	f, err := openFold(ctx, path, o.Name, log, http.metrics, http.metrics)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.close()) }()
+	subscriber, err := fold.NewSubscriber(f.Fold, fold.SubscriberOptions{Broker: o.Broker.clientOptions(), Topics: record.Topics{Root: root},
+		Partitions: o.Partitions, Tenant: o.Tenant, Logger: log.With("broker", o.Broker.redactedURL())})
+	if err != nil {
+		return err
+	}
+	if o.RetryMarks {
+		marks, err := f.RetryMarks(ctx)
+		if err != nil {
+			return err
+		}
+		log.Info("events with marks in their place are asked for again", "marks", marks)
+	}
+	http.require("store", f.Health)
+	http.check("fold", func(context.Context) (string, error) { return subscriber.Health() })
+	log.Info("fold runs", "fold", f.Name(), "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
+
+	var g run.Group
+	g.Add(actor(ctx, subscriber.Run))
+	g.Add(actor(ctx, http.serve))
+	g.Add(actor(ctx, watchFile(f.Check)))
+	return g.Run()
+}
+
+// lockedFold is an open fold database with its lock. Two subscribers would share a client ID and disconnect each other.
+type lockedFold struct {
+	*fold.Fold
+	lock *sqlite.Lock
+}
+
+// openFold opens or creates a fold database. storeMetrics is nil if a node's database already exports those metrics.
+func openFold(ctx context.Context, path, name string, log *slog.Logger, metrics, storeMetrics prometheus.Registerer) (*lockedFold, error) {
+	if path == "" {
+		return nil, errNoPath
+	}
+	warnIfUnsafeDisk(path, log)
+	f, err := fold.Open(ctx, path, fold.Options{Name: name, Metrics: metrics, Store: sqlite.Options{Create: true, Logger: log, Metrics: storeMetrics}})
+	if err != nil {
+		return nil, err
+	}
+	lock, err := takeLock(path, "fold")
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &lockedFold{f, lock}, nil
+}
+
+func (f *lockedFold) close() error { return errors.Join(f.Close(), f.lock.Release()) }

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"postrider/executor"
+	"postrider/executor/query"
+	"postrider/internal/httpapi"
+)
+
+// httpServer collects the metrics and health checks of a process, and serves them if it has a listener.
+type httpServer struct {
+	metrics *prometheus.Registry
+	checks  []httpapi.Check
+	inputs  *httpapi.Inputs // nil for a relay or a fold
+	server  *httpapi.Server // nil if HTTP is off
+}
+
+// listen binds addr, unless it is "" or "off".
+func listen(addr string, log *slog.Logger) (_ *httpServer, err error) {
+	h := &httpServer{metrics: prometheus.NewRegistry()}
+	h.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if addr != "" && addr != "off" {
+		if h.server, err = httpapi.Listen(addr, log); err != nil {
+			return nil, optionError("Listen", err)
+		}
+	}
+	return h, nil
+}
+
+// listenForInputs is listen for a node, which also accepts inputs.
+func listenForInputs(o *Options, ingress httpIngress) (_ *httpServer, err error) {
+	inputs := &httpapi.Inputs{Node: ingress}
+	if o.TokenFile != "" {
+		if inputs.Token, err = httpapi.ReadToken(o.TokenFile); err != nil {
+			return nil, optionError("TokenFile", err)
+		}
+	} else if o.Listen != "" && o.Listen != "off" && !isLoopback(o.Listen) {
+		return nil, optionError("Listen", fmt.Errorf("%q must be a loopback host:port unless TokenFile is set", o.Listen))
+	}
+	h, err := listen(o.Listen, o.Logger)
+	if err != nil {
+		return nil, err
+	}
+	h.inputs = inputs
+	return h, nil
+}
+
+// isLoopback allows an early error. The server checks the bound address again, because a name may resolve to anything.
+func isLoopback(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	return err == nil && (host == "" || host == "localhost" || net.ParseIP(host).IsLoopback()) // "" means 127.0.0.1
+}
+
+func (h *httpServer) addr() string {
+	if h.server == nil {
+		return ""
+	}
+	return h.server.Addr()
+}
+
+// check adds a readiness check that can pass, be degraded or fail.
+func (h *httpServer) check(name string, f func(context.Context) (degraded string, err error)) {
+	h.checks = append(h.checks, httpapi.Check{Name: name, Ask: f})
+}
+
+// require adds a readiness check that passes or fails.
+func (h *httpServer) require(name string, f func(context.Context) error) {
+	h.check(name, func(ctx context.Context) (string, error) { return "", f(ctx) })
+}
+
+// serve blocks until ctx ends, also if HTTP is off.
+func (h *httpServer) serve(ctx context.Context) error {
+	if h.server == nil {
+		<-ctx.Done()
+		return nil
+	}
+	return h.server.Run(ctx, h.metrics, h.inputs, h.checks...)
+}
+
+// close releases the port if serve never ran.
+func (h *httpServer) close() {
+	if h.server != nil {
+		_ = h.server.Close()
+	}
+}
+
+// httpIngress connects the HTTP input routes to a node.
+type httpIngress struct{ n *Node }
+
+func (i httpIngress) Submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+	return i.n.submit(ctx, in)
+}
+
+func (i httpIngress) FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error) {
+	return query.FindInput(ctx, i.n.Store(), tenant, run, id)
+}

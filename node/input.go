@@ -1,0 +1,123 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"postrider/executor"
+	"postrider/executor/query"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+)
+
+// Input is a message for an agent. Only Agent is required.
+type Input struct {
+	Agent  string          // NAME, or NAME@NODE for an agent on another node
+	Run    string          // created by its first input; default a new run with a generated name
+	Tenant string          // default "default"
+	ID     string          // idempotency key within Run; default a generated one
+	Type   string          // default "message"
+	Data   json.RawMessage // stored byte for byte, at most 8 MiB; default null
+
+	In time.Duration // deliver after this delay
+	At time.Time     // or at this time
+
+	Correlation, Causation string // IDs for tracing what led to this input
+	Trace                  string // W3C traceparent
+}
+
+// Sent identifies a stored input.
+type Sent struct {
+	Tenant, Run, ID string
+	Duplicate       bool // the input was already stored under this ID, and nothing changed
+
+	row int64 // in the inbox; 0 if unknown
+}
+
+// Send stores an input and returns when it is durable. It does not wait for the step. The agent sees "go" as the source.
+//
+// Errors: ErrInvalid, ErrNotFound (the agent was never hosted here and has no route), ErrConflict (the ID was used for other
+// content, or the run has ended or belongs to another agent), ErrRefused, ErrStopped.
+func (n *Node) Send(ctx context.Context, in Input) (Sent, error) {
+	input := executor.Input{
+		Tenant: cmp.Or(in.Tenant, record.DefaultTenant), Agent: in.Agent, Run: in.Run, ID: in.ID,
+		Type: cmp.Or(in.Type, "message"), Data: in.Data, Source: "go", In: in.In,
+		Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
+	}
+	if len(in.Data) == 0 {
+		input.Data = []byte("null")
+	}
+	if !in.At.IsZero() {
+		input.AtUS = in.At.UnixMicro()
+	}
+	if n.lifetime.Err() != nil {
+		return Sent{}, ErrStopped
+	}
+	s, err := n.submit(ctx, input)
+	return Sent{Tenant: s.Tenant, Run: s.Run, ID: s.ID, Duplicate: s.Duplicate, row: s.Row}, err
+}
+
+// Wait blocks until a step has consumed the input, or the input has been queued for another node. Run must be running in
+// another goroutine. Wait does not wait for the step's records to be published.
+//
+// It returns ErrNotConsumed, with the reason, if the input cannot proceed without an operator: it is a dead letter or was
+// dropped, its agent is not hosted, or its run is paused or has ended. It returns ErrStopped if the node stops first.
+func (n *Node) Wait(ctx context.Context, sent Sent) error {
+	poll := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+	for polls := 0; ; polls++ {
+		stopped := n.lifetime.Err() != nil // read first, so that the node's last step is not missed
+		in, err := sent.read(ctx, n.Store())
+		switch {
+		case err != nil && n.lifetime.Err() != nil:
+			return fmt.Errorf("%w: %w", ErrStopped, err)
+		case err != nil:
+			return cmp.Or(ctx.Err(), err)
+		case in.State == query.InputConsumed, in.State == query.InputHanded:
+			return nil
+		case needsOperator(&in):
+			return fmt.Errorf("%w: input %s of run %s is %s: %s", ErrNotConsumed, in.ID, in.Run, in.State,
+				cmp.Or(in.Reason, in.LastError, "its run is "+in.RunStatus))
+		case stopped:
+			return ErrStopped
+		case !retry.Sleep(ctx, poll.Limit(polls)):
+			return ctx.Err()
+		}
+	}
+}
+
+// read prefers the row, because finding a generated ID scans the run's inputs.
+func (s Sent) read(ctx context.Context, store *Store) (query.InputInfo, error) {
+	if s.row != 0 {
+		return query.ReadInput(ctx, store, s.row)
+	}
+	return query.FindInput(ctx, store, s.Tenant, s.Run, s.ID)
+}
+
+func needsOperator(in *query.InputInfo) bool {
+	switch in.State {
+	case query.InputDead, query.InputDropped, query.InputCancelled, query.InputUnhosted:
+		return true
+	}
+	return in.RunOver() || in.RunStatus == "paused"
+}
+
+// submit stores an input from Go or HTTP, and wakes the executor so that the input does not wait for the next poll.
+func (n *Node) submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+	submitted, err := executor.Submit(ctx, n.Store(), in)
+	if err == nil {
+		n.executor.Wake()
+	}
+	return submitted, err
+}
+
+// receive does the same for inputs from the broker.
+func (n *Node) receive(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+	outcomes, err := executor.Receive(ctx, n.Store(), in)
+	if err == nil {
+		n.executor.Wake()
+	}
+	return outcomes, err
+}

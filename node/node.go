@@ -1,0 +1,127 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+
+	"postrider/executor"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+	"postrider/relay"
+)
+
+// Store is the database handle that packages query and admin take.
+type Store = sqlite.Store
+
+// Node is an open node. Its methods are safe for concurrent use.
+type Node struct {
+	o        Options
+	db       *database
+	http     *httpServer
+	executor *executor.Executor
+	relay    *relay.Relay // nil without a broker
+	dev      *devServices // nil without Options.Dev
+
+	running  chan struct{}   // holds a token while Run runs, and after Close
+	lifetime context.Context // ends with ErrStopped when Run returns or Close is called
+	stop     context.CancelCauseFunc
+	close    func() error
+}
+
+// Open opens the node database at path, creating or upgrading it if necessary. It locks the file against other nodes and
+// registers the agents, so Send works before Run. It does not connect to Options.Broker. The caller must call Close.
+//
+// ctx applies only to opening. Errors include *OptionError and ErrLocked.
+func Open(ctx context.Context, path string, o Options) (*Node, error) {
+	o = o.withDefaults()
+	o.Agents = maps.Clone(o.Agents)
+	if err := o.validate(); err != nil {
+		return nil, err
+	}
+	n := &Node{o: o, running: make(chan struct{}, 1)}
+	n.lifetime, n.stop = context.WithCancelCause(context.Background())
+	n.close = sync.OnceValue(n.release)
+	if err := n.acquire(ctx, path); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	n.wire()
+	if err := n.executor.Register(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("start executor: %w", err), n.Close())
+	}
+	return n, nil
+}
+
+// acquire opens ports and files. Ports come first, so that a port in use leaves no new database behind.
+func (n *Node) acquire(ctx context.Context, path string) (err error) {
+	o := &n.o
+	if n.http, err = listenForInputs(o, httpIngress{n}); err != nil {
+		return err
+	}
+	if o.Dev != nil {
+		if n.dev, err = startDevBroker(o); err != nil {
+			return err
+		}
+		o.Broker.URL = n.dev.broker.URL()
+	}
+	if n.db, err = openLockedDatabase(ctx, path, o, n.http.metrics); err != nil {
+		return err
+	}
+	if err := o.validateRoutes(n.Name()); err != nil {
+		return optionError("Routes", err)
+	}
+	if n.dev != nil {
+		return n.dev.openFold(ctx, o, n.db, n.http.metrics)
+	}
+	return nil
+}
+
+// wire creates the relay and the executor, and registers metrics and health checks.
+func (n *Node) wire() {
+	store := n.db.store
+	n.http.require("store", store.Health)
+	o := n.o.executorOptions()
+	o.Metrics = n.http.metrics
+	if n.o.Broker.URL != "" {
+		n.relay = newRelay(n.db, &n.o, n.receive, n.http)
+		o.Notify = n.relay.Notify
+	}
+	n.executor = executor.New(store, n.Name(), n.o.Agents, o)
+	n.http.metrics.MustRegister(n.executor, outbox.New(store, n.Name()))
+	n.http.require("executor", func(context.Context) error { return n.executor.Health() })
+	n.http.check("inputs", func(ctx context.Context) (string, error) { return executor.Intake(ctx, store, "") })
+	if n.dev != nil {
+		n.http.check("fold", n.dev.health)
+	}
+}
+
+// Name returns the node's name as stored in its database.
+func (n *Node) Name() string { return n.db.id.Name }
+
+// Store returns the handle for packages query and admin. It is valid until Close, which closes it.
+func (n *Node) Store() *Store { return n.db.store }
+
+// HTTPAddr returns the host:port of the HTTP listener, or "" if there is none.
+func (n *Node) HTTPAddr() string { return n.http.addr() }
+
+// Close stops Run, waits for it to return, and releases the database and the ports. Unpublished records stay in the outbox
+// for the next start. Close may be called more than once, but not from an agent.
+func (n *Node) Close() error { return n.close() }
+
+// release also cleans up after an Open that failed partway.
+func (n *Node) release() (err error) {
+	n.stop(ErrStopped)
+	n.running <- struct{}{}
+	if n.db != nil {
+		err = n.db.close()
+	}
+	if n.dev != nil {
+		err = errors.Join(err, n.dev.close())
+	}
+	if n.http != nil {
+		n.http.close()
+	}
+	return err
+}

@@ -1,0 +1,145 @@
+package node
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor"
+	"postrider/internal/record"
+)
+
+// Options configure a node. Agents is required, and so is Name when the database is created.
+type Options struct {
+	// Name identifies the node in its fleet. It is fixed when the database is created and may be left empty later. Names of
+	// nodes, agents, tenants and runs have 1 to 64 of the characters A-Z a-z 0-9 _ -.
+	Name string
+
+	// Agents are the hosted agents by name. A panic in an agent is logged and counts as a failed attempt. If an agent has
+	// the method Close(context.Context) error, Run calls it after the last step.
+	Agents map[string]agent.Agent
+
+	// Routes say which node gets the inputs for an agent that is not hosted here.
+	Routes map[string]Route
+
+	// Broker is where records are published. Without a URL the node runs no relay, and records wait in the outbox.
+	Broker Broker
+
+	TopicRoot string // prefix of all topics, the same for nodes and folds; default "postrider"
+	Messaging Messaging
+	Steps     Steps
+	Retention Retention
+	Limits    Limits
+
+	Listen    string // host:port for metrics, health and inputs over HTTP; default off
+	TokenFile string // file with the bearer token for HTTP inputs; required unless Listen is a loopback address
+
+	Logger *slog.Logger // default slog.Default()
+	Dev    *Dev         // if set, a broker and a fold run in this process; excludes Broker
+}
+
+// Route names the node that hosts an agent.
+type Route struct {
+	Node       string
+	BestEffort bool // send inputs directly instead of through the outbox; an input may be sent twice
+}
+
+// Steps configures step execution.
+type Steps struct {
+	Workers     int   // runs in flight at once; default 64
+	MaxAttempts int   // failed attempts of a step before its run is paused; default 5
+	DeadLetter  bool  // after MaxAttempts, dead-letter the input instead of pausing the run
+	MaxContinue int64 // consecutive steps without input before a run is paused; default 10,000
+	MaxRecord   int   // bytes of data in one record; default 256 KiB
+}
+
+// Retention says how long history is kept. Positive durations must be at least a minute. A step is deleted when neither
+// KeepSteps nor KeepFor keeps it; if neither is set, all steps are kept.
+type Retention struct {
+	DedupWindow time.Duration // input IDs; default 7 days
+	KeepShipped time.Duration // published records; default 7 days, negative means forever
+	KeepSteps   int64         // number of a run's newest steps
+	KeepFor     time.Duration // age of steps
+}
+
+// Limits are the thresholds at which the node refuses new inputs. A negative value turns a limit off.
+type Limits struct {
+	MinFree          int64 // free bytes on the disk, at most a quarter of its size; default 64 MiB
+	MaxWAL           int64 // bytes in the write-ahead log; default 256 MiB, at least 32 MiB
+	MaxBacklog       int64 // unpublished records; default off
+	MaxTenantBacklog int64 // unpublished records of the input's tenant, not applied to MQTT inputs; default off
+}
+
+// Messaging configures what the relay receives, and how it treats records that cannot be delivered.
+type Messaging struct {
+	Public         []string       // agents that accept inputs from anyone on their inbox topic
+	Subscriptions  []Subscription // other topics whose messages become inputs
+	HoldPoison     bool           // hold a branch at a record that the broker rejects, instead of dead-lettering the record
+	ReceiptTimeout time.Duration  // until a command without a receipt is reported; default 24 hours, at least a minute
+}
+
+// Subscription turns MQTT messages into inputs for the tenant "default".
+type Subscription struct {
+	Filter string // MQTT topic filter
+	Agent  string
+	Run    string // optional; {n} stands for level n of the topic, counted from 0
+}
+
+// Defaults returns the values that zero options stand for. They are also the defaults of the postrider command's flags.
+func Defaults() Options { return Options{}.withDefaults() }
+
+func (o Options) withDefaults() Options {
+	const day = 24 * time.Hour
+	o.TopicRoot = cmp.Or(o.TopicRoot, record.DefaultRoot)
+	o.Messaging.ReceiptTimeout = cmp.Or(o.Messaging.ReceiptTimeout, day)
+	o.Steps.Workers = cmp.Or(o.Steps.Workers, 64)
+	o.Steps.MaxAttempts = cmp.Or(o.Steps.MaxAttempts, 5)
+	o.Steps.MaxContinue = cmp.Or(o.Steps.MaxContinue, 10_000)
+	o.Steps.MaxRecord = cmp.Or(o.Steps.MaxRecord, 256<<10)
+	o.Retention.DedupWindow = cmp.Or(o.Retention.DedupWindow, 7*day)
+	o.Retention.KeepShipped = cmp.Or(o.Retention.KeepShipped, 7*day)
+	o.Limits.MinFree = cmp.Or(o.Limits.MinFree, 64<<20)
+	o.Limits.MaxWAL = cmp.Or(o.Limits.MaxWAL, 256<<20)
+	o.Logger = cmp.Or(o.Logger, slog.Default()) //nolint:forbidigo // failures must be visible without configuration
+	return o
+}
+
+func (o *Options) topics() record.Topics { return record.Topics{Root: o.TopicRoot} }
+
+// executorOptions converts options that have their defaults. In the executor, zero turns a limit off.
+func (o *Options) executorOptions() executor.Options {
+	routes := map[string]executor.Route{}
+	for name, r := range o.Routes {
+		routes[name] = executor.Route(r)
+	}
+	return executor.Options{
+		Workers:     o.Steps.Workers,
+		MaxAttempts: o.Steps.MaxAttempts,
+		DeadLetter:  o.Steps.DeadLetter,
+		MaxContinue: o.Steps.MaxContinue,
+		MaxRecord:   o.Steps.MaxRecord,
+		DedupWindow: o.Retention.DedupWindow,
+		KeepShipped: max(0, o.Retention.KeepShipped),
+		KeepSteps:   max(0, o.Retention.KeepSteps),
+		KeepFor:     max(0, o.Retention.KeepFor),
+		Limits: executor.Limits{
+			MinFree:          max(0, o.Limits.MinFree),
+			MaxWAL:           max(0, o.Limits.MaxWAL),
+			MaxBacklog:       max(0, o.Limits.MaxBacklog),
+			MaxTenantBacklog: max(0, o.Limits.MaxTenantBacklog),
+		},
+		Routes: routes,
+		Topics: o.topics(),
+		Logger: o.Logger,
+	}
+}
+
+// ingress describes the topics on which the named node receives inputs.
+func (o *Options) ingress(node string) *record.Inlets {
+	in := &record.Inlets{Topics: o.topics(), Node: node, Public: o.Messaging.Public}
+	for _, s := range o.Messaging.Subscriptions {
+		in.Rules = append(in.Rules, record.Rule(s))
+	}
+	return in
+}

@@ -1,0 +1,68 @@
+package node
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"postrider/executor"
+	"postrider/internal/record"
+)
+
+func TestZeroIsTheDefaultAndNegativeIsOff(t *testing.T) {
+	t.Parallel()
+	const week = 7 * 24 * time.Hour
+	want := executor.Options{Workers: 64, MaxAttempts: 5, MaxContinue: 10_000, MaxRecord: 256 << 10, DedupWindow: week, KeepShipped: week,
+		Limits: executor.Limits{MinFree: 64 << 20, MaxWAL: 256 << 20}, Topics: record.Topics{Root: "postrider"}, Routes: map[string]executor.Route{}}
+	check := func(o Options) {
+		t.Helper()
+		want.Logger = o.Logger
+		n := open(t, newPath(t), o)
+		if got := n.o.executorOptions(); !reflect.DeepEqual(got, want) || n.HTTPAddr() != "" {
+			t.Errorf("HTTP on %q with\n     %+v\nwant %+v", n.HTTPAddr(), got, want)
+		}
+	}
+	o := echoOptions(t)
+	check(o)
+	o.Retention, o.Limits = Retention{KeepShipped: -1, KeepSteps: -1, KeepFor: -1}, Limits{-1, -1, -1, -1}
+	want.KeepShipped, want.Limits = 0, executor.Limits{}
+	check(o)
+}
+
+func TestBadOptionIsNamedAndCreatesNothing(t *testing.T) {
+	t.Parallel()
+	for want, change := range map[string]func(o *Options){
+		"Name: required":                  func(o *Options) { o.Name = "" },
+		`Name: "a b"`:                     func(o *Options) { o.Name = "a b" },
+		"Agents: at least one":            func(o *Options) { o.Agents = nil },
+		"Agents: agent b is nil":          func(o *Options) { o.Agents["b"] = nil },
+		`Agents: "a/b"`:                   func(o *Options) { o.Agents["a/b"] = o.Agents["a"] },
+		"Routes: b=n1 names this node":    func(o *Options) { o.Routes = map[string]Route{"b": {Node: "n1"}} },
+		"Routes: b=:":                     func(o *Options) { o.Routes = map[string]Route{"b": {}} },
+		"Broker: broker address is empty": func(o *Options) { o.Broker.User = "u" },
+		"Broker: CertFile and KeyFile":    func(o *Options) { o.Broker = Broker{URL: "127.0.0.1", CertFile: "c"} },
+		"Dev: runs its own broker":        func(o *Options) { o.Dev, o.Broker.URL = &Dev{}, "127.0.0.1" },
+		"TopicRoot:":                      func(o *Options) { o.TopicRoot = "a/#" },
+		"Messaging: agent b is not":       func(o *Options) { o.Messaging.Public = []string{"b"} },
+		"Messaging: subscription":         func(o *Options) { o.Messaging.Subscriptions = []Subscription{{Filter: "#", Agent: "a"}} },
+		"Steps.Workers: -1":               func(o *Options) { o.Steps.Workers = -1 },
+		"Retention.KeepFor: 30ns":         func(o *Options) { o.Retention.KeepFor = 30 },
+		"Limits.MaxWAL: 64":               func(o *Options) { o.Limits.MaxWAL = 64 },
+		`Listen: "0.0.0.0:0" must be`:     func(o *Options) { o.Listen = "0.0.0.0:0" },
+		"TokenFile:":                      func(o *Options) { o.TokenFile = "missing" },
+	} {
+		path, o := newPath(t), echoOptions(t)
+		change(&o)
+		_, err := Open(t.Context(), path, o)
+		if _, ok := errors.AsType[*OptionError](err); !ok || !strings.HasPrefix(err.Error(), "option "+want) || strings.Contains(err.Error(), " --") {
+			t.Errorf("got %v, want option %s", err, want)
+		}
+		if files, err := os.ReadDir(filepath.Dir(path)); err != nil || len(files) > 0 {
+			t.Errorf("%s: created %v: %v", want, files, err)
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"database/sql"
+	"flag"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/fold"
+	"postrider/internal/bench"
+	"postrider/internal/benchtest"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+	"postrider/outbox"
+)
+
+var scale = flag.Int("scale", 2000, "records in the file of TestScale; 5000000 take 6 GB")
+
+// harmless are the scans that do not grow with the file: of tables with a row for each flag or process, of a query's own few rows, and of partial
+// indexes that hold just what is looked for.
+var harmless = regexp.MustCompile(`^SCAN ((agent|route|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|(CONSTANT ROW|w|t|g|\(subquery-\d+\))$|` +
+	`\w+ USING (COVERING )?INDEX (run_running|run_unhosted)$)`)
+
+// TestScale has a node start, take inputs and steps, and ship, and a fold take some records in. It asks for the plan of each
+// statement that they have kept for that: none reads through a table, and none sorts.
+func TestScale(t *testing.T) {
+	t.Parallel()
+	var written, folded statements
+	runs := min(1000, *scale/100)
+	n := benchtest.Backlog(t, runs, *scale, sqlite.Options{BeforeStatement: written.add})
+	o := echoOptions(t)
+	o.Broker = startBroker(t)
+	id, err := sqlite.ReadNode(t.Context(), n.Store)
+	benchtest.Must(t, err)
+	r := newRelay(&database{store: n.Store, id: id}, &o, receiveOnceRegistered(n.Store), &httpServer{metrics: prometheus.NewRegistry()})
+	all := func() []string { return append(n.Store.Queries(), written.list()...) }
+	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Store: sqlite.Options{Create: true, BeforeStatement: folded.add}})
+	benchtest.Must(t, err)
+	defer f.Close()
+	items, err := n.Box.Drain(t.Context(), "", &outbox.Cursor{}, 32)
+	benchtest.Must(t, err)
+	var arrived []fold.Arrived
+	for _, it := range slices.Backward(append(items, items...)) { // with gaps and duplicates
+		arrived = append(arrived, fold.Arrived{Record: it.Record})
+	}
+	_, err = f.Apply(t.Context(), arrived)
+	benchtest.Must(t, err)
+	checkPlans(t, f.Reader(), folded.list())
+	benchtest.Must(t, bench.Beside(t.Context(), r.Run, func(context.Context) error {
+		benchtest.StepRate(t, n, bench.Step, runs, 2*runs)
+		for _, part := range []string{"INSERT INTO inbox", "INSERT INTO checkpoint", "FROM walk", "INSERT INTO ship_log", "FROM unreceipted"} {
+			testkit.Eventually(t, "a statement has "+part, func() bool { return strings.Contains(strings.Join(all(), "\n"), part) })
+		}
+		return nil
+	}))
+	checkPlans(t, n.Store.Reader(), all())
+}
+
+type statements struct{ seen sync.Map }
+
+func (s *statements) add(q string) error { s.seen.LoadOrStore(q, nil); return nil }
+
+func (s *statements) list() (all []string) {
+	for q := range s.seen.Range {
+		all = append(all, q.(string))
+	}
+	return all
+}
+
+func checkPlans(t *testing.T, db *sql.DB, queries []string) {
+	t.Helper()
+	for _, q := range queries {
+		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
+		benchtest.Must(t, err)
+		for rows.Next() {
+			var step string
+			benchtest.Must(t, rows.Scan(new(int), new(int), new(int), &step))
+			if strings.HasPrefix(step, "SCAN ") && !harmless.MatchString(step) || strings.Contains(step, "TEMP B-TREE") || strings.Contains(step, "AUTOMATIC") {
+				t.Errorf("%s\nof\n%s", step, q)
+			}
+		}
+		benchtest.Must(t, rows.Err())
+	}
+	t.Logf("%d statements", len(queries))
+}

@@ -1,0 +1,100 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/oklog/run"
+
+	"postrider/executor"
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/outbox"
+	"postrider/relay"
+)
+
+// RelayOptions configure RunRelay. Broker is required. The fields mean the same as in Options.
+type RelayOptions struct {
+	Broker    Broker
+	TopicRoot string
+	Messaging Messaging
+	Listen    string // metrics and health only
+	Logger    *slog.Logger
+}
+
+// RunRelay publishes the records of the existing node database at path and receives its MQTT inputs, until ctx ends. The node
+// may be stopped, or running without a broker. Of several relays on one database, one works and the others wait.
+func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
+	o := Options{Broker: r.Broker, TopicRoot: r.TopicRoot, Messaging: r.Messaging, Logger: r.Logger}.withDefaults()
+	if err := cmp.Or(o.Broker.validate(), o.validateRelay()); err != nil {
+		return err
+	}
+	http, err := listen(r.Listen, o.Logger)
+	if err != nil {
+		return err
+	}
+	defer http.close()
+	db, err := openDatabase(ctx, path, "", o.Logger, http.metrics)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, db.close()) }()
+	http.metrics.MustRegister(outbox.New(db.store, db.id.Name))
+	http.require("store", db.store.Health)
+	o.Logger.Info("relay runs", "node", db.id.Name, "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
+
+	var g run.Group
+	g.Add(actor(ctx, newRelay(db, &o, receiveOnceRegistered(db.store), http).Run))
+	g.Add(actor(ctx, http.serve))
+	g.Add(actor(ctx, watchFile(db.store.Check)))
+	return g.Run()
+}
+
+// receiveOnceRegistered stores inputs for a node in another process, which finds them by polling. Until that node has
+// registered its agents, inputs stay at the broker, because each would become a dead letter.
+func receiveOnceRegistered(store *Store) relay.Receive {
+	registered := false // the relay calls from one goroutine
+	return func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+		if !registered {
+			if err := executor.Registered(ctx, store); err != nil {
+				return nil, err
+			}
+			registered = true
+		}
+		return executor.Receive(ctx, store, in)
+	}
+}
+
+// newRelay builds a relay with its three connections: one publishes, one receives inputs, and one reads the node's retained
+// state. It registers the relay's metrics and health checks with http.
+func newRelay(db *database, o *Options, receive relay.Receive, http *httpServer) *relay.Relay {
+	client := func(suffix string) mqtt.Options {
+		c := o.Broker.clientOptions()
+		c.ClientID = cmp.Or(c.ClientID, db.id.ClientID) + suffix
+		return c
+	}
+	log := o.Logger.With("broker", o.Broker.redactedURL())
+	box := outbox.New(db.store, db.id.Name)
+	birth := relay.NewBirth(box, o.topics(), client("-look"),
+		relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}, o.Messaging.Public, log)
+	receiver := relay.NewReceiver(box, o.ingress(db.id.Name), client("-in"), receive,
+		relay.ReceiverOptions{Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth})
+	dial := func(ctx context.Context) (relay.Conn, error) {
+		publisher := client("")
+		publisher.Will = birth.Will()
+		c, err := mqtt.Dial(ctx, publisher)
+		if err != nil {
+			return nil, err // not c: a nil *mqtt.Client would make a non-nil Conn
+		}
+		return c, nil
+	}
+	r := relay.New(box, o.topics(), dial, relay.Options{
+		HoldPoison: o.Messaging.HoldPoison, ReceiptTimeout: o.Messaging.ReceiptTimeout, Logger: log, Metrics: http.metrics,
+		Receiver: receiver, Birth: birth, Forward: executor.NewForwarder(db.store, db.id).Forward,
+	})
+	http.check("relay", func(context.Context) (string, error) { return r.Health() })
+	http.check("inbound", func(context.Context) (string, error) { return receiver.Health() })
+	return r
+}

@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+)
+
+// A relay that is started before its node leaves inputs at the broker, and says why: no agent is known yet, and each would
+// be a dead letter.
+func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
+	t.Parallel()
+	store, broker := testkit.NewStore(t, sqlite.Options{}), startBroker(t)
+	var log testkit.Log
+	start(t, func(ctx context.Context) error {
+		return RunRelay(ctx, store.Path(), RelayOptions{Broker: broker, Logger: log.Logger()})
+	})
+	logged := func(what string) func() bool { return func() bool { return strings.Contains(log.String(), what) } }
+	testkit.Eventually(t, "inputs are subscribed", logged("inputs are subscribed"))
+
+	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker.URL, ClientID: "sender"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	d := c.Publish("postrider/v1/acme/nodes/n1/inbox", false,
+		[]byte(`{"specversion":"1.0","id":"1","source":"/shop","type":"order","toagent":"a","torun":"r","data":1}`))
+	testkit.Receive(t, "PUBACK", d.Done())
+	if err := d.Error(); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the reason is logged", logged("its node has not run yet"))
+	count := func(query string) (n int) {
+		t.Helper()
+		if err := store.Get(t.Context(), query, nil, &n); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	if n := count("SELECT count(*) FROM inbox"); n != 0 {
+		t.Errorf("%d inputs were taken in", n)
+	}
+
+	start(t, open(t, store.Path(), echoOptions(t)).Run)
+	testkit.Eventually(t, "the input is a step", func() bool { return count("SELECT count(*) FROM inbox WHERE consumed_step = 1") == 1 })
+	if n := count("SELECT count(*) FROM inbox"); n != 1 {
+		t.Errorf("%d inputs, one was sent", n)
+	}
+}

@@ -1,0 +1,111 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"postrider/internal/record"
+)
+
+// validate checks options that have their defaults, before any file is created. It returns the first error.
+func (o *Options) validate() error {
+	if o.Dev != nil && o.Broker != (Broker{}) {
+		return optionError("Dev", errors.New("runs its own broker, so Broker must be empty"))
+	}
+	return cmp.Or(
+		optionalName("Name", o.Name),
+		optionError("Agents", o.validateAgents()),
+		optionError("Routes", o.validateRoutes(o.newName())),
+		o.validateRelay(),
+		optionError("Messaging", o.validateRecipients()),
+		atLeast("Steps.Workers", o.Steps.Workers, 1),
+		atLeast("Steps.MaxAttempts", o.Steps.MaxAttempts, 1),
+		atLeast("Steps.MaxContinue", o.Steps.MaxContinue, 1),
+		atLeast("Steps.MaxRecord", o.Steps.MaxRecord, 1),
+		atLeast("Retention.DedupWindow", o.Retention.DedupWindow, time.Minute),
+		offOrAtLeast("Retention.KeepShipped", o.Retention.KeepShipped, time.Minute),
+		offOrAtLeast("Retention.KeepFor", o.Retention.KeepFor, time.Minute),
+		offOrAtLeast("Limits.MaxWAL", o.Limits.MaxWAL, 32<<20),
+	)
+}
+
+func (o *Options) validateAgents() error {
+	if len(o.Agents) == 0 {
+		return errors.New("at least one agent is required")
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Agents)) {
+		if err := record.CheckName(name); err != nil {
+			return err
+		}
+		if o.Agents[name] == nil {
+			return fmt.Errorf("agent %s is nil", name)
+		}
+	}
+	return nil
+}
+
+func (o *Options) validateRoutes(self string) error {
+	for _, agent := range slices.Sorted(maps.Keys(o.Routes)) {
+		to := o.Routes[agent].Node
+		if err := cmp.Or(record.CheckName(agent), record.CheckName(to)); err != nil {
+			return fmt.Errorf("%s=%s: %w", agent, to, err)
+		}
+		if to == self {
+			return fmt.Errorf("%s=%s names this node itself", agent, to)
+		}
+	}
+	return nil
+}
+
+// validateRelay checks the options that a node shares with a separate relay.
+func (o *Options) validateRelay() error {
+	if o.Broker != (Broker{}) {
+		if err := o.Broker.validate(); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(
+		optionError("TopicRoot", record.CheckRoot(o.TopicRoot)),
+		optionError("Messaging", o.ingress("node").Check()), // the real name is not known yet
+		atLeast("Messaging.ReceiptTimeout", o.Messaging.ReceiptTimeout, time.Minute),
+	)
+}
+
+// validateRecipients rejects MQTT inputs that could never reach an agent.
+func (o *Options) validateRecipients() error {
+	recipients := slices.Clone(o.Messaging.Public)
+	for _, s := range o.Messaging.Subscriptions {
+		recipients = append(recipients, s.Agent)
+	}
+	for _, name := range recipients {
+		if _, routed := o.Routes[name]; !routed && o.Agents[name] == nil {
+			return fmt.Errorf("agent %s is not hosted here and has no route", name)
+		}
+	}
+	return nil
+}
+
+func optionalName(option, name string) error {
+	if name == "" {
+		return nil
+	}
+	return optionError(option, record.CheckName(name))
+}
+
+func atLeast[T int | ~int64](option string, value, minimum T) error {
+	if value < minimum {
+		return optionError(option, fmt.Errorf("%v is below the minimum of %v", value, minimum))
+	}
+	return nil
+}
+
+func offOrAtLeast[T ~int64](option string, value, minimum T) error {
+	if value <= 0 {
+		return nil
+	}
+	return atLeast(option, value, minimum)
+}
