@@ -200,3 +200,16 @@ func (a *App) completeFolded(c *cobra.Command, given []string, begun string) ([]
 	}
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
+
+// completeRecord offers the ids of dead letters.
+func (a *App) completeRecord(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
+		records, _, err := outbox.New(store, "").List(ctx, outbox.Filter{Tenant: a.tenant, States: []string{"dead"}, Limit: completionMost})
+		for _, r := range records {
+			if n := number(r.ID); strings.HasPrefix(n, begun) && !slices.Contains(given, n) {
+				offers = append(offers, n+"\t"+clean(r.Run+" "+r.Type))
+			}
+		}
+		return offers, err
+	})
+}

@@ -41,15 +41,6 @@ func (d *devNode) start() {
 	awaitReady(d.t, d.http)
 }
 
-// awaitReady waits until all is well with the process that listens at addr: what is published before reaches nobody.
-func awaitReady(t *testing.T, addr string) {
-	t.Helper()
-	testkit.Eventually(t, addr+" is there, and subscribed", func() bool {
-		code, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/readyz")
-		return err == nil && code == http.StatusOK && !bytes.Contains(body, []byte(`"degraded"`))
-	})
-}
-
 // post gives an input over HTTP; false: it must be given again.
 func (d *devNode) post(run, id, data string) bool {
 	req, err := http.NewRequest(http.MethodPost, "http://"+d.http+"/v1/tenants/default/agents/counter/runs/"+run+"/inputs", strings.NewReader(data))

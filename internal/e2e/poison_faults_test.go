@@ -73,9 +73,3 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 	testkit.Eventually(t, "it takes its place", has(large, "fold", "show", "one", "--db", foldDB, "-o", "json"))
 	output(t, bin, "fold", "verify", "--db", foldDB)
 }
-
-func spawnedWell(t *testing.T, bin string, args ...string) bool {
-	s := spawn(t, bin, args...)
-	<-s.done
-	return s.err == nil
-}

@@ -4,9 +4,7 @@ package e2e
 
 import (
 	"database/sql"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -150,36 +148,4 @@ func (f *frozen) rows() string {
 		all = append(all, rows)
 	}
 	return strings.Join(all, "\n")
-}
-
-// A broker that gives one message at a time and keeps a hundred for who is away: it has confirmed and dropped the rest of what was
-// shipped meanwhile, and the fold comes to all of it.
-func TestBrokerWithTightLimits(t *testing.T) {
-	t.Parallel()
-	bin, dir := binary(t), t.TempDir()
-	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
-	_, url := mosquitto(t, "max_inflight_messages 1", "max_queued_messages 100")
-	fold := func() *spawned { return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off") }
-	first := fold()
-	held := func() (n int64) {
-		var v struct{ Records int64 }
-		out, _ := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output() // fails while something is missing
-		if json.Unmarshal(out, &v) != nil {
-			return -1
-		}
-		return v.Records
-	}
-	node := &devNode{t: t, http: mqtttest.Port(t), http1: http.DefaultClient}
-	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http)
-	testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", "0", "{}") })
-	testkit.Eventually(t, "the fold is subscribed and has its step", func() bool { return held() == 2 })
-	first.end(syscall.SIGTERM)
-	for i := 1; i <= 150; i++ {
-		testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", strconv.Itoa(i), "{}") })
-	}
-	awaitShipped(t, db)
-	fold()
-	testkit.Eventually(t, "the fold has the node's history", func() bool {
-		return held() == 152 && exec.Command(bin, "fold", "verify", "--db", foldDB, "--against", db).Run() == nil
-	})
 }

@@ -3,12 +3,9 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor/admin"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -69,39 +66,4 @@ func (a *App) listCauses(ctx context.Context, store *sqlite.Store, f outbox.Filt
 		return a.table([]string{"RECORDS", "FIRST", "LAST", "CAUSE"}, rows)
 	}
 	return out.end()
-}
-
-func (a *App) outboxRequeue() *cobra.Command {
-	return a.operation("requeue", "Have dead letters sent again", `Have dead letters sent again, each alone, after all that is pending: under the key that it always had, so that consumers
-put it in its place and nobody counts it twice. One stays a dead letter until the broker has confirmed it. The node may be
-running.
-
-With ids, all of them are requeued or none; with --run or --all, those that can be, and the others are named. What a rewind
-took back cannot be, nor what has expired.`,
-		"  postrider outbox requeue 17 18\n  postrider outbox requeue --run run-1 --reason 'limit raised'\n  postrider outbox requeue --all --tenant ''",
-		admin.RequeueRecords, a.completeRecord)
-}
-
-func (a *App) outboxDrop() *cobra.Command {
-	return a.operation("drop", "Give records up for good", `Give up dead letters, or the record at which a run's records are held, which then go on. Consumers keep the mark of an
-event. Nothing is deleted before its time: they stay listed with postrider outbox ls --state dropped. The node may be
-running.
-
-By its id, and never by --run or --all, also a command whose receiver has not said what became of it: it is not sent again,
-and may or may not have arrived.`,
-		"  postrider outbox drop 17 --reason 'no longer needed'\n  postrider outbox drop --run run-1\n  postrider outbox drop --all",
-		admin.DropRecords, a.completeRecord)
-}
-
-// completeRecord offers the ids of dead letters.
-func (a *App) completeRecord(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
-	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
-		records, _, err := outbox.New(store, "").List(ctx, outbox.Filter{Tenant: a.tenant, States: []string{"dead"}, Limit: completionMost})
-		for _, r := range records {
-			if n := number(r.ID); strings.HasPrefix(n, begun) && !slices.Contains(given, n) {
-				offers = append(offers, n+"\t"+clean(r.Run+" "+r.Type))
-			}
-		}
-		return offers, err
-	})
 }

@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"postrider/internal/record"
+)
+
+const envPrefix = "POSTRIDER_"
+
+// wanted says what the value of a flag has to be.
+func wanted(f *pflag.Flag) string {
+	switch f.Value.Type() {
+	case "bool":
+		return "true or false"
+	case "duration":
+		return "a duration such as 5m"
+	}
+	return "a number that fits" // there are no others that refuse text
+}
+
+// environment takes flags that were not given from the environment.
+func (a *App) environment(c *cobra.Command) (err error) {
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		name := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+		value := os.Getenv(name)
+		if err != nil || f.Changed || value == "" || f.Name == "help" || slices.Contains(a.foreign, f.Name) {
+			return
+		}
+		values := []string{value}
+		if _, repeated := f.Value.(pflag.SliceValue); repeated {
+			values = strings.FieldsFunc(value, func(r rune) bool { return r == '\n' })
+		}
+		for _, v := range values {
+			if c.Flags().Set(f.Name, v) != nil {
+				err = Usagef("environment variable %s: %q is not %s", name, v, wanted(f))
+				return
+			}
+		}
+		a.fromEnv = append(a.fromEnv, f.Name)
+	})
+	return err
+}
+
+// given says that the command line itself has a flag: the environment speaks to other commands too.
+func (a *App) given(c *cobra.Command, flag string) bool {
+	return c.Flags().Changed(flag) && !slices.Contains(a.fromEnv, flag)
+}
+
+// prepare takes in the environment and checks the flags that all commands share.
+func (a *App) prepare(c *cobra.Command) error {
+	if completing(c) { // in the name of another command, whose flags are not known yet
+		c.Root().SetErr(io.Discard)
+		return nil
+	}
+	if err := a.environment(c); err != nil {
+		return err
+	}
+	if f := c.Flags().Lookup("db"); f != nil && f.Value.String() == "" {
+		return Usagef("--db: the name of a file is missing")
+	}
+	switch a.output {
+	case "table", "json", "jsonl":
+	default:
+		return Usagef("--output: %q is not table, json or jsonl", a.output)
+	}
+	if a.tenant != "" {
+		if err := record.CheckName(a.tenant); err != nil {
+			return Usagef("--tenant or POSTRIDER_TENANT: %w", err)
+		}
+	}
+	var o slog.HandlerOptions
+	var level slog.Level
+	if err := level.UnmarshalText([]byte(a.logLevel)); err != nil {
+		return Usagef("--log-level: %q is not debug, info, warn or error", a.logLevel)
+	}
+	o.Level = level
+	switch a.logFormat {
+	case "text":
+		a.Log = slog.New(slog.NewTextHandler(a.Stderr, &o))
+	case "json":
+		a.Log = slog.New(slog.NewJSONHandler(a.Stderr, &o))
+	default:
+		return Usagef("--log-format: %q is not text or json", a.logFormat)
+	}
+	return nil
+}
+
+// oneTenant is for commands that are about one run.
+func (a *App) oneTenant() error {
+	if a.tenant == "" {
+		return Usagef("--tenant: a run has one; '' stands for all of them")
+	}
+	return nil
+}
+
+func topicRoot(f *pflag.FlagSet, root *string) {
+	f.StringVar(root, "topic-root", record.DefaultRoot, "`TOPIC` above all topics, the same for nodes and folds")
+}
+
+func listen(f *pflag.FlagSet, addr *string, ownDefault string) {
+	f.StringVar(addr, "listen", ownDefault, "`ADDR` of metrics and health over HTTP; port 0 takes a free one, off is none")
+}
+
+// checkListen refuses what is no address, and turns off into "".
+func checkListen(addr *string) error {
+	if *addr == "off" {
+		*addr = ""
+		return nil
+	}
+	return checkAddr("listen", *addr)
+}
+
+// loopback reports whether an address that checkListen let through is for this machine's programs only.
+func loopback(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr)
+	return host == "" || host == "localhost" || net.ParseIP(host).IsLoopback() // an empty one stands for 127.0.0.1
+}
+
+func checkAddr(flag, addr string) error {
+	if addr == "" {
+		return Usagef("--%s: an address is missing", flag)
+	}
+	if _, port, err := net.SplitHostPort(addr); err != nil {
+		return Usagef("--%s: %q is not host:port", flag, addr)
+	} else if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		return Usagef("--%s: %q is not a port", flag, port)
+	}
+	return nil
+}

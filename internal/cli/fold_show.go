@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"postrider/fold"
+)
+
+func (a *App) foldShow() *cobra.Command {
+	var node string
+	var branches bool
+	c := &cobra.Command{
+		Use:   "show RUN",
+		Short: "Show a run's events as they arrived: the live lineage, in order, up to the first gap",
+		Long: `Show what has happened in a run: the events of its live lineage, in order, up to the first gap. What a rewind or a restore
+has undone is not among them. The table names holes: what the node had removed (--keep-shipped) before it arrived here.
+
+--branches shows all that is held of the run: each branch, where it forked, whether it is live, and how many of its events
+are shown, parked behind a gap, or abandoned. As JSON the events themselves are with them.`,
+		Example:           "  postrider fold show run-1\n  postrider fold show run-1 --node line-1 -o json\n  postrider fold show run-1 --branches",
+		Args:              args(1, "RUN"),
+		ValidArgsFunction: a.completeFolded,
+	}
+	c.Flags().StringVar(&node, "node", "", "`NAME` of the run's node, where several have one of that name")
+	c.Flags().BoolVar(&branches, "branches", false, "all branches, also what was undone or waits behind a gap")
+	c.RunE = func(c *cobra.Command, given []string) error {
+		if err := a.oneTenant(); err != nil {
+			return err
+		}
+		show := a.showLineage
+		if branches {
+			show = a.showBranches
+		}
+		return a.withFold(c, patience, func(ctx context.Context, f *fold.Fold) error {
+			err := show(ctx, f, given[0], node)
+			if _, ok := errors.AsType[*fold.AmbiguousError](err); ok {
+				return WithHint(&UsageError{err}, "--node NAME says which")
+			}
+			if errors.Is(err, fold.ErrNotFound) && node != "" {
+				return elsewhere(ctx, f, a.tenant, given[0], err)
+			}
+			if errors.Is(err, fold.ErrNotFound) {
+				return WithHint(err, "no event of it has arrived here: postrider outbox ls lists, on its node, what is not shipped yet; --tenant NAME names another tenant")
+			}
+			return err
+		})
+	}
+	return c
+}
+
+func (a *App) showLineage(ctx context.Context, f *fold.Fold, run, node string) error {
+	s, err := f.Show(ctx, a.tenant, run, node)
+	if err != nil {
+		return err
+	}
+	switch a.output {
+	case "json":
+		return a.printJSON(s.AppendJSON(nil))
+	case "jsonl":
+		out := list{app: a}
+		for i := range s.Records {
+			if err := out.add(s.Records[i].AppendJSON(nil)); err != nil {
+				return err
+			}
+		}
+		return out.end()
+	}
+	fields := []string{"tenant", s.Tenant, "node", s.Node, "run", s.Run, "branch", s.Branch, "lsn", number(s.LSN)}
+	var holes []string
+	for _, h := range s.Holes {
+		holes = append(holes, number(h[0])+"-"+number(h[1]))
+	}
+	if len(holes) > 0 {
+		fields = append(fields, "holes", "LSN "+strings.Join(holes, ", ")+": the node no longer had them when this fold asked")
+	}
+	if err := a.fields(fields...); err != nil {
+		return err
+	}
+	if err := a.blank(); err != nil {
+		return err
+	}
+	rows := make([][]string, len(s.Records))
+	for i, r := range s.Records {
+		rows[i] = []string{number(r.LSN), r.Branch, r.Type, cut(string(r.Data), 200)}
+	}
+	return a.table([]string{"LSN", "BRANCH", "TYPE", "DATA"}, rows)
+}
+
+func (a *App) showBranches(ctx context.Context, f *fold.Fold, run, node string) error {
+	all, err := f.Branches(ctx, a.tenant, run, node)
+	if err != nil {
+		return err
+	}
+	switch a.output {
+	case "json":
+		return a.printJSON(all.AppendJSON(nil))
+	case "jsonl":
+		out := list{app: a}
+		for i := range all.Branches {
+			if err := out.add(all.Branches[i].AppendJSON(nil)); err != nil {
+				return err
+			}
+		}
+		return out.end()
+	}
+	if err := a.fields("tenant", all.Tenant, "node", all.Node, "run", all.Run); err != nil {
+		return err
+	}
+	if err := a.blank(); err != nil {
+		return err
+	}
+	rows := make([][]string, len(all.Branches))
+	for i, b := range all.Branches {
+		live := yesNo(b.Live)
+		if !b.Known {
+			live = "unknown"
+		}
+		rows[i] = []string{
+			b.Branch, number(b.Gen), number(b.Epoch), live, b.Parent, number(b.ForkStep), number(b.ForkLSN),
+			number(b.Shown), number(b.Parked), number(b.Abandoned),
+		}
+	}
+	return a.table([]string{"BRANCH", "GEN", "EPOCH", "LIVE", "PARENT", "FORK STEP", "FORK LSN", "SHOWN", "PARKED", "ABANDONED"}, rows)
+}
+
+// elsewhere adds to err, that a run is not known of one node, of which nodes it is.
+func elsewhere(ctx context.Context, f *fold.Fold, tenant, run string, err error) error {
+	s, other := f.Show(ctx, tenant, run, "")
+	if several, ok := errors.AsType[*fold.AmbiguousError](other); ok {
+		return WithHint(err, "nodes with a run of that name: %s", strings.Join(several.Nodes, ", "))
+	}
+	if other == nil {
+		return WithHint(err, "node %s has a run of that name", s.Node)
+	}
+	return err
+}

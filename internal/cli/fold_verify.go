@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"postrider/fold"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// errUnsound: a fold lacks records or has two contents for one.
+var errUnsound = errors.New("not sound")
+
+// wholeFold bounds what reads all that a fold holds.
+const wholeFold = 24 * time.Hour
+
+func (a *App) foldVerify() *cobra.Command {
+	var against, partitions string
+	c := &cobra.Command{
+		Use:   "verify",
+		Short: "Say whether anything is missing or contradicts itself, in all tenants",
+		Long: `Go through all that a fold holds. Exit code 1 when there are gaps, events parked behind a gap, or records that came with
+two contents.
+
+--against compares it, event by event, with the database of a node, and lists what differs: missing (shipped, and not here),
+extra (here, and never made), content, lineage. What the node has yet to ship, what a rewind or a restore has undone, and what
+was removed there are no differences; they are counted. Events on their way are missing: ask again once they have arrived.`,
+		Example: "  postrider fold verify -o json\n  postrider fold verify --against postrider.db\n  postrider fold verify --against postrider.db --partitions 0-7",
+		Args: func(c *cobra.Command, given []string) error {
+			if c.Flags().Changed("against") {
+				return a.noArgs(c, given)
+			}
+			return a.without(a.noArgs, "tenant", "partitions")(c, given)
+		},
+	}
+	c.Flags().StringVar(&against, "against", "", "`FILE` of a node's database to compare with; --tenant and --partitions say what of it this fold takes")
+	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of the partitions that this fold takes")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if c.Flags().Changed("against") && against == "" { // a script's variable that is not set must not pass for a comparison
+			return Usagef("--against must not be empty")
+		}
+		parts, err := record.ParsePartitions(partitions)
+		if err != nil {
+			return Usagef("--%w", err)
+		}
+		takes := func(tenant, run string) bool {
+			return (!a.given(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
+		}
+		return a.withFold(c, wholeFold, func(ctx context.Context, f *fold.Fold) error {
+			v := verified{}
+			if v.Verification, err = f.Verify(ctx); err != nil {
+				return err
+			}
+			if against != "" {
+				if v.Against, err = a.compare(ctx, f, against, takes); err != nil {
+					return err
+				}
+			}
+			if a.output != "table" {
+				err = a.printJSON(appendJSON(nil, v))
+			} else {
+				err = a.verification(v)
+			}
+			switch {
+			case err != nil:
+				return err
+			case !v.OK():
+				return fmt.Errorf("fold %s is %w: %d gaps, %d parked, %d conflicts", a.foldDB, errUnsound, v.Gaps, v.Parked, v.Conflicts)
+			case v.Against != nil && v.Against.Faults > 0:
+				return fmt.Errorf("fold %s is %w: %d differences from node %s", a.foldDB, errUnsound, v.Against.Faults, v.Against.Node)
+			}
+			return nil
+		})
+	}
+	return c
+}
+
+// verified is what `fold verify -o json` prints.
+type verified struct {
+	*fold.Verification
+	Against *fold.Comparison `json:"against,omitempty"`
+}
+
+func (a *App) compare(ctx context.Context, f *fold.Fold, file string, takes func(tenant, run string) bool) (*fold.Comparison, error) {
+	store, err := sqlite.Open(ctx, file, sqlite.NodeSchema("", file), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	if err != nil {
+		a.fromEnv = nil // what is said of POSTRIDER_DB is about another file
+		if errors.Is(err, sqlite.ErrNotFound) || errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) {
+			err = WithHint(err, "--against FILE names the database of a node, such as postrider.db")
+		}
+		return nil, err
+	}
+	c, err := f.Compare(ctx, takes, func(c *fold.Comparer) error { return outbox.History(ctx, store, c) })
+	return c, errors.Join(err, store.Close())
+}
+
+func (a *App) verification(v verified) error {
+	err := a.fields("runs", number(v.Runs), "records", number(v.Records), "duplicates", number(v.Duplicates), "gaps", number(v.Gaps),
+		"parked", number(v.Parked), "conflicts", number(v.Conflicts), "holes", number(v.Holes), "abandoned", number(v.Abandoned),
+		"marks", number(v.Marks), "malformed", number(v.Malformed))
+	if err == nil && len(v.Findings) > 0 {
+		rows := make([][]string, len(v.Findings))
+		for i, w := range v.Findings {
+			lsn := number(w.LSN)
+			if w.What == "gap" {
+				lsn = number(w.Missing)
+			}
+			rows[i] = []string{w.What, w.Tenant, w.Node, w.Run, w.Branch, lsn}
+		}
+		err = errors.Join(a.blank(), a.table([]string{"WHAT", "TENANT", "NODE", "RUN", "BRANCH", "LSN"}, rows))
+	}
+	if err != nil || v.Against == nil {
+		return err
+	}
+	w := v.Against
+	err = errors.Join(a.blank(), a.fields("against", w.Node, "same", number(w.Same), "marks", number(w.Marks), "pending", number(w.Pending),
+		"withheld", number(w.Withheld), "removed", number(w.Removed), "undone", number(w.Undone), "faults", number(w.Faults)))
+	if err != nil || w.Faults == 0 {
+		return err
+	}
+	rows := make([][]string, len(w.Differences))
+	for i, d := range w.Differences {
+		rows[i] = []string{d.Kind, d.Tenant, d.Run, d.Branch, number(d.LSN), d.Detail}
+	}
+	return errors.Join(a.blank(), a.table([]string{"DIFFERENCE", "TENANT", "RUN", "BRANCH", "LSN", "DETAIL"}, rows))
+}

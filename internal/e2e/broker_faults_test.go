@@ -1,0 +1,193 @@
+//go:build faults
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
+)
+
+// mosquitto runs a real broker on a free port; lines are more of its configuration.
+func mosquitto(t *testing.T, lines ...string) (broker *spawned, url string) {
+	t.Helper()
+	addr := mqtttest.Port(t)
+	return mosquittoAt(t, addr, lines...), "tcp://" + addr
+}
+
+func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *spawned) {
+	t.Helper()
+	conf := filepath.Join(t.TempDir(), "mosquitto.conf")
+	_, port, _ := strings.Cut(addr, ":")
+	if err := os.WriteFile(conf, []byte("listener "+port+" 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\n"+strings.Join(lines, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	path, err := exec.LookPath("mosquitto")
+	if err != nil {
+		path = "/usr/sbin/mosquitto" // where Debian puts it, off a user's path
+	}
+	return listening(t, spawn(t, path, "-c", conf), addr)
+}
+
+// anyBroker is for tests that set nothing: mosquitto, or the nats-server that POSTRIDER_TEST_NATS names (make test-nats).
+func anyBroker(t *testing.T) (broker *spawned, url string) {
+	t.Helper()
+	path := os.Getenv("POSTRIDER_TEST_NATS")
+	if path == "" {
+		return mosquitto(t)
+	}
+	addr, dir := mqtttest.Port(t), t.TempDir()
+	conf := filepath.Join(dir, "nats.conf")
+	text := fmt.Appendf(nil, "server_name: test\nhost: 127.0.0.1\nport: -1\njetstream { store_dir: %q }\nmqtt { listen: %q }\n", dir, addr)
+	if err := os.WriteFile(conf, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return listening(t, spawn(t, path, "-c", conf), addr), "tcp://" + addr
+}
+
+func listening(t *testing.T, broker *spawned, addr string) *spawned {
+	t.Helper()
+	testkit.Eventually(t, "the broker listens", func() bool {
+		c, err := net.Dial("tcp", addr)
+		if err != nil {
+			return false
+		}
+		c.Close()
+		return true
+	})
+	return broker
+}
+
+// The whole way on a real broker, which stops answering in the middle and goes on: every process of its own.
+func TestEverythingArrivesThroughARealBroker(t *testing.T) {
+	t.Parallel()
+	bin, dir := binary(t), t.TempDir()
+	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
+	broker, url := anyBroker(t)
+	startFold(t, url, foldDB)
+	spawn(t, bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db)
+	testkit.Eventually(t, "an input is taken", func() bool {
+		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
+	})
+	relay := spawn(t, bin, "relay", "--broker", url, "--db", db)
+	send := func(from, to int) {
+		for i := from; i < to; i++ {
+			output(t, bin, "send", "counter", fmt.Sprintf("r%d", i%3), "--id", strconv.Itoa(i), "--db", db)
+		}
+	}
+	send(1, 20)
+	if err := broker.Process.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	send(20, 40)
+	relay.end(syscall.SIGKILL)
+	relay = spawn(t, bin, "relay", "--broker", url, "--db", db)
+	output(t, bin, "send", "counter", "r1", "--id", "7", "--wait", "--db", db) // once more, to wait for its step, the third
+	output(t, bin, "rewind", "r1", "--to", "2", "--db", db)
+	if err := broker.Process.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	send(40, 60)
+	relay.end(syscall.SIGKILL)
+	spawn(t, bin, "relay", "--broker", url, "--db", db)
+	awaitShipped(t, db)
+	for r, want := range map[string]int64{"r0": 20, "r2": 20} {
+		testkit.Eventually(t, "the fold has all of "+r, func() bool {
+			out, err := exec.Command(bin, "fold", "show", r, "--db", foldDB, "-o", "json").Output()
+			var shown struct{ LSN int64 }
+			return err == nil && json.Unmarshal(out, &shown) == nil && shown.LSN == want+1
+		})
+	}
+	var node struct {
+		Branch string
+		LSN    int64
+	}
+	if err := json.Unmarshal([]byte(output(t, bin, "runs", "show", "r1", "--db", db, "-o", "json")), &node); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the fold has the live line of r1", func() bool {
+		out, err := exec.Command(bin, "fold", "show", "r1", "--db", foldDB, "-o", "json").Output()
+		return err == nil && strings.Contains(string(out), fmt.Sprintf(`"branch":%q,"lsn":%d,`, node.Branch, node.LSN))
+	})
+	if out, err := exec.Command(bin, "fold", "verify", "--db", foldDB).CombinedOutput(); err != nil {
+		t.Errorf("fold verify: %v\n%s", err, out)
+	}
+}
+
+// A broker that gives one message at a time and keeps a hundred for who is away: it has confirmed and dropped the rest of what was
+// shipped meanwhile, and the fold comes to all of it.
+func TestBrokerWithTightLimits(t *testing.T) {
+	t.Parallel()
+	bin, dir := binary(t), t.TempDir()
+	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
+	_, url := mosquitto(t, "max_inflight_messages 1", "max_queued_messages 100")
+	fold := func() *spawned { return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off") }
+	first := fold()
+	held := func() (n int64) {
+		var v struct{ Records int64 }
+		out, _ := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output() // fails while something is missing
+		if json.Unmarshal(out, &v) != nil {
+			return -1
+		}
+		return v.Records
+	}
+	node := &devNode{t: t, http: mqtttest.Port(t), http1: http.DefaultClient}
+	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http)
+	testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", "0", "{}") })
+	testkit.Eventually(t, "the fold is subscribed and has its step", func() bool { return held() == 2 })
+	first.end(syscall.SIGTERM)
+	for i := 1; i <= 150; i++ {
+		testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", strconv.Itoa(i), "{}") })
+	}
+	awaitShipped(t, db)
+	fold()
+	testkit.Eventually(t, "the fold has the node's history", func() bool {
+		return held() == 152 && exec.Command(bin, "fold", "verify", "--db", foldDB, "--against", db).Run() == nil
+	})
+}
+
+// A real broker is killed with all that it has confirmed, and its sessions: the fold gets it from the node.
+func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
+	t.Parallel()
+	bin, dir := binary(t), t.TempDir()
+	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
+	broker, url := anyBroker(t)
+	fold := func() *spawned {
+		return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off")
+	}
+	first := fold()
+	testkit.Eventually(t, "the fold has its database", func() bool { _, err := os.Stat(foldDB); return err == nil })
+	first.end(syscall.SIGTERM)
+	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", "off")
+	testkit.Eventually(t, "an input is taken", func() bool {
+		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
+	})
+	for i := range 10 {
+		output(t, bin, "send", "counter", "r"+strconv.Itoa(i%3), "--id", strconv.Itoa(i), "--db", db)
+	}
+	testkit.Eventually(t, "run r1 is taken back to its first step", func() bool {
+		return exec.Command(bin, "rewind", "r1", "--to", "1", "--db", db).Run() == nil
+	})
+	awaitShipped(t, db)
+	broker.end(syscall.SIGKILL)
+	spawn(t, broker.Path, broker.Args[1:]...)
+	fold()
+	var out []byte
+	defer func() { t.Logf("%s", out) }()
+	testkit.Eventually(t, "the fold has the node's history", func() bool {
+		var err error
+		out, err = exec.Command(bin, "fold", "verify", "--db", foldDB, "--against", db, "-o", "json").CombinedOutput()
+		return err == nil && strings.Contains(string(out), `"runs":3,`)
+	})
+}

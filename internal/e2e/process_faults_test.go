@@ -1,0 +1,168 @@
+//go:build faults
+
+package e2e
+
+import (
+	"bytes"
+	"debug/buildinfo"
+	"encoding/json"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
+)
+
+var binaryDir string
+
+func TestMain(m *testing.M) {
+	var err error
+	if binaryDir, err = os.MkdirTemp("", "postrider-e2e"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(binaryDir)
+	os.Setenv("POSTRIDER_LISTEN", "off") // the default ports may be in use
+	m.Run()
+}
+
+var build = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("make", "-C", "../..", "build", "BINARY="+filepath.Join(binaryDir, "postrider")).CombinedOutput()
+})
+
+// binary returns the path of the release binary, which is built once.
+func binary(t *testing.T) string {
+	t.Helper()
+	if out, err := build(); err != nil {
+		t.Fatalf("build: %v\n%s", err, out)
+	}
+	return filepath.Join(binaryDir, "postrider")
+}
+
+func TestBuildsWithoutCgo(t *testing.T) {
+	t.Parallel()
+	info, err := buildinfo.ReadFile(binary(t))
+	if err != nil || !slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "0"}) {
+		t.Errorf("build settings: %v, %v", info, err)
+	}
+	if out := output(t, binary(t), "version", "-o", "json"); !strings.Contains(out, runtime.Version()) {
+		t.Errorf("version: %s", out)
+	}
+}
+
+// spawned is a command that the end of the test kills.
+type spawned struct {
+	*exec.Cmd
+	done   chan struct{}
+	stdout testkit.Log
+	err    error // after done
+}
+
+func spawn(t *testing.T, name string, args ...string) *spawned {
+	t.Helper()
+	s := &spawned{Cmd: exec.Command(name, args...), done: make(chan struct{})}
+	s.Stdout = &s.stdout
+	s.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // strace and what it runs end together
+	s.WaitDelay = 5 * time.Second
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+	go func() { s.err = s.Wait(); close(s.done) }()
+	t.Cleanup(func() { s.end(syscall.SIGKILL) })
+	return s
+}
+
+func (s *spawned) ended() bool {
+	select {
+	case <-s.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// end signals the process and waits for it; ending it again is fine.
+func (s *spawned) end(signal syscall.Signal) {
+	if !s.ended() {
+		_ = syscall.Kill(-s.Process.Pid, signal)
+	}
+	<-s.done
+}
+
+func spawnedWell(t *testing.T, bin string, args ...string) bool {
+	s := spawn(t, bin, args...)
+	<-s.done
+	return s.err == nil
+}
+
+// output runs a command to its end.
+func output(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, &stderr)
+	}
+	return string(out)
+}
+
+type shownRun struct {
+	Step  int64
+	State json.RawMessage
+}
+
+func showRun(t *testing.T, bin, db string) (r shownRun) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(output(t, bin, "runs", "show", "r", "--db", db, "-o", "json")), &r); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// awaitReady waits until all is well with the process that listens at addr: what is published before reaches nobody.
+func awaitReady(t *testing.T, addr string) {
+	t.Helper()
+	testkit.Eventually(t, addr+" is there, and subscribed", func() bool {
+		code, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/readyz")
+		return err == nil && code == http.StatusOK && !bytes.Contains(body, []byte(`"degraded"`))
+	})
+}
+
+// awaitShipped waits until every input is consumed and every record is shipped. An empty outbox alone may only mean that
+// the next step has not run yet.
+func awaitShipped(t *testing.T, db string) {
+	t.Helper()
+	testkit.Eventually(t, "the inbox is empty", func() bool { return output(t, binary(t), "inbox", "ls", "--db", db, "-o", "jsonl") == "" })
+	testkit.Eventually(t, "the outbox is empty", func() bool {
+		return strings.Contains(output(t, binary(t), "outbox", "stats", "--db", db, "-o", "json"), `"pending":0,`)
+	})
+}
+
+// startFold returns the HTTP address of a new fold once that has subscribed.
+func startFold(t *testing.T, broker, db string) (addr string) {
+	t.Helper()
+	addr = mqtttest.Port(t)
+	spawn(t, binary(t), "fold", "--broker", broker, "--db", db, "--listen", addr)
+	awaitReady(t, addr)
+	return addr
+}
+
+func published(f *mqtttest.Fake, what string) (n int) {
+	for _, p := range f.Published() {
+		if strings.Contains(p.Payload, what) {
+			n++
+		}
+	}
+	return n
+}
