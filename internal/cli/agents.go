@@ -17,7 +17,7 @@ func hostAgents(specs []string, o kind.ExecOptions) (map[string]agent.Agent, err
 	for _, spec := range specs {
 		name, hosted, err := hostAgent(spec, o)
 		if agents[name] != nil {
-			return nil, Usagef("agent %s is given twice", name)
+			return nil, usagef("agent %s is given twice", name)
 		}
 		if err != nil {
 			return nil, err
@@ -33,7 +33,7 @@ func hostAgent(flag string, o kind.ExecOptions) (name string, hosted kind.Hosted
 		hosted, err = kind.New(kindName, name, spec, o)
 	}
 	if err != nil && !errors.Is(err, kind.ErrNoProgram) {
-		err = &UsageError{err}
+		err = &usageError{err}
 	}
 	return name, hosted, err
 }

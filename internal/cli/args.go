@@ -8,31 +8,31 @@ import (
 )
 
 // noArgs refuses arguments; of a command with subcommands, an argument is a subcommand that does not exist.
-func (a *App) noArgs(c *cobra.Command, args []string) error {
+func (a *app) noArgs(c *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:
 		return nil
 	case !c.HasSubCommands():
-		return Usagef("%s takes no argument; %q is one too many", c.CommandPath(), args[0])
+		return usagef("%s takes no argument; %q is one too many", c.CommandPath(), args[0])
 	}
-	err := Usagef("%s has no command %q", c.CommandPath(), args[0])
+	err := usagef("%s has no command %q", c.CommandPath(), args[0])
 	c.SuggestionsMinimumDistance = 2
 	if near := c.SuggestionsFor(args[0]); len(near) > 0 && near[0] != args[0] { // behind -- nothing is a command
-		return WithHint(err, "did you mean %s?", strings.Join(near, " or "))
+		return withHint(err, "did you mean %s?", strings.Join(near, " or "))
 	}
-	return WithHint(err, "%s --help lists the commands", c.CommandPath())
+	return withHint(err, "%s --help lists the commands", c.CommandPath())
 }
 
-// without refuses flags that all commands have and that mean nothing to this one. It comes before the environment is looked
-// at, which speaks to other commands.
-func (a *App) without(next cobra.PositionalArgs, flags ...string) cobra.PositionalArgs {
+// rejectFlags rejects global flags that do not apply to a command. The same settings in the environment are ignored, because
+// they may be meant for other commands.
+func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, given []string) error {
 		for _, name := range flags {
 			if c.Flags().Changed(name) {
-				return Usagef("%s takes no --%s", c.CommandPath(), name)
+				return usagef("%s takes no --%s", c.CommandPath(), name)
 			}
 		}
-		a.foreign = flags
+		a.ignoredFlags = flags
 		return next(c, given)
 	}
 }
@@ -43,27 +43,27 @@ func args(least int, names ...string) cobra.PositionalArgs {
 		var err error
 		switch {
 		case len(given) < least:
-			err = Usagef("%s: %s is missing", c.CommandPath(), names[len(given)])
+			err = usagef("%s: %s is missing", c.CommandPath(), names[len(given)])
 		case len(given) > len(names):
-			err = Usagef("%s: %q is one argument too many", c.CommandPath(), given[len(names)])
+			err = usagef("%s: %q is one argument too many", c.CommandPath(), given[len(names)])
 		case slices.Contains(given, ""): // an unset variable of a script
-			err = Usagef("%s: %s is empty", c.CommandPath(), names[slices.Index(given, "")])
+			err = usagef("%s: %s is empty", c.CommandPath(), names[slices.Index(given, "")])
 		default:
 			return nil
 		}
-		return WithHint(err, "usage: %s", c.UseLine())
+		return withHint(err, "usage: %s", c.UseLine())
 	}
 }
 
 // group is a command that is nothing without one of its subcommands.
-func (a *App) group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
+func (a *app) group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	c.Args = a.noArgs
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var names []string
 		for _, sub := range commands {
 			names = append(names, sub.Name())
 		}
-		return Usagef("%s: a command is missing: %s", c.CommandPath(), strings.Join(names, ", "))
+		return usagef("%s: a command is missing: %s", c.CommandPath(), strings.Join(names, ", "))
 	}
 	c.AddCommand(commands...)
 	return c

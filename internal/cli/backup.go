@@ -10,7 +10,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func (a *App) Backup() *cobra.Command {
+func (a *app) backupCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Copy the database of a node, which may be running",
@@ -18,12 +18,12 @@ func (a *App) Backup() *cobra.Command {
 disk before it gets its name, and an existing file is never replaced. Do not copy the database by other means while a
 process has it open, and do not start a node on a copy: postrider restore makes a database of it.`,
 		Example: "  postrider backup /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider backup \"node-$(date +%F).backup\" -o json",
-		Args:    a.without(args(1, "FILE"), "tenant"),
+		Args:    a.rejectFlags(args(1, "FILE"), "tenant"),
 		RunE:    func(c *cobra.Command, given []string) error { return untilSignal(c.Context(), a, a.backup, given[0]) },
 	}
 }
 
-func (a *App) backup(ctx context.Context, file string) error {
+func (a *app) backup(ctx context.Context, file string) error {
 	bar := a.progress()
 	c, err := sqlite.Backup(ctx, a.db, file, func(done, total int64) { bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6)) })
 	bar.clear()

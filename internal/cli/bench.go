@@ -15,16 +15,16 @@ import (
 	"postrider/node"
 )
 
-// Bench is what `bench` is told.
-type Bench struct {
+// benchFlags holds the options of bench.
+type benchFlags struct {
 	Dir    string
 	For    time.Duration
 	Broker node.Broker // without a URL: one in this process
 	Topics record.Topics
 }
 
-func (a *App) Bench() *cobra.Command {
-	var b Bench
+func (a *app) benchCommand() *cobra.Command {
+	var b benchFlags
 	c := &cobra.Command{
 		Use:   "bench",
 		Short: "Measure what this disk, and a broker, allow",
@@ -35,13 +35,13 @@ input that was stored before, and commits 1 KiB of state and two events of 300 B
 It works in a folder of its own below --dir, which takes up to 200 MB and is removed. At a broker it sends as fast as it can,
 below TOPIC/bench-RANDOM where no node or fold listens, with client ids of its own, and leaves nothing there.`,
 		Example: "  postrider bench\n  postrider bench --dir /var/lib/postrider --broker tcp://broker:1883 -o json",
-		Args:    a.without(a.noArgs, "db", "tenant"),
+		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
 	}
 	c.Flags().StringVar(&b.Dir, "dir", ".", "`FOLDER` on the disk to measure")
 	c.Flags().DurationVar(&b.For, "for", 3*time.Second, "about how long each of the five measurements may take, `DURATION`")
 	brokerFlags(c.Flags(), &b.Broker, " (default one in this process)")
 	c.Flags().Lookup("broker-client-id").Usage = "`ID` that the client ids at the broker begin with (default postrider)"
-	topicRoot(c.Flags(), &b.Topics.Root)
+	topicRootFlag(c.Flags(), &b.Topics.Root)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := b.check(); err != nil {
 			return err
@@ -54,7 +54,7 @@ below TOPIC/bench-RANDOM where no node or fold listens, with client ids of its o
 	return c
 }
 
-func (a *App) runBench(ctx context.Context, b Bench) (err error) {
+func (a *app) runBench(ctx context.Context, b benchFlags) (err error) {
 	bar := a.progress()
 	o := bench.Options{Dir: b.Dir, For: b.For, Topics: b.Topics, Log: a.Log,
 		Progress: func(what string, done, of int) { bar.show(int64(done), int64(of), what) }}
@@ -66,20 +66,20 @@ func (a *App) runBench(ctx context.Context, b Bench) (err error) {
 	result, err := bench.Run(ctx, o)
 	bar.clear()
 	if err != nil {
-		return WithHint(err, "%s", advice(err))
+		return withHint(err, "%s", diagnosticHint(err))
 	}
 	return a.printMeasured(result)
 }
 
-func (b *Bench) check() error {
+func (b *benchFlags) check() error {
 	if b.Dir == "" {
-		return Usagef("--dir is empty")
+		return usagef("--dir is empty")
 	}
 	if b.For < 100*time.Millisecond || b.For > time.Minute {
-		return Usagef("--for: %s is not from 100ms to 1m0s", b.For)
+		return usagef("--for: %s is not from 100ms to 1m0s", b.For)
 	}
 	if err := record.CheckRoot(b.Topics.Root); err != nil {
-		return Usagef("--topic-root: %w", err)
+		return usagef("--topic-root: %w", err)
 	}
 	if b.Broker == (node.Broker{}) {
 		return nil
@@ -93,8 +93,8 @@ type warnings struct{ slog.Handler }
 func (w warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
 func (w warnings) WithAttrs(as []slog.Attr) slog.Handler        { return warnings{w.Handler.WithAttrs(as)} }
 
-func (a *App) printMeasured(m bench.Result) error {
-	fsync, latency := spreadOf(m.Fsync), spreadOf(m.Latency)
+func (a *app) printMeasured(m bench.Result) error {
+	fsync, latency := distributionOf(m.Fsync), distributionOf(m.Latency)
 	if a.output != "table" {
 		return a.printJSON(object("fsync", fsync, "steps_per_second_alone", int64(m.Alone), "steps_per_second_together", int64(m.Together),
 			"drained_records_per_second", int64(m.Drain), "commit_to_fold", latency))
@@ -113,8 +113,8 @@ func (a *App) printMeasured(m bench.Result) error {
 	return a.fields(lines...)
 }
 
-// spread says how long many things took.
-type spread struct {
+// distribution summarizes a set of durations.
+type distribution struct {
 	Count     int      `json:"count"`
 	P50       float64  `json:"p50_seconds"`
 	P99       float64  `json:"p99_seconds"`
@@ -127,9 +127,9 @@ type bucket struct {
 	Count int     `json:"count"` // without those of the buckets before
 }
 
-func spreadOf(sorted []time.Duration) spread {
+func distributionOf(sorted []time.Duration) distribution {
 	percentile := func(p int) float64 { return sorted[(len(sorted)*p+99)/100-1].Seconds() }
-	s := spread{Count: len(sorted), P50: percentile(50), P99: percentile(99), Max: percentile(100)}
+	s := distribution{Count: len(sorted), P50: percentile(50), P99: percentile(99), Max: percentile(100)}
 	for upTo, rest := time.Millisecond/8, sorted; len(rest) > 0; upTo *= 2 {
 		n, _ := slices.BinarySearch(rest, upTo+1)
 		if n > 0 || s.Histogram != nil {
@@ -140,6 +140,6 @@ func spreadOf(sorted []time.Duration) spread {
 	return s
 }
 
-func (s spread) String() string {
+func (s distribution) String() string {
 	return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms, max %.2f ms, of %d", s.P50*1e3, s.P99*1e3, s.Max*1e3, s.Count)
 }

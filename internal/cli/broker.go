@@ -28,16 +28,16 @@ func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
 
 func checkBrokerFlags(b node.Broker) error {
 	if b.URL == "" {
-		return Usagef("--broker URL is missing")
+		return usagef("--broker URL is missing")
 	}
 	if (b.CertFile == "") != (b.KeyFile == "") {
-		return Usagef("--broker-cert and --broker-key go together")
+		return usagef("--broker-cert and --broker-key go together")
 	}
 	if err := record.CheckText(b.User); err != nil {
-		return Usagef("--broker-user: %w", err)
+		return usagef("--broker-user: %w", err)
 	}
 	if err := record.CheckText(b.ClientID); err != nil {
-		return Usagef("--broker-client-id: %w", err)
+		return usagef("--broker-client-id: %w", err)
 	}
 	return nil
 }
@@ -48,13 +48,14 @@ func brokerOptions(b node.Broker) (mqtt.Options, error) {
 		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile}
 	err := o.Check()
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		err = &UsageError{Err: err}
+		err = &usageError{Err: err}
 	}
 	return o, err
 }
 
-// epochAt asks a broker which epoch of a node it knows; 0: none.
-func epochAt(broker node.Broker, topics record.Topics) (func(ctx context.Context, node string) (int64, error), error) {
+// epochLookup validates the broker settings and returns a function that reads a node's epoch from the broker, or 0 if it has
+// none. The lookup connects, publishes and receives, so it also tests the broker.
+func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Context, node string) (int64, error), error) {
 	o, err := brokerOptions(broker)
 	if err != nil {
 		return nil, err

@@ -22,21 +22,21 @@ import (
 
 // Main runs the command that os.Args names and returns the exit code.
 func Main() int {
-	a := &App{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
-	err := a.Execute(context.Background(), a.Root())
+	a := &app{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	err := a.execute(context.Background(), a.rootCommand())
 	if err == nil {
 		return 0
 	}
-	code, hint := ending(err)
-	a.PrintError(err, cmp.Or(HintOf(err), hint))
+	code, hint := exitStatus(err)
+	a.printError(err, cmp.Or(hintOf(err), hint))
 	return code
 }
 
 // Commands returns the command tree, for checking documentation against it.
-func Commands() *cobra.Command { return (&App{Stdout: io.Discard, Stderr: io.Discard}).Root() }
+func Commands() *cobra.Command { return (&app{Stdout: io.Discard, Stderr: io.Discard}).rootCommand() }
 
-// App is what all commands share. Main fills in the first group; the second is set before a command runs.
-type App struct {
+// app is what all commands share. Main fills in the first group; the second is set before a command runs.
+type app struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
@@ -46,7 +46,7 @@ type App struct {
 	output     string
 
 	logLevel, logFormat string
-	foreign             []string // flags that mean nothing to the command that runs
+	ignoredFlags        []string // flags that mean nothing to the command that runs
 	fromEnv             []string // flags that have their value from the environment
 
 	help helpOutput
@@ -55,21 +55,21 @@ type App struct {
 	intercept func(options any) error
 }
 
-// Execute runs the command that the arguments name.
-func (a *App) Execute(ctx context.Context, root *cobra.Command) error {
+// execute runs the command that the arguments name.
+func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	err := inFlagTerms(root.ExecuteContext(ctx))
 	if errors.Is(err, sqlite.ErrForeign) && slices.Contains(a.fromEnv, "db") {
 		hint := "POSTRIDER_DB names this database; --db FILE names another one"
-		if other := HintOf(err); other != "" {
+		if other := hintOf(err); other != "" {
 			hint = other + "; " + hint
 		}
-		err = WithHint(err, "%s", hint)
+		err = withHint(err, "%s", hint)
 	}
 	return errors.Join(err, a.help.err)
 }
 
-// Root joins the commands under the flags that all of them take.
-func (a *App) Root() *cobra.Command {
+// rootCommand joins the commands under the flags that all of them take.
+func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "postrider",
 		Short: "Runs agents and carries what they decided to the world over MQTT, also after days without a broker",
@@ -95,9 +95,9 @@ Exit codes: 0 done, or stopped by a signal · 1 failure · 2 wrong usage · 3 no
 	root.SetErr(a.Stderr)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-			err = fmt.Errorf("--%s: %q is not %s", bad.GetFlag().Name, bad.GetValue(), wanted(bad.GetFlag()))
+			err = fmt.Errorf("--%s: %q is not %s", bad.GetFlag().Name, bad.GetValue(), expectedValue(bad.GetFlag()))
 		}
-		return WithHint(&UsageError{err}, "%s --help lists the flags", c.CommandPath())
+		return withHint(&usageError{err}, "%s --help lists the flags", c.CommandPath())
 	})
 	f := root.PersistentFlags()
 	f.StringVar(&a.db, "db", "postrider.db", "database `FILE`")
@@ -106,28 +106,28 @@ Exit codes: 0 done, or stopped by a signal · 1 failure · 2 wrong usage · 3 no
 	f.StringVar(&a.logLevel, "log-level", "info", "least `LEVEL` of log lines on stderr: debug, info, warn or error")
 	f.StringVar(&a.logFormat, "log-format", "text", "`FORM` of log lines: text or json")
 	cobra.EnableCommandSorting = false // help lists them in this order
-	root.AddCommand(a.Demo(), a.Dev(), a.Serve(), a.Relay(), a.Send(), a.Runs(), a.Rewind(), a.Inbox(),
-		a.Outbox(), a.Fold(), a.Doctor(), a.Backup(), a.Restore(), a.Bench(), a.Version())
+	root.AddCommand(a.demoCommand(), a.devCommand(), a.serveCommand(), a.relayCommand(), a.sendCommand(), a.runsCommand(), a.rewindCommand(), a.inboxCommand(),
+		a.outboxCommand(), a.foldCommand(), a.doctorCommand(), a.backupCommand(), a.restoreCommand(), a.benchCommand(), a.versionCommand())
 	root.AddCommand(a.completion(root))
 	root.SetHelpCommand(a.helpCommand(root))
-	settle(root)
+	registerCompletions(root)
 	return root
 }
 
-// patience bounds one look at a database: a reader that stays keeps the log of its writers growing.
-const patience = time.Minute
+// databaseTimeout bounds one database operation, because a long-lived reader makes the WAL grow.
+const databaseTimeout = time.Minute
 
-// withNode opens an existing node database for one look or one write.
-func (a *App) withNode(c *cobra.Command, readOnly bool, use func(ctx context.Context, store *sqlite.Store) error) error {
-	ctx, cancel := context.WithTimeout(c.Context(), patience)
+// withNode opens an existing node database for one read or write.
+func (a *app) withNode(c *cobra.Command, readOnly bool, use func(ctx context.Context, store *sqlite.Store) error) error {
+	ctx, cancel := context.WithTimeout(c.Context(), databaseTimeout)
 	defer cancel()
-	log, say := holdBack(a.Log)
+	log, flush := bufferWarnings(a.Log)
 	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: readOnly, Logger: log})
 	if err != nil {
 		return err
 	}
 	if err = errors.Join(use(ctx, store), store.Close()); err == nil {
-		say()
+		flush()
 	}
 	return err
 }

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"postrider/executor/query"
 	"postrider/node"
-
-	"github.com/spf13/cobra"
 )
 
 // invocation is a long-running command that would have run.
@@ -24,11 +24,11 @@ type invocation struct {
 }
 
 // tree is the whole command line; what it would run is recorded.
-func tree(out *bytes.Buffer) (a *App, root *cobra.Command, ran *[]invocation) {
+func tree(out *bytes.Buffer) (a *app, root *cobra.Command, ran *[]invocation) {
 	ran = &[]invocation{}
-	a = &App{Stdin: strings.NewReader(""), Stdout: out, Stderr: out}
+	a = &app{Stdin: strings.NewReader(""), Stdout: out, Stderr: out}
 	a.intercept = func(options any) error { *ran = append(*ran, invocation{options, a.db, a.foldDB}); return nil }
-	return a, a.Root(), ran
+	return a, a.rootCommand(), ran
 }
 
 func run(t *testing.T, args ...string) (ran []invocation, err error) {
@@ -71,7 +71,7 @@ func TestCleanLeavesNothingForATerminalToObey(t *testing.T) {
 		"line\u2028separators": `line\u2028separators`,
 		"":                     "",
 	} {
-		if got := clean(in); got != want {
+		if got := escape(in); got != want {
 			t.Errorf("clean(%q) = %q, not %q", in, got, want)
 		}
 	}
@@ -85,7 +85,7 @@ func TestObjectKeepsRawBytes(t *testing.T) {
 	}
 	for form, want := range map[string]string{"json": state + "\n", "jsonl": strings.ReplaceAll(state, "\n", " ") + "\n"} {
 		var out bytes.Buffer
-		a := &App{Stdout: &out, output: form}
+		a := &app{Stdout: &out, output: form}
 		if err := a.printJSON([]byte(state)); err != nil || out.String() != want {
 			t.Errorf("-o %s: %v, %q, not %q", form, err, out.String(), want)
 		}
@@ -110,7 +110,7 @@ func TestControlCharactersAreEscapedInJSON(t *testing.T) {
 
 func TestRestsAreTold(t *testing.T) {
 	rest := func(status, lastError string, wake, claim int64) string {
-		return restOf(&query.Tailed{RunInfo: query.RunInfo{Status: status, LastError: lastError, WakeUS: wake}, Claim: claim})
+		return statusKey(&query.Tailed{RunInfo: query.RunInfo{Status: status, LastError: lastError, WakeUS: wake}, Claim: claim})
 	}
 	for _, status := range []string{"idle", "ready", "running"} {
 		if got := rest(status, "", 0, 1); got != "" {
@@ -142,7 +142,7 @@ func TestListForms(t *testing.T) {
 		{"jsonl", "", nil}, {"jsonl", "1\n2\n", []string{"1", "2"}},
 	} {
 		var out bytes.Buffer
-		l := list{app: &App{Stdout: &out, output: c.form}}
+		l := list{app: &app{Stdout: &out, output: c.form}}
 		var err error
 		for _, v := range c.values {
 			err = errors.Join(err, l.add([]byte(v)))
@@ -155,7 +155,7 @@ func TestListForms(t *testing.T) {
 
 func TestTableIsEscapedAndAligned(t *testing.T) {
 	var out bytes.Buffer
-	a := &App{Stdout: &out}
+	a := &app{Stdout: &out}
 	if err := a.table([]string{"A", "B"}, [][]string{{"x\ty", ""}, {"\x1b[1m", "z"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -174,13 +174,13 @@ func TestFlagsComeFromTheEnvironment(t *testing.T) {
 	if err != nil || len(ran) != 1 {
 		t.Fatalf("%v, ran %d", err, len(ran))
 	}
-	n := ran[0].options.(Node)
+	n := ran[0].options.(serveFlags)
 	if !slices.Equal(n.agentSpecs, []string{"one=go:counter", "two=exec:cat -"}) || n.Broker.URL != "from-flag" || !n.Steps.DeadLetter ||
 		n.exec.StepTimeout != 3*time.Second || ran[0].db != "env.db" || n.Steps.Workers != 64 {
 		t.Errorf("%+v", n)
 	}
 	t.Setenv("POSTRIDER_STEP_TIMEOUT", "soon")
-	var usage *UsageError
+	var usage *usageError
 	if _, err := run(t, "serve"); !errors.As(err, &usage) || !strings.Contains(err.Error(), "POSTRIDER_STEP_TIMEOUT") {
 		t.Errorf("%v does not name the variable", err)
 	}
@@ -191,7 +191,7 @@ func TestDefaultDatabases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := ran[0].options.(Node); ran[0].db != "some/where.db" || node.DevFoldPath(ran[0].db) != "some/where.fold.db" || n.Dev == nil || n.Name != "" {
+	if n := ran[0].options.(serveFlags); ran[0].db != "some/where.db" || node.DevFoldPath(ran[0].db) != "some/where.fold.db" || n.Dev == nil || n.Name != "" {
 		t.Errorf("dev: %+v", n)
 	}
 	if got := node.DevFoldPath("x"); got != "x.fold.db" {
@@ -231,13 +231,13 @@ func TestDue(t *testing.T) {
 }
 
 func TestHintsSurviveWrapping(t *testing.T) {
-	err := fmt.Errorf("outer: %w", WithHint(Usagef("inner"), "do %s", "this"))
-	var usage *UsageError
-	if HintOf(err) != "do this" || !errors.As(err, &usage) || err.Error() != "outer: inner" {
-		t.Errorf("%v, hint %q", err, HintOf(err))
+	err := fmt.Errorf("outer: %w", withHint(usagef("inner"), "do %s", "this"))
+	var usage *usageError
+	if hintOf(err) != "do this" || !errors.As(err, &usage) || err.Error() != "outer: inner" {
+		t.Errorf("%v, hint %q", err, hintOf(err))
 	}
 	var out bytes.Buffer
-	(&App{Stderr: &out}).PrintError(errors.New("two\nlines"), "and \x1b more")
+	(&app{Stderr: &out}).printError(errors.New("two\nlines"), "and \x1b more")
 	if want := "postrider: two\\nlines\nhint: and \\x1b more\n"; out.String() != want {
 		t.Errorf("%q, not %q", out.String(), want)
 	}
@@ -251,7 +251,7 @@ func TestFlagDefaultsAreThoseOfPackageNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := ran[0].options.(Node).Options; !reflect.DeepEqual(got, want) {
+		if got := ran[0].options.(serveFlags).Options; !reflect.DeepEqual(got, want) {
 			t.Errorf("%v:\n got %+v\nwant %+v", flags, got, want)
 		}
 	}

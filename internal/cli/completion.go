@@ -33,7 +33,7 @@ var choices = map[string][]string{
 }
 
 // completion is `completion`.
-func (a *App) completion(root *cobra.Command) *cobra.Command {
+func (a *app) completion(root *cobra.Command) *cobra.Command {
 	shell := func(name, needs, install string, write func(io.Writer) error) *cobra.Command {
 		return &cobra.Command{
 			Use:     name,
@@ -59,9 +59,9 @@ func (a *App) completion(root *cobra.Command) *cobra.Command {
 	)
 }
 
-// settle does for a command and those below it what all have alike: flags are listed in the order in which they were
+// registerCompletions does for a command and those below it what all have alike: flags are listed in the order in which they were
 // declared, and a shell completes the values of those that have few, files for --db, and nothing where nothing is known.
-func settle(c *cobra.Command) {
+func registerCompletions(c *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		flags.SortFlags = false
 		flags.VisitAll(func(f *pflag.Flag) {
@@ -81,7 +81,7 @@ func settle(c *cobra.Command) {
 		c.ValidArgsFunction = cobra.NoFileCompletions
 	}
 	for _, sub := range c.Commands() {
-		settle(sub)
+		registerCompletions(sub)
 	}
 }
 
@@ -91,7 +91,7 @@ func completing(c *cobra.Command) bool {
 }
 
 // completeRun offers runs for the argument that follows before others, of the agent that is the first of them if any.
-func (a *App) completeRun(before int) cobra.CompletionFunc {
+func (a *app) completeRun(before int) cobra.CompletionFunc {
 	return func(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
 		if len(given) != before {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -103,7 +103,7 @@ func (a *App) completeRun(before int) cobra.CompletionFunc {
 }
 
 // completeSend offers agents, behind an @ nodes, then the runs of the agent that was chosen.
-func (a *App) completeSend(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeSend(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
 	if len(given) > 0 {
 		return a.completeRun(1)(c, given, begun)
 	}
@@ -121,7 +121,7 @@ func (a *App) completeSend(c *cobra.Command, given []string, begun string) ([]st
 }
 
 // completeAgent offers agents.
-func (a *App) completeAgent(c *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeAgent(c *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
 		return query.AgentNames(ctx, store, begun, completionMost)
 	})
@@ -129,7 +129,7 @@ func (a *App) completeAgent(c *cobra.Command, _ []string, begun string) ([]strin
 
 // completeInput offers the numbers of inputs in some states, with what they are, those that came malformed among them or
 // not: they have no id.
-func (a *App) completeInput(states []string, malformed bool) cobra.CompletionFunc {
+func (a *app) completeInput(states []string, malformed bool) cobra.CompletionFunc {
 	return func(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
 			f := query.InputFilter{Tenant: a.tenant, States: states, Limit: completionMost}
@@ -141,7 +141,7 @@ func (a *App) completeInput(states []string, malformed bool) cobra.CompletionFun
 				for _, in := range inputs {
 					n := number(in.Row)
 					if strings.HasPrefix(n, begun) && !slices.Contains(given, n) && (malformed || in.ID != "") {
-						offers = append(offers, n+"\t"+clean(in.State+", "+in.Run+" "+in.ID))
+						offers = append(offers, n+"\t"+escape(in.State+", "+in.Run+" "+in.ID))
 					}
 					f.After = in.Row
 				}
@@ -152,7 +152,7 @@ func (a *App) completeInput(states []string, malformed bool) cobra.CompletionFun
 }
 
 // completeRunIn offers runs in one of the statuses.
-func (a *App) completeRunIn(statuses ...string) cobra.CompletionFunc {
+func (a *app) completeRunIn(statuses ...string) cobra.CompletionFunc {
 	return func(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
 		if len(given) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -164,10 +164,10 @@ func (a *App) completeRunIn(statuses ...string) cobra.CompletionFunc {
 }
 
 // lookUp asks a node's database. Where there is none, or it cannot be read at once, nothing is offered.
-func (a *App) lookUp(c *cobra.Command, ask func(ctx context.Context, store *sqlite.Store) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+func (a *app) lookUp(c *cobra.Command, ask func(ctx context.Context, store *sqlite.Store) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTime)
 	defer cancel()
-	if a.environment(c) != nil {
+	if a.applyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true})
@@ -183,10 +183,10 @@ func (a *App) lookUp(c *cobra.Command, ask func(ctx context.Context, store *sqli
 }
 
 // completeFolded offers the runs that a fold knows.
-func (a *App) completeFolded(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeFolded(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTime)
 	defer cancel()
-	if len(given) > 0 || a.environment(c) != nil {
+	if len(given) > 0 || a.applyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true}})
@@ -202,12 +202,12 @@ func (a *App) completeFolded(c *cobra.Command, given []string, begun string) ([]
 }
 
 // completeRecord offers the ids of dead letters.
-func (a *App) completeRecord(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeRecord(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
 		records, _, err := outbox.New(store, "").List(ctx, outbox.Filter{Tenant: a.tenant, States: []string{"dead"}, Limit: completionMost})
 		for _, r := range records {
 			if n := number(r.ID); strings.HasPrefix(n, begun) && !slices.Contains(given, n) {
-				offers = append(offers, n+"\t"+clean(r.Run+" "+r.Type))
+				offers = append(offers, n+"\t"+escape(r.Run+" "+r.Type))
 			}
 		}
 		return offers, err

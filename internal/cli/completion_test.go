@@ -19,7 +19,7 @@ func completed(t *testing.T, words ...string) (offers []string, directive string
 	a, root, _ := tree(&out)
 	a.Stderr = &errs
 	root.SetArgs(append([]string{cobra.ShellCompNoDescRequestCmd}, words...))
-	if err := a.Execute(t.Context(), root); err != nil {
+	if err := a.execute(t.Context(), root); err != nil {
 		t.Fatalf("%q: %v", words, err)
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
@@ -82,7 +82,7 @@ func TestChoicesAreWhatIsTaken(t *testing.T) {
 				args = append([]string{"outbox", "ls", "--db", t.TempDir() + "/none.db"}, args[1:]...)
 			}
 			_, err := run(t, args...)
-			if _, usage := errors.AsType[*UsageError](err); usage != (value == "nonsense") {
+			if _, usage := errors.AsType[*usageError](err); usage != (value == "nonsense") {
 				t.Errorf("%q: %v", args, err)
 			}
 		}
@@ -94,7 +94,7 @@ func TestCompletionScripts(t *testing.T) {
 		var out bytes.Buffer
 		a, root, _ := tree(&out)
 		root.SetArgs([]string{"completion", shell})
-		if err := a.Execute(t.Context(), root); err != nil || !strings.Contains(out.String(), "__complete") {
+		if err := a.execute(t.Context(), root); err != nil || !strings.Contains(out.String(), "__complete") {
 			t.Errorf("%s: %v, %.100q", shell, err, out.String())
 		}
 	}
@@ -106,10 +106,10 @@ func (full) Write([]byte) (int, error) { return 0, errors.New("disk full") }
 
 func TestHelpThatCannotBeWrittenIsAnError(t *testing.T) {
 	for _, args := range [][]string{{"--help"}, {"runs", "tail", "--help"}, {"help", "send"}, {}, {"completion", "fish"}} {
-		a := &App{Stdin: strings.NewReader(""), Stdout: full{}, Stderr: full{}}
-		root := a.Root()
+		a := &app{Stdin: strings.NewReader(""), Stdout: full{}, Stderr: full{}}
+		root := a.rootCommand()
 		root.SetArgs(args)
-		if err := a.Execute(t.Context(), root); err == nil || err.Error() != "disk full" {
+		if err := a.execute(t.Context(), root); err == nil || err.Error() != "disk full" {
 			t.Errorf("%q: %v", args, err)
 		}
 	}
@@ -119,7 +119,7 @@ func TestHelpOfACommandThatDoesNotExist(t *testing.T) {
 	for _, words := range []string{"help nosuch", "help runs nosuch", "help send counter"} {
 		if _, err := run(t, strings.Fields(words)...); err == nil {
 			t.Errorf("%s: no error", words)
-		} else if _, usage := errors.AsType[*UsageError](err); !usage {
+		} else if _, usage := errors.AsType[*usageError](err); !usage {
 			t.Errorf("%s: %v", words, err)
 		}
 	}

@@ -12,12 +12,12 @@ import (
 	"sync"
 	"syscall"
 
-	"postrider/internal/demo"
-
 	"github.com/spf13/cobra"
+
+	"postrider/internal/demo"
 )
 
-func (a *App) Demo() *cobra.Command {
+func (a *app) demoCommand() *cobra.Command {
 	var d demo.Options
 	c := &cobra.Command{
 		Use:   "demo",
@@ -30,7 +30,7 @@ of order.
 Nothing outside that folder is read or written, so --db and --tenant are refused. With -o json only the figures are
 printed. The parts log nothing unless --log-level is given, or something fails.`,
 		Example: "  postrider demo\n  postrider demo --keep\n  postrider demo -o json",
-		Args:    a.without(a.noArgs, "db", "tenant"),
+		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
 	}
 	c.Flags().BoolVar(&d.Keep, "keep", false, "leave the folder with both databases, and say how to look into them")
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -63,16 +63,16 @@ func (l *firstLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// self is how this program was called.
-func self() string {
+// programName is how this program was called.
+func programName() string {
 	if strings.Contains(filepath.ToSlash(os.Args[0]), "/go-build") {
 		return "go run ."
 	}
 	return "postrider"
 }
 
-func (a *App) runDemo(ctx context.Context, o demo.Options) error {
+func (a *app) runDemo(ctx context.Context, o demo.Options) error {
 	signal.Ignore(syscall.SIGPIPE) // a closed pipe becomes a write error, so the demo can clean up
-	o.Out, o.Self, o.Log = a.Stdout, self(), a.Log
+	o.Out, o.Self, o.Log = a.Stdout, programName(), a.Log
 	return demo.Run(ctx, o)
 }

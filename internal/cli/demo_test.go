@@ -12,7 +12,7 @@ import (
 
 func TestDemoRefusesWhatMeansNothingToIt(t *testing.T) {
 	for _, flag := range []string{"--db=x.db", "--tenant=acme", "--tenant=default"} {
-		var usage *UsageError
+		var usage *usageError
 		if ran, err := run(t, "demo", flag); !errors.As(err, &usage) || len(ran) != 0 || !strings.Contains(err.Error(), strings.SplitN(flag, "=", 2)[0]) {
 			t.Errorf("%s: %v, ran %v", flag, err, ran)
 		}
@@ -37,8 +37,8 @@ func TestDemoLogsOnlyWhenItFailsOrIsAsked(t *testing.T) {
 		want  bool
 	}{{nil, nil, false}, {nil, broken, true}, {[]string{"--log-level", "warn"}, nil, true}} {
 		var out bytes.Buffer
-		a := &App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out}
-		root := a.Root()
+		a := &app{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out}
+		root := a.rootCommand()
 		a.intercept = func(any) error {
 			a.Log.Warn("something is wrong", "component", "relay")
 			a.Log.Info("something is right")

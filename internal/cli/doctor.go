@@ -14,8 +14,8 @@ import (
 	"postrider/node"
 )
 
-// Doctor is what `doctor` is told.
-type Doctor struct {
+// doctorFlags holds the options of doctor.
+type doctorFlags struct {
 	Node        string      // "": what the database says
 	Broker      node.Broker // its zero value: none is looked at
 	Topics      record.Topics
@@ -24,21 +24,21 @@ type Doctor struct {
 }
 
 // finding is what one check comes to.
-type finding struct{ check, state, what, do string }
+type finding struct{ check, state, detail, hint string }
 
 // The states of a finding. Only one that fails has the command fail.
 const (
-	fine    = "ok"
-	worry   = "warn"
-	failure = "fail"
-	skipped = "skip" // there is nothing to look at
+	stateOK   = "ok"
+	stateWarn = "warn"
+	stateFail = "fail"
+	stateSkip = "skip" // there is nothing to look at
 )
 
-// errUnwell: at least one check failed.
-var errUnwell = errors.New("not well")
+// errChecksFailed: at least one check failed.
+var errChecksFailed = errors.New("not well")
 
-func (a *App) Doctor() *cobra.Command {
-	var d Doctor
+func (a *app) doctorCommand() *cobra.Command {
+	var d doctorFlags
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check database, disk, clock, broker and agents, and say what to do",
@@ -51,37 +51,37 @@ fails while a limit of the node refuses inputs.
 Each check is ok, warn, fail, or skip where there is nothing to look at. The exit code is 0 if none failed, else 1. Nothing is
 changed, and no database is made; the node may be running.`,
 		Example: "  postrider doctor\n  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n  postrider doctor --db /var/lib/postrider/line-1.db -o json",
-		Args:    a.without(a.noArgs, "tenant"),
+		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	f := c.Flags()
 	brokerFlags(f, &d.Broker, "; it is checked too")
 	f.StringVar(&d.Node, "node", "", "`NAME` that the node will have, where there is no database yet")
 	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, `NAME=KIND:SPEC`; may be repeated")
 	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "how long an agent may take for the step, `DURATION`")
-	topicRoot(f, &d.Topics.Root)
+	topicRootFlag(f, &d.Topics.Root)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if d.Node != "" {
 			if err := record.CheckName(d.Node); err != nil {
-				return Usagef("--node: %w", err)
+				return usagef("--node: %w", err)
 			}
 		}
 		if err := record.CheckRoot(d.Topics.Root); err != nil {
-			return Usagef("--topic-root: %w", err)
+			return usagef("--topic-root: %w", err)
 		}
 		if d.StepTimeout < time.Millisecond {
-			return Usagef("--step-timeout: %s is too small, at least 1ms is allowed", d.StepTimeout)
+			return usagef("--step-timeout: %s is too small, at least 1ms is allowed", d.StepTimeout)
 		}
 		if d.Broker != (node.Broker{}) {
 			if err := checkBrokerFlags(d.Broker); err != nil {
 				return err
 			}
 		}
-		return untilSignal(c.Context(), a, a.examine, d)
+		return untilSignal(c.Context(), a, a.runDoctor, d)
 	}
 	return c
 }
 
-func (a *App) examine(ctx context.Context, d Doctor) error {
+func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	all, node, wallUS := a.checkStore(ctx)
 	all = append(all, a.checkLocks(), a.checkDisk(), checkClock(time.Now(), wallUS))
 	if node.Name == "" {
@@ -98,7 +98,7 @@ func (a *App) examine(ctx context.Context, d Doctor) error {
 		return errors.New("the checks were interrupted")
 	}
 	if len(d.Agents) == 0 {
-		rest = append(rest, finding{"agents", skipped, "none is named", "--agent NAME=KIND:SPEC checks one"})
+		rest = append(rest, finding{"agents", stateSkip, "none is named", "--agent NAME=KIND:SPEC checks one"})
 	}
 	all = append(all, rest...)
 	if err := a.printFindings(all); err != nil {
@@ -106,23 +106,23 @@ func (a *App) examine(ctx context.Context, d Doctor) error {
 	}
 	var failed []string
 	for _, f := range all {
-		if f.state == failure {
+		if f.state == stateFail {
 			failed = append(failed, f.check)
 		}
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("%w: %s", errUnwell, strings.Join(failed, ", "))
+		return fmt.Errorf("%w: %s", errChecksFailed, strings.Join(failed, ", "))
 	}
 	return nil
 }
 
-func (a *App) printFindings(all []finding) error {
+func (a *app) printFindings(all []finding) error {
 	if a.output == "table" {
 		var rows [][]string
 		for _, f := range all {
-			text := cut(f.what, 600)
-			if f.do != "" {
-				text += "; " + f.do
+			text := truncate(f.detail, 600)
+			if f.hint != "" {
+				text += "; " + f.hint
 			}
 			rows = append(rows, []string{f.check, f.state, text})
 		}
@@ -130,7 +130,7 @@ func (a *App) printFindings(all []finding) error {
 	}
 	out := list{app: a}
 	for _, f := range all {
-		if err := out.add(object("check", f.check, "state", f.state, "what", f.what, "do", f.do)); err != nil {
+		if err := out.add(object("check", f.check, "state", f.state, "what", f.detail, "do", f.hint)); err != nil {
 			return err
 		}
 	}

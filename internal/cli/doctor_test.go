@@ -27,30 +27,30 @@ func TestDoctorJudges(t *testing.T) {
 		got         finding
 		state, says string
 	}{
-		"clock":                  {checkClock(now, at(-time.Hour)), fine, "2026-05-01T12:00:00"},
-		"clock, no database":     {checkClock(now, 0), fine, ""},
-		"clock of 1970":          {checkClock(time.Unix(60, 0), 0), failure, "1970-01-01T00:01:00"},
-		"clock was of 1970":      {checkClock(now, 60e6), fine, ""},
-		"clock set back":         {checkClock(now, at(time.Hour)), worry, "is 1h0m0s before the last transaction"},
-		"clock a moment behind":  {checkClock(now, at(time.Second)), fine, ""},
-		"clock far ahead":        {checkClock(now, at(-400*24*time.Hour)), worry, "400 days after"},
-		"file":                   {checkFile("x.db", node, sound), fine, "x.db is node n1, epoch 7, 0 B, without damage"},
-		"file too big":           {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Partly = true })), fine, "in what could be read"},
-		"file damaged":           {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Damage = "row 7" })), failure, "damaged: row 7"},
-		"older copy":             {checkFile("x.db", sqlite.Node{Older: "it had 3 commits"}, sound), failure, "older copy of itself"},
-		"schema":                 {checkSchema(sqlite.Examination{Version: 3}), fine, "version 3"},
-		"schema changed":         {checkSchema(sqlite.Examination{Differs: []string{"index a", "table b"}}), failure, "index a, table b"},
-		"pragmas":                {checkPragmas(sound), fine, "journal_mode wal, synchronous 2"},
-		"no WAL":                 {checkPragmas(with(func(x *sqlite.Examination) { x.JournalMode = "delete" })), worry, "journal_mode delete"},
-		"not synchronous":        {checkPragmas(with(func(x *sqlite.Examination) { x.Synchronous = 1 })), failure, "synchronous 1"},
-		"disk":                   {diskFinding(disk), fine, "1.0 TiB left in /d"},
-		"disk without size":      {on(func(d *sqlite.Disk) { d.Room = math.Inf(1) }), fine, "unlimited room"},
-		"little room":            {on(func(d *sqlite.Disk) { d.Room = littleRoom - 1 }), worry, "64.0 MiB"},
-		"no room, and a network": {on(func(d *sqlite.Disk) { d.Room, d.Kind, d.Risk = 0, "NFS", "x" }), failure, "0 B left"},
-		"network":                {on(func(d *sqlite.Disk) { d.Kind, d.Risk = "NFS", "locks" }), worry, "on NFS: locks"},
-		"read-only":              {on(func(d *sqlite.Disk) { d.Closed = syscall.EROFS }), failure, "read-only file system"},
+		"clock":                  {checkClock(now, at(-time.Hour)), stateOK, "2026-05-01T12:00:00"},
+		"clock, no database":     {checkClock(now, 0), stateOK, ""},
+		"clock of 1970":          {checkClock(time.Unix(60, 0), 0), stateFail, "1970-01-01T00:01:00"},
+		"clock was of 1970":      {checkClock(now, 60e6), stateOK, ""},
+		"clock set back":         {checkClock(now, at(time.Hour)), stateWarn, "is 1h0m0s before the last transaction"},
+		"clock a moment behind":  {checkClock(now, at(time.Second)), stateOK, ""},
+		"clock far ahead":        {checkClock(now, at(-400*24*time.Hour)), stateWarn, "400 days after"},
+		"file":                   {checkFile("x.db", node, sound), stateOK, "x.db is node n1, epoch 7, 0 B, without damage"},
+		"file too big":           {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Partly = true })), stateOK, "in what could be read"},
+		"file damaged":           {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Damage = "row 7" })), stateFail, "damaged: row 7"},
+		"older copy":             {checkFile("x.db", sqlite.Node{Older: "it had 3 commits"}, sound), stateFail, "older copy of itself"},
+		"schema":                 {checkSchema(sqlite.Examination{Version: 3}), stateOK, "version 3"},
+		"schema changed":         {checkSchema(sqlite.Examination{Differs: []string{"index a", "table b"}}), stateFail, "index a, table b"},
+		"pragmas":                {checkPragmas(sound), stateOK, "journal_mode wal, synchronous 2"},
+		"no WAL":                 {checkPragmas(with(func(x *sqlite.Examination) { x.JournalMode = "delete" })), stateWarn, "journal_mode delete"},
+		"not synchronous":        {checkPragmas(with(func(x *sqlite.Examination) { x.Synchronous = 1 })), stateFail, "synchronous 1"},
+		"disk":                   {diskFinding(disk), stateOK, "1.0 TiB left in /d"},
+		"disk without size":      {on(func(d *sqlite.Disk) { d.Room = math.Inf(1) }), stateOK, "unlimited room"},
+		"little room":            {on(func(d *sqlite.Disk) { d.Room = lowDiskBytes - 1 }), stateWarn, "64.0 MiB"},
+		"no room, and a network": {on(func(d *sqlite.Disk) { d.Room, d.Kind, d.Risk = 0, "NFS", "x" }), stateFail, "0 B left"},
+		"network":                {on(func(d *sqlite.Disk) { d.Kind, d.Risk = "NFS", "locks" }), stateWarn, "on NFS: locks"},
+		"read-only":              {on(func(d *sqlite.Disk) { d.Closed = syscall.EROFS }), stateFail, "read-only file system"},
 	} {
-		if c.got.state != c.state || !strings.Contains(c.got.what, c.says) || (c.got.do == "") != (c.state == fine) {
+		if c.got.state != c.state || !strings.Contains(c.got.detail, c.says) || (c.got.hint == "") != (c.state == stateOK) {
 			t.Errorf("%s: %+v", name, c.got)
 		}
 	}
@@ -68,13 +68,13 @@ func TestDoctorEscapesWhatItFinds(t *testing.T) {
 	}
 	for _, form := range []string{"table", "json", "jsonl"} {
 		var out bytes.Buffer
-		a := &App{Stdout: &out, Stderr: &out}
+		a := &app{Stdout: &out, Stderr: &out}
 		db := filepath.Join(t.TempDir(), "none.db")
-		root := a.Root()
+		root := a.rootCommand()
 		root.SetArgs([]string{"doctor", "--db", db, "--broker", mqtttest.Port(t), "--broker-password-file", db + evil,
 			"--agent", "a=exec:sh " + script, "--agent", "b\x1b=go:b", "-o", form})
 		err := root.ExecuteContext(t.Context())
-		if !errors.Is(err, errUnwell) || !strings.HasSuffix(err.Error(), ": broker, agent b\x1b") {
+		if !errors.Is(err, errChecksFailed) || !strings.HasSuffix(err.Error(), ": broker, agent b\x1b") {
 			t.Errorf("%s: %v", form, err)
 		}
 		if strings.Count(out.String(), "gone") != 2 || strings.ContainsAny(out.String(), "\x1b\u009b") || strings.Count(out.String(), "\n") != map[string]int{"table": 13, "json": 12, "jsonl": 12}[form] {

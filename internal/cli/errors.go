@@ -5,40 +5,40 @@ import (
 	"fmt"
 )
 
-// UsageError: the command line is wrong, and nothing was done.
-type UsageError struct{ Err error }
+// usageError: the command line is wrong, and nothing was done.
+type usageError struct{ Err error }
 
-func (e *UsageError) Error() string { return e.Err.Error() }
+func (e *usageError) Error() string { return e.Err.Error() }
 
-func (e *UsageError) Unwrap() error { return e.Err }
+func (e *usageError) Unwrap() error { return e.Err }
 
-// Usagef makes a UsageError.
-func Usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(format, args...)} }
+// usagef formats a usageError.
+func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
-type hinted struct {
+type hintError struct {
 	error
 	hint string
 }
 
-func (h *hinted) Unwrap() error { return h.error }
+func (h *hintError) Unwrap() error { return h.error }
 
-// WithHint adds what the reader can do about err.
-func WithHint(err error, format string, args ...any) error {
-	return &hinted{err, fmt.Sprintf(format, args...)}
+// withHint adds what the reader can do about err.
+func withHint(err error, format string, args ...any) error {
+	return &hintError{err, fmt.Sprintf(format, args...)}
 }
 
-// HintOf is the outermost hint in err, or "".
-func HintOf(err error) string {
-	if h, ok := errors.AsType[*hinted](err); ok {
+// hintOf is the outermost hint in err, or "".
+func hintOf(err error) string {
+	if h, ok := errors.AsType[*hintError](err); ok {
 		return h.hint
 	}
 	return ""
 }
 
-// PrintError writes the line, and the line of the hint, that a failed command leaves on stderr.
-func (a *App) PrintError(err error, hint string) {
-	fmt.Fprintf(a.Stderr, "postrider: %s\n", clean(err.Error()))
+// printError writes the line, and the line of the hint, that a failed command leaves on stderr.
+func (a *app) printError(err error, hint string) {
+	fmt.Fprintf(a.Stderr, "postrider: %s\n", escape(err.Error()))
 	if hint != "" {
-		fmt.Fprintf(a.Stderr, "hint: %s\n", clean(hint))
+		fmt.Fprintf(a.Stderr, "hint: %s\n", escape(hint))
 	}
 }

@@ -26,9 +26,8 @@ const (
 	exitTimeout     = 124
 )
 
-// endings has the exit code of each error that means something to a caller, and what the reader can do where the command
-// does not know better. The first match counts.
-var endings = []struct {
+// exitStatuses maps errors to exit codes, and to the hint used when the command gave none. The first match wins.
+var exitStatuses = []struct {
 	err  error
 	code int
 	hint string
@@ -62,11 +61,11 @@ var endings = []struct {
 	{context.DeadlineExceeded, exitTimeout, ""},
 }
 
-func ending(err error) (code int, hint string) {
-	if _, ok := errors.AsType[*UsageError](err); ok {
+func exitStatus(err error) (code int, hint string) {
+	if _, ok := errors.AsType[*usageError](err); ok {
 		return exitUsage, ""
 	}
-	for _, e := range endings {
+	for _, e := range exitStatuses {
 		if errors.Is(err, e.err) {
 			return e.code, e.hint
 		}
@@ -77,8 +76,8 @@ func ending(err error) (code int, hint string) {
 	return exitFailure, ""
 }
 
-// advice is what the reader of a failed check can do, also where no command ends of the error.
-func advice(err error) string {
+// diagnosticHint returns the hint for a failed check. It also covers broker errors that never end a command.
+func diagnosticHint(err error) string {
 	_, refused := errors.AsType[*mqtt.RefusedError](err)
 	_, denied := errors.AsType[*mqtt.SubscribeError](err)
 	switch {
@@ -91,7 +90,7 @@ func advice(err error) string {
 	case errors.Is(err, mqtt.ErrTimeout), errors.Is(err, mqtt.ErrPeerClosed), errors.Is(err, mqtt.ErrProtocol):
 		return "does MQTT run at this address, and with this scheme: tcp://, tls://, ws:// or wss://?"
 	}
-	_, hint := ending(err)
+	_, hint := exitStatus(err)
 	return hint
 }
 
@@ -104,17 +103,17 @@ func inFlagTerms(err error) error {
 	}
 	switch err = bad.Err; {
 	case bad.Option == "Name" && errors.Is(err, sqlite.ErrNotFound):
-		return WithHint(&UsageError{errors.Unwrap(err)}, "the first start makes the database and needs --node NAME")
+		return withHint(&usageError{errors.Unwrap(err)}, "the first start makes the database and needs --node NAME")
 	case bad.Option == "Routes":
-		return Usagef("--route %w", err)
+		return usagef("--route %w", err)
 	case bad.Option == "TokenFile" && errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("--token-file: %w", err)
 	case bad.Option == "TokenFile":
-		return WithHint(Usagef("--token-file: %w", err), "it has one line of at least 16 printable characters, and mode 0600 or 0640")
+		return withHint(usagef("--token-file: %w", err), "it has one line of at least 16 printable characters, and mode 0600 or 0640")
 	case bad.Option == "Listen" && errors.Is(err, syscall.EADDRINUSE):
-		return WithHint(err, "--listen 127.0.0.1:0 takes a free port, --listen off none")
+		return withHint(err, "--listen 127.0.0.1:0 takes a free port, --listen off none")
 	case bad.Option == "Listen", bad.Option == "Dev.BrokerAddr", errors.Is(err, os.ErrNotExist):
 		return err
 	}
-	return &UsageError{err}
+	return &usageError{err}
 }

@@ -17,8 +17,8 @@ import (
 
 const envPrefix = "POSTRIDER_"
 
-// wanted says what the value of a flag has to be.
-func wanted(f *pflag.Flag) string {
+// expectedValue says what the value of a flag has to be.
+func expectedValue(f *pflag.Flag) string {
 	switch f.Value.Type() {
 	case "bool":
 		return "true or false"
@@ -28,12 +28,12 @@ func wanted(f *pflag.Flag) string {
 	return "a number that fits" // there are no others that refuse text
 }
 
-// environment takes flags that were not given from the environment.
-func (a *App) environment(c *cobra.Command) (err error) {
+// applyEnvironment takes flags that were not given from the environment.
+func (a *app) applyEnvironment(c *cobra.Command) (err error) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		name := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 		value := os.Getenv(name)
-		if err != nil || f.Changed || value == "" || f.Name == "help" || slices.Contains(a.foreign, f.Name) {
+		if err != nil || f.Changed || value == "" || f.Name == "help" || slices.Contains(a.ignoredFlags, f.Name) {
 			return
 		}
 		values := []string{value}
@@ -42,7 +42,7 @@ func (a *App) environment(c *cobra.Command) (err error) {
 		}
 		for _, v := range values {
 			if c.Flags().Set(f.Name, v) != nil {
-				err = Usagef("environment variable %s: %q is not %s", name, v, wanted(f))
+				err = usagef("environment variable %s: %q is not %s", name, v, expectedValue(f))
 				return
 			}
 		}
@@ -51,37 +51,37 @@ func (a *App) environment(c *cobra.Command) (err error) {
 	return err
 }
 
-// given says that the command line itself has a flag: the environment speaks to other commands too.
-func (a *App) given(c *cobra.Command, flag string) bool {
+// onCommandLine reports whether a flag was set on the command line, not by the environment.
+func (a *app) onCommandLine(c *cobra.Command, flag string) bool {
 	return c.Flags().Changed(flag) && !slices.Contains(a.fromEnv, flag)
 }
 
 // prepare takes in the environment and checks the flags that all commands share.
-func (a *App) prepare(c *cobra.Command) error {
+func (a *app) prepare(c *cobra.Command) error {
 	if completing(c) { // in the name of another command, whose flags are not known yet
 		c.Root().SetErr(io.Discard)
 		return nil
 	}
-	if err := a.environment(c); err != nil {
+	if err := a.applyEnvironment(c); err != nil {
 		return err
 	}
 	if f := c.Flags().Lookup("db"); f != nil && f.Value.String() == "" {
-		return Usagef("--db: the name of a file is missing")
+		return usagef("--db: the name of a file is missing")
 	}
 	switch a.output {
 	case "table", "json", "jsonl":
 	default:
-		return Usagef("--output: %q is not table, json or jsonl", a.output)
+		return usagef("--output: %q is not table, json or jsonl", a.output)
 	}
 	if a.tenant != "" {
 		if err := record.CheckName(a.tenant); err != nil {
-			return Usagef("--tenant or POSTRIDER_TENANT: %w", err)
+			return usagef("--tenant or POSTRIDER_TENANT: %w", err)
 		}
 	}
 	var o slog.HandlerOptions
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(a.logLevel)); err != nil {
-		return Usagef("--log-level: %q is not debug, info, warn or error", a.logLevel)
+		return usagef("--log-level: %q is not debug, info, warn or error", a.logLevel)
 	}
 	o.Level = level
 	switch a.logFormat {
@@ -90,24 +90,24 @@ func (a *App) prepare(c *cobra.Command) error {
 	case "json":
 		a.Log = slog.New(slog.NewJSONHandler(a.Stderr, &o))
 	default:
-		return Usagef("--log-format: %q is not text or json", a.logFormat)
+		return usagef("--log-format: %q is not text or json", a.logFormat)
 	}
 	return nil
 }
 
-// oneTenant is for commands that are about one run.
-func (a *App) oneTenant() error {
+// requireTenant is for commands that are about one run.
+func (a *app) requireTenant() error {
 	if a.tenant == "" {
-		return Usagef("--tenant: a run has one; '' stands for all of them")
+		return usagef("--tenant: a run has one; '' stands for all of them")
 	}
 	return nil
 }
 
-func topicRoot(f *pflag.FlagSet, root *string) {
+func topicRootFlag(f *pflag.FlagSet, root *string) {
 	f.StringVar(root, "topic-root", record.DefaultRoot, "`TOPIC` above all topics, the same for nodes and folds")
 }
 
-func listen(f *pflag.FlagSet, addr *string, ownDefault string) {
+func listenFlag(f *pflag.FlagSet, addr *string, ownDefault string) {
 	f.StringVar(addr, "listen", ownDefault, "`ADDR` of metrics and health over HTTP; port 0 takes a free one, off is none")
 }
 
@@ -128,12 +128,12 @@ func loopback(addr string) bool {
 
 func checkAddr(flag, addr string) error {
 	if addr == "" {
-		return Usagef("--%s: an address is missing", flag)
+		return usagef("--%s: an address is missing", flag)
 	}
 	if _, port, err := net.SplitHostPort(addr); err != nil {
-		return Usagef("--%s: %q is not host:port", flag, addr)
+		return usagef("--%s: %q is not host:port", flag, addr)
 	} else if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return Usagef("--%s: %q is not a port", flag, port)
+		return usagef("--%s: %q is not a port", flag, port)
 	}
 	return nil
 }

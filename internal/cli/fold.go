@@ -14,7 +14,7 @@ import (
 	"postrider/node"
 )
 
-func (a *App) Fold() *cobra.Command {
+func (a *app) foldCommand() *cobra.Command {
 	var o node.FoldOptions
 	var partitions string
 	c := &cobra.Command{
@@ -36,19 +36,19 @@ they keep it (--keep-shipped). An event that does not come even so is a mark aft
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of the partitions to take, such as 0-3,7")
 	c.Flags().StringVar(&o.Tenant, "tenant", "", "`NAME` of the only tenant to take (default all)")
 	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "ask again for all events in whose place there are marks")
-	topicRoot(c.Flags(), &o.TopicRoot)
-	listen(c.Flags(), &o.Listen, "127.0.0.1:8422")
+	topicRootFlag(c.Flags(), &o.TopicRoot)
+	listenFlag(c.Flags(), &o.Listen, "127.0.0.1:8422")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Partitions, err = record.ParsePartitions(partitions); err != nil {
-			return Usagef("--%w", err)
+			return usagef("--%w", err)
 		}
 		if o.Name != "" {
 			if err := record.CheckName(o.Name); err != nil {
-				return Usagef("--name: %w", err)
+				return usagef("--name: %w", err)
 			}
 		}
 		if err := record.CheckRoot(o.TopicRoot); err != nil {
-			return Usagef("--topic-root: %w", err)
+			return usagef("--topic-root: %w", err)
 		}
 		if err := checkListen(&o.Listen); err != nil {
 			return err
@@ -58,7 +58,7 @@ they keep it (--keep-shipped). An event that does not come even so is a mark aft
 		}
 		if o.Tenant != "" {
 			if err := record.CheckName(o.Tenant); err != nil {
-				return Usagef("--tenant: %w", err)
+				return usagef("--tenant: %w", err)
 			}
 		}
 		o.Logger = a.Log
@@ -68,21 +68,21 @@ they keep it (--keep-shipped). An event that does not come even so is a mark aft
 	return c
 }
 
-func (a *App) runFold(ctx context.Context, o node.FoldOptions) error {
+func (a *app) runFold(ctx context.Context, o node.FoldOptions) error {
 	return node.RunFold(ctx, a.foldDB, o)
 }
 
-func (a *App) withFold(c *cobra.Command, limit time.Duration, use func(ctx context.Context, f *fold.Fold) error) error {
+func (a *app) withFold(c *cobra.Command, limit time.Duration, use func(ctx context.Context, f *fold.Fold) error) error {
 	ctx, cancel := context.WithTimeout(c.Context(), limit)
 	defer cancel()
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true, Logger: a.Log}})
 	if errors.Is(err, sqlite.ErrForeign) {
 		if beside := node.DevFoldPath(a.foldDB); exists(beside) {
-			err = WithHint(err, "the fold of a node of that name is in %s", beside)
+			err = withHint(err, "the fold of a node of that name is in %s", beside)
 		}
 	}
 	if errors.Is(err, sqlite.ErrNotFound) {
-		err = WithHint(err, "postrider fold or postrider dev makes one; --db names it")
+		err = withHint(err, "postrider fold or postrider dev makes one; --db names it")
 	}
 	if err != nil {
 		return err

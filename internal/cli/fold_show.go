@@ -10,7 +10,7 @@ import (
 	"postrider/fold"
 )
 
-func (a *App) foldShow() *cobra.Command {
+func (a *app) foldShow() *cobra.Command {
 	var node string
 	var branches bool
 	c := &cobra.Command{
@@ -28,23 +28,23 @@ are shown, parked behind a gap, or abandoned. As JSON the events themselves are 
 	c.Flags().StringVar(&node, "node", "", "`NAME` of the run's node, where several have one of that name")
 	c.Flags().BoolVar(&branches, "branches", false, "all branches, also what was undone or waits behind a gap")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.oneTenant(); err != nil {
+		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		show := a.showLineage
 		if branches {
 			show = a.showBranches
 		}
-		return a.withFold(c, patience, func(ctx context.Context, f *fold.Fold) error {
+		return a.withFold(c, databaseTimeout, func(ctx context.Context, f *fold.Fold) error {
 			err := show(ctx, f, given[0], node)
 			if _, ok := errors.AsType[*fold.AmbiguousError](err); ok {
-				return WithHint(&UsageError{err}, "--node NAME says which")
+				return withHint(&usageError{err}, "--node NAME says which")
 			}
 			if errors.Is(err, fold.ErrNotFound) && node != "" {
-				return elsewhere(ctx, f, a.tenant, given[0], err)
+				return foldLookupError(ctx, f, a.tenant, given[0], err)
 			}
 			if errors.Is(err, fold.ErrNotFound) {
-				return WithHint(err, "no event of it has arrived here: postrider outbox ls lists, on its node, what is not shipped yet; --tenant NAME names another tenant")
+				return withHint(err, "no event of it has arrived here: postrider outbox ls lists, on its node, what is not shipped yet; --tenant NAME names another tenant")
 			}
 			return err
 		})
@@ -52,7 +52,7 @@ are shown, parked behind a gap, or abandoned. As JSON the events themselves are 
 	return c
 }
 
-func (a *App) showLineage(ctx context.Context, f *fold.Fold, run, node string) error {
+func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string) error {
 	s, err := f.Show(ctx, a.tenant, run, node)
 	if err != nil {
 		return err
@@ -85,12 +85,12 @@ func (a *App) showLineage(ctx context.Context, f *fold.Fold, run, node string) e
 	}
 	rows := make([][]string, len(s.Records))
 	for i, r := range s.Records {
-		rows[i] = []string{number(r.LSN), r.Branch, r.Type, cut(string(r.Data), 200)}
+		rows[i] = []string{number(r.LSN), r.Branch, r.Type, truncate(string(r.Data), 200)}
 	}
 	return a.table([]string{"LSN", "BRANCH", "TYPE", "DATA"}, rows)
 }
 
-func (a *App) showBranches(ctx context.Context, f *fold.Fold, run, node string) error {
+func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) error {
 	all, err := f.Branches(ctx, a.tenant, run, node)
 	if err != nil {
 		return err
@@ -127,14 +127,14 @@ func (a *App) showBranches(ctx context.Context, f *fold.Fold, run, node string) 
 	return a.table([]string{"BRANCH", "GEN", "EPOCH", "LIVE", "PARENT", "FORK STEP", "FORK LSN", "SHOWN", "PARKED", "ABANDONED"}, rows)
 }
 
-// elsewhere adds to err, that a run is not known of one node, of which nodes it is.
-func elsewhere(ctx context.Context, f *fold.Fold, tenant, run string, err error) error {
+// foldLookupError adds to a not-found error the nodes that do have a run of that name.
+func foldLookupError(ctx context.Context, f *fold.Fold, tenant, run string, err error) error {
 	s, other := f.Show(ctx, tenant, run, "")
 	if several, ok := errors.AsType[*fold.AmbiguousError](other); ok {
-		return WithHint(err, "nodes with a run of that name: %s", strings.Join(several.Nodes, ", "))
+		return withHint(err, "nodes with a run of that name: %s", strings.Join(several.Nodes, ", "))
 	}
 	if other == nil {
-		return WithHint(err, "node %s has a run of that name", s.Node)
+		return withHint(err, "node %s has a run of that name", s.Node)
 	}
 	return err
 }

@@ -15,13 +15,13 @@ import (
 	"postrider/outbox"
 )
 
-// errUnsound: a fold lacks records or has two contents for one.
-var errUnsound = errors.New("not sound")
+// errVerifyFailed: a fold lacks records or has two contents for one.
+var errVerifyFailed = errors.New("not sound")
 
-// wholeFold bounds what reads all that a fold holds.
-const wholeFold = 24 * time.Hour
+// fullScanTimeout bounds commands that read a whole fold.
+const fullScanTimeout = 24 * time.Hour
 
-func (a *App) foldVerify() *cobra.Command {
+func (a *app) foldVerify() *cobra.Command {
 	var against, partitions string
 	c := &cobra.Command{
 		Use:   "verify",
@@ -37,23 +37,23 @@ was removed there are no differences; they are counted. Events on their way are 
 			if c.Flags().Changed("against") {
 				return a.noArgs(c, given)
 			}
-			return a.without(a.noArgs, "tenant", "partitions")(c, given)
+			return a.rejectFlags(a.noArgs, "tenant", "partitions")(c, given)
 		},
 	}
 	c.Flags().StringVar(&against, "against", "", "`FILE` of a node's database to compare with; --tenant and --partitions say what of it this fold takes")
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of the partitions that this fold takes")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("against") && against == "" { // a script's variable that is not set must not pass for a comparison
-			return Usagef("--against must not be empty")
+			return usagef("--against must not be empty")
 		}
 		parts, err := record.ParsePartitions(partitions)
 		if err != nil {
-			return Usagef("--%w", err)
+			return usagef("--%w", err)
 		}
 		takes := func(tenant, run string) bool {
-			return (!a.given(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
+			return (!a.onCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
 		}
-		return a.withFold(c, wholeFold, func(ctx context.Context, f *fold.Fold) error {
+		return a.withFold(c, fullScanTimeout, func(ctx context.Context, f *fold.Fold) error {
 			v := verified{}
 			if v.Verification, err = f.Verify(ctx); err != nil {
 				return err
@@ -72,9 +72,9 @@ was removed there are no differences; they are counted. Events on their way are 
 			case err != nil:
 				return err
 			case !v.OK():
-				return fmt.Errorf("fold %s is %w: %d gaps, %d parked, %d conflicts", a.foldDB, errUnsound, v.Gaps, v.Parked, v.Conflicts)
+				return fmt.Errorf("fold %s is %w: %d gaps, %d parked, %d conflicts", a.foldDB, errVerifyFailed, v.Gaps, v.Parked, v.Conflicts)
 			case v.Against != nil && v.Against.Faults > 0:
-				return fmt.Errorf("fold %s is %w: %d differences from node %s", a.foldDB, errUnsound, v.Against.Faults, v.Against.Node)
+				return fmt.Errorf("fold %s is %w: %d differences from node %s", a.foldDB, errVerifyFailed, v.Against.Faults, v.Against.Node)
 			}
 			return nil
 		})
@@ -88,12 +88,12 @@ type verified struct {
 	Against *fold.Comparison `json:"against,omitempty"`
 }
 
-func (a *App) compare(ctx context.Context, f *fold.Fold, file string, takes func(tenant, run string) bool) (*fold.Comparison, error) {
+func (a *app) compare(ctx context.Context, f *fold.Fold, file string, takes func(tenant, run string) bool) (*fold.Comparison, error) {
 	store, err := sqlite.Open(ctx, file, sqlite.NodeSchema("", file), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		a.fromEnv = nil // what is said of POSTRIDER_DB is about another file
 		if errors.Is(err, sqlite.ErrNotFound) || errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) {
-			err = WithHint(err, "--against FILE names the database of a node, such as postrider.db")
+			err = withHint(err, "--against FILE names the database of a node, such as postrider.db")
 		}
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (a *App) compare(ctx context.Context, f *fold.Fold, file string, takes func
 	return c, errors.Join(err, store.Close())
 }
 
-func (a *App) verification(v verified) error {
+func (a *app) verification(v verified) error {
 	err := a.fields("runs", number(v.Runs), "records", number(v.Records), "duplicates", number(v.Duplicates), "gaps", number(v.Gaps),
 		"parked", number(v.Parked), "conflicts", number(v.Conflicts), "holes", number(v.Holes), "abandoned", number(v.Abandoned),
 		"marks", number(v.Marks), "malformed", number(v.Malformed))

@@ -21,7 +21,7 @@ func (h *helpOutput) Write(p []byte) (int, error) {
 }
 
 // helpCommand is `help`. Cobra's own takes any word for a topic and is content.
-func (a *App) helpCommand(root *cobra.Command) *cobra.Command {
+func (a *app) helpCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:     "help [COMMAND]",
 		Short:   "Show what a command does, as --help does",

@@ -17,7 +17,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func (a *App) Inbox() *cobra.Command {
+func (a *app) inboxCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "inbox",
 		Short:   "Look at the inputs, and decide on those that are stuck",
@@ -25,7 +25,7 @@ func (a *App) Inbox() *cobra.Command {
 	}, a.inboxLs(), a.inboxDead(), a.inboxRequeue(), a.inboxDrop())
 }
 
-func (a *App) inboxLs() *cobra.Command {
+func (a *app) inboxLs() *cobra.Command {
 	var states []string
 	f := query.InputFilter{}
 	c := &cobra.Command{
@@ -53,7 +53,7 @@ cancelled (by the agent that sent it), consumed (by a step; listed of one --run)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		for _, s := range states {
 			if s != "all" && !slices.Contains(query.InputStates, s) {
-				return Usagef("--state: %q is not %s or all", s, strings.Join(query.InputStates, ", "))
+				return usagef("--state: %q is not %s or all", s, strings.Join(query.InputStates, ", "))
 			}
 		}
 		switch {
@@ -67,14 +67,14 @@ cancelled (by the agent that sent it), consumed (by a step; listed of one --run)
 			f.States = slices.DeleteFunc(slices.Clone(query.InputStates), func(s string) bool { return s == query.InputConsumed })
 		}
 		if slices.Contains(f.States, query.InputConsumed) && f.Run == "" {
-			return Usagef("--state consumed: --run RUN is missing")
+			return usagef("--state consumed: --run RUN is missing")
 		}
 		return a.listInputs(c, f, inboxColumns)
 	}
 	return c
 }
 
-func (a *App) inboxDead() *cobra.Command {
+func (a *app) inboxDead() *cobra.Command {
 	f := query.InputFilter{States: []string{query.InputDead}}
 	c := &cobra.Command{
 		Use:   "dead",
@@ -95,7 +95,7 @@ requeued after postrider runs reopen RUN.`,
 }
 
 // inputFlags are those of what lists inputs.
-func (a *App) inputFlags(c *cobra.Command, f *query.InputFilter) {
+func (a *app) inputFlags(c *cobra.Command, f *query.InputFilter) {
 	c.Flags().StringVar(&f.Run, "run", "", "only inputs of this `RUN`")
 	c.Flags().StringVar(&f.Agent, "agent", "", "only inputs for this `AGENT`")
 	c.Flags().BoolVar(&f.Data, "data", false, "with the data of each, as far as a table has room")
@@ -127,9 +127,9 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	if in.LastError != "" && why == "" {
 		why = cause(in.LastError)
 	}
-	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": cut(in.ID, 80), "TYPE": cut(in.Type, 80), "STATE": in.State,
-		"DUE": stamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": stamp(in.NextUS), "FROM": cut(in.Source, 120), "DIED": stamp(in.EndedUS),
-		"WHY": cut(cause(why), 200)}
+	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": truncate(in.ID, 80), "TYPE": truncate(in.Type, 80), "STATE": in.State,
+		"DUE": timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": timestamp(in.NextUS), "FROM": truncate(in.Source, 120), "DIED": timestamp(in.EndedUS),
+		"WHY": truncate(cause(why), 200)}
 	row := make([]string, len(columns))
 	for i, name := range columns {
 		row[i] = cells[name]
@@ -137,12 +137,12 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	return row
 }
 
-func (a *App) listInputs(c *cobra.Command, f query.InputFilter, columns []string) error {
+func (a *app) listInputs(c *cobra.Command, f query.InputFilter, columns []string) error {
 	switch {
 	case f.Limit < 1 || f.Limit > maxListed:
-		return Usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
+		return usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
 	case f.After < 0:
-		return Usagef("--after: %d is negative", f.After)
+		return usagef("--after: %d is negative", f.After)
 	}
 	f.Tenant = a.tenant
 	return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
@@ -153,7 +153,7 @@ func (a *App) listInputs(c *cobra.Command, f query.InputFilter, columns []string
 // dataInputs is how many inputs one look reads with their data, each of which may have 8 MiB.
 const dataInputs = 16
 
-func (a *App) printInputs(ctx context.Context, store *sqlite.Store, f query.InputFilter, columns []string) error {
+func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.InputFilter, columns []string) error {
 	out := list{app: a}
 	var rows [][]string
 	listed, left, more := 0, f.Limit, true
@@ -172,7 +172,7 @@ func (a *App) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 			if a.output == "table" {
 				row := inputRow(in, columns)
 				if f.Data {
-					row = append(row, cut(string(in.Data), 200))
+					row = append(row, truncate(string(in.Data), 200))
 				}
 				rows = append(rows, row)
 			} else if err := out.add(object(inputPairs(in, f.Data)...)); err != nil {
@@ -222,8 +222,8 @@ func knownRun(ctx context.Context, store *sqlite.Store, tenant, run string) erro
 // inputPairs is an input for object.
 func inputPairs(in *query.InputInfo, data bool) []any {
 	pairs := []any{"n", in.Row, "tenant", in.Tenant, "run", in.Run, "agent", in.Agent, "node", in.Node, "id", in.ID, "type", in.Type, "source", in.Source,
-		"state", in.State, "reason", in.Reason, "attempts", in.Attempts, "last_error", in.LastError, "next_try_at", stampOrNull(in.NextUS),
-		"arrived_at", stampOrNull(in.ArrivedUS), "due_at", stampOrNull(in.DueUS), "expires_at", stampOrNull(in.ExpiresUS), "ended_at", stampOrNull(in.EndedUS),
+		"state", in.State, "reason", in.Reason, "attempts", in.Attempts, "last_error", in.LastError, "next_try_at", timestampOrNull(in.NextUS),
+		"arrived_at", timestampOrNull(in.ArrivedUS), "due_at", timestampOrNull(in.DueUS), "expires_at", timestampOrNull(in.ExpiresUS), "ended_at", timestampOrNull(in.EndedUS),
 		"branch", in.Branch, "step", in.Step, "hops", in.Hops, "correlation", in.Correlation, "causation", in.Causation, "traceparent", in.Trace}
 	if data {
 		pairs = append(pairs, payload(in.Data)...)

@@ -6,19 +6,19 @@ import (
 	"sync"
 )
 
-// holdBack gives a logger that keeps warnings until say: a command that fails of what it was warned of says so in its one
-// error line, and nothing else. All other lines pass.
-func holdBack(log *slog.Logger) (held *slog.Logger, say func()) {
-	kept := &keptLines{}
-	return slog.New(holder{log.Handler(), kept}), kept.say
+// bufferWarnings returns a logger that holds warnings until flush, so that a command that then fails prints only its
+// error. Other levels pass through.
+func bufferWarnings(log *slog.Logger) (held *slog.Logger, flush func()) {
+	kept := &logBuffer{}
+	return slog.New(bufferingHandler{log.Handler(), kept}), kept.flush
 }
 
-type keptLines struct {
+type logBuffer struct {
 	mu    sync.Mutex
 	lines []func()
 }
 
-func (k *keptLines) say() {
+func (k *logBuffer) flush() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, line := range k.lines {
@@ -27,25 +27,25 @@ func (k *keptLines) say() {
 	k.lines = nil
 }
 
-type holder struct {
+type bufferingHandler struct {
 	slog.Handler
-	kept *keptLines
+	buffer *logBuffer
 }
 
-func (h holder) Handle(ctx context.Context, r slog.Record) error {
+func (h bufferingHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level != slog.LevelWarn {
 		return h.Handler.Handle(ctx, r)
 	}
-	h.kept.mu.Lock()
-	defer h.kept.mu.Unlock()
-	h.kept.lines = append(h.kept.lines, func() { _ = h.Handler.Handle(ctx, r.Clone()) })
+	h.buffer.mu.Lock()
+	defer h.buffer.mu.Unlock()
+	h.buffer.lines = append(h.buffer.lines, func() { _ = h.Handler.Handle(ctx, r.Clone()) })
 	return nil
 }
 
-func (h holder) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return holder{h.Handler.WithAttrs(attrs), h.kept}
+func (h bufferingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return bufferingHandler{h.Handler.WithAttrs(attrs), h.buffer}
 }
 
-func (h holder) WithGroup(name string) slog.Handler {
-	return holder{h.Handler.WithGroup(name), h.kept}
+func (h bufferingHandler) WithGroup(name string) slog.Handler {
+	return bufferingHandler{h.Handler.WithGroup(name), h.buffer}
 }

@@ -8,7 +8,7 @@ import (
 
 func TestWarningsAreHeldBack(t *testing.T) {
 	var out bytes.Buffer
-	log, say := holdBack(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+	log, flush := bufferWarnings(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
 			return slog.Attr{}
 		}
@@ -22,8 +22,8 @@ func TestWarningsAreHeldBack(t *testing.T) {
 	if out.String() != failed {
 		t.Errorf("before say: %s", out.String())
 	}
-	say()
-	say()
+	flush()
+	flush()
 	if want := failed + "level=WARN msg=\"the disk is too full\" component=store g.n=1\n"; out.String() != want {
 		t.Errorf("after say: %s", out.String())
 	}

@@ -14,12 +14,12 @@ func ingressFlags(f *pflag.FlagSet, m *node.Messaging) {
 	f.StringArray("subscribe", nil, "take what comes on other topics, `FILTER=AGENT[/RUN]`; {1} in RUN is level 1 of the topic, the first is {0}; may be repeated")
 }
 
-func receiptTimeout(f *pflag.FlagSet, d *time.Duration) {
+func receiptTimeoutFlag(f *pflag.FlagSet, d *time.Duration) {
 	f.DurationVar(d, "receipt-timeout", node.Defaults().Messaging.ReceiptTimeout, "after how long commands are shown as unreceipted whose receiver has not said what became of them, `DURATION`")
 }
 
-// onPoison is --on-poison.
-func onPoison(f *pflag.FlagSet) {
+// onPoisonFlag is --on-poison.
+func onPoisonFlag(f *pflag.FlagSet) {
 	f.String("on-poison", "dead-letter", "`WHAT` becomes of a record that makes the broker hang up each time: dead-letter, or hold it and what comes after it in its run")
 }
 
@@ -28,7 +28,7 @@ func parseMessaging(f *pflag.FlagSet, m *node.Messaging) (err error) {
 	for _, s := range f.Lookup("subscribe").Value.(pflag.SliceValue).GetSlice() {
 		rule, err := record.ParseRule(s)
 		if err != nil {
-			return Usagef("--subscribe: %w", err)
+			return usagef("--subscribe: %w", err)
 		}
 		m.Subscriptions = append(m.Subscriptions, node.Subscription(rule))
 	}
@@ -43,12 +43,12 @@ func holdPoison(f *pflag.FlagSet) (bool, error) {
 	case "dead-letter":
 		return false, nil
 	default:
-		return false, Usagef("--on-poison: %q is not dead-letter or hold", what)
+		return false, usagef("--on-poison: %q is not dead-letter or hold", what)
 	}
 }
 
-// known refuses agents that no input could ever reach.
-func known(m node.Messaging, hosted func(agent string) bool) error {
+// checkRecipients refuses agents that no input could ever reach.
+func checkRecipients(m node.Messaging, hosted func(agent string) bool) error {
 	agents := m.Public
 	for _, r := range m.Subscriptions {
 		agents = append(agents[:len(agents):len(agents)], r.Agent)
@@ -59,7 +59,7 @@ func known(m node.Messaging, hosted func(agent string) bool) error {
 			flag = "--subscribe"
 		}
 		if !hosted(a) {
-			return WithHint(Usagef("%s: agent %s is neither hosted here nor has a route", flag, a),
+			return withHint(usagef("%s: agent %s is neither hosted here nor has a route", flag, a),
 				"--agent %[1]s=KIND:SPEC hosts it, --route %[1]s=NODE has its inputs handed over", a)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"postrider/outbox"
 )
 
-func (a *App) Outbox() *cobra.Command {
+func (a *app) outboxCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "outbox",
 		Short:   "Look at the records, and decide on those that the broker does not take",
@@ -27,7 +27,7 @@ var kinds = []string{"event", "command", "message"}
 // maxListed bounds --limit: what is listed is held in memory, and read in one snapshot.
 const maxListed = 10_000
 
-func (a *App) outboxLs() *cobra.Command {
+func (a *app) outboxLs() *cobra.Command {
 	f := outbox.Filter{Limit: 100}
 	c := &cobra.Command{
 		Use:   "ls",
@@ -53,15 +53,15 @@ often it was sent without a confirmation, how often that was its own fault, the 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case f.Kind != "" && !slices.Contains(kinds, f.Kind):
-			return Usagef("--kind: %q is not event, command or message", f.Kind)
+			return usagef("--kind: %q is not event, command or message", f.Kind)
 		case f.Limit < 1 || f.Limit > maxListed:
-			return Usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
+			return usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
 		case f.After < 0:
-			return Usagef("--after: %d is negative", f.After)
+			return usagef("--after: %d is negative", f.After)
 		}
 		for _, s := range f.States {
 			if s != "all" && !slices.Contains(outbox.States, s) {
-				return Usagef("--state: %q is not %s or all", s, strings.Join(outbox.States, ", "))
+				return usagef("--state: %q is not %s or all", s, strings.Join(outbox.States, ", "))
 			}
 		}
 		if len(f.States) == 0 {
@@ -75,7 +75,7 @@ often it was sent without a confirmation, how often that was its own fault, the 
 	return c
 }
 
-func (a *App) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Filter) error {
+func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Filter) error {
 	records, more, err := outbox.New(store, "").List(ctx, f)
 	if err != nil {
 		return err
@@ -90,18 +90,18 @@ func (a *App) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	why := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
 	for _, r := range records {
 		if a.output == "table" {
-			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, cut(r.Destination, 120), r.State, stamp(r.RecordedUS),
+			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, truncate(r.Destination, 120), r.State, timestamp(r.RecordedUS),
 				number(r.Bytes)}
 			if why {
-				row = append(row, number(r.Deliveries), number(r.Attempts), stamp(r.NextUS), cut(r.LastError, 200))
+				row = append(row, number(r.Deliveries), number(r.Attempts), timestamp(r.NextUS), truncate(r.LastError, 200))
 			}
 			rows = append(rows, row)
 			continue
 		}
 		err := out.add(object("id", r.ID, "tenant", r.Tenant, "run", r.Run, "branch", r.Branch, "gen", r.Gen, "lsn", r.LSN, "step", r.Step, "kind", r.Kind,
-			"type", r.Type, "destination", r.Destination, "state", r.State, "recorded_at", stampOrNull(r.RecordedUS), "data_bytes", r.Bytes,
+			"type", r.Type, "destination", r.Destination, "state", r.State, "recorded_at", timestampOrNull(r.RecordedUS), "data_bytes", r.Bytes,
 			"deliveries", r.Deliveries, "attempts", r.Attempts, "first_error", r.FirstError, "last_error", r.LastError,
-			"next_try_at", stampOrNull(r.NextUS), "died_at", stampOrNull(r.DiedUS)))
+			"next_try_at", timestampOrNull(r.NextUS), "died_at", timestampOrNull(r.DiedUS)))
 		if err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (a *App) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	return err
 }
 
-func (a *App) outboxStats() *cobra.Command {
+func (a *app) outboxStats() *cobra.Command {
 	return &cobra.Command{
 		Use:     "stats",
 		Short:   "Count the records by what became of them",
@@ -139,11 +139,11 @@ func (a *App) outboxStats() *cobra.Command {
 				}
 				if a.output != "table" {
 					return a.printJSON(object("pending", s.Pending, "pending_bytes", s.PendingBytes, "shipped", s.Shipped, "withheld", s.Withheld,
-						"dead", s.Dead, "expired", s.Expired, "oldest_pending_at", stampOrNull(s.OldestUS), "dropped", s.Dropped, "unreceipted", s.Unreceipted))
+						"dead", s.Dead, "expired", s.Expired, "oldest_pending_at", timestampOrNull(s.OldestUS), "dropped", s.Dropped, "unreceipted", s.Unreceipted))
 				}
 				return a.table([]string{"PENDING", "PENDING BYTES", "SHIPPED", "WITHHELD", "DEAD", "DROPPED", "EXPIRED", "UNRECEIPTED", "OLDEST PENDING"},
 					[][]string{{number(s.Pending), number(s.PendingBytes), number(s.Shipped), number(s.Withheld), number(s.Dead), number(s.Dropped), number(s.Expired),
-						number(s.Unreceipted), stamp(s.OldestUS)}})
+						number(s.Unreceipted), timestamp(s.OldestUS)}})
 			})
 		},
 	}

@@ -10,7 +10,7 @@ import (
 	"postrider/outbox"
 )
 
-func (a *App) outboxDead() *cobra.Command {
+func (a *app) outboxDead() *cobra.Command {
 	f := outbox.Filter{States: []string{"dead"}}
 	causes := false
 	c := &cobra.Command{
@@ -32,9 +32,9 @@ Consumers have a mark in the place of an event. Nothing happens to them until so
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case f.Limit < 1 || f.Limit > maxListed:
-			return Usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
+			return usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
 		case f.After < 0:
-			return Usagef("--after: %d is negative", f.After)
+			return usagef("--after: %d is negative", f.After)
 		}
 		f.Tenant = a.tenant
 		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
@@ -48,7 +48,7 @@ Consumers have a mark in the place of an event. Nothing happens to them until so
 }
 
 // listCauses counts dead letters by their last error.
-func (a *App) listCauses(ctx context.Context, store *sqlite.Store, f outbox.Filter) error {
+func (a *app) listCauses(ctx context.Context, store *sqlite.Store, f outbox.Filter) error {
 	causes, err := outbox.New(store, "").Causes(ctx, f.Tenant, f.Run)
 	if err != nil {
 		return err
@@ -57,8 +57,8 @@ func (a *App) listCauses(ctx context.Context, store *sqlite.Store, f outbox.Filt
 	var rows [][]string
 	for _, s := range causes {
 		if a.output == "table" {
-			rows = append(rows, []string{number(s.Records), stamp(s.FirstUS), stamp(s.LastUS), cut(s.Cause, 200)})
-		} else if err := out.add(object("records", s.Records, "first_at", stampOrNull(s.FirstUS), "last_at", stampOrNull(s.LastUS), "cause", s.Cause)); err != nil {
+			rows = append(rows, []string{number(s.Records), timestamp(s.FirstUS), timestamp(s.LastUS), truncate(s.Cause, 200)})
+		} else if err := out.add(object("records", s.Records, "first_at", timestampOrNull(s.FirstUS), "last_at", timestampOrNull(s.LastUS), "cause", s.Cause)); err != nil {
 			return err
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"unicode/utf8"
 )
 
-// clean makes text from anywhere fit for one line of a terminal: what does not print (control characters with their
+// escape makes text from anywhere fit for one line of a terminal: what does not print (control characters with their
 // escape sequences, marks that turn the direction of writing, broken UTF-8) is shown as an escape.
-func clean(s string) string {
+func escape(s string) string {
 	if strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) < 0 {
 		return s
 	}
@@ -35,8 +35,8 @@ func clean(s string) string {
 	return string(b)
 }
 
-// cut shortens what a table has no room for.
-func cut(s string, n int) string {
+// truncate shortens text for a table cell.
+func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
@@ -47,12 +47,12 @@ func cut(s string, n int) string {
 }
 
 // table prints rows in columns.
-func (a *App) table(head []string, rows [][]string) error {
+func (a *app) table(head []string, rows [][]string) error {
 	w := tabwriter.NewWriter(a.Stdout, 0, 0, 2, ' ', 0)
 	for _, row := range append([][]string{head}, rows...) {
 		cells := make([]string, len(row))
 		for i, cell := range row {
-			if cells[i] = clean(cell); cell == "" {
+			if cells[i] = escape(cell); cell == "" {
 				cells[i] = "-"
 			}
 		}
@@ -64,17 +64,17 @@ func (a *App) table(head []string, rows [][]string) error {
 }
 
 // fields prints one thing as lines of name and value.
-func (a *App) fields(pairs ...string) error {
+func (a *app) fields(pairs ...string) error {
 	w := tabwriter.NewWriter(a.Stdout, 0, 0, 2, ' ', 0)
 	for i := 0; i < len(pairs); i += 2 {
-		if _, err := fmt.Fprintf(w, "%s\t%s\n", pairs[i], clean(pairs[i+1])); err != nil {
+		if _, err := fmt.Fprintf(w, "%s\t%s\n", pairs[i], escape(pairs[i+1])); err != nil {
 			return err
 		}
 	}
 	return w.Flush()
 }
 
-func (a *App) blank() error {
+func (a *app) blank() error {
 	_, err := a.Stdout.Write([]byte("\n"))
 	return err
 }
@@ -119,7 +119,7 @@ func appendJSON(b []byte, v any) []byte {
 }
 
 // printJSON prints one value: as it is for json, on one line for jsonl.
-func (a *App) printJSON(value []byte) error {
+func (a *app) printJSON(value []byte) error {
 	if a.output == "jsonl" {
 		return a.printLine(value)
 	}
@@ -128,7 +128,7 @@ func (a *App) printJSON(value []byte) error {
 }
 
 // printLine prints one value on one line. Between tokens, where alone JSON allows line ends, a space means the same.
-func (a *App) printLine(value []byte) error {
+func (a *app) printLine(value []byte) error {
 	for i, c := range value {
 		if c == '\n' || c == '\r' {
 			value[i] = ' '
@@ -140,7 +140,7 @@ func (a *App) printLine(value []byte) error {
 
 // list prints values as they come: an array for json, lines for jsonl.
 type list struct {
-	app *App
+	app *app
 	n   int
 }
 
@@ -169,20 +169,20 @@ func (l *list) end() error {
 	return err
 }
 
-// stamp is a time in microseconds as RFC 3339; 0 is "".
-func stamp(us int64) string {
+// timestamp is a time in microseconds as RFC 3339; 0 is "".
+func timestamp(us int64) string {
 	if us == 0 {
 		return ""
 	}
 	return time.UnixMicro(us).UTC().Format("2006-01-02T15:04:05.000000Z07:00")
 }
 
-// stampOrNull is stamp for JSON.
-func stampOrNull(us int64) any {
+// timestampOrNull is timestamp for JSON.
+func timestampOrNull(us int64) any {
 	if us == 0 {
 		return nil
 	}
-	return stamp(us)
+	return timestamp(us)
 }
 
 func number(n int64) string { return strconv.FormatInt(n, 10) }

@@ -12,7 +12,7 @@ type progress struct {
 	shown    bool
 }
 
-func (a *App) progress() *progress {
+func (a *app) progress() *progress {
 	if f, ok := a.Stderr.(*os.File); ok && os.Getenv("TERM") != "dumb" {
 		if fi, err := f.Stat(); err == nil && fi.Mode()&os.ModeCharDevice != 0 {
 			return &progress{terminal: f}

@@ -10,7 +10,7 @@ import (
 	"postrider/node"
 )
 
-func (a *App) Relay() *cobra.Command {
+func (a *app) relayCommand() *cobra.Command {
 	var r node.RelayOptions
 	c := &cobra.Command{
 		Use:   "relay",
@@ -20,23 +20,23 @@ Of several relays of one database, one works and the others wait until it ends.
 
 ` + brokerHelp,
 		Example: "  postrider relay --broker tcp://broker:1883 --db /var/lib/postrider/line-1.db",
-		Args:    a.without(a.noArgs, "tenant"),
+		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	brokerFlags(c.Flags(), &r.Broker, " (required)")
-	onPoison(c.Flags())
+	onPoisonFlag(c.Flags())
 	ingressFlags(c.Flags(), &r.Messaging)
-	receiptTimeout(c.Flags(), &r.Messaging.ReceiptTimeout)
-	topicRoot(c.Flags(), &r.TopicRoot)
-	listen(c.Flags(), &r.Listen, "127.0.0.1:8421")
+	receiptTimeoutFlag(c.Flags(), &r.Messaging.ReceiptTimeout)
+	topicRootFlag(c.Flags(), &r.TopicRoot)
+	listenFlag(c.Flags(), &r.Listen, "127.0.0.1:8421")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := record.CheckRoot(r.TopicRoot); err != nil {
-			return Usagef("--topic-root: %w", err)
+			return usagef("--topic-root: %w", err)
 		}
 		if err := checkListen(&r.Listen); err != nil {
 			return err
 		}
 		if r.Messaging.ReceiptTimeout < time.Minute {
-			return Usagef("--receipt-timeout: %s is too small, at least 1m0s is allowed", r.Messaging.ReceiptTimeout)
+			return usagef("--receipt-timeout: %s is too small, at least 1m0s is allowed", r.Messaging.ReceiptTimeout)
 		}
 		if err := checkBrokerFlags(r.Broker); err != nil {
 			return err
@@ -50,6 +50,6 @@ Of several relays of one database, one works and the others wait until it ends.
 	return c
 }
 
-func (a *App) runRelay(ctx context.Context, o node.RelayOptions) error {
+func (a *app) runRelay(ctx context.Context, o node.RelayOptions) error {
 	return node.RunRelay(ctx, a.db, o)
 }

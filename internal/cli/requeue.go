@@ -15,7 +15,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func (a *App) inboxRequeue() *cobra.Command {
+func (a *app) inboxRequeue() *cobra.Command {
 	return a.operation("requeue", "Give dead letters to their runs again", `Give dead letters to their runs again: under the same id, at the same place in the order, with all attempts again. One
 whose time to expire has passed does not expire again. The node may be running.
 
@@ -26,7 +26,7 @@ that a run is paused at is not dead: postrider runs resume RUN tries it again.`,
 		admin.Requeue, a.completeInput([]string{query.InputDead}, false)) // one that is malformed cannot be requeued
 }
 
-func (a *App) inboxDrop() *cobra.Command {
+func (a *app) inboxDrop() *cobra.Command {
 	return a.operation("drop", "Give inputs up for good", `Give up inputs that are dead or not over yet: by number, or with --run and --all the dead letters there are. A step in
 hand with one changes nothing any more, and a run that is paused at one goes on with the next. Nothing is deleted: they
 stay listed with postrider inbox ls --state dropped, and their ids stay taken. The node may be running.`,
@@ -34,7 +34,7 @@ stay listed with postrider inbox ls --state dropped, and their ids stay taken. T
 		admin.Drop, a.completeInput(append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), true))
 }
 
-func (a *App) outboxRequeue() *cobra.Command {
+func (a *app) outboxRequeue() *cobra.Command {
 	return a.operation("requeue", "Have dead letters sent again", `Have dead letters sent again, each alone, after all that is pending: under the key that it always had, so that consumers
 put it in its place and nobody counts it twice. One stays a dead letter until the broker has confirmed it. The node may be
 running.
@@ -45,7 +45,7 @@ took back cannot be, nor what has expired.`,
 		admin.RequeueRecords, a.completeRecord)
 }
 
-func (a *App) outboxDrop() *cobra.Command {
+func (a *app) outboxDrop() *cobra.Command {
 	return a.operation("drop", "Give records up for good", `Give up dead letters, or the record at which a run's records are held, which then go on. Consumers keep the mark of an
 event. Nothing is deleted before its time: they stay listed with postrider outbox ls --state dropped. The node may be
 running.
@@ -60,7 +60,7 @@ and may or may not have arrived.`,
 var listed = map[string]string{"inbox": "input", "outbox": "record"}
 
 // operation is a command that handles inputs or records, of which offer completes the numbers.
-func (a *App) operation(name, short, long, example string,
+func (a *app) operation(name, short, long, example string,
 	do func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error), offer cobra.CompletionFunc) *cobra.Command {
 	var which admin.Selection
 	var reason string
@@ -78,7 +78,7 @@ func (a *App) operation(name, short, long, example string,
 	c.RunE = func(c *cobra.Command, given []string) error {
 		group := c.Parent().Name()
 		usage := func(format string, args ...any) error {
-			return WithHint(Usagef(format, args...), "usage: %s; postrider %s ls and %[2]s dead list the numbers", c.UseLine(), group)
+			return withHint(usagef(format, args...), "usage: %s; postrider %s ls and %[2]s dead list the numbers", c.UseLine(), group)
 		}
 		if c.Flags().Changed("run") && which.Run == "" {
 			return usage("--run must not be empty")
@@ -100,7 +100,7 @@ func (a *App) operation(name, short, long, example string,
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			all, err := do(ctx, store, which, reason)
 			if err != nil {
-				return getOn(group, err)
+				return operationHint(group, err)
 			}
 			if len(all) == 0 && which.Run != "" && a.tenant != "" {
 				if err := knownRun(ctx, store, a.tenant, which.Run); err != nil {
@@ -113,10 +113,10 @@ func (a *App) operation(name, short, long, example string,
 	return c
 }
 
-// getOn says what there is to do about what cannot be requeued or dropped, of inbox or outbox.
-func getOn(group string, err error) error {
+// operationHint adds a hint to a refused requeue or drop. group is "inbox" or "outbox".
+func operationHint(group string, err error) error {
 	if errors.Is(err, executor.ErrNotFound) {
-		return WithHint(err, "postrider %[1]s dead --tenant '' lists the dead letters of a database, %[1]s ls what is not over", group)
+		return withHint(err, "postrider %[1]s dead --tenant '' lists the dead letters of a database, %[1]s ls what is not over", group)
 	}
 	r, ok := errors.AsType[*admin.Refusal](err)
 	if !ok {
@@ -124,16 +124,16 @@ func getOn(group string, err error) error {
 	}
 	switch r.Helps {
 	case "resume":
-		return WithHint(err, "postrider runs resume RUN tries it again, postrider inbox drop %d has the run go on without it", r.Row)
+		return withHint(err, "postrider runs resume RUN tries it again, postrider inbox drop %d has the run go on without it", r.Row)
 	case "reopen":
-		return WithHint(err, "postrider runs reopen RUN has the run take inputs again, postrider inbox drop %d gives this one up", r.Row)
+		return withHint(err, "postrider runs reopen RUN has the run take inputs again, postrider inbox drop %d gives this one up", r.Row)
 	case "drop":
-		return WithHint(err, "postrider %s drop %d gives it up", group, r.Row)
+		return withHint(err, "postrider %s drop %d gives it up", group, r.Row)
 	}
-	return WithHint(err, "postrider %s ls --run RUN --state all lists what became of a run's %ss", group, listed[group])
+	return withHint(err, "postrider %s ls --run RUN --state all lists what became of a run's %ss", group, listed[group])
 }
 
-func (a *App) printHandled(group, action string, all []admin.Handled) error {
+func (a *app) printHandled(group, action string, all []admin.Handled) error {
 	done := action + map[string]string{"requeue": "d", "drop": "ped"}[action]
 	var refused error
 	n := 0
@@ -144,7 +144,7 @@ func (a *App) printHandled(group, action string, all []admin.Handled) error {
 		}
 	}
 	if n > 0 && n == len(all) { // then it failed
-		return getOn(group, fmt.Errorf("none of %d dead letters can be %s: %w", n, done, refused))
+		return operationHint(group, fmt.Errorf("none of %d dead letters can be %s: %w", n, done, refused))
 	}
 	out := list{app: a}
 	var rows [][]string
@@ -156,7 +156,7 @@ func (a *App) printHandled(group, action string, all []admin.Handled) error {
 			note = "its time to expire had passed; it does not expire again"
 		}
 		if a.output == "table" {
-			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, cut(h.ID, 80), result, cut(note, 300)})
+			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, truncate(h.ID, 80), result, truncate(note, 300)})
 		} else if err := out.add(object("n", h.Row, "tenant", h.Tenant, "run", h.Run, "id", h.ID, "result", result, "note", note)); err != nil {
 			return err
 		}

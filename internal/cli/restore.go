@@ -13,13 +13,13 @@ import (
 	"postrider/node"
 )
 
-// Restore is what `restore` is told.
-type Restore struct {
+// restoreFlags holds the options of restore.
+type restoreFlags struct {
 	File  string
 	Known func(ctx context.Context, node string) (epoch int64, err error) // nil: no broker was named
 }
 
-func (a *App) Restore() *cobra.Command {
+func (a *app) restoreCommand() *cobra.Command {
 	var broker node.Broker
 	var topics record.Topics
 	c := &cobra.Command{
@@ -34,20 +34,20 @@ and on a new branch, and folds abandon the events that the backup does not know.
 cannot be taken back, and what the node was given after the backup has to be sent again. The new epoch must be higher than
 those before. A clock that is right is enough for that; --broker also asks the broker.`,
 		Example: "  postrider restore /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider restore postrider.db --broker tcp://broker:1883",
-		Args:    a.without(args(1, "FILE"), "tenant"),
+		Args:    a.rejectFlags(args(1, "FILE"), "tenant"),
 	}
 	brokerFlags(c.Flags(), &broker, "; it is asked which epoch it knows")
-	topicRoot(c.Flags(), &topics.Root)
+	topicRootFlag(c.Flags(), &topics.Root)
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := record.CheckRoot(topics.Root); err != nil {
-			return Usagef("--topic-root: %w", err)
+			return usagef("--topic-root: %w", err)
 		}
-		r := Restore{File: given[0]}
+		r := restoreFlags{File: given[0]}
 		if broker != (node.Broker{}) {
 			if err := checkBrokerFlags(broker); err != nil {
 				return err
 			}
-			if r.Known, err = epochAt(broker, topics); err != nil {
+			if r.Known, err = epochLookup(broker, topics); err != nil {
 				return err
 			}
 		}
@@ -56,14 +56,14 @@ those before. A clock that is right is enough for that; --broker also asks the b
 	return c
 }
 
-func (a *App) restore(ctx context.Context, r Restore) error {
-	log, say := holdBack(a.Log)
+func (a *app) restore(ctx context.Context, r restoreFlags) error {
+	log, flush := bufferWarnings(a.Log)
 	o := sqlite.RestoreOptions{Logger: log}
 	if r.Known != nil {
 		o.Known = func(ctx context.Context, node string) (int64, error) {
 			epoch, err := r.Known(ctx, node)
 			if err != nil {
-				err = WithHint(fmt.Errorf("ask the broker for the epoch of node %s: %w", node, err), "if this machine's clock is right, --broker can be left out")
+				err = withHint(fmt.Errorf("ask the broker for the epoch of node %s: %w", node, err), "if this machine's clock is right, --broker can be left out")
 			}
 			return epoch, err
 		}
@@ -73,14 +73,14 @@ func (a *App) restore(ctx context.Context, r Restore) error {
 	case err != nil && ctx.Err() != nil:
 		return errors.New("the restore was interrupted, and changed nothing")
 	case errors.Is(err, sqlite.ErrOtherNode):
-		return WithHint(err, "--db FILE names that node's database, or a new one")
+		return withHint(err, "--db FILE names that node's database, or a new one")
 	case errors.Is(err, sqlite.ErrNotFound),
 		errors.Is(err, sqlite.ErrBackup) && errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess):
-		return WithHint(err, "postrider backup FILE makes a backup")
+		return withHint(err, "postrider backup FILE makes a backup")
 	case err != nil:
 		return err
 	}
-	say()
+	flush()
 	if a.output != "table" {
 		return a.printJSON(object("db", a.db, "node", out.Node, "epoch", out.Epoch, "backup_epoch", out.BackupEpoch, "kept", out.Kept))
 	}

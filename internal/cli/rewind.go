@@ -14,7 +14,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func (a *App) Rewind() *cobra.Command {
+func (a *app) rewindCommand() *cobra.Command {
 	var r admin.Rewinding
 	var expect int64
 	var inputs []string
@@ -46,17 +46,17 @@ back. --dry-run lists the same and changes nothing.`,
 	f.Int64Var(&expect, "expect-step", 0, "fail with exit code 4 unless the run is at `STEP`")
 	f.BoolVar(&r.DryRun, "dry-run", false, "say what would be done, and change nothing")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
-		if err := a.oneTenant(); err != nil {
+		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		hint := func(err error) error {
-			return WithHint(err, "postrider runs steps %s lists its steps, postrider runs ls --tenant '' all runs", given[0])
+			return withHint(err, "postrider runs steps %s lists its steps, postrider runs ls --tenant '' all runs", given[0])
 		}
 		switch {
 		case !c.Flags().Changed("to"):
-			return hint(Usagef("--to STEP is missing"))
+			return hint(usagef("--to STEP is missing"))
 		case r.To < 0:
-			return hint(Usagef("--to: %d is negative", r.To))
+			return hint(usagef("--to: %d is negative", r.To))
 		}
 		r.Tenant, r.Run = a.tenant, given[0]
 		if c.Flags().Changed("expect-step") {
@@ -71,7 +71,7 @@ back. --dry-run lists the same and changes nothing.`,
 		if c.Flags().Changed("inject") {
 			typ, data, ok := strings.Cut(inject, "=")
 			if !ok || typ == "" {
-				return Usagef("--inject: %q is not TYPE=JSON", inject)
+				return usagef("--inject: %q is not TYPE=JSON", inject)
 			}
 			r.Inject = &executor.Input{Type: typ, Source: "cli"}
 			if r.Inject.Data, err = a.data("inject", data); err != nil {
@@ -86,7 +86,7 @@ back. --dry-run lists the same and changes nothing.`,
 				}
 			}
 			if errors.Is(err, executor.ErrNotFound) || errors.Is(err, executor.ErrConflict) {
-				return WithHint(err, "postrider runs steps %s lists its steps and their inputs", given[0])
+				return withHint(err, "postrider runs steps %s lists its steps and their inputs", given[0])
 			}
 			if err != nil {
 				return err
@@ -94,7 +94,7 @@ back. --dry-run lists the same and changes nothing.`,
 			if a.output != "table" {
 				return a.printJSON(appendJSON(nil, out))
 			}
-			return a.rewound(&out)
+			return a.printRewound(&out)
 		})
 	}
 	return c
@@ -103,7 +103,7 @@ back. --dry-run lists the same and changes nothing.`,
 // rewoundRows is how much of a list of what a rewind did is shown; -o json has all.
 const rewoundRows = 50
 
-func (a *App) rewound(out *admin.Rewound) error {
+func (a *app) printRewound(out *admin.Rewound) error {
 	shipped := number(out.Shipped)
 	if out.Possibly > 0 {
 		shipped = fmt.Sprintf("%s, and possibly %d of those withheld", shipped, out.Possibly)
@@ -123,20 +123,20 @@ func (a *App) rewound(out *admin.Rewound) error {
 	}
 	var sent, inputs [][]string
 	for _, s := range out.Sent {
-		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN), s.Kind, s.Type, cut(s.Destination, 120), s.Branch})
+		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN), s.Kind, s.Type, truncate(s.Destination, 120), s.Branch})
 	}
 	for i := range out.Inputs {
 		in := &out.Inputs[i]
-		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, cut(in.ID, 120), in.Type})
+		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, truncate(in.ID, 120), in.Type})
 	}
-	if err := a.some([]string{"NOT TAKEN BACK", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
+	if err := a.printLimited([]string{"NOT TAKEN BACK", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
 		return err
 	}
-	return a.some([]string{"INPUT IS", "N", "RUN", "ID", "TYPE"}, inputs)
+	return a.printLimited([]string{"INPUT IS", "N", "RUN", "ID", "TYPE"}, inputs)
 }
 
-// some prints the first rows of a list, if there are any, below what was printed before.
-func (a *App) some(head []string, rows [][]string) error {
+// printLimited prints the first rows of a list, if there are any, below what was printed before.
+func (a *app) printLimited(head []string, rows [][]string) error {
 	if len(rows) == 0 {
 		return nil
 	}

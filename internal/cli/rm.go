@@ -13,7 +13,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func (a *App) runsRm() *cobra.Command {
+func (a *app) runsRm() *cobra.Command {
 	var reason string
 	c := &cobra.Command{
 		Use:   "rm RUN",
@@ -29,7 +29,7 @@ whose receiver has not said what became of them. A later run of that name is a n
 	}
 	c.Flags().StringVar(&reason, "reason", "", "`TEXT` that is kept with the note that it was removed")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.oneTenant(); err != nil {
+		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
@@ -37,12 +37,12 @@ whose receiver has not said what became of them. A later run of that name is a n
 			kept, ok := errors.AsType[*admin.Kept](err)
 			switch {
 			case ok && kept.State != "":
-				return WithHint(err, "postrider outbox ls --run %s --state %s lists them", given[0], kept.State)
+				return withHint(err, "postrider outbox ls --run %s --state %s lists them", given[0], kept.State)
 			case ok:
-				return WithHint(err, "they are sent until their receiver answers; postrider outbox drop %s gives up %d of them",
+				return withHint(err, "they are sent until their receiver answers; postrider outbox drop %s gives up %d of them",
 					strings.Trim(fmt.Sprint(kept.Awaited), "[]"), len(kept.Awaited))
 			case errors.Is(err, executor.ErrConflict):
-				return WithHint(err, "postrider runs show %s shows what it does", given[0])
+				return withHint(err, "postrider runs show %s shows what it does", given[0])
 			case err != nil:
 				return noRun(err)
 			}

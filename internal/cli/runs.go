@@ -14,7 +14,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func (a *App) Runs() *cobra.Command {
+func (a *app) runsCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "runs",
 		Short:   "Look at runs, have those that stopped go on, remove old ones",
@@ -22,10 +22,10 @@ func (a *App) Runs() *cobra.Command {
 	}, a.runsLs(), a.runsShow(), a.runsSteps(), a.runsTail(), a.runsResume(), a.runsReopen(), a.runsRm())
 }
 
-// page is how many rows one look at a database reads.
+// page is the number of rows that one query reads.
 const page = 1000
 
-func (a *App) runsLs() *cobra.Command {
+func (a *app) runsLs() *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Short:   "List the runs, by tenant and name",
@@ -44,12 +44,12 @@ func (a *App) runsLs() *cobra.Command {
 					for _, r := range runs {
 						if a.output == "table" {
 							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), stamp(r.UpdatedUS), cut(cause(r.LastError), 120)})
+								number(r.Dead), timestamp(r.UpdatedUS), truncate(cause(r.LastError), 120)})
 							continue
 						}
 						err := out.add(object("tenant", r.Tenant, "run", r.Run, "agent", r.Agent, "status", r.Status, "branch", r.Branch, "gen", r.Gen,
 							"step", r.Step, "lsn", r.LSN, "pending", r.Pending, "dead", r.Dead, "attempts", r.Attempts, "last_error", r.LastError,
-							"wake_at", stampOrNull(r.WakeUS), "updated_at", stampOrNull(r.UpdatedUS)))
+							"wake_at", timestampOrNull(r.WakeUS), "updated_at", timestampOrNull(r.UpdatedUS)))
 						if err != nil {
 							return err
 						}
@@ -79,7 +79,7 @@ var stepOf = regexp.MustCompile(`^agent [A-Za-z0-9_-]+, step [^ ]+(?: of [^ ]+)?
 // cause is the end of an error that tells a reader of a row what is wrong.
 func cause(lastError string) string { return stepOf.ReplaceAllString(lastError, "") }
 
-func (a *App) runsShow() *cobra.Command {
+func (a *app) runsShow() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show RUN",
 		Short: "Show a run: what it does, its state, its branches, its last steps",
@@ -90,7 +90,7 @@ input, on every node; CAUSATION is the input, or BRANCH/STEP the step, that some
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 		RunE: func(c *cobra.Command, given []string) error {
-			if err := a.oneTenant(); err != nil {
+			if err := a.requireTenant(); err != nil {
 				return err
 			}
 			return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
@@ -105,17 +105,17 @@ input, on every node; CAUSATION is the input, or BRANCH/STEP the step, that some
 				if a.output != "table" {
 					return a.printJSON(object("tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 						"step", d.Step, "lsn", d.LSN, "state", raw(d.State), "branches", d.Branches, "chain", chainJSON(links),
-						"pending", d.Pending, "dead", d.Dead, "attempts", d.Attempts, "last_error", d.LastError, "wake_at", stampOrNull(d.WakeUS)))
+						"pending", d.Pending, "dead", d.Dead, "attempts", d.Attempts, "last_error", d.LastError, "wake_at", timestampOrNull(d.WakeUS)))
 				}
 				pairs := []string{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
 				if d.LastError != "" {
-					pairs = append(pairs, "attempts", number(d.Attempts), "last error", cut(d.LastError, 1000))
+					pairs = append(pairs, "attempts", number(d.Attempts), "last error", truncate(d.LastError, 1000))
 				}
 				if d.WakeUS != 0 {
-					pairs = append(pairs, "wakes", stamp(d.WakeUS))
+					pairs = append(pairs, "wakes", timestamp(d.WakeUS))
 				}
-				if err := a.fields(append(pairs, "state", cut(string(d.State), 2000))...); err != nil {
+				if err := a.fields(append(pairs, "state", truncate(string(d.State), 2000))...); err != nil {
 					return err
 				}
 				if err := a.blank(); err != nil {
@@ -149,18 +149,18 @@ func chainRows(links []query.Link) (rows [][]string) {
 		l := &links[i]
 		step := number(l.Step)
 		if in := l.In; in != nil {
-			rows = append(rows, []string{step, "in", "", "input", in.Type, cut(in.ID, 80), cut(in.Source, 120), "", cut(in.Correlation, 80), cut(in.Causation, 80)})
+			rows = append(rows, []string{step, "in", "", "input", in.Type, truncate(in.ID, 80), truncate(in.Source, 120), "", truncate(in.Correlation, 80), truncate(in.Causation, 80)})
 		} else {
 			rows = append(rows, []string{step, "in", "", "", "", "", "", "", "", ""})
 		}
 		var to [][]string
 		for j := range l.Records {
 			r := &l.Records[j]
-			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, cut(r.InputID, 80), cut(where(r), 120), r.State, cut(r.Correlation, 80), cut(r.Causation, 80)})
+			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, truncate(r.InputID, 80), truncate(where(r), 120), r.State, truncate(r.Correlation, 80), truncate(r.Causation, 80)})
 		}
 		for j := range l.Commands {
 			c := &l.Commands[j]
-			to = append(to, []string{step, "to", "", "input", c.Type, cut(c.ID, 80), c.Agent + " " + c.Run, c.State, cut(c.Correlation, 80), cut(c.Causation, 80)})
+			to = append(to, []string{step, "to", "", "input", c.Type, truncate(c.ID, 80), c.Agent + " " + c.Run, c.State, truncate(c.Correlation, 80), truncate(c.Causation, 80)})
 		}
 		if n := len(to); n > chainWidth {
 			to = append(to[:chainWidth], []string{step, "to", "", fmt.Sprintf("and %d more", n-chainWidth), "", "", "", "", "", ""})
@@ -190,14 +190,14 @@ func chainJSON(links []query.Link) raw {
 			inputs[j] = object("n", c.Row, "agent", c.Agent, "node", c.Node, "run", c.Run, "id", c.ID, "type", c.Type, "state", c.State,
 				"correlation", c.Correlation, "causation", c.Causation, "traceparent", c.Trace)
 		}
-		all[i] = object("branch", l.Branch, "step", l.Step, "next", l.Next, "lsn", l.LSN, "committed_at", stampOrNull(l.CommittedUS),
+		all[i] = object("branch", l.Branch, "step", l.Step, "next", l.Next, "lsn", l.LSN, "committed_at", timestampOrNull(l.CommittedUS),
 			"input", input, "records", array(records), "inputs", array(inputs))
 	}
 	return array(all)
 }
 
-// goOn is a command that has a run go on which stopped.
-func (a *App) goOn(name, short, long, example string, do func(context.Context, *sqlite.Store, string, string, string) (admin.Resumed, error),
+// restartCommand builds runs resume and runs reopen.
+func (a *app) restartCommand(name, short, long, example string, do func(context.Context, *sqlite.Store, string, string, string) (admin.Resumed, error),
 	hint string, statuses ...string) *cobra.Command {
 	var reason string
 	c := &cobra.Command{
@@ -210,13 +210,13 @@ func (a *App) goOn(name, short, long, example string, do func(context.Context, *
 	}
 	c.Flags().StringVar(&reason, "reason", "", "`TEXT` that is exported with it, and kept")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.oneTenant(); err != nil {
+		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			out, err := do(ctx, store, a.tenant, given[0], reason)
 			if errors.Is(err, executor.ErrConflict) {
-				return WithHint(err, hint, given[0])
+				return withHint(err, hint, given[0])
 			}
 			if err != nil {
 				return noRun(err)
@@ -230,22 +230,22 @@ func (a *App) goOn(name, short, long, example string, do func(context.Context, *
 	return c
 }
 
-func (a *App) runsResume() *cobra.Command {
-	return a.goOn("resume", "Have a paused run go on", `Have a paused run go on with what it stopped at, with all attempts again; the reason why it stopped is in runs show. The node
+func (a *app) runsResume() *cobra.Command {
+	return a.restartCommand("resume", "Have a paused run go on", `Have a paused run go on with what it stopped at, with all attempts again; the reason why it stopped is in runs show. The node
 may be running. To go on without the input that the run is paused at, drop it: postrider inbox drop N.`,
 		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'", admin.Resume,
 		"postrider runs show %s shows what it does", "paused")
 }
 
-func (a *App) runsReopen() *cobra.Command {
-	return a.goOn("reopen", "Have a run that is done or failed take inputs again", `Have a run that is done or failed take inputs again, beginning with those that it left. The node may be running. Dead
+func (a *app) runsReopen() *cobra.Command {
+	return a.restartCommand("reopen", "Have a run that is done or failed take inputs again", `Have a run that is done or failed take inputs again, beginning with those that it left. The node may be running. Dead
 letters that came after its end can be requeued then: postrider inbox dead --run RUN. A rewind to the step that ended the
 run ends it again.`,
 		"  postrider runs reopen run-1\n  postrider runs reopen run-1 --reason 'customer came back'", admin.Reopen,
 		"postrider runs show %s shows what it does; postrider runs resume is for a paused run", "done", "failed")
 }
 
-func (a *App) runsSteps() *cobra.Command {
+func (a *app) runsSteps() *cobra.Command {
 	var limit int
 	var before int64
 	c := &cobra.Command{
@@ -258,11 +258,11 @@ func (a *App) runsSteps() *cobra.Command {
 	c.Flags().IntVar(&limit, "limit", 50, "at most `N` steps")
 	c.Flags().Int64Var(&before, "before", 0, "only steps before `STEP` (default from the newest)")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.oneTenant(); err != nil {
+		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		if limit < 1 || before < 0 {
-			return Usagef("--limit is at least 1, and --before not negative")
+			return usagef("--limit is at least 1, and --before not negative")
 		}
 		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
 			steps, err := query.Steps(ctx, store, a.tenant, given[0], before, limit)
@@ -273,11 +273,11 @@ func (a *App) runsSteps() *cobra.Command {
 			var rows [][]string
 			for _, s := range steps {
 				if a.output == "table" {
-					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next, stamp(s.CommittedUS)})
+					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next, timestamp(s.CommittedUS)})
 					continue
 				}
 				err := out.add(object("branch", s.Branch, "step", s.Step, "input", s.Input, "input_type", s.InputType, "lsn", s.LSN, "next", s.Next,
-					"started_at", stampOrNull(s.StartedUS), "committed_at", stampOrNull(s.CommittedUS),
+					"started_at", timestampOrNull(s.StartedUS), "committed_at", timestampOrNull(s.CommittedUS),
 					"source", s.InputSource, "correlation", s.Correlation, "causation", s.Causation, "traceparent", s.Trace))
 				if err != nil {
 					return err
@@ -294,7 +294,7 @@ func (a *App) runsSteps() *cobra.Command {
 
 func noRun(err error) error {
 	if errors.Is(err, executor.ErrNotFound) {
-		return WithHint(err, "postrider runs ls --tenant '' lists the runs of a database")
+		return withHint(err, "postrider runs ls --tenant '' lists the runs of a database")
 	}
 	return err
 }

@@ -20,7 +20,7 @@ import (
 // maxData is how much of a file or of stdin is read; what an input may have is less.
 const maxData = 64 << 20
 
-func (a *App) Send() *cobra.Command {
+func (a *app) sendCommand() *cobra.Command {
 	in := executor.Input{Source: "cli"}
 	var data, at string
 	var later, timeout time.Duration
@@ -57,7 +57,7 @@ what its step did is printed.`,
 	f.BoolVar(&wait, "wait", false, "wait for the step that consumes the input, and print what it did")
 	f.DurationVar(&timeout, "timeout", time.Minute, "how long --wait waits, `DURATION`")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
-		if err := a.oneTenant(); err != nil {
+		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		in.Tenant, in.Agent = a.tenant, given[0]
@@ -65,19 +65,19 @@ what its step did is printed.`,
 			in.Run = given[1]
 		}
 		if c.Flags().Changed("id") && in.ID == "" {
-			return WithHint(Usagef("--id must not be empty"), "left out, it stands for a new one")
+			return withHint(usagef("--id must not be empty"), "left out, it stands for a new one")
 		}
-		if !wait && a.given(c, "timeout") {
-			return WithHint(Usagef("--timeout is how long --wait waits, which is not given"), "--in DURATION has the input wait")
+		if !wait && a.onCommandLine(c, "timeout") {
+			return withHint(usagef("--timeout is how long --wait waits, which is not given"), "--in DURATION has the input wait")
 		}
 		if timeout <= 0 {
-			return Usagef("--timeout: %s is no time to wait", timeout)
+			return usagef("--timeout: %s is no time to wait", timeout)
 		}
 		if in.AtUS, err = due(later, at); err != nil {
 			return err
 		}
 		if c.Flags().Changed("at") && at == "" {
-			return Usagef("--at must not be empty")
+			return usagef("--at must not be empty")
 		}
 		in.In = later
 		in.Trace = traceparent(os.Getenv("TRACEPARENT"))
@@ -90,7 +90,7 @@ what its step did is printed.`,
 			return err
 		})
 		if errors.Is(err, executor.ErrNotFound) {
-			err = WithHint(err, "start a node on this database with --agent %s=KIND:SPEC, or --route %s=NODE; it may be stopped afterwards", in.Agent, in.Agent)
+			err = withHint(err, "start a node on this database with --agent %s=KIND:SPEC, or --route %s=NODE; it may be stopped afterwards", in.Agent, in.Agent)
 		}
 		if err != nil {
 			return err
@@ -122,27 +122,27 @@ func traceparent(s string) string {
 func due(in time.Duration, at string) (int64, error) {
 	switch {
 	case in != 0 && at != "":
-		return 0, Usagef("--in and --at exclude each other")
+		return 0, usagef("--in and --at exclude each other")
 	case in < 0:
-		return 0, Usagef("--in: %s is negative", in)
+		return 0, usagef("--in: %s is negative", in)
 	case at == "":
 		return 0, nil
 	}
 	us, err := executor.ParseTime(at)
 	if err != nil {
-		return 0, Usagef("--at: %w", err)
+		return 0, usagef("--at: %w", err)
 	}
 	return us, nil
 }
 
 // data is the JSON that the argument of a flag is or names. What cannot be read is a wrong argument.
-func (a *App) data(flag, arg string) (b []byte, err error) {
+func (a *app) data(flag, arg string) (b []byte, err error) {
 	from, name := io.Reader(strings.NewReader(arg)), "the argument"
 	switch {
 	case arg == "-":
 		from, name = a.Stdin, "stdin"
 	case arg == "@":
-		return nil, Usagef("--%s: the name of a file is missing behind @", flag)
+		return nil, usagef("--%s: the name of a file is missing behind @", flag)
 	case strings.HasPrefix(arg, "@"):
 		name = arg[1:]
 		f, err := os.Open(name)
@@ -150,7 +150,7 @@ func (a *App) data(flag, arg string) (b []byte, err error) {
 			return nil, fmt.Errorf("--%s: %w", flag, err)
 		}
 		if err != nil {
-			return nil, Usagef("--%s: %w", flag, err)
+			return nil, usagef("--%s: %w", flag, err)
 		}
 		defer f.Close()
 		from = f
@@ -158,13 +158,13 @@ func (a *App) data(flag, arg string) (b []byte, err error) {
 	b, err = io.ReadAll(io.LimitReader(from, maxData+1))
 	switch {
 	case errors.Is(err, syscall.EISDIR):
-		return nil, Usagef("--%s: %s is a folder", flag, name)
+		return nil, usagef("--%s: %s is a folder", flag, name)
 	case err != nil:
-		return nil, Usagef("--%s: %w", flag, err)
+		return nil, usagef("--%s: %w", flag, err)
 	case len(b) > maxData:
-		return nil, Usagef("--%s: more than %d bytes", flag, maxData)
+		return nil, usagef("--%s: more than %d bytes", flag, maxData)
 	case len(b) == 0:
-		return nil, WithHint(Usagef("--%s: %s is empty, which is no JSON", flag, name), "null is JSON for nothing")
+		return nil, withHint(usagef("--%s: %s is empty, which is no JSON", flag, name), "null is JSON for nothing")
 	}
 	return b, nil
 }

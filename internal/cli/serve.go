@@ -12,8 +12,8 @@ import (
 	"postrider/node"
 )
 
-func (a *App) Serve() *cobra.Command {
-	n := Node{Options: node.Defaults()}
+func (a *app) serveCommand() *cobra.Command {
+	n := serveFlags{Options: node.Defaults()}
 	c := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a node: agents, and the relay that ships what they decided",
@@ -27,30 +27,30 @@ The node's name is fixed with its first start; later it may be left out. One pro
 		Example: "  postrider serve --broker tcp://broker:1883 --node line-1 --agent counter=exec:'python3 counter.py'\n" +
 			"  postrider serve --broker tls://broker --broker-user line-1 --broker-password-file /etc/postrider/password --agent counter=go:counter\n" +
 			"  postrider serve --no-relay --node line-1 --agent counter=go:counter",
-		Args: a.without(a.noArgs, "tenant"),
+		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
 	brokerFlags(c.Flags(), &n.Broker, "")
 	var noRelay bool
 	c.Flags().BoolVar(&noRelay, "no-relay", false, "ship nothing; a relay of its own does")
-	n.flags(c.Flags(), "`NAME` of the node, unique in its fleet; needed by the first start")
+	n.register(c.Flags(), "`NAME` of the node, unique in its fleet; needed by the first start")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := n.check(c.Flags()); err != nil {
 			return err
 		}
 		switch {
 		case len(n.agentSpecs) == 0:
-			return WithHint(Usagef("--agent NAME=KIND:SPEC is missing"), "--agent counter=go:counter hosts the built-in sample")
+			return withHint(usagef("--agent NAME=KIND:SPEC is missing"), "--agent counter=go:counter hosts the built-in sample")
 		case noRelay && n.Broker != node.Broker{}:
-			return Usagef("--broker… and --no-relay exclude each other")
+			return usagef("--broker… and --no-relay exclude each other")
 		case !noRelay && n.Broker.URL == "":
-			return WithHint(Usagef("--broker URL is missing"), "--no-relay runs the node without one; postrider relay ships then")
+			return withHint(usagef("--broker URL is missing"), "--no-relay runs the node without one; postrider relay ships then")
 		case noRelay && slices.ContainsFunc([]string{"on-poison", "receipt-timeout", "public", "subscribe"}, c.Flags().Changed):
-			return WithHint(Usagef("--on-poison, --receipt-timeout, --public and --subscribe are the relay's, which --no-relay leaves out"), "postrider relay takes them")
+			return withHint(usagef("--on-poison, --receipt-timeout, --public and --subscribe are the relay's, which --no-relay leaves out"), "postrider relay takes them")
 		}
 		if err := checkBrokerFlags(n.Broker); err != nil && !noRelay {
 			return err
 		}
-		if err := known(n.Messaging, n.takes); err != nil {
+		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
 			return err
 		}
 		return untilSignal(c.Context(), a, a.serve, n)
@@ -58,8 +58,8 @@ The node's name is fixed with its first start; later it may be left out. One pro
 	return c
 }
 
-func (a *App) Dev() *cobra.Command {
-	n := Node{Options: node.Defaults()}
+func (a *app) devCommand() *cobra.Command {
+	n := serveFlags{Options: node.Defaults()}
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a node with a broker and a fold of its own, for a developer machine",
@@ -69,11 +69,11 @@ everybody who reaches its address, and forgets everything when it ends.
 
 ` + inputsHelp,
 		Example: "  postrider dev --agent counter=exec:'python3 counter.py'\n  postrider dev --agent counter=go:counter --mqtt 127.0.0.1:0 --db /tmp/try.db",
-		Args:    a.without(a.noArgs, "tenant"),
+		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	n.Dev = &node.Dev{}
 	c.Flags().StringVar(&n.Dev.BrokerAddr, "mqtt", "127.0.0.1:1883", "`ADDR` the broker listens on; port 0 takes a free one")
-	n.flags(c.Flags(), "`NAME` of the node (default the host's name)")
+	n.register(c.Flags(), "`NAME` of the node (default the host's name)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := n.check(c.Flags()); err != nil {
 			return err
@@ -82,13 +82,13 @@ everybody who reaches its address, and forgets everything when it ends.
 			return err
 		}
 		if _, port, _ := net.SplitHostPort(n.Listen); n.Listen == n.Dev.BrokerAddr && port != "0" {
-			return Usagef("--mqtt and --listen are one address: %s", n.Listen)
+			return usagef("--mqtt and --listen are one address: %s", n.Listen)
 		}
 		if len(n.agentSpecs) == 0 {
 			n.agentSpecs = []string{"counter=go:counter"}
 			a.Log.Info("no --agent was given; the built-in sample is hosted", "agent", n.agentSpecs[0])
 		}
-		if err := known(n.Messaging, n.takes); err != nil {
+		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
 			return err
 		}
 		return untilSignal(c.Context(), a, a.serve, n)
@@ -105,7 +105,7 @@ An address other than a loopback one takes --token-file FILE: one line of at lea
 everybody can read. With it, inputs need the header 'Authorization: Bearer TOKEN'. Metrics and health never do.`
 
 // serve runs a node until ctx ends.
-func (a *App) serve(ctx context.Context, f Node) (err error) {
+func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
 	f.Logger, f.exec.Logger = a.Log, a.Log
 	if f.Agents, err = hostAgents(f.agentSpecs, f.exec); err != nil {
 		return err
@@ -121,9 +121,9 @@ func (a *App) serve(ctx context.Context, f Node) (err error) {
 }
 
 // exampleSend returns a command that sends an input to the agent of one --agent.
-func (a *App) exampleSend(spec string) string {
+func (a *app) exampleSend(spec string) string {
 	name, _, _ := strings.Cut(spec, "=")
-	command := self() + " send " + name + " run-1"
+	command := programName() + " send " + name + " run-1"
 	if a.db != "postrider.db" {
 		command += " --db " + a.db
 	}

@@ -16,7 +16,7 @@ import (
 	"postrider/node"
 )
 
-func (n *Node) flags(f *pflag.FlagSet, nodeUsage string) {
+func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.SortFlags = false
 	f.StringVar(&n.Name, "node", "", nodeUsage)
 	f.StringArrayVar(&n.agentSpecs, "agent", nil, "agent to host, `NAME=KIND:SPEC`; may be repeated")
@@ -25,7 +25,7 @@ func (n *Node) flags(f *pflag.FlagSet, nodeUsage string) {
 	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "runs in hand at once, at most `N`")
 	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "failed attempts after which a step is exhausted, `N`")
 	f.String("on-exhausted", "pause", "`WHAT` then: pause the run, or dead-letter its input")
-	onPoison(f)
+	onPoisonFlag(f)
 	f.Int64Var(&n.Steps.MaxContinue, "max-continue", n.Steps.MaxContinue, "steps in a row without input, at most `N`; then the run is paused")
 	f.IntVar(&n.Steps.MaxRecord, "max-record", n.Steps.MaxRecord, "`BYTES` of data that one record may have")
 	f.StringArrayVar(&n.routes, "route", nil, "where inputs for an agent go that is not hosted here, `AGENT=NODE`, or AGENT=NODE,best-effort; may be repeated")
@@ -37,30 +37,30 @@ func (n *Node) flags(f *pflag.FlagSet, nodeUsage string) {
 	f.Int64Var(&n.Limits.MaxWAL, "max-wal", n.Limits.MaxWAL, "`BYTES` of write-ahead log, which grows while a reader keeps a transaction open, with which no new inputs are taken; at least 32 MiB, 0 is no limit")
 	f.StringVar(&n.maxBacklog, "max-backlog", "", "`RECORDS` that wait for the broker with which no new inputs are taken; RECORDS,N does so for a tenant with N of its own, except for inputs over MQTT (default no limit)")
 	ingressFlags(f, &n.Messaging)
-	receiptTimeout(f, &n.Messaging.ReceiptTimeout)
-	topicRoot(f, &n.TopicRoot)
+	receiptTimeoutFlag(f, &n.Messaging.ReceiptTimeout)
+	topicRootFlag(f, &n.TopicRoot)
 	f.StringVar(&n.Listen, "listen", "127.0.0.1:8420", "`ADDR` of metrics, health and inputs over HTTP; port 0 takes a free one, off is none")
 	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the token that inputs over HTTP then need; required where --listen is no loopback address")
 }
 
 // check refuses values that are out of range: 0 would mean a default further in.
-func (n *Node) check(f *pflag.FlagSet) error {
+func (n *serveFlags) check(f *pflag.FlagSet) error {
 	if n.Name != "" {
 		if err := record.CheckName(n.Name); err != nil {
-			return Usagef("--node: %w", err)
+			return usagef("--node: %w", err)
 		}
 	}
 	if err := record.CheckRoot(n.TopicRoot); err != nil {
-		return Usagef("--topic-root: %w", err)
+		return usagef("--topic-root: %w", err)
 	}
 	if err := checkListen(&n.Listen); err != nil {
 		return err
 	}
 	switch {
 	case f.Changed("token-file") && n.TokenFile == "":
-		return Usagef("--token-file: the name of a file is missing")
+		return usagef("--token-file: the name of a file is missing")
 	case n.TokenFile == "" && n.Listen != "" && !loopback(n.Listen):
-		return WithHint(Usagef("--listen %s is open to the network, which takes --token-file FILE", n.Listen),
+		return withHint(usagef("--listen %s is open to the network, which takes --token-file FILE", n.Listen),
 			"(umask 077; head -c 24 /dev/urandom | base64 > FILE) makes one; --listen 127.0.0.1:8420 needs none")
 	}
 	for _, flag := range []struct {
@@ -82,19 +82,19 @@ func (n *Node) check(f *pflag.FlagSet) error {
 			if value.Type() == "duration" {
 				least = time.Duration(flag.least).String()
 			}
-			return Usagef("--%s: %s is too small, at least %s is allowed", flag.name, value, least)
+			return usagef("--%s: %s is too small, at least %s is allowed", flag.name, value, least)
 		}
 	}
 	// A flag's 0 turns these off. In node.Options, 0 is the default and a negative value is off.
 	n.Retention.KeepShipped = cmp.Or(n.Retention.KeepShipped, -1)
 	n.Limits.MinFree = cmp.Or(n.Limits.MinFree, -1)
 	n.Limits.MaxWAL = cmp.Or(n.Limits.MaxWAL, -1)
-	if err := n.backlog(); err != nil {
+	if err := n.parseBacklog(); err != nil {
 		return err
 	}
 	for _, r := range n.routes {
-		if err := n.route(r); err != nil {
-			return Usagef("--route %s: %w", r, err)
+		if err := n.parseRoute(r); err != nil {
+			return usagef("--route %s: %w", r, err)
 		}
 	}
 	if err := parseMessaging(f, &n.Messaging); err != nil {
@@ -105,13 +105,13 @@ func (n *Node) check(f *pflag.FlagSet) error {
 	case "dead-letter":
 		n.Steps.DeadLetter = true
 	default:
-		return Usagef("--on-exhausted: %q is not pause or dead-letter", what)
+		return usagef("--on-exhausted: %q is not pause or dead-letter", what)
 	}
 	return nil
 }
 
-// backlog takes in --max-backlog.
-func (n *Node) backlog() error {
+// parseBacklog parses --max-backlog.
+func (n *serveFlags) parseBacklog() error {
 	if n.maxBacklog == "" {
 		return nil
 	}
@@ -121,13 +121,13 @@ func (n *Node) backlog() error {
 		n.Limits.MaxTenantBacklog, err = strconv.ParseInt(each, 10, 64)
 	}
 	if err != nil || n.Limits.MaxBacklog < 0 || n.Limits.MaxTenantBacklog < 0 {
-		return Usagef("--max-backlog: %q is not RECORDS or RECORDS,N", n.maxBacklog)
+		return usagef("--max-backlog: %q is not RECORDS or RECORDS,N", n.maxBacklog)
 	}
 	return nil
 }
 
-// route takes in one --route.
-func (n *Node) route(s string) error {
+// parseRoute parses one --route.
+func (n *serveFlags) parseRoute(s string) error {
 	agent, to, ok := strings.Cut(s, "=")
 	to, quality, more := strings.Cut(to, ",")
 	switch {
@@ -151,8 +151,8 @@ func (n *Node) route(s string) error {
 	return nil
 }
 
-// takes says whether inputs for an agent have a place to go.
-func (n *Node) takes(agent string) bool {
+// accepts reports whether an agent is hosted or has a route.
+func (n *serveFlags) accepts(agent string) bool {
 	_, routed := n.Routes[agent]
 	return routed || slices.ContainsFunc(n.agentSpecs, func(spec string) bool {
 		name, _, _ := strings.Cut(spec, "=")
@@ -160,8 +160,8 @@ func (n *Node) takes(agent string) bool {
 	})
 }
 
-// Node holds the flags of serve and dev. Most bind directly to node.Options; the rest need parsing first.
-type Node struct {
+// serveFlags holds the flags of serve and dev. Most bind directly to node.Options; the rest need parsing first.
+type serveFlags struct {
 	node.Options
 	agentSpecs []string // NAME=KIND:SPEC
 	exec       kind.ExecOptions

@@ -16,7 +16,7 @@ const shutdownTimeout = 10 * time.Second
 
 // untilSignal runs a command that needs a graceful shutdown. The first SIGINT, SIGTERM or SIGHUP cancels its context; a second
 // one, or shutdownTimeout, exits the process. Other commands die at the first signal, since they write one transaction.
-func untilSignal[T any](ctx context.Context, a *App, command func(context.Context, T) error, options T) error {
+func untilSignal[T any](ctx context.Context, a *app, command func(context.Context, T) error, options T) error {
 	if a.intercept != nil {
 		return a.intercept(options)
 	}
@@ -46,7 +46,7 @@ func untilSignal[T any](ctx context.Context, a *App, command func(context.Contex
 
 // watchSignals calls cancel at the first signal, and reports whether the process must exit before the command has finished.
 // The second signal's default action would not do: a shell starts background jobs with SIGINT ignored.
-func (a *App) watchSignals(signals <-chan os.Signal, cancel func(), finished <-chan struct{}) (exit bool) {
+func (a *app) watchSignals(signals <-chan os.Signal, cancel func(), finished <-chan struct{}) (exit bool) {
 	var first os.Signal
 	select {
 	case <-finished:

@@ -24,7 +24,7 @@ func TestSecondSignal(t *testing.T) {
 			signals, finished, exit := make(chan os.Signal), make(chan struct{}), make(chan bool)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			go func() { exit <- (&App{Stderr: io.Discard}).watchSignals(signals, cancel, finished) }()
+			go func() { exit <- (&app{Stderr: io.Discard}).watchSignals(signals, cancel, finished) }()
 			signals <- syscall.SIGINT
 			<-ctx.Done()
 			<-time.After(c.after)

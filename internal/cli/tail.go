@@ -13,8 +13,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Tail is what `runs tail` is told.
-type Tail struct {
+// tailFlags holds the options of runs tail.
+type tailFlags struct {
 	Run       string
 	Last      int
 	UntilDone bool
@@ -26,8 +26,8 @@ const (
 	dataPage = 16                     // events per look where each may have a state of 16 MiB
 )
 
-func (a *App) runsTail() *cobra.Command {
-	var o Tail
+func (a *app) runsTail() *cobra.Command {
+	var o tailFlags
 	c := &cobra.Command{
 		Use:   "tail RUN",
 		Short: "Follow a run live",
@@ -49,11 +49,11 @@ The node need not be running. With -o jsonl each line is an object with its kind
 	c.Flags().BoolVar(&o.Data, "data", false, "also print the data of inputs and the states after steps")
 	c.Flags().BoolVar(&o.UntilDone, "until-done", false, "end when the run is done or failed")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.oneTenant(); err != nil {
+		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		if o.Last < 0 {
-			return Usagef("--last: %d is negative", o.Last)
+			return usagef("--last: %d is negative", o.Last)
 		}
 		o.Run = given[0]
 		return untilSignal(c.Context(), a, a.tail, o)
@@ -61,8 +61,8 @@ The node need not be running. With -o jsonl each line is an object with its kind
 	return c
 }
 
-// tail looks again and again: each look is one short snapshot, since a reader that stays keeps the log of its writers growing.
-func (a *App) tail(ctx context.Context, o Tail) error {
+// tail polls with short snapshots, because a long-lived reader makes the WAL grow.
+func (a *app) tail(ctx context.Context, o tailFlags) error {
 	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		return err
@@ -72,19 +72,19 @@ func (a *App) tail(ctx context.Context, o Tail) error {
 		err = nil
 	}
 	if gone := store.Check(); err != nil && gone != nil { // the reason for whatever went wrong
-		err = WithHint(gone, "--db FILE names the database")
+		err = withHint(gone, "--db FILE names the database")
 	}
 	return errors.Join(err, store.Close())
 }
 
-func (a *App) follow(ctx context.Context, store *sqlite.Store, o Tail) error {
+func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) error {
 	limit := page
 	if o.Data {
 		limit = dataPage
 	}
 	var at query.TailCursor
 	look := func() (t query.Tailed, err error) {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 		defer cancel()
 		return query.Tail(ctx, store, a.tenant, o.Run, &at, limit, o.Data)
 	}
@@ -114,10 +114,10 @@ func (a *App) follow(ctx context.Context, store *sqlite.Store, o Tail) error {
 		if t.More {
 			continue
 		}
-		if rest := restOf(&t); rest != "" && rest != told {
+		if rest := statusKey(&t); rest != "" && rest != told {
 			told = rest
 			if !silent {
-				if err := a.printRest(&t); err != nil {
+				if err := a.printStatus(&t); err != nil {
 					return err
 				}
 			}
@@ -137,8 +137,9 @@ func (a *App) follow(ctx context.Context, store *sqlite.Store, o Tail) error {
 	}
 }
 
-// restOf tells one rest of a run from another; "" while it goes on. Steps that leave a timer as it was are no news of it.
-func restOf(t *query.Tailed) string {
+// statusKey changes when tail has a new status to print. It is "" while the run is active or idle. A step that leaves a
+// timer unchanged does not change it.
+func statusKey(t *query.Tailed) string {
 	switch {
 	case t.Status == "waiting" && t.LastError == "":
 		return fmt.Sprint(t.Status, t.WakeUS)
@@ -150,13 +151,13 @@ func restOf(t *query.Tailed) string {
 
 const tailRow = "%-27s  %-6s  %-5s  %-5s  %-26s  %-8s  %s\n"
 
-func (a *App) tailRow(us int64, kind string, step, lsn int64, branch, next, detail string) error {
-	row := []any{stamp(us), kind, number(step), number(lsn), branch, next, detail}
+func (a *app) tailRow(us int64, kind string, step, lsn int64, branch, next, detail string) error {
+	row := []any{timestamp(us), kind, number(step), number(lsn), branch, next, detail}
 	if branch == "" {
 		row[2], row[3], row[4] = "-", "-", "-"
 	}
 	for i, cell := range row {
-		if row[i] = clean(cell.(string)); cell == "" {
+		if row[i] = escape(cell.(string)); cell == "" {
 			row[i] = "-"
 		}
 	}
@@ -164,7 +165,7 @@ func (a *App) tailRow(us int64, kind string, step, lsn int64, branch, next, deta
 	return err
 }
 
-func (a *App) printEvent(e *query.Event, withData bool) error {
+func (a *app) printEvent(e *query.Event, withData bool) error {
 	input := strings.TrimSpace(e.InputType + " " + e.Input)
 	if a.output == "table" {
 		detail := input
@@ -172,13 +173,13 @@ func (a *App) printEvent(e *query.Event, withData bool) error {
 		case "rewind":
 			detail = e.Reason + ", from " + e.Parent
 		case "dead":
-			detail += ": " + cut(cause(e.Reason), 500)
+			detail += ": " + truncate(cause(e.Reason), 500)
 		}
 		if withData && e.Data != nil {
-			detail += " " + cut(string(e.Data), 200)
+			detail += " " + truncate(string(e.Data), 200)
 		}
 		if withData && e.State != nil {
-			detail += " -> " + cut(string(e.State), 200)
+			detail += " -> " + truncate(string(e.State), 200)
 		}
 		return a.tailRow(e.AtUS, e.Kind, e.Step, e.LSN, e.Branch, e.Next, detail)
 	}
@@ -186,12 +187,12 @@ func (a *App) printEvent(e *query.Event, withData bool) error {
 	switch e.Kind {
 	case "step":
 		pairs = append(pairs, "branch", e.Branch, "step", e.Step, "input", e.Input, "input_type", e.InputType, "lsn", e.LSN, "next", e.Next,
-			"started_at", stampOrNull(e.StartedUS), "committed_at", stampOrNull(e.AtUS))
+			"started_at", timestampOrNull(e.StartedUS), "committed_at", timestampOrNull(e.AtUS))
 	case "rewind":
 		pairs = append(pairs, "branch", e.Branch, "gen", e.Gen, "parent", e.Parent, "fork_step", e.Step, "fork_lsn", e.LSN, "reason", e.Reason,
-			"opened_at", stampOrNull(e.AtUS))
+			"opened_at", timestampOrNull(e.AtUS))
 	case "dead":
-		pairs = append(pairs, "input", e.Input, "input_type", e.InputType, "reason", e.Reason, "ended_at", stampOrNull(e.AtUS))
+		pairs = append(pairs, "input", e.Input, "input_type", e.InputType, "reason", e.Reason, "ended_at", timestampOrNull(e.AtUS))
 	}
 	if withData && e.Kind != "rewind" {
 		pairs = append(pairs, "data", rawOrNull(e.Data))
@@ -202,19 +203,19 @@ func (a *App) printEvent(e *query.Event, withData bool) error {
 	return a.printLine(object(pairs...))
 }
 
-func (a *App) printRest(t *query.Tailed) error {
+func (a *app) printStatus(t *query.Tailed) error {
 	if a.output != "table" {
 		return a.printLine(object("kind", "status", "status", t.Status, "branch", t.Branch, "step", t.Step, "lsn", t.LSN, "attempts", t.Attempts,
-			"last_error", t.LastError, "wake_at", stampOrNull(t.WakeUS), "updated_at", stampOrNull(t.UpdatedUS)))
+			"last_error", t.LastError, "wake_at", timestampOrNull(t.WakeUS), "updated_at", timestampOrNull(t.UpdatedUS)))
 	}
-	detail := cut(cause(t.LastError), 500)
+	detail := truncate(cause(t.LastError), 500)
 	switch {
 	case t.Status == "unhosted":
 		detail = "no agent " + t.Agent + " in the node"
 	case t.WakeUS != 0 && detail == "":
-		detail = "until " + stamp(t.WakeUS)
+		detail = "until " + timestamp(t.WakeUS)
 	case t.WakeUS != 0:
-		detail = fmt.Sprintf("until %s, after attempt %d: %s", stamp(t.WakeUS), t.Attempts, detail)
+		detail = fmt.Sprintf("until %s, after attempt %d: %s", timestamp(t.WakeUS), t.Attempts, detail)
 	}
 	return a.tailRow(t.UpdatedUS, "status", t.Step, t.LSN, t.Branch, t.Status, detail)
 }

@@ -38,11 +38,11 @@ func TestTailTellsEachThingOnce(t *testing.T) {
 		exec("UPDATE run SET status = 'paused', last_error = 'why'")
 
 		var out bytes.Buffer
-		a := &App{Stdout: &out, Stderr: &out, db: path, tenant: "d", output: "table"}
+		a := &app{Stdout: &out, Stderr: &out, db: path, tenant: "d", output: "table"}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		ended := make(chan error, 1)
-		go func() { ended <- a.tail(ctx, Tail{Run: "r", Last: 10}) }()
+		go func() { ended <- a.tail(ctx, tailFlags{Run: "r", Last: 10}) }()
 		later := func(event, status int) {
 			t.Helper()
 			<-time.After(time.Minute)

@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (a *App) Version() *cobra.Command {
+func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		Short:   "Print the versions of Postrider, Go and SQLite",
 		Example: "  postrider version -o json",
-		Args:    a.without(a.noArgs, "db", "tenant"),
+		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			own := "unknown"
 			if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {

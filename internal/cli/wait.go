@@ -11,34 +11,34 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// waitPoll is between looks for what became of an input: a node's own writes ring no bell in this process.
+// waitPoll is the interval for polling an input's state; the node cannot wake another process.
 const waitPoll = 100 * time.Millisecond
 
-// lateError is the end of a wait; main's exit code for a deadline is its own.
-type lateError struct{ text string }
+// timeoutError reports that --wait timed out. It has the exit code of context.DeadlineExceeded.
+type timeoutError struct{ text string }
 
-func (e *lateError) Error() string        { return e.text }
-func (e *lateError) Is(target error) bool { return target == context.DeadlineExceeded }
+func (e *timeoutError) Error() string        { return e.text }
+func (e *timeoutError) Is(target error) bool { return target == context.DeadlineExceeded }
 
 // wait waits for the step that consumes an input and prints what it did.
-func (a *App) wait(ctx context.Context, sent executor.Submitted, limit time.Duration) error {
+func (a *app) wait(ctx context.Context, sent executor.Submitted, limit time.Duration) error {
 	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		return err
 	}
 	err = a.await(ctx, store, sent, limit)
 	if gone := store.Check(); err != nil && gone != nil {
-		err = WithHint(gone, "--db FILE names the database")
+		err = withHint(gone, "--db FILE names the database")
 	}
 	return errors.Join(err, store.Close())
 }
 
-func (a *App) await(ctx context.Context, store *sqlite.Store, sent executor.Submitted, limit time.Duration) error {
-	late := time.After(limit)
+func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Submitted, limit time.Duration) error {
+	deadline := time.After(limit)
 	poll := time.NewTicker(waitPoll)
 	defer poll.Stop()
 	look := func() (query.InputInfo, error) {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 		defer cancel()
 		if sent.Row != 0 {
 			return query.ReadInput(ctx, store, sent.Row)
@@ -57,41 +57,41 @@ func (a *App) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		case query.InputHanded:
 			return a.printHandedOver(sent, &in)
 		case query.InputDead:
-			return WithHint(fmt.Errorf("%s was set aside: %s", what, in.Reason), "postrider inbox requeue %d gives it again, postrider inbox drop %d gives it up", in.Row, in.Row)
+			return withHint(fmt.Errorf("%s was set aside: %s", what, in.Reason), "postrider inbox requeue %d gives it again, postrider inbox drop %d gives it up", in.Row, in.Row)
 		case query.InputDropped:
 			return fmt.Errorf("%s was %s: %s", what, in.State, in.Reason)
 		case query.InputCancelled:
 			return fmt.Errorf("%s was cancelled by the agent that sent it", what)
 		case query.InputPaused:
-			return WithHint(fmt.Errorf("%s is not consumed: the run is paused at it: %s", what, in.LastError),
+			return withHint(fmt.Errorf("%s is not consumed: the run is paused at it: %s", what, in.LastError),
 				"postrider runs resume %s tries it again, postrider inbox drop %d has the run go on without it", in.Run, in.Row)
 		}
 		if in.RunOver() {
-			return WithHint(fmt.Errorf("%s is not consumed: run %s is %s", what, in.Run, in.RunStatus),
+			return withHint(fmt.Errorf("%s is not consumed: run %s is %s", what, in.Run, in.RunStatus),
 				"postrider runs reopen %s has the run take its inputs again, postrider inbox drop %d gives this one up", in.Run, in.Row)
 		}
 		select {
 		case <-poll.C:
-		case <-late:
-			return stuck(what, &in, limit)
+		case <-deadline:
+			return waitTimeoutError(what, &in, limit)
 		}
 	}
 }
 
-// stuck says where an input is that was waited for in vain, and why.
-func stuck(what string, in *query.InputInfo, limit time.Duration) error {
+// waitTimeoutError describes the state of an input that was not consumed in time.
+func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) error {
 	text := fmt.Sprintf("%s is not consumed after %s: %s", what, limit, in.State)
 	switch {
 	case in.LastError != "":
 		text += fmt.Sprintf(", failed %d times", in.Attempts)
 		if in.NextUS != 0 {
-			text += ", next try at " + stamp(in.NextUS)
+			text += ", next try at " + timestamp(in.NextUS)
 		}
 		text += ": " + cause(in.LastError)
 	case in.Reason != "":
 		text += ", " + in.Reason
 	case in.State == query.InputWaiting:
-		text += " until " + stamp(in.DueUS)
+		text += " until " + timestamp(in.DueUS)
 	}
 	hint := "postrider runs show " + in.Run + " shows its run; the input is stored, and waits on"
 	if in.RunStatus == "" { // there is no such run here
@@ -100,18 +100,18 @@ func stuck(what string, in *query.InputInfo, limit time.Duration) error {
 	if in.State == query.InputPending && in.LastError == "" && in.Reason == "" {
 		hint = "does a node run on this database? the input is stored, and waits on"
 	}
-	return WithHint(&lateError{text}, "%s", hint)
+	return withHint(&timeoutError{text}, "%s", hint)
 }
 
-func (a *App) printHandedOver(sent executor.Submitted, in *query.InputInfo) error {
+func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) error {
 	if a.output != "table" {
 		return a.printJSON(object("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", in.State, "node", in.Node))
 	}
 	return a.fields("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "outcome", in.State, "node", in.Node)
 }
 
-func (a *App) printEffects(ctx context.Context, store *sqlite.Store, sent executor.Submitted, in *query.InputInfo) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent executor.Submitted, in *query.InputInfo) error {
+	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
 	l, err := query.EffectsOf(ctx, store, in.Branch, in.Step)
 	if err != nil {
@@ -133,7 +133,7 @@ func (a *App) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 		}
 		for i := range l.Commands {
 			c := &l.Commands[i]
-			commands = append(commands, object(append([]any{"n", c.Row, "agent", c.Agent, "run", c.Run, "type", c.Type, "id", c.ID, "due_at", stampOrNull(c.DueUS)},
+			commands = append(commands, object(append([]any{"n", c.Row, "agent", c.Agent, "run", c.Run, "type", c.Type, "id", c.ID, "due_at", timestampOrNull(c.DueUS)},
 				payload(c.Data)...)...))
 		}
 		return a.printJSON(object("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", in.State,
@@ -141,7 +141,7 @@ func (a *App) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 			"events", array(events), "commands", array(commands), "messages", array(messages)))
 	}
 	pairs := []string{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "branch", l.Branch, "step", number(l.Step),
-		"next", l.Next, "state", cut(string(l.State), 2000)}
+		"next", l.Next, "state", truncate(string(l.State), 2000)}
 	if !l.Live {
 		pairs = append(pairs, "taken back", "yes: a rewind abandoned this step")
 	}
@@ -154,11 +154,11 @@ func (a *App) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	var rows [][]string
 	for i := range l.Records {
 		r := &l.Records[i]
-		rows = append(rows, []string{number(r.LSN), r.Kind, r.Type, cut(r.InputID, 80), cut(where(r), 120), cut(string(r.Data), 200)})
+		rows = append(rows, []string{number(r.LSN), r.Kind, r.Type, truncate(r.InputID, 80), truncate(where(r), 120), truncate(string(r.Data), 200)})
 	}
 	for i := range l.Commands {
 		c := &l.Commands[i]
-		rows = append(rows, []string{"", "command", c.Type, cut(c.ID, 80), c.Agent + " " + c.Run, cut(string(c.Data), 200)})
+		rows = append(rows, []string{"", "command", c.Type, truncate(c.ID, 80), c.Agent + " " + c.Run, truncate(string(c.Data), 200)})
 	}
 	return a.table([]string{"LSN", "KIND", "TYPE", "ID", "TO", "DATA"}, rows)
 }

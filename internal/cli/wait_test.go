@@ -48,9 +48,9 @@ func TestStuckSaysWhereAndWhy(t *testing.T) {
 		"x is not consumed after 1s: pending, failed 2 times, next try at 1970-01-01T00:00:02.000000Z: no such file or so": {State: query.InputPending, Attempts: 2, NextUS: 2e6, LastError: "agent a, step 1 of d/r: no such file or so"},
 		"x is not consumed after 1s: running":                                                                              {State: query.InputRunning},
 	} {
-		err := stuck("x", &in, time.Second)
-		if err.Error() != want || !errors.Is(err, context.DeadlineExceeded) || HintOf(err) == "" || strings.Contains(err.Error(), "deadline") {
-			t.Errorf("%v (hint %q), want %s", err, HintOf(err), want)
+		err := waitTimeoutError("x", &in, time.Second)
+		if err.Error() != want || !errors.Is(err, context.DeadlineExceeded) || hintOf(err) == "" || strings.Contains(err.Error(), "deadline") {
+			t.Errorf("%v (hint %q), want %s", err, hintOf(err), want)
 		}
 	}
 }

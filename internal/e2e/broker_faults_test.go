@@ -20,13 +20,13 @@ import (
 )
 
 // mosquitto runs a real broker on a free port; lines are more of its configuration.
-func mosquitto(t *testing.T, lines ...string) (broker *spawned, url string) {
+func mosquitto(t *testing.T, lines ...string) (broker *process, url string) {
 	t.Helper()
 	addr := mqtttest.Port(t)
 	return mosquittoAt(t, addr, lines...), "tcp://" + addr
 }
 
-func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *spawned) {
+func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *process) {
 	t.Helper()
 	conf := filepath.Join(t.TempDir(), "mosquitto.conf")
 	_, port, _ := strings.Cut(addr, ":")
@@ -41,7 +41,7 @@ func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *spawned) {
 }
 
 // anyBroker is for tests that set nothing: mosquitto, or the nats-server that POSTRIDER_TEST_NATS names (make test-nats).
-func anyBroker(t *testing.T) (broker *spawned, url string) {
+func anyBroker(t *testing.T) (broker *process, url string) {
 	t.Helper()
 	path := os.Getenv("POSTRIDER_TEST_NATS")
 	if path == "" {
@@ -56,7 +56,7 @@ func anyBroker(t *testing.T) (broker *spawned, url string) {
 	return listening(t, spawn(t, path, "-c", conf), addr), "tcp://" + addr
 }
 
-func listening(t *testing.T, broker *spawned, addr string) *spawned {
+func listening(t *testing.T, broker *process, addr string) *process {
 	t.Helper()
 	testkit.Eventually(t, "the broker listens", func() bool {
 		c, err := net.Dial("tcp", addr)
@@ -91,7 +91,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	send(20, 40)
-	relay.end(syscall.SIGKILL)
+	relay.stop(syscall.SIGKILL)
 	relay = spawn(t, bin, "relay", "--broker", url, "--db", db)
 	output(t, bin, "send", "counter", "r1", "--id", "7", "--wait", "--db", db) // once more, to wait for its step, the third
 	output(t, bin, "rewind", "r1", "--to", "2", "--db", db)
@@ -99,7 +99,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	send(40, 60)
-	relay.end(syscall.SIGKILL)
+	relay.stop(syscall.SIGKILL)
 	spawn(t, bin, "relay", "--broker", url, "--db", db)
 	awaitShipped(t, db)
 	for r, want := range map[string]int64{"r0": 20, "r2": 20} {
@@ -132,7 +132,7 @@ func TestBrokerWithTightLimits(t *testing.T) {
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
 	_, url := mosquitto(t, "max_inflight_messages 1", "max_queued_messages 100")
-	fold := func() *spawned { return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off") }
+	fold := func() *process { return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off") }
 	first := fold()
 	held := func() (n int64) {
 		var v struct{ Records int64 }
@@ -142,11 +142,11 @@ func TestBrokerWithTightLimits(t *testing.T) {
 		}
 		return v.Records
 	}
-	node := &devNode{t: t, http: mqtttest.Port(t), http1: http.DefaultClient}
+	node := &devNode{t: t, http: mqtttest.Port(t), client: http.DefaultClient}
 	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http)
 	testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", "0", "{}") })
 	testkit.Eventually(t, "the fold is subscribed and has its step", func() bool { return held() == 2 })
-	first.end(syscall.SIGTERM)
+	first.stop(syscall.SIGTERM)
 	for i := 1; i <= 150; i++ {
 		testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", strconv.Itoa(i), "{}") })
 	}
@@ -163,12 +163,12 @@ func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
 	broker, url := anyBroker(t)
-	fold := func() *spawned {
+	fold := func() *process {
 		return spawn(t, bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off")
 	}
 	first := fold()
 	testkit.Eventually(t, "the fold has its database", func() bool { _, err := os.Stat(foldDB); return err == nil })
-	first.end(syscall.SIGTERM)
+	first.stop(syscall.SIGTERM)
 	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", "off")
 	testkit.Eventually(t, "an input is taken", func() bool {
 		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
@@ -180,7 +180,7 @@ func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
 		return exec.Command(bin, "rewind", "r1", "--to", "1", "--db", db).Run() == nil
 	})
 	awaitShipped(t, db)
-	broker.end(syscall.SIGKILL)
+	broker.stop(syscall.SIGKILL)
 	spawn(t, broker.Path, broker.Args[1:]...)
 	fold()
 	var out []byte

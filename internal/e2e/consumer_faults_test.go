@@ -36,33 +36,33 @@ func python(t *testing.T) string {
 	return ""
 }
 
-// pupil is the example consumer, which is killed and started again.
-type pupil struct {
+// consumer is the example consumer, which is killed and started again.
+type consumer struct {
 	t      *testing.T
 	python string
 	db     string
 	proxy  *mqtttest.Proxy // between it and its broker
-	*spawned
+	*process
 	starts int
 }
 
-func newPupil(t *testing.T, broker string) *pupil {
+func newConsumer(t *testing.T, broker string) *consumer {
 	t.Helper()
-	return &pupil{t: t, python: python(t), db: filepath.Join(t.TempDir(), "events.db"), proxy: mqtttest.NewProxy(t, strings.TrimPrefix(broker, "tcp://"))}
+	return &consumer{t: t, python: python(t), db: filepath.Join(t.TempDir(), "events.db"), proxy: mqtttest.NewProxy(t, strings.TrimPrefix(broker, "tcp://"))}
 }
 
 // start starts it behind a prefix such as strace's. Its stderr is log(starts).
-func (p *pupil) start(prefix ...string) {
+func (p *consumer) start(prefix ...string) {
 	p.t.Helper()
 	p.starts++
 	args := append([]string{"-c", `exec "$@" 2>"$0"`, p.logFile()}, prefix...)
 	args = append(args, p.python, "-B", "../../testdata/consumer/consumer.py", p.db, "pupil", p.proxy.Addr())
-	p.spawned = spawn(p.t, "sh", args...)
+	p.process = spawn(p.t, "sh", args...)
 }
 
-func (p *pupil) logFile() string { return fmt.Sprintf("%s.%d.log", p.db, p.starts) }
+func (p *consumer) logFile() string { return fmt.Sprintf("%s.%d.log", p.db, p.starts) }
 
-func (p *pupil) log() string {
+func (p *consumer) log() string {
 	b, err := os.ReadFile(p.logFile())
 	if err != nil && !os.IsNotExist(err) {
 		p.t.Fatal(err)
@@ -70,26 +70,26 @@ func (p *pupil) log() string {
 	return string(b)
 }
 
-func (p *pupil) awaitSubscribed() {
+func (p *consumer) awaitSubscribed() {
 	p.t.Helper()
 	testkit.Eventually(p.t, "the consumer is subscribed", func() bool {
-		if p.ended() {
+		if p.exited() {
 			p.t.Fatalf("the consumer ended: %v\n%s", p.err, p.log())
 		}
 		return strings.Contains(p.log(), "subscribed\n")
 	})
 }
 
-func (p *pupil) kill() { p.end(syscall.SIGKILL) }
+func (p *consumer) kill() { p.stop(syscall.SIGKILL) }
 
 // lineage is what the consumer knows of a run, /NODE/TENANT/RUN.
-func (p *pupil) lineage(run string) string {
+func (p *consumer) lineage(run string) string {
 	p.t.Helper()
 	return output(p.t, p.python, "-B", "../../testdata/consumer/fold.py", p.db, run)
 }
 
 // number asks the consumer's database.
-func (p *pupil) number(query string) (n int) {
+func (p *consumer) number(query string) (n int) {
 	p.t.Helper()
 	db, err := sql.Open("sqlite", "file:"+p.db+"?mode=ro&_pragma=busy_timeout(60000)")
 	if err != nil {
@@ -109,13 +109,13 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
 	_, url := mosquitto(t)
-	p := newPupil(t, url)
+	p := newConsumer(t, url)
 	p.start()
 	p.awaitSubscribed()
 	startFold(t, url, foldDB)
 	serve := spawn(t, bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db)
 	testkit.Eventually(t, "an input is taken", func() bool {
-		if serve.ended() {
+		if serve.exited() {
 			t.Fatal("serve ended")
 		}
 		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
@@ -126,7 +126,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 		}
 	}
 	relayProxy := mqtttest.NewProxy(t, strings.TrimPrefix(url, "tcp://"))
-	startRelay := func() *spawned { return spawn(t, bin, "relay", "--broker", relayProxy.URL(), "--db", db) }
+	startRelay := func() *process { return spawn(t, bin, "relay", "--broker", relayProxy.URL(), "--db", db) }
 	type head struct {
 		Branch    string
 		Step, LSN int64
@@ -158,14 +158,14 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 			out, err := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output()
 			return err == nil && strings.Contains(string(out), fmt.Sprintf(`"records":%d,`, records))
 		})
-		relay.end(syscall.SIGKILL)
+		relay.stop(syscall.SIGKILL)
 		relayProxy.DropPubacks(0)
 	}
 
 	relay := startRelay()
 	send(1, 12)
 	shipped(4, 4, 4)
-	relay.end(syscall.SIGKILL)
+	relay.stop(syscall.SIGKILL)
 	send(12, 18)
 	lose(3 + 18) // the starts of the runs, and their steps
 	delivered := p.proxy.Counts().Delivered
@@ -179,7 +179,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	send(24, 30)
 	p.awaitSubscribed()
 	p.kill() // with whatever it has in hand
-	relay.end(syscall.SIGKILL)
+	relay.stop(syscall.SIGKILL)
 	send(30, 36)
 	lose(3 + 36 + 1) // and the rewind
 	startRelay()
@@ -261,7 +261,7 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 	t.Parallel()
 	const events = 100
 	_, url := mosquitto(t)
-	p := newPupil(t, url)
+	p := newConsumer(t, url)
 	p.start()
 	p.awaitSubscribed()
 	p.kill()
@@ -282,7 +282,7 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 	}
 	for at := 1; at <= 12; at++ {
 		start(fmt.Sprintf("signal=KILL:when=%d", at))
-		testkit.Eventually(t, fmt.Sprintf("the consumer is killed at write %d", at), p.ended)
+		testkit.Eventually(t, fmt.Sprintf("the consumer is killed at write %d", at), p.exited)
 		check(fmt.Sprintf("killed at write %d", at))
 		if p.err == nil || p.err.Error() != "signal: killed" {
 			t.Errorf("at write %d the consumer ended by itself: %v\n%s", at, p.err, p.log())
@@ -293,7 +293,7 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 	}
 	for at := 1; at <= 6; at++ {
 		start(fmt.Sprintf("error=ENOSPC:when=%d+", at))
-		testkit.Eventually(t, fmt.Sprintf("the consumer ends for its disk fails from write %d", at), p.ended)
+		testkit.Eventually(t, fmt.Sprintf("the consumer ends for its disk fails from write %d", at), p.exited)
 		check(fmt.Sprintf("disk full from write %d", at))
 		if log := p.log(); p.err == nil || !strings.Contains(log, ", in fold\n") || !strings.Contains(log, "disk") {
 			t.Errorf("the consumer ended with %v and said\n%s", p.err, log)

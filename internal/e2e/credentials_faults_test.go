@@ -38,21 +38,21 @@ func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	broker, url := mosquitto(t, "user root", "allow_anonymous false", "password_file "+passwords,
 		"cafile "+ca.File, "certfile "+cert, "keyfile "+key, "require_certificate true")
 
-	reach := []string{"--broker", strings.Replace(url, "tcp", "tls", 1), "--broker-user", "line-1", "--broker-password-file", password,
+	brokerFlags := []string{"--broker", strings.Replace(url, "tcp", "tls", 1), "--broker-user", "line-1", "--broker-password-file", password,
 		"--broker-ca", ca.File, "--broker-cert", own, "--broker-key", ownKey}
 
 	// run starts a command; said looks for what it has logged.
-	run := func(command, db string, more ...string) (p *spawned, said func(what string) func() bool) {
+	run := func(command, db string, more ...string) (p *process, logged func(what string) func() bool) {
 		log := filepath.Join(dir, command+".log")
-		args := slices.Concat([]string{"-c", `exec "$0" "$@" 2>` + log, bin, command, "--db", db, "--listen", "off"}, reach, more)
+		args := slices.Concat([]string{"-c", `exec "$0" "$@" 2>` + log, bin, command, "--db", db, "--listen", "off"}, brokerFlags, more)
 		return spawn(t, "sh", args...), func(what string) func() bool {
 			return func() bool { b, err := os.ReadFile(log); return err == nil && strings.Contains(string(b), what) }
 		}
 	}
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
-	_, foldSaid := run("fold", foldDB)
-	testkit.Eventually(t, "the fold is subscribed", foldSaid("msg=subscribed"))
-	serve, said := run("serve", db, "--node", "n", "--agent", "counter=go:counter")
+	_, foldLogged := run("fold", foldDB)
+	testkit.Eventually(t, "the fold is subscribed", foldLogged("msg=subscribed"))
+	serve, logged := run("serve", db, "--node", "n", "--agent", "counter=go:counter")
 	arrives := func(n string) {
 		t.Helper()
 		testkit.Eventually(t, "input "+n+" is taken", func() bool {
@@ -69,14 +69,14 @@ func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	if err := broker.Process.Signal(syscall.SIGHUP); err != nil { // it reads its files again, and cuts who is not let in any more
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the old password is refused", said("not authorized"))
+	testkit.Eventually(t, "the old password is refused", logged("not authorized"))
 	write("s3cret-two")
 	arrives("2")
 	arguments, err := os.ReadFile("/proc/" + strconv.Itoa(serve.Process.Pid) + "/cmdline")
-	if err != nil || strings.Contains(string(arguments), "s3cret") || said("s3cret")() || foldSaid("s3cret")() {
+	if err != nil || strings.Contains(string(arguments), "s3cret") || logged("s3cret")() || foldLogged("s3cret")() {
 		t.Errorf("the password is seen: %v", err)
 	}
 
-	serve.end(syscall.SIGTERM)
-	output(t, bin, append([]string{"restore", db, "--db", db}, reach...)...) // asks the broker
+	serve.stop(syscall.SIGTERM)
+	output(t, bin, append([]string{"restore", db, "--db", db}, brokerFlags...)...) // asks the broker
 }

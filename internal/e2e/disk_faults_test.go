@@ -61,7 +61,7 @@ func fill(t *testing.T, dir string, left int64) {
 }
 
 func (d *devNode) get(path string) (code int, body string) {
-	resp, err := d.http1.Get("http://" + d.http + path)
+	resp, err := d.client.Get("http://" + d.http + path)
 	if err != nil {
 		return 0, err.Error()
 	}
@@ -82,7 +82,7 @@ func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("POSTRIDER_MIN_FREE_DISK", strconv.Itoa(16<<20))
-	d := &devNode{t: t, bin: logging, db: filepath.Join(dir, "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), http1: &http.Client{}}
+	d := &devNode{t: t, bin: logging, db: filepath.Join(dir, "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), client: &http.Client{}}
 	d.start()
 	for i := range 20 {
 		if !d.post("run-1", strconv.Itoa(i), "{}") {
@@ -158,7 +158,7 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 	bin := binary(t)
 	for _, fault := range []string{"EROFS", "EIO"} {
 		t.Run(fault, func(t *testing.T) {
-			d := &devNode{t: t, bin: bin, db: filepath.Join(t.TempDir(), "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), http1: &http.Client{}}
+			d := &devNode{t: t, bin: bin, db: filepath.Join(t.TempDir(), "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), client: &http.Client{}}
 			d.start()
 			for i := range 10 {
 				if !d.post("run-1", strconv.Itoa(i), "{}") {
@@ -179,7 +179,7 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 				answered <- yes
 			default:
 			}
-			strace.end(syscall.SIGINT)
+			strace.stop(syscall.SIGINT)
 			<-answered // whatever it says: the same input is given again
 			testkit.Eventually(t, "the input is taken", func() bool { return d.post("run-1", "10", "{}") })
 			testkit.Eventually(t, "each input is a step", func() bool {

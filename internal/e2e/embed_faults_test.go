@@ -23,7 +23,7 @@ func TestEmbeddingExampleReachesAFold(t *testing.T) {
 	startFold(t, url, foldDB)
 	for step := 1; step <= 2; step++ { // the second start continues from the stored state
 		p := spawn(t, "env", "-C", dir, "BROKER="+url, example)
-		testkit.Eventually(t, "the example prints its state", func() bool { return p.stdout.Count("\n") > 0 || p.ended() })
+		testkit.Eventually(t, "the example prints its state", func() bool { return p.stdout.Count("\n") > 0 || p.exited() })
 		if got, want := p.stdout.String(), fmt.Sprintf("step %d, state %d;", step, 21*step); !strings.HasPrefix(got, want) {
 			t.Fatalf("the example printed %q, want %q", got, want)
 		}
@@ -31,7 +31,7 @@ func TestEmbeddingExampleReachesAFold(t *testing.T) {
 			out, _ := exec.Command(bin, "fold", "show", "run-1", "--db", foldDB, "-o", "json").Output()
 			return strings.Contains(string(out), fmt.Sprintf(`"type":"summed","data":%d`, 21*step))
 		})
-		if p.end(syscall.SIGINT); p.err != nil {
+		if p.stop(syscall.SIGINT); p.err != nil {
 			t.Errorf("the example ended with %v", p.err)
 		}
 	}

@@ -23,13 +23,13 @@ const syncs = "fsync,fdatasync"
 var injected = regexp.MustCompile(`(?m)^.*(fsync|fdatasync)\(.*\(INJECTED\)$`)
 
 // breakSyncs lets every fsync of a running process fail until mend is called. failures counts those that did.
-func breakSyncs(t *testing.T, pid int) (failures func() int, mend func()) {
+func breakSyncs(t *testing.T, pid int) (failures func() int, repair func()) {
 	t.Helper()
 	trace := filepath.Join(t.TempDir(), "trace")
 	strace := spawn(t, "strace", "-f", "-p", strconv.Itoa(pid), "-o", trace, "-e", "trace="+syncs, "-e", "inject="+syncs+":error=EIO")
 	awaitTraced(t, pid)
-	failures = func() int { return failed(t, trace) }
-	return failures, func() { strace.end(syscall.SIGINT) }
+	failures = func() int { return injectedFailures(t, trace) }
+	return failures, func() { strace.stop(syscall.SIGINT) }
 }
 
 // awaitTraced waits until strace has all threads of a process, which it takes one by one.
@@ -46,8 +46,8 @@ func awaitTraced(t *testing.T, pid int) {
 	})
 }
 
-// failed counts the failures that a trace has.
-func failed(t *testing.T, trace string) int {
+// injectedFailures counts the failures that a trace has.
+func injectedFailures(t *testing.T, trace string) int {
 	t.Helper()
 	b, err := os.ReadFile(trace)
 	if err != nil && !errors.Is(err, os.ErrNotExist) { // it appears with the first call
@@ -67,13 +67,13 @@ func TestNothingShipsThatWasNotSynced(t *testing.T) {
 	})
 	testkit.Eventually(t, "the first step is shipped", func() bool { return published(broker, `"n":1`) > 0 })
 	awaitShipped(t, db)
-	failures, mend := breakSyncs(t, serve.Process.Pid)
+	failures, repair := breakSyncs(t, serve.Process.Pid)
 	output(t, bin, "send", "counter", "r", "--id", "2", "--db", db) // by another process, whose disk works
 	testkit.Eventually(t, "several fsyncs have failed", func() bool { return failures() >= 4 })
 	if n := published(broker, `"n":2`); n != 0 {
 		t.Errorf("the second step was shipped %d times and is not durable", n)
 	}
-	mend()
+	repair()
 	testkit.Eventually(t, "the second step is shipped", func() bool { return published(broker, `"n":2`) > 0 })
 	output(t, bin, "send", "counter", "r", "--id", "3", "--db", db)
 	testkit.Eventually(t, "the third step is shipped", func() bool { return published(broker, `"n":3`) > 0 })
@@ -90,15 +90,15 @@ func TestSenderIsNotAnsweredWithoutSync(t *testing.T) {
 	testkit.Eventually(t, "the first input is taken", func() bool {
 		return exec.Command(bin, "send", "counter", "r", "--id", "1", "--db", db).Run() == nil
 	})
-	serve.end(syscall.SIGTERM)
+	serve.stop(syscall.SIGTERM)
 	trace := filepath.Join(t.TempDir(), "trace")
 	send := spawn(t, "strace", "-f", "-o", trace, "-e", "trace="+syncs, "-e", "inject="+syncs+":error=EIO",
 		bin, "send", "counter", "r", "--id", "2", "--db", db)
-	testkit.Eventually(t, "several fsyncs have failed, or the sender gave up", func() bool { return failed(t, trace) >= 4 || send.ended() })
-	if send.ended() && send.err == nil {
+	testkit.Eventually(t, "several fsyncs have failed, or the sender gave up", func() bool { return injectedFailures(t, trace) >= 4 || send.exited() })
+	if send.exited() && send.err == nil {
 		t.Error("the sender says yes")
 	}
-	send.end(syscall.SIGKILL)
+	send.stop(syscall.SIGKILL)
 	if out := send.stdout.String(); out != "" {
 		t.Errorf("the sender was answered: %q", out)
 	}
@@ -117,7 +117,7 @@ func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 			testkit.Eventually(t, "an input is taken", func() bool {
 				return exec.Command(bin, "send", "counter", "r", "--id", "0", "--db", db).Run() == nil
 			})
-			first.end(syscall.SIGTERM)
+			first.stop(syscall.SIGTERM)
 			for i := 1; i <= 5; i++ {
 				output(t, bin, "send", "counter", "r", "--id", strconv.Itoa(i), "--db", db)
 			}
@@ -127,19 +127,19 @@ func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 				bin, "serve", "--no-relay", "--agent", "counter=go:counter", "--db", db)
 			testkit.Eventually(t, "the node is killed or has done all its steps", func() bool {
 				out, _ := exec.Command(bin, "runs", "show", "r", "--db", db, "-o", "json").Output()
-				return killed.ended() || strings.Contains(string(out), `"state":{"n":6}`)
+				return killed.exited() || strings.Contains(string(out), `"state":{"n":6}`)
 			})
-			if killed.end(syscall.SIGTERM); killed.ProcessState.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL {
+			if killed.stop(syscall.SIGTERM); killed.ProcessState.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL {
 				died++
 			}
 			relayTrace := filepath.Join(t.TempDir(), "trace")
 			broken := spawn(t, "strace", "-f", "-qq", "-o", relayTrace, "-e", "trace="+syncs, "-e", "inject="+syncs+":error=EIO",
 				bin, "relay", "--broker", broker.URL(), "--db", db)
-			testkit.Eventually(t, "the relay's fsyncs have failed", func() bool { return failed(t, relayTrace) >= 3 || broken.ended() })
-			if failed(t, relayTrace) == 0 {
+			testkit.Eventually(t, "the relay's fsyncs have failed", func() bool { return injectedFailures(t, relayTrace) >= 3 || broken.exited() })
+			if injectedFailures(t, relayTrace) == 0 {
 				t.Fatal("no fsync failed: that proves nothing")
 			}
-			broken.end(syscall.SIGKILL)
+			broken.stop(syscall.SIGKILL)
 			if n := len(broker.Published()); n != 0 {
 				t.Fatalf("%d records were shipped by a relay that could not make them durable", n)
 			}

@@ -21,11 +21,11 @@ type ring struct {
 	bin  string
 	url  string
 	dir  string
-	proc map[string]*spawned
+	proc map[string]*process
 }
 
 func newRing(t *testing.T) *ring {
-	r := &ring{t: t, bin: binary(t), dir: t.TempDir(), proc: map[string]*spawned{}}
+	r := &ring{t: t, bin: binary(t), dir: t.TempDir(), proc: map[string]*process{}}
 	_, r.url = anyBroker(t)
 	return r
 }
@@ -38,7 +38,7 @@ func (r *ring) start(node string, args ...string) {
 	r.t.Helper()
 	p, addr := r.proc[node], mqtttest.Port(r.t)
 	if p != nil {
-		p.end(syscall.SIGKILL)
+		p.stop(syscall.SIGKILL)
 	}
 	r.proc[node] = spawn(r.t, r.bin, append([]string{"serve", "--node", node, "--broker", r.url, "--db", r.db(node), "--listen", addr}, args...)...)
 	if p == nil {

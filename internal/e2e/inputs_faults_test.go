@@ -23,13 +23,13 @@ type devNode struct {
 	t          *testing.T
 	bin, db    string
 	http, mqtt string
-	proc       *spawned
-	http1      *http.Client
+	proc       *process
+	client     *http.Client
 	foldDB     string
 }
 
 func newDev(t *testing.T) *devNode {
-	d := &devNode{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), http1: &http.Client{}}
+	d := &devNode{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), http: mqtttest.Port(t), mqtt: mqtttest.Port(t), client: &http.Client{}}
 	d.foldDB = strings.TrimSuffix(d.db, ".db") + ".fold.db"
 	d.start()
 	return d
@@ -49,7 +49,7 @@ func (d *devNode) post(run, id, data string) bool {
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Idempotency-Key", id)
-	resp, err := d.http1.Do(req)
+	resp, err := d.client.Do(req)
 	if err != nil {
 		return false
 	}
@@ -98,7 +98,7 @@ func TestOneIDOnThreeWaysIsOneInput(t *testing.T) {
 	}
 	wg.Wait()
 	testkit.Eventually(t, "what came over MQTT is taken", func() bool {
-		resp, err := d.http1.Get("http://" + d.http + "/metrics")
+		resp, err := d.client.Get("http://" + d.http + "/metrics")
 		if err != nil {
 			return false
 		}
@@ -134,7 +134,7 @@ func TestKilledNodeExportsEachInputOnce(t *testing.T) {
 	for i := 1; i <= 200; i++ {
 		if i%17 == 0 {
 			killed := d.proc
-			go killed.end(syscall.SIGKILL) // somewhere in what follows
+			go killed.stop(syscall.SIGKILL) // somewhere in what follows
 			d.post("run-1", strconv.Itoa(i), "{}")
 			<-killed.done
 			d.start()

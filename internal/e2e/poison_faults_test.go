@@ -39,7 +39,7 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 		sent++
 		args := []string{"send", "echo", run, "--id", strconv.Itoa(sent), "--data", strconv.Quote(data), "--db", db}
 		if sent == 1 {
-			testkit.Eventually(t, "an input is taken", func() bool { return spawnedWell(t, bin, args...) })
+			testkit.Eventually(t, "an input is taken", func() bool { return succeeds(t, bin, args...) })
 			return
 		}
 		output(t, bin, args...)
@@ -49,7 +49,7 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 	}
 	send("one", "small")
 	testkit.Eventually(t, "the fold has the first run", func() bool {
-		return spawnedWell(t, bin, "fold", "show", "one", "--db", foldDB)
+		return succeeds(t, bin, "fold", "show", "one", "--db", foldDB)
 	})
 	large := strings.Repeat("large", 1000)
 	send("one", large)
@@ -64,7 +64,7 @@ func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
 		t.Errorf("causes:\n%s", out)
 	}
 	before := proxy.Counts().Subscribes
-	broker.end(syscall.SIGKILL)
+	broker.stop(syscall.SIGKILL)
 	mosquittoAt(t, addr)
 	proxy.Await("the fold is subscribed again", func(c mqtttest.Counts) bool { return c.Subscribes > before })
 	awaitReady(t, foldHTTP)

@@ -59,17 +59,17 @@ func TestBuildsWithoutCgo(t *testing.T) {
 	}
 }
 
-// spawned is a command that the end of the test kills.
-type spawned struct {
+// process is a command that the end of the test kills.
+type process struct {
 	*exec.Cmd
 	done   chan struct{}
 	stdout testkit.Log
 	err    error // after done
 }
 
-func spawn(t *testing.T, name string, args ...string) *spawned {
+func spawn(t *testing.T, name string, args ...string) *process {
 	t.Helper()
-	s := &spawned{Cmd: exec.Command(name, args...), done: make(chan struct{})}
+	s := &process{Cmd: exec.Command(name, args...), done: make(chan struct{})}
 	s.Stdout = &s.stdout
 	s.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // strace and what it runs end together
 	s.WaitDelay = 5 * time.Second
@@ -77,11 +77,11 @@ func spawn(t *testing.T, name string, args ...string) *spawned {
 		t.Fatal(err)
 	}
 	go func() { s.err = s.Wait(); close(s.done) }()
-	t.Cleanup(func() { s.end(syscall.SIGKILL) })
+	t.Cleanup(func() { s.stop(syscall.SIGKILL) })
 	return s
 }
 
-func (s *spawned) ended() bool {
+func (s *process) exited() bool {
 	select {
 	case <-s.done:
 		return true
@@ -90,15 +90,15 @@ func (s *spawned) ended() bool {
 	}
 }
 
-// end signals the process and waits for it; ending it again is fine.
-func (s *spawned) end(signal syscall.Signal) {
-	if !s.ended() {
+// stop signals the process and waits for it; ending it again is fine.
+func (s *process) stop(signal syscall.Signal) {
+	if !s.exited() {
 		_ = syscall.Kill(-s.Process.Pid, signal)
 	}
 	<-s.done
 }
 
-func spawnedWell(t *testing.T, bin string, args ...string) bool {
+func succeeds(t *testing.T, bin string, args ...string) bool {
 	s := spawn(t, bin, args...)
 	<-s.done
 	return s.err == nil

@@ -17,17 +17,17 @@ import (
 	"postrider/internal/testkit"
 )
 
-// frozen is a database with a backlog, and a relay process that was stopped with records in flight.
-type frozen struct {
+// stoppedRelay is a database with a backlog, and a relay process that was stopped with records in flight.
+type stoppedRelay struct {
 	t       *testing.T
 	bin, db string
 	broker  *mqtttest.Fake
-	first   *spawned
-	said    func(what string) bool // by the first
+	first   *process
+	logged  func(what string) bool // by the first
 }
 
-func newFrozen(t *testing.T) *frozen {
-	f := &frozen{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), broker: mqtttest.NewFake(t)}
+func newStoppedRelay(t *testing.T) *stoppedRelay {
+	f := &stoppedRelay{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), broker: mqtttest.NewFake(t)}
 	node := spawn(t, f.bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", f.db, "--listen", "off")
 	testkit.Eventually(t, "an input is taken", func() bool {
 		return exec.Command(f.bin, "send", "counter", "r", "--id", "1", "--db", f.db).Run() == nil
@@ -36,14 +36,14 @@ func newFrozen(t *testing.T) *frozen {
 		output(t, f.bin, "send", "counter", "r", "--id", strconv.Itoa(i), "--db", f.db)
 	}
 	testkit.Eventually(t, "its steps", func() bool { return showRun(t, f.bin, f.db).Step == 5 })
-	node.end(syscall.SIGTERM)
+	node.stop(syscall.SIGTERM)
 	f.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
 		if strings.Contains(p.Topic, "/events/") {
 			return mqtttest.Ignore
 		}
 		return mqtttest.Ack
 	})
-	f.first, f.said = f.relay()
+	f.first, f.logged = f.relay()
 	testkit.Eventually(t, "records are in flight", func() bool { return published(f.broker, `"n":5`) > 0 })
 	f.stop()
 	f.broker.OnPublish(nil)
@@ -52,7 +52,7 @@ func newFrozen(t *testing.T) *frozen {
 
 // stop stops the first relay between two of its transactions. Inside of one it would keep SQLite's write lock, and nobody
 // could write until its end.
-func (f *frozen) stop() {
+func (f *stoppedRelay) stop() {
 	f.t.Helper()
 	db, err := sql.Open("sqlite", "file:"+f.db+"?mode=rw&_txlock=immediate&_busy_timeout=60000")
 	if err != nil {
@@ -75,7 +75,7 @@ func (f *frozen) stop() {
 }
 
 // relay starts a relay; said looks for what it has logged.
-func (f *frozen) relay() (p *spawned, said func(what string) bool) {
+func (f *stoppedRelay) relay() (p *process, logged func(what string) bool) {
 	log := filepath.Join(f.t.TempDir(), "log")
 	p = spawn(f.t, "sh", "-c", `exec "$0" "$@" 2>`+log, f.bin, "relay", "--broker", f.broker.URL(), "--db", f.db, "--listen", "off")
 	return p, func(what string) bool {
@@ -87,16 +87,16 @@ func (f *frozen) relay() (p *spawned, said func(what string) bool) {
 // A relay that hangs keeps the lock: a second one names it, ships nothing, and ships all when it is dead.
 func TestStoppedRelayIsNamedAndReplaced(t *testing.T) {
 	t.Parallel()
-	f := newFrozen(t)
+	f := newStoppedRelay(t)
 	before := published(f.broker, "")
-	_, said := f.relay()
+	_, logged := f.relay()
 	testkit.Eventually(t, "the second one says who holds the lock", func() bool {
-		return said(fmt.Sprintf("locked by %d@", f.first.Process.Pid))
+		return logged(fmt.Sprintf("locked by %d@", f.first.Process.Pid))
 	})
 	if n := published(f.broker, "") - before; n != 0 {
 		t.Errorf("the second one published %d messages", n)
 	}
-	f.first.end(syscall.SIGKILL)
+	f.first.stop(syscall.SIGKILL)
 	awaitShipped(t, f.db)
 }
 
@@ -104,7 +104,7 @@ func TestStoppedRelayIsNamedAndReplaced(t *testing.T) {
 // it changes nothing in the store, and waits.
 func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
 	t.Parallel()
-	f := newFrozen(t)
+	f := newStoppedRelay(t)
 	late := f.broker.Published()
 	if err := os.Remove(f.db + ".relay"); err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "the first one waits for the second", func() bool {
-		return f.said(fmt.Sprintf("locked by %d@", second.Process.Pid))
+		return f.logged(fmt.Sprintf("locked by %d@", second.Process.Pid))
 	})
 	if after := f.rows(); after != before {
 		t.Errorf("the stale relay changed the store from\n%s\nto\n%s", before, after)
@@ -127,7 +127,7 @@ func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
 }
 
 // rows is what a relay writes.
-func (f *frozen) rows() string {
+func (f *stoppedRelay) rows() string {
 	f.t.Helper()
 	db, err := sql.Open("sqlite", "file:"+f.db+"?mode=ro&_pragma=busy_timeout(60000)")
 	if err != nil {

@@ -20,8 +20,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// setting is a number from the environment.
-func setting(t *testing.T, name string, otherwise uint64) uint64 {
+// envNumber is a number from the environment.
+func envNumber(t *testing.T, name string, otherwise uint64) uint64 {
 	t.Helper()
 	s := os.Getenv(name)
 	if s == "" {
@@ -39,26 +39,26 @@ func setting(t *testing.T, name string, otherwise uint64) uint64 {
 // forgets all with each death. POSTRIDER_TEST_KILLS is how often, POSTRIDER_TEST_SEED repeats who dies when.
 func TestStormOfKills(t *testing.T) {
 	t.Parallel()
-	kills, seed := setting(t, "POSTRIDER_TEST_KILLS", 200), setting(t, "POSTRIDER_TEST_SEED", 1)
+	kills, seed := envNumber(t, "POSTRIDER_TEST_KILLS", 200), envNumber(t, "POSTRIDER_TEST_SEED", 1)
 	t.Logf("POSTRIDER_TEST_SEED=%d POSTRIDER_TEST_KILLS=%d", seed, kills)
-	dice := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(seed, 0))
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")
-	node := &devNode{t: t, http: mqtttest.Port(t), http1: &http.Client{}}
+	node := &devNode{t: t, http: mqtttest.Port(t), client: &http.Client{}}
 	broker, url := anyBroker(t)
 
 	type part struct {
 		name    string
 		command []string
-		*spawned
+		*process
 		away   bool
 		deaths int
 	}
-	start := func(p *part) { p.spawned, p.away = spawn(t, p.command[0], p.command[1:]...), false }
+	start := func(p *part) { p.process, p.away = spawn(t, p.command[0], p.command[1:]...), false }
 	parts := []*part{
 		{name: "node", command: []string{bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http}},
 		{name: "relay", command: []string{bin, "relay", "--broker", url, "--db", db, "--listen", "off"}},
-		{name: "broker", command: append([]string{broker.Path}, broker.Args[1:]...), spawned: broker},
+		{name: "broker", command: append([]string{broker.Path}, broker.Args[1:]...), process: broker},
 		{name: "fold", command: []string{bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off"}},
 	}
 	start(parts[0])
@@ -92,17 +92,17 @@ func TestStormOfKills(t *testing.T) {
 
 	began := time.Now()
 	for done := uint64(0); done < kills; {
-		<-time.After(time.Duration(dice.IntN(150)) * time.Millisecond) // of all that they do, anything may be under way
-		p := parts[dice.IntN(len(parts))]
-		stays := dice.IntN(4) == 0 // away until its turn comes again
+		<-time.After(time.Duration(random.IntN(150)) * time.Millisecond) // of all that they do, anything may be under way
+		p := parts[random.IntN(len(parts))]
+		stays := random.IntN(4) == 0 // away until its turn comes again
 		if p.away {
 			start(p)
 			continue
 		}
-		if p.ended() {
+		if p.exited() {
 			t.Fatalf("%s ended by itself: %v", p.name, p.err)
 		}
-		p.end(syscall.SIGKILL)
+		p.stop(syscall.SIGKILL)
 		p.deaths++
 		p.away = true
 		if done++; !stays {
@@ -161,7 +161,7 @@ func TestStormOfKills(t *testing.T) {
 			return true
 		}
 		if time.Since(asked) > 6*time.Second {
-			parts[3].end(syscall.SIGKILL)
+			parts[3].stop(syscall.SIGKILL)
 			start(parts[3])
 			asked = time.Now()
 		}
