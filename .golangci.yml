@@ -45,10 +45,10 @@ linters:
               desc: only internal/mqtt knows the client, whose defaults lose messages
         executor:
           list-mode: lax
-          files: ["**/executor/*.go", "!$test"]
+          files: ["**/executor/**", "!$test"]
           deny:
             - pkg: postrider/relay
-              desc: no broker in the execution path; main joins the two with Notify
+              desc: no broker in the execution path; node joins the two with Notify
             - pkg: postrider/internal/mqtt
               desc: no broker in the execution path
             - pkg: postrider/fold
@@ -112,6 +112,8 @@ linters:
       - path: ^main\.go$
         linters: [forbidigo]
         text: os\.Exit
+      - path: ^examples/ # small programs that print and exit
+        linters: [forbidigo]
       - path: _test\.go$ # test binaries that stand for other programs
         linters: [forbidigo]
         text: os\.Exit|fmt\.Print

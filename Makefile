@@ -1,13 +1,15 @@
-# What is needed: Go, and nothing else for build, test and bench. The others say below what they add.
+# build, test, stress and bench need only Go. The other targets say what else they need.
 
 GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 BINARY = postrider
 NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later ones need Go 1.27
 
-# The longest first, so that none is left to run alone.
-PACKAGES = ./relay ./executor ./...
+# The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
+# once than a small machine has cores.
+SUITE = -p 4 -parallel 8 . ./executor ./relay ./...
+PYTHON_SOURCE = testdata/agents testdata/consumer
 
-.PHONY: all build test race vet lint bench bars test-faults test-nats ci
+.PHONY: all build test stress race vet lint lint-python bench bars test-faults test-nats ci
 
 all: build test
 
@@ -15,18 +17,27 @@ build: # one static binary, stripped; HTTP/2 would need TLS, which its listener 
 	CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
 
 test:
-	go test $(PACKAGES)
+	go test $(SUITE)
+
+stress: # the suite, shuffled, beside two busy loops, which end when their shell does
+	@for i in 1 2; do while kill -0 $$$$ 2>/dev/null; do :; done & done; go test -count 1 -shuffle on -timeout 20m $(SUITE); exit $$?
 
 race: # the race detector needs a C compiler and its headers; it leaves SQLite alone, which would be 20 times slower
-	CGO_ENABLED=1 go test -race -gcflags=modernc.org/sqlite/lib=-race=false -shuffle=on -timeout 15m $(PACKAGES)
+	CGO_ENABLED=1 go test -race -gcflags=modernc.org/sqlite/lib=-race=false -shuffle=on -timeout 15m $(SUITE)
 
 vet: # the last one is all that is done for macOS
 	go vet ./...
 	go vet -tags faults ./...
+	go -C examples/embed vet .
 	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
 
 lint: # builds the linter on first use
 	$(GOLANGCI) run ./...
+	cd examples/embed && $(GOLANGCI) run .
+
+lint-python: # flake8, mypy
+	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE)
+	mypy --cache-dir /dev/null --ignore-missing-imports $(PYTHON_SOURCE)
 
 # One package after the other, so that none disturbs another. A bar that is missed is reported, and no failure.
 bench: # the ratios with their bars are listed at the end; mosquitto is measured too where it is installed
@@ -38,20 +49,20 @@ bench: # the ratios with their bars are listed at the end; mosquitto is measured
 			exit failed || !ok }'
 
 bars: # README's table of speed, measured anew: 20 minutes; Linux, mosquitto, python3, 8 GB in TMPDIR
-	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold . | awk -f testdata/bars.awk - README.md
+	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./internal/e2e | awk -f testdata/bars.awk - README.md
 
-# Kills, faulty disks, real brokers. Tests fail where a tool is missing; they never skip. Only those in files with the tag
-# run here: the others ran before.
+# Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
+# here, one package at a time, because one test compares timings. A missing tool fails them; they never skip.
 FAULTS = $(shell grep -l --include='*_test.go' -r '^//go:build.*faults' .)
 
-test-faults: # root, strace, python3 with paho-mqtt, mosquitto
+test-faults: # root, strace, python3 with paho-mqtt, mosquitto, the git history
 	@test -n "$(FAULTS)"
-	go test -tags faults -count 1 -timeout 15m -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
+	go test -tags faults -count 1 -p 1 -parallel 4 -timeout 15m -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
 		$(sort $(dir $(FAULTS)))
 
 test-nats: # the tests that take any real broker, with nats-server (MQTT on JetStream), which it builds; no part of ci
 	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && \
 		POSTRIDER_TEST_NATS=$$dir/nats-server go test -tags faults -count 1 -timeout 15m \
-		-run '^Test(EverythingArrivesThroughARealBroker|BrokerThatForgetsWhatItConfirmed|HandOverBetweenTwoNodes|RingOfThree|StormOfKills)$$' .
+		-run '^Test(EverythingArrivesThroughARealBroker|BrokerThatForgetsWhatItConfirmed|HandOverBetweenTwoNodes|RingOfThree|StormOfKills)$$' ./internal/e2e
 
-ci: build vet lint race test-faults
+ci: lint lint-python vet build test race test-faults

@@ -96,8 +96,12 @@ def lineage(db, run):
 
 def show(db, run):
     """One line of JSON, with the data of each event as it came."""
-    text = lambda s: json.dumps(s, ensure_ascii=False)
-    branch = lambda source: text(source.rpartition("/")[2])
+    def text(s: str) -> str:
+        return json.dumps(s, ensure_ascii=False)
+
+    def branch(source: str) -> str:
+        return text(source.rpartition("/")[2])
+
     live, events = lineage(db, run)
     records = ",".join(f'{{"branch":{branch(source)},"lsn":{lsn},"type":{text(kind)},"data":{data}}}'
                        for source, lsn, kind, data in events)
