@@ -86,9 +86,13 @@ func TestCommandsBetweenVersions(t *testing.T) {
 		receiver.dir = t.TempDir()
 		broker := startBroker(t)
 		sender.start("serve --node n1 --agent a=exec:agent.sh --route counter=n2 --broker " + broker)
-		receiver.start("serve --node n2 --agent counter=go:counter --broker " + broker)
-		sender.run(`send a r --data {"commands":[{"agent":"counter@n2","run":"r","type":"command","data":9007199254740993}]}`)
-		sender.run(`send counter r --type routed`)
+		serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
+		receiver.start(serveReceiver).stop() // the broker keeps its session
+		sender.run(`send a r --wait --data {"commands":[{"agent":"counter@n2","run":"r","type":"command","data":9007199254740993}]}`)
+		sender.run(`send counter r --wait --type routed`)
+		// A sender ignores a receipt that arrives before it has stored the PUBACK, and resends the command after 30 s.
+		sender.awaitShipped()
+		receiver.start(serveReceiver)
 		receiver.awaitStep("r", 2)
 		sender.awaitSQL(`SELECT count(*) = 2 AND NOT EXISTS (SELECT 1 FROM unreceipted) FROM receipt WHERE outcome IN ('stored', 'duplicate')`)
 		receiver.expect("runs steps r -o jsonl", `"input_type":"command"`, `"input_type":"routed"`)
