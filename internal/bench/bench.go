@@ -12,11 +12,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
-	"postrider/fold"
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
@@ -113,117 +111,4 @@ func (o Options) open(ctx context.Context, file string) (*Node, error) {
 
 func (o Options) relay(n *Node) *relay.Relay {
 	return n.Relay(o.Broker, o.Topics, relay.Options{Logger: o.Log})
-}
-
-// fsync writes as into a WAL that has its size: one page after the other, round and round.
-func (o Options) fsync(ctx context.Context) (took []time.Duration, err error) {
-	const page, pages, most = 4096, 256, 2000
-	f, err := os.Create(filepath.Join(o.Dir, "fsync"))
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	data := make([]byte, page)
-	write := func(i int) error {
-		_, _ = rand.Read(data[:8]) // never fails
-		_, err := f.WriteAt(data, int64(i%pages*page))
-		return err
-	}
-	for i := range pages {
-		err = cmp.Or(err, write(i))
-	}
-	err = cmp.Or(err, f.Sync())
-	for end := time.Now().Add(o.For); err == nil && (len(took) == 0 || len(took) < most && time.Now().Before(end)); {
-		begin := time.Now()
-		err = cmp.Or(write(len(took)), f.Sync(), context.Cause(ctx))
-		took = append(took, time.Since(begin))
-	}
-	slices.Sort(took)
-	return took, err
-}
-
-// steps takes rounds that double, since a disk may need a microsecond or a tenth of a second. The last and longest one counts.
-func (o Options) steps(ctx context.Context, n *Node, runs int) (rate float64, err error) {
-	begin := time.Now()
-	for steps := 4 * runs; rate == 0 || 2*steps < mostSteps && time.Since(begin) < o.For/2; steps *= 2 {
-		if err := n.Feed(ctx, runs, steps); err != nil {
-			return 0, err
-		}
-		took, err := n.Steps(ctx, Step, 0, steps)
-		if err != nil {
-			return 0, err
-		}
-		rate = float64(steps) / took.Seconds()
-	}
-	return rate, nil
-}
-
-// latency has a node without a backlog take steps at ease, beside its relay and a fold.
-func (o Options) latency(ctx context.Context) (took []time.Duration, err error) {
-	n, err := o.open(ctx, "paced.db")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, n.Store.Close()) }()
-	f, err := fold.Open(ctx, filepath.Join(o.Dir, "fold.db"), fold.Options{Store: sqlite.Options{Create: true, Logger: o.Log}})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	broker := o.Broker
-	broker.ClientID += "-fold"
-	sub, err := fold.NewSubscriber(f, fold.SubscriberOptions{Broker: broker, Topics: o.Topics})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = cmp.Or(err, visit(context.WithoutCancel(ctx), broker)) }()
-	if err := sub.Announce(ctx); err != nil {
-		return nil, err
-	}
-	r := o.relay(n)
-	events := int64(1) // run.started
-	pace := func(ctx context.Context, long time.Duration) error {
-		steps, err := n.Pace(ctx, stepEvery, long, r.Notify)
-		if err != nil {
-			return err
-		}
-		events += 2 * int64(len(steps))
-		var missing int64
-		err = countDown(ctx, func() (int64, error) {
-			err := f.Reader().QueryRowContext(ctx, "SELECT ? - count(*) FROM record", events).Scan(&missing)
-			return missing, err
-		})
-		if err != nil {
-			return fmt.Errorf("%d of %d events did not come through the broker (may this user publish and subscribe below %s?): %w", missing, events, o.Topics.Root, err)
-		}
-		return nil
-	}
-	err = Beside(ctx, sub.Run, func(ctx context.Context) error {
-		return Beside(ctx, r.Run, func(ctx context.Context) error {
-			if err := pace(ctx, 0); err != nil { // step 1 waits for both to connect, and does not count
-				return err
-			}
-			return pace(ctx, o.For)
-		})
-	})
-	if err != nil {
-		return nil, err
-	}
-	return arrivals(ctx, f)
-}
-
-func arrivals(ctx context.Context, f *fold.Fold) (took []time.Duration, err error) {
-	rows, err := f.Reader().QueryContext(ctx, "SELECT arrived_us - recorded_us FROM record WHERE step > 1 ORDER BY 1")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var us int64
-		if err := rows.Scan(&us); err != nil {
-			return nil, err
-		}
-		took = append(took, time.Duration(us)*time.Microsecond)
-	}
-	return took, rows.Err()
 }

@@ -3,10 +3,8 @@ package demo
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"postrider/fold"
@@ -257,29 +255,4 @@ func (f *Figures) verdict() error {
 		}
 	}
 	return nil
-}
-
-func (f *Figures) writeJSON(w io.Writer) error { return json.NewEncoder(w).Encode(f) }
-
-// table shows the figures.
-func (f *Figures) table(s *screen) {
-	s.raw("")
-	for _, r := range []struct {
-		name string
-		n    int64
-		note string
-	}{
-		{"records committed", f.Committed, "by the node"},
-		{"  folded exactly once", f.Folded, "the history of the runs"},
-		{"  withheld", f.Withheld, "rewound, never shipped"},
-		{"  undone", f.Undone, "rewound, sent by then"},
-		{"deliveries", f.Deliveries, "to the fold"},
-		{"  duplicates among them", f.Duplicates, "changed nothing"},
-		{"out of order", f.OutOfOrder, ""},
-		{"escaped", f.Escaped, "rewound, and yet sent"},
-		{"lost", f.Lost, ""},
-	} {
-		s.raw(strings.TrimRight(fmt.Sprintf("   %-24s%7s  %s", r.name, comma(r.n), r.note), " "))
-	}
-	s.raw("")
 }

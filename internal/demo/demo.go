@@ -124,25 +124,3 @@ func Run(ctx context.Context, o Options) (err error) {
 	}
 	return errors.Join(err, s.err)
 }
-
-// keep says how to look into the databases.
-func keep(s *screen, self, db, foldDB string) {
-	s.heading("", "Both databases are kept")
-	for _, c := range []string{"runs show run-1 --db " + db, "outbox stats --db " + db, "fold show run-1 --db " + foldDB, "fold verify --db " + foldDB} {
-		s.raw("   " + self + " " + c)
-	}
-}
-
-// next says what to try.
-func next(s *screen, self string) {
-	s.heading("", "What to try next")
-	for _, c := range [][2]string{
-		{self + " dev", "a node of your own"},
-		{self + " send counter run-1", "from another terminal"},
-		{self + " fold show run-1", "what arrived"},
-		{self + " rewind run-1 --to 0", "take it back"},
-		{"make test", "what holds, tested"},
-	} {
-		s.raw(fmt.Sprintf("   %-29s  %s", c[0], c[1]))
-	}
-}

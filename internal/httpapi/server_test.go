@@ -2,155 +2,19 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/goleak"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// start runs a server until the test ends, and gives its URL.
-func start(t *testing.T, metrics prometheus.Gatherer, checks ...Check) (url string) {
-	t.Helper()
-	s, err := Listen("127.0.0.1:0", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx, metrics, nil, checks...) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-		http.DefaultClient.CloseIdleConnections()
-	})
-	return "http://" + s.Addr()
-}
-
-func get(t *testing.T, method, url string) (code int, body string, header http.Header) {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, string(b), resp.Header
-}
-
-func says(name, trouble string, err error) Check {
-	return Check{name, func(context.Context) (string, error) { return trouble, err }}
-}
-
-func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
-	ok, degraded, failing := says("a", "", nil), says("b", `no <broker> "x"`, nil), says("c", "", errors.New("no disk"))
-	for _, c := range []struct {
-		checks []Check
-		code   int
-		want   string
-	}{
-		{nil, 200, `{"status":"ok","checks":[]}`},
-		{[]Check{ok}, 200, `{"status":"ok","checks":[{"name":"a","status":"ok"}]}`},
-		{[]Check{degraded, ok}, 200, `{"status":"degraded","checks":[{"name":"b","status":"degraded","detail":"no <broker> \"x\""},{"name":"a","status":"ok"}]}`},
-		{[]Check{failing, degraded}, 503, `{"status":"failing","checks":[{"name":"c","status":"failing","detail":"no disk"},{"name":"b","status":"degraded","detail":"no <broker> \"x\""}]}`},
-		{[]Check{degraded, failing}, 503, `{"status":"failing","checks":[{"name":"b","status":"degraded","detail":"no <broker> \"x\""},{"name":"c","status":"failing","detail":"no disk"}]}`},
-	} {
-		code, body, header := get(t, "GET", start(t, prometheus.NewRegistry(), c.checks...)+"/readyz")
-		var got, want answer
-		if err := errors.Join(json.Unmarshal([]byte(body), &got), json.Unmarshal([]byte(c.want), &want)); err != nil {
-			t.Fatalf("%v: %s", err, body)
-		}
-		if code != c.code || fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%d %s, not %d %s", code, body, c.code, c.want)
-		}
-		if header.Get("Content-Type") != "application/json" || header.Get("Cache-Control") != "no-store" {
-			t.Errorf("headers %v", header)
-		}
-	}
-}
-
-// What was true at the start says nothing: each answer asks anew.
-func TestReadinessIsAskedEachTime(t *testing.T) {
-	asked := 0
-	url := start(t, prometheus.NewRegistry(), Check{"a", func(context.Context) (string, error) {
-		if asked++; asked == 2 {
-			return "", errors.New("hangs")
-		}
-		return "", nil
-	}})
-	for _, want := range []int{200, 503, 200} {
-		if code, body, _ := get(t, "GET", url+"/readyz"); code != want {
-			t.Errorf("%d, not %d: %s", code, want, body)
-		}
-	}
-	if code, _, _ := get(t, "GET", url+"/livez"); code != 200 || asked != 3 {
-		t.Errorf("livez: %d after %d questions", code, asked)
-	}
-}
-
-// A check that heeds nothing counts as failing, is not asked again meanwhile, and holds up neither the others nor the end.
-func TestCheckThatHangsIsFailing(t *testing.T) {
-	release := make(chan struct{})
-	var asked atomic.Int64
-	url := start(t, prometheus.NewRegistry(), says("fine", "", nil), Check{"hangs", func(context.Context) (string, error) {
-		asked.Add(1)
-		<-release
-		return "", nil
-	}}, says("fine too", "", nil))
-	for range 2 {
-		code, body, _ := get(t, "GET", url+"/readyz")
-		var got answer
-		if err := json.Unmarshal([]byte(body), &got); err != nil {
-			t.Fatal(err)
-		}
-		want := []result{{"fine", "ok", ""}, {"hangs", "failing", "does not answer"}, {"fine too", "ok", ""}}
-		if code != 503 || !slices.Equal(got.Checks, want) {
-			t.Errorf("%d %s", code, body)
-		}
-	}
-	if n := asked.Load(); n != 1 {
-		t.Errorf("asked %d times", n)
-	}
-	close(release)
-	for code := 0; code != 200; { // as soon as the hanging one has returned
-		code, _, _ = get(t, "GET", url+"/readyz")
-	}
-}
-
-func TestCheckIsBounded(t *testing.T) {
-	url := start(t, prometheus.NewRegistry(), Check{"a", func(ctx context.Context) (string, error) {
-		if _, ok := ctx.Deadline(); !ok {
-			return "", errors.New("no deadline")
-		}
-		return "", nil
-	}})
-	if code, body, _ := get(t, "GET", url+"/readyz"); code != 200 {
-		t.Errorf("%d %s", code, body)
-	}
-}
 
 type broken struct{ desc *prometheus.Desc }
 

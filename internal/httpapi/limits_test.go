@@ -1,0 +1,258 @@
+package httpapi
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/executor"
+	"postrider/internal/sqlite"
+)
+
+// The API and the executor draw the line at the same byte.
+func TestLargestInput(t *testing.T) {
+	node := newNode(t)
+	addr := take(t, Inputs{Node: node}, nil)
+	largest := `"` + strings.Repeat("x", maxBody-2) + `"`
+	for i, chunked := range []bool{false, true} {
+		path := fmt.Sprintf("http://%s/v1/tenants/default/agents/a/runs/%d/inputs", addr, i)
+		for _, c := range []struct {
+			body string
+			want int
+		}{{largest, 202}, {largest + " ", 413}} {
+			body := io.Reader(strings.NewReader(c.body))
+			if chunked {
+				body = io.MultiReader(body) // of a length that net/http cannot tell
+			}
+			resp, err := http.Post(path, "application/json", body)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if resp.Body.Close(); resp.StatusCode != c.want {
+				t.Errorf("chunked %t, %d bytes: %d", chunked, len(c.body), resp.StatusCode)
+			}
+		}
+	}
+	if got := value(t, node.Store, "SELECT group_concat(length(data)) FROM inbox"); got != fmt.Sprintf("%d,%d", maxBody, maxBody) {
+		t.Errorf("stored %s bytes", got)
+	}
+	_, err := executor.Submit(t.Context(), node.Store, executor.Input{Tenant: "d", Agent: "a", Type: "t", Data: []byte(largest + " ")})
+	if !errors.Is(err, executor.ErrInvalid) {
+		t.Errorf("the executor takes more: %v", err)
+	}
+}
+
+// What the node is at fault for can be tried again, with the same key.
+func TestTryLater(t *testing.T) {
+	for _, c := range []struct {
+		err    error
+		code   int
+		retry  string
+		reason string // in the log
+	}{
+		{fmt.Errorf("%w: x", executor.ErrRefused), 503, "30", "limit"},
+		{fmt.Errorf("write: %w: x", sqlite.ErrFull), 503, "60", "full"}, {sqlite.ErrBusy, 503, "1", "busy"}, {sqlite.ErrClosed, 503, "5", "other"},
+		{fmt.Errorf("%w: x", sqlite.ErrUnknown), 503, "5", "other"}, {ErrNotReady, 503, "1", "starting"}, {context.DeadlineExceeded, 503, "5", "busy"},
+		{errors.New("panic in a write: <b>\nstack"), 500, "", "other"},
+	} {
+		var log lockedBuffer
+		addr := take(t, Inputs{Node: fake(func(context.Context, executor.Input) (executor.Submitted, error) { return executor.Submitted{}, c.err })}, func(s *Server) {
+			s.log = slog.New(slog.NewTextHandler(&log, nil))
+		})
+		code, body, header := request{body: `1`}.send(t, addr)
+		if code != c.code || header.Get("Retry-After") != c.retry || strings.Contains(body, "stack") || strings.Contains(body, "<b>") {
+			t.Errorf("%v: %d, Retry-After %q, %s", c.err, code, header.Get("Retry-After"), body)
+		}
+		if want := fmt.Sprintf("code=%d reason=%s\n", c.code, c.reason); !strings.HasSuffix(log.String(), want) {
+			t.Errorf("%v: logged %q, want %s", c.err, log.String(), want)
+		}
+	}
+}
+
+// A disk without room refuses, and keeps nothing of what it refused: the same input is taken once there is room.
+func TestFullDisk(t *testing.T) {
+	node := newNode(t)
+	addr := take(t, Inputs{Node: node}, nil)
+	r := request{body: `"` + strings.Repeat("x", 1<<20) + `"`, header: head("Idempotency-Key", "i")}
+	write(t, node.Store, "PRAGMA max_page_count = 1") // SQLite makes it what there is
+	if code, body, header := r.send(t, addr); code != 503 || header.Get("Retry-After") != "60" || !strings.Contains(body, "disk is full") {
+		t.Errorf("%d %v %s", code, header, body)
+	}
+	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "0" {
+		t.Errorf("%s inputs", n)
+	}
+	write(t, node.Store, "PRAGMA max_page_count = 1000000")
+	if code, body, _ := r.send(t, addr); code != 202 || !strings.Contains(body, `"duplicate":false`) {
+		t.Errorf("with room: %d %s", code, body)
+	}
+}
+
+// A flood is sent away before it costs memory, and what is in hand goes on.
+func TestFlood(t *testing.T) {
+	inHand, release := make(chan struct{}), make(chan struct{})
+	addr := take(t, Inputs{Node: fake(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+		inHand <- struct{}{}
+		select {
+		case <-release:
+		case <-ctx.Done():
+		}
+		return executor.Submitted{ID: "i", Run: "r"}, nil
+	})}, func(s *Server) { s.limits.requests, s.limits.bytes = 3, 100 })
+	codes := make(chan int, 3)
+	post := func(size int) {
+		code, _, _ := request{body: fmt.Sprintf("%*d", size, 1)}.send(t, addr)
+		codes <- code
+	}
+	taken := func() {
+		t.Helper()
+		select {
+		case <-inHand:
+		case code := <-codes:
+			t.Fatalf("answered %d", code)
+		case <-time.After(20 * time.Second):
+			t.Fatal("not in time")
+		}
+	}
+	refused := func(size int, detail string) {
+		t.Helper()
+		code, body, header := request{body: fmt.Sprintf("%*d", size, 1)}.send(t, addr)
+		if code != 503 || header.Get("Retry-After") != "1" || !strings.Contains(body, detail) {
+			t.Errorf("%d %v %s", code, header, body)
+		}
+	}
+	go post(60)
+	taken()
+	refused(41, "more than 100 bytes")
+	for range 2 {
+		go post(20)
+		taken()
+	}
+	for range 4 {
+		refused(1, "more than 3 requests")
+	}
+	if resp, err := http.Get("http://" + addr + "/livez"); err != nil || resp.StatusCode != 200 {
+		t.Errorf("livez: %v", err)
+	} else {
+		resp.Body.Close()
+	}
+	close(release)
+	for range 3 {
+		if code := <-codes; code != 202 {
+			t.Errorf("in hand: %d", code)
+		}
+	}
+	go post(100) // all of it was given back
+	taken()
+	if code := <-codes; code != 202 {
+		t.Errorf("after: %d", code)
+	}
+}
+
+// A body may take longer than a request without one. A client that stops in the middle is cut, and one that never does
+// too, in the end; neither has stored anything.
+func TestSlowBody(t *testing.T) {
+	synctest.Test(t, slowBody)
+}
+
+func slowBody(t *testing.T) {
+	node := newNode(t)
+	post := takeInBubble(t, Inputs{Node: node}, func(s *Server) {
+		s.limits.header, s.limits.answer = 100*time.Millisecond, 100*time.Millisecond
+		s.limits.silence, s.limits.body = 300*time.Millisecond, 2*time.Second
+	})
+	begin := func(length int) net.Conn {
+		return post(fmt.Sprintf("Content-Length: %d\r\n\r\n", length))
+	}
+	drip := func(c net.Conn, n int) {
+		tick := time.NewTicker(25 * time.Millisecond)
+		defer tick.Stop()
+		for range n {
+			<-tick.C
+			if _, err := io.WriteString(c, "1"); err != nil {
+				return
+			}
+		}
+	}
+	slow := begin(20)
+	drip(slow, 20)
+	if got := answers(t, slow); !slices.Equal(got, []string{"202"}) {
+		t.Errorf("a slow one: %v", got)
+	}
+	silent := begin(20)
+	drip(silent, 2)
+	if got := answers(t, silent); !slices.Equal(got, []string{"408"}) {
+		t.Errorf("a silent one: %v", got)
+	}
+	endless := begin(1 << 20)
+	dripped := make(chan struct{})
+	go func() { defer close(dripped); drip(endless, 1<<20) }()
+	if resp, err := http.ReadResponse(bufio.NewReader(endless), nil); err != nil || resp.StatusCode != 408 {
+		t.Errorf("an endless one: %v", err)
+	} else {
+		resp.Body.Close()
+	}
+	endless.Close()
+	<-dripped
+	gone := begin(20)
+	drip(gone, 2)
+	gone.Close()
+	synctest.Wait()
+	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "1" {
+		t.Errorf("%s inputs", n)
+	}
+}
+
+// The deadline of a body must not end the request while its input is being stored.
+func TestSlowCommit(t *testing.T) {
+	synctest.Test(t, slowCommit)
+}
+
+func slowCommit(t *testing.T) {
+	post := takeInBubble(t, Inputs{Node: fake(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+		select {
+		case <-ctx.Done():
+			return executor.Submitted{}, context.Cause(ctx)
+		case <-time.After(300 * time.Millisecond):
+			return executor.Submitted{Run: "r", ID: "i"}, nil
+		}
+	})}, func(s *Server) { s.limits.header, s.limits.silence = 50*time.Millisecond, 50*time.Millisecond })
+	for _, rest := range []string{"Content-Length: 1\r\n\r\n1", "Transfer-Encoding: chunked\r\n\r\n1\r\n1\r\n0\r\n\r\n"} {
+		if got := answers(t, post(rest)); !slices.Equal(got, []string{"202"}) {
+			t.Errorf("%q: %v", rest, got)
+		}
+	}
+}
+
+// A commit that hangs is not waited for without end, and what was refused meanwhile is not stored later.
+func TestStoreThatHangs(t *testing.T) {
+	node := newNode(t)
+	addr := take(t, Inputs{Node: node}, func(s *Server) { s.limits.store = 100 * time.Millisecond })
+	hang, release := context.WithCancel(context.Background())
+	t.Cleanup(release)
+	inHand, done := make(chan struct{}), make(chan error, 1)
+	go func() {
+		done <- node.Write(context.Background(), func(context.Context, *sqlite.Tx) error { close(inHand); <-hang.Done(); return nil })
+	}()
+	<-inHand
+	if code, body, header := (request{body: `1`}).send(t, addr); code != 503 || header.Get("Retry-After") == "" {
+		t.Errorf("%d %s", code, body)
+	}
+	release()
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	write(t, node.Store, "UPDATE meta SET rewinds = rewinds") // behind it
+	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "0" {
+		t.Errorf("%s inputs", n)
+	}
+}

@@ -1,0 +1,49 @@
+package httpapi
+
+import (
+	"net/url"
+	"strings"
+)
+
+// target is what a path names: the inputs of a run, of a new run, or one input.
+type target struct {
+	tenant, agent string
+	run           string // "" of a new one
+	id            string
+	one           bool
+}
+
+// path is the one name of an input.
+func (t target) path() string {
+	id := url.PathEscape(t.id)
+	if id == "." || id == ".." { // a client would resolve them
+		id = strings.ReplaceAll(id, ".", "%2E")
+	}
+	return "/v1/tenants/" + url.PathEscape(t.tenant) + "/agents/" + url.PathEscape(t.agent) + "/runs/" + url.PathEscape(t.run) + "/inputs/" + id
+}
+
+// parsePath takes a path apart before it is unescaped: an id may have slashes, percent signs and dots.
+func parsePath(escaped string) (t target, ok bool) {
+	s := strings.Split(escaped, "/")
+	for i := range s {
+		var err error
+		if s[i], err = url.PathUnescape(s[i]); err != nil {
+			return t, false
+		}
+	}
+	if len(s) < 7 || s[0] != "" || s[1] != "v1" || s[2] != "tenants" || s[4] != "agents" {
+		return t, false
+	}
+	t.tenant, t.agent = s[3], s[5]
+	switch s = s[6:]; {
+	case len(s) == 1 && s[0] == "inputs":
+		return t, true
+	case len(s) < 3 || len(s) > 4 || s[0] != "runs" || s[1] == "" || s[2] != "inputs":
+		return t, false
+	}
+	t.run = s[1]
+	if len(s) == 4 {
+		t.id, t.one = s[3], true
+	}
+	return t, !t.one || t.id != ""
+}

@@ -1,0 +1,80 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"postrider/executor"
+	"postrider/internal/record"
+)
+
+// seenInput is an input as the API shows it, with the names that `inbox ls -o json` has: where it stands, and not what it
+// says. Times are RFC 3339 in UTC with microseconds, null for none. Reason and LastError may quote an agent's stderr or
+// state: they are for who has a token.
+type seenInput struct {
+	Tenant      string  `json:"tenant"`
+	Run         string  `json:"run"`
+	Agent       string  `json:"agent"`
+	Node        string  `json:"node"`
+	ID          string  `json:"id"`
+	Type        string  `json:"type"`
+	Source      string  `json:"source"`
+	State       string  `json:"state"`
+	Reason      *string `json:"reason,omitempty"`
+	Attempts    int64   `json:"attempts"`
+	LastError   *string `json:"last_error,omitempty"`
+	NextTryAt   *string `json:"next_try_at"`
+	ArrivedAt   *string `json:"arrived_at"`
+	DueAt       *string `json:"due_at"`
+	ExpiresAt   *string `json:"expires_at"`
+	EndedAt     *string `json:"ended_at"`
+	Branch      string  `json:"branch"`
+	Step        int64   `json:"step"`
+	Hops        int64   `json:"hops"`
+	Correlation string  `json:"correlation"`
+	Causation   string  `json:"causation"`
+	Traceparent string  `json:"traceparent"`
+}
+
+func (i *inputs) get(w http.ResponseWriter, r *http.Request, t target) *problem {
+	if r.URL.RawQuery != "" {
+		return newProblem(http.StatusBadRequest, "there are no parameters")
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), i.store)
+	defer cancel()
+	select {
+	case i.looks <- struct{}{}:
+		defer func() { <-i.looks }()
+	case <-ctx.Done():
+		return problemOf(ctx.Err())
+	}
+	in, err := i.Node.FindInput(ctx, t.tenant, t.run, t.id)
+	if err != nil {
+		i.log.Debug("input not found", "err", err)
+		return problemOf(err)
+	}
+	if name, node, _ := strings.Cut(t.agent, "@"); in.Agent != name || node != "" && in.Node != "" && in.Node != node {
+		return problemOf(fmt.Errorf("%w: agent %s has no such input", executor.ErrNotFound, cut(t.agent)))
+	}
+	out := seenInput{
+		Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, Node: in.Node, ID: in.ID, Type: in.Type, Source: in.Source, State: in.State,
+		Attempts: in.Attempts, NextTryAt: stamp(in.NextUS), ArrivedAt: stamp(in.ArrivedUS),
+		DueAt: stamp(in.DueUS), ExpiresAt: stamp(in.ExpiresUS), EndedAt: stamp(in.EndedUS), Branch: in.Branch, Step: in.Step, Hops: in.Hops,
+		Correlation: in.Correlation, Causation: in.Causation, Traceparent: in.Trace,
+	}
+	if i.Token != nil {
+		out.Reason, out.LastError = &in.Reason, &in.LastError
+	}
+	writeJSON(w, http.StatusOK, "application/json", out)
+	return nil
+}
+
+func stamp(us int64) *string {
+	if us == 0 {
+		return nil
+	}
+	s := string(record.AppendTime(nil, us))
+	return &s
+}

@@ -1,0 +1,173 @@
+package httpapi
+
+import (
+	"context"
+	"mime"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"postrider/executor"
+)
+
+func (i *inputs) post(w http.ResponseWriter, r *http.Request, t target) (p *problem) {
+	in := executor.Input{Tenant: t.tenant, Agent: t.agent, Run: t.run, Type: "message", Source: "http", Trace: traceparent(r.Header)}
+	if p := checkContent(r.Header); p != nil {
+		return p
+	}
+	if in.ID, p = inputID(r.Header); p != nil {
+		return p
+	}
+	if p := parameters(r.URL.RawQuery, &in); p != nil {
+		return p
+	}
+	size := r.ContentLength
+	if size > maxBody {
+		return tooLarge()
+	}
+	if size < 0 {
+		size = maxBody // chunked: only the end tells
+	}
+	if i.held.Add(size) > i.bytes {
+		i.held.Add(-size)
+		return tryLater(reasonFlood, time.Second, "more than %d bytes are being taken in", i.bytes)
+	}
+	defer i.held.Add(-size)
+	if in.Data, p = i.read(w, r); p != nil {
+		w.Header().Set("Connection", "close") // what comes next is the rest of a body
+		return p
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), i.store)
+	defer cancel()
+	out, err := i.Node.Submit(ctx, in)
+	if err != nil {
+		i.log.Debug("input not stored", "err", err)
+		return problemOf(err)
+	}
+	t.run, t.id = out.Run, out.ID
+	w.Header().Set("Location", t.path())
+	writeJSON(w, http.StatusAccepted, "application/json", out)
+	return nil
+}
+
+// checkContent wants JSON in UTF-8, as it is.
+func checkContent(h http.Header) *problem {
+	kinds := h.Values("Content-Type")
+	if len(kinds) == 1 {
+		kind, params, err := mime.ParseMediaType(kinds[0])
+		charset, has := params["charset"]
+		plain := len(params) == 0 || len(params) == 1 && has && strings.EqualFold(charset, "utf-8")
+		if err == nil && kind == "application/json" && plain && h.Get("Content-Encoding") == "" {
+			return nil
+		}
+	}
+	p := newProblem(http.StatusUnsupportedMediaType, "Content-Type must be application/json, in UTF-8, without a Content-Encoding")
+	p.Field = "Content-Type"
+	return p
+}
+
+const keyHeader = "Idempotency-Key"
+
+// inputID is what Idempotency-Key says: the id as it is, or in quotes, with \ before quotes and backslashes within. "": none
+// was given.
+func inputID(h http.Header) (string, *problem) {
+	keys := h.Values(keyHeader)
+	if len(keys) == 0 {
+		return "", nil
+	}
+	if len(keys) > 1 {
+		return "", badField(keyHeader, "is given more than once")
+	}
+	id := keys[0]
+	if inside, quoted := strings.CutPrefix(id, `"`); quoted {
+		id = ""
+		for {
+			n := strings.IndexAny(inside, `"\`)
+			if n < 0 || inside[n] == '\\' && (n+1 == len(inside) || inside[n+1] != '"' && inside[n+1] != '\\') {
+				return "", badField(keyHeader, "the quoted string does not end, or has a backslash before something else than a quote or a backslash")
+			}
+			id += inside[:n]
+			if inside[n] == '"' {
+				inside = inside[n+1:]
+				break
+			}
+			id += inside[n+1 : n+2]
+			inside = inside[n+2:]
+		}
+		if inside != "" {
+			return "", badField(keyHeader, "something follows the quoted string")
+		}
+	}
+	if id == "" {
+		return "", badField(keyHeader, "is empty; left out, it stands for a new one")
+	}
+	return id, nil
+}
+
+// parameters reads the query.
+func parameters(query string, in *executor.Input) *problem {
+	values, err := url.ParseQuery(query)
+	if err != nil {
+		return newProblem(http.StatusBadRequest, "the query is malformed")
+	}
+	for name, v := range values {
+		if name != "type" && name != "in" && name != "at" {
+			return badField(cut(name), "is no parameter; there are type, in and at")
+		}
+		if len(v) > 1 {
+			return badField(name, "is given more than once")
+		}
+	}
+	if values.Has("type") {
+		in.Type = values.Get("type")
+	}
+	if values.Has("in") {
+		if in.In, err = time.ParseDuration(values.Get("in")); err != nil {
+			return badField("in", "is not a duration such as 5m")
+		}
+		if in.In < 0 {
+			return badField("in", "is negative")
+		}
+	}
+	if values.Has("at") {
+		given, plus := values.Get("at"), ""
+		if strings.Contains(given, " ") {
+			plus = " (a + is %2B in a query)"
+		}
+		if in.AtUS, err = executor.ParseTime(given); err != nil {
+			return badField("at", "%s%s", err, plus)
+		}
+		if values.Has("in") {
+			return badField("at", "in and at exclude each other")
+		}
+	}
+	return nil
+}
+
+// cut shortens what somebody made up.
+func cut(s string) string {
+	if len(s) > 64 {
+		return strings.ToValidUTF8(s[:64], "") + "…"
+	}
+	return s
+}
+
+// traceparent is the W3C trace context of a request; "" if it has none, or one that is to be ignored: more than one,
+// malformed, all zeros. A later version than 00 is read, and carried on, as 00.
+func traceparent(h http.Header) string {
+	given := h.Values("Traceparent")
+	if len(given) != 1 || len(given[0]) < 55 {
+		return ""
+	}
+	s := given[0]
+	version, trace, parent, flags := s[:2], s[3:35], s[36:52], s[53:55]
+	if s[2] != '-' || s[35] != '-' || s[52] != '-' || !isHex(version) || !isHex(trace) || !isHex(parent) || !isHex(flags) ||
+		version == "ff" || strings.Trim(trace, "0") == "" || strings.Trim(parent, "0") == "" ||
+		len(s) > 55 && (version == "00" || s[55] != '-') {
+		return ""
+	}
+	return "00" + s[2:55]
+}
+
+func isHex(s string) bool { return strings.Trim(s, "0123456789abcdef") == "" }
