@@ -23,10 +23,10 @@ import (
 )
 
 const (
-	together  = 64     // runs
-	mostSteps = 50_000 // of one measurement: with 2.5 KB each, a fast machine must not fill its disk
-	room      = 200e6  // bytes that all of them take
-	stepEvery = 5 * time.Millisecond
+	concurrentRuns = 64     // runs
+	maxSteps       = 50_000 // of one measurement: with 2.5 KB each, a fast machine must not fill its disk
+	requiredDisk   = 200e6  // bytes that all of them take
+	stepInterval   = 5 * time.Millisecond
 )
 
 // Options of Run; all but Broker are required.
@@ -62,15 +62,15 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	o.Topics.Root += "/" + name
 	// Never the given id itself: it may come from the environment of a node, whose session would be cut.
 	o.Broker.ClientID = cmp.Or(o.Broker.ClientID, "postrider") + "-" + name
-	if err := visit(ctx, o.Broker); err != nil {
+	if err := clearSession(ctx, o.Broker); err != nil {
 		return r, err
 	}
 	if o.Dir, err = os.MkdirTemp(o.Dir, "postrider-bench-"); err != nil {
 		return r, fmt.Errorf("make a folder to measure in: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.Dir)) }()
-	if d, err := sqlite.DiskOf(filepath.Join(o.Dir, "steps.db")); err == nil && d.Room < room {
-		return r, fmt.Errorf("%w: %.0f MB are left in %s, and it takes %.0f to measure", sqlite.ErrFull, d.Room/1e6, filepath.Dir(o.Dir), room/1e6)
+	if d, err := sqlite.DiskOf(filepath.Join(o.Dir, "steps.db")); err == nil && d.Room < requiredDisk {
+		return r, fmt.Errorf("%w: %.0f MB are left in %s, and it takes %.0f to measure", sqlite.ErrFull, d.Room/1e6, filepath.Dir(o.Dir), requiredDisk/1e6)
 	}
 	n, err := o.open(ctx, "steps.db")
 	if err != nil {
@@ -83,7 +83,7 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	}{
 		{"fsync", func() (err error) { r.Fsync, err = o.fsync(ctx); return err }},
 		{"steps of one run", func() (err error) { r.Alone, err = o.steps(ctx, n, 1); return err }},
-		{"steps of 64 runs", func() (err error) { r.Together, err = o.steps(ctx, n, together); return err }},
+		{"steps of 64 runs", func() (err error) { r.Together, err = o.steps(ctx, n, concurrentRuns); return err }},
 		{"drain", func() (err error) { r.Drain, err = n.Drain(ctx, o.relay(n), o.For); return err }},
 		{"commit to fold", func() (err error) { r.Latency, err = o.latency(ctx); return err }},
 	}
@@ -96,8 +96,8 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	return r, nil
 }
 
-// visit connects with a clean session, which ends a kept one of that client id, and leaves.
-func visit(ctx context.Context, broker mqtt.Options) error {
+// clearSession connects with a clean session and disconnects, which removes the client ID's persistent session.
+func clearSession(ctx context.Context, broker mqtt.Options) error {
 	c, err := mqtt.Dial(ctx, broker)
 	if err == nil {
 		c.Close()

@@ -45,7 +45,7 @@ func (o Options) fsync(ctx context.Context) (took []time.Duration, err error) {
 // steps takes rounds that double, since a disk may need a microsecond or a tenth of a second. The last and longest one counts.
 func (o Options) steps(ctx context.Context, n *Node, runs int) (rate float64, err error) {
 	begin := time.Now()
-	for steps := 4 * runs; rate == 0 || 2*steps < mostSteps && time.Since(begin) < o.For/2; steps *= 2 {
+	for steps := 4 * runs; rate == 0 || 2*steps < maxSteps && time.Since(begin) < o.For/2; steps *= 2 {
 		if err := n.Feed(ctx, runs, steps); err != nil {
 			return 0, err
 		}
@@ -76,20 +76,20 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = cmp.Or(err, visit(context.WithoutCancel(ctx), broker)) }()
+	defer func() { err = cmp.Or(err, clearSession(context.WithoutCancel(ctx), broker)) }()
 	if err := sub.Announce(ctx); err != nil {
 		return nil, err
 	}
 	r := o.relay(n)
 	events := int64(1) // run.started
-	pace := func(ctx context.Context, long time.Duration) error {
-		steps, err := n.Pace(ctx, stepEvery, long, r.Notify)
+	pace := func(ctx context.Context, duration time.Duration) error {
+		steps, err := n.Pace(ctx, stepInterval, duration, r.Notify)
 		if err != nil {
 			return err
 		}
 		events += 2 * int64(len(steps))
 		var missing int64
-		err = countDown(ctx, func() (int64, error) {
+		err = waitForZero(ctx, func() (int64, error) {
 			err := f.Reader().QueryRowContext(ctx, "SELECT ? - count(*) FROM record", events).Scan(&missing)
 			return missing, err
 		})
@@ -109,10 +109,10 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 	if err != nil {
 		return nil, err
 	}
-	return arrivals(ctx, f)
+	return foldLatencies(ctx, f)
 }
 
-func arrivals(ctx context.Context, f *fold.Fold) (took []time.Duration, err error) {
+func foldLatencies(ctx context.Context, f *fold.Fold) (took []time.Duration, err error) {
 	rows, err := f.Reader().QueryContext(ctx, "SELECT arrived_us - recorded_us FROM record WHERE step > 1 ORDER BY 1")
 	if err != nil {
 		return nil, err

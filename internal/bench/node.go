@@ -60,7 +60,7 @@ func Open(ctx context.Context, path string, o sqlite.Options) (*Node, error) {
 	n := &Node{store, outbox.New(store, NodeName), o.Logger}
 	e := n.executor(Step, executor.Options{}) // inputs are taken for an agent that was hosted once
 	err = Beside(ctx, e.Run, func(ctx context.Context) error {
-		return countDown(ctx, func() (int64, error) {
+		return waitForZero(ctx, func() (int64, error) {
 			if e.Health() != nil {
 				return 1, nil
 			}
@@ -113,7 +113,7 @@ func (n *Node) Steps(ctx context.Context, a agent.Agent, workers, steps int) (to
 		}
 	}})
 	err = Beside(ctx, e.Run, func(ctx context.Context) error {
-		return countDown(ctx, func() (int64, error) { return int64(steps) - done.Load(), nil })
+		return waitForZero(ctx, func() (int64, error) { return int64(steps) - done.Load(), nil })
 	})
 	if err != nil {
 		return 0, err
@@ -121,17 +121,17 @@ func (n *Node) Steps(ctx context.Context, a agent.Agent, workers, steps int) (to
 	return <-last, nil
 }
 
-// Pace gives one run an input every so often, each after the step of the one before, for so long. It returns, sorted, how long it
-// took from sending each to the commit of its step. notify is the executor's.
-func (n *Node) Pace(ctx context.Context, every, long time.Duration, notify func()) (took []time.Duration, err error) {
+// Pace sends one run an input per interval for the given duration, each after the previous step has committed. It returns
+// the sorted latencies from send to commit. The executor calls notify after each commit.
+func (n *Node) Pace(ctx context.Context, interval, duration time.Duration, notify func()) (took []time.Duration, err error) {
 	committed := make(chan time.Time, 1)
 	e := n.executor(Step, executor.Options{Notify: func() { committed <- time.Now(); notify() }})
 	err = Beside(ctx, e.Run, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeoutCause(ctx, long+patience, errStill)
+		ctx, cancel := context.WithTimeoutCause(ctx, duration+stallTimeout, errStalled)
 		defer cancel()
-		tick := time.NewTicker(every)
+		tick := time.NewTicker(interval)
 		defer tick.Stop()
-		for end := time.Now().Add(long); len(took) == 0 || time.Now().Before(end); {
+		for end := time.Now().Add(duration); len(took) == 0 || time.Now().Before(end); {
 			<-tick.C
 			sent := time.Now()
 			if err := n.submit(ctx, "paced"); err != nil {
@@ -168,28 +168,28 @@ func (n *Node) Shipped(ctx context.Context) (records int64, err error) {
 	return records, err
 }
 
-// Drain runs a relay until nothing is pending, or for so long and until something is shipped, and returns how many records
-// were acknowledged in the outbox in a second.
-func (n *Node) Drain(ctx context.Context, r *relay.Relay, long time.Duration) (rate float64, err error) {
+// Drain runs a relay until nothing is pending, or until duration has passed and a record has shipped. It returns the
+// records acknowledged in the outbox per second.
+func (n *Node) Drain(ctx context.Context, r *relay.Relay, duration time.Duration) (rate float64, err error) {
 	before, err := n.Shipped(ctx)
 	if err != nil {
 		return 0, err
 	}
 	begin := time.Now()
 	err = Beside(ctx, r.Run, func(ctx context.Context) error {
-		err := poll(ctx, func() (over bool, err error) {
-			err = n.Store.Get(ctx, "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE shipped < exportable)", nil, &over)
-			return over || time.Since(begin) > long, err
+		err := poll(ctx, func() (done bool, err error) {
+			err = n.Store.Get(ctx, "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE shipped < exportable)", nil, &done)
+			return done || time.Since(begin) > duration, err
 		})
 		if err != nil {
 			return err
 		}
-		err = countDown(ctx, func() (int64, error) {
+		err = waitForZero(ctx, func() (int64, error) {
 			after, err := n.Shipped(ctx)
 			rate = float64(after-before) / time.Since(begin).Seconds()
 			return before + 1 - after, err
 		})
-		if errors.Is(err, errStill) {
+		if errors.Is(err, errStalled) {
 			err = fmt.Errorf("the broker acknowledges no record (the log says why): %w", err)
 		}
 		return err

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// patience is how long a measurement may stand still.
-const patience = time.Minute
+// stallTimeout is how long a measurement may make no progress.
+const stallTimeout = time.Minute
 
-var errStill = fmt.Errorf("nothing went on for %s: %w", patience, context.DeadlineExceeded)
+var errStalled = fmt.Errorf("nothing went on for %s: %w", stallTimeout, context.DeadlineExceeded)
 
-// Beside runs part for as long as work takes, and waits for both. A part that fails ends the work.
-func Beside(ctx context.Context, part, work func(context.Context) error) error {
+// Beside runs background for as long as work takes, and waits for both. If background returns, work is canceled.
+func Beside(ctx context.Context, background, work func(context.Context) error) error {
 	ctx, end := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer end(nil)
-	running.Go(func() { end(part(ctx)) })
+	running.Go(func() { end(background(ctx)) })
 	err := work(ctx)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -26,12 +26,12 @@ func Beside(ctx context.Context, part, work func(context.Context) error) error {
 	return err
 }
 
-// poll asks until it is over.
-func poll(ctx context.Context, ask func() (over bool, err error)) error {
+// poll calls check until it is done or fails.
+func poll(ctx context.Context, check func() (done bool, err error)) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if over, err := ask(); over || err != nil {
+		if done, err := check(); done || err != nil {
 			return err
 		}
 		select {
@@ -42,17 +42,17 @@ func poll(ctx context.Context, ask func() (over bool, err error)) error {
 	}
 }
 
-// countDown waits until nothing is left, as long as it becomes less.
-func countDown(ctx context.Context, left func() (int64, error)) error {
+// waitForZero polls until left returns zero or less. It fails if the value does not change for stallTimeout.
+func waitForZero(ctx context.Context, left func() (int64, error)) error {
 	var last int64
-	moved := time.Now()
+	lastProgress := time.Now()
 	return poll(ctx, func() (bool, error) {
 		n, err := left()
 		if n != last {
-			last, moved = n, time.Now()
+			last, lastProgress = n, time.Now()
 		}
-		if err == nil && time.Since(moved) > patience {
-			err = errStill
+		if err == nil && time.Since(lastProgress) > stallTimeout {
+			err = errStalled
 		}
 		return n <= 0, err
 	})

@@ -32,20 +32,20 @@ type Figures struct {
 	findings []string // all that contradicts the promise, in words
 }
 
-// place names a record in both databases.
-type place struct {
+// recordKey names a record in both databases.
+type recordKey struct {
 	node string
 	key  record.BranchKey
 	lsn  int64
 }
 
-func (p place) String() string {
+func (p recordKey) String() string {
 	return fmt.Sprintf("record %d of %s (branch %s)", p.lsn, p.key.Run, p.key.Branch)
 }
 
-// committed is a record of the node.
-type committed struct {
-	place
+// nodeRecord is a record of the node.
+type nodeRecord struct {
+	recordKey
 	kind    record.Kind
 	typ     string
 	data    []byte
@@ -54,23 +54,23 @@ type committed struct {
 	sent    bool // or perhaps sent before the rewind
 }
 
-// held is a record of the fold.
-type held struct {
+// foldRecord is a record of the fold.
+type foldRecord struct {
 	typ  string
 	data []byte
 	live bool // counted
 }
 
-// ledger is the node's side: all records in the order of their commit, and the runs.
-type ledger struct {
+// nodeHistory holds the node's runs, and its records in commit order.
+type nodeHistory struct {
 	node    string
-	records []committed
-	runs    []head
+	records []nodeRecord
+	runs    []runHead
 }
 
 // audit compares the two databases, which nobody has open any more.
 func audit(ctx context.Context, o Options, db, foldDB string) (f *Figures, err error) {
-	ctx, cancel := context.WithTimeout(ctx, o.patience)
+	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	f = &Figures{}
 	l, err := f.readNode(ctx, db)
@@ -82,26 +82,26 @@ func audit(ctx context.Context, o Options, db, foldDB string) (f *Figures, err e
 		return nil, fmt.Errorf("read the fold's database: %w", err)
 	}
 	defer func() { err = errors.Join(err, events.Close()) }()
-	there, verified, err := f.readFold(ctx, events)
+	folded, verified, err := f.readFold(ctx, events)
 	if err != nil {
 		return nil, fmt.Errorf("read the fold's database: %w", err)
 	}
-	f.compare(l, there)
-	f.check(verified)
+	f.compare(l, folded)
+	f.checkTotals(verified)
 	if err := f.checkCount(ctx, events, l); err != nil {
 		return nil, fmt.Errorf("read the fold's database: %w", err)
 	}
-	f.Holds = f.verdict() == nil
+	f.Holds = f.err() == nil
 	return f, nil
 }
 
-func (f *Figures) found(format string, args ...any) {
+func (f *Figures) addFinding(format string, args ...any) {
 	f.findings = append(f.findings, fmt.Sprintf(format, args...))
 }
 
 // recordsQuery reads the outbox. Live is what may be exported: of an abandoned branch the part before the fork. Sent is
 // what had its PUBACK when the run's next branch was opened, and the one record that may have been on its way then (G7):
-// the stage rewinds when nothing else is. Both times are the node's recorded time.
+// the scenario rewinds when nothing else is. Both times are the node's recorded time.
 const recordsQuery = `WITH line AS MATERIALIZED (
 	SELECT b.id, b.ulid, r.tenant, r.name, b.exportable, b.shipped, 1 + coalesce((SELECT max(s.upto) FROM ship_log s
 		JOIN branch next ON next.run = b.run AND next.gen = b.gen + 1 WHERE s.branch = b.id AND s.at_us <= next.opened_us), b.fork_lsn) AS sent
@@ -110,7 +110,7 @@ const recordsQuery = `WITH line AS MATERIALIZED (
 	FROM outbox o JOIN line l ON l.id = o.branch ORDER BY o.id`
 
 // readNode returns all that was committed, and holds the node's database against itself.
-func (f *Figures) readNode(ctx context.Context, db string) (_ *ledger, err error) {
+func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err error) {
 	store, err := sqlite.Open(ctx, db, sqlite.NodeSchema("", db), sqlite.Options{ReadOnly: true})
 	if err != nil {
 		return nil, err
@@ -124,8 +124,8 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *ledger, err error
 	if err != nil {
 		return nil, err
 	}
-	l := &ledger{node: id.Name}
-	if l.runs, err = heads(ctx, store); err != nil {
+	l := &nodeHistory{node: id.Name}
+	if l.runs, err = runHeads(ctx, store); err != nil {
 		return nil, err
 	}
 	rows, err := store.Reader().QueryContext(ctx, recordsQuery)
@@ -134,7 +134,7 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *ledger, err error
 	}
 	defer rows.Close()
 	for rows.Next() {
-		c := committed{place: place{node: id.Name}}
+		c := nodeRecord{recordKey: recordKey{node: id.Name}}
 		if err := rows.Scan(&c.key.Tenant, &c.key.Run, &c.key.Branch, &c.lsn, &c.kind, &c.typ, &c.data, &c.live, &c.shipped, &c.sent); err != nil {
 			return nil, err
 		}
@@ -142,16 +142,16 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *ledger, err error
 	}
 	f.Runs, f.Committed = int64(len(l.runs)), int64(len(l.records))
 	if stats.Pending > 0 {
-		f.found("%d records are still pending", stats.Pending)
+		f.addFinding("%d records are still pending", stats.Pending)
 	}
 	if sum := stats.Pending + stats.Shipped + stats.Withheld + stats.Dead + stats.Expired; sum != f.Committed {
-		f.found("the outbox has %d records and counts %d", f.Committed, sum)
+		f.addFinding("the outbox has %d records and counts %d", f.Committed, sum)
 	}
 	return l, errors.Join(rows.Err(), f.checkNode(ctx, store))
 }
 
 // readFold returns all that arrived, each record once, and the fold's own verification.
-func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[place]held, v *fold.Verification, err error) {
+func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[recordKey]foldRecord, v *fold.Verification, err error) {
 	if v, err = events.Verify(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -165,10 +165,10 @@ func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[place]
 	}
 	defer rows.Close()
 	f.Duplicates, f.Deliveries = v.Duplicates, v.Duplicates
-	all, newest := map[place]held{}, map[record.BranchKey]int64{}
+	all, newest := map[recordKey]foldRecord{}, map[record.BranchKey]int64{}
 	for rows.Next() {
-		var at place
-		var h held
+		var at recordKey
+		var h foldRecord
 		var shown bool
 		if err := rows.Scan(&at.node, &at.key.Tenant, &at.key.Run, &at.key.Branch, &at.lsn, &shown, &h.typ, &h.data, &h.live); err != nil {
 			return nil, nil, err
@@ -176,7 +176,7 @@ func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[place]
 		f.Deliveries++
 		if at.lsn < newest[at.key] {
 			f.OutOfOrder++
-			f.found("%s arrived after record %d", at, newest[at.key])
+			f.addFinding("%s arrived after record %d", at, newest[at.key])
 		}
 		newest[at.key] = max(newest[at.key], at.lsn)
 		if shown {
@@ -187,61 +187,61 @@ func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[place]
 }
 
 // compare finds for each committed record what became of it.
-func (f *Figures) compare(l *ledger, there map[place]held) {
+func (f *Figures) compare(l *nodeHistory, folded map[recordKey]foldRecord) {
 	for _, c := range l.records {
-		h, arrived := there[c.place]
-		delete(there, c.place)
+		h, arrived := folded[c.recordKey]
+		delete(folded, c.recordKey)
 		switch {
 		case c.kind != record.Event:
-			f.found("%s is no event, and the fold counts nothing else", c)
+			f.addFinding("%s is no event, and the fold counts nothing else", c)
 		case arrived && (h.typ != c.typ || !bytes.Equal(h.data, c.data)):
 			f.Lost++
-			f.found("%s came as %s %.60q and was %s %.60q", c, h.typ, h.data, c.typ, c.data)
+			f.addFinding("%s came as %s %.60q and was %s %.60q", c, h.typ, h.data, c.typ, c.data)
 		case arrived && h.live != c.live:
-			f.found("%s: on the live lineage for the node %t, for the fold %t", c, c.live, h.live)
+			f.addFinding("%s: on the live lineage for the node %t, for the fold %t", c, c.live, h.live)
 		case arrived && c.live:
 			f.Folded++
 		case arrived && !c.sent:
 			f.Escaped++
-			f.found("%s was sent after the rewind that took it back", c)
+			f.addFinding("%s was sent after the rewind that took it back", c)
 		case arrived:
 			f.Undone++
 		case c.live || c.shipped:
 			f.Lost++
-			f.found("%s is lost", c)
+			f.addFinding("%s is lost", c)
 		default:
 			f.Withheld++
 		}
 	}
-	for at := range there { // what is left
-		f.found("the fold holds %s, which was never committed", at)
+	for at := range folded { // what is left
+		f.addFinding("the fold holds %s, which was never committed", at)
 	}
 }
 
-// check adds up the figures and holds them against the fold's own.
-func (f *Figures) check(v *fold.Verification) {
+// checkTotals checks that the figures add up and match the fold's own counts.
+func (f *Figures) checkTotals(v *fold.Verification) {
 	for _, w := range v.Findings {
-		f.found("the fold finds a %s in %s (branch %s)", w.What, w.Run, w.Branch)
+		f.addFinding("the fold finds a %s in %s (branch %s)", w.What, w.Run, w.Branch)
 	}
 	for what, n := range map[string]int64{"parked": v.Parked, "set aside as malformed": v.Malformed, "given up as a hole": v.Holes} {
 		if n > 0 {
-			f.found("the fold has %d %s", n, what)
+			f.addFinding("the fold has %d %s", n, what)
 		}
 	}
 	off := f.Undone + f.Escaped
 	if f.Committed != f.Folded+f.Withheld+off+f.Lost {
-		f.found("%d committed are not %d folded, %d withheld, %d undone or escaped and %d lost", f.Committed, f.Folded, f.Withheld, off, f.Lost)
+		f.addFinding("%d committed are not %d folded, %d withheld, %d undone or escaped and %d lost", f.Committed, f.Folded, f.Withheld, off, f.Lost)
 	}
 	if f.Deliveries != f.Folded+off+f.Duplicates {
-		f.found("%d deliveries are not %d folded, %d undone or escaped and %d duplicates", f.Deliveries, f.Folded, off, f.Duplicates)
+		f.addFinding("%d deliveries are not %d folded, %d undone or escaped and %d duplicates", f.Deliveries, f.Folded, off, f.Duplicates)
 	}
 	if v.Records != f.Folded+off || v.Abandoned != off {
-		f.found("the fold counts %d records, %d of them undone", v.Records, v.Abandoned)
+		f.addFinding("the fold counts %d records, %d of them undone", v.Records, v.Abandoned)
 	}
 }
 
-// verdict is nil if the promise holds and something was shown.
-func (f *Figures) verdict() error {
+// err returns nil if there are no findings and every planned fault had an effect.
+func (f *Figures) err() error {
 	if n := len(f.findings); n > 0 {
 		more := ""
 		if n > 3 {

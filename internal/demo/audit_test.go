@@ -28,7 +28,7 @@ func newestOfRun1(table, live string) string {
 func TestAuditFindsWhatIsWrong(t *testing.T) {
 	inFolder(t)
 	dir := t.TempDir()
-	o := small(t, io.Discard)
+	o := smallDemo(t, io.Discard)
 	o.beforeAudit = func(db, foldDB string) error {
 		return errors.Join(os.Rename(db, filepath.Join(dir, "n.db")), os.Rename(foldDB, filepath.Join(dir, "f.db")))
 	}
@@ -107,11 +107,11 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 					t.Fatalf("%d rows changed, %v", n, err)
 				}
 			}
-			f, err := audit(t.Context(), o.filled(), db, foldDB)
+			f, err := audit(t.Context(), o.withDefaults(), db, foldDB)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := f.verdict()
+			got := f.err()
 			if !errors.Is(got, c.want) || f.Holds != (c.want == nil) {
 				t.Fatalf("%v, not %v", got, c.want)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/fold"
 	"postrider/internal/devbroker"
 	"postrider/internal/kind"
@@ -23,12 +24,12 @@ const (
 	nodeName  = "demo"
 	tenant    = "default" // what commands that look into a kept folder take without --tenant
 	agentName = "counter"
-	// endLimit bounds the end of each part.
-	endLimit = 10 * time.Second
+	// stopTimeout limits how long each component may take to stop.
+	stopTimeout = 10 * time.Second
 )
 
-// parts are a node, a broker and a fold, joined as `postrider dev` joins them, but for the link.
-type parts struct {
+// components are a node, a broker and a fold, wired as in `postrider dev` except for the link.
+type components struct {
 	broker *devbroker.Broker
 	link   *link
 	store  *sqlite.Store
@@ -37,14 +38,14 @@ type parts struct {
 	fold   *fold.Fold
 	sub    *fold.Subscriber
 
-	fail func(error)    // ends the demo
-	ends []func() error // what was opened and started; the last one ends first
+	fail    func(error)    // ends the demo
+	closers []func() error // called in reverse order
 }
 
-// open makes the databases, starts the broker, makes the fold known to it and takes it down, and starts the rest. What
-// ends by itself later calls fail.
-func open(ctx context.Context, o Options, db, foldDB string, fail func(error)) (_ *parts, err error) {
-	p := &parts{fail: fail}
+// startComponents creates the databases, starts the broker, subscribes the fold, takes the broker down, and starts the
+// rest. A component that later stops unexpectedly calls fail.
+func startComponents(ctx context.Context, o Options, db, foldDB string, fail func(error)) (_ *components, err error) {
+	p := &components{fail: fail}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.close())
@@ -53,11 +54,11 @@ func open(ctx context.Context, o Options, db, foldDB string, fail func(error)) (
 	if p.broker, err = devbroker.Start("", o.Log); err != nil {
 		return nil, err
 	}
-	p.ends = append(p.ends, func() error { p.broker.Close(); return nil })
+	p.closers = append(p.closers, func() error { p.broker.Close(); return nil })
 	if p.store, err = sqlite.Open(ctx, db, sqlite.NodeSchema(nodeName, db), sqlite.Options{Create: true, Logger: o.Log}); err != nil {
 		return nil, err
 	}
-	p.ends = append(p.ends, p.store.Close)
+	p.closers = append(p.closers, p.store.Close)
 	id, err := sqlite.ReadNode(ctx, p.store)
 	if err != nil {
 		return nil, err
@@ -65,7 +66,7 @@ func open(ctx context.Context, o Options, db, foldDB string, fail func(error)) (
 	if p.fold, err = fold.Open(ctx, foldDB, fold.Options{Store: sqlite.Options{Create: true, Logger: o.Log}}); err != nil {
 		return nil, err
 	}
-	p.ends = append(p.ends, p.fold.Close)
+	p.closers = append(p.closers, p.fold.Close)
 	p.sub, err = fold.NewSubscriber(p.fold, fold.SubscriberOptions{Broker: mqtt.Options{Broker: p.broker.URL()},
 		MinBackoff: 50 * time.Millisecond, MaxBackoff: 200 * time.Millisecond})
 	if err != nil {
@@ -80,8 +81,8 @@ func open(ctx context.Context, o Options, db, foldDB string, fail func(error)) (
 	if err != nil {
 		return nil, err
 	}
-	p.ends = append(p.ends, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), endLimit)
+	p.closers = append(p.closers, func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 		defer cancel()
 		return counter.Close(ctx)
 	})
@@ -98,7 +99,7 @@ func open(ctx context.Context, o Options, db, foldDB string, fail func(error)) (
 }
 
 // start runs one part in a goroutine of its own until close.
-func (p *parts) start(what string, run func(context.Context) error) {
+func (p *components) start(what string, run func(context.Context) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() {
@@ -108,63 +109,63 @@ func (p *parts) start(what string, run func(context.Context) error) {
 		}
 		ended <- err
 	}()
-	p.ends = append(p.ends, func() error {
+	p.closers = append(p.closers, func() error {
 		cancel()
-		limit := time.NewTimer(endLimit)
+		limit := time.NewTimer(stopTimeout)
 		defer limit.Stop()
 		select {
 		case err := <-ended:
 			return err
 		case <-limit.C:
-			return fmt.Errorf("the %s did not end within %s", what, endLimit)
+			return fmt.Errorf("the %s did not end within %s", what, stopTimeout)
 		}
 	})
 }
 
 // close ends the executor, the relay, the fold, then closes what they used. Closing again is fine.
-func (p *parts) close() error {
+func (p *components) close() error {
 	var errs []error
-	for _, end := range slices.Backward(p.ends) {
+	for _, end := range slices.Backward(p.closers) {
 		errs = append(errs, end())
 	}
-	p.ends = nil
+	p.closers = nil
 	return errors.Join(errs...)
 }
 
-// now is what the two databases count at a moment.
-type now struct{ committed, pending, shipped, folded int64 }
+// counts is a snapshot of the record counts in both databases.
+type counts struct{ committed, pending, shipped, folded int64 }
 
-func (p *parts) now(ctx context.Context) (now, error) {
+func (p *components) counts(ctx context.Context) (counts, error) {
 	s, err := p.box.Stats(ctx, tenant)
 	if err != nil {
-		return now{}, err
+		return counts{}, err
 	}
 	v, err := p.fold.Verify(ctx)
 	if err != nil {
-		return now{}, err
+		return counts{}, err
 	}
-	return now{committed: s.Pending + s.Shipped + s.Withheld, pending: s.Pending, shipped: s.Shipped, folded: v.Records}, nil
+	return counts{committed: s.Pending + s.Shipped + s.Withheld, pending: s.Pending, shipped: s.Shipped, folded: v.Records}, nil
 }
 
-// runs lists the runs; resting says whether none of them has anything left to do.
-func (p *parts) runs(ctx context.Context) (list []executor.RunInfo, resting bool, err error) {
-	if list, err = executor.Runs(ctx, p.store, tenant, "", "", 1000); err != nil {
+// runs lists the runs, and reports whether all are idle with no pending input.
+func (p *components) runs(ctx context.Context) (list []query.RunInfo, idle bool, err error) {
+	if list, err = query.Runs(ctx, p.store, tenant, "", "", 1000); err != nil {
 		return nil, false, err
 	}
-	resting = true
+	idle = true
 	for _, r := range list {
 		if r.Status == "paused" || r.Status == "failed" || r.Dead > 0 {
 			return nil, false, fmt.Errorf("run %s is %s: %s", r.Run, r.Status, r.LastError)
 		}
-		resting = resting && r.Status == "idle" && r.Pending == 0
+		idle = idle && r.Status == "idle" && r.Pending == 0
 	}
-	return list, resting, nil
+	return list, idle, nil
 }
 
-// arrived says whether the fold holds everything that was shipped.
-func (p *parts) arrived(ctx context.Context, runs []executor.RunInfo) (bool, error) {
+// allFolded reports whether the fold has every shipped record.
+func (p *components) allFolded(ctx context.Context, runs []query.RunInfo) (bool, error) {
 	for _, r := range runs {
-		d, err := executor.Show(ctx, p.store, tenant, r.Run)
+		d, err := query.Show(ctx, p.store, tenant, r.Run)
 		if err != nil {
 			return false, err
 		}

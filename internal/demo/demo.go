@@ -23,7 +23,7 @@ var (
 	ErrProvedNothing = errors.New("the demo proved nothing")
 )
 
-// Options of Run. Schema and Out are required.
+// Options of Run. Out is required.
 type Options struct {
 	Out   io.Writer    // the story; redrawn in place if it is a terminal
 	Self  string       // how this program is called, for the commands that are shown; "": postrider
@@ -37,15 +37,15 @@ type Options struct {
 	Feed, Drain  time.Duration
 
 	env         func(string) string           // nil: os.Getenv
-	patience    time.Duration                 // for anything that has to happen; 0: 30 s
+	timeout     time.Duration                 // for anything that has to happen; 0: 30 s
 	beforeAudit func(db, foldDB string) error // tests spoil the databases here
 }
 
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	o.Self = cmp.Or(o.Self, "postrider")
 	o.Runs, o.Inputs = cmp.Or(o.Runs, 8), cmp.Or(o.Inputs, 3000)
 	o.Feed, o.Drain = cmp.Or(o.Feed, 3*time.Second), cmp.Or(o.Drain, 5*time.Second)
-	o.patience = cmp.Or(o.patience, 30*time.Second)
+	o.timeout = cmp.Or(o.timeout, 30*time.Second)
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -58,7 +58,7 @@ func (o Options) filled() Options {
 // Run shows the demo and returns nil if the promise held. It leaves nothing behind unless told to, also when ctx ends it
 // early; then the error is the cause of ctx.
 func Run(ctx context.Context, o Options) (err error) {
-	o = o.filled()
+	o = o.withDefaults()
 	dir, err := os.MkdirTemp("", "postrider-demo-")
 	if err != nil {
 		return fmt.Errorf("make a folder for the demo: %w", err)
@@ -73,12 +73,12 @@ func Run(ctx context.Context, o Options) (err error) {
 		s = newScreen(io.Discard, o.env, true)
 	}
 	db, foldDB := filepath.Join(dir, "demo.db"), filepath.Join(dir, "demo.fold.db")
-	s.hang(bold, "", "A node, a broker and a fold, for about ten seconds")
+	s.paragraph(bold, "", "A node, a broker and a fold, for about ten seconds")
 	if o.Keep {
-		s.raw("Both databases are made in " + dir)
+		s.println("Both databases are made in " + dir)
 	}
-	if err := play(ctx, o, s, db, foldDB); err != nil {
-		s.settle()
+	if err := runScenario(ctx, o, s, db, foldDB); err != nil {
+		s.endStatus()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -90,7 +90,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		}
 	}
 	s.heading("3", "What the two databases say, record by record")
-	s.hang(plain, "   ", "All parts have ended; this is read from their files.")
+	s.paragraph(plain, "   ", "All parts have ended; this is read from their files.")
 	f, err := audit(ctx, o, db, foldDB)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -106,21 +106,21 @@ func Run(ctx context.Context, o Options) (err error) {
 			return err
 		}
 	}
-	f.table(s)
-	err = f.verdict()
+	f.printTable(s)
+	err = f.err()
 	switch {
 	case errors.Is(err, ErrBroken):
-		s.hang(red, "   ", "The promise does not hold.")
+		s.paragraph(red, "   ", "The promise does not hold.")
 	case err != nil:
-		s.hang(red, "   ", "The demo proved nothing.")
+		s.paragraph(red, "   ", "The demo proved nothing.")
 	default:
-		s.hang(green, "   ", "The promise holds: nothing lost, nothing twice, nothing out of order.")
+		s.paragraph(green, "   ", "The promise holds: nothing lost, nothing twice, nothing out of order.")
 	}
 	if o.Keep {
-		keep(s, o.Self, db, foldDB)
+		printKept(s, o.Self, db, foldDB)
 	}
 	if err == nil {
-		next(s, o.Self)
+		printNextSteps(s, o.Self)
 	}
 	return errors.Join(err, s.err)
 }

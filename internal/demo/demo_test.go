@@ -20,8 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// small is a demo of a second.
-func small(t testing.TB, out io.Writer) Options {
+// smallDemo is a demo of a second.
+func smallDemo(t testing.TB, out io.Writer) Options {
 	t.Helper()
 	return Options{Out: out, Runs: 4, Inputs: 160, Feed: time.Millisecond, Drain: time.Millisecond}
 }
@@ -57,8 +57,8 @@ func count(t testing.TB, path, query string) (n int64) {
 	return n
 }
 
-// shown reads the table at the end.
-func shown(t testing.TB, out, name string) int64 {
+// tableValue reads the table at the end.
+func tableValue(t testing.TB, out, name string) int64 {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)^ +` + name + ` +([0-9,]+)( |$)`).FindStringSubmatch(out)
 	if m == nil {
@@ -79,7 +79,7 @@ func number(t testing.TB, digits string) int64 {
 func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 	left := inFolder(t)
 	var out bytes.Buffer
-	o := small(t, &out)
+	o := smallDemo(t, &out)
 	want := map[string]int64{"out of order": 0, "escaped": 0, "lost": 0}
 	o.beforeAudit = func(db, foldDB string) error {
 		want["records committed"] = count(t, db, "SELECT count(*) FROM outbox")
@@ -94,12 +94,12 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	for name, n := range want {
-		if got := shown(t, out.String(), name); got != n {
+		if got := tableValue(t, out.String(), name); got != n {
 			t.Errorf("%s: shown %d, the databases say %d", name, got, n)
 		}
 	}
-	f := func(name string) int64 { return shown(t, out.String(), name) }
-	if f("records committed") < 4*least || f("duplicates among them") == 0 || f("withheld") == 0 || f("undone") == 0 {
+	f := func(name string) int64 { return tableValue(t, out.String(), name) }
+	if f("records committed") < 4*minInputs || f("duplicates among them") == 0 || f("withheld") == 0 || f("undone") == 0 {
 		t.Errorf("it shows nothing:\n%s", &out)
 	}
 	if f("records committed") != f("folded exactly once")+f("withheld")+f("undone") || f("deliveries") != f("folded exactly once")+f("undone")+f("duplicates among them") {
@@ -137,7 +137,7 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 		t.Errorf("a control sequence where there is no terminal: %q", &out)
 	}
 	for line := range strings.Lines(out.String()) {
-		if len(line) > usualWidth {
+		if len(line) > defaultWidth {
 			t.Errorf("%d columns: %q", len(line)-1, line)
 		}
 	}
@@ -149,7 +149,7 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 func TestJSONIsTheFiguresAlone(t *testing.T) {
 	left := inFolder(t)
 	var out bytes.Buffer
-	o := small(t, &out)
+	o := smallDemo(t, &out)
 	o.JSON, o.Keep = true, true
 	if err := Run(t.Context(), o); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
@@ -174,7 +174,7 @@ func TestJSONIsTheFiguresAlone(t *testing.T) {
 func TestABrokenPromiseIsAnError(t *testing.T) {
 	left := inFolder(t)
 	var out bytes.Buffer
-	o := small(t, &out)
+	o := smallDemo(t, &out)
 	o.beforeAudit = func(_, foldDB string) error {
 		_, err := openDB(t, foldDB).Exec("DELETE FROM record WHERE id = " + newest)
 		return err
@@ -183,7 +183,7 @@ func TestABrokenPromiseIsAnError(t *testing.T) {
 	if !errors.Is(err, ErrBroken) || !strings.Contains(err.Error(), "is lost") {
 		t.Errorf("%v", err)
 	}
-	if shown(t, out.String(), "lost") != 1 || !strings.Contains(out.String(), "The promise does not hold.") || strings.Contains(out.String(), "The promise holds") ||
+	if tableValue(t, out.String(), "lost") != 1 || !strings.Contains(out.String(), "The promise does not hold.") || strings.Contains(out.String(), "The promise holds") ||
 		strings.Contains(out.String(), "What to try next") {
 		t.Errorf("it says:\n%s", &out)
 	}
@@ -192,14 +192,14 @@ func TestABrokenPromiseIsAnError(t *testing.T) {
 	}
 }
 
-// trigger cancels when a text has been written.
-type trigger struct {
+// cancelingWriter cancels when a text has been written.
+type cancelingWriter struct {
 	b      bytes.Buffer
 	text   string
 	cancel func()
 }
 
-func (w *trigger) Write(p []byte) (int, error) {
+func (w *cancelingWriter) Write(p []byte) (int, error) {
 	w.b.Write(p)
 	if strings.Contains(w.b.String(), w.text) {
 		w.cancel()
@@ -213,8 +213,8 @@ func TestToldToEndItLeavesNothing(t *testing.T) {
 			left := inFolder(t)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			out := &trigger{text: at, cancel: cancel}
-			if err := Run(ctx, small(t, out)); !errors.Is(err, context.Canceled) {
+			out := &cancelingWriter{text: at, cancel: cancel}
+			if err := Run(ctx, smallDemo(t, out)); !errors.Is(err, context.Canceled) {
 				t.Errorf("%v", err)
 			}
 			if strings.Contains(out.b.String(), "records committed") || strings.Contains(out.b.String(), "promise") {
@@ -229,8 +229,8 @@ func TestToldToEndItLeavesNothing(t *testing.T) {
 
 func TestWhatDoesNotHappenIsNotWaitedForForEver(t *testing.T) {
 	left := inFolder(t)
-	o := small(t, io.Discard)
-	o.Drain, o.patience = time.Hour, 300*time.Millisecond
+	o := smallDemo(t, io.Discard)
+	o.Drain, o.timeout = time.Hour, 300*time.Millisecond
 	err := Run(t.Context(), o)
 	if err == nil || !strings.HasPrefix(err.Error(), "waited 300ms in vain until ") {
 		t.Errorf("%v", err)
@@ -252,14 +252,14 @@ func (b *brokenPipe) Write(p []byte) (int, error) {
 
 func TestWhatCannotBeShownIsAnError(t *testing.T) {
 	inFolder(t)
-	if err := Run(t.Context(), small(t, &brokenPipe{100})); !errors.Is(err, io.ErrClosedPipe) {
+	if err := Run(t.Context(), smallDemo(t, &brokenPipe{100})); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("%v", err)
 	}
 }
 
 func TestAPartThatEndsByItselfEndsTheDemo(t *testing.T) {
 	failed := make(chan error, 1)
-	p := &parts{fail: func(err error) { failed <- err }}
+	p := &components{fail: func(err error) { failed <- err }}
 	own := errors.New("disk is gone")
 	p.start("executor", func(context.Context) error { return own })
 	if err := <-failed; !errors.Is(err, own) || !strings.Contains(err.Error(), "the executor ended by itself") {

@@ -10,10 +10,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// rules ask the node's database for what must not be there once every run has worked off its inputs; a row is a finding.
-// All inputs came from outside, and a rewind does not give such inputs again: one that an abandoned step consumed stays
-// consumed, so that each input belongs to exactly one step, abandoned or not.
-var rules = []string{
+// invariants are queries that must return no rows once every run has consumed its inputs. Each row is a finding. All
+// inputs came from outside, and a rewind does not redeliver those. So each input belongs to exactly one step, even if that
+// step was abandoned.
+var invariants = []string{
 	// The LSNs of a branch are dense from its fork on, in the order of commit, …
 	`SELECT format('record %d of %s (branch %s) comes next after record %d', lsn, run, ulid, before) FROM (
 		SELECT o.id, o.lsn, r.name AS run, b.ulid, lag(o.lsn, 1, b.fork_lsn) OVER (PARTITION BY o.branch ORDER BY o.id) AS before
@@ -46,18 +46,18 @@ var rules = []string{
 	FROM sqlite_sequence s LEFT JOIN inbox i WHERE s.name = 'inbox' GROUP BY s.name HAVING count(i.id) <> s.seq`,
 }
 
-// checkNode holds the node's database against the rules.
+// checkNode checks the invariants of the node's database.
 func (f *Figures) checkNode(ctx context.Context, store *sqlite.Store) error {
-	for _, rule := range rules {
-		if err := f.findAll(ctx, store, rule); err != nil {
+	for _, query := range invariants {
+		if err := f.checkInvariant(ctx, store, query); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (f *Figures) findAll(ctx context.Context, store *sqlite.Store, rule string) error {
-	rows, err := store.Reader().QueryContext(ctx, rule)
+func (f *Figures) checkInvariant(ctx context.Context, store *sqlite.Store, query string) error {
+	rows, err := store.Reader().QueryContext(ctx, query)
 	if err != nil {
 		return err
 	}
@@ -67,25 +67,25 @@ func (f *Figures) findAll(ctx context.Context, store *sqlite.Store, rule string)
 		if err := rows.Scan(&what); err != nil {
 			return err
 		}
-		f.found("%s", what)
+		f.addFinding("%s", what)
 	}
 	return rows.Err()
 }
 
-// head is where a run stands at the node.
-type head struct {
+// runHead is a run's last step at the node.
+type runHead struct {
 	name string
 	step int64
 }
 
-func heads(ctx context.Context, store *sqlite.Store) (list []head, err error) {
+func runHeads(ctx context.Context, store *sqlite.Store) (list []runHead, err error) {
 	rows, err := store.Reader().QueryContext(ctx, "SELECT r.name, b.head_step FROM run r JOIN branch b ON b.id = r.live ORDER BY r.name")
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var h head
+		var h runHead
 		if err := rows.Scan(&h.name, &h.step); err != nil {
 			return nil, err
 		}
@@ -95,7 +95,7 @@ func heads(ctx context.Context, store *sqlite.Store) (list []head, err error) {
 }
 
 // checkCount follows each run as the fold shows it: its counter counts 1, 2, … up to the run's last step at the node.
-func (f *Figures) checkCount(ctx context.Context, events *fold.Fold, l *ledger) error {
+func (f *Figures) checkCount(ctx context.Context, events *fold.Fold, l *nodeHistory) error {
 	for _, run := range l.runs {
 		shown, err := events.Show(ctx, tenant, run.name, l.node)
 		if errors.Is(err, fold.ErrNotFound) {
@@ -111,13 +111,13 @@ func (f *Figures) checkCount(ctx context.Context, events *fold.Fold, l *ledger) 
 			}
 			n++
 			if want := fmt.Sprintf(`{"n":%d}`, n); string(r.Data) != want {
-				at := place{l.node, record.BranchKey{Tenant: tenant, Run: run.name, Branch: r.Branch}, r.LSN}
-				f.found("%s says %.60q and not %q", at, r.Data, want)
+				at := recordKey{l.node, record.BranchKey{Tenant: tenant, Run: run.name, Branch: r.Branch}, r.LSN}
+				f.addFinding("%s says %.60q and not %q", at, r.Data, want)
 				_, _ = fmt.Sscanf(string(r.Data), `{"n":%d}`, &n) // it may go on from there
 			}
 		}
 		if n != run.step {
-			f.found("the fold counts to %d in %s, which has %d steps", n, run.name, run.step)
+			f.addFinding("the fold counts to %d in %s, which has %d steps", n, run.name, run.step)
 		}
 	}
 	return nil

@@ -8,15 +8,15 @@ import (
 // layout is how wide the place before the four columns of figures is.
 type layout struct{ label int }
 
-const figure = 10 // columns of a figure
+const columnWidth = 10 // columns of a figure
 
-func layoutOf(width int) layout { return layout{min(max(width-4*figure, 0), 32)} }
+func layoutOf(width int) layout { return layout{min(max(width-4*columnWidth, 0), 32)} }
 
 func (l layout) row(label string, figures ...string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-*.*s", l.label, l.label, label)
 	for _, f := range figures {
-		fmt.Fprintf(&b, "%*s", figure, f)
+		fmt.Fprintf(&b, "%*s", columnWidth, f)
 	}
 	return b.String()
 }
@@ -27,12 +27,12 @@ func (l layout) bar(done, all int64) string {
 		done, all = 0, 1
 	}
 	percent := fmt.Sprintf("%4d%%", done*100/all)
-	room := l.label - len("   [] ") - len(percent) + 1
-	if room < 5 {
+	barWidth := l.label - len("   [] ") - len(percent) + 1
+	if barWidth < 5 {
 		return fmt.Sprintf("%*s", l.label, percent)
 	}
-	full := int(done * int64(room) / all)
-	return "   [" + strings.Repeat("#", full) + strings.Repeat(".", room-full) + "]" + percent
+	full := int(done * int64(barWidth) / all)
+	return "   [" + strings.Repeat("#", full) + strings.Repeat(".", barWidth-full) + "]" + percent
 }
 
 // comma writes 1234567 as 1,234,567.

@@ -18,47 +18,47 @@ type link struct {
 	client mqtt.Options
 	opened chan struct{} // closed by open
 
-	plan   plan // from here on the publishing goroutine's
-	n      int  // calls of publish
-	due    time.Time
-	unsaid []mqtt.Delivery // their PUBACKs are kept from the relay
+	plan      faultPlan // from here on the publishing goroutine's
+	publishes int       // calls of publish
+	due       time.Time
+	unacked   []mqtt.Delivery // their PUBACKs are kept from the relay
 
 	lost     chan struct{} // closed when the PUBACKs were lost and the connection with them
 	panicked chan struct{} // closed before the panic
 	permit   chan struct{} // closed: one for all
 
-	mu     sync.Mutex
-	atGate string           // branch of the record that waits for a permit; "": none does
-	handed map[string]int64 // by branch, the last LSN given to this connection's client
-	ever   map[string]int64 // or to any connection's
+	mu         sync.Mutex
+	blocked    string           // branch of the record that waits for a permit; "": none does
+	sentOnConn map[string]int64 // by branch, the last LSN given to this connection's client
+	sentOnAny  map[string]int64 // or to any connection's
 }
 
-// plan says when, in records published, repeated ones among them.
-type plan struct {
-	pause    time.Duration // between records
-	lose     int           // the first one whose PUBACK is lost
-	losses   int           // how many are
-	panicAt  int
-	permitAt int
+// faultPlan schedules faults by the number of publishes, including resends.
+type faultPlan struct {
+	interval  time.Duration // between records
+	firstLoss int           // the first one whose PUBACK is lost
+	losses    int           // how many are
+	panicAt   int
+	permitAt  int
 }
 
 func newLink(client mqtt.Options) *link {
 	return &link{client: client, opened: make(chan struct{}), lost: make(chan struct{}), panicked: make(chan struct{}),
-		permit: make(chan struct{}), handed: map[string]int64{}, ever: map[string]int64{}}
+		permit: make(chan struct{}), sentOnConn: map[string]int64{}, sentOnAny: map[string]int64{}}
 }
 
 // open lets records through, as planned.
-func (l *link) open(p plan) {
+func (l *link) open(p faultPlan) {
 	l.plan = p
 	close(l.opened)
 }
 
-// gate is the branch of the record that waits for a permit, "": none does. While one does nothing is handed over, and
-// handed and ever are all that was: by branch the last LSN, over the present connection and over any.
-func (l *link) gate() (branch string, handed, ever map[string]int64) {
+// progress returns the branch of the record that waits for a permit, or "", and the last LSN sent per branch, on this
+// connection and on any. Nothing else is sent while a record waits.
+func (l *link) progress() (branch string, sentOnConn, sentOnAny map[string]int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.atGate, maps.Clone(l.handed), maps.Clone(l.ever)
+	return l.blocked, maps.Clone(l.sentOnConn), maps.Clone(l.sentOnAny)
 }
 
 // dial is the relay's.
@@ -67,15 +67,15 @@ func (l *link) dial(ctx context.Context) (relay.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.note(func() { clear(l.handed) })
+	l.locked(func() { clear(l.sentOnConn) })
 	return &conn{c, l, ctx.Done()}, nil
 }
 
 // conn is one connection over the link.
 type conn struct {
 	relay.Conn
-	link *link
-	end  <-chan struct{} // of the relay
+	link    *link
+	stopped <-chan struct{} // of the relay
 }
 
 // Publish waits as a slow link does, and fails as planned.
@@ -84,8 +84,8 @@ func (c *conn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery 
 	if !c.wait(l.opened) || !c.pace() {
 		return c.Conn.Publish(topic, retain, payload) // it says what is wrong
 	}
-	l.n++
-	if l.n == l.plan.panicAt {
+	l.publishes++
+	if l.publishes == l.plan.panicAt {
 		close(l.panicked)
 		panic("the demo breaks the relay here")
 	}
@@ -93,26 +93,26 @@ func (c *conn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery 
 	if err != nil {
 		r.Key.Branch = "?" // the fold will say so
 	}
-	if l.n >= l.plan.permitAt {
-		l.note(func() { l.atGate = r.Key.Branch })
+	if l.publishes >= l.plan.permitAt {
+		l.locked(func() { l.blocked = r.Key.Branch })
 		c.wait(l.permit)
 	}
-	l.note(func() {
-		l.atGate, l.handed[r.Key.Branch], l.ever[r.Key.Branch] = "", r.LSN, max(r.LSN, l.ever[r.Key.Branch])
+	l.locked(func() {
+		l.blocked, l.sentOnConn[r.Key.Branch], l.sentOnAny[r.Key.Branch] = "", r.LSN, max(r.LSN, l.sentOnAny[r.Key.Branch])
 	})
 	d := c.Conn.Publish(topic, retain, payload)
-	if l.n < l.plan.lose || l.n >= l.plan.lose+l.plan.losses {
+	if l.publishes < l.plan.firstLoss || l.publishes >= l.plan.firstLoss+l.plan.losses {
 		return d
 	}
-	l.unsaid = append(l.unsaid, d)
-	if len(l.unsaid) == l.plan.losses {
-		for _, d := range l.unsaid {
+	l.unacked = append(l.unacked, d)
+	if len(l.unacked) == l.plan.losses {
+		for _, d := range l.unacked {
 			c.wait(d.Done()) // the broker has them, which is the point
 		}
 		c.Kill()
 		close(l.lost)
 	}
-	return unsaid{c}
+	return lostAck{c}
 }
 
 // wait is false when the connection or the relay has ended.
@@ -120,15 +120,15 @@ func (c *conn) wait(ready <-chan struct{}) bool {
 	select {
 	case <-ready:
 	case <-c.Lost():
-	case <-c.end:
+	case <-c.stopped:
 	}
-	return !closed(c.Lost()) && !closed(c.end)
+	return !isClosed(c.Lost()) && !isClosed(c.stopped)
 }
 
-// pace keeps to the plan's pause between records; a delay is made up for within reason.
+// pace keeps to the plan's interval between records; a delay is made up for within reason.
 func (c *conn) pace() bool {
 	l, at := c.link, time.Now()
-	if l.due = l.due.Add(l.plan.pause); at.Sub(l.due) > 50*time.Millisecond {
+	if l.due = l.due.Add(l.plan.interval); at.Sub(l.due) > 50*time.Millisecond {
 		l.due = at
 	}
 	ready := make(chan struct{})
@@ -137,18 +137,18 @@ func (c *conn) pace() bool {
 	return c.wait(ready)
 }
 
-func (l *link) note(change func()) {
+func (l *link) locked(change func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	change()
 }
 
-// unsaid is the delivery of a record whose PUBACK is lost: it is done only when the connection is gone.
-type unsaid struct{ c *conn }
+// lostAck is a delivery whose PUBACK is lost. It completes only when the connection closes.
+type lostAck struct{ c *conn }
 
-func (u unsaid) Done() <-chan struct{} { return u.c.Lost() }
+func (u lostAck) Done() <-chan struct{} { return u.c.Lost() }
 
-func (u unsaid) Error() error {
+func (u lostAck) Error() error {
 	if err := u.c.Err(); err != nil {
 		return err
 	}

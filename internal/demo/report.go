@@ -9,9 +9,9 @@ import (
 
 func (f *Figures) writeJSON(w io.Writer) error { return json.NewEncoder(w).Encode(f) }
 
-// table shows the figures.
-func (f *Figures) table(s *screen) {
-	s.raw("")
+// printTable shows the figures.
+func (f *Figures) printTable(s *screen) {
+	s.println("")
 	for _, r := range []struct {
 		name string
 		n    int64
@@ -27,21 +27,21 @@ func (f *Figures) table(s *screen) {
 		{"escaped", f.Escaped, "rewound, and yet sent"},
 		{"lost", f.Lost, ""},
 	} {
-		s.raw(strings.TrimRight(fmt.Sprintf("   %-24s%7s  %s", r.name, comma(r.n), r.note), " "))
+		s.println(strings.TrimRight(fmt.Sprintf("   %-24s%7s  %s", r.name, comma(r.n), r.note), " "))
 	}
-	s.raw("")
+	s.println("")
 }
 
-// keep says how to look into the databases.
-func keep(s *screen, self, db, foldDB string) {
+// printKept prints commands that inspect the kept databases.
+func printKept(s *screen, self, db, foldDB string) {
 	s.heading("", "Both databases are kept")
 	for _, c := range []string{"runs show run-1 --db " + db, "outbox stats --db " + db, "fold show run-1 --db " + foldDB, "fold verify --db " + foldDB} {
-		s.raw("   " + self + " " + c)
+		s.println("   " + self + " " + c)
 	}
 }
 
-// next says what to try.
-func next(s *screen, self string) {
+// printNextSteps suggests commands to try.
+func printNextSteps(s *screen, self string) {
 	s.heading("", "What to try next")
 	for _, c := range [][2]string{
 		{self + " dev", "a node of your own"},
@@ -50,6 +50,6 @@ func next(s *screen, self string) {
 		{self + " rewind run-1 --to 0", "take it back"},
 		{"make test", "what holds, tested"},
 	} {
-		s.raw(fmt.Sprintf("   %-29s  %s", c[0], c[1]))
+		s.println(fmt.Sprintf("   %-29s  %s", c[0], c[1]))
 	}
 }

@@ -9,126 +9,128 @@ import (
 	"time"
 
 	"postrider/executor"
+	"postrider/executor/admin"
+	"postrider/executor/query"
 )
 
 const (
-	look  = 100 * time.Millisecond // at the databases
-	least = 25                     // inputs of a run, however slow the disk is
+	pollInterval = 100 * time.Millisecond // of the databases
+	minInputs    = 25                     // inputs of a run, however slow the disk is
 )
 
-// stage is a demo that runs.
-type stage struct {
-	*parts
+// scenario is the state of a running demo.
+type scenario struct {
+	*components
 	o        Options
 	screen   *screen
 	feeds    sync.WaitGroup
 	draining bool // the figures get a progress bar
 }
 
-// play runs the whole story and ends all parts.
-func play(parent context.Context, o Options, s *screen, db, foldDB string) (err error) {
+// runScenario runs the outage and the drain, then stops all components.
+func runScenario(parent context.Context, o Options, s *screen, db, foldDB string) (err error) {
 	ctx, fail := context.WithCancelCause(parent)
 	defer fail(nil)
-	p, err := open(ctx, o, db, foldDB, fail)
+	p, err := startComponents(ctx, o, db, foldDB, fail)
 	if err != nil {
 		return err
 	}
-	st := &stage{parts: p, o: o, screen: s}
+	sc := &scenario{components: p, o: o, screen: s}
 	defer func() {
 		fail(nil)
-		st.feeds.Wait()
+		sc.feeds.Wait()
 		if cerr := p.close(); err == nil {
 			err = cerr // else mostly the same once more
 		}
 	}()
-	if err := st.outage(ctx); err != nil {
+	if err := sc.outage(ctx); err != nil {
 		return err
 	}
-	return st.drain(ctx)
+	return sc.drain(ctx)
 }
 
 // outage: the runs work off their inputs without a broker.
-func (st *stage) outage(ctx context.Context) error {
-	st.screen.heading("1", fmt.Sprintf("The broker is down, and %d runs work all the same", st.o.Runs))
-	st.header()
-	if err := st.until(ctx, "the executor starts", func(now) (bool, error) { return st.exec.Health() == nil, nil }); err != nil {
+func (sc *scenario) outage(ctx context.Context) error {
+	sc.screen.heading("1", fmt.Sprintf("The broker is down, and %d runs work all the same", sc.o.Runs))
+	sc.header()
+	if err := sc.waitFor(ctx, "the executor starts", func(counts) (bool, error) { return sc.exec.Health() == nil, nil }); err != nil {
 		return err
 	}
-	fed := st.feed(ctx, max(1, st.o.Inputs/st.o.Runs), st.o.Feed)
+	fed := sc.feed(ctx, max(1, sc.o.Inputs/sc.o.Runs), sc.o.Feed)
 	var steps int64
-	err := st.until(ctx, "all inputs are worked off", func(now) (bool, error) {
-		if ok, err := ended(fed); !ok || err != nil {
+	err := sc.waitFor(ctx, "all inputs are worked off", func(counts) (bool, error) {
+		if ok, err := feedResult(fed); !ok || err != nil {
 			return false, err
 		}
-		runs, resting, err := st.runs(ctx)
+		runs, idle, err := sc.runs(ctx)
 		steps = 0
 		for _, r := range runs {
 			steps += r.Step
 		}
-		return resting, err
+		return idle, err
 	})
 	if err != nil {
 		return err
 	}
-	st.screen.settle()
-	st.screen.point(fmt.Sprintf("All %d runs have worked off their inputs: %s steps, each one durable on disk.", st.o.Runs, comma(steps)))
+	sc.screen.endStatus()
+	sc.screen.bullet(fmt.Sprintf("All %d runs have worked off their inputs: %s steps, each one durable on disk.", sc.o.Runs, comma(steps)))
 	return nil
 }
 
 // drain: the broker comes back, and everything goes wrong.
-func (st *stage) drain(ctx context.Context) error {
-	before, err := st.now(ctx)
+func (sc *scenario) drain(ctx context.Context) error {
+	before, err := sc.counts(ctx)
 	if err != nil {
 		return err
 	}
 	total := int(before.pending)
-	st.screen.heading("2", "The broker is back, and all goes wrong on the way")
-	st.screen.hang(plain, "   ", "The link is slowed down, so that you can watch.")
-	st.header()
-	st.draining = true
-	if err := st.broker.Up(); err != nil {
+	sc.screen.heading("2", "The broker is back, and all goes wrong on the way")
+	sc.screen.paragraph(plain, "   ", "The link is slowed down, so that you can watch.")
+	sc.header()
+	sc.draining = true
+	if err := sc.broker.Up(); err != nil {
 		return err
 	}
 	// What is published while the fold is just coming back could overtake what waits for it in the broker.
-	err = st.until(ctx, "the fold is back", func(now) (bool, error) {
-		trouble, err := st.sub.Health()
+	err = sc.waitFor(ctx, "the fold is back", func(counts) (bool, error) {
+		trouble, err := sc.sub.Health()
 		return trouble == "" && err == nil, nil
 	})
 	if err != nil {
 		return err
 	}
 	losses := min(max(3, total/20), 150)
-	st.link.open(plan{pause: st.o.Drain / time.Duration(max(1, total)), lose: total / 5, losses: losses, panicAt: losses + total*2/5, permitAt: losses + total*13/20})
+	sc.link.open(faultPlan{interval: sc.o.Drain / time.Duration(max(1, total)), firstLoss: total / 5, losses: losses, panicAt: losses + total*2/5, permitAt: losses + total*13/20})
 
-	if err := st.until(ctx, "PUBACKs are lost", func(now) (bool, error) { return closed(st.link.lost), nil }); err != nil {
+	if err := sc.waitFor(ctx, "PUBACKs are lost", func(counts) (bool, error) { return isClosed(sc.link.lost), nil }); err != nil {
 		return err
 	}
-	st.screen.point(fmt.Sprintf("%d PUBACKs are lost, then the connection. The broker has these records; the relay cannot know, and sends them again.", losses))
-	if err := st.until(ctx, "the relay panics", func(now) (bool, error) { return closed(st.link.panicked), nil }); err != nil {
+	sc.screen.bullet(fmt.Sprintf("%d PUBACKs are lost, then the connection. The broker has these records; the relay cannot know, and sends them again.", losses))
+	if err := sc.waitFor(ctx, "the relay panics", func(counts) (bool, error) { return isClosed(sc.link.panicked), nil }); err != nil {
 		return err
 	}
-	st.screen.point("The relay panics. Its supervisor starts it anew; the node notices nothing.")
-	if err := st.rewind(ctx); err != nil {
+	sc.screen.bullet("The relay panics. Its supervisor starts it anew; the node notices nothing.")
+	if err := sc.rewind(ctx); err != nil {
 		return err
 	}
-	fed := st.feed(ctx, max(2, st.o.Inputs/st.o.Runs/50), 0)
-	close(st.link.permit)
-	var runs []executor.RunInfo
-	err = st.until(ctx, "everything is shipped", func(n now) (bool, error) {
-		if ok, err := ended(fed); !ok || err != nil {
+	fed := sc.feed(ctx, max(2, sc.o.Inputs/sc.o.Runs/50), 0)
+	close(sc.link.permit)
+	var runs []query.RunInfo
+	err = sc.waitFor(ctx, "everything is shipped", func(n counts) (bool, error) {
+		if ok, err := feedResult(fed); !ok || err != nil {
 			return false, err
 		}
-		var resting bool
-		runs, resting, err = st.runs(ctx)
-		return resting && n.pending == 0, err
+		var idle bool
+		runs, idle, err = sc.runs(ctx)
+		return idle && n.pending == 0, err
 	})
 	if err != nil {
 		return err
 	}
-	err = st.until(ctx, "everything arrives", func(now) (bool, error) { return st.arrived(ctx, runs) })
-	st.screen.settle()
-	if errors.Is(err, errVain) {
-		st.screen.point(fmt.Sprintf("Something is still missing after %s.", st.o.patience))
+	err = sc.waitFor(ctx, "everything arrives", func(counts) (bool, error) { return sc.allFolded(ctx, runs) })
+	sc.screen.endStatus()
+	if errors.Is(err, errTimeout) {
+		sc.screen.bullet(fmt.Sprintf("Something is still missing after %s.", sc.o.timeout))
 		return nil // what is missing will be named
 	}
 	return err
@@ -136,57 +138,57 @@ func (st *stage) drain(ctx context.Context) error {
 
 // rewind takes a run back to before what it has shipped, while more of it waits. The link stands still meanwhile, so that
 // both are sure to be there.
-func (st *stage) rewind(ctx context.Context) error {
-	var out executor.Rewound
-	err := st.until(ctx, "a run can be rewound", func(now) (bool, error) {
-		name, to, settled, err := st.halfway(ctx)
+func (sc *scenario) rewind(ctx context.Context) error {
+	var out admin.Rewound
+	err := sc.waitFor(ctx, "a run can be rewound", func(counts) (bool, error) {
+		name, to, settled, err := sc.findRewindPoint(ctx)
 		switch {
 		case err != nil || !settled:
 			return false, err
 		case name == "": // each run has shipped all or nothing
 			select {
-			case st.link.permit <- struct{}{}:
+			case sc.link.permit <- struct{}{}:
 			default:
 			}
 			return false, nil
 		}
-		out, err = executor.Rewind(ctx, st.store, tenant, name, to, "demo")
+		out, err = admin.Rewind(ctx, sc.store, tenant, name, to, "demo")
 		return err == nil, err
 	})
 	if err != nil {
 		return err
 	}
-	st.exec.Wake()
-	st.screen.point(fmt.Sprintf("%s is rewound to step %d. Of the steps undone, %d records had been shipped. The other %d must not follow, "+
+	sc.exec.Wake()
+	sc.screen.bullet(fmt.Sprintf("%s is rewound to step %d. Of the steps undone, %d records had been shipped. The other %d must not follow, "+
 		"but for one that may be on its way. All runs get new inputs.", out.Run, out.ForkStep, out.Shipped, out.Withheld))
 	return nil
 }
 
-// halfway finds the run that has the most both shipped and pending, and a step in the middle of what is shipped; "": no
-// run has enough. One whose next record is already on the link comes last: that record still passes. settled: a record
-// stands at the gate, and everything that was sent before it is acknowledged in the outbox. The audit counts on that: what
-// has no PUBACK at the rewind is not sent, but for that record.
-func (st *stage) halfway(ctx context.Context) (name string, to int64, settled bool, err error) {
-	next, handed, ever := st.link.gate()
+// findRewindPoint returns the run with the most records both shipped and pending, and a step in the middle of the shipped
+// ones. name is "" if no run has enough. A run whose next record is blocked on the link is the last choice, because that
+// record will still be sent. settled reports that a record is blocked and all earlier ones are acknowledged in the outbox.
+// The audit relies on that: except for the blocked record, no record that lacks a PUBACK at the rewind is sent.
+func (sc *scenario) findRewindPoint(ctx context.Context) (name string, to int64, settled bool, err error) {
+	next, sentOnConn, sentOnAny := sc.link.progress()
 	if next == "" {
 		return "", 0, false, nil
 	}
-	runs, _, err := st.runs(ctx)
+	runs, _, err := sc.runs(ctx)
 	if err != nil {
 		return "", 0, false, err
 	}
 	var most int64
 	for _, r := range runs {
-		d, err := executor.Show(ctx, st.store, tenant, r.Run)
+		d, err := query.Show(ctx, sc.store, tenant, r.Run)
 		if err != nil {
 			return "", 0, false, err
 		}
 		b := d.Branches[len(d.Branches)-1]
-		if b.Shipped < handed[b.Branch] {
+		if b.Shipped < sentOnConn[b.Branch] {
 			return "", 0, false, nil
 		}
 		both := min(b.Shipped, b.LSN-b.Shipped)
-		if both < 4 || b.Shipped < ever[b.Branch] { // an earlier connection had more of it
+		if both < 4 || b.Shipped < sentOnAny[b.Branch] { // an earlier connection had more of it
 			continue
 		}
 		if b.Branch == next {
@@ -201,7 +203,7 @@ func (st *stage) halfway(ctx context.Context) (name string, to int64, settled bo
 
 // feed gives n inputs to each run, evenly over the time given; a disk that is too slow for that gets fewer. The channel
 // has the outcome once.
-func (st *stage) feed(ctx context.Context, n int, over time.Duration) <-chan error {
+func (sc *scenario) feed(ctx context.Context, n int, over time.Duration) <-chan error {
 	begin := time.Now()
 	one := func(run int) error {
 		for i := range n {
@@ -214,20 +216,20 @@ func (st *stage) feed(ctx context.Context, n int, over time.Duration) <-chan err
 					t.Stop()
 					return context.Cause(ctx)
 				}
-			} else if late > over && i >= least {
+			} else if late > over && i >= minInputs {
 				return nil
 			}
 			in := executor.Input{Tenant: tenant, Agent: agentName, Run: fmt.Sprintf("run-%d", run+1), Type: "message", Source: "cli", Data: fmt.Appendf(nil, `{"input":%d}`, i+1)}
-			if _, err := executor.Submit(ctx, st.store, in); err != nil {
+			if _, err := executor.Submit(ctx, sc.store, in); err != nil {
 				return err
 			}
-			st.exec.Wake()
+			sc.exec.Wake()
 		}
 		return nil
 	}
 	outcome := make(chan error, 1)
-	st.feeds.Go(func() {
-		errs := make([]error, st.o.Runs)
+	sc.feeds.Go(func() {
+		errs := make([]error, sc.o.Runs)
 		var all sync.WaitGroup
 		for run := range errs {
 			all.Go(func() { errs[run] = one(run) })
@@ -239,8 +241,8 @@ func (st *stage) feed(ctx context.Context, n int, over time.Duration) <-chan err
 	return outcome
 }
 
-// ended reads feed's outcome, as often as asked.
-func ended(fed <-chan error) (bool, error) {
+// feedResult reports, without blocking, whether feed has finished. It may be called repeatedly.
+func feedResult(fed <-chan error) (bool, error) {
 	select {
 	case err := <-fed:
 		return true, err
@@ -249,7 +251,7 @@ func ended(fed <-chan error) (bool, error) {
 	}
 }
 
-func closed(c <-chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -258,26 +260,26 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-var errVain = errors.New("in vain")
+var errTimeout = errors.New("in vain")
 
-// until shows the figures, again and again, until ready says that what is waited for has happened.
-func (st *stage) until(parent context.Context, what string, ready func(now) (bool, error)) error {
-	ctx, cancel := context.WithTimeoutCause(parent, st.o.patience, fmt.Errorf("waited %s %w until %s", st.o.patience, errVain, what))
+// waitFor polls and displays the counts until ready returns true.
+func (sc *scenario) waitFor(parent context.Context, what string, ready func(counts) (bool, error)) error {
+	ctx, cancel := context.WithTimeoutCause(parent, sc.o.timeout, fmt.Errorf("waited %s %w until %s", sc.o.timeout, errTimeout, what))
 	defer cancel()
-	again := time.NewTicker(look)
-	defer again.Stop()
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
 	for {
-		n, err := st.now(ctx)
+		n, err := sc.counts(ctx)
 		ok := false
 		if err == nil {
-			st.show(n)
+			sc.show(n)
 			if ok, err = ready(n); err == nil {
-				err = st.screen.err // nobody watches any more
+				err = sc.screen.err // nobody watches any more
 			}
 		}
 		if err == nil && ok { // what ready saw may be newer
-			if n, err = st.now(ctx); err == nil {
-				st.show(n)
+			if n, err = sc.counts(ctx); err == nil {
+				sc.show(n)
 			}
 		}
 		switch {
@@ -287,7 +289,7 @@ func (st *stage) until(parent context.Context, what string, ready func(now) (boo
 			return err
 		}
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -295,17 +297,17 @@ func (st *stage) until(parent context.Context, what string, ready func(now) (boo
 }
 
 // header names the columns that show fills.
-func (st *stage) header() {
-	l := layoutOf(st.screen.width())
-	st.screen.raw(l.row("", "committed", "pending", "shipped", "folded"))
+func (sc *scenario) header() {
+	l := layoutOf(sc.screen.width())
+	sc.screen.println(l.row("", "committed", "pending", "shipped", "folded"))
 }
 
 // show updates the line of figures.
-func (st *stage) show(n now) {
-	l := layoutOf(st.screen.width())
+func (sc *scenario) show(n counts) {
+	l := layoutOf(sc.screen.width())
 	label := "   broker down"
-	if st.draining {
+	if sc.draining {
 		label = l.bar(n.committed-n.pending, n.committed)
 	}
-	st.screen.status(l.row(label, comma(n.committed), comma(n.pending), comma(n.shipped), comma(n.folded)))
+	sc.screen.status(l.row(label, comma(n.committed), comma(n.pending), comma(n.shipped), comma(n.folded)))
 }

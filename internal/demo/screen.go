@@ -21,9 +21,9 @@ const (
 )
 
 const (
-	clearLine    = "\r\x1b[K"
-	usualWidth   = 80
-	everySoOften = time.Second // status lines where nothing can be redrawn
+	clearLine      = "\r\x1b[K"
+	defaultWidth   = 80
+	statusInterval = time.Second // status lines where nothing can be redrawn
 )
 
 // screen is where the story is told: lines, and one status line below them that is redrawn in place on a terminal.
@@ -35,10 +35,10 @@ type screen struct {
 	columns func() int // of the terminal; 0: not known
 	now     func() time.Time
 
-	line    string    // the status line
-	said    string    // where nothing is redrawn: the one that was printed last
-	printed time.Time // when
-	err     error     // the first one
+	line        string    // the status line
+	lastPrinted string    // where nothing is redrawn: the one that was printed last
+	printedAt   time.Time // when
+	err         error     // the first one
 }
 
 // newScreen looks at what w is, and at what the environment asks for.
@@ -65,9 +65,9 @@ func newScreen(w io.Writer, env func(string) string, noRedraw bool) *screen {
 func (s *screen) width() int {
 	n := s.columns()
 	if n <= 0 {
-		n = usualWidth
+		n = defaultWidth
 	}
-	return min(n, usualWidth) - 1
+	return min(n, defaultWidth) - 1
 }
 
 func (s *screen) write(text string) {
@@ -76,15 +76,15 @@ func (s *screen) write(text string) {
 	}
 }
 
-func (s *screen) styled(st style, text string) string {
-	if !s.colour || st == plain {
+func (s *screen) styled(sc style, text string) string {
+	if !s.colour || sc == plain {
 		return text
 	}
-	return "\x1b[" + string(st) + "m" + text + "\x1b[0m"
+	return "\x1b[" + string(sc) + "m" + text + "\x1b[0m"
 }
 
-// raw prints one line above the status line, as it is.
-func (s *screen) raw(text string) {
+// println prints one line above the status line, as it is.
+func (s *screen) println(text string) {
 	if !s.redraw || s.line == "" {
 		s.write(text + "\n")
 		return
@@ -92,29 +92,29 @@ func (s *screen) raw(text string) {
 	s.write(clearLine + text + "\n" + s.line)
 }
 
-// hang prints text, wrapped at words, behind a lead and below it.
-func (s *screen) hang(st style, lead, text string) {
+// paragraph prints word-wrapped text after lead, with a hanging indent.
+func (s *screen) paragraph(sc style, lead, text string) {
 	for _, line := range wrap(text, s.width()-len(lead)) {
-		s.raw(s.styled(st, lead+line))
+		s.println(s.styled(sc, lead+line))
 		lead = strings.Repeat(" ", len(lead))
 	}
 }
 
 // heading begins a part of the story.
 func (s *screen) heading(number, text string) {
-	s.raw("")
+	s.println("")
 	lead := ""
 	if number != "" {
 		lead = number + "  "
 	}
-	s.hang(bold, lead, text)
+	s.paragraph(bold, lead, text)
 }
 
-// point prints what happens.
-func (s *screen) point(text string) {
+// bullet prints a word-wrapped list item.
+func (s *screen) bullet(text string) {
 	lead := s.styled(yellow, "   -") + " "
 	for _, line := range wrap(text, s.width()-len("   - ")) {
-		s.raw(lead + line)
+		s.println(lead + line)
 		lead = "     "
 	}
 }
@@ -130,13 +130,13 @@ func (s *screen) status(text string) {
 	s.line = text
 	if s.redraw {
 		s.write(clearLine + text)
-	} else if s.now().Sub(s.printed) >= everySoOften {
+	} else if s.now().Sub(s.printedAt) >= statusInterval {
 		s.flush()
 	}
 }
 
-// settle leaves the status line where it is; the next one begins below.
-func (s *screen) settle() {
+// endStatus makes the status line permanent. The next one starts below it.
+func (s *screen) endStatus() {
 	switch {
 	case s.line == "":
 	case s.redraw:
@@ -144,15 +144,15 @@ func (s *screen) settle() {
 	default:
 		s.flush()
 	}
-	s.line, s.said, s.printed = "", "", time.Time{}
+	s.line, s.lastPrinted, s.printedAt = "", "", time.Time{}
 }
 
 // flush prints the status line where nothing can be redrawn, unless it stands there already.
 func (s *screen) flush() {
-	if s.line != s.said {
+	if s.line != s.lastPrinted {
 		s.write(s.line + "\n")
 	}
-	s.said, s.printed = s.line, s.now()
+	s.lastPrinted, s.printedAt = s.line, s.now()
 }
 
 // wrap breaks text at spaces into lines of at most width bytes; a longer word stays whole.

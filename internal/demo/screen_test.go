@@ -48,11 +48,11 @@ func TestStatusLineIsRedrawnBelowWhatIsSaid(t *testing.T) {
 	s := terminal(&out, 40)
 	s.status("one")
 	s.status(strings.Repeat("two ", 30))
-	s.point("something happens that takes more than one line to say")
+	s.bullet("something happens that takes more than one line to say")
 	s.status("three")
-	s.settle()
-	s.settle()
-	s.raw("end")
+	s.endStatus()
+	s.endStatus()
+	s.println("end")
 	want := []string{"   - something happens that takes more", "     than one line to say", "three", "end", ""}
 	if got := rows(t, out.String(), 40); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
@@ -68,13 +68,13 @@ func TestWithoutATerminalStatusLinesAreFewAndWhole(t *testing.T) {
 	for range 11 {
 		s.status("second")
 		s.status("third")
-		now = now.Add(everySoOften / 10)
+		now = now.Add(statusInterval / 10)
 	}
-	s.raw("said")
-	s.settle()
-	s.settle()
+	s.println("said")
+	s.endStatus()
+	s.endStatus()
 	s.status("again") // a new part begins with a line
-	s.settle()
+	s.endStatus()
 	if want := "first\nsecond\nsaid\nthird\nagain\n"; out.String() != want {
 		t.Errorf("%q", &out)
 	}
@@ -84,16 +84,16 @@ func TestFiguresFitTheTerminal(t *testing.T) {
 	for _, columns := range []int{0, 20, 40, 59, 60, 61, 80, 200} {
 		var out bytes.Buffer
 		s := terminal(&out, columns)
-		st := &stage{screen: s}
+		sc := &scenario{screen: s}
 		width := columns
 		if width == 0 {
-			width = usualWidth
+			width = defaultWidth
 		}
 		for _, draining := range []bool{false, true} {
-			st.draining = draining
-			for _, n := range []now{{}, {committed: 3, pending: 3}, {committed: 9_999_999, pending: 1, shipped: 9_999_998, folded: 9_999_999}, {committed: 100, shipped: 100}} {
-				st.header()
-				st.show(n)
+			sc.draining = draining
+			for _, n := range []counts{{}, {committed: 3, pending: 3}, {committed: 9_999_999, pending: 1, shipped: 9_999_998, folded: 9_999_999}, {committed: 100, shipped: 100}} {
+				sc.header()
+				sc.show(n)
 				if len(s.line) >= width {
 					t.Errorf("%d columns: %q wraps", columns, s.line)
 				}
@@ -102,7 +102,7 @@ func TestFiguresFitTheTerminal(t *testing.T) {
 				}
 			}
 		}
-		s.settle()
+		s.endStatus()
 		got := rows(t, out.String(), width)
 		if columns < 60 {
 			continue
@@ -118,8 +118,8 @@ func TestFiguresFitTheTerminal(t *testing.T) {
 func TestWhatIsNotWrappedFitsSixtyColumns(t *testing.T) {
 	var out bytes.Buffer
 	s := terminal(&out, 60)
-	(&Figures{Committed: 999_999, Deliveries: 999_999}).table(s)
-	next(s, "go run .")
+	(&Figures{Committed: 999_999, Deliveries: 999_999}).printTable(s)
+	printNextSteps(s, "go run .")
 	for _, line := range rows(t, out.String(), 1000) {
 		if len(line) > 59 {
 			t.Errorf("%d columns: %q", len(line), line)

@@ -29,7 +29,7 @@ const (
 // take turns, and ratio is the median of the rounds' ratios, so that a disk with moods meets both.
 func BenchmarkInputs(b *testing.B) {
 	node := newNode(b)
-	addr := take(b, Inputs{Node: node, Token: token(b, "0123456789abcdef")}, nil)
+	addr := serveInputs(b, Inputs{Node: node, Token: token(b, "0123456789abcdef")}, nil)
 	data := `"` + strings.Repeat("x", dataSize-2) + `"`
 	var next int
 	round := func(client func(run string, ids []string) error) time.Duration {

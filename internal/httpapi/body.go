@@ -11,9 +11,9 @@ import (
 // maxBody is the most data that an input may have. TestLargestInput.
 const maxBody = 8 << 20
 
-// read takes a body in, of a client that may be slow, but not silent.
-func (i *inputs) read(w http.ResponseWriter, r *http.Request) (b []byte, p *problem) {
-	body := &patient{Reader: r.Body, c: http.NewResponseController(w), silence: i.silence, end: time.Now().Add(i.body)}
+// readBody reads the request body. The client may be slow, but may not stall.
+func (i *inputAPI) readBody(w http.ResponseWriter, r *http.Request) (b []byte, p *problem) {
+	body := &deadlineReader{Reader: r.Body, controller: http.NewResponseController(w), idleTimeout: i.bodyIdleTimeout, deadline: time.Now().Add(i.bodyTimeout)}
 	var err error
 	if r.ContentLength >= 0 {
 		b = make([]byte, r.ContentLength)
@@ -39,20 +39,20 @@ func tooLarge() *problem {
 	return p
 }
 
-// patient moves the deadline of a connection with each read. At the end of the body net/http takes it away.
-type patient struct {
+// deadlineReader extends the connection's read deadline before each read. net/http clears it at the end of the body.
+type deadlineReader struct {
 	io.Reader
-	c       *http.ResponseController
-	silence time.Duration
-	end     time.Time
+	controller  *http.ResponseController
+	idleTimeout time.Duration
+	deadline    time.Time
 }
 
-func (p *patient) Read(b []byte) (int, error) {
-	deadline := time.Now().Add(p.silence)
-	if deadline.After(p.end) {
-		deadline = p.end
+func (p *deadlineReader) Read(b []byte) (int, error) {
+	deadline := time.Now().Add(p.idleTimeout)
+	if deadline.After(p.deadline) {
+		deadline = p.deadline
 	}
-	if err := p.c.SetReadDeadline(deadline); err != nil {
+	if err := p.controller.SetReadDeadline(deadline); err != nil {
 		return 0, err
 	}
 	return p.Reader.Read(b)

@@ -18,24 +18,25 @@ import (
 	"go.uber.org/goleak"
 
 	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// inlet is a node's store, without an executor unless a test runs one.
-type inlet struct{ *sqlite.Store }
+// storeNode is a node's store, without an executor unless a test runs one.
+type storeNode struct{ *sqlite.Store }
 
-func (i inlet) Submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+func (i storeNode) Submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
 	return executor.Submit(ctx, i.Store, in)
 }
 
-func (i inlet) FindInput(ctx context.Context, tenant, run, id string) (executor.InputInfo, error) {
-	return executor.FindInput(ctx, i.Store, tenant, run, id)
+func (i storeNode) FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error) {
+	return query.FindInput(ctx, i.Store, tenant, run, id)
 }
 
 // newNode is an open node database that knows the agent "a".
-func newNode(t testing.TB) inlet {
+func newNode(t testing.TB) storeNode {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "node.db")
 	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
@@ -47,11 +48,11 @@ func newNode(t testing.TB) inlet {
 			t.Error(err)
 		}
 	})
-	write(t, s, "INSERT INTO agent (name, kind, hosted, first_us, last_us) VALUES ('a', 'go', 1, 0, 0)")
-	return inlet{s}
+	execSQL(t, s, "INSERT INTO agent (name, kind, hosted, first_us, last_us) VALUES ('a', 'go', 1, 0, 0)")
+	return storeNode{s}
 }
 
-func write(t testing.TB, s *sqlite.Store, query string, args ...any) {
+func execSQL(t testing.TB, s *sqlite.Store, query string, args ...any) {
 	t.Helper()
 	if err := s.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, query, args...)
@@ -61,7 +62,7 @@ func write(t testing.TB, s *sqlite.Store, query string, args ...any) {
 	}
 }
 
-func value(t testing.TB, s *sqlite.Store, query string, args ...any) (v string) {
+func queryString(t testing.TB, s *sqlite.Store, query string, args ...any) (v string) {
 	t.Helper()
 	if err := s.Reader().QueryRowContext(t.Context(), query, args...).Scan(&v); err != nil {
 		t.Fatalf("%s: %v", query, err)
@@ -69,19 +70,19 @@ func value(t testing.TB, s *sqlite.Store, query string, args ...any) (v string) 
 	return v
 }
 
-// fake is a node that does what a test says.
-type fake func(ctx context.Context, in executor.Input) (executor.Submitted, error)
+// fakeNode is a Node whose Submit the test supplies.
+type fakeNode func(ctx context.Context, in executor.Input) (executor.Submitted, error)
 
-func (f fake) Submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+func (f fakeNode) Submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
 	return f(ctx, in)
 }
 
-func (f fake) FindInput(context.Context, string, string, string) (executor.InputInfo, error) {
-	return executor.InputInfo{}, executor.ErrNotFound
+func (f fakeNode) FindInput(context.Context, string, string, string) (query.InputInfo, error) {
+	return query.InputInfo{}, executor.ErrNotFound
 }
 
-// take runs a server of inputs until the test ends, and gives its address. change may alter it before it runs.
-func take(t testing.TB, in Inputs, change func(*Server)) (addr string) {
+// serveInputs runs a server of inputs until the test ends, and gives its address. change may alter it before it runs.
+func serveInputs(t testing.TB, in Inputs, change func(*Server)) (addr string) {
 	t.Helper()
 	s, err := Listen("127.0.0.1:0", nil)
 	if err != nil {
@@ -103,8 +104,8 @@ func take(t testing.TB, in Inputs, change func(*Server)) (addr string) {
 	return s.Addr()
 }
 
-// start runs a server until the test ends, and gives its URL.
-func start(t *testing.T, metrics prometheus.Gatherer, checks ...Check) (url string) {
+// serveMonitoring runs a server until the test ends, and gives its URL.
+func serveMonitoring(t *testing.T, metrics prometheus.Gatherer, checks ...Check) (url string) {
 	t.Helper()
 	s, err := Listen("127.0.0.1:0", nil)
 	if err != nil {
@@ -186,7 +187,7 @@ func (r request) send(t testing.TB, addr string) (code int, body string, header 
 
 const run1 = "/v1/tenants/default/agents/a/runs/run-1/inputs"
 
-func head(pairs ...string) http.Header {
+func headers(pairs ...string) http.Header {
 	h := http.Header{}
 	for i := 0; i < len(pairs); i += 2 {
 		h[pairs[i]] = append(h[pairs[i]], pairs[i+1])
@@ -194,8 +195,8 @@ func head(pairs ...string) http.Header {
 	return h
 }
 
-// raw sends bytes on a connection of its own, and gives the connection.
-func raw(t *testing.T, addr, text string) net.Conn {
+// sendRaw writes text to a new connection and returns the connection.
+func sendRaw(t *testing.T, addr, text string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -211,8 +212,8 @@ func raw(t *testing.T, addr, text string) net.Conn {
 	return c
 }
 
-// answers reads the status lines of all answers until the server closes.
-func answers(t *testing.T, c net.Conn) (list []string) {
+// readStatuses returns the status codes of all responses until the server closes the connection.
+func readStatuses(t *testing.T, c net.Conn) (list []string) {
 	t.Helper()
 	b := bufio.NewReader(c)
 	for {
@@ -228,41 +229,41 @@ func answers(t *testing.T, c net.Conn) (list []string) {
 			t.Fatal(err)
 		}
 		list = append(list, resp.Status[:3])
-		if own := resp.StatusCode == 403 || resp.StatusCode == 408 || resp.StatusCode == 413; own && !bytes.Contains(body, []byte(`"status":`+resp.Status[:3])) {
+		if isProblem := resp.StatusCode == 403 || resp.StatusCode == 408 || resp.StatusCode == 413; isProblem && !bytes.Contains(body, []byte(`"status":`+resp.Status[:3])) {
 			t.Errorf("%s %s", resp.Status, body)
 		}
 	}
 }
 
-// pipes is a listener for a bubble, in which short time limits do not depend on the machine.
-type pipes struct {
+// pipeListener is a listener for a bubble, in which short time limits do not depend on the machine.
+type pipeListener struct {
 	addr  net.Addr
 	conns chan net.Conn
 }
 
-func (p *pipes) Addr() net.Addr { return p.addr }
+func (p *pipeListener) Addr() net.Addr { return p.addr }
 
-func (p *pipes) Close() error { close(p.conns); return nil }
+func (p *pipeListener) Close() error { close(p.conns); return nil }
 
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	if c, ok := <-p.conns; ok {
 		return c, nil
 	}
 	return nil, net.ErrClosed
 }
 
-// takeInBubble is take without sockets. post begins a request; rest is its last header and what follows.
-func takeInBubble(t *testing.T, in Inputs, change func(*Server)) (post func(rest string) net.Conn) {
+// serveInputsInBubble is take without sockets. post begins a request; rest is its last header and what follows.
+func serveInputsInBubble(t *testing.T, in Inputs, change func(*Server)) (post func(rest string) net.Conn) {
 	conns := make(chan net.Conn)
-	take(t, in, func(s *Server) {
+	serveInputs(t, in, func(s *Server) {
 		s.listener.Close()
-		s.listener = &pipes{s.listener.Addr(), conns}
+		s.listener = &pipeListener{s.listener.Addr(), conns}
 		change(s)
 	})
 	return func(rest string) net.Conn {
-		c, theirs := net.Pipe()
+		c, serverEnd := net.Pipe()
 		t.Cleanup(func() { c.Close() })
-		conns <- theirs
+		conns <- serverEnd
 		_, err := fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nConnection: close\r\n%s", run1, rest)
 		if err := errors.Join(err, c.SetDeadline(time.Now().Add(30*time.Second))); err != nil {
 			t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"postrider/executor"
+	"postrider/executor/query"
+	"postrider/internal/retry"
 )
 
 // ErrNotReady: the node has only just started, and does not know its agents yet.
@@ -20,8 +22,8 @@ type Node interface {
 	// Submit stores an input and returns once it is durable; its step begins soon. Errors: those of executor.Submit, and
 	// ErrNotReady.
 	Submit(ctx context.Context, in executor.Input) (executor.Submitted, error)
-	// FindInput errors: those of executor.FindInput.
-	FindInput(ctx context.Context, tenant, run, id string) (executor.InputInfo, error)
+	// FindInput errors: those of query.FindInput.
+	FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error)
 }
 
 // Inputs is what a server of a node's inputs needs.
@@ -30,24 +32,24 @@ type Inputs struct {
 	Token *Token // that clients have to show; nil: none, which takes a loopback address
 }
 
-// inputs answers everything under /v1/.
-type inputs struct {
+// inputAPI handles every path under /v1/.
+type inputAPI struct {
 	Inputs
 	limits
 	host string // that was given to listen on
 	log  *slog.Logger
 
-	requested, held atomic.Int64  // of limits.requests and limits.bytes
-	looks           chan struct{} // one for each look at an input: it reads the data too, and readers are few
-	warned          atomic.Int64  // when, in Unix seconds
+	activeRequests, bufferedBytes atomic.Int64  // limited by maxRequests and maxBuffered
+	lookupSlots                   chan struct{} // semaphore: a lookup also reads the input's data, and read connections are few
+	throttle                      retry.Throttle
 }
 
-func newInputs(in Inputs, host string, l limits, log *slog.Logger) *inputs {
-	return &inputs{Inputs: in, limits: l, host: host, log: log, looks: make(chan struct{}, 4)}
+func newInputAPI(in Inputs, host string, l limits, log *slog.Logger) *inputAPI {
+	return &inputAPI{Inputs: in, limits: l, host: host, log: log, lookupSlots: make(chan struct{}, 4)}
 }
 
-func (i *inputs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	p := i.answer(w, r)
+func (i *inputAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p := i.route(w, r)
 	if p == nil {
 		return
 	}
@@ -58,17 +60,16 @@ func (i *inputs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.write(w)
 }
 
-// warn says at most once a minute that clients are sent away.
-func (i *inputs) warn(p *problem) {
-	now, last := time.Now().Unix(), i.warned.Load()
-	if now-last >= 60 && i.warned.CompareAndSwap(last, now) {
+// warn logs at most once a minute that requests are rejected.
+func (i *inputAPI) warn(p *problem) {
+	if i.throttle.Allow("rejected") {
 		i.log.Warn("inputs are not taken", "code", p.Status, "reason", cmp.Or(p.reason, reasonOther))
 	}
 }
 
-// answer answers, or says why not.
-func (i *inputs) answer(w http.ResponseWriter, r *http.Request) *problem {
-	if reason := foreign(r, i.host); reason != "" {
+// route authorizes and dispatches a request. It either writes the response or returns a problem.
+func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *problem {
+	if reason := crossSiteReason(r, i.host); reason != "" {
 		return newProblem(http.StatusForbidden, "%s", reason)
 	}
 	if !i.Token.allows(r.Header) {
@@ -79,15 +80,15 @@ func (i *inputs) answer(w http.ResponseWriter, r *http.Request) *problem {
 	if !ok {
 		return newProblem(http.StatusNotFound, "there is no such path")
 	}
-	if i.requested.Add(1) > i.requests {
-		i.requested.Add(-1)
-		return tryLater(reasonFlood, time.Second, "more than %d requests are being answered", i.requests)
+	if i.activeRequests.Add(1) > i.maxRequests {
+		i.activeRequests.Add(-1)
+		return unavailable(reasonFlood, time.Second, "more than %d requests are being answered", i.maxRequests)
 	}
-	defer i.requested.Add(-1)
+	defer i.activeRequests.Add(-1)
 	switch {
-	case !t.one && r.Method == http.MethodPost:
+	case !t.hasID && r.Method == http.MethodPost:
 		return i.post(w, r, t)
-	case !t.one:
+	case !t.hasID:
 		w.Header().Set("Allow", "POST")
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
 		return i.get(w, r, t)

@@ -22,9 +22,9 @@ import (
 // TestEveryAnswer has each way to be refused, on a real store, with the field that is to blame. Nothing refused is stored.
 func TestEveryAnswer(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
+	addr := serveInputs(t, Inputs{Node: node}, nil)
 	for _, r := range []request{
-		{body: `1`, header: head("Idempotency-Key", "taken")},
+		{body: `1`, header: headers("Idempotency-Key", "taken")},
 		{path: "/v1/tenants/default/agents/a/runs/over/inputs", body: `1`},
 		{path: "/v1/tenants/default/agents/a/runs/theirs/inputs", body: `1`},
 	} {
@@ -32,9 +32,9 @@ func TestEveryAnswer(t *testing.T) {
 			t.Fatalf("%d %s", code, body)
 		}
 	}
-	write(t, node.Store, "UPDATE run SET status = 'done' WHERE name = 'over'")
-	write(t, node.Store, "UPDATE run SET agent = 'b' WHERE name = 'theirs'")
-	before := value(t, node.Store, "SELECT count(*) FROM inbox")
+	execSQL(t, node.Store, "UPDATE run SET status = 'done' WHERE name = 'over'")
+	execSQL(t, node.Store, "UPDATE run SET agent = 'b' WHERE name = 'theirs'")
+	before := queryString(t, node.Store, "SELECT count(*) FROM inbox")
 
 	const tenants = "/v1/tenants/default/agents/a"
 	for _, c := range []struct {
@@ -51,18 +51,18 @@ func TestEveryAnswer(t *testing.T) {
 		{"no node", request{path: "/v1/tenants/default/agents/a@/runs/r/inputs", body: `1`}, 400, "agent", "node"},
 		{"run", request{path: tenants + "/runs/~node/inputs", body: `1`}, 400, "run", "has a character other than"},
 		{"long run", request{path: tenants + "/runs/" + strings.Repeat("r", 65) + "/inputs", body: `1`}, 400, "run", "longer than 64 bytes"},
-		{"reserved id", request{body: `1`, header: head("Idempotency-Key", "pr:n/t/r/c")}, 400, "Idempotency-Key", "pr:"},
-		{"long id", request{body: `1`, header: head("Idempotency-Key", strings.Repeat("i", 513))}, 400, "Idempotency-Key", "513 bytes"},
-		{"id in Latin-1", request{body: `1`, header: head("Idempotency-Key", "caf\xe9")}, 400, "Idempotency-Key", "UTF-8"},
-		{"control character in the id", request{body: `1`, header: head("Idempotency-Key", "a\u0085b")}, 400, "Idempotency-Key", "control character"},
-		{"empty id", request{body: `1`, header: head("Idempotency-Key", "")}, 400, "Idempotency-Key", "is empty"},
-		{"quoted empty id", request{body: `1`, header: head("Idempotency-Key", `""`)}, 400, "Idempotency-Key", "is empty"},
-		{"open quote", request{body: `1`, header: head("Idempotency-Key", `"a`)}, 400, "Idempotency-Key", "does not end"},
-		{"backslash at the end", request{body: `1`, header: head("Idempotency-Key", `"a\`)}, 400, "Idempotency-Key", "does not end"},
-		{"wrong escape", request{body: `1`, header: head("Idempotency-Key", `"a\n"`)}, 400, "Idempotency-Key", "backslash"},
-		{"parameters of the id", request{body: `1`, header: head("Idempotency-Key", `"a";b=1`)}, 400, "Idempotency-Key", "follows"},
-		{"two ids", request{body: `1`, header: head("Idempotency-Key", "a", "Idempotency-Key", "b")}, 400, "Idempotency-Key", "more than once"},
-		{"id without a run", request{path: tenants + "/inputs", body: `1`, header: head("Idempotency-Key", "a")}, 400, "Idempotency-Key", "within a run"},
+		{"reserved id", request{body: `1`, header: headers("Idempotency-Key", "pr:n/t/r/c")}, 400, "Idempotency-Key", "pr:"},
+		{"long id", request{body: `1`, header: headers("Idempotency-Key", strings.Repeat("i", 513))}, 400, "Idempotency-Key", "513 bytes"},
+		{"id in Latin-1", request{body: `1`, header: headers("Idempotency-Key", "caf\xe9")}, 400, "Idempotency-Key", "UTF-8"},
+		{"control character in the id", request{body: `1`, header: headers("Idempotency-Key", "a\u0085b")}, 400, "Idempotency-Key", "control character"},
+		{"empty id", request{body: `1`, header: headers("Idempotency-Key", "")}, 400, "Idempotency-Key", "is empty"},
+		{"quoted empty id", request{body: `1`, header: headers("Idempotency-Key", `""`)}, 400, "Idempotency-Key", "is empty"},
+		{"open quote", request{body: `1`, header: headers("Idempotency-Key", `"a`)}, 400, "Idempotency-Key", "does not end"},
+		{"backslash at the end", request{body: `1`, header: headers("Idempotency-Key", `"a\`)}, 400, "Idempotency-Key", "does not end"},
+		{"wrong escape", request{body: `1`, header: headers("Idempotency-Key", `"a\n"`)}, 400, "Idempotency-Key", "backslash"},
+		{"parameters of the id", request{body: `1`, header: headers("Idempotency-Key", `"a";b=1`)}, 400, "Idempotency-Key", "follows"},
+		{"two ids", request{body: `1`, header: headers("Idempotency-Key", "a", "Idempotency-Key", "b")}, 400, "Idempotency-Key", "more than once"},
+		{"id without a run", request{path: tenants + "/inputs", body: `1`, header: headers("Idempotency-Key", "a")}, 400, "Idempotency-Key", "within a run"},
 		{"empty type", request{path: run1 + "?type=", body: `1`}, 400, "type", "0 bytes"},
 		{"control character in the type", request{path: run1 + "?type=a%0Ab", body: `1`}, 400, "type", "control character"},
 		{"two types", request{path: run1 + "?type=a&type=b", body: `1`}, 400, "type", "more than once"},
@@ -102,36 +102,36 @@ func TestEveryAnswer(t *testing.T) {
 		{"dots", request{path: run1 + "/../inputs", body: `1`}, 404, "", "no such path"},
 
 		{"method", request{method: "PUT", body: `1`}, 405, "", "POST"},
-		{"options", request{method: "OPTIONS", header: head("Access-Control-Request-Method", "POST")}, 405, "", "POST"},
+		{"options", request{method: "OPTIONS", header: headers("Access-Control-Request-Method", "POST")}, 405, "", "POST"},
 		{"inputs cannot be listed", request{method: "GET"}, 405, "", "POST"},
 		{"one cannot be posted", request{path: run1 + "/taken", body: `1`}, 405, "", "GET"},
 
-		{"id with other data", request{body: `2`, header: head("Idempotency-Key", "taken")}, 409, "", "other content"},
-		{"id with another type", request{path: run1 + "?type=x", body: `1`, header: head("Idempotency-Key", "taken")}, 409, "", "other content"},
+		{"id with other data", request{body: `2`, header: headers("Idempotency-Key", "taken")}, 409, "", "other content"},
+		{"id with another type", request{path: run1 + "?type=x", body: `1`, header: headers("Idempotency-Key", "taken")}, 409, "", "other content"},
 		{"done run", request{path: tenants + "/runs/over/inputs", body: `1`}, 409, "", "takes no input"},
 		{"other agent's run", request{path: tenants + "/runs/theirs/inputs", body: `1`}, 409, "", "belongs to agent b"},
 
 		{"too large", request{body: strings.Repeat(" ", maxBody) + "1"}, 413, "data", "8388608"},
 
-		{"form", request{body: `1`, header: head("Content-Type", "application/x-www-form-urlencoded")}, 415, "Content-Type", ""},
-		{"text, as a page may send", request{body: `1`, header: head("Content-Type", "text/plain")}, 415, "Content-Type", ""},
+		{"form", request{body: `1`, header: headers("Content-Type", "application/x-www-form-urlencoded")}, 415, "Content-Type", ""},
+		{"text, as a page may send", request{body: `1`, header: headers("Content-Type", "text/plain")}, 415, "Content-Type", ""},
 		{"none", request{body: `1`, header: http.Header{"Content-Type": nil}}, 415, "Content-Type", ""},
-		{"two kinds", request{body: `1`, header: head("Content-Type", "application/json", "Content-Type", "application/json")}, 415, "Content-Type", ""},
-		{"CloudEvents", request{body: `1`, header: head("Content-Type", "application/cloudevents+json")}, 415, "Content-Type", ""},
-		{"charset", request{body: `1`, header: head("Content-Type", "application/json; charset=utf-16")}, 415, "Content-Type", ""},
-		{"other parameter", request{body: `1`, header: head("Content-Type", "application/json; version=1")}, 415, "Content-Type", ""},
-		{"compressed", request{body: `1`, header: head("Content-Encoding", "gzip")}, 415, "Content-Type", ""},
+		{"two kinds", request{body: `1`, header: headers("Content-Type", "application/json", "Content-Type", "application/json")}, 415, "Content-Type", ""},
+		{"CloudEvents", request{body: `1`, header: headers("Content-Type", "application/cloudevents+json")}, 415, "Content-Type", ""},
+		{"charset", request{body: `1`, header: headers("Content-Type", "application/json; charset=utf-16")}, 415, "Content-Type", ""},
+		{"other parameter", request{body: `1`, header: headers("Content-Type", "application/json; version=1")}, 415, "Content-Type", ""},
+		{"compressed", request{body: `1`, header: headers("Content-Encoding", "gzip")}, 415, "Content-Type", ""},
 
-		{"foreign host", request{body: `1`, header: head("Host", "evil.example:8420")}, 403, "", "Host"},
-		{"host that looks like an address", request{body: `1`, header: head("Host", "127.0.0.1.evil.example")}, 403, "", "Host"},
-		{"foreign origin", request{body: `1`, header: head("Origin", "http://evil.example")}, 403, "", "Origin"},
-		{"another port's origin", request{body: `1`, header: head("Origin", "http://127.0.0.1:1")}, 403, "", "Origin"},
-		{"origin by another scheme", request{body: `1`, header: head("Origin", "https://"+addr)}, 403, "", "Origin"},
-		{"origin that begins like this one", request{body: `1`, header: head("Origin", "http://"+addr+".evil.example")}, 403, "", "Origin"},
-		{"opaque origin", request{body: `1`, header: head("Origin", "null")}, 403, "", "Origin"},
-		{"two origins", request{body: `1`, header: head("Origin", "http://"+addr, "Origin", "http://"+addr)}, 403, "", "Origin"},
-		{"another site", request{body: `1`, header: head("Sec-Fetch-Site", "cross-site")}, 403, "", "site"},
-		{"same site, another origin", request{method: "GET", path: run1 + "/taken", header: head("Sec-Fetch-Site", "same-site")}, 403, "", "site"},
+		{"foreign host", request{body: `1`, header: headers("Host", "evil.example:8420")}, 403, "", "Host"},
+		{"host that looks like an address", request{body: `1`, header: headers("Host", "127.0.0.1.evil.example")}, 403, "", "Host"},
+		{"foreign origin", request{body: `1`, header: headers("Origin", "http://evil.example")}, 403, "", "Origin"},
+		{"another port's origin", request{body: `1`, header: headers("Origin", "http://127.0.0.1:1")}, 403, "", "Origin"},
+		{"origin by another scheme", request{body: `1`, header: headers("Origin", "https://"+addr)}, 403, "", "Origin"},
+		{"origin that begins like this one", request{body: `1`, header: headers("Origin", "http://"+addr+".evil.example")}, 403, "", "Origin"},
+		{"opaque origin", request{body: `1`, header: headers("Origin", "null")}, 403, "", "Origin"},
+		{"two origins", request{body: `1`, header: headers("Origin", "http://"+addr, "Origin", "http://"+addr)}, 403, "", "Origin"},
+		{"another site", request{body: `1`, header: headers("Sec-Fetch-Site", "cross-site")}, 403, "", "site"},
+		{"same site, another origin", request{method: "GET", path: run1 + "/taken", header: headers("Sec-Fetch-Site", "same-site")}, 403, "", "site"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			code, body, header := c.r.send(t, addr)
@@ -156,7 +156,7 @@ func TestEveryAnswer(t *testing.T) {
 			}
 		})
 	}
-	if after := value(t, node.Store, "SELECT count(*) FROM inbox"); after != before {
+	if after := queryString(t, node.Store, "SELECT count(*) FROM inbox"); after != before {
 		t.Errorf("%s inputs are stored, and %s before", after, before)
 	}
 }
@@ -165,25 +165,25 @@ func TestEveryAnswer(t *testing.T) {
 func TestAccepted(t *testing.T) {
 	node := newNode(t)
 	const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
-	addr := take(t, Inputs{Node: node}, func(s *Server) { s.host = "gateway.lan" })
+	addr := serveInputs(t, Inputs{Node: node}, func(s *Server) { s.host = "gateway.lan" })
 	for _, c := range []struct {
 		name string
 		r    request
 		want string // type, id, trace
 	}{
-		{"plain", request{header: head("Idempotency-Key", "1")}, "message 1 "},
-		{"all", request{path: run1 + "?type=order%20placed&in=1h", header: head("Idempotency-Key", "2", "Traceparent", trace)}, "order placed 2 " + trace},
-		{"quoted id", request{header: head("Idempotency-Key", `"a \"b\" \\ "`)}, `message a "b" \  `},
-		{"charset", request{header: head("Content-Type", "Application/JSON;charset=UTF-8", "Idempotency-Key", "3")}, "message 3 "},
-		{"invalid trace", request{header: head("Idempotency-Key", "4", "Traceparent", "00-0-0-0")}, "message 4 "},
-		{"its own origin", request{header: head("Idempotency-Key", "5", "Origin", "http://"+addr, "Sec-Fetch-Site", "same-origin")}, "message 5 "},
-		{"localhost", request{header: head("Idempotency-Key", "6", "Host", "LocalHost:1")}, "message 6 "},
-		{"default port", request{header: head("Idempotency-Key", "7", "Host", "localhost:80", "Origin", "http://localhost")}, "message 7 "},
-		{"IPv6", request{header: head("Idempotency-Key", "8", "Host", "[::1]:8420")}, "message 8 "},
-		{"IPv6 without a port", request{header: head("Idempotency-Key", "9", "Host", "[::1]")}, "message 9 "},
-		{"address of another interface", request{header: head("Idempotency-Key", "10", "Host", "192.0.2.1")}, "message 10 "},
-		{"name to listen on", request{header: head("Idempotency-Key", "11", "Host", "Gateway.lan:80")}, "message 11 "},
-		{"by hand", request{header: head("Idempotency-Key", "12", "Sec-Fetch-Site", "none")}, "message 12 "},
+		{"plain", request{header: headers("Idempotency-Key", "1")}, "message 1 "},
+		{"all", request{path: run1 + "?type=order%20placed&in=1h", header: headers("Idempotency-Key", "2", "Traceparent", trace)}, "order placed 2 " + trace},
+		{"quoted id", request{header: headers("Idempotency-Key", `"a \"b\" \\ "`)}, `message a "b" \  `},
+		{"charset", request{header: headers("Content-Type", "Application/JSON;charset=UTF-8", "Idempotency-Key", "3")}, "message 3 "},
+		{"invalid trace", request{header: headers("Idempotency-Key", "4", "Traceparent", "00-0-0-0")}, "message 4 "},
+		{"its own origin", request{header: headers("Idempotency-Key", "5", "Origin", "http://"+addr, "Sec-Fetch-Site", "same-origin")}, "message 5 "},
+		{"localhost", request{header: headers("Idempotency-Key", "6", "Host", "LocalHost:1")}, "message 6 "},
+		{"default port", request{header: headers("Idempotency-Key", "7", "Host", "localhost:80", "Origin", "http://localhost")}, "message 7 "},
+		{"IPv6", request{header: headers("Idempotency-Key", "8", "Host", "[::1]:8420")}, "message 8 "},
+		{"IPv6 without a port", request{header: headers("Idempotency-Key", "9", "Host", "[::1]")}, "message 9 "},
+		{"address of another interface", request{header: headers("Idempotency-Key", "10", "Host", "192.0.2.1")}, "message 10 "},
+		{"name to listen on", request{header: headers("Idempotency-Key", "11", "Host", "Gateway.lan:80")}, "message 11 "},
+		{"by hand", request{header: headers("Idempotency-Key", "12", "Sec-Fetch-Site", "none")}, "message 12 "},
 	} {
 		c.r.body = `{"n":1}`
 		code, body, header := c.r.send(t, addr)
@@ -192,7 +192,7 @@ func TestAccepted(t *testing.T) {
 			t.Errorf("%s: %d %s", c.name, code, body)
 			continue
 		}
-		got := value(t, node.Store, "SELECT type || ' ' || input_id || ' ' || COALESCE(trace, '') FROM inbox WHERE input_id = ? AND source = 'http'", out.ID)
+		got := queryString(t, node.Store, "SELECT type || ' ' || input_id || ' ' || COALESCE(trace, '') FROM inbox WHERE input_id = ? AND source = 'http'", out.ID)
 		if got != c.want {
 			t.Errorf("%s: stored %q, not %q", c.name, got, c.want)
 		}
@@ -210,7 +210,7 @@ func TestAccepted(t *testing.T) {
 	if want := "/v1/tenants/t-1/agents/a/runs/" + out.Run + "/inputs/" + out.ID; header.Get("Location") != want {
 		t.Errorf("Location %s, not %s", header.Get("Location"), want)
 	}
-	if at, want := value(t, node.Store, "SELECT at_us FROM inbox WHERE run_name = ?", out.Run),
+	if at, want := queryString(t, node.Store, "SELECT at_us FROM inbox WHERE run_name = ?", out.Run),
 		fmt.Sprint(time.Date(2031, 1, 31, 11, 0, 0, 500_000_000, time.UTC).UnixMicro()); at != want {
 		t.Errorf("due at %s, not %s", at, want)
 	}
@@ -219,12 +219,12 @@ func TestAccepted(t *testing.T) {
 // An input for another node is addressed as an agent's commands are.
 func TestInputForAnotherNode(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
-	code, body, header := request{path: "/v1/tenants/default/agents/b@n2/runs/r/inputs", body: `1`, header: head("Idempotency-Key", "i")}.send(t, addr)
+	addr := serveInputs(t, Inputs{Node: node}, nil)
+	code, body, header := request{path: "/v1/tenants/default/agents/b@n2/runs/r/inputs", body: `1`, header: headers("Idempotency-Key", "i")}.send(t, addr)
 	if code != 202 || header.Get("Location") != "/v1/tenants/default/agents/b@n2/runs/r/inputs/i" {
 		t.Fatalf("%d %s %v", code, body, header)
 	}
-	if got := value(t, node.Store, "SELECT agent || '@' || node FROM inbox"); got != "b@n2" {
+	if got := queryString(t, node.Store, "SELECT agent || '@' || node FROM inbox"); got != "b@n2" {
 		t.Errorf("for %s", got)
 	}
 	for path, want := range map[string]int{header.Get("Location"): 200, "/v1/tenants/default/agents/b/runs/r/inputs/i": 200,
@@ -238,15 +238,15 @@ func TestInputForAnotherNode(t *testing.T) {
 // What JSON parsers tend to change is kept to the byte.
 func TestBytesAreKept(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
+	addr := serveInputs(t, Inputs{Node: node}, nil)
 	for i, data := range []string{
 		`9007199254740993`, `0.10`, `-0.0`, `1E400`, `"\ud800"`, `"\udc00\ud800"`, `{"a":1,"a":2}`, `{"":{}}`, " \r\n\t{ \"a\" : [ ] } \n",
 		`"<&>\u003c\/"`, "\"\u2028\u007f\"", `"` + strings.Repeat("x", 300_000) + `"`, strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000),
 	} {
 		id := fmt.Sprint(i)
-		if code, body, _ := (request{body: data, header: head("Idempotency-Key", id)}).send(t, addr); code != 202 {
+		if code, body, _ := (request{body: data, header: headers("Idempotency-Key", id)}).send(t, addr); code != 202 {
 			t.Errorf("%.40q: %d %s", data, code, body)
-		} else if got := value(t, node.Store, "SELECT data FROM inbox WHERE input_id = ?", id); got != data {
+		} else if got := queryString(t, node.Store, "SELECT data FROM inbox WHERE input_id = ?", id); got != data {
 			t.Errorf("%.40q became %.40q", data, got)
 		}
 	}
@@ -255,7 +255,7 @@ func TestBytesAreKept(t *testing.T) {
 // Of many who send one input at once, one stores it, and the others learn that it is there.
 func TestOneIDCountsOnce(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
+	addr := serveInputs(t, Inputs{Node: node}, nil)
 	const senders = 20
 	answers := make(chan string, senders)
 	var wg sync.WaitGroup
@@ -267,7 +267,7 @@ func TestOneIDCountsOnce(t *testing.T) {
 			if i%2 == 0 {
 				key = `"order 17"` // the same
 			}
-			code, body, header := request{body: `{"n":1}`, header: head("Idempotency-Key", key)}.send(t, addr)
+			code, body, header := request{body: `{"n":1}`, header: headers("Idempotency-Key", key)}.send(t, addr)
 			answers <- fmt.Sprint(code, " ", header.Get("Location"), " ", body)
 		})
 	}
@@ -284,7 +284,7 @@ func TestOneIDCountsOnce(t *testing.T) {
 	if count[first] != 1 || count[again] != senders-1 {
 		t.Errorf("%v", count)
 	}
-	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "1" {
+	if n := queryString(t, node.Store, "SELECT count(*) FROM inbox"); n != "1" {
 		t.Errorf("%s inputs", n)
 	}
 }
@@ -323,7 +323,7 @@ func TestTraceparent(t *testing.T) {
 // TestRawRequests has what no client library sends.
 func TestRawRequests(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
+	addr := serveInputs(t, Inputs{Node: node}, nil)
 	const start = "POST " + run1 + " HTTP/1.1\r\n"
 	const tail = "Content-Type: application/json\r\nConnection: close\r\n"
 	for _, c := range []struct{ name, text, want string }{
@@ -354,7 +354,7 @@ func TestRawRequests(t *testing.T) {
 		{"broken escape in the path", "POST " + run1 + "/%zz HTTP/1.1\r\nHost: localhost\r\n" + tail + "Content-Length: 1\r\n\r\n1", "400"},
 		{"asterisk", "OPTIONS * HTTP/1.1\r\nHost: localhost\r\n" + tail + "\r\n", "200"},
 	} {
-		if got := strings.Join(answers(t, raw(t, addr, c.text)), " "); got != c.want {
+		if got := strings.Join(readStatuses(t, sendRaw(t, addr, c.text)), " "); got != c.want {
 			t.Errorf("%s: %s, not %s", c.name, got, c.want)
 		}
 	}
@@ -362,9 +362,9 @@ func TestRawRequests(t *testing.T) {
 
 // Who asks before sending is told to go on only once the rest of the request is right.
 func TestExpectContinue(t *testing.T) {
-	addr := take(t, Inputs{Node: newNode(t)}, nil)
+	addr := serveInputs(t, Inputs{Node: newNode(t)}, nil)
 	ask := func(header string) (c net.Conn, line string) {
-		c = raw(t, addr, "POST "+run1+" HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nExpect: 100-continue\r\nConnection: close\r\n"+header+"\r\n\r\n")
+		c = sendRaw(t, addr, "POST "+run1+" HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nExpect: 100-continue\r\nConnection: close\r\n"+header+"\r\n\r\n")
 		line, err := bufio.NewReaderSize(c, 16).ReadString('\n')
 		if err != nil {
 			t.Fatal(err)
@@ -391,7 +391,7 @@ func TestExpectContinue(t *testing.T) {
 
 // Relays and folds have no inputs.
 func TestNoInputsWithoutANode(t *testing.T) {
-	if code, _, _ := get(t, "POST", start(t, prometheus.NewRegistry())+run1); code != 404 {
+	if code, _, _ := get(t, "POST", serveMonitoring(t, prometheus.NewRegistry())+run1); code != 404 {
 		t.Errorf("%d", code)
 	}
 }
@@ -401,13 +401,13 @@ func TestLogsTellNothing(t *testing.T) {
 	for _, level := range []slog.Level{slog.LevelInfo, slog.LevelDebug} {
 		var log lockedBuffer
 		node := newNode(t)
-		addr := take(t, Inputs{Node: node, Token: token(t, "secret-secret-secret")}, func(s *Server) {
+		addr := serveInputs(t, Inputs{Node: node, Token: token(t, "secret-secret-secret")}, func(s *Server) {
 			s.log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: level}))
 		})
 		for _, auth := range []string{"Bearer secret-secret-secret", "Bearer wrong-wrong-wrong-secret"} {
 			for _, body := range []string{`"payload"`, `"payload`, `"payload 2"`} {
-				request{body: body, header: head("Idempotency-Key", "order-17", "Authorization", auth)}.send(t, addr)
-				request{method: "GET", path: run1 + "/order-17-unknown", header: head("Authorization", auth)}.send(t, addr)
+				request{body: body, header: headers("Idempotency-Key", "order-17", "Authorization", auth)}.send(t, addr)
+				request{method: "GET", path: run1 + "/order-17-unknown", header: headers("Authorization", auth)}.send(t, addr)
 			}
 		}
 		text := log.String()

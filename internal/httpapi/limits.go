@@ -2,18 +2,19 @@ package httpapi
 
 import "time"
 
-// limits are bounds of a server; all but header are of the inputs API.
+// limits protect the server from slow or numerous clients. All but the first two apply only to the inputs API.
 type limits struct {
-	header   time.Duration // for all of a request without a body
-	answer   time.Duration // to make one, and for the client to read it
-	requests int64         // being answered at once
-	bytes    int64         // of bodies in hand at once
-	silence  time.Duration // of a client within its body
-	body     time.Duration // for all of a body
-	store    time.Duration // for a place in a transaction, or a look at an input
+	headerTimeout   time.Duration // to read a whole request that has no body
+	writeTimeout    time.Duration // to produce a response, and for the client to read it
+	maxRequests     int64         // requests in flight
+	maxBuffered     int64         // body bytes in memory, over all requests
+	bodyIdleTimeout time.Duration // between two reads of a body
+	bodyTimeout     time.Duration // to read a whole body
+	storeTimeout    time.Duration // to wait for a transaction, or to look up an input
 }
 
-// usualLimits let the largest body come at 28 KB/s, and take 64 MiB for bodies at most.
-var usualLimits = limits{
-	header: 5 * time.Second, answer: 20 * time.Second, requests: 256, bytes: 64 << 20, silence: 10 * time.Second, body: 5 * time.Minute, store: 30 * time.Second,
+// defaultLimits allow the largest body at 28 KB/s, and use at most 64 MiB for bodies.
+var defaultLimits = limits{
+	headerTimeout: 5 * time.Second, writeTimeout: 20 * time.Second, maxRequests: 256, maxBuffered: 64 << 20,
+	bodyIdleTimeout: 10 * time.Second, bodyTimeout: 5 * time.Minute, storeTimeout: 30 * time.Second,
 }

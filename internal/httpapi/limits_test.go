@@ -22,7 +22,7 @@ import (
 // The API and the executor draw the line at the same byte.
 func TestLargestInput(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
+	addr := serveInputs(t, Inputs{Node: node}, nil)
 	largest := `"` + strings.Repeat("x", maxBody-2) + `"`
 	for i, chunked := range []bool{false, true} {
 		path := fmt.Sprintf("http://%s/v1/tenants/default/agents/a/runs/%d/inputs", addr, i)
@@ -43,7 +43,7 @@ func TestLargestInput(t *testing.T) {
 			}
 		}
 	}
-	if got := value(t, node.Store, "SELECT group_concat(length(data)) FROM inbox"); got != fmt.Sprintf("%d,%d", maxBody, maxBody) {
+	if got := queryString(t, node.Store, "SELECT group_concat(length(data)) FROM inbox"); got != fmt.Sprintf("%d,%d", maxBody, maxBody) {
 		t.Errorf("stored %s bytes", got)
 	}
 	_, err := executor.Submit(t.Context(), node.Store, executor.Input{Tenant: "d", Agent: "a", Type: "t", Data: []byte(largest + " ")})
@@ -66,7 +66,7 @@ func TestTryLater(t *testing.T) {
 		{errors.New("panic in a write: <b>\nstack"), 500, "", "other"},
 	} {
 		var log lockedBuffer
-		addr := take(t, Inputs{Node: fake(func(context.Context, executor.Input) (executor.Submitted, error) { return executor.Submitted{}, c.err })}, func(s *Server) {
+		addr := serveInputs(t, Inputs{Node: fakeNode(func(context.Context, executor.Input) (executor.Submitted, error) { return executor.Submitted{}, c.err })}, func(s *Server) {
 			s.log = slog.New(slog.NewTextHandler(&log, nil))
 		})
 		code, body, header := request{body: `1`}.send(t, addr)
@@ -82,16 +82,16 @@ func TestTryLater(t *testing.T) {
 // A disk without room refuses, and keeps nothing of what it refused: the same input is taken once there is room.
 func TestFullDisk(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
-	r := request{body: `"` + strings.Repeat("x", 1<<20) + `"`, header: head("Idempotency-Key", "i")}
-	write(t, node.Store, "PRAGMA max_page_count = 1") // SQLite makes it what there is
+	addr := serveInputs(t, Inputs{Node: node}, nil)
+	r := request{body: `"` + strings.Repeat("x", 1<<20) + `"`, header: headers("Idempotency-Key", "i")}
+	execSQL(t, node.Store, "PRAGMA max_page_count = 1") // SQLite makes it what there is
 	if code, body, header := r.send(t, addr); code != 503 || header.Get("Retry-After") != "60" || !strings.Contains(body, "disk is full") {
 		t.Errorf("%d %v %s", code, header, body)
 	}
-	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "0" {
+	if n := queryString(t, node.Store, "SELECT count(*) FROM inbox"); n != "0" {
 		t.Errorf("%s inputs", n)
 	}
-	write(t, node.Store, "PRAGMA max_page_count = 1000000")
+	execSQL(t, node.Store, "PRAGMA max_page_count = 1000000")
 	if code, body, _ := r.send(t, addr); code != 202 || !strings.Contains(body, `"duplicate":false`) {
 		t.Errorf("with room: %d %s", code, body)
 	}
@@ -99,15 +99,15 @@ func TestFullDisk(t *testing.T) {
 
 // A flood is sent away before it costs memory, and what is in hand goes on.
 func TestFlood(t *testing.T) {
-	inHand, release := make(chan struct{}), make(chan struct{})
-	addr := take(t, Inputs{Node: fake(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
-		inHand <- struct{}{}
+	inFlight, release := make(chan struct{}), make(chan struct{})
+	addr := serveInputs(t, Inputs{Node: fakeNode(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+		inFlight <- struct{}{}
 		select {
 		case <-release:
 		case <-ctx.Done():
 		}
 		return executor.Submitted{ID: "i", Run: "r"}, nil
-	})}, func(s *Server) { s.limits.requests, s.limits.bytes = 3, 100 })
+	})}, func(s *Server) { s.limits.maxRequests, s.limits.maxBuffered = 3, 100 })
 	codes := make(chan int, 3)
 	post := func(size int) {
 		code, _, _ := request{body: fmt.Sprintf("%*d", size, 1)}.send(t, addr)
@@ -116,7 +116,7 @@ func TestFlood(t *testing.T) {
 	taken := func() {
 		t.Helper()
 		select {
-		case <-inHand:
+		case <-inFlight:
 		case code := <-codes:
 			t.Fatalf("answered %d", code)
 		case <-time.After(20 * time.Second):
@@ -166,9 +166,9 @@ func TestSlowBody(t *testing.T) {
 
 func slowBody(t *testing.T) {
 	node := newNode(t)
-	post := takeInBubble(t, Inputs{Node: node}, func(s *Server) {
-		s.limits.header, s.limits.answer = 100*time.Millisecond, 100*time.Millisecond
-		s.limits.silence, s.limits.body = 300*time.Millisecond, 2*time.Second
+	post := serveInputsInBubble(t, Inputs{Node: node}, func(s *Server) {
+		s.limits.headerTimeout, s.limits.writeTimeout = 100*time.Millisecond, 100*time.Millisecond
+		s.limits.bodyIdleTimeout, s.limits.bodyTimeout = 300*time.Millisecond, 2*time.Second
 	})
 	begin := func(length int) net.Conn {
 		return post(fmt.Sprintf("Content-Length: %d\r\n\r\n", length))
@@ -185,12 +185,12 @@ func slowBody(t *testing.T) {
 	}
 	slow := begin(20)
 	drip(slow, 20)
-	if got := answers(t, slow); !slices.Equal(got, []string{"202"}) {
+	if got := readStatuses(t, slow); !slices.Equal(got, []string{"202"}) {
 		t.Errorf("a slow one: %v", got)
 	}
 	silent := begin(20)
 	drip(silent, 2)
-	if got := answers(t, silent); !slices.Equal(got, []string{"408"}) {
+	if got := readStatuses(t, silent); !slices.Equal(got, []string{"408"}) {
 		t.Errorf("a silent one: %v", got)
 	}
 	endless := begin(1 << 20)
@@ -207,7 +207,7 @@ func slowBody(t *testing.T) {
 	drip(gone, 2)
 	gone.Close()
 	synctest.Wait()
-	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "1" {
+	if n := queryString(t, node.Store, "SELECT count(*) FROM inbox"); n != "1" {
 		t.Errorf("%s inputs", n)
 	}
 }
@@ -218,16 +218,18 @@ func TestSlowCommit(t *testing.T) {
 }
 
 func slowCommit(t *testing.T) {
-	post := takeInBubble(t, Inputs{Node: fake(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
+	post := serveInputsInBubble(t, Inputs{Node: fakeNode(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
 		select {
 		case <-ctx.Done():
 			return executor.Submitted{}, context.Cause(ctx)
 		case <-time.After(300 * time.Millisecond):
 			return executor.Submitted{Run: "r", ID: "i"}, nil
 		}
-	})}, func(s *Server) { s.limits.header, s.limits.silence = 50*time.Millisecond, 50*time.Millisecond })
+	})}, func(s *Server) {
+		s.limits.headerTimeout, s.limits.bodyIdleTimeout = 50*time.Millisecond, 50*time.Millisecond
+	})
 	for _, rest := range []string{"Content-Length: 1\r\n\r\n1", "Transfer-Encoding: chunked\r\n\r\n1\r\n1\r\n0\r\n\r\n"} {
-		if got := answers(t, post(rest)); !slices.Equal(got, []string{"202"}) {
+		if got := readStatuses(t, post(rest)); !slices.Equal(got, []string{"202"}) {
 			t.Errorf("%q: %v", rest, got)
 		}
 	}
@@ -236,14 +238,14 @@ func slowCommit(t *testing.T) {
 // A commit that hangs is not waited for without end, and what was refused meanwhile is not stored later.
 func TestStoreThatHangs(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, func(s *Server) { s.limits.store = 100 * time.Millisecond })
+	addr := serveInputs(t, Inputs{Node: node}, func(s *Server) { s.limits.storeTimeout = 100 * time.Millisecond })
 	hang, release := context.WithCancel(context.Background())
 	t.Cleanup(release)
-	inHand, done := make(chan struct{}), make(chan error, 1)
+	inFlight, done := make(chan struct{}), make(chan error, 1)
 	go func() {
-		done <- node.Write(context.Background(), func(context.Context, *sqlite.Tx) error { close(inHand); <-hang.Done(); return nil })
+		done <- node.Write(context.Background(), func(context.Context, *sqlite.Tx) error { close(inFlight); <-hang.Done(); return nil })
 	}()
-	<-inHand
+	<-inFlight
 	if code, body, header := (request{body: `1`}).send(t, addr); code != 503 || header.Get("Retry-After") == "" {
 		t.Errorf("%d %s", code, body)
 	}
@@ -251,8 +253,8 @@ func TestStoreThatHangs(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	write(t, node.Store, "UPDATE meta SET rewinds = rewinds") // behind it
-	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "0" {
+	execSQL(t, node.Store, "UPDATE meta SET rewinds = rewinds") // behind it
+	if n := queryString(t, node.Store, "SELECT count(*) FROM inbox"); n != "0" {
 		t.Errorf("%s inputs", n)
 	}
 }

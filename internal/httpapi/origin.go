@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// foreign says why a request may be a page's in some browser, and not its user's; "": it is not. Such a page reaches an
-// address that is only its user's to reach: from another origin (the browser says so), or from the page's own, whose name
-// resolves to the node's address by then. own is the host that was given to listen on.
-func foreign(r *http.Request, own string) string {
+// crossSiteReason returns why a request may come from a web page instead of the user, or "". A page can reach a loopback
+// address from another origin, which the browser reports, or from its own origin by DNS rebinding. listenHost is the host
+// that was passed to Listen.
+func crossSiteReason(r *http.Request, listenHost string) string {
 	host := hostOf(r.Host)
-	if _, err := netip.ParseAddr(host); err != nil && !strings.EqualFold(host, "localhost") && !strings.EqualFold(host, own) {
+	if _, err := netip.ParseAddr(host); err != nil && !strings.EqualFold(host, "localhost") && !strings.EqualFold(host, listenHost) {
 		return "Host is not localhost, an IP address, or the name that the node was told to listen on"
 	}
 	for i, origin := range r.Header.Values("Origin") {

@@ -10,7 +10,7 @@ type target struct {
 	tenant, agent string
 	run           string // "" of a new one
 	id            string
-	one           bool
+	hasID         bool
 }
 
 // path is the one name of an input.
@@ -43,7 +43,7 @@ func parsePath(escaped string) (t target, ok bool) {
 	}
 	t.run = s[1]
 	if len(s) == 4 {
-		t.id, t.one = s[3], true
+		t.id, t.hasID = s[3], true
 	}
-	return t, !t.one || t.id != ""
+	return t, !t.hasID || t.id != ""
 }

@@ -23,8 +23,8 @@ type problem struct {
 	Detail string `json:"detail,omitempty"`
 	Field  string `json:"field,omitempty"` // what of the request is wrong, in the words of README.md
 
-	retry  time.Duration // when the same request may have luck; 0: it will not
-	reason string        // of a 503, for the log; "": other
+	retryAfter time.Duration // when a retry may succeed; 0 if it cannot
+	reason     string        // of a 503, for the log; "": other
 }
 
 func newProblem(status int, format string, args ...any) *problem {
@@ -44,15 +44,15 @@ const (
 	reasonLimit    = "limit"    // of the node: free disk, pending records
 	reasonDisk     = "disk"     // its faults
 	reasonBusy     = "busy"     // the database
-	reasonFlood    = "flood"    // too many requests, or bytes, in hand
+	reasonFlood    = "flood"    // too many requests, or bytes, in flight
 	reasonStarting = "starting" // the node
 	reasonOther    = "other"    // it ends, or has a fault
 )
 
-// tryLater is a 503. Nothing was stored, except where the detail says otherwise.
-func tryLater(reason string, after time.Duration, format string, args ...any) *problem {
+// unavailable returns a 503. Nothing was stored, unless the detail says otherwise.
+func unavailable(reason string, after time.Duration, format string, args ...any) *problem {
 	p := newProblem(http.StatusServiceUnavailable, format, args...)
-	p.reason, p.retry = reason, after
+	p.reason, p.retryAfter = reason, after
 	return p
 }
 
@@ -73,35 +73,35 @@ func problemOf(err error) *problem {
 	case errors.Is(err, executor.ErrConflict):
 		return newProblem(http.StatusConflict, "%s", err)
 	case errors.Is(err, ErrNotReady):
-		return tryLater(reasonStarting, time.Second, "%s", err)
+		return unavailable(reasonStarting, time.Second, "%s", err)
 	case errors.Is(err, executor.ErrRefused):
-		return tryLater(reasonLimit, 30*time.Second, "%s", err)
+		return unavailable(reasonLimit, 30*time.Second, "%s", err)
 	case errors.Is(err, sqlite.ErrFull):
-		return tryLater(reasonFull, time.Minute, "%s", sqlite.ErrFull)
+		return unavailable(reasonFull, time.Minute, "%s", sqlite.ErrFull)
 	case errors.Is(err, sqlite.ErrBusy):
-		return tryLater(reasonBusy, time.Second, "%s", sqlite.ErrBusy)
+		return unavailable(reasonBusy, time.Second, "%s", sqlite.ErrBusy)
 	case errors.Is(err, sqlite.ErrUnknown):
-		return tryLater(reasonOther, 5*time.Second, "the node ends, and whether the input is stored is not known: under its id it can be sent again")
+		return unavailable(reasonOther, 5*time.Second, "the node ends, and whether the input is stored is not known: under its id it can be sent again")
 	case errors.Is(err, sqlite.ErrClosed), errors.Is(err, context.Canceled):
-		return tryLater(reasonOther, 5*time.Second, "the node ends")
+		return unavailable(reasonOther, 5*time.Second, "the node ends")
 	case errors.Is(err, context.DeadlineExceeded):
-		return tryLater(reasonBusy, 5*time.Second, "the database does not get to it")
+		return unavailable(reasonBusy, 5*time.Second, "the database does not get to it")
 	case sqlite.IsOutage(err):
-		return tryLater(reasonDisk, 10*time.Second, "the disk does not take it")
+		return unavailable(reasonDisk, 10*time.Second, "the disk does not take it")
 	}
 	reason, _, _ := strings.Cut(err.Error(), "\n") // a stack may follow
 	return newProblem(http.StatusInternalServerError, "%s", reason)
 }
 
 func (p *problem) write(w http.ResponseWriter) {
-	if p.retry > 0 {
-		w.Header().Set("Retry-After", strconv.Itoa(int(p.retry.Seconds())))
+	if p.retryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(int(p.retryAfter.Seconds())))
 	}
 	writeJSON(w, p.Status, "application/problem+json", p)
 }
 
-// answerFor bounds how long whoever asked may take to read its answer, counted from when there is one.
-const answerFor = 20 * time.Second
+// responseTimeout limits how long a client may take to read a response, from when the response is ready.
+const responseTimeout = 20 * time.Second
 
 // writeJSON answers. It escapes what HTML has a meaning for, and text that is not UTF-8 becomes U+FFFD.
 func writeJSON(w http.ResponseWriter, status int, contentType string, v any) {
@@ -109,7 +109,7 @@ func writeJSON(w http.ResponseWriter, status int, contentType string, v any) {
 	if err != nil {
 		panic(err) // structs of strings and numbers
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerFor)) // the server's began with the request
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout)) // the server's began with the request
 	h := w.Header()
 	h.Set("Content-Type", contentType)
 	h.Set("X-Content-Type-Options", "nosniff")

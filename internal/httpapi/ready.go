@@ -22,79 +22,79 @@ const (
 	statusFailing  = "failing"
 )
 
-// answer is the body of /readyz.
-type answer struct {
-	Status string   `json:"status"` // the worst of the checks
-	Checks []result `json:"checks"`
+// readiness is the body of /readyz.
+type readiness struct {
+	Status string        `json:"status"` // the worst of the checks
+	Checks []checkResult `json:"checks"`
 }
 
-type result struct {
+type checkResult struct {
 	Name   string `json:"name"`
 	Status string `json:"status"`
 	Detail string `json:"detail,omitempty"`
 }
 
-// askFor bounds a check: probes give up after a second or a few.
-const askFor = 2 * time.Second
+// checkTimeout limits one check, because probes give up after a few seconds.
+const checkTimeout = 2 * time.Second
 
-// inquirer asks one check, once at a time for all who want to know.
-type inquirer struct {
+// checker runs one check. Concurrent requests share a single call.
+type checker struct {
 	Check
-	asking *sync.WaitGroup // for those that have not returned
+	running *sync.WaitGroup // counts calls that have not returned
 
-	mu  sync.Mutex
-	now *inquiry // nil: none is under way
+	mu       sync.Mutex
+	inFlight *checkCall // nil between calls
 }
 
-type inquiry struct {
+type checkCall struct {
 	done   chan struct{}
-	result result // after done
+	result checkResult // after done
 }
 
-// ask joins the inquiry under way, or begins one, which goes on when whoever asked is gone.
-func (q *inquirer) ask(ctx context.Context) *inquiry {
+// start returns the call in flight, or starts one. The call continues if the client disconnects.
+func (q *checker) start(ctx context.Context) *checkCall {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.now != nil {
-		return q.now
+	if q.inFlight != nil {
+		return q.inFlight
 	}
-	now := &inquiry{done: make(chan struct{})}
-	q.now = now
-	q.asking.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, askFor)
+	call := &checkCall{done: make(chan struct{})}
+	q.inFlight = call
+	q.running.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
-		now.result = q.result(ctx)
+		call.result = q.run(ctx)
 		q.mu.Lock()
-		q.now = nil
+		q.inFlight = nil
 		q.mu.Unlock()
-		close(now.done)
+		close(call.done)
 	})
-	return now
+	return call
 }
 
-// ready answers 200 for ok and degraded, 503 for failing. ctx is the server's.
-func ready(ctx context.Context, w http.ResponseWriter, checks []*inquirer) {
-	limit := time.NewTimer(askFor + askFor/4) // for those that heed their context
+// serveReadiness responds with 200 for ok and degraded, and 503 for failing. ctx is the server's context.
+func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checker) {
+	limit := time.NewTimer(checkTimeout + checkTimeout/4) // lets checks that honor their context return first
 	defer limit.Stop()
-	a := answer{Status: statusOK, Checks: make([]result, len(checks))}
-	asked := make([]*inquiry, len(checks))
+	a := readiness{Status: statusOK, Checks: make([]checkResult, len(checks))}
+	calls := make([]*checkCall, len(checks))
 	for i, q := range checks {
-		asked[i] = q.ask(ctx)
+		calls[i] = q.start(ctx)
 	}
 	late := false
 	for i, q := range checks {
 		if !late {
 			select {
-			case <-asked[i].done:
+			case <-calls[i].done:
 			case <-limit.C:
 				late = true
 			}
 		}
 		select {
-		case <-asked[i].done:
-			a.Checks[i] = asked[i].result
+		case <-calls[i].done:
+			a.Checks[i] = calls[i].result
 		default:
-			a.Checks[i] = result{q.Name, statusFailing, "does not answer"}
+			a.Checks[i] = checkResult{q.Name, statusFailing, "does not answer"}
 		}
 	}
 	code := http.StatusOK
@@ -115,13 +115,13 @@ func ready(ctx context.Context, w http.ResponseWriter, checks []*inquirer) {
 	_ = enc.Encode(a) // who asked may be gone
 }
 
-func (c *Check) result(ctx context.Context) result {
+func (c *Check) run(ctx context.Context) checkResult {
 	trouble, err := c.Ask(ctx)
 	switch {
 	case err != nil:
-		return result{c.Name, statusFailing, err.Error()}
+		return checkResult{c.Name, statusFailing, err.Error()}
 	case trouble != "":
-		return result{c.Name, statusDegraded, trouble}
+		return checkResult{c.Name, statusDegraded, trouble}
 	}
-	return result{Name: c.Name, Status: statusOK}
+	return checkResult{Name: c.Name, Status: statusOK}
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-func says(name, trouble string, err error) Check {
+func fixedCheck(name, trouble string, err error) Check {
 	return Check{name, func(context.Context) (string, error) { return trouble, err }}
 }
 
 func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
-	ok, degraded, failing := says("a", "", nil), says("b", `no <broker> "x"`, nil), says("c", "", errors.New("no disk"))
+	ok, degraded, failing := fixedCheck("a", "", nil), fixedCheck("b", `no <broker> "x"`, nil), fixedCheck("c", "", errors.New("no disk"))
 	for _, c := range []struct {
 		checks []Check
 		code   int
@@ -29,8 +29,8 @@ func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
 		{[]Check{failing, degraded}, 503, `{"status":"failing","checks":[{"name":"c","status":"failing","detail":"no disk"},{"name":"b","status":"degraded","detail":"no <broker> \"x\""}]}`},
 		{[]Check{degraded, failing}, 503, `{"status":"failing","checks":[{"name":"b","status":"degraded","detail":"no <broker> \"x\""},{"name":"c","status":"failing","detail":"no disk"}]}`},
 	} {
-		code, body, header := get(t, "GET", start(t, prometheus.NewRegistry(), c.checks...)+"/readyz")
-		var got, want answer
+		code, body, header := get(t, "GET", serveMonitoring(t, prometheus.NewRegistry(), c.checks...)+"/readyz")
+		var got, want readiness
 		if err := errors.Join(json.Unmarshal([]byte(body), &got), json.Unmarshal([]byte(c.want), &want)); err != nil {
 			t.Fatalf("%v: %s", err, body)
 		}
@@ -46,7 +46,7 @@ func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
 // What was true at the start says nothing: each answer asks anew.
 func TestReadinessIsAskedEachTime(t *testing.T) {
 	asked := 0
-	url := start(t, prometheus.NewRegistry(), Check{"a", func(context.Context) (string, error) {
+	url := serveMonitoring(t, prometheus.NewRegistry(), Check{"a", func(context.Context) (string, error) {
 		if asked++; asked == 2 {
 			return "", errors.New("hangs")
 		}
@@ -66,18 +66,18 @@ func TestReadinessIsAskedEachTime(t *testing.T) {
 func TestCheckThatHangsIsFailing(t *testing.T) {
 	release := make(chan struct{})
 	var asked atomic.Int64
-	url := start(t, prometheus.NewRegistry(), says("fine", "", nil), Check{"hangs", func(context.Context) (string, error) {
+	url := serveMonitoring(t, prometheus.NewRegistry(), fixedCheck("fine", "", nil), Check{"hangs", func(context.Context) (string, error) {
 		asked.Add(1)
 		<-release
 		return "", nil
-	}}, says("fine too", "", nil))
+	}}, fixedCheck("fine too", "", nil))
 	for range 2 {
 		code, body, _ := get(t, "GET", url+"/readyz")
-		var got answer
+		var got readiness
 		if err := json.Unmarshal([]byte(body), &got); err != nil {
 			t.Fatal(err)
 		}
-		want := []result{{"fine", "ok", ""}, {"hangs", "failing", "does not answer"}, {"fine too", "ok", ""}}
+		want := []checkResult{{"fine", "ok", ""}, {"hangs", "failing", "does not answer"}, {"fine too", "ok", ""}}
 		if code != 503 || !slices.Equal(got.Checks, want) {
 			t.Errorf("%d %s", code, body)
 		}
@@ -92,7 +92,7 @@ func TestCheckThatHangsIsFailing(t *testing.T) {
 }
 
 func TestCheckIsBounded(t *testing.T) {
-	url := start(t, prometheus.NewRegistry(), Check{"a", func(ctx context.Context) (string, error) {
+	url := serveMonitoring(t, prometheus.NewRegistry(), Check{"a", func(ctx context.Context) (string, error) {
 		if _, ok := ctx.Deadline(); !ok {
 			return "", errors.New("no deadline")
 		}

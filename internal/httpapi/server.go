@@ -56,7 +56,7 @@ func Listen(addr string, log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for HTTP: %w", err)
 	}
-	s := &Server{listener: l, host: host, log: log, limits: usualLimits}
+	s := &Server{listener: l, host: host, log: log, limits: defaultLimits}
 	if !s.loopback() {
 		log.Warn("metrics and health are open to the network", "addr", s.Addr())
 	}
@@ -88,20 +88,20 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 		MaxRequestsInFlight: 4,
 		Timeout:             10 * time.Second,
 	}))
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { text(w, "ok\n") })
-	var asking sync.WaitGroup
-	inquirers := make([]*inquirer, len(checks))
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, "ok\n") })
+	var running sync.WaitGroup
+	checkers := make([]*checker, len(checks))
 	for i, c := range checks {
-		inquirers[i] = &inquirer{Check: c, asking: &asking}
+		checkers[i] = &checker{Check: c, running: &running}
 	}
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { ready(ctx, w, inquirers) })
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { text(w, "/metrics\n/livez\n/readyz\n") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { serveReadiness(ctx, w, checkers) })
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { writeText(w, "/metrics\n/livez\n/readyz\n") })
 	handler := http.Handler(mux)
 	if in != nil {
-		taking := newInputs(*in, s.host, s.limits, s.log)
+		api := newInputAPI(*in, s.host, s.limits, s.log)
 		handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasPrefix(r.URL.EscapedPath(), "/v1/") { // the mux would send ids with dots and slashes elsewhere
-				taking.ServeHTTP(w, r)
+				api.ServeHTTP(w, r)
 				return
 			}
 			mux.ServeHTTP(w, r)
@@ -109,9 +109,9 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 	}
 	server := &http.Server{
 		Handler:           handler,
-		ReadHeaderTimeout: s.limits.header,
-		ReadTimeout:       s.limits.header, // with a body that nobody asked for; read gives inputs more
-		WriteTimeout:      s.limits.answer, // from the end of the headers; writeJSON begins anew
+		ReadHeaderTimeout: s.limits.headerTimeout,
+		ReadTimeout:       s.limits.headerTimeout, // covers an unexpected body; readBody extends it for inputs
+		WriteTimeout:      s.limits.writeTimeout,  // from the end of the headers; writeJSON begins anew
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // mostly what strangers send
@@ -129,10 +129,10 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 	if err := server.Shutdown(last); err != nil {
 		_ = server.Close() // cuts them; there is nobody to tell
 	}
-	asked := make(chan struct{})
-	go func() { asking.Wait(); close(asked) }()
+	checksDone := make(chan struct{})
+	go func() { running.Wait(); close(checksDone) }()
 	select {
-	case <-asked:
+	case <-checksDone:
 	case <-last.Done(): // a check that heeds nothing is left to itself; the process ends
 	}
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
@@ -141,7 +141,7 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 	return nil
 }
 
-func text(w http.ResponseWriter, body string) {
+func writeText(w http.ResponseWriter, body string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")

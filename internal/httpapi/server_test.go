@@ -16,10 +16,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-type broken struct{ desc *prometheus.Desc }
+type failingCollector struct{ desc *prometheus.Desc }
 
-func (b broken) Describe(ch chan<- *prometheus.Desc) { ch <- b.desc }
-func (b broken) Collect(ch chan<- prometheus.Metric) {
+func (b failingCollector) Describe(ch chan<- *prometheus.Desc) { ch <- b.desc }
+func (b failingCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.NewInvalidMetric(b.desc, errors.New("cannot be read"))
 }
 
@@ -28,8 +28,8 @@ func TestMetricsGoOnBesideAFailingCollector(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: "good", Help: "It is."})
 	g.Set(17)
-	reg.MustRegister(g, broken{prometheus.NewDesc("bad", "It is.", nil, nil)})
-	code, body, header := get(t, "GET", start(t, reg)+"/metrics")
+	reg.MustRegister(g, failingCollector{prometheus.NewDesc("bad", "It is.", nil, nil)})
+	code, body, header := get(t, "GET", serveMonitoring(t, reg)+"/metrics")
 	if code != 200 || !strings.Contains(body, "\ngood 17\n") || strings.Contains(body, "bad") {
 		t.Errorf("%d %s", code, body)
 	}
@@ -39,7 +39,7 @@ func TestMetricsGoOnBesideAFailingCollector(t *testing.T) {
 }
 
 func TestOnlyReading(t *testing.T) {
-	url := start(t, prometheus.NewRegistry())
+	url := serveMonitoring(t, prometheus.NewRegistry())
 	for _, path := range []string{"/metrics", "/livez", "/readyz"} {
 		if code, _, _ := get(t, "POST", url+path); code != http.StatusMethodNotAllowed {
 			t.Errorf("POST %s: %d", path, code)

@@ -10,10 +10,9 @@ import (
 	"postrider/internal/record"
 )
 
-// seenInput is an input as the API shows it, with the names that `inbox ls -o json` has: where it stands, and not what it
-// says. Times are RFC 3339 in UTC with microseconds, null for none. Reason and LastError may quote an agent's stderr or
-// state: they are for who has a token.
-type seenInput struct {
+// inputStatus is an input's status without its data, with the same keys as `inbox ls -o json`. Times are RFC 3339 in UTC
+// with microseconds, or null. Reason and LastError may quote an agent's stderr or state, so they require a token.
+type inputStatus struct {
 	Tenant      string  `json:"tenant"`
 	Run         string  `json:"run"`
 	Agent       string  `json:"agent"`
@@ -38,15 +37,15 @@ type seenInput struct {
 	Traceparent string  `json:"traceparent"`
 }
 
-func (i *inputs) get(w http.ResponseWriter, r *http.Request, t target) *problem {
+func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *problem {
 	if r.URL.RawQuery != "" {
 		return newProblem(http.StatusBadRequest, "there are no parameters")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), i.store)
+	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
 	defer cancel()
 	select {
-	case i.looks <- struct{}{}:
-		defer func() { <-i.looks }()
+	case i.lookupSlots <- struct{}{}:
+		defer func() { <-i.lookupSlots }()
 	case <-ctx.Done():
 		return problemOf(ctx.Err())
 	}
@@ -56,12 +55,12 @@ func (i *inputs) get(w http.ResponseWriter, r *http.Request, t target) *problem 
 		return problemOf(err)
 	}
 	if name, node, _ := strings.Cut(t.agent, "@"); in.Agent != name || node != "" && in.Node != "" && in.Node != node {
-		return problemOf(fmt.Errorf("%w: agent %s has no such input", executor.ErrNotFound, cut(t.agent)))
+		return problemOf(fmt.Errorf("%w: agent %s has no such input", executor.ErrNotFound, truncate(t.agent)))
 	}
-	out := seenInput{
+	out := inputStatus{
 		Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, Node: in.Node, ID: in.ID, Type: in.Type, Source: in.Source, State: in.State,
-		Attempts: in.Attempts, NextTryAt: stamp(in.NextUS), ArrivedAt: stamp(in.ArrivedUS),
-		DueAt: stamp(in.DueUS), ExpiresAt: stamp(in.ExpiresUS), EndedAt: stamp(in.EndedUS), Branch: in.Branch, Step: in.Step, Hops: in.Hops,
+		Attempts: in.Attempts, NextTryAt: formatTime(in.NextUS), ArrivedAt: formatTime(in.ArrivedUS),
+		DueAt: formatTime(in.DueUS), ExpiresAt: formatTime(in.ExpiresUS), EndedAt: formatTime(in.EndedUS), Branch: in.Branch, Step: in.Step, Hops: in.Hops,
 		Correlation: in.Correlation, Causation: in.Causation, Traceparent: in.Trace,
 	}
 	if i.Token != nil {
@@ -71,7 +70,7 @@ func (i *inputs) get(w http.ResponseWriter, r *http.Request, t target) *problem 
 	return nil
 }
 
-func stamp(us int64) *string {
+func formatTime(us int64) *string {
 	if us == 0 {
 		return nil
 	}

@@ -19,10 +19,10 @@ import (
 // Every id that may be stored can be asked for, by its Location or by any escaping of it.
 func TestAnyIDHasAPath(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
+	addr := serveInputs(t, Inputs{Node: node}, nil)
 	for _, id := range []string{"a/b", "a%2Fb", "%", "a%", "../x", "..", ".", "//", "a?b#c", `"q"`, ` a `, "ü 日本 😀", "a+b&c=d;e", "<script>", "inputs"} {
 		key := `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(id) + `"`
-		code, body, header := request{body: `1`, header: head("Idempotency-Key", key)}.send(t, addr)
+		code, body, header := request{body: `1`, header: headers("Idempotency-Key", key)}.send(t, addr)
 		if at := header.Get("Location"); code != 202 || strings.HasSuffix(at, "/.") || strings.HasSuffix(at, "/..") { // clients resolve dots
 			t.Errorf("%q: %d at %s: %s", id, code, at, body)
 			continue
@@ -33,7 +33,7 @@ func TestAnyIDHasAPath(t *testing.T) {
 		}
 		for _, path := range []string{header.Get("Location"), run1 + "/" + every} {
 			code, body, _ := request{method: "GET", path: path}.send(t, addr)
-			var got seenInput
+			var got inputStatus
 			if err := json.Unmarshal([]byte(body), &got); err != nil || code != 200 || got.ID != id {
 				t.Errorf("%q by %s: %d %s", id, path, code, body)
 			}
@@ -51,13 +51,13 @@ func TestReasonsAreForWhoHasAToken(t *testing.T) {
 		in     Inputs
 		header http.Header
 		told   bool
-	}{{Inputs{Node: node}, nil, false}, {Inputs{Node: node, Token: &token}, head("Authorization", "Bearer 0123456789abcdef"), true}} {
-		addr := take(t, c.in, nil)
+	}{{Inputs{Node: node}, nil, false}, {Inputs{Node: node, Token: &token}, headers("Authorization", "Bearer 0123456789abcdef"), true}} {
+		addr := serveInputs(t, c.in, nil)
 		code, body, header := request{body: `1`, header: c.header}.send(t, addr)
 		if code != 202 {
 			t.Fatalf("%d %s", code, body)
 		}
-		look := func() string {
+		lookup := func() string {
 			t.Helper()
 			code, body, _ := request{method: "GET", path: header.Get("Location"), header: c.header}.send(t, addr)
 			if code != 200 {
@@ -65,11 +65,11 @@ func TestReasonsAreForWhoHasAToken(t *testing.T) {
 			}
 			return body
 		}
-		if body := look(); strings.Contains(body, `"reason":"",`) != c.told || strings.Contains(body, `"last_error":"",`) != c.told {
+		if body := lookup(); strings.Contains(body, `"reason":"",`) != c.told || strings.Contains(body, `"last_error":"",`) != c.told {
 			t.Errorf("told %t: %s", c.told, body)
 		}
-		write(t, node.Store, "UPDATE inbox SET ended_us = 1, outcome = 'dead', reason = 'agent a: password in clear', last_error = 'stderr: key' WHERE outcome IS NULL")
-		body = look()
+		execSQL(t, node.Store, "UPDATE inbox SET ended_us = 1, outcome = 'dead', reason = 'agent a: password in clear', last_error = 'stderr: key' WHERE outcome IS NULL")
+		body = lookup()
 		if !strings.Contains(body, `"state":"dead"`) || strings.Contains(body, "password") != c.told || strings.Contains(body, "stderr") != c.told ||
 			strings.Contains(body, "reason") != c.told || strings.Contains(body, "last_error") != c.told {
 			t.Errorf("told %t: %s", c.told, body)
@@ -80,8 +80,8 @@ func TestReasonsAreForWhoHasAToken(t *testing.T) {
 // An input tells where it stands, from its arrival to the step that consumed it, and not what it says.
 func TestInputTellsWhereItStands(t *testing.T) {
 	node := newNode(t)
-	addr := take(t, Inputs{Node: node}, nil)
-	look := func(path string) (got seenInput, raw string) {
+	addr := serveInputs(t, Inputs{Node: node}, nil)
+	lookup := func(path string) (got inputStatus, raw string) {
 		t.Helper()
 		code, body, header := request{method: "GET", path: path}.send(t, addr)
 		if err := json.Unmarshal([]byte(body), &got); err != nil || code != 200 || header.Get("Content-Type") != "application/json" {
@@ -89,8 +89,8 @@ func TestInputTellsWhereItStands(t *testing.T) {
 		}
 		return got, body
 	}
-	_, _, header := request{body: `"secret"`, header: head("Idempotency-Key", "i")}.send(t, addr)
-	got, raw := look(header.Get("Location"))
+	_, _, header := request{body: `"secret"`, header: headers("Idempotency-Key", "i")}.send(t, addr)
+	got, raw := lookup(header.Get("Location"))
 	if got.State != "pending" || got.Source != "http" || got.Type != "message" || got.Attempts != 0 || got.Step != 0 || strings.Contains(raw, "secret") {
 		t.Errorf("%s", raw)
 	}
@@ -120,7 +120,7 @@ func TestInputTellsWhereItStands(t *testing.T) {
 		case <-deadline:
 			t.Fatalf("it stays %s", raw)
 		}
-		got, raw = look(header.Get("Location"))
+		got, raw = lookup(header.Get("Location"))
 	}
 	cancel()
 	if err := <-done; err != nil {

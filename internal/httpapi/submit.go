@@ -11,15 +11,15 @@ import (
 	"postrider/executor"
 )
 
-func (i *inputs) post(w http.ResponseWriter, r *http.Request, t target) (p *problem) {
+func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *problem) {
 	in := executor.Input{Tenant: t.tenant, Agent: t.agent, Run: t.run, Type: "message", Source: "http", Trace: traceparent(r.Header)}
-	if p := checkContent(r.Header); p != nil {
+	if p := checkContentType(r.Header); p != nil {
 		return p
 	}
 	if in.ID, p = inputID(r.Header); p != nil {
 		return p
 	}
-	if p := parameters(r.URL.RawQuery, &in); p != nil {
+	if p := parseQuery(r.URL.RawQuery, &in); p != nil {
 		return p
 	}
 	size := r.ContentLength
@@ -29,16 +29,16 @@ func (i *inputs) post(w http.ResponseWriter, r *http.Request, t target) (p *prob
 	if size < 0 {
 		size = maxBody // chunked: only the end tells
 	}
-	if i.held.Add(size) > i.bytes {
-		i.held.Add(-size)
-		return tryLater(reasonFlood, time.Second, "more than %d bytes are being taken in", i.bytes)
+	if i.bufferedBytes.Add(size) > i.maxBuffered {
+		i.bufferedBytes.Add(-size)
+		return unavailable(reasonFlood, time.Second, "more than %d bytes are being taken in", i.maxBuffered)
 	}
-	defer i.held.Add(-size)
-	if in.Data, p = i.read(w, r); p != nil {
+	defer i.bufferedBytes.Add(-size)
+	if in.Data, p = i.readBody(w, r); p != nil {
 		w.Header().Set("Connection", "close") // what comes next is the rest of a body
 		return p
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), i.store)
+	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
 	defer cancel()
 	out, err := i.Node.Submit(ctx, in)
 	if err != nil {
@@ -51,8 +51,8 @@ func (i *inputs) post(w http.ResponseWriter, r *http.Request, t target) (p *prob
 	return nil
 }
 
-// checkContent wants JSON in UTF-8, as it is.
-func checkContent(h http.Header) *problem {
+// checkContentType requires uncompressed JSON in UTF-8.
+func checkContentType(h http.Header) *problem {
 	kinds := h.Values("Content-Type")
 	if len(kinds) == 1 {
 		kind, params, err := mime.ParseMediaType(kinds[0])
@@ -105,15 +105,15 @@ func inputID(h http.Header) (string, *problem) {
 	return id, nil
 }
 
-// parameters reads the query.
-func parameters(query string, in *executor.Input) *problem {
+// parseQuery sets the input's type and due time from the query string.
+func parseQuery(query string, in *executor.Input) *problem {
 	values, err := url.ParseQuery(query)
 	if err != nil {
 		return newProblem(http.StatusBadRequest, "the query is malformed")
 	}
 	for name, v := range values {
 		if name != "type" && name != "in" && name != "at" {
-			return badField(cut(name), "is no parameter; there are type, in and at")
+			return badField(truncate(name), "is no parameter; there are type, in and at")
 		}
 		if len(v) > 1 {
 			return badField(name, "is given more than once")
@@ -145,8 +145,8 @@ func parameters(query string, in *executor.Input) *problem {
 	return nil
 }
 
-// cut shortens what somebody made up.
-func cut(s string) string {
+// truncate shortens client-supplied text for an error message.
+func truncate(s string) string {
 	if len(s) > 64 {
 		return strings.ToValidUTF8(s[:64], "") + "…"
 	}

@@ -65,7 +65,7 @@ func TestReadToken(t *testing.T) {
 func TestTokenIsDemanded(t *testing.T) {
 	node := newNode(t)
 	const secret = "0123456789abcdef"
-	addr := take(t, Inputs{Node: node, Token: token(t, secret)}, nil)
+	addr := serveInputs(t, Inputs{Node: node, Token: token(t, secret)}, nil)
 	for _, c := range []struct {
 		auth []string
 		want int
@@ -85,11 +85,11 @@ func TestTokenIsDemanded(t *testing.T) {
 			t.Errorf("%+v: %d %s", r, code, body)
 		}
 	}
-	if n := value(t, node.Store, "SELECT count(*) FROM inbox"); n != "2" {
+	if n := queryString(t, node.Store, "SELECT count(*) FROM inbox"); n != "2" {
 		t.Errorf("%s inputs", n)
 	}
 	for _, path := range []string{"/metrics", "/livez", "/readyz"} {
-		if code, _, _ := (request{method: "GET", path: path, header: head("Host", "prometheus.example")}).send(t, addr); code != 200 {
+		if code, _, _ := (request{method: "GET", path: path, header: headers("Host", "prometheus.example")}).send(t, addr); code != 200 {
 			t.Errorf("%s: %d", path, code)
 		}
 	}
