@@ -116,13 +116,16 @@ func (sc *scenario) drain(ctx context.Context) error {
 	fed := sc.feed(ctx, max(2, sc.o.Inputs/sc.o.Runs/50), 0)
 	close(sc.link.permit)
 	var runs []query.RunInfo
-	err = sc.waitFor(ctx, "everything is shipped", func(n counts) (bool, error) {
+	err = sc.waitFor(ctx, "everything is shipped", func(counts) (bool, error) {
 		if ok, err := feedResult(fed); !ok || err != nil {
 			return false, err
 		}
 		var idle bool
-		runs, idle, err = sc.runs(ctx)
-		return idle && n.pending == 0, err
+		if runs, idle, err = sc.runs(ctx); !idle {
+			return false, err
+		}
+		n, err := sc.counts(ctx) // only now: an earlier count may lack the records of the last steps
+		return n.pending == 0, err
 	})
 	if err != nil {
 		return err
