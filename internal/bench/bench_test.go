@@ -31,7 +31,8 @@ func options(t *testing.T) Options {
 }
 
 // At a broker that is in use, nothing reaches the topics of nodes and folds, nobody is cut off, and no session stays.
-func TestBenchKeepsToItself(t *testing.T) {
+func TestBenchDoesNotDisturbOtherClients(t *testing.T) {
+	t.Parallel()
 	broker, err := devbroker.Start("", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -70,6 +71,7 @@ func TestBenchKeepsToItself(t *testing.T) {
 }
 
 func TestBenchCanBeStoppedAtEachMeasurement(t *testing.T) {
+	t.Parallel()
 	for at := range 5 {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

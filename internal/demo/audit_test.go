@@ -26,7 +26,7 @@ func newestOfRun1(table, live string) string {
 }
 
 func TestAuditFindsWhatIsWrong(t *testing.T) {
-	inFolder(t)
+	t.Parallel()
 	dir := t.TempDir()
 	o := smallDemo(t, io.Discard)
 	o.beforeAudit = func(db, foldDB string) error {
@@ -58,7 +58,7 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 		{name: "a byte is another", fold: `UPDATE record SET data = CAST(replace(CAST(data AS TEXT), '4', '5') AS BLOB) WHERE id = ` + middle, want: ErrBroken,
 			says: `record 5 of run-\d .* came as counted "{\\"n\\":5}" and was counted "{\\"n\\":4}"`, lost: 1},
 		{name: "a type is another", fold: `UPDATE record SET type = 'other' WHERE id = ` + middle, want: ErrBroken, says: "came as other", lost: 1},
-		{name: "two arrive the wrong way round", fold: `UPDATE record SET id = -1 WHERE id = ` + middle, want: ErrBroken, says: `record 1 of run-\d .* arrived after record 5`, late: 4},
+		{name: "two arrive the wrong way round", fold: `UPDATE record SET id = -1 WHERE id = ` + middle, want: ErrBroken, says: `record 1 of run-\d .* arrived after record 5; .* and \d+ more`, late: 4},
 		{name: "one was never committed", fold: `INSERT INTO record (lsn, ` + column + `) SELECT lsn + 1, branch, lsn, ` + strings.TrimPrefix(column, "branch, prevlsn, ") + ` FROM record WHERE id = ` + newest,
 			want: ErrBroken, says: `the fold holds record \d+ of run-\d .*, which was never committed`},
 		{name: "one has two contents", fold: `INSERT INTO record (lsn, ` + column + `) SELECT lsn, branch, prevlsn, 0, ` + strings.TrimPrefix(column, "branch, prevlsn, shown, ") + ` FROM record WHERE id = ` + newest,
@@ -71,7 +71,7 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 			says: `record \d+ of run-\d .*: on the live lineage for the node true, for the fold false`},
 		{name: "what was withheld counts as shipped", node: `UPDATE branch SET shipped = head_lsn WHERE exportable < shipped`, want: ErrBroken, says: " is lost", lost: -1},
 		{name: "one was sent after the rewind", node: `UPDATE branch SET opened_us = 0 WHERE parent IS NOT NULL`, want: ErrBroken,
-			says: `record \d+ of run-\d \(branch \w{26}\) was sent after the rewind that took it back; .* and \d+ more`},
+			says: `record \d+ of run-\d \(branch \w{26}\) was sent after the rewind that took it back`},
 		{name: "the node lacks one", node: `DELETE FROM outbox WHERE id = (SELECT id FROM outbox WHERE lsn = 5 LIMIT 1)`, want: ErrBroken,
 			says: `record 6 of run-\d \(branch \w{26}\) comes next after record 4; run-\d \(branch \w{26}\) has \d+ records and counts \d+`},
 		{name: "the node lacks the last ones", node: `UPDATE branch SET head_lsn = head_lsn + 1 WHERE id = (SELECT live FROM run WHERE name = 'run-2')`, want: ErrBroken,

@@ -38,6 +38,7 @@ type Options struct {
 
 	env         func(string) string           // nil: os.Getenv
 	timeout     time.Duration                 // for anything that has to happen; 0: 30 s
+	tempDir     string                        // "": os.TempDir
 	beforeAudit func(db, foldDB string) error // tests spoil the databases here
 }
 
@@ -59,7 +60,7 @@ func (o Options) withDefaults() Options {
 // early; then the error is the cause of ctx.
 func Run(ctx context.Context, o Options) (err error) {
 	o = o.withDefaults()
-	dir, err := os.MkdirTemp("", "postrider-demo-")
+	dir, err := os.MkdirTemp(o.tempDir, "postrider-demo-")
 	if err != nil {
 		return fmt.Errorf("make a folder for the demo: %w", err)
 	}

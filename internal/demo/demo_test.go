@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"postrider/internal/testkit"
+
 	"go.uber.org/goleak"
 )
 
@@ -23,20 +25,17 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // smallDemo is a demo of a second.
 func smallDemo(t testing.TB, out io.Writer) Options {
 	t.Helper()
-	return Options{Out: out, Runs: 4, Inputs: 160, Feed: time.Millisecond, Drain: time.Millisecond}
+	return Options{Out: out, Runs: 4, Inputs: 160, Feed: time.Millisecond, Drain: time.Millisecond, timeout: testkit.Timeout, tempDir: t.TempDir()}
 }
 
-// inFolder has the demo make its folder in one that is empty.
-func inFolder(t *testing.T) (left func() []string) {
-	dir := t.TempDir()
-	t.Setenv("TMPDIR", dir)
-	return func() []string {
-		list, err := filepath.Glob(filepath.Join(dir, "*", "*"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return list
+// leftovers lists the files that a demo left behind.
+func leftovers(t *testing.T, o Options) []string {
+	t.Helper()
+	list, err := filepath.Glob(filepath.Join(o.tempDir, "*", "*"))
+	if err != nil {
+		t.Fatal(err)
 	}
+	return list
 }
 
 func openDB(t testing.TB, path string) *sql.DB {
@@ -77,7 +76,7 @@ func number(t testing.TB, digits string) int64 {
 }
 
 func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
-	left := inFolder(t)
+	t.Parallel()
 	var out bytes.Buffer
 	o := smallDemo(t, &out)
 	want := map[string]int64{"out of order": 0, "escaped": 0, "lost": 0}
@@ -141,13 +140,13 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 			t.Errorf("%d columns: %q", len(line)-1, line)
 		}
 	}
-	if l := left(); len(l) != 0 {
+	if l := leftovers(t, o); len(l) != 0 {
 		t.Errorf("left behind: %v", l)
 	}
 }
 
 func TestJSONIsTheFiguresAlone(t *testing.T) {
-	left := inFolder(t)
+	t.Parallel()
 	var out bytes.Buffer
 	o := smallDemo(t, &out)
 	o.JSON, o.Keep = true, true
@@ -164,7 +163,7 @@ func TestJSONIsTheFiguresAlone(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 	for _, file := range []string{"demo.db", "demo.fold.db"} {
-		if _, err := os.Stat(filepath.Join(f.Folder, file)); err != nil || len(left()) == 0 {
+		if _, err := os.Stat(filepath.Join(f.Folder, file)); err != nil || len(leftovers(t, o)) == 0 {
 			t.Errorf("not kept: %v", err)
 		}
 	}
@@ -172,7 +171,7 @@ func TestJSONIsTheFiguresAlone(t *testing.T) {
 
 // The databases decide, not what the demo has seen.
 func TestABrokenPromiseIsAnError(t *testing.T) {
-	left := inFolder(t)
+	t.Parallel()
 	var out bytes.Buffer
 	o := smallDemo(t, &out)
 	o.beforeAudit = func(_, foldDB string) error {
@@ -187,7 +186,7 @@ func TestABrokenPromiseIsAnError(t *testing.T) {
 		strings.Contains(out.String(), "What to try next") {
 		t.Errorf("it says:\n%s", &out)
 	}
-	if l := left(); len(l) != 0 {
+	if l := leftovers(t, o); len(l) != 0 {
 		t.Errorf("left behind: %v", l)
 	}
 }
@@ -207,35 +206,37 @@ func (w *cancelingWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestToldToEndItLeavesNothing(t *testing.T) {
+func TestCancelRemovesFiles(t *testing.T) {
+	t.Parallel()
 	for _, at := range []string{"A node", "broker down", "The broker is back", "The relay panics", "What the two databases say"} {
 		t.Run(at, func(t *testing.T) {
-			left := inFolder(t)
+			t.Parallel()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			out := &cancelingWriter{text: at, cancel: cancel}
-			if err := Run(ctx, smallDemo(t, out)); !errors.Is(err, context.Canceled) {
+			o := smallDemo(t, out)
+			if err := Run(ctx, o); !errors.Is(err, context.Canceled) {
 				t.Errorf("%v", err)
 			}
 			if strings.Contains(out.b.String(), "records committed") || strings.Contains(out.b.String(), "promise") {
 				t.Errorf("it pretends to have come to its end:\n%s", &out.b)
 			}
-			if l := left(); len(l) != 0 {
+			if l := leftovers(t, o); len(l) != 0 {
 				t.Errorf("left behind: %v", l)
 			}
 		})
 	}
 }
 
-func TestWhatDoesNotHappenIsNotWaitedForForEver(t *testing.T) {
-	left := inFolder(t)
+func TestStalledDemoTimesOut(t *testing.T) {
+	t.Parallel()
 	o := smallDemo(t, io.Discard)
 	o.Drain, o.timeout = time.Hour, 300*time.Millisecond
 	err := Run(t.Context(), o)
 	if err == nil || !strings.HasPrefix(err.Error(), "waited 300ms in vain until ") {
 		t.Errorf("%v", err)
 	}
-	if l := left(); len(l) != 0 {
+	if l := leftovers(t, o); len(l) != 0 {
 		t.Errorf("left behind: %v", l)
 	}
 }
@@ -250,14 +251,15 @@ func (b *brokenPipe) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestWhatCannotBeShownIsAnError(t *testing.T) {
-	inFolder(t)
+func TestOutputErrorFailsDemo(t *testing.T) {
+	t.Parallel()
 	if err := Run(t.Context(), smallDemo(t, &brokenPipe{100})); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("%v", err)
 	}
 }
 
-func TestAPartThatEndsByItselfEndsTheDemo(t *testing.T) {
+func TestComponentFailureStopsDemo(t *testing.T) {
+	t.Parallel()
 	failed := make(chan error, 1)
 	p := &components{fail: func(err error) { failed <- err }}
 	own := errors.New("disk is gone")

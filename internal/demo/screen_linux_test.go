@@ -35,6 +35,7 @@ func pty(t *testing.T, columns uint16) *os.File {
 }
 
 func TestColourAndRedrawingAreForTerminals(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		term, noColor  string
 		noRedraw       bool

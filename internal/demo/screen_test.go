@@ -44,6 +44,7 @@ func rows(t *testing.T, out string, columns int) []string {
 }
 
 func TestStatusLineIsRedrawnBelowWhatIsSaid(t *testing.T) {
+	t.Parallel()
 	var out bytes.Buffer
 	s := terminal(&out, 40)
 	s.status("one")
@@ -60,6 +61,7 @@ func TestStatusLineIsRedrawnBelowWhatIsSaid(t *testing.T) {
 }
 
 func TestWithoutATerminalStatusLinesAreFewAndWhole(t *testing.T) {
+	t.Parallel()
 	var out bytes.Buffer
 	s := newScreen(&out, func(string) string { return "xterm" }, false)
 	now := time.Unix(0, 0)
@@ -81,6 +83,7 @@ func TestWithoutATerminalStatusLinesAreFewAndWhole(t *testing.T) {
 }
 
 func TestFiguresFitTheTerminal(t *testing.T) {
+	t.Parallel()
 	for _, columns := range []int{0, 20, 40, 59, 60, 61, 80, 200} {
 		var out bytes.Buffer
 		s := terminal(&out, columns)
@@ -116,6 +119,7 @@ func TestFiguresFitTheTerminal(t *testing.T) {
 }
 
 func TestWhatIsNotWrappedFitsSixtyColumns(t *testing.T) {
+	t.Parallel()
 	var out bytes.Buffer
 	s := terminal(&out, 60)
 	(&Figures{Committed: 999_999, Deliveries: 999_999}).printTable(s)
@@ -128,6 +132,7 @@ func TestWhatIsNotWrappedFitsSixtyColumns(t *testing.T) {
 }
 
 func TestBar(t *testing.T) {
+	t.Parallel()
 	l := layout{20}
 	for want, n := range map[string][2]int64{
 		"   [..........]   0%": {0, 1000}, "   [#.........]  10%": {100, 1000}, "   [#########.]  99%": {999, 1000}, "   [##########] 100%": {7, 7},
@@ -145,6 +150,7 @@ func TestBar(t *testing.T) {
 }
 
 func TestComma(t *testing.T) {
+	t.Parallel()
 	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1000: "-1,000", -999: "-999"} {
 		if got := comma(n); got != want {
 			t.Errorf("%d: %s", n, got)
@@ -153,6 +159,7 @@ func TestComma(t *testing.T) {
 }
 
 func TestWrap(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		text  string
 		width int

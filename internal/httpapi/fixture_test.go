@@ -9,8 +9,9 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -38,16 +40,7 @@ func (i storeNode) FindInput(ctx context.Context, tenant, run, id string) (query
 // newNode is an open node database that knows the agent "a".
 func newNode(t testing.TB) storeNode {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "node.db")
-	s, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	s := testkit.NewStore(t, sqlite.Options{})
 	execSQL(t, s, "INSERT INTO agent (name, kind, hosted, first_us, last_us) VALUES ('a', 'go', 1, 0, 0)")
 	return storeNode{s}
 }
@@ -81,84 +74,80 @@ func (f fakeNode) FindInput(context.Context, string, string, string) (query.Inpu
 	return query.InputInfo{}, executor.ErrNotFound
 }
 
-// serveInputs runs a server of inputs until the test ends, and gives its address. change may alter it before it runs.
-func serveInputs(t testing.TB, in Inputs, change func(*Server)) (addr string) {
+// newServer listens on a free port, with timeouts that a busy machine does not reach.
+func newServer(t testing.TB) *Server {
 	t.Helper()
 	s, err := Listen("127.0.0.1:0", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.limits.headerTimeout, s.limits.writeTimeout = testkit.Timeout, testkit.Timeout
+	s.limits.bodyIdleTimeout, s.limits.storeTimeout = testkit.Timeout, testkit.Timeout
+	return s
+}
+
+// runServer runs s until stop is called or the test ends.
+func runServer(t testing.TB, s *Server, metrics prometheus.Gatherer, in *Inputs, checks ...Check) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- s.Run(ctx, metrics, in, checks...) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		if err := testkit.Receive(t, "Run to return", done); err != nil {
+			t.Errorf("Run: %v", err)
+		}
+	})
+	t.Cleanup(stop)
+	return stop
+}
+
+// serveInputs runs the inputs API until the test ends. change, if not nil, configures the server first.
+func serveInputs(t testing.TB, in Inputs, change func(*Server)) (addr string) {
+	t.Helper()
+	s := newServer(t)
 	if change != nil {
 		change(s)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx, prometheus.NewRegistry(), &in) }()
-	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-	})
+	runServer(t, s, prometheus.NewRegistry(), &in)
 	return s.Addr()
 }
 
-// serveMonitoring runs a server until the test ends, and gives its URL.
-func serveMonitoring(t *testing.T, metrics prometheus.Gatherer, checks ...Check) (url string) {
+// serveMonitoring runs a server without the inputs API. It uses pipes, so it also works in a synctest bubble.
+func serveMonitoring(t *testing.T, metrics prometheus.Gatherer, checks ...Check) (do func(method, path string) (int, string, http.Header)) {
 	t.Helper()
-	s, err := Listen("127.0.0.1:0", nil)
-	if err != nil {
-		t.Fatal(err)
+	s := newServer(t)
+	pipes := usePipes(s)
+	runServer(t, s, metrics, nil, checks...)
+	return func(method, path string) (int, string, http.Header) {
+		t.Helper()
+		return request{method: method, path: path}.roundTrip(t, pipes.dial(), s.Addr())
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx, metrics, nil, checks...) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-		http.DefaultClient.CloseIdleConnections()
-	})
-	return "http://" + s.Addr()
-}
-
-func get(t *testing.T, method, url string) (code int, body string, header http.Header) {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, string(b), resp.Header
 }
 
 // request is one that is answered with 202, and what a case changes of it.
 type request struct {
 	method, path, body string
+	chunked            bool
 	header             http.Header // added; an empty value removes
 }
 
 func (r request) send(t testing.TB, addr string) (code int, body string, header http.Header) {
 	t.Helper()
+	return r.roundTrip(t, sendRaw(t, addr, ""), addr)
+}
+
+// roundTrip sends the request on c and closes it. It ignores write errors, because the server may respond and close before
+// it has read the body. http.Client would then return either the response or the error, depending on timing.
+func (r request) roundTrip(t testing.TB, c net.Conn, addr string) (code int, body string, header http.Header) {
+	t.Helper()
+	defer c.Close()
 	if r.method == "" {
 		r.method = "POST"
 	}
 	if r.path == "" {
 		r.path = run1
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, r.method, "http://"+addr+r.path, strings.NewReader(r.body))
+	req, err := http.NewRequest(r.method, "http://"+addr+r.path, strings.NewReader(r.body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +162,11 @@ func (r request) send(t testing.TB, addr string) (code int, body string, header 
 			}
 		}
 	}
-	resp, err := http.DefaultClient.Do(req)
+	if r.chunked {
+		req.ContentLength = -1
+	}
+	go req.Write(c)
+	resp, err := http.ReadResponse(bufio.NewReader(c), req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,14 +189,14 @@ func headers(pairs ...string) http.Header {
 }
 
 // sendRaw writes text to a new connection and returns the connection.
-func sendRaw(t *testing.T, addr, text string) net.Conn {
+func sendRaw(t testing.TB, addr, text string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(30 * time.Second)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.WriteString(c, text); err != nil {
@@ -237,13 +230,34 @@ func readStatuses(t *testing.T, c net.Conn) (list []string) {
 
 // pipeListener is a listener for a bubble, in which short time limits do not depend on the machine.
 type pipeListener struct {
-	addr  net.Addr
-	conns chan net.Conn
+	addr   net.Addr
+	conns  chan net.Conn
+	closed atomic.Bool
 }
 
 func (p *pipeListener) Addr() net.Addr { return p.addr }
 
-func (p *pipeListener) Close() error { close(p.conns); return nil }
+func (p *pipeListener) Close() error {
+	if p.closed.Swap(true) {
+		return net.ErrClosed
+	}
+	close(p.conns)
+	return nil
+}
+
+// usePipes replaces the server's socket.
+func usePipes(s *Server) *pipeListener {
+	s.listener.Close()
+	p := &pipeListener{addr: s.listener.Addr(), conns: make(chan net.Conn)}
+	s.listener = p
+	return p
+}
+
+func (p *pipeListener) dial() net.Conn {
+	client, server := net.Pipe()
+	p.conns <- server
+	return client
+}
 
 func (p *pipeListener) Accept() (net.Conn, error) {
 	if c, ok := <-p.conns; ok {
@@ -252,18 +266,16 @@ func (p *pipeListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// serveInputsInBubble is take without sockets. post begins a request; rest is its last header and what follows.
+// serveInputsInBubble is serveInputs without sockets. post begins a request; rest is its last header and what follows.
 func serveInputsInBubble(t *testing.T, in Inputs, change func(*Server)) (post func(rest string) net.Conn) {
-	conns := make(chan net.Conn)
+	var pipes *pipeListener
 	serveInputs(t, in, func(s *Server) {
-		s.listener.Close()
-		s.listener = &pipeListener{s.listener.Addr(), conns}
+		pipes = usePipes(s)
 		change(s)
 	})
 	return func(rest string) net.Conn {
-		c, serverEnd := net.Pipe()
+		c := pipes.dial()
 		t.Cleanup(func() { c.Close() })
-		conns <- serverEnd
 		_, err := fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nConnection: close\r\n%s", run1, rest)
 		if err := errors.Join(err, c.SetDeadline(time.Now().Add(30*time.Second))); err != nil {
 			t.Fatal(err)

@@ -17,10 +17,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/executor"
+	"postrider/internal/testkit"
 )
 
 // TestEveryAnswer has each way to be refused, on a real store, with the field that is to blame. Nothing refused is stored.
 func TestEveryAnswer(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	for _, r := range []request{
@@ -163,6 +165,7 @@ func TestEveryAnswer(t *testing.T) {
 
 // TestAccepted has the forms of a request that is taken, and what is stored of it.
 func TestAccepted(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	addr := serveInputs(t, Inputs{Node: node}, func(s *Server) { s.host = "gateway.lan" })
@@ -218,6 +221,7 @@ func TestAccepted(t *testing.T) {
 
 // An input for another node is addressed as an agent's commands are.
 func TestInputForAnotherNode(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	code, body, header := request{path: "/v1/tenants/default/agents/b@n2/runs/r/inputs", body: `1`, header: headers("Idempotency-Key", "i")}.send(t, addr)
@@ -237,6 +241,7 @@ func TestInputForAnotherNode(t *testing.T) {
 
 // What JSON parsers tend to change is kept to the byte.
 func TestBytesAreKept(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	for i, data := range []string{
@@ -254,6 +259,7 @@ func TestBytesAreKept(t *testing.T) {
 
 // Of many who send one input at once, one stores it, and the others learn that it is there.
 func TestOneIDCountsOnce(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	const senders = 20
@@ -290,6 +296,7 @@ func TestOneIDCountsOnce(t *testing.T) {
 }
 
 func TestTraceparent(t *testing.T) {
+	t.Parallel()
 	const trace, parent = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 	for given, want := range map[string]string{
 		"00-" + trace + "-" + parent + "-01":                   "00-" + trace + "-" + parent + "-01",
@@ -322,6 +329,7 @@ func TestTraceparent(t *testing.T) {
 
 // TestRawRequests has what no client library sends.
 func TestRawRequests(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	const start = "POST " + run1 + " HTTP/1.1\r\n"
@@ -362,6 +370,7 @@ func TestRawRequests(t *testing.T) {
 
 // Who asks before sending is told to go on only once the rest of the request is right.
 func TestExpectContinue(t *testing.T) {
+	t.Parallel()
 	addr := serveInputs(t, Inputs{Node: newNode(t)}, nil)
 	ask := func(header string) (c net.Conn, line string) {
 		c = sendRaw(t, addr, "POST "+run1+" HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nExpect: 100-continue\r\nConnection: close\r\n"+header+"\r\n\r\n")
@@ -391,15 +400,17 @@ func TestExpectContinue(t *testing.T) {
 
 // Relays and folds have no inputs.
 func TestNoInputsWithoutANode(t *testing.T) {
-	if code, _, _ := get(t, "POST", serveMonitoring(t, prometheus.NewRegistry())+run1); code != 404 {
+	t.Parallel()
+	if code, _, _ := serveMonitoring(t, prometheus.NewRegistry())("POST", run1); code != 404 {
 		t.Errorf("%d", code)
 	}
 }
 
 // Logs have neither tokens nor payloads nor, as they usually are, ids.
-func TestLogsTellNothing(t *testing.T) {
+func TestLogsOmitSecrets(t *testing.T) {
+	t.Parallel()
 	for _, level := range []slog.Level{slog.LevelInfo, slog.LevelDebug} {
-		var log lockedBuffer
+		var log testkit.Log
 		node := newNode(t)
 		addr := serveInputs(t, Inputs{Node: node, Token: token(t, "secret-secret-secret")}, func(s *Server) {
 			s.log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: level}))
@@ -418,21 +429,4 @@ func TestLogsTellNothing(t *testing.T) {
 			t.Errorf("nothing of a refusal: %s", text)
 		}
 	}
-}
-
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }

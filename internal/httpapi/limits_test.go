@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"slices"
@@ -17,29 +16,23 @@ import (
 
 	"postrider/executor"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // The API and the executor draw the line at the same byte.
 func TestLargestInput(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	largest := `"` + strings.Repeat("x", maxBody-2) + `"`
 	for i, chunked := range []bool{false, true} {
-		path := fmt.Sprintf("http://%s/v1/tenants/default/agents/a/runs/%d/inputs", addr, i)
+		path := fmt.Sprintf("/v1/tenants/default/agents/a/runs/%d/inputs", i)
 		for _, c := range []struct {
 			body string
 			want int
 		}{{largest, 202}, {largest + " ", 413}} {
-			body := io.Reader(strings.NewReader(c.body))
-			if chunked {
-				body = io.MultiReader(body) // of a length that net/http cannot tell
-			}
-			resp, err := http.Post(path, "application/json", body)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if resp.Body.Close(); resp.StatusCode != c.want {
-				t.Errorf("chunked %t, %d bytes: %d", chunked, len(c.body), resp.StatusCode)
+			if code, _, _ := (request{path: path, body: c.body, chunked: chunked}).send(t, addr); code != c.want {
+				t.Errorf("chunked %t, %d bytes: %d", chunked, len(c.body), code)
 			}
 		}
 	}
@@ -54,6 +47,7 @@ func TestLargestInput(t *testing.T) {
 
 // What the node is at fault for can be tried again, with the same key.
 func TestTryLater(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		err    error
 		code   int
@@ -65,9 +59,9 @@ func TestTryLater(t *testing.T) {
 		{fmt.Errorf("%w: x", sqlite.ErrUnknown), 503, "5", "other"}, {ErrNotReady, 503, "1", "starting"}, {context.DeadlineExceeded, 503, "5", "busy"},
 		{errors.New("panic in a write: <b>\nstack"), 500, "", "other"},
 	} {
-		var log lockedBuffer
+		var log testkit.Log
 		addr := serveInputs(t, Inputs{Node: fakeNode(func(context.Context, executor.Input) (executor.Submitted, error) { return executor.Submitted{}, c.err })}, func(s *Server) {
-			s.log = slog.New(slog.NewTextHandler(&log, nil))
+			s.log = log.Logger()
 		})
 		code, body, header := request{body: `1`}.send(t, addr)
 		if code != c.code || header.Get("Retry-After") != c.retry || strings.Contains(body, "stack") || strings.Contains(body, "<b>") {
@@ -81,6 +75,7 @@ func TestTryLater(t *testing.T) {
 
 // A disk without room refuses, and keeps nothing of what it refused: the same input is taken once there is room.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	r := request{body: `"` + strings.Repeat("x", 1<<20) + `"`, header: headers("Idempotency-Key", "i")}
@@ -97,8 +92,9 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// A flood is sent away before it costs memory, and what is in hand goes on.
+// A flood is sent away before it costs memory, and what is in flight goes on.
 func TestFlood(t *testing.T) {
+	t.Parallel()
 	inFlight, release := make(chan struct{}), make(chan struct{})
 	addr := serveInputs(t, Inputs{Node: fakeNode(func(ctx context.Context, in executor.Input) (executor.Submitted, error) {
 		inFlight <- struct{}{}
@@ -119,7 +115,7 @@ func TestFlood(t *testing.T) {
 		case <-inFlight:
 		case code := <-codes:
 			t.Fatalf("answered %d", code)
-		case <-time.After(20 * time.Second):
+		case <-time.After(testkit.Timeout):
 			t.Fatal("not in time")
 		}
 	}
@@ -140,15 +136,13 @@ func TestFlood(t *testing.T) {
 	for range 4 {
 		refused(1, "more than 3 requests")
 	}
-	if resp, err := http.Get("http://" + addr + "/livez"); err != nil || resp.StatusCode != 200 {
-		t.Errorf("livez: %v", err)
-	} else {
-		resp.Body.Close()
+	if code, _, _ := (request{method: "GET", path: "/livez"}).send(t, addr); code != 200 {
+		t.Errorf("livez: %d", code)
 	}
 	close(release)
 	for range 3 {
 		if code := <-codes; code != 202 {
-			t.Errorf("in hand: %d", code)
+			t.Errorf("in flight: %d", code)
 		}
 	}
 	go post(100) // all of it was given back
@@ -161,6 +155,7 @@ func TestFlood(t *testing.T) {
 // A body may take longer than a request without one. A client that stops in the middle is cut, and one that never does
 // too, in the end; neither has stored anything.
 func TestSlowBody(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, slowBody)
 }
 
@@ -214,6 +209,7 @@ func slowBody(t *testing.T) {
 
 // The deadline of a body must not end the request while its input is being stored.
 func TestSlowCommit(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, slowCommit)
 }
 
@@ -237,6 +233,7 @@ func slowCommit(t *testing.T) {
 
 // A commit that hangs is not waited for without end, and what was refused meanwhile is not stored later.
 func TestStoreThatHangs(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, func(s *Server) { s.limits.storeTimeout = 100 * time.Millisecond })
 	hang, release := context.WithCancel(context.Background())

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -17,88 +18,101 @@ func fixedCheck(name, trouble string, err error) Check {
 }
 
 func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
-	ok, degraded, failing := fixedCheck("a", "", nil), fixedCheck("b", `no <broker> "x"`, nil), fixedCheck("c", "", errors.New("no disk"))
-	for _, c := range []struct {
-		checks []Check
-		code   int
-		want   string
-	}{
-		{nil, 200, `{"status":"ok","checks":[]}`},
-		{[]Check{ok}, 200, `{"status":"ok","checks":[{"name":"a","status":"ok"}]}`},
-		{[]Check{degraded, ok}, 200, `{"status":"degraded","checks":[{"name":"b","status":"degraded","detail":"no <broker> \"x\""},{"name":"a","status":"ok"}]}`},
-		{[]Check{failing, degraded}, 503, `{"status":"failing","checks":[{"name":"c","status":"failing","detail":"no disk"},{"name":"b","status":"degraded","detail":"no <broker> \"x\""}]}`},
-		{[]Check{degraded, failing}, 503, `{"status":"failing","checks":[{"name":"b","status":"degraded","detail":"no <broker> \"x\""},{"name":"c","status":"failing","detail":"no disk"}]}`},
-	} {
-		code, body, header := get(t, "GET", serveMonitoring(t, prometheus.NewRegistry(), c.checks...)+"/readyz")
-		var got, want readiness
-		if err := errors.Join(json.Unmarshal([]byte(body), &got), json.Unmarshal([]byte(c.want), &want)); err != nil {
-			t.Fatalf("%v: %s", err, body)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ok, degraded, failing := fixedCheck("a", "", nil), fixedCheck("b", `no <broker> "x"`, nil), fixedCheck("c", "", errors.New("no disk"))
+		for _, c := range []struct {
+			checks []Check
+			code   int
+			want   string
+		}{
+			{nil, 200, `{"status":"ok","checks":[]}`},
+			{[]Check{ok}, 200, `{"status":"ok","checks":[{"name":"a","status":"ok"}]}`},
+			{[]Check{degraded, ok}, 200, `{"status":"degraded","checks":[{"name":"b","status":"degraded","detail":"no <broker> \"x\""},{"name":"a","status":"ok"}]}`},
+			{[]Check{failing, degraded}, 503, `{"status":"failing","checks":[{"name":"c","status":"failing","detail":"no disk"},{"name":"b","status":"degraded","detail":"no <broker> \"x\""}]}`},
+			{[]Check{degraded, failing}, 503, `{"status":"failing","checks":[{"name":"b","status":"degraded","detail":"no <broker> \"x\""},{"name":"c","status":"failing","detail":"no disk"}]}`},
+		} {
+			code, body, header := serveMonitoring(t, prometheus.NewRegistry(), c.checks...)("GET", "/readyz")
+			var got, want readiness
+			if err := errors.Join(json.Unmarshal([]byte(body), &got), json.Unmarshal([]byte(c.want), &want)); err != nil {
+				t.Fatalf("%v: %s", err, body)
+			}
+			if code != c.code || fmt.Sprint(got) != fmt.Sprint(want) {
+				t.Errorf("%d %s, not %d %s", code, body, c.code, c.want)
+			}
+			if header.Get("Content-Type") != "application/json" || header.Get("Cache-Control") != "no-store" {
+				t.Errorf("headers %v", header)
+			}
 		}
-		if code != c.code || fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%d %s, not %d %s", code, body, c.code, c.want)
-		}
-		if header.Get("Content-Type") != "application/json" || header.Get("Cache-Control") != "no-store" {
-			t.Errorf("headers %v", header)
-		}
-	}
+	})
 }
 
 // What was true at the start says nothing: each answer asks anew.
 func TestReadinessIsAskedEachTime(t *testing.T) {
-	asked := 0
-	url := serveMonitoring(t, prometheus.NewRegistry(), Check{"a", func(context.Context) (string, error) {
-		if asked++; asked == 2 {
-			return "", errors.New("hangs")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		asked := 0
+		do := serveMonitoring(t, prometheus.NewRegistry(), Check{"a", func(context.Context) (string, error) {
+			if asked++; asked == 2 {
+				return "", errors.New("hangs")
+			}
+			return "", nil
+		}})
+		for _, want := range []int{200, 503, 200} {
+			if code, body, _ := do("GET", "/readyz"); code != want {
+				t.Errorf("%d, not %d: %s", code, want, body)
+			}
 		}
-		return "", nil
-	}})
-	for _, want := range []int{200, 503, 200} {
-		if code, body, _ := get(t, "GET", url+"/readyz"); code != want {
-			t.Errorf("%d, not %d: %s", code, want, body)
+		if code, _, _ := do("GET", "/livez"); code != 200 || asked != 3 {
+			t.Errorf("livez: %d after %d questions", code, asked)
 		}
-	}
-	if code, _, _ := get(t, "GET", url+"/livez"); code != 200 || asked != 3 {
-		t.Errorf("livez: %d after %d questions", code, asked)
-	}
+	})
 }
 
 // A check that heeds nothing counts as failing, is not asked again meanwhile, and holds up neither the others nor the end.
 func TestCheckThatHangsIsFailing(t *testing.T) {
-	release := make(chan struct{})
-	var asked atomic.Int64
-	url := serveMonitoring(t, prometheus.NewRegistry(), fixedCheck("fine", "", nil), Check{"hangs", func(context.Context) (string, error) {
-		asked.Add(1)
-		<-release
-		return "", nil
-	}}, fixedCheck("fine too", "", nil))
-	for range 2 {
-		code, body, _ := get(t, "GET", url+"/readyz")
-		var got readiness
-		if err := json.Unmarshal([]byte(body), &got); err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
+		var asked atomic.Int64
+		do := serveMonitoring(t, prometheus.NewRegistry(), fixedCheck("fine", "", nil), Check{"hangs", func(context.Context) (string, error) {
+			asked.Add(1)
+			<-release
+			return "", nil
+		}}, fixedCheck("fine too", "", nil))
+		for range 2 {
+			code, body, _ := do("GET", "/readyz")
+			var got readiness
+			if err := json.Unmarshal([]byte(body), &got); err != nil {
+				t.Fatal(err)
+			}
+			want := []checkResult{{"fine", "ok", ""}, {"hangs", "failing", "does not answer"}, {"fine too", "ok", ""}}
+			if code != 503 || !slices.Equal(got.Checks, want) {
+				t.Errorf("%d %s", code, body)
+			}
 		}
-		want := []checkResult{{"fine", "ok", ""}, {"hangs", "failing", "does not answer"}, {"fine too", "ok", ""}}
-		if code != 503 || !slices.Equal(got.Checks, want) {
-			t.Errorf("%d %s", code, body)
+		if n := asked.Load(); n != 1 {
+			t.Errorf("asked %d times", n)
 		}
-	}
-	if n := asked.Load(); n != 1 {
-		t.Errorf("asked %d times", n)
-	}
-	close(release)
-	for code := 0; code != 200; { // as soon as the hanging one has returned
-		code, _, _ = get(t, "GET", url+"/readyz")
-	}
+		close(release)
+		synctest.Wait()
+		if code, body, _ := do("GET", "/readyz"); code != 200 {
+			t.Errorf("after the check returned: %d %s", code, body)
+		}
+	})
 }
 
 func TestCheckIsBounded(t *testing.T) {
-	url := serveMonitoring(t, prometheus.NewRegistry(), Check{"a", func(ctx context.Context) (string, error) {
-		if _, ok := ctx.Deadline(); !ok {
-			return "", errors.New("no deadline")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		do := serveMonitoring(t, prometheus.NewRegistry(), Check{"a", func(ctx context.Context) (string, error) {
+			if _, ok := ctx.Deadline(); !ok {
+				return "", errors.New("no deadline")
+			}
+			return "", nil
+		}})
+		if code, body, _ := do("GET", "/readyz"); code != 200 {
+			t.Errorf("%d %s", code, body)
 		}
-		return "", nil
-	}})
-	if code, body, _ := get(t, "GET", url+"/readyz"); code != 200 {
-		t.Errorf("%d %s", code, body)
-	}
+	})
 }

@@ -14,10 +14,12 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
+	"postrider/internal/testkit"
 )
 
 // Every id that may be stored can be asked for, by its Location or by any escaping of it.
 func TestAnyIDHasAPath(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	for _, id := range []string{"a/b", "a%2Fb", "%", "a%", "../x", "..", ".", "//", "a?b#c", `"q"`, ` a `, "ü 日本 😀", "a+b&c=d;e", "<script>", "inputs"} {
@@ -43,7 +45,8 @@ func TestAnyIDHasAPath(t *testing.T) {
 
 // What an agent wrote on its stderr, or its state, may be in the reason of a failure. Who reaches the address without a token
 // is not told.
-func TestReasonsAreForWhoHasAToken(t *testing.T) {
+func TestFailureReasonsRequireToken(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	var token Token
 	token.sum = sha256.Sum256([]byte("0123456789abcdef"))
@@ -78,7 +81,8 @@ func TestReasonsAreForWhoHasAToken(t *testing.T) {
 }
 
 // An input tells where it stands, from its arrival to the step that consumed it, and not what it says.
-func TestInputTellsWhereItStands(t *testing.T) {
+func TestInputStatus(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	lookup := func(path string) (got inputStatus, raw string) {
@@ -112,16 +116,10 @@ func TestInputTellsWhereItStands(t *testing.T) {
 	})}, executor.Options{BackoffMin: time.Millisecond, BackoffMax: time.Millisecond, Poll: 5 * time.Millisecond})
 	done := make(chan error, 1)
 	go func() { done <- e.Run(ctx) }()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(20 * time.Second); got.State != "consumed"; {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("it stays %s", raw)
-		}
+	testkit.Eventually(t, "the input to be consumed", func() bool {
 		got, raw = lookup(header.Get("Location"))
-	}
+		return got.State == "consumed"
+	})
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -134,7 +132,8 @@ func TestInputTellsWhereItStands(t *testing.T) {
 	}
 }
 
-func TestPathIsItsOwn(t *testing.T) {
+func TestPathRoundTrip(t *testing.T) {
+	t.Parallel()
 	for _, want := range []target{
 		{"t", "a@n", "r", "x/y%z", true}, {"t", "a", "r", "..", true}, {"ü", "a/b", "r?", "#", true},
 	} {

@@ -9,7 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"postrider/internal/testkit"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -33,6 +34,7 @@ func token(t testing.TB, text string) *Token {
 }
 
 func TestReadToken(t *testing.T) {
+	t.Parallel()
 	const good = "0123456789abcdef"
 	for _, c := range []struct {
 		text string
@@ -63,6 +65,7 @@ func TestReadToken(t *testing.T) {
 
 // Without the token nothing is done, whatever else is right or wrong with a request; metrics and health need none.
 func TestTokenIsDemanded(t *testing.T) {
+	t.Parallel()
 	node := newNode(t)
 	const secret = "0123456789abcdef"
 	addr := serveInputs(t, Inputs{Node: node, Token: token(t, secret)}, nil)
@@ -97,12 +100,13 @@ func TestTokenIsDemanded(t *testing.T) {
 
 // Whatever the command line let through: an address that others reach takes a token.
 func TestOpenAddressTakesAToken(t *testing.T) {
+	t.Parallel()
 	s, err := Listen("0.0.0.0:0", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
 	if err := s.Run(ctx, prometheus.NewRegistry(), &Inputs{Node: newNode(t)}); err == nil || !strings.Contains(err.Error(), "a token is missing") {
 		t.Fatalf("Run: %v", err)
