@@ -177,7 +177,7 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 // not change, but a rewind followed by retention may have deleted this one. The claim is then fenced.
 func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
 	ctx = context.WithoutCancel(ctx)
-	if c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery, c.headID)); err == nil {
+	if c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery, c.headID)); err == nil { //nolint:rowserrcheck // ReadState checks it
 		return nil
 	}
 	var now int64

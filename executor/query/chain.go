@@ -79,7 +79,7 @@ func EffectsOf(ctx context.Context, store *sqlite.Store, branch string, step int
 			SELECT EXISTS (SELECT 1 FROM up WHERE id = ?1 AND last >= ?2)`, l.branch, step).Scan(&l.Live)
 	}
 	if err == nil {
-		l.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, l.row))
+		l.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, l.row)) //nolint:rowserrcheck // ReadState checks it
 	}
 	if err == nil {
 		err = l.read(ctx, store, tx, true)

@@ -102,7 +102,7 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 	var head int64
 	err = tx.QueryRowContext(ctx, "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?", tenant, run).Scan(&head)
 	if err == nil {
-		d.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, head))
+		d.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, head)) //nolint:rowserrcheck // ReadState checks it
 	}
 	if err != nil {
 		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)

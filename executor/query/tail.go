@@ -254,7 +254,7 @@ func readStepEvents(ctx context.Context, tx *sql.Tx, b branchRow, after, upTo in
 		return nil, err
 	}
 	for i := 0; withData && i < len(list); i++ {
-		if list[i].State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, checkpoints[i])); err != nil {
+		if list[i].State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, checkpoints[i])); err != nil { //nolint:rowserrcheck // ReadState checks it
 			return nil, err
 		}
 	}
