@@ -140,11 +140,11 @@ func (p *components) counts(ctx context.Context) (counts, error) {
 	if err != nil {
 		return counts{}, err
 	}
-	v, err := p.fold.Verify(ctx)
-	if err != nil {
+	var folded int64 // Fold.Verify returns the same number, but is too expensive to poll
+	if err := p.fold.Reader().QueryRowContext(ctx, "SELECT count(*) FROM record WHERE shown = 1").Scan(&folded); err != nil {
 		return counts{}, err
 	}
-	return counts{committed: s.Pending + s.Shipped + s.Withheld, pending: s.Pending, shipped: s.Shipped, folded: v.Records}, nil
+	return counts{committed: s.Pending + s.Shipped + s.Withheld, pending: s.Pending, shipped: s.Shipped, folded: folded}, nil
 }
 
 // runs lists the runs, and reports whether all are idle with no pending input.
