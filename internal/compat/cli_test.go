@@ -130,7 +130,7 @@ func testOutput(t *testing.T, format string) {
 	add("send --wait", "a live --data "+allEffects, "a@n2 remote")
 	b.awaitShipped()
 	tail := b.background("runs tail live --data --until-done -o " + format)
-	tail.awaitOutput(`"step":1`)
+	tail.awaitOutput(`"status":"waiting"`)
 	add("rewind", "live --to 0")
 	tail.awaitOutput(`"rewind"`)
 	b.run(`send a live --data {"error":{"code":"terminal","message":"rejected"}}`)
