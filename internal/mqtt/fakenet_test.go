@@ -64,11 +64,16 @@ func (n *FakeNetwork) newSocket(c net.Conn) *fakeSocket {
 	return s
 }
 
+// transmit delivers bytes at least one tick after they were written. Without that latency a reply could arrive at the
+// same fake instant as its ping, and would not count as later.
 func (s *fakeSocket) transmit() {
-	for retry.Sleep(s.ctx, fakeTick) {
+	for {
 		s.mu.Lock()
 		next := s.queue
 		s.mu.Unlock()
+		if !retry.Sleep(s.ctx, fakeTick) {
+			return
+		}
 		if len(next) == 0 || s.network.Stalled.Load() {
 			continue
 		}
