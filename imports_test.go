@@ -67,7 +67,7 @@ func sources(t *testing.T) map[string]*source {
 // missing here fails the test, so that nobody forgets to decide.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
 	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/record", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"internal/e2e":                {},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -41,8 +40,8 @@ func listenForInputs(o *Options, ingress httpIngress) (_ *httpServer, err error)
 		if inputs.Token, err = httpapi.ReadToken(o.TokenFile); err != nil {
 			return nil, optionError("TokenFile", err)
 		}
-	} else if o.Listen != "" && o.Listen != "off" && !isLoopback(o.Listen) {
-		return nil, optionError("Listen", fmt.Errorf("%q must be a loopback host:port unless TokenFile is set", o.Listen))
+	} else if httpapi.IsPublic(o.Listen) {
+		return nil, optionError("Listen", fmt.Errorf("%s is reachable from the network, so TokenFile is required", o.Listen))
 	}
 	h, err := listen(o.Listen, o.Logger)
 	if err != nil {
@@ -50,12 +49,6 @@ func listenForInputs(o *Options, ingress httpIngress) (_ *httpServer, err error)
 	}
 	h.inputs = inputs
 	return h, nil
-}
-
-// isLoopback allows an early error. The server checks the bound address again, because a name may resolve to anything.
-func isLoopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	return err == nil && (host == "" || host == "localhost" || net.ParseIP(host).IsLoopback()) // "" means 127.0.0.1
 }
 
 func (h *httpServer) addr() string {

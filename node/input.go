@@ -72,7 +72,7 @@ func (n *Node) Wait(ctx context.Context, sent Sent) error {
 		in, err := sent.read(ctx, n.Store())
 		switch {
 		case err != nil && n.lifetime.Err() != nil:
-			return fmt.Errorf("%w: %w", ErrStopped, err)
+			return ErrStopped // the database is closed
 		case err != nil:
 			return cmp.Or(ctx.Err(), err)
 		case in.State == query.InputConsumed, in.State == query.InputHanded:

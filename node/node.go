@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 
 	"postrider/executor"
 	"postrider/internal/sqlite"
@@ -25,13 +26,14 @@ type Node struct {
 	relay    *relay.Relay // nil without a broker
 	dev      *devServices // nil without Options.Dev
 
-	running  chan struct{}   // holds a token while Run runs, and after Close
-	lifetime context.Context // ends with ErrStopped when Run returns or Close is called
-	stop     context.CancelCauseFunc
+	started  atomic.Bool
+	running  chan struct{}   // holds a token while Run or Close runs
+	lifetime context.Context // ends when Run returns or Close is called
+	stop     context.CancelFunc
 	close    func() error
 }
 
-// Open opens the node database at path, creating or upgrading it if necessary. It locks the file against other nodes and
+// Open opens the node database in the file at path, creating or upgrading it if necessary. It locks the file against other nodes and
 // registers the agents, so Send works before Run. It does not connect to Options.Broker. The caller must call Close.
 //
 // ctx applies only to opening. Errors include *OptionError and ErrLocked.
@@ -42,7 +44,7 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{o: o, running: make(chan struct{}, 1)}
-	n.lifetime, n.stop = context.WithCancelCause(context.Background())
+	n.lifetime, n.stop = context.WithCancel(context.Background())
 	n.close = sync.OnceValue(n.release)
 	if err := n.acquire(ctx, path); err != nil {
 		return nil, errors.Join(err, n.Close())
@@ -112,8 +114,9 @@ func (n *Node) Close() error { return n.close() }
 
 // release also cleans up after an Open that failed partway.
 func (n *Node) release() (err error) {
-	n.stop(ErrStopped)
+	n.stop()
 	n.running <- struct{}{}
+	defer func() { <-n.running }()
 	if n.db != nil {
 		err = n.db.close()
 	}

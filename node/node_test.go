@@ -95,7 +95,7 @@ func TestCloseStopsRunAndWaitsForAgents(t *testing.T) {
 		sent := send(t, n, Input{Agent: "a"})
 		start(t, n.Run)
 		synctest.Wait()
-		if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "already running") {
+		if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "only once") {
 			t.Errorf("second Run: %v", err)
 		}
 		must(t, n.Close())
@@ -103,7 +103,7 @@ func TestCloseStopsRunAndWaitsForAgents(t *testing.T) {
 			t.Errorf("before Close returned, the agent returned from %v", a.returned)
 		}
 		_, sendErr := n.Send(t.Context(), Input{Agent: "a"})
-		for call, err := range map[string]error{"Run": n.Run(t.Context()), "Wait": wait(t, n, sent), "Send": sendErr} {
+		for call, err := range map[string]error{"Wait": wait(t, n, sent), "Send": sendErr} {
 			if !errors.Is(err, ErrStopped) {
 				t.Errorf("%s after Close: %v", call, err)
 			}
@@ -120,4 +120,8 @@ func TestRunStoppedDuringStartupReturnsNil(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	must(t, open(t, newPath(t), echoOptions(t)).Run(ctx))
+
+	n := open(t, newPath(t), echoOptions(t))
+	must(t, n.Close())
+	must(t, n.Run(t.Context()))
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/internal/record"
 )
@@ -42,7 +43,7 @@ func TestBadOptionIsNamedAndCreatesNothing(t *testing.T) {
 		"Agents: agent b is nil":          func(o *Options) { o.Agents["b"] = nil },
 		`Agents: "a/b"`:                   func(o *Options) { o.Agents["a/b"] = o.Agents["a"] },
 		"Routes: b=n1 names this node":    func(o *Options) { o.Routes = map[string]Route{"b": {Node: "n1"}} },
-		"Routes: b=:":                     func(o *Options) { o.Routes = map[string]Route{"b": {}} },
+		"Routes: agent b: node name":      func(o *Options) { o.Routes = map[string]Route{"b": {}} },
 		"Broker: broker address is empty": func(o *Options) { o.Broker.User = "u" },
 		"Broker: CertFile and KeyFile":    func(o *Options) { o.Broker = Broker{URL: "127.0.0.1", CertFile: "c"} },
 		"Dev: runs its own broker":        func(o *Options) { o.Dev, o.Broker.URL = &Dev{}, "127.0.0.1" },
@@ -52,7 +53,10 @@ func TestBadOptionIsNamedAndCreatesNothing(t *testing.T) {
 		"Steps.Workers: -1":               func(o *Options) { o.Steps.Workers = -1 },
 		"Retention.KeepFor: 30ns":         func(o *Options) { o.Retention.KeepFor = 30 },
 		"Limits.MaxWAL: 64":               func(o *Options) { o.Limits.MaxWAL = 64 },
-		`Listen: "0.0.0.0:0" must be`:     func(o *Options) { o.Listen = "0.0.0.0:0" },
+		"Listen: 0.0.0.0:0 is reachable":  func(o *Options) { o.Listen = "0.0.0.0:0" },
+		"Listen: listen for HTTP":         func(o *Options) { o.Listen = "8080" },
+		"Agents: agent f is nil":          func(o *Options) { o.Agents["f"] = agent.Func(nil) },
+		"Messaging: public agents and":    func(o *Options) { o.Messaging.Public = []string{"a"} },
 		"TokenFile:":                      func(o *Options) { o.TokenFile = "missing" },
 	} {
 		path, o := newPath(t), echoOptions(t)

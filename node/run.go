@@ -16,22 +16,20 @@ import (
 )
 
 // Run runs the node until ctx ends or Close is called, and then returns nil. Agent and broker failures do not stop it; it
-// returns an error if the database is removed or cannot be used at startup. A Node runs once: later calls return ErrStopped.
+// returns an error if the database is removed or cannot be used at startup. Run may be called only once.
 //
 // At shutdown, steps in flight get two seconds to finish before their context is cancelled. Run waits for them, so agents
 // must honor cancellation.
 func (n *Node) Run(ctx context.Context) error {
-	var err error
-	select {
-	case n.running <- struct{}{}:
-		defer func() { <-n.running }()
-	default:
-		err = errors.New("the node is already running")
+	if n.started.Swap(true) {
+		return errors.New("a node runs only once; close it and open it again")
 	}
-	if err := cmp.Or(context.Cause(n.lifetime), err); err != nil {
-		return err
+	n.running <- struct{}{}
+	defer func() { <-n.running }()
+	if n.lifetime.Err() != nil {
+		return nil // Close came before the goroutine that calls Run had started
 	}
-	defer n.stop(ErrStopped)
+	defer n.stop()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(n.lifetime, cancel)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"postrider/agent"
 	"postrider/internal/record"
 )
 
@@ -41,7 +42,7 @@ func (o *Options) validateAgents() error {
 		if err := record.CheckName(name); err != nil {
 			return err
 		}
-		if o.Agents[name] == nil {
+		if f, ok := o.Agents[name].(agent.Func); o.Agents[name] == nil || ok && f == nil {
 			return fmt.Errorf("agent %s is nil", name)
 		}
 	}
@@ -51,8 +52,11 @@ func (o *Options) validateAgents() error {
 func (o *Options) validateRoutes(self string) error {
 	for _, agent := range slices.Sorted(maps.Keys(o.Routes)) {
 		to := o.Routes[agent].Node
-		if err := cmp.Or(record.CheckName(agent), record.CheckName(to)); err != nil {
-			return fmt.Errorf("%s=%s: %w", agent, to, err)
+		if err := record.CheckName(agent); err != nil {
+			return fmt.Errorf("agent name %w", err)
+		}
+		if err := record.CheckName(to); err != nil {
+			return fmt.Errorf("agent %s: node name %w", agent, err)
 		}
 		if to == self {
 			return fmt.Errorf("%s=%s names this node itself", agent, to)
@@ -85,6 +89,9 @@ func (o *Options) validateRecipients() error {
 		if _, routed := o.Routes[name]; !routed && o.Agents[name] == nil {
 			return fmt.Errorf("agent %s is not hosted here and has no route", name)
 		}
+	}
+	if len(recipients) > 0 && o.Broker.URL == "" && o.Dev == nil {
+		return errors.New("public agents and subscriptions need a Broker")
 	}
 	return nil
 }

@@ -120,12 +120,6 @@ func checkListen(addr *string) error {
 	return checkAddr("listen", *addr)
 }
 
-// loopback reports whether an address that checkListen let through is for this machine's programs only.
-func loopback(addr string) bool {
-	host, _, _ := net.SplitHostPort(addr)
-	return host == "" || host == "localhost" || net.ParseIP(host).IsLoopback() // an empty one stands for 127.0.0.1
-}
-
 func checkAddr(flag, addr string) error {
 	if addr == "" {
 		return usagef("--%s: an address is missing", flag)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"postrider/internal/httpapi"
 	"postrider/internal/kind"
 	"postrider/internal/record"
 	"postrider/node"
@@ -59,7 +60,7 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	switch {
 	case f.Changed("token-file") && n.TokenFile == "":
 		return usagef("--token-file: the name of a file is missing")
-	case n.TokenFile == "" && n.Listen != "" && !loopback(n.Listen):
+	case n.TokenFile == "" && httpapi.IsPublic(n.Listen):
 		return withHint(usagef("--listen %s is open to the network, which takes --token-file FILE", n.Listen),
 			"(umask 077; head -c 24 /dev/urandom | base64 > FILE) makes one; --listen 127.0.0.1:8420 needs none")
 	}
