@@ -50,7 +50,7 @@ type Input struct {
 	ID, Type string
 	Data     json.RawMessage // the sender's bytes
 	At       time.Time       // when it was stored, UTC
-	Source   string          // a CloudEvents source, or cli, http, mqtt:<topic>, timer
+	Source   string          // a CloudEvents source, or cli, go, http, mqtt:<topic>, timer
 }
 
 // Next is what a run does after a step.

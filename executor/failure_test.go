@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -296,4 +298,31 @@ func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
 	n.send("a", "later", "", "{}")
 	n.Wake()
 	testkit.Eventually(t, "a later run", func() bool { return n.show("later").Step == 1 })
+}
+
+// Without counting, such a step would be retried at once and forever.
+func TestBrokenGoAgentUsesUpItsAttempts(t *testing.T) {
+	t.Parallel()
+	for want, fail := range map[string]func() error{
+		"nil *agent.Error":        func() error { return (*agent.Error)(nil) },
+		"returned a nil":          func() error { return fmt.Errorf("wrapped: %w", (*agent.Error)(nil)) },
+		"nil pointer dereference": func() error { return (*os.PathError)(nil) },
+		"runtime.Goexit":          func() error { runtime.Goexit(); return nil },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int64
+			n := newNode(t, singleAgent(func(context.Context, agent.Step) (agent.Effects, error) {
+				if calls.Add(1) > 10 {
+					return agent.Effects{}, nil // ends a retry loop, which would stop the bubble's clock
+				}
+				return agent.Effects{}, fail()
+			}), Options{MaxAttempts: 2})
+			n.send("a", "r", "x", "{}")
+			n.start(t)
+			<-time.After(2 * time.Second)
+			if run := n.show("r"); run.Status != "paused" || calls.Load() != 2 || !strings.Contains(run.LastError, want) {
+				t.Errorf("%s: run is %s after %d calls, with error %q", want, run.Status, calls.Load(), run.LastError)
+			}
+		})
+	}
 }

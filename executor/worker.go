@@ -78,22 +78,34 @@ func (e *Executor) releaseRun(ctx context.Context, run int64) {
 
 // step invokes the agent and commits its effects or its failure. It returns the claim on the run's next step, if any.
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
-	// The commit is not cancelled with the step: it is short, and its outcome counts.
-	commit := context.WithoutCancel(ctx)
 	w.claim.Store(c.token)
 	var begin time.Time
 	var effects agent.Effects
 	var stepErr error
+	inAgent := false
+	defer func() {
+		if inAgent { // the goroutine is exiting; if this write fails, the worker releases the run
+			_, _ = e.finishStep(ctx, c, w, begin, effects, errors.New("the agent called runtime.Goexit"))
+		}
+	}()
 	w.pool.withSlot(ctx, func(waited bool) {
 		if !waited || !e.stopping.Load() && !e.diskLow.Load() {
-			begin = time.Now()
+			begin, inAgent = time.Now(), true
 			effects, stepErr = e.invoke(ctx, c, begin)
+			inAgent = false
 		}
 	})
 	w.claim.Store(0)
 	if begin.IsZero() { // the agent was not invoked, so no attempt counts
-		return nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
+		return nil, e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 	}
+	return e.finishStep(ctx, c, w, begin, effects, stepErr)
+}
+
+// finishStep commits the result of an attempt that started at begin.
+func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin time.Time, effects agent.Effects, stepErr error) (*claim, error) {
+	// The commit is not cancelled with the step: it is short, and its outcome counts.
+	commit := context.WithoutCancel(ctx)
 	var plan *stepPlan
 	if stepErr == nil {
 		pl := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
@@ -169,6 +181,11 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 	effects, err := e.agents[c.agent].Step(ctx, s)
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx) // the agent returned too late
+	}
+	if agentErr, ok := errors.AsType[*agent.Error](err); ok && agentErr == nil {
+		err = errors.New("the agent returned a nil *agent.Error; return a plain nil for success")
+	} else if err != nil {
+		_ = err.Error() // also the agent's code: if it panics, let it panic here
 	}
 	return effects, err
 }

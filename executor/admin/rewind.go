@@ -17,16 +17,19 @@ import (
 	"postrider/outbox"
 )
 
+// Input is the same type as executor.Input.
+type Input = inbox.Input
+
 // Rewinding is a request to rewind a run.
 type Rewinding struct {
 	Tenant, Run string
-	To          int64        // a step of the run's live lineage
-	Reason      string       // exported with the new branch; "": "rewind"
-	Expect      *int64       // fail unless the run is at this step; nil: no check
-	AllInputs   bool         // redeliver all outside inputs that abandoned steps consumed
-	Inputs      []string     // redeliver only these IDs; a value that matches no ID is split at commas
-	Inject      *inbox.Input // a new input that the branch consumes first; only Type, Data and Source are used
-	DryRun      bool         // report the result without changing anything
+	To          int64    // a step of the run's live lineage
+	Reason      string   // exported with the new branch; "": "rewind"
+	Expect      *int64   // fail unless the run is at this step; nil: no check
+	AllInputs   bool     // redeliver all outside inputs that abandoned steps consumed
+	Inputs      []string // redeliver only these IDs; a value that matches no ID is split at commas
+	Inject      *Input   // a new input that the branch consumes first; only Type, Data and Source are used
+	DryRun      bool     // report the result without changing anything
 }
 
 // Rewound reports what a rewind did, or what a dry run would do.
