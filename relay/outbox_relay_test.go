@@ -33,7 +33,7 @@ func TestOutboxRelay(t *testing.T) {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
 	parallel("RunsCompleteAlikeWithoutBroker", runsCompleteAlikeWithoutBroker)
-	parallel("ShipsInOrder", shipsInOrder)
+	parallel("ShipsInOrder", withBacklog(shipsInOrder))
 	parallel("FoldsToSingleDeliveryWhenAcksAreLost", withBacklog(foldsToSingleDeliveryWhenAcksAreLost))
 	parallel("SurvivesPanicMidBatch", withBacklog(survivesPanicMidBatch))
 	t.Run("SurvivesSIGKILLMidBatch", withBacklog(survivesSIGKILLMidBatch)) // not parallel: see startRelayProcess
@@ -77,25 +77,18 @@ func completeRuns(t *testing.T, condition string, keys []runKey) (n *node, took 
 
 // Assertions 3 and 4: once the broker is up everything ships, ascending by LSN in each branch, a parent's kept prefix
 // before its child.
-func shipsInOrder(t *testing.T) {
-	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
-	tp := newTap(t, broker.Addr())
-	// Down for the relay only: to a consumer that is just coming back, this broker keeps no order.
-	proxy := mqtttest.NewProxy(t, broker.Addr())
-	proxy.Refuse(true)
-	n.startRelay(proxy.Addr(), nil, relay.Options{})
-	n.runWorkload(keys)
-	want, events := n.referenceFold(keys)
-	if s := n.stats(); s.Shipped != 0 {
+func shipsInOrder(t *testing.T, b *backlog) {
+	// Down for the relay only: this broker does not keep the order for a consumer that is reconnecting.
+	b.proxy.Refuse(true)
+	b.startRelay(b.proxy.Addr(), nil, relay.Options{Metrics: b.reg})
+	testkit.Eventually(t, "a connection fails", func() bool { return metricValue(t, b.reg, "postrider_relay_restarts_total", "unreachable") > 0 })
+	if s := b.stats(); s.Shipped != 0 {
 		t.Fatalf("%d records are shipped while the broker is down", s.Shipped)
 	}
-	proxy.Refuse(false)
-	n.awaitShipped()
-	seen := tp.awaitEvents(events)
-	checkOrder(t, n, keys, seen)
-	f := newFold(t)
-	apply(t, f, seen, 50)
-	f.check(keys, want, events)
+	b.proxy.Refuse(false)
+	b.awaitShipped()
+	checkOrder(t, b.node, b.keys, b.tap.awaitEvents(b.events))
+	b.fold.check(b.keys, b.want, b.events)
 }
 
 // savedBacklog is a database with a backlog of several tenants, runs and branches, and the expected contents of a fold.
@@ -109,7 +102,9 @@ type savedBacklog struct {
 func saveBacklog(t *testing.T) *savedBacklog {
 	t.Helper()
 	s := &savedBacklog{source: newNode(t), keys: someRuns(3, 4)}
+	stop := s.source.startRelay(mqtttest.Port(t), nil, relay.Options{}) // the broker is down
 	s.source.runWorkload(s.keys)
+	stop()
 	s.want, s.events = s.source.referenceFold(s.keys)
 	return s
 }

@@ -155,7 +155,10 @@ func TestOutagesStrikeNobody(t *testing.T) {
 				before := len(n.broker.Published())
 				n.steps(runs[i%3], "good")
 				testkit.Eventually(n.t, "it is connected", func() bool { return len(n.broker.Published()) > before })
-				<-time.After(time.Duration(random.Int64N(int64(2 * roundTrip))))
+				// Cut before the PUBACK or long after it. Repeated cuts during a trial look exactly like a poison record.
+				if random.IntN(3) == 0 {
+					<-time.After(2 * time.Second)
+				}
 				n.broker.Cut()
 			}
 		},
@@ -173,7 +176,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 			})
 			testkit.Eventually(n.t, "records are on probation", func() bool { return n.count("SELECT count(hold_us) FROM branch") == 3 })
 			sessions := len(n.broker.Published())
-			testkit.Eventually(n.t, "more sessions end", func() bool { return len(n.broker.Published()) > sessions+15 })
+			testkit.Eventually(n.t, "more sessions end", func() bool { return len(n.broker.Published()) > sessions+30 })
 		},
 		"falls silent": func(n *trialNode) {
 			silent := map[int]bool{}

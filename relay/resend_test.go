@@ -267,7 +267,7 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	m, c := newSyncFixture(t), newFold(t)
 	keys := someRuns(1, 1)
 	m.lose(func(p mqtttest.Packet) bool { return bytes.Contains(p.Payload(), []byte(`"n": 3, "i": 0`)) })
-	stop := c.consume(m.broker, 20*time.Millisecond)
+	stop := c.consume(m.broker, 5*time.Millisecond)
 	m.feed(keys, 10, "go")
 	stopRelay := m.ship()
 	m.awaitStatus(keys, "idle")
@@ -284,7 +284,7 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	if n, err := c.RetryMarks(t.Context()); n != 1 || err != nil {
 		t.Errorf("%d marks are asked for again, %v", n, err)
 	}
-	c.consume(m.broker, 20*time.Millisecond)
+	c.consume(m.broker, 5*time.Millisecond)
 	m.awaitVerified(c, "the event", func(v *fold.Verification) bool { return v.Marks == 0 })
 	m.awaitConverged(c, keys)
 }
@@ -346,7 +346,7 @@ func TestIdleFoldAsksLittle(t *testing.T) {
 func TestRejectedResendsDoNotStopLiveRecords(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
-	c.consume(m.broker, 20*time.Millisecond)
+	c.consume(m.broker, syncNormal/2)
 	keys := someRuns(1, 2)
 	var cuts atomic.Int64
 	decide := func(p mqtttest.Packet) mqtttest.Verdict {
