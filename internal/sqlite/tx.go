@@ -111,7 +111,7 @@ func (tx *Tx) exec(ctx context.Context, query string, args []any) (res driver.Re
 // Query runs one query; the caller closes the rows before its next statement. What it leaves open ends with the unit.
 func (tx *Tx) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
 	ctx = uncancelled(ctx)
-	st, err := tx.stmt(ctx, query)
+	st, err := tx.stmt(ctx, query) //nolint:sqlclosecheck // cached until the connection closes
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func (tx *Tx) Query(ctx context.Context, query string, args ...any) (*sql.Rows, 
 // Get scans the first row of a query into dest; sql.ErrNoRows when there is none.
 func (tx *Tx) Get(ctx context.Context, query string, args []any, dest ...any) error {
 	ctx = uncancelled(ctx)
-	st, err := tx.stmt(ctx, query)
+	st, err := tx.stmt(ctx, query) //nolint:sqlclosecheck // cached until the connection closes
 	if err != nil {
 		return err
 	}
