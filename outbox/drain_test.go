@@ -148,10 +148,6 @@ func testDrainNeverDelaysANewBacklog(t *testing.T, backlog int64) {
 
 func TestNewBacklogsDoNotStarveOldOnes(t *testing.T) {
 	t.Parallel()
-	testNewBacklogsDoNotStarveOldOnes(t, 8)
-}
-
-func testNewBacklogsDoNotStarveOldOnes(t *testing.T, drains int) {
 	for _, limit := range []int{1, 7, 100} {
 		for _, bytes := range []int{10, 300_000} {
 			t.Run(fmt.Sprintf("limit %d, %d bytes", limit, bytes), func(t *testing.T) {
@@ -159,7 +155,7 @@ func testNewBacklogsDoNotStarveOldOnes(t *testing.T, drains int) {
 				big := b.root("t")
 				b.bulk(big, 2_000)
 				c, fence := new(Cursor), b.lease()
-				got := 0
+				drains, got := 20, 0
 				sample := event(string(make([]byte, bytes)))
 				for range drains {
 					fresh := b.root("t") // brings as much as one drain takes

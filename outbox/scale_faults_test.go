@@ -13,7 +13,3 @@ func TestListIsTheRecordsOfTheViewFull(t *testing.T) {
 func TestDrainNeverDelaysANewBacklogFull(t *testing.T) {
 	testDrainNeverDelaysANewBacklog(t, 100_000)
 }
-
-func TestNewBacklogsDoNotStarveOldOnesFull(t *testing.T) {
-	testNewBacklogsDoNotStarveOldOnes(t, 20)
-}
