@@ -124,7 +124,7 @@ linters:
         linters: [errcheck, errorlint, rowserrcheck, sqlclosecheck]
       - text: \.Close` is not checked # closing what was only read has no outcome; who wrote joins the error
         linters: [errcheck]
-      - path: internal/sqlite/(writer|store)\.go$ # statements are kept as long as their connection
+      - path: internal/sqlite/store\.go$ # statements are kept as long as their connection
         linters: [sqlclosecheck]
 
 formatters:

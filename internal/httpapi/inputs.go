@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"sync/atomic"
@@ -14,13 +13,9 @@ import (
 	"postrider/internal/retry"
 )
 
-// ErrNotReady: the node has only just started, and does not know its agents yet.
-var ErrNotReady = errors.New("the node has only just started")
-
 // Node is what the inputs API asks of a node.
 type Node interface {
-	// Submit stores an input and returns once it is durable; its step begins soon. Errors: those of executor.Submit, and
-	// ErrNotReady.
+	// Submit stores an input and returns once it is durable; its step begins soon. Errors: those of executor.Submit.
 	Submit(ctx context.Context, in executor.Input) (executor.Submitted, error)
 	// FindInput errors: those of query.FindInput.
 	FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error)

@@ -40,13 +40,12 @@ func badField(field, format string, args ...any) *problem {
 
 // The reasons why inputs are not taken.
 const (
-	reasonFull     = "full"     // the disk
-	reasonLimit    = "limit"    // of the node: free disk, pending records
-	reasonDisk     = "disk"     // its faults
-	reasonBusy     = "busy"     // the database
-	reasonFlood    = "flood"    // too many requests, or bytes, in flight
-	reasonStarting = "starting" // the node
-	reasonOther    = "other"    // it ends, or has a fault
+	reasonFull  = "full"  // the disk
+	reasonLimit = "limit" // of the node: free disk, pending records
+	reasonDisk  = "disk"  // its faults
+	reasonBusy  = "busy"  // the database
+	reasonFlood = "flood" // too many requests, or bytes, in flight
+	reasonOther = "other" // the node is stopping, or has a fault
 )
 
 // unavailable returns a 503. Nothing was stored, unless the detail says otherwise.
@@ -72,8 +71,6 @@ func problemOf(err error) *problem {
 		return newProblem(http.StatusNotFound, "%s", err)
 	case errors.Is(err, executor.ErrConflict):
 		return newProblem(http.StatusConflict, "%s", err)
-	case errors.Is(err, ErrNotReady):
-		return unavailable(reasonStarting, time.Second, "%s", err)
 	case errors.Is(err, executor.ErrRefused):
 		return unavailable(reasonLimit, 30*time.Second, "%s", err)
 	case errors.Is(err, sqlite.ErrFull):
