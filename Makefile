@@ -6,12 +6,15 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later ones need Go 1.27
 
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores.
-SUITE = -p 4 -parallel 8 . ./executor ./relay ./...
+SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer
 
 .PHONY: all build test stress race vet lint lint-python bench bars test-faults test-nats ci
 
 all: build test
+
+# Less garbage collection in the linker and the tests saves about a tenth of the time.
+test stress race: export GOGC = 400
 
 build: # one static binary, stripped; HTTP/2 would need TLS, which its listener does not speak
 	CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
