@@ -24,8 +24,11 @@ func (o *Outbox) Watch(ctx context.Context) (*Watch, error) {
 		return nil, fmt.Errorf("watch for rewinds: %w", err)
 	}
 	w := &Watch{conn: conn}
-	err = conn.Raw(func(c any) (err error) {
-		w.version, err = c.(driver.ConnPrepareContext).PrepareContext(ctx, "PRAGMA data_version")
+	err = conn.Raw(func(c any) error {
+		stmt, err := c.(driver.ConnPrepareContext).PrepareContext(ctx, "PRAGMA data_version")
+		if err == nil { // with an error, the driver returns a nil pointer in a non-nil interface
+			w.version = stmt
+		}
 		return err
 	})
 	if err == nil {

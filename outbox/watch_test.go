@@ -1,6 +1,9 @@
 package outbox
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
 
 	"postrider/internal/sqlite"
@@ -63,5 +66,40 @@ func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 	b.fill(branch, 1)
 	if _, err := w.Rewound(t.Context()); err == nil {
 		t.Error("after a commit the counter was not read")
+	}
+}
+
+// cancelOnCheck is a context that is cancelled when its Done channel has been requested a given number of times.
+type cancelOnCheck struct {
+	context.Context
+	cancel func()
+	left   atomic.Int64
+}
+
+func (c *cancelOnCheck) Done() <-chan struct{} {
+	if c.left.Add(-1) == 0 {
+		c.cancel()
+	}
+	return c.Context.Done()
+}
+
+// A node can be stopped at any point of its startup.
+func TestWatchCancelledWhileStarting(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	for checks := int64(1); ; checks++ {
+		ctx := &cancelOnCheck{}
+		ctx.Context, ctx.cancel = context.WithCancel(t.Context())
+		ctx.left.Store(checks)
+		w, err := b.Watch(ctx)
+		if err == nil {
+			err = w.Close()
+		}
+		if err != nil && !errors.Is(err, context.Canceled) {
+			t.Fatalf("cancelled at check %d: %v", checks, err)
+		}
+		if ctx.Err() == nil {
+			return
+		}
 	}
 }
