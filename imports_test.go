@@ -94,6 +94,7 @@ var arrows = map[string][]string{
 	"internal/mqtttest":           {"internal/testkit"},
 	"internal/testkit":            {"internal/sqlite"},
 	"internal/retry":              {},
+	"internal/leaktest":           {},
 	"internal/secret":             {},
 	"internal/compat":             {},
 	"internal/httpapi":            {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},

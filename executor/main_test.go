@@ -18,11 +18,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/leaktest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
@@ -46,7 +45,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	goleak.VerifyTestMain(m)
+	leaktest.Main(m)
 }
 
 func createEmptyDatabase() error {

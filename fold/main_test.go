@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/goleak"
 
+	"postrider/internal/leaktest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	if err := errors.Join(flag.Set("rapid.checks", rapidChecks), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
-	goleak.VerifyTestMain(m)
+	leaktest.Main(m)
 }
 
 // openAt opens or makes the fold database at path; the caller closes it.

@@ -7,14 +7,13 @@ import (
 	"sync"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"postrider/agent"
 	"postrider/internal/devbroker"
+	"postrider/internal/leaktest"
 	"postrider/internal/testkit"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // echo stores its input as the state and publishes it. Some input types make it fail or end the run.
 func echo(_ context.Context, s agent.Step) (agent.Effects, error) {

@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"testing"
 
-	"go.uber.org/goleak"
-
+	"postrider/internal/leaktest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
@@ -19,7 +18,7 @@ func TestMain(m *testing.M) {
 	if err := errors.Join(flag.Set("rapid.checks", "10"), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
-	goleak.VerifyTestMain(m)
+	leaktest.Main(m)
 }
 
 // fixture is an outbox on a real database, with runs and branches made directly: what executor does, without its steps.

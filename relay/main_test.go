@@ -10,8 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"go.uber.org/goleak"
-
+	"postrider/internal/leaktest"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 	"postrider/outbox"
@@ -35,7 +34,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	goleak.VerifyTestMain(m)
+	leaktest.Main(m)
 }
 
 func relayProcess(path, broker string) error {

@@ -9,15 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"postrider/internal/devbroker"
+	"postrider/internal/leaktest"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 func options(t *testing.T) Options {
 	o := Options{Dir: t.TempDir(), For: time.Millisecond, Topics: record.Topics{Root: "plant"},

@@ -15,12 +15,11 @@ import (
 	"testing"
 	"time"
 
+	"postrider/internal/leaktest"
 	"postrider/internal/testkit"
-
-	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // smallDemo is a demo of a second.
 func smallDemo(t testing.TB, out io.Writer) Options {

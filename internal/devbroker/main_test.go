@@ -3,12 +3,11 @@ package devbroker
 import (
 	"testing"
 
-	"go.uber.org/goleak"
-
+	"postrider/internal/leaktest"
 	"postrider/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
 	writeTimeout = 2 * testkit.Timeout // code that waits for a stuck reader must fail its test instead of outlasting the reader
-	goleak.VerifyTestMain(m)
+	leaktest.Main(m)
 }

@@ -16,15 +16,15 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/goleak"
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/leaktest"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // storeNode is a node's store, without an executor unless a test runs one.
 type storeNode struct{ *sqlite.Store }

@@ -10,9 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"postrider/agent"
+	"postrider/internal/leaktest"
 	"postrider/internal/testkit"
 )
 
@@ -20,7 +19,7 @@ import (
 func TestMain(m *testing.M) {
 	switch os.Getenv("POSTRIDER_TEST_PROGRAM") {
 	case "":
-		goleak.VerifyTestMain(m)
+		leaktest.Main(m)
 	case "echo":
 		echo()
 	case "escape":

@@ -6,16 +6,15 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"postrider/internal/devbroker"
+	"postrider/internal/leaktest"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/testkit"
 )
 
 // Every test leaves nothing running: not after a loss, a failed Dial, a Close or a Kill.
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { leaktest.Main(m) }
 
 func startBroker(t testing.TB) *devbroker.Broker {
 	t.Helper()

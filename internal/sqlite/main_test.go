@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
+	"postrider/internal/leaktest"
 )
 
 // testTimeout turns a hang into a failure. It and eventually stand in for internal/testkit, which imports this package.
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	configureDriver() // before tests that use the driver by themselves
 	program := os.Getenv("POSTRIDER_TEST_PROGRAM")
 	if program == "" {
-		goleak.VerifyTestMain(m)
+		leaktest.Main(m)
 		return
 	}
 	run, arg := map[string]func(path string) error{
