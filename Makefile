@@ -25,8 +25,8 @@ test:
 stress: # the suite, shuffled, beside two busy loops, which end when their shell does
 	@for i in 1 2; do while kill -0 $$$$ 2>/dev/null; do :; done & done; go test -count 1 -shuffle on -timeout 20m $(SUITE); exit $$?
 
-race: # the race detector needs a C compiler and its headers; it leaves SQLite alone, which would be 20 times slower
-	CGO_ENABLED=1 go test -race -gcflags=modernc.org/sqlite/lib=-race=false -shuffle=on -timeout 15m $(SUITE)
+race: # the race detector needs a C compiler and its headers; SQLite and its C runtime are left out, or they would be 20 times slower
+	CGO_ENABLED=1 go test -race $(foreach p,sqlite/lib libc memory,-gcflags=modernc.org/$(p)=-race=false) -shuffle=on -timeout 15m $(SUITE)
 
 vet: # the last one is all that is done for macOS
 	go vet ./...
