@@ -250,6 +250,30 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	}
 }
 
+// A pending input keeps its ID past the window, also if such IDs fill several batches and lie between expired ones.
+func TestPendingInputsKeepTheirIDsAfterTheWindow(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	const runs, perRun = 3, inbox.ExpireBatchSize + 10
+	n.sendMany(runs*perRun, runs)
+	n.exec("UPDATE inbox SET ended_us = 1, outcome = 'dropped', reason = 'test' WHERE run_name = 'r1'")
+	n.exec("UPDATE seen SET at_us = input - 3600000000000") // expired, and in order of arrival
+	for more := true; more; {
+		var err error
+		if more, err = inbox.ExpireIDs(t.Context(), n.store, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := n.value("SELECT group_concat(ids, ', ') FROM (SELECT run_name || ' ' || count(*) AS ids FROM seen GROUP BY run_name)")
+	if want := fmt.Sprintf("r0 %d, r2 %d", perRun, perRun); got != want {
+		t.Errorf("IDs left per run: %q, want %q", got, want)
+	}
+	n.sendMany(runs*perRun, runs)
+	if got, want := n.value("SELECT count(*) FROM inbox"), fmt.Sprint((runs+1)*perRun); got != want {
+		t.Errorf("%s inputs after sending all again, want %s: only the dropped ones are new", got, want)
+	}
+}
+
 // From an input to its records, to a command's input and the records of that, one correlation and one traceparent go
 // through, and each names what it was made of.
 func TestCausesAreCarriedOn(t *testing.T) {

@@ -89,8 +89,13 @@ const ExpireBatchSize = 200
 // expiredIDs selects, through index seen_age, the ?3 oldest IDs that are more than ?2 microseconds old at steady time ?1.
 const expiredIDs = `SELECT tenant, run_name, input_id, input FROM seen WHERE at_us < ?1 - ?2 - (SELECT skip_us FROM meta WHERE id = 1) ORDER BY at_us LIMIT ?3`
 
+// idIsPending is true if the input of the seen row s is pending. IDs from schema 1 have no input column.
+const idIsPending = `(EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND ` + PendingSQL + `)
+	OR s.input IS NULL AND EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id
+		WHERE r.tenant = s.tenant AND r.name = s.run_name AND i.input_id = s.input_id AND ` + PendingSQL + `))`
+
 // ExpireIDs deletes one batch of IDs that are older than window, and reports whether there may be more. IDs of pending
-// inputs in the oldest batch are first renewed for another window.
+// inputs are renewed for another window instead.
 func ExpireIDs(ctx context.Context, store *sqlite.Store, window time.Duration) (more bool, err error) {
 	// Check outside the write transaction, because usually nothing has expired.
 	var old int
@@ -105,14 +110,14 @@ func ExpireIDs(ctx context.Context, store *sqlite.Store, window time.Duration) (
 	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		more = false
 		renewed, _, err := tx.Exec(ctx, `UPDATE seen SET at_us = ?1 - (SELECT skip_us FROM meta WHERE id = 1) WHERE (tenant, run_name, input_id) IN (
-			SELECT s.tenant, s.run_name, s.input_id FROM (`+expiredIDs+`) s
-			WHERE EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+PendingSQL+`)
-			OR s.input IS NULL AND EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id WHERE r.tenant = s.tenant AND r.name = s.run_name AND i.input_id = s.input_id AND `+PendingSQL+`))`,
+			SELECT tenant, run_name, input_id FROM (`+expiredIDs+`) s WHERE `+idIsPending+`)`,
 			tx.SteadyUS, window.Microseconds(), ExpireBatchSize)
 		if err != nil {
 			return fmt.Errorf("keep ids of inputs that wait: %w", err)
 		}
-		deleted, _, err := tx.Exec(ctx, "DELETE FROM seen WHERE (tenant, run_name, input_id) IN (SELECT tenant, run_name, input_id FROM ("+expiredIDs+"))",
+		// The renewed IDs have left the batch, and those that took their place may be pending too.
+		deleted, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name, input_id) IN (
+			SELECT tenant, run_name, input_id FROM (`+expiredIDs+`) s WHERE NOT `+idIsPending+`)`,
 			tx.SteadyUS, window.Microseconds(), ExpireBatchSize)
 		if err != nil {
 			return fmt.Errorf("forget old input ids: %w", err)
