@@ -3,7 +3,6 @@ package outbox
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"testing"
 
 	"postrider/internal/sqlite"
@@ -69,29 +68,14 @@ func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 	}
 }
 
-// cancelOnCheck is a context that is cancelled when its Done channel has been requested a given number of times.
-type cancelOnCheck struct {
-	context.Context
-	cancel func()
-	left   atomic.Int64
-}
-
-func (c *cancelOnCheck) Done() <-chan struct{} {
-	if c.left.Add(-1) == 0 {
-		c.cancel()
-	}
-	return c.Context.Done()
-}
-
 // A node can be stopped at any point of its startup.
 func TestWatchCancelledWhileStarting(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	for checks := int64(1); ; checks++ {
-		ctx := &cancelOnCheck{}
-		ctx.Context, ctx.cancel = context.WithCancel(t.Context())
-		ctx.left.Store(checks)
-		w, err := b.Watch(ctx)
+		ctx, cancel := context.WithCancel(t.Context())
+		t.Cleanup(cancel)
+		w, err := b.Watch(testkit.OnDoneCall(ctx, checks, cancel))
 		if err == nil {
 			err = w.Close()
 		}

@@ -273,11 +273,7 @@ const runID = "SELECT id FROM run WHERE tenant = ?1 AND name = ?2 AND name <> '"
 // FindInput returns the input with the given ID in a run, including its data, or ErrNotFound. If dead letters with other
 // content share the ID, it returns the input that owns the ID.
 func FindInput(ctx context.Context, store *sqlite.Store, tenant, run, id string) (InputInfo, error) {
-	var row sql.NullInt64
-	err := store.Reader().QueryRowContext(ctx, "SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?", tenant, run, id).Scan(&row)
-	for i := 0; i < len(findQueries) && !row.Valid && (err == nil || errors.Is(err, sql.ErrNoRows)); i++ {
-		err = store.Reader().QueryRowContext(ctx, findQueries[i], tenant, run, id).Scan(&row)
-	}
+	row, err := findInputRow(ctx, store, tenant, run, id)
 	switch {
 	case row.Valid:
 		return ReadInput(ctx, store, row.Int64)
@@ -285,4 +281,18 @@ func FindInput(ctx context.Context, store *sqlite.Store, tenant, run, id string)
 		return InputInfo{}, fmt.Errorf("%w: run %s has no input %q", validate.ErrNotFound, run, id)
 	}
 	return InputInfo{}, fmt.Errorf("find input %s of run %s: %w", id, run, err)
+}
+
+// findInputRow runs all searches in one snapshot. Otherwise an input could move to a place that was already searched.
+func findInputRow(ctx context.Context, store *sqlite.Store, tenant, run, id string) (row sql.NullInt64, err error) {
+	tx, err := store.Reader().BeginTx(ctx, nil)
+	if err != nil {
+		return row, err
+	}
+	defer tx.Rollback()
+	err = tx.QueryRowContext(ctx, "SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?", tenant, run, id).Scan(&row)
+	for i := 0; i < len(findQueries) && !row.Valid && (err == nil || errors.Is(err, sql.ErrNoRows)); i++ {
+		err = tx.QueryRowContext(ctx, findQueries[i], tenant, run, id).Scan(&row)
+	}
+	return row, err
 }
