@@ -84,7 +84,7 @@ func (r *Reply) check(seen map[string]bool) error {
 
 func (e *Effects) fields() fields {
 	return fields{
-		"state":    verbatim(&e.State),
+		"state":    rawJSON(&e.State),
 		"events":   list(&e.Events, decodeEvent),
 		"commands": list(&e.Commands, decodeCommand),
 		"messages": list(&e.Messages, decodeMessage),
@@ -106,7 +106,7 @@ func (e *Effects) fields() fields {
 func decodeEvent(path string, raw json.RawMessage) (e Event, err error) {
 	_, err = object(path, raw, fields{
 		"type":    text(&e.Type),
-		"data":    verbatim(&e.Data),
+		"data":    rawJSON(&e.Data),
 		"subject": text(&e.Subject),
 	})
 	return e, err
@@ -118,9 +118,9 @@ func decodeCommand(path string, raw json.RawMessage) (c Command, err error) {
 		"run":        text(&c.Run),
 		"type":       text(&c.Type),
 		"id":         text(&c.ID),
-		"data":       verbatim(&c.Data),
+		"data":       rawJSON(&c.Data),
 		"in":         duration(&c.In, 0),
-		"at":         instant(&c.At),
+		"at":         timestamp(&c.At),
 		"expires_in": duration(&c.ExpiresIn, 1),
 	})
 	if err == nil && seen["in"] && seen["at"] {
@@ -134,7 +134,7 @@ func decodeMessage(path string, raw json.RawMessage) (m Message, err error) {
 	var plain, encoded string
 	seen, err := object(path, raw, fields{
 		"topic":      text(&m.Topic),
-		"data":       verbatim(&data),
+		"data":       rawJSON(&data),
 		"text":       text(&plain),
 		"base64":     text(&encoded),
 		"retain":     boolean(&m.Retain),
@@ -186,7 +186,7 @@ type field func(path string, raw json.RawMessage) error
 
 type fields map[string]field
 
-func verbatim(to *json.RawMessage) field {
+func rawJSON(to *json.RawMessage) field {
 	return func(_ string, raw json.RawMessage) error { *to = raw; return nil }
 }
 
@@ -214,7 +214,7 @@ func duration(to *time.Duration, least time.Duration) field {
 			return err
 		}
 		if *to, err = time.ParseDuration(s); err != nil {
-			return fmt.Errorf("%s: want a duration such as 90s or 5m, not %s%s", path, quote(s), unitless(s))
+			return fmt.Errorf("%s: want a duration such as 90s or 5m, not %s%s", path, quote(s), missingUnitHint(s))
 		}
 		if *to < least {
 			return fmt.Errorf("%s: %s is too short", path, s)
@@ -226,10 +226,10 @@ func duration(to *time.Duration, least time.Duration) field {
 // rfc3339 is the grammar; time.Parse alone takes also one-digit hours, a comma, and offsets of a day and more.
 var rfc3339 = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$`)
 
-func instant(to *time.Time) field {
+func timestamp(to *time.Time) field {
 	return func(path string, raw json.RawMessage) error {
 		if c := raw[0]; c == '-' || '0' <= c && c <= '9' {
-			return fmt.Errorf("%s: want a string such as \"2026-01-31T12:00:00Z\", not the number %s%s", path, raw[:min(len(raw), maxQuote)], epochal(string(raw)))
+			return fmt.Errorf("%s: want a string such as \"2026-01-31T12:00:00Z\", not the number %s%s", path, raw[:min(len(raw), maxQuote)], unixTimeHint(string(raw)))
 		}
 		s, err := decodeString(path, raw)
 		if err != nil {
@@ -246,7 +246,7 @@ func instant(to *time.Time) field {
 func ParseTime(s string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339, s)
 	if err != nil || !rfc3339.MatchString(s) {
-		return time.Time{}, fmt.Errorf("want RFC 3339 such as 2026-01-31T12:00:00Z, not %s%s", quote(s), epochal(s))
+		return time.Time{}, fmt.Errorf("want RFC 3339 such as 2026-01-31T12:00:00Z, not %s%s", quote(s), unixTimeHint(s))
 	}
 	t = t.UTC()
 	if y := t.Year(); y < 1970 || y > 9999 {
@@ -255,8 +255,8 @@ func ParseTime(s string) (time.Time, error) {
 	return t, nil
 }
 
-// epochal says what a number in the place of a time probably is; "" where it can be anything.
-func epochal(s string) string {
+// unixTimeHint says what a number in the place of a time probably is; "" where it can be anything.
+func unixTimeHint(s string) string {
 	n, err := strconv.ParseFloat(s, 64)
 	if err != nil {
 		return ""
@@ -270,7 +270,7 @@ func epochal(s string) string {
 	return ""
 }
 
-func unitless(s string) string {
+func missingUnitHint(s string) string {
 	if _, err := strconv.ParseFloat(s, 64); err != nil {
 		return ""
 	}
@@ -285,7 +285,7 @@ func list[T any](to *[]T, one func(path string, raw json.RawMessage) (T, error))
 		if raw[0] != '[' {
 			return wrongType(path, "an array", raw)
 		}
-		for part := range parts(raw) {
+		for part := range elements(raw) {
 			if len(*to) == maxItems {
 				return fmt.Errorf("%s: more than %d items", path, maxItems)
 			}
@@ -316,7 +316,7 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 		return nil, wrongType(path, "an object", raw)
 	}
 	seen = make(map[string]bool)
-	for part := range parts(raw) {
+	for part := range elements(raw) {
 		end := endOfString(part, 0) + 1
 		key, kerr := unquote(part[:end])
 		if kerr != nil {
@@ -342,8 +342,8 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 	return seen, err
 }
 
-// parts yields what stands between the commas of an array or object, trimmed. It relies on raw being valid JSON.
-func parts(raw json.RawMessage) iter.Seq[json.RawMessage] {
+// elements yields what stands between the commas of an array or object, trimmed. It relies on raw being valid JSON.
+func elements(raw json.RawMessage) iter.Seq[json.RawMessage] {
 	return func(yield func(json.RawMessage) bool) {
 		start, depth := 1, 0
 		for i := 1; i < len(raw); i++ {
@@ -438,8 +438,8 @@ func wrongType(path, want string, raw json.RawMessage) error {
 }
 
 func join(path, key string) string {
-	odd := func(r rune) bool { return r == '.' || r == '[' || r == '"' || !unicode.IsPrint(r) }
-	if key == "" || len(key) > maxQuote || strings.ContainsFunc(key, odd) {
+	needsQuotes := func(r rune) bool { return r == '.' || r == '[' || r == '"' || !unicode.IsPrint(r) }
+	if key == "" || len(key) > maxQuote || strings.ContainsFunc(key, needsQuotes) {
 		key = quote(key)
 	}
 	if path == "" {

@@ -62,14 +62,14 @@ func TestNullStateIsAValueAndAbsentStateIsNone(t *testing.T) {
 	}
 }
 
-// sacred are values that do not survive a trip through any, float64 or a re-encoding.
-var sacred = []string{
+// fragileValues are values that do not survive a trip through any, float64 or a re-encoding.
+var fragileValues = []string{
 	`9007199254740993`, `0.10`, `-0.0`, `1E400`, `0e0`, `"\ud800"`, `"\u00e9"`, `"é"`, `"<&>\u2028"`, "\"\u2028\"", `"\/"`,
 	`{"a":1,"a":2}`, `{"b":1, "a" : 2}`, "{\n\t\"a\": [ 1,\r\n2 ]\n}", `[[],{},"]}\"",{"x":[{"y":"\\"}]}]`, `""`, `null`, `true`, `[ ]`,
 }
 
 func TestStateAndDataKeepTheSendersBytes(t *testing.T) {
-	for _, v := range sacred {
+	for _, v := range fragileValues {
 		got, err := DecodeEffects([]byte(`{"state": ` + v + "\t\n" + `, "events":[{"data" :` + v + ` , "type":"e"}],
 			"commands":[{"data":` + v + `}],"messages":[{"topic":"t","data":` + v + `}]}`))
 		if err != nil {
@@ -229,7 +229,7 @@ func TestStepIDIsTheSameOnEveryAttempt(t *testing.T) {
 // FuzzDecode compares with encoding/json, the lenient reader: what is accepted must be an object to it too, with the same
 // bytes for state and data and no field but the known ones.
 func FuzzDecode(f *testing.F) {
-	for _, v := range sacred {
+	for _, v := range fragileValues {
 		f.Add([]byte(`{"state":` + v + `,"events":[{"type":"e","data":` + v + `}]}`))
 	}
 	f.Add([]byte(`{"id":"a","commands":[{"at":"2026-01-01T00:00:00Z","data":[1]},{"in":"5m"}],"cancel":["x"],"next":"done"}`))

@@ -101,7 +101,7 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 	}
 }
 
-func TestRewindThatCannotBeChangesNothing(t *testing.T) {
+func TestRejectedRewindChangesNothing(t *testing.T) {
 	t.Parallel()
 	n := rewindFixture(t)
 	n.send("a", "over", "end", `{"next": "done"}`)
@@ -109,9 +109,9 @@ func TestRewindThatCannotBeChangesNothing(t *testing.T) {
 	before := dump(t, n.store, false)
 	three, hint := int64(3), &Input{Type: "t", Data: []byte("{}")}
 	for _, c := range []struct {
-		how  admin.Rewinding
-		want error
-		says string
+		how      admin.Rewinding
+		want     error
+		wantText string
 	}{
 		{admin.Rewinding{To: 1, Expect: &three}, ErrConflict, "run r is at step 6, not 3"},
 		{admin.Rewinding{To: 1, Inputs: []string{"late", "nobody"}}, ErrNotFound, `no step after 1 consumed an input "nobody"`},
@@ -124,8 +124,8 @@ func TestRewindThatCannotBeChangesNothing(t *testing.T) {
 		{admin.Rewinding{Run: record.NodeRun}, ErrNotFound, "has no run ~node"},
 	} {
 		c.how.Tenant, c.how.Run = "d", cmp.Or(c.how.Run, "r")
-		if _, err := c.how.Do(t.Context(), n.store); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%+v: %v, want %q", c.how, err, c.says)
+		if _, err := c.how.Do(t.Context(), n.store); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("%+v: %v, want %q", c.how, err, c.wantText)
 		}
 	}
 	mustEqual(t, "after refusals", dump(t, n.store, false), before)
@@ -224,7 +224,7 @@ func TestTimersAcrossARewind(t *testing.T) {
 }
 
 // Ancestry is by the reference to the parent alone: each time the machine starts anew its clock may be years behind.
-func TestLineageKnowsNoClock(t *testing.T) {
+func TestLineageIgnoresTheWallClock(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 4)

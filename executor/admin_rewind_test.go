@@ -476,7 +476,7 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 }
 
 // A timer may be cancelled and set anew under its id, also in one step; a rewind puts back the one of its time.
-func TestCancelledCommandLetsGoOfItsID(t *testing.T) {
+func TestCancelledCommandFreesItsID(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	timers := func(want string) {

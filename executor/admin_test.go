@@ -152,7 +152,7 @@ func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
 	}
 }
 
-func TestRequeueStartsAttemptsAnew(t *testing.T) {
+func TestRequeueResetsAttempts(t *testing.T) {
 	t.Parallel()
 	m := failByID{"1": agent.Retryable}
 	o := noBackoff
@@ -189,7 +189,7 @@ func TestRequeuedInputDoesNotExpireAgain(t *testing.T) {
 	n.mustBe("r", "idle", "1")
 }
 
-func TestRequeueRefusesWhatCannotBeGiven(t *testing.T) {
+func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 	t.Parallel()
 	m := failByID{"dead": agent.Terminal}
 	n := newFailingNode(t, m, noBackoff)
@@ -290,7 +290,7 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 
 // Routes in a circle end an input as a dead letter. Once one of them is mended, it is handed over, and the node that passed
 // it on before takes it.
-func TestRequeueAfterACircleIsMended(t *testing.T) {
+func TestRequeueAfterARoutingLoopIsFixed(t *testing.T) {
 	t.Parallel()
 	other := newNode(t, singleAgent(scripted), routed("b=n2")) // each is n1, and calls the other one n2
 	other.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops-1))
@@ -437,7 +437,7 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 }
 
 // An input that comes before the one its run waits to try again does not take over that one's attempts.
-func TestRequeueBeforeAnInputThatIsTriedAgain(t *testing.T) {
+func TestRequeueAheadOfARetryingInput(t *testing.T) {
 	t.Parallel()
 	m := failByID{"1": agent.Terminal, "2": agent.Retryable}
 	n := newFailingNode(t, m, Options{BackoffMin: time.Hour, BackoffMax: time.Hour})
@@ -522,7 +522,7 @@ func TestDroppedInputIsGivenUp(t *testing.T) {
 }
 
 // The step in flight with a dropped input changes nothing, and its run goes on with the next input.
-func TestDropFencesTheStepInHand(t *testing.T) {
+func TestDropFencesTheStepInFlight(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", `{"events": [{"type": "e"}]}`)
@@ -588,7 +588,7 @@ func TestDropTellsTheAgentToStop(t *testing.T) {
 	})
 }
 
-func TestResumeHasAPausedRunGoOn(t *testing.T) {
+func TestResumeContinuesAPausedRun(t *testing.T) {
 	t.Parallel()
 	m := failByID{"1": agent.Retryable}
 	o := noBackoff

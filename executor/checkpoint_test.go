@@ -63,7 +63,7 @@ func noise(r *rand.Rand, size int) []byte {
 
 // A state that grows by 1 KiB a step, which nothing can shorten, takes at most three times of what was added, the rest of
 // its steps' rows included.
-func TestStatesGrowByWhatIsNew(t *testing.T) {
+func TestStatesAreStoredAsDeltas(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	steps, more := growingStateSteps, 1024

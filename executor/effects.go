@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxState   = delta.Max
+	maxState   = delta.MaxSize
 	maxRecords = 1000
 	maxBytes   = 8 << 20 // total data of one step's records
 )
@@ -147,10 +147,10 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 			return fmt.Errorf("agent: node %w", err)
 		}
 	}
-	here := !remote || node == pl.node
+	isLocal := !remote || node == pl.node
 	run := cmd.Run
 	switch {
-	case run == "" && name == c.agent && here:
+	case run == "" && name == c.agent && isLocal:
 		run = c.name
 	case run == "":
 		return fmt.Errorf("run: is missing; only a command to the same agent may leave it out")

@@ -204,8 +204,8 @@ func (e *Executor) Health() error {
 	if at == nil {
 		return errors.New("no run was looked for yet")
 	}
-	if ago := time.Since(*at); ago > stuckAfter {
-		return fmt.Errorf("no run was looked for since %s", ago.Round(time.Second))
+	if age := time.Since(*at); age > stuckAfter {
+		return fmt.Errorf("no run was looked for since %s", age.Round(time.Second))
 	}
 	return nil
 }

@@ -238,7 +238,7 @@ func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
 }
 
 // A store that refuses a step for a while delays it and no more.
-func TestStepIsTakenAgainWhenTheStoreRefusedIt(t *testing.T) {
+func TestStepIsRetriedAfterAFailedCommit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64 // not statements are counted: one that fails in a group runs again
@@ -323,7 +323,7 @@ postrider_steps_total{agent="a",outcome="waiting"} 1
 }
 
 // An idle executor goes on looking; one that cannot read its database does not count as going on.
-func TestHealthIsASuccessfulLook(t *testing.T) {
+func TestHealthRequiresARecentScan(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, nil, Options{})

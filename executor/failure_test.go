@@ -30,7 +30,7 @@ func failing(times int64, how func(s agent.Step) error) agent.Func {
 	}
 }
 
-func TestFailedAttemptIsTriedAgain(t *testing.T) {
+func TestFailedAttemptIsRetried(t *testing.T) {
 	t.Parallel()
 	var ids []string
 	for name, how := range map[string]func(s agent.Step) error{
@@ -147,7 +147,7 @@ func TestFailedInputBecomesADeadLetter(t *testing.T) {
 	n.mustBe("r", "paused", "null")
 }
 
-func TestBusyAgentIsAskedAgainAndNothingCounts(t *testing.T) {
+func TestBusyAgentIsRetriedWithoutUsingAttempts(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(failing(1, func(s agent.Step) error { return &agent.Error{Code: agent.Busy, RetryAfter: time.Hour} })), noBackoff)
 	n.send("a", "r", "x", "{}")

@@ -115,8 +115,8 @@ func TestCompareNamesEachDifference(t *testing.T) {
 	}
 }
 
-// TestCompareKnowsWhatIsNoDifference: what the node has yet to ship, has taken back, has given up or has removed.
-func TestCompareKnowsWhatIsNoDifference(t *testing.T) {
+// TestCompareIgnoresExpectedDifferences: what the node has yet to ship, has taken back, has given up or has removed.
+func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)
 	defer func() { j.store.Close() }()
@@ -178,9 +178,9 @@ func TestCompareKnowsWhatIsNoDifference(t *testing.T) {
 	}
 }
 
-// TestCompareKnowsWhatRetentionCutOff: an event arrived whose PUBACK did not, and its step was taken back. Once retention has
+// TestCompareAccountsForRetention: an event arrived whose PUBACK did not, and its step was taken back. Once retention has
 // removed what was withheld, the event is one that is no longer there, and not one that never was.
-func TestCompareKnowsWhatRetentionCutOff(t *testing.T) {
+func TestCompareAccountsForRetention(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)
 	defer j.store.Close()

@@ -241,7 +241,7 @@ func TestBestEffortBacklogDoesNotBlockRouter(t *testing.T) {
 	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1"})
 }
 
-func TestWhatCannotTravelIsADeadLetter(t *testing.T) {
+func TestUndeliverableHandOverIsADeadLetter(t *testing.T) {
 	t.Parallel()
 	o := routed("a=n2")
 	o.MaxRecord = 100
@@ -294,7 +294,7 @@ func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
 }
 
 // A timer for another node waits here until it is due, and may be cancelled.
-func TestTimersForElsewhereWaitHere(t *testing.T) {
+func TestRemoteTimersWaitLocally(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r", "type": "t", "in": "1h", "id": "one"}, {"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "two"},
@@ -493,7 +493,7 @@ func moduleRoot() string {
 
 // An agent that comes back while its input is on its way by a best-effort route gets it: that route may do it twice, and
 // never loses.
-func TestBestEffortMayBeTwiceAndIsNeverLost(t *testing.T) {
+func TestBestEffortMayDuplicateButNeverLoses(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
 	n.send("a", "r", "x", "{}")
@@ -734,7 +734,7 @@ func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
 }
 
 // After a failure the next look begins at the front again: what failed is the first to be tried.
-func TestAFailedBatchIsTheNextToBeTried(t *testing.T) {
+func TestFailedBatchIsRetriedFirst(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
 	for i := range inbox.RouteBatchSize + 1 {

@@ -276,7 +276,7 @@ func TestPendingInputsKeepTheirIDsAfterTheWindow(t *testing.T) {
 
 // From an input to its records, to a command's input and the records of that, one correlation and one traceparent go
 // through, and each names what it was made of.
-func TestCausesAreCarriedOn(t *testing.T) {
+func TestTraceContextIsPropagated(t *testing.T) {
 	t.Parallel()
 	const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	n := newNode(t, singleAgent(scripted), noBackoff)

@@ -26,7 +26,7 @@ func (e *Executor) watchLimits(ctx context.Context) {
 		return
 	}
 	e.limitsChecked = now
-	near, err := Intake(ctx, e.store, "")
+	warning, err := Intake(ctx, e.store, "")
 	refused := errors.Is(err, ErrRefused)
 	e.m.refused.Set(0)
 	if refused {
@@ -35,7 +35,7 @@ func (e *Executor) watchLimits(ctx context.Context) {
 	switch { // other errors also occur elsewhere and are logged there
 	case refused && e.throttle.Allow("limit reached"):
 		e.log.Warn("inputs are refused; steps and the relay go on", "err", err)
-	case near != "" && e.throttle.Allow("limit near"):
-		e.log.Warn("a limit for inputs is near, or reached by a tenant", "limit", near)
+	case warning != "" && e.throttle.Allow("limit near"):
+		e.log.Warn("a limit for inputs is near, or reached by a tenant", "limit", warning)
 	}
 }

@@ -130,7 +130,7 @@ func TestBacklogRefusesInputs(t *testing.T) {
 
 // The limit of a tenant does not hold for MQTT, where all tenants wait in one line. What is said of it is true, and no other
 // limit that is near hides it.
-func TestLimitOfATenantIsToldAsItIs(t *testing.T) {
+func TestTenantLimitIsReported(t *testing.T) {
 	t.Parallel()
 	n, _ := limitedNode(t, Limits{MaxBacklog: 4, MaxTenantBacklog: 2})
 	var log testkit.Log

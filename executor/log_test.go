@@ -11,7 +11,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-func TestStepsThatCannotBeStoredAreOneLine(t *testing.T) {
+func TestCommitErrorsAreThrottled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log testkit.Log

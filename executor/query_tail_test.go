@@ -185,7 +185,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 	}
 }
 
-func TestTailTellsHowTheRunStands(t *testing.T) {
+func TestTailReportsRunStatus(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 2})
 	n.send("a", "r", "in1", `{"state": {"a": "<1>" }, "commands": [{"type": "tick", "in": "1h"}]}`)

@@ -158,7 +158,7 @@ func TestPoisonInputAmong64(t *testing.T) {
 }
 
 // After power cuts nothing is suspected, however often one finds the same step in flight, and alone.
-func TestPowerCutsCountAgainstNobody(t *testing.T) {
+func TestPowerLossUsesNoAttempts(t *testing.T) {
 	t.Parallel()
 	n := poisonedNode(t)
 	for i := range 8 {
@@ -186,7 +186,7 @@ func TestPowerCutsCountAgainstNobody(t *testing.T) {
 
 // A process that is killed before any statement of recovery and of the isolated retries, by somebody else, is followed by one that
 // ends as if nothing had been: each step is taken once.
-func TestKillBetweenAnyTwoStatementsOfTheTurns(t *testing.T) {
+func TestKillBetweenAnyTwoStatementsOfIsolatedRetries(t *testing.T) {
 	t.Parallel()
 	template := newNode(t, singleAgent(scripted), noBackoff)
 	for _, run := range []string{"r0", "r1", "r2"} {

@@ -543,7 +543,7 @@ func TestCleanShutdownDoesNotCount(t *testing.T) {
 }
 
 // The same in one claim after the other: who has company does not say that it is alone.
-func TestClaimsSayWhetherTheyAreAlone(t *testing.T) {
+func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := &blockingAgent{}

@@ -12,8 +12,8 @@ import (
 // Renew updates the runs after a restore, in the transaction that starts the new epoch; was is the backup's epoch.
 // Consumers may already have seen records under the next LSNs, so every run continues on a new branch. Steps that were in
 // flight did not commit, and are released without counting an attempt.
-func Renew(ctx context.Context, tx *sqlite.Tx, epoch, was int64) error {
-	restored := record.NodeRestored{Epoch: epoch, BackupEpoch: was}
+func Renew(ctx context.Context, tx *sqlite.Tx, epoch, backupEpoch int64) error {
+	restored := record.NodeRestored{Epoch: epoch, BackupEpoch: backupEpoch}
 	if err := history.ForkAll(ctx, tx, "restore", record.Record{Kind: record.Event, Type: record.TypeNodeRestored, Data: restored.AppendData(nil), Occurred: tx.NowUS}); err != nil {
 		return err
 	}

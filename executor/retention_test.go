@@ -14,7 +14,7 @@ import (
 )
 
 // States are stored upon those of earlier steps, in chains. What a step that stays needs stays, and nothing else.
-func TestRetentionKeepsWhatAStateIsStoredUpon(t *testing.T) {
+func TestRetentionKeepsDeltaBases(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const runs, last = 12, 40

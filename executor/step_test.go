@@ -367,7 +367,7 @@ func TestDoneRunTakesNoStep(t *testing.T) {
 	}
 }
 
-func TestInvalidEffectsNameTheirFieldAndAreTriedAgain(t *testing.T) {
+func TestInvalidEffectsNameTheirFieldAndAreRetried(t *testing.T) {
 	t.Parallel()
 	big := strings.Repeat("x", 256<<10)
 	many := make([]agent.Event, 1001)

@@ -88,7 +88,7 @@ func newNodeOn(t *testing.T, w *fakeMachine, dir string, agents map[string]agent
 
 // Whatever is done to the wall clock, and whatever starts again meanwhile: timers by a duration, pauses and expiry keep to
 // their time, timers by the wall clock to its, and the step in flight goes on.
-func TestClockThatIsSetFiresAndSilencesNothing(t *testing.T) {
+func TestClockChangeNeitherFiresNorDelaysTimers(t *testing.T) {
 	t.Parallel()
 	const back = "at 2h0m0s"
 	n := 0

@@ -30,7 +30,7 @@ func BenchmarkBarFold(b *testing.B) {
 			}
 			ship := func(to mqtt.Options) {
 				to.ClientID = "relay"
-				benchtest.Unship(b, n)
+				benchtest.ResetShipped(b, n)
 				_, err := n.Drain(b.Context(), n.Relay(to, record.Topics{}, relay.Options{}), time.Minute)
 				benchtest.Must(b, err)
 			}
@@ -50,7 +50,7 @@ func folded(b *testing.B, broker mqtt.Options, ship func(mqtt.Options), records 
 	benchtest.Must(b, sub.Announce(b.Context()))
 	ship(broker)
 	begin := time.Now()
-	benchtest.Must(b, bench.Beside(b.Context(), sub.Run, func(context.Context) error {
+	benchtest.Must(b, bench.RunWithBackground(b.Context(), sub.Run, func(context.Context) error {
 		testkit.Eventually(b, "all is folded", func() (all bool) {
 			benchtest.Must(b, f.Reader().QueryRow("SELECT max(id) IS ? FROM record", records).Scan(&all))
 			return all

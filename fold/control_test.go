@@ -7,7 +7,7 @@ import (
 )
 
 // Heads may overtake a mark that waits at the broker: its event is asked for all the same.
-func TestMarkBehindTheNewsOfItsRequeueIsAskedFor(t *testing.T) {
+func TestLateMarkOfARequeuedEventIsRequested(t *testing.T) {
 	t.Parallel()
 	f, topics, e := openNew(t, Options{}), record.Topics{}, events(2)[1]
 	mark := e.Mark(record.Dead{Reason: "poison"})

@@ -54,8 +54,8 @@ func (s *Subscriber) Health() (trouble string, err error) {
 	if at == nil {
 		return "", errors.New("the fold did not subscribe yet")
 	}
-	if ago := time.Since(*at); ago > heartbeatTimeout {
-		return "", fmt.Errorf("the fold did nothing for %s", ago.Round(time.Second))
+	if age := time.Since(*at); age > heartbeatTimeout {
+		return "", fmt.Errorf("the fold did nothing for %s", age.Round(time.Second))
 	}
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
@@ -65,8 +65,8 @@ func (s *Subscriber) Health() (trouble string, err error) {
 	case s.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}
-	why, _, _ := strings.Cut(s.health.lastErr.Error(), "\n") // a panic has its stack behind it
-	return fmt.Sprintf("not subscribed since %s: %s; next try %s", s.health.since.UTC().Format(time.RFC3339), why, s.health.next.UTC().Format(time.RFC3339)), nil
+	reason, _, _ := strings.Cut(s.health.lastErr.Error(), "\n") // a panic has its stack behind it
+	return fmt.Sprintf("not subscribed since %s: %s; next try %s", s.health.since.UTC().Format(time.RFC3339), reason, s.health.next.UTC().Format(time.RFC3339)), nil
 }
 
 // Check fails when the path no longer leads to the database that was opened: what is written goes nowhere then.

@@ -25,37 +25,37 @@ func TestHealthOfASubscriber(t *testing.T) {
 		t.Error("it did not start yet")
 	}
 	runSubscriber(t, s)
-	says := func(what string, ok func(trouble string) bool) {
+	expect := func(what string, ok func(degraded string) bool) {
 		t.Helper()
 		testkit.Eventually(t, what, func() bool {
-			trouble, err := s.Health()
-			return err == nil && ok(trouble)
+			degraded, err := s.Health()
+			return err == nil && ok(degraded)
 		})
 	}
-	fine := func(trouble string) bool { return trouble == "" }
-	says("subscribed", fine)
+	fine := func(degraded string) bool { return degraded == "" }
+	expect("subscribed", fine)
 	before := s.health.lastHeartbeat.Load()
 	testkit.Eventually(t, "an idle subscriber records a heartbeat", func() bool { return s.health.lastHeartbeat.Load() != before })
 	b.Down()
-	says("not subscribed", func(trouble string) bool {
-		return strings.HasPrefix(trouble, "not subscribed since 20") && strings.Contains(trouble, "; next try 20") && !strings.Contains(trouble, "\n")
+	expect("not subscribed", func(degraded string) bool {
+		return strings.HasPrefix(degraded, "not subscribed since 20") && strings.Contains(degraded, "; next try 20") && !strings.Contains(degraded, "\n")
 	})
 	if err := b.Up(); err != nil {
 		t.Fatal(err)
 	}
-	says("subscribed again", fine)
+	expect("subscribed again", fine)
 	if err := f.Health(t.Context()); err != nil {
 		t.Errorf("the fold's database: %v", err)
 	}
 }
 
-func TestHealthTellsAStandstillFromABrokerThatIsAway(t *testing.T) {
+func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s Subscriber
 		s.health.heartbeat()
-		if trouble, err := s.Health(); err != nil || trouble != "not subscribed yet" {
-			t.Errorf("%q, %v", trouble, err)
+		if degraded, err := s.Health(); err != nil || degraded != "not subscribed yet" {
+			t.Errorf("%q, %v", degraded, err)
 		}
 		for range 3 {
 			<-time.After(30 * time.Second) // of the bubble
@@ -63,17 +63,17 @@ func TestHealthTellsAStandstillFromABrokerThatIsAway(t *testing.T) {
 			s.health.disconnected(mqtt.ErrUnreachable, false, 30*time.Second)
 		}
 		want := "not subscribed since 2000-01-01T00:00:30Z: broker unreachable; next try 2000-01-01T00:02:00Z"
-		if trouble, err := s.Health(); err != nil || trouble != want {
-			t.Errorf("%q, %v", trouble, err)
+		if degraded, err := s.Health(); err != nil || degraded != want {
+			t.Errorf("%q, %v", degraded, err)
 		}
 		s.health.connected()
 		<-time.After(heartbeatTimeout) // of the bubble
-		if trouble, err := s.Health(); err != nil || trouble != "" {
-			t.Errorf("%q, %v", trouble, err)
+		if degraded, err := s.Health(); err != nil || degraded != "" {
+			t.Errorf("%q, %v", degraded, err)
 		}
 		s.health.disconnected(errors.New("later"), false, 0)
-		if trouble, _ := s.Health(); !strings.HasPrefix(trouble, "not subscribed since 2000-01-01T00:02:30Z: later") {
-			t.Errorf("%q", trouble)
+		if degraded, _ := s.Health(); !strings.HasPrefix(degraded, "not subscribed since 2000-01-01T00:02:30Z: later") {
+			t.Errorf("%q", degraded)
 		}
 		<-time.After(time.Second) // of the bubble
 		if _, err := s.Health(); err == nil || err.Error() != "the fold did nothing for 1m1s" {

@@ -12,7 +12,7 @@ import (
 )
 
 // Also when something arrives in each of them.
-func TestSessionsThatEndAreOneLine(t *testing.T) {
+func TestSessionEndLogsAreThrottled(t *testing.T) {
 	t.Parallel()
 	b, f, log := startBroker(t), openNew(t, Options{}), &testkit.Log{}
 	proxy := mqtttest.NewProxy(t, b.Addr())

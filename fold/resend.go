@@ -71,7 +71,7 @@ func (s *Subscriber) runRequester(ctx context.Context, conn *mqtt.Subscriber) {
 			return
 		}
 		err := r.requestMissing(ctx)
-		// A broker that has left gaps has likely dropped the ends of runs too. TestGapHasTheFoldAskForLostEnds.
+		// A broker that has left gaps has likely dropped the ends of runs too. TestGapTriggersAHeadsRequest.
 		if err == nil && (time.Since(heads) >= s.o.AskEvery || r.hasNewTenants() || r.repaired && len(r.pending) == 0) {
 			heads, r.repaired = time.Now(), false
 			err = r.requestHeads(ctx)
@@ -89,7 +89,7 @@ func (r *requester) hasNewTenants() bool {
 
 func (r *requester) send(tenant string, part int, m record.Sync) error {
 	m.Fold = r.s.fold.name
-	return r.conn.Say(r.s.o.Topics.Sync(tenant, part), m.Append(nil))
+	return r.conn.PublishQoS0(r.s.o.Topics.Sync(tenant, part), m.Append(nil))
 }
 
 // requestHeads asks the nodes how far they have shipped, for every tenant known from events or birth messages.

@@ -336,7 +336,7 @@ func TestHoleSatisfiesWhatPointsIntoIt(t *testing.T) {
 }
 
 // What heads will say, once they are taken in: the schema is laid for it.
-func TestHeadsKeepALowerEpochAndTellALostTail(t *testing.T) {
+func TestHeadsKeepALowerEpochAndRevealALostTail(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("A", 2, 1), ev("R", 1, 0, run("r2"), gen(1, 2)))
@@ -375,7 +375,7 @@ func TestHeadsKeepALowerEpochAndTellALostTail(t *testing.T) {
 }
 
 // Isolation: the same run and branch names of another tenant or node are other runs.
-func TestTenantsAndNodesDoNotMeet(t *testing.T) {
+func TestTenantsAndNodesAreIsolated(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("A", 1, 0, data("1"), func(r *record.Record) { r.Key.Tenant = "other" }),

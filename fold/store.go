@@ -58,7 +58,7 @@ type batch struct {
 }
 
 // Apply stores a batch in one transaction: nil only after its fsync. An error means that nothing of the batch is
-// stored, or that nobody can know (sqlite.ErrUnknown): apply it again.
+// stored, or that nobody can know (sqlite.ErrCommitUnknown): apply it again.
 func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	if len(arrived) == 0 {
 		return Result{}, nil

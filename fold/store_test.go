@@ -10,7 +10,7 @@ import (
 	"postrider/internal/record"
 )
 
-func TestMalformedIsSetAsideAndBounded(t *testing.T) {
+func TestMalformedMessagesAreStoredAndBounded(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	const topic = "postrider/v1/acme/events/0/n1/r1"

@@ -89,9 +89,9 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	return &Subscriber{
 		fold: f, o: o, log: log, backoff: retry.Backoff{Min: o.MinBackoff, Max: o.MaxBackoff},
 		sub: mqtt.Subscription{
-			Filters:  append(o.Topics.EventsFilters(o.Tenant, o.Partitions), o.Topics.ResendFilters(o.Tenant, f.name, o.Partitions)...),
-			Fleeting: append(o.Topics.HeadsFilters(o.Tenant, o.Partitions), o.Topics.NodeStateFilter()),
-			Buffer:   2 * maxBatch,
+			Filters:     append(o.Topics.EventsFilters(o.Tenant, o.Partitions), o.Topics.ResendFilters(o.Tenant, f.name, o.Partitions)...),
+			QoS0Filters: append(o.Topics.HeadsFilters(o.Tenant, o.Partitions), o.Topics.NodeStateFilter()),
+			Buffer:      2 * maxBatch,
 		},
 	}, nil
 }

@@ -210,7 +210,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 			subscribe(t, f, subscriberOptions(proxy.URL()))
 			proxy.Await("the fleeting filters are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
 			var cut atomic.Bool
-			proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Verdict {
+			proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Action {
 				if gone(packet, up) && cut.CompareAndSwap(false, true) {
 					return mqtttest.CutBefore
 				}
@@ -326,7 +326,7 @@ func TestCutsInsidePackets(t *testing.T) {
 	f := openNew(t, Options{})
 	subscribe(t, f, reconnectOptions(proxy.URL()))
 	var packets, halves atomic.Int64
-	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Verdict {
+	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Action {
 		if (packet.Type == mqtttest.Publish || packet.Type == mqtttest.Puback) && packets.Add(1)%67 == 0 && halves.Add(1) <= 6 {
 			return mqtttest.CutInside
 		}
@@ -433,7 +433,7 @@ func (h *panicOnce) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-func TestSubscriberTriesOnQuietly(t *testing.T) {
+func TestSubscriberRetriesQuietly(t *testing.T) {
 	t.Parallel()
 	fake := mqtttest.NewFake(t)
 	var tries atomic.Int64

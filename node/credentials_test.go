@@ -21,7 +21,7 @@ import (
 // log, steps go on, and what is put right is taken with the next connection. No secret is shown.
 func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	t.Parallel()
-	broker, ca, dir, began := mqtttest.NewFake(t), mqtttest.NewAuthority(t), t.TempDir(), time.Now()
+	broker, ca, dir, began := mqtttest.NewFake(t), mqtttest.NewCA(t), t.TempDir(), time.Now()
 	from, to := began.Add(-time.Hour), began.Add(time.Hour)
 	pair, err := tls.LoadX509KeyPair(ca.Issue("127.0.0.1", from, to))
 	if err != nil {
@@ -60,7 +60,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 			t.Log(log.String())
 		}
 	}()
-	says := func(why string) {
+	awaitReason := func(why string) {
 		t.Helper()
 		testkit.Eventually(t, "/readyz says "+why+" of both connections", func() bool {
 			code, body, err := testkit.Fetch(t.Context(), url+"/readyz")
@@ -81,7 +81,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 		})
 	}
 
-	says("bad user name or password")
+	awaitReason("bad user name or password")
 	step("1")
 	write("s3cret 1")
 	arrives(`{"n":1}`)
@@ -91,7 +91,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	broker.Cut()
-	says("password: no such file")
+	awaitReason("password: no such file")
 	step("2")
 	broker.OnLogin(func(_, password string) bool { return password == "s3cret 2" })
 	wanted.Store("new")

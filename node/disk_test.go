@@ -17,7 +17,7 @@ func TestUnfitFileSystemWarns(t *testing.T) {
 	real := diskOf
 	t.Cleanup(func() { diskOf = real })
 	for _, kind := range []string{"", "NFS"} {
-		diskOf = func(string) (sqlite.Disk, error) { return sqlite.Disk{Kind: kind, Risk: kind}, nil }
+		diskOf = func(string) (sqlite.Disk, error) { return sqlite.Disk{FileSystem: kind, Risk: kind}, nil }
 		var logged bytes.Buffer
 		log, dir := slog.New(slog.NewTextHandler(&logged, nil)), t.TempDir()
 		o := echoOptions(t)

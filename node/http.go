@@ -60,7 +60,7 @@ func (h *httpServer) addr() string {
 
 // check adds a readiness check that can pass, be degraded or fail.
 func (h *httpServer) check(name string, f func(context.Context) (degraded string, err error)) {
-	h.checks = append(h.checks, httpapi.Check{Name: name, Ask: f})
+	h.checks = append(h.checks, httpapi.Check{Name: name, Run: f})
 }
 
 // require adds a readiness check that passes or fails.

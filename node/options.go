@@ -136,8 +136,8 @@ func (o *Options) executorOptions() executor.Options {
 }
 
 // ingress describes the topics on which the named node receives inputs.
-func (o *Options) ingress(node string) *record.Inlets {
-	in := &record.Inlets{Topics: o.topics(), Node: node, Public: o.Messaging.Public}
+func (o *Options) ingress(node string) *record.Ingress {
+	in := &record.Ingress{Topics: o.topics(), Node: node, Public: o.Messaging.Public}
 	for _, s := range o.Messaging.Subscriptions {
 		in.Rules = append(in.Rules, record.Rule(s))
 	}

@@ -53,7 +53,7 @@ func TestScale(t *testing.T) {
 	_, err = f.Apply(t.Context(), arrived)
 	benchtest.Must(t, err)
 	checkPlans(t, f.Reader(), folded.list())
-	benchtest.Must(t, bench.Beside(t.Context(), r.Run, func(context.Context) error {
+	benchtest.Must(t, bench.RunWithBackground(t.Context(), r.Run, func(context.Context) error {
 		benchtest.StepRate(t, n, bench.Step, runs, 2*runs)
 		for _, part := range []string{"INSERT INTO inbox", "INSERT INTO checkpoint", "FROM walk", "INSERT INTO ship_log", "FROM unreceipted"} {
 			testkit.Eventually(t, "a statement has "+part, func() bool { return strings.Contains(strings.Join(all(), "\n"), part) })

@@ -36,21 +36,21 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 	if err := w.Begin(node, epoch); err != nil {
 		return err
 	}
-	made, err := snapshot(ctx, store)
+	committed, err := snapshot(ctx, store)
 	if err != nil {
 		return fmt.Errorf("read history: %w", err)
 	}
-	defer made.Rollback()
+	defer committed.Rollback()
 	h := historyReader{witness: w}
 	if h.shipped, err = shipped.PrepareContext(ctx, "SELECT shipped FROM branch WHERE id = ?"); err != nil {
 		return fmt.Errorf("read what was shipped: %w", err)
 	}
 	defer h.shipped.Close()
-	if h.events, err = made.PrepareContext(ctx, eventsQuery); err != nil {
+	if h.events, err = committed.PrepareContext(ctx, eventsQuery); err != nil {
 		return fmt.Errorf("read history: %w", err)
 	}
 	defer h.events.Close()
-	return h.visitBranches(ctx, made)
+	return h.visitBranches(ctx, committed)
 }
 
 type historyReader struct {
@@ -72,8 +72,8 @@ const eventsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT o.lsn, o.prevlsn, o.occurred_us, o.type, COALESCE(o.subject, ''), o.data, d.lsn IS NOT NULL
 	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn WHERE o.kind = 1 AND w.lsn >= ?2`
 
-func (h *historyReader) visitBranches(ctx context.Context, made *sql.Tx) error {
-	rows, err := made.QueryContext(ctx, historyQuery)
+func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) error {
+	rows, err := committed.QueryContext(ctx, historyQuery)
 	if err != nil {
 		return fmt.Errorf("read history: %w", err)
 	}

@@ -118,7 +118,7 @@ func TestDeadRecordIsReplaced(t *testing.T) {
 }
 
 // The runtime's own events wait for ever: what a consumer must know of a run is in them.
-func TestRuntimeEventsNeverDie(t *testing.T) {
+func TestRuntimeEventsAreNeverDeadLettered(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	branch := b.root("t")

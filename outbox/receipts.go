@@ -105,9 +105,9 @@ func (o *Outbox) readCommand(ctx context.Context, tx *sql.Tx, p chain, u *Unrece
 // SetReceiptTimeout notes, for every process that reads, after how long without a receipt a command is shown as unreceipted.
 // It commits only when that changes.
 func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Duration) error {
-	var was int64
-	err := o.store.Get(ctx, "SELECT receipt_timeout FROM meta WHERE id = 1", nil, &was)
-	if seconds := int64(d / time.Second); err == nil && seconds != was {
+	var previous int64
+	err := o.store.Get(ctx, "SELECT receipt_timeout FROM meta WHERE id = 1", nil, &previous)
+	if seconds := int64(d / time.Second); err == nil && seconds != previous {
 		err = o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, "UPDATE meta SET receipt_timeout = ? WHERE id = 1", seconds)
 			return err

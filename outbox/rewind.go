@@ -20,7 +20,7 @@ const InDoubt = 2 * Window
 // Relaying says whether records may be on their way that no mark tells of: a relay of the database at path has a connection,
 // or was killed while it had one.
 func Relaying(ctx context.Context, tx *sqlite.Tx, path string) (yes bool, err error) {
-	if !sqlite.Held(path + ".relay") {
+	if !sqlite.LockHasHolder(path + ".relay") {
 		return false, nil
 	}
 	err = tx.Get(ctx, "SELECT last_error IS NULL FROM relay_lease WHERE id = 1", nil, &yes)

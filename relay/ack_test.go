@@ -153,7 +153,7 @@ func TestSilenceOfARealBrokerIsTheReason(t *testing.T) {
 	t.Parallel()
 	n := newNodeWithBacklog(t)
 	fake := mqtttest.NewFake(t)
-	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
+	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })
 	reg := prometheus.NewRegistry()
 	stop := n.runRelay(newRelay(n.box, fake.URL(), nil, relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}))
 	testkit.Eventually(t, "two sessions were given up", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
@@ -192,7 +192,7 @@ func TestLatePubacksConfirmNothing(t *testing.T) {
 	t.Parallel()
 	const window = 5
 	n, fake := newNodeWithBacklog(t), mqtttest.NewFake(t)
-	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
+	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })
 	sent, lost := make(chan mqtt.Delivery, window), make(chan struct{})
 	var dials atomic.Int64
 	n.startRelay(fake.URL(), func(c relay.Conn) relay.Conn {

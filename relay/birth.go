@@ -107,21 +107,21 @@ func (b *Birth) check(ctx context.Context) (err error) {
 		return err
 	default: // a forbidden client ID, subscription or message; some brokers disconnect, others stay silent
 		b.checkFailures++
-		if b.checkFailures < maxCheckFailures && !errors.Is(err, mqtt.ErrMute) {
+		if b.checkFailures < maxCheckFailures && !errors.Is(err, mqtt.ErrNotDelivered) {
 			return err
 		}
 		b.topicErr = err
 		return nil
 	}
 	b.checkFailures = 0
-	own, err := b.box.Standing(ctx)
+	stored, err := b.box.Standing(ctx)
 	if err == nil {
-		err = b.compare(retained, own)
+		err = b.compare(retained, stored)
 	}
 	if err != nil {
 		return err
 	}
-	b.will = &mqtt.Will{Topic: b.topic, Payload: b.message(own, false), Retain: true}
+	b.will = &mqtt.Will{Topic: b.topic, Payload: b.message(stored, false), Retain: true}
 	return nil
 }
 
@@ -151,7 +151,7 @@ func (b *Birth) warnUnchecked() {
 	b.warned = true
 }
 
-func (b *Birth) compare(retained []byte, own outbox.Standing) error {
+func (b *Birth) compare(retained []byte, stored outbox.Standing) error {
 	if len(retained) == 0 {
 		return nil
 	}
@@ -162,20 +162,20 @@ func (b *Birth) compare(retained []byte, own outbox.Standing) error {
 	switch {
 	case err != nil:
 		b.log.Warn("what the broker retains is no state of this node, and is replaced", "topic", b.topic, "err", err)
-	case last.Instance == b.copy.Origin && !last.Online && last.Epoch == own.Epoch && last.ShipSeq <= own.ShipSeq:
-	case last.Instance != b.copy.Instance && last.Epoch >= own.Epoch:
+	case last.Instance == b.copy.Origin && !last.Online && last.Epoch == stored.Epoch && last.ShipSeq <= stored.ShipSeq:
+	case last.Instance != b.copy.Instance && last.Epoch >= stored.Epoch:
 		b.copy.Origin = "" // at the next check the origin may be offline only briefly
-		return fmt.Errorf("%w: the broker knows another database of node %s, of epoch %d; this one is of epoch %d", errStaleCopy, last.Node, last.Epoch, own.Epoch)
-	case last.Instance == b.copy.Instance && (last.Epoch > own.Epoch || last.Epoch == own.Epoch && last.ShipSeq > own.ShipSeq):
-		return fmt.Errorf("%w: the broker knows of shipment %d in epoch %d, this one of %d in epoch %d", errStaleCopy, last.ShipSeq, last.Epoch, own.ShipSeq, own.Epoch)
+		return fmt.Errorf("%w: the broker knows another database of node %s, of epoch %d; this one is of epoch %d", errStaleCopy, last.Node, last.Epoch, stored.Epoch)
+	case last.Instance == b.copy.Instance && (last.Epoch > stored.Epoch || last.Epoch == stored.Epoch && last.ShipSeq > stored.ShipSeq):
+		return fmt.Errorf("%w: the broker knows of shipment %d in epoch %d, this one of %d in epoch %d", errStaleCopy, last.ShipSeq, last.Epoch, stored.ShipSeq, stored.Epoch)
 	}
 	return nil
 }
 
-func (b *Birth) message(own outbox.Standing, online bool) []byte {
-	m := record.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: own.Epoch, ShipSeq: own.ShipSeq, Online: online}
+func (b *Birth) message(stored outbox.Standing, online bool) []byte {
+	m := record.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: stored.Epoch, ShipSeq: stored.ShipSeq, Online: online}
 	if online {
-		m.Tenants, m.Public = own.Tenants, b.public
+		m.Tenants, m.Public = stored.Tenants, b.public
 	}
 	return m.Append(nil)
 }
@@ -186,13 +186,13 @@ func (b *Birth) announce(ctx context.Context, conn Conn, online bool) (mqtt.Deli
 		b.warnUnchecked()
 		return nil, nil
 	}
-	own, err := b.box.Standing(ctx)
+	stored, err := b.box.Standing(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b.announcedSeq.Store(own.ShipSeq)
-	b.announcedTenants.Store(int64(len(own.Tenants)))
-	return conn.Publish(b.topic, true, b.message(own, online)), nil
+	b.announcedSeq.Store(stored.ShipSeq)
+	b.announcedTenants.Store(int64(len(stored.Tenants)))
+	return conn.Publish(b.topic, true, b.message(stored, online)), nil
 }
 
 // announceLoop announces the state when a tenant is added, and periodically while records are shipped, until ctx ends.
@@ -205,8 +205,8 @@ func (b *Birth) announceLoop(ctx context.Context, conn Conn) error {
 			return nil
 		case <-tick.C:
 		}
-		own, err := b.box.Standing(ctx)
-		if err == nil && (int64(len(own.Tenants)) != b.announcedTenants.Load() || own.ShipSeq != b.announcedSeq.Load() && time.Since(announcedAt) >= announceInterval) {
+		stored, err := b.box.Standing(ctx)
+		if err == nil && (int64(len(stored.Tenants)) != b.announcedTenants.Load() || stored.ShipSeq != b.announcedSeq.Load() && time.Since(announcedAt) >= announceInterval) {
 			announcedAt = time.Now()
 			_, err = b.announce(ctx, conn, true)
 		}

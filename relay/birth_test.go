@@ -87,10 +87,10 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 		"subscription": func(f *mqtttest.Fake) { f.Suback(0x80) },
 		"client id":    func(f *mqtttest.Fake) { f.OnConnect(func(int) int { return 2 }) },
 		"swallows": func(f *mqtttest.Fake) {
-			f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Swallow })
+			f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.AckAndDiscard })
 		},
 		"hangs up": func(f *mqtttest.Fake) {
-			f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Close })
+			f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Close })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

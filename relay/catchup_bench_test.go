@@ -49,8 +49,8 @@ func benchReturn(b *testing.B, broker string) {
 		b.Fatal(err)
 	}
 	began := time.Now()
-	benchtest.Must(b, bench.Beside(b.Context(), sub.Run, func(ctx context.Context) error {
-		return bench.Beside(ctx, newSyncRelay(outbox.New(n.Store, nodeName), broker, broker, broker).Run, func(ctx context.Context) error {
+	benchtest.Must(b, bench.RunWithBackground(b.Context(), sub.Run, func(ctx context.Context) error {
+		return bench.RunWithBackground(ctx, newSyncRelay(outbox.New(n.Store, nodeName), broker, broker, broker).Run, func(ctx context.Context) error {
 			for held, deadline := 0, began.Add(5*time.Minute); held < runs+pending; time.Sleep(50 * time.Millisecond) {
 				if err := f.Reader().QueryRowContext(ctx, "SELECT count(*) FROM record").Scan(&held); err != nil || time.Now().After(deadline) {
 					b.Fatalf("%d events are there after %s: %v", held, time.Since(began), err)

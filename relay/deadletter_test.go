@@ -90,7 +90,7 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 	for range 2 {
 		left := n.stats().Dead
 		proxy, sent := mqtttest.NewProxy(t, strings.TrimPrefix(w.broker, "tcp://")), 0
-		proxy.OnPublish(func(mqtttest.Packet) mqtttest.Verdict {
+		proxy.OnPublish(func(mqtttest.Packet) mqtttest.Action {
 			if sent++; sent > 50 { // however late the kill comes, some are left for the next relay
 				return mqtttest.Drop
 			}
@@ -120,15 +120,15 @@ func TestDeadLettersThatCannotBeRequeued(t *testing.T) {
 		n := newTrialNode(t, &simBroker{})
 		n.steps("r", "bad", "bad", "bad")
 		n.steps("held", "message")
-		bury := func(branch, lsn, id int64) {
+		deadLetter := func(branch, lsn, id int64) {
 			err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, branch, lsn, id, false) })
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		bury(1, 2, 2)
-		bury(1, 4, 4)
-		n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+		deadLetter(1, 2, 2)
+		deadLetter(1, 4, 4)
+		n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
 			if hasType(p, "message") {
 				return mqtttest.Close
 			}

@@ -70,9 +70,9 @@ func (d *fakeInbox) await(t *testing.T, want ...string) {
 	}
 }
 
-func ingress(t *testing.T, rules ...string) *record.Inlets {
+func ingress(t *testing.T, rules ...string) *record.Ingress {
 	t.Helper()
-	in := &record.Inlets{Node: nodeName, Public: []string{"counter"}}
+	in := &record.Ingress{Node: nodeName, Public: []string{"counter"}}
 	for _, s := range rules {
 		r, err := record.ParseRule(s)
 		if err != nil {
@@ -86,7 +86,7 @@ func ingress(t *testing.T, rules ...string) *record.Inlets {
 	return in
 }
 
-func (n *node) receiver(broker string, in *record.Inlets, receive relay.Receive, o relay.ReceiverOptions) *relay.Receiver {
+func (n *node) receiver(broker string, in *record.Ingress, receive relay.Receive, o relay.ReceiverOptions) *relay.Receiver {
 	o.BackoffMax, o.Grace = cmp.Or(o.BackoffMax, 50*time.Millisecond), cmp.Or(o.Grace, testkit.Timeout)
 	return relay.NewReceiver(n.box, in, relay.MQTTOptions(broker, "inputs-of-"+n.box.Node()), receive, o)
 }

@@ -23,7 +23,7 @@ const (
 type simBroker struct {
 	mu        sync.Mutex
 	rate      int // bytes per second; 0: fastLink
-	decide    func(mqtttest.FakePublish) mqtttest.Answer
+	decide    func(mqtttest.FakePublish) mqtttest.Response
 	published []mqtttest.FakePublish
 	conns     []*simConn
 }
@@ -42,7 +42,7 @@ func (b *simBroker) dial(context.Context) (relay.Conn, error) {
 }
 
 // OnPublish sets the script, which is called for one message at a time. nil acknowledges everything.
-func (b *simBroker) OnPublish(decide func(mqtttest.FakePublish) mqtttest.Answer) {
+func (b *simBroker) OnPublish(decide func(mqtttest.FakePublish) mqtttest.Response) {
 	b.locked(func() { b.decide = decide })
 }
 
@@ -66,7 +66,7 @@ func (b *simBroker) connections() (n int) {
 	return n
 }
 
-func (b *simBroker) receive(p mqtttest.FakePublish) mqtttest.Answer {
+func (b *simBroker) receive(p mqtttest.FakePublish) mqtttest.Response {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.published = append(b.published, p)

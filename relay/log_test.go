@@ -15,7 +15,7 @@ import (
 	"postrider/relay"
 )
 
-func TestLostSessionsAreOneLine(t *testing.T) {
+func TestLostSessionLogsAreThrottled(t *testing.T) {
 	t.Parallel()
 	brokers := []string{startBroker(t).Addr(), startBroker(t).Addr(), startBroker(t).Addr()}
 	db, proxy := newDatabase(t), mqtttest.NewProxy(t, brokers[0])
@@ -33,7 +33,7 @@ func TestLostSessionsAreOneLine(t *testing.T) {
 	}
 }
 
-func TestFailuresThatCannotBeRecordedAreOneLine(t *testing.T) {
+func TestFailureRecordingErrorsAreThrottled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newDatabase(t)

@@ -220,7 +220,7 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	b.noneAcknowledged()
 	b.proxy.DropPubacks(0)
 	seen := map[byte]int{}
-	b.proxy.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Verdict { // asked one at a time
+	b.proxy.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Action { // asked one at a time
 		if seen[p.Type]++; (p.Type == mqtttest.Publish || p.Type == mqtttest.Puback) && (seen[p.Type] == 50 || seen[p.Type] == 200) {
 			return mqtttest.CutInside
 		}

@@ -36,7 +36,7 @@ func newLinkFixture(t *testing.T) *linkFixture {
 	})
 	topics := record.Topics{Root: root}
 	// Sync replies and command retries need a receiver. This one has no broker address and never connects.
-	receiver := relay.NewReceiver(l.box, &record.Inlets{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{})
+	receiver := relay.NewReceiver(l.box, &record.Ingress{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{})
 	l.runRelay(relay.New(l.box, topics, l.broker.dial, relay.Options{Receiver: receiver, Poll: time.Second}))
 	return l
 }
@@ -52,7 +52,7 @@ func (l *linkFixture) export(run, typ, name string, size int) {
 func (l *linkFixture) degrade(rate, maxPayload int) {
 	<-time.After(5 * time.Second)
 	l.broker.locked(func() { l.broker.rate, l.broker.published = rate, nil })
-	l.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+	l.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
 		if len(p.Payload) > maxPayload {
 			return mqtttest.Close
 		}

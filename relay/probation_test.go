@@ -24,7 +24,7 @@ type trialNode struct {
 
 // scriptedBroker is a simBroker or an mqtttest.Fake.
 type scriptedBroker interface {
-	OnPublish(func(mqtttest.FakePublish) mqtttest.Answer)
+	OnPublish(func(mqtttest.FakePublish) mqtttest.Response)
 	Published() []mqtttest.FakePublish
 	Cut()
 }
@@ -69,28 +69,28 @@ func hasType(p mqtttest.FakePublish, typ string) bool {
 
 // A record that drives the broker away is a dead letter after its strikes, whatever way the broker has, and its mark goes out.
 // No other record dies, and all of them arrive.
-func TestPoisonDiesAlone(t *testing.T) {
+func TestOnlyThePoisonRecordIsDeadLettered(t *testing.T) {
 	t.Parallel()
-	for name, answer := range map[string]mqtttest.Answer{"closes": mqtttest.Close, "ignores": mqtttest.Ignore} {
+	for name, answer := range map[string]mqtttest.Response{"closes": mqtttest.Close, "ignores": mqtttest.Ignore} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				poisonDiesAlone(t, &simBroker{}, answer, relay.Options{AckTimeout: 2 * roundTrip})
+				deadLettersOnlyThePoisonRecord(t, &simBroker{}, answer, relay.Options{AckTimeout: 2 * roundTrip})
 			})
 		})
 	}
 	t.Run("closes a real connection", func(t *testing.T) {
-		poisonDiesAlone(t, mqtttest.NewFake(t), mqtttest.Close, relay.Options{})
+		deadLettersOnlyThePoisonRecord(t, mqtttest.NewFake(t), mqtttest.Close, relay.Options{})
 	})
 }
 
-func poisonDiesAlone(t *testing.T, broker scriptedBroker, answer mqtttest.Answer, o relay.Options) {
+func deadLettersOnlyThePoisonRecord(t *testing.T, broker scriptedBroker, answer mqtttest.Response, o relay.Options) {
 	n := newTrialNode(t, broker)
 	for _, run := range []string{"run0", "run1", "run2", "run3"} {
 		n.steps(run, "good", "good", "good")
 	}
 	n.steps("run2", "bad", "after")
 	n.steps("run3", "message")
-	n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+	n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
 		if hasType(p, "bad") || hasType(p, "message") {
 			return answer
 		}
@@ -130,7 +130,7 @@ func poisonDiesAlone(t *testing.T, broker scriptedBroker, answer mqtttest.Answer
 }
 
 // Outages strike nobody, whatever the broker does. When it is back, everything is shipped.
-func TestOutagesStrikeNobody(t *testing.T) {
+func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 	t.Parallel()
 	isState := func(p mqtttest.FakePublish) bool { return strings.HasSuffix(p.Topic, "/state") }
 	shortTimeout := relay.Options{AckTimeout: 2 * roundTrip, Grace: time.Millisecond}
@@ -139,7 +139,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 		testkit.Eventually(n.t, "it was tried several times", func() bool { return n.count("SELECT max(deliveries) FROM branch") > most })
 	}
 	// startOutage ships an event of each run, so that strikes would count, then applies the script and adds more events.
-	startOutage := func(n *trialNode, o relay.Options, outage func(mqtttest.FakePublish) mqtttest.Answer) {
+	startOutage := func(n *trialNode, o relay.Options, outage func(mqtttest.FakePublish) mqtttest.Response) {
 		n.ship(o)
 		n.awaitShipped()
 		n.broker.OnPublish(outage)
@@ -164,7 +164,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 		},
 		"closes after a while": func(n *trialNode) { // which is less than it would take for a record
 			last := 0
-			startOutage(n, relay.Options{AckTimeout: 10 * time.Second}, func(p mqtttest.FakePublish) mqtttest.Answer {
+			startOutage(n, relay.Options{AckTimeout: 10 * time.Second}, func(p mqtttest.FakePublish) mqtttest.Response {
 				if p.Conn > last {
 					last = p.Conn
 					time.AfterFunc(10*roundTrip, n.broker.Cut)
@@ -180,7 +180,7 @@ func TestOutagesStrikeNobody(t *testing.T) {
 		},
 		"falls silent": func(n *trialNode) {
 			silent := map[int]bool{}
-			startOutage(n, shortTimeout, func(p mqtttest.FakePublish) mqtttest.Answer {
+			startOutage(n, shortTimeout, func(p mqtttest.FakePublish) mqtttest.Response {
 				if !isState(p) {
 					silent[p.Conn] = true
 				}
@@ -192,13 +192,13 @@ func TestOutagesStrikeNobody(t *testing.T) {
 			deliveries(n, 2+3)
 		},
 		"says nothing": func(n *trialNode) {
-			startOutage(n, shortTimeout, func(p mqtttest.FakePublish) mqtttest.Answer {
+			startOutage(n, shortTimeout, func(p mqtttest.FakePublish) mqtttest.Response {
 				return mqtttest.Ignore
 			})
 			deliveries(n, 1)
 		},
 		"refuses all records": func(n *trialNode) {
-			n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+			n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
 				if isState(p) {
 					return mqtttest.Ack
 				}

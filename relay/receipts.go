@@ -59,7 +59,7 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 	}
 	for node, m := range all {
 		m.From, m.Epoch = v.box.Node(), epoch
-		if err := conn.Say(v.ingress.Topics.Receipts(node), m.Append(nil)); err != nil {
+		if err := conn.PublishQoS0(v.ingress.Topics.Receipts(node), m.Append(nil)); err != nil {
 			return err
 		}
 	}

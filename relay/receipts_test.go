@@ -33,7 +33,7 @@ func openPeer(t *testing.T, name, path, broker string, agents map[string]agent.A
 		return executor.Receive(ctx, p.store, in)
 	}
 	birth := newBirth(p.box, broker, p.identity())
-	receiver := p.receiver(p.proxy.URL(), &record.Inlets{Node: name}, receive, relay.ReceiverOptions{Birth: birth})
+	receiver := p.receiver(p.proxy.URL(), &record.Ingress{Node: name}, receive, relay.ReceiverOptions{Birth: birth})
 	p.stopRelay = p.startRelay(p.proxy.URL(), nil, relay.Options{Birth: birth, Receiver: receiver})
 	awaitControlTopics(p.proxy)
 	return p
@@ -74,15 +74,15 @@ func TestCommandsAreSentAgainUntilTheirReceipt(t *testing.T) {
 	hq := openPeer(t, "hq", filepath.Join(t.TempDir(), "hq.db"), b.URL(), billing)
 	edge := openPeer(t, "edge", filepath.Join(t.TempDir(), "edge.db"), b.URL(), orders)
 	var commands, receipts atomic.Int64
-	edge.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	edge.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if strings.HasSuffix(p.Topic(), "/inbox") && commands.Add(1) <= 6 {
-			return mqtttest.Lose
+			return mqtttest.AckAndDrop
 		}
 		return mqtttest.Pass
 	})
-	hq.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	hq.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if strings.HasSuffix(p.Topic(), "/receipts") && receipts.Add(1) <= 2 {
-			return mqtttest.Lose
+			return mqtttest.AckAndDrop
 		}
 		return mqtttest.Pass
 	})

@@ -42,7 +42,7 @@ type ReceiverOptions struct {
 // may have made an empty session of it.
 type Receiver struct {
 	box           *outbox.Outbox
-	ingress       *record.Inlets
+	ingress       *record.Ingress
 	broker        mqtt.Options
 	receive       Receive
 	o             ReceiverOptions
@@ -63,7 +63,7 @@ type Receiver struct {
 
 // NewReceiver returns a receiver of what comes on the topics of inlets, which Check has passed. The broker's client id must
 // be no publisher's.
-func NewReceiver(box *outbox.Outbox, inlets *record.Inlets, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
+func NewReceiver(box *outbox.Outbox, inlets *record.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
 	if o.KeepFor == 0 {
 		o.KeepFor = 10 * time.Minute // each new connection has the broker send again what it is owed
 	}
@@ -87,9 +87,9 @@ func NewReceiver(box *outbox.Outbox, inlets *record.Inlets, broker mqtt.Options,
 		sessionKey: host,
 		box:        box, ingress: inlets, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
 		sub: mqtt.Subscription{
-			Filters:  inlets.Filters(),
-			Fleeting: []string{inlets.Topics.SyncFilter(""), inlets.Topics.Receipts(box.Node()), inlets.Topics.NodeStateFilter()},
-			Buffer:   inboundBuffer,
+			Filters:     inlets.Filters(),
+			QoS0Filters: []string{inlets.Topics.SyncFilter(""), inlets.Topics.Receipts(box.Node()), inlets.Topics.NodeStateFilter()},
+			Buffer:      inboundBuffer,
 		},
 		peerEpochs: map[string]int64{},
 		connected:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected", Help: "1 while inputs are subscribed at the broker."}),
@@ -101,7 +101,7 @@ func NewReceiver(box *outbox.Outbox, inlets *record.Inlets, broker mqtt.Options,
 	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
 		v.messages.WithLabelValues(string(outcome))
 	}
-	v.sub.Connecting = func(ctx context.Context) error {
+	v.sub.BeforeConnect = func(ctx context.Context) error {
 		v.sub.Resume = false
 		return box.Connecting(ctx, host)
 	}

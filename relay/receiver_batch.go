@@ -169,15 +169,15 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 		if v.throttle.Allow("store") {
 			v.log.Warn("inputs cannot be stored; they are kept and tried again", "inputs", len(in), "err", err)
 		}
-		again := time.After(storeBackoff.Limit(failures))
-		for over := false; !over; {
+		retryTimer := time.After(storeBackoff.Limit(failures))
+		for retryDue := false; !retryDue; {
 			more := conn.C()
 			if next.full() {
 				more = nil
 			}
 			select {
-			case <-again:
-				over = true
+			case <-retryTimer:
+				retryDue = true
 			case m := <-more:
 				next.add(v, m)
 				next.applyControl(ctx, v)

@@ -26,7 +26,7 @@ func TestBatchesAreBounded(t *testing.T) {
 		{"few", 3, 1, 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			v := &Receiver{ingress: &record.Inlets{Node: "n1"}, log: slog.New(slog.DiscardHandler), unmatched: prometheus.NewCounter(prometheus.CounterOpts{Name: "n_total", Help: "n"})}
+			v := &Receiver{ingress: &record.Ingress{Node: "n1"}, log: slog.New(slog.DiscardHandler), unmatched: prometheus.NewCounter(prometheus.CounterOpts{Name: "n_total", Help: "n"})}
 			queue := make(chan mqtt.Message, c.messages)
 			for range c.messages {
 				queue <- mqtt.Message{Topic: "t", Payload: make([]byte, c.bytes), Ack: func() {}}

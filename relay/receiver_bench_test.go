@@ -51,7 +51,7 @@ func BenchmarkInbound(b *testing.B) {
 		}
 		return out, err
 	}
-	inlets := record.Inlets{Node: bench.NodeName, Public: []string{"a"}}
+	inlets := record.Ingress{Node: bench.NodeName, Public: []string{"a"}}
 	receiver := relay.NewReceiver(n.Box, &inlets, mqtt.Options{Broker: broker.URL(), ClientID: "bench-in"}, receive, relay.ReceiverOptions{})
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error, 1)

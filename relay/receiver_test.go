@@ -68,7 +68,7 @@ func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 }
 
 // A database that takes nothing: what came is kept and tried again on the same connection, then on others.
-func TestFailingCommitIsTriedAgain(t *testing.T) {
+func TestFailedCommitIsRetried(t *testing.T) {
 	t.Parallel()
 	for name, cause := range map[string]error{"locked": sqlite.ErrBusy, "full": sqlite.ErrFull} {
 		t.Run(name, func(t *testing.T) {

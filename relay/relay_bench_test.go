@@ -33,7 +33,7 @@ func BenchmarkBarRelay(b *testing.B) {
 	benchtest.Must(b, err)
 	drain := func(b *testing.B, long time.Duration) func() float64 {
 		return func() float64 {
-			defer benchtest.Unship(b, n)
+			defer benchtest.ResetShipped(b, n)
 			rate, err := n.Drain(b.Context(), benchRelay(n, broker), long)
 			benchtest.Must(b, err)
 			return rate
@@ -83,7 +83,7 @@ func BenchmarkBarLatency(b *testing.B) {
 	broker := benchtest.Mosquitto(b)
 	p99 := func(b *testing.B, n *bench.Node, broker string, every time.Duration) (ms float64, sent int) {
 		r := benchRelay(n, broker)
-		benchtest.Must(b, bench.Beside(b.Context(), r.Run, func(ctx context.Context) error {
+		benchtest.Must(b, bench.RunWithBackground(b.Context(), r.Run, func(ctx context.Context) error {
 			took, err := n.Pace(ctx, every, long, r.Notify)
 			if err == nil {
 				ms, sent = took[len(took)*99/100].Seconds()*1e3, len(took)
@@ -93,7 +93,7 @@ func BenchmarkBarLatency(b *testing.B) {
 		return ms, sent
 	}
 	hanging := mqtttest.NewFake(b)
-	hanging.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
+	hanging.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })
 	idle, backlogged := benchtest.Node(b, sqlite.Options{}), benchtest.Backlog(b, 1000, pending, sqlite.Options{})
 	for _, c := range []struct {
 		name, broker string
@@ -101,7 +101,7 @@ func BenchmarkBarLatency(b *testing.B) {
 	}{{"down", mqtttest.Port(b), often}, {"hanging", hanging.URL(), often}, {"draining", broker, often}, {"seldom", broker, 5 * often}} {
 		b.Run(c.name, func(b *testing.B) {
 			benchtest.Compare(b, 5, "p99-ms", func() float64 {
-				benchtest.Unship(b, backlogged)
+				benchtest.ResetShipped(b, backlogged)
 				ms, sent := p99(b, backlogged, c.broker, c.every)
 				shipped, err := backlogged.Shipped(b.Context())
 				if err != nil || shipped >= pending || (shipped > 0) != (c.broker == broker) {
@@ -150,7 +150,7 @@ func stock(b *testing.B, broker string, items []outbox.Item, messages int) float
 // naive is the records a second of the relay that everybody writes first: publish, wait, commit, one by one. It has them read and
 // encoded for nothing.
 func naive(b *testing.B, broker string, n *bench.Node, items []outbox.Item) float64 {
-	defer benchtest.Unship(b, n)
+	defer benchtest.ResetShipped(b, n)
 	fence, err := n.Box.Lease(b.Context(), "naive")
 	benchtest.Must(b, err)
 	publish, hangUp := dialStock(b, broker, items)

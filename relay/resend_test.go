@@ -22,7 +22,7 @@ type syncFixture struct {
 	*node
 	broker  string
 	proxy   *mqtttest.Proxy // between node and broker
-	decide  atomic.Pointer[func(p mqtttest.Packet) mqtttest.Verdict]
+	decide  atomic.Pointer[func(p mqtttest.Packet) mqtttest.Action]
 	lost    atomic.Int64
 	replies atomic.Int64 // heads and events to folds
 }
@@ -31,7 +31,7 @@ func newSyncFixture(t *testing.T) *syncFixture {
 	t.Helper()
 	b := startBroker(t)
 	m := &syncFixture{node: newNode(t), broker: b.URL(), proxy: mqtttest.NewProxy(t, b.Addr())}
-	m.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	m.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if isResend(p) || strings.Contains(p.Topic(), "/heads/") {
 			m.replies.Add(1)
 		}
@@ -45,12 +45,12 @@ func newSyncFixture(t *testing.T) *syncFixture {
 
 // lose has the broker acknowledge and drop what the node publishes on some topics.
 func (m *syncFixture) lose(lose func(p mqtttest.Packet) bool) {
-	decide := func(p mqtttest.Packet) mqtttest.Verdict {
+	decide := func(p mqtttest.Packet) mqtttest.Action {
 		if !lose(p) {
 			return mqtttest.Pass
 		}
 		m.lost.Add(1)
-		return mqtttest.Lose
+		return mqtttest.AckAndDrop
 	}
 	m.decide.Store(&decide)
 }
@@ -71,7 +71,7 @@ func (m *syncFixture) ship() (stop func()) {
 // check, for receiving and for publishing.
 func newSyncRelay(box *outbox.Outbox, check, inbound, outbound string) *relay.Relay {
 	birth := newBirth(box, check, relay.Copy{Instance: "i"})
-	receiver := relay.NewReceiver(box, &record.Inlets{Node: nodeName}, relay.MQTTOptions(inbound, "inputs"), (&fakeInbox{}).receive,
+	receiver := relay.NewReceiver(box, &record.Ingress{Node: nodeName}, relay.MQTTOptions(inbound, "inputs"), (&fakeInbox{}).receive,
 		relay.ReceiverOptions{Birth: birth})
 	return newRelay(box, outbound, nil, relay.Options{Birth: birth, Receiver: receiver})
 }
@@ -173,7 +173,7 @@ func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
 }
 
 // A fold that was not there gets everything, and the others nothing of that.
-func TestNewFoldAsksForEverything(t *testing.T) {
+func TestNewFoldRequestsAllHistory(t *testing.T) {
 	t.Parallel()
 	m, old := newSyncFixture(t), newFold(t)
 	proxy := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
@@ -198,7 +198,7 @@ func TestNewFoldAsksForEverything(t *testing.T) {
 }
 
 // A new fold does not wait for its periodic sync, even if the node had no tenant when it first announced itself.
-func TestNewFoldAsksAtOnce(t *testing.T) {
+func TestNewFoldRequestsHeadsImmediately(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
 	m.ship()
@@ -211,7 +211,7 @@ func TestNewFoldAsksAtOnce(t *testing.T) {
 }
 
 // A broker whose queue overflows drops the middle of some runs and the end of others. The ends do not wait for the next round.
-func TestGapHasTheFoldAskForLostEnds(t *testing.T) {
+func TestGapTriggersAHeadsRequest(t *testing.T) {
 	t.Parallel()
 	m, c, keys := newSyncFixture(t), newFold(t), someRuns(1, 1)
 	m.feed(keys, 4, "go")
@@ -290,12 +290,12 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 }
 
 // When all is there, a fold asks once for each part of each tenant, and the node says nothing.
-func TestIdleFoldAsksLittle(t *testing.T) {
+func TestIdleFoldSendsFewRequests(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
 	var heads, ranges atomic.Int64
 	foldProxy := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
-	foldProxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	foldProxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if q, err := record.ParseSync(p.Payload()); err != nil {
 			t.Error(err)
 		} else if len(q.Ranges) > 0 {
@@ -349,13 +349,13 @@ func TestRejectedResendsDoNotStopLiveRecords(t *testing.T) {
 	c.consume(m.broker, syncNormal/2)
 	keys := someRuns(1, 2)
 	var cuts atomic.Int64
-	decide := func(p mqtttest.Packet) mqtttest.Verdict {
+	decide := func(p mqtttest.Packet) mqtttest.Action {
 		switch {
 		case isResend(p):
 			cuts.Add(1)
 			return mqtttest.CutBefore
 		case isEvent(p) && bytes.Contains(p.Payload(), []byte(`"n": 3,`)):
-			return mqtttest.Lose
+			return mqtttest.AckAndDrop
 		}
 		return mqtttest.Pass
 	}
@@ -378,7 +378,7 @@ func TestRejectedResendsDoNotStopLiveRecords(t *testing.T) {
 func TestSplitPacketsArriveWhole(t *testing.T) {
 	t.Parallel()
 	m, c, keys := newSyncFixture(t), newFold(t), someRuns(1, 1)
-	m.proxy.OnPacket(func(mqtttest.Packet, bool) mqtttest.Verdict { return mqtttest.Split })
+	m.proxy.OnPacket(func(mqtttest.Packet, bool) mqtttest.Action { return mqtttest.Split })
 	c.consume(m.proxy.URL(), syncNever)
 	m.feed(keys, 10, "go")
 	m.awaitStatus(keys, "idle")

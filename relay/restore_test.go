@@ -84,7 +84,7 @@ func (w *restoreFixture) awaitConverged(n *node) *fold.Verification {
 
 // The world has LSNs 1 to 100 when the backup of LSN 60 comes back and goes on: under 61 to 100 there are other records
 // now, and the consumer ends with those, and says what it abandoned.
-func TestRestoredNodeTakesItsConsumersAlong(t *testing.T) {
+func TestConsumersFollowARestoredNode(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
 	path := filepath.Join(t.TempDir(), "node.db")

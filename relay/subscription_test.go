@@ -84,7 +84,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 
 				var mu sync.Mutex
 				cuts, cutting := 0, true
-				proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Verdict {
+				proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Action {
 					mu.Lock()
 					defer mu.Unlock()
 					if !gone(packet, up) || !cutting {
@@ -186,7 +186,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	payloads, want := orderEvents(0, 2000)
 	newPublisher(t, b.URL())(nodeTopic, payloads...)
 
-	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Verdict {
+	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Action {
 		if packet.Type == mqtttest.Suback { // else it may be read from the kernel's buffer after the cut
 			return mqtttest.Drop
 		}

@@ -107,13 +107,13 @@ func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, ou
 	// Inputs that the steps consumed.
 	var consumed, restored []Undone
 	for _, s := range u.ranges {
-		some, err := readUndone(ctx, tx, stepsBack+"SELECT "+undoneColumns+` FROM walk CROSS JOIN inbox ON id = input
+		undone, err := readUndone(ctx, tx, stepsBack+"SELECT "+undoneColumns+` FROM walk CROSS JOIN inbox ON id = input
 			WHERE step > ?2 AND step <= ?3 AND consumed_branch = ?1 AND consumed_step = step`, s.branch, s.from, s.to)
 		if err != nil {
 			return err
 		}
-		slices.Reverse(some)
-		consumed = append(consumed, some...)
+		slices.Reverse(undone)
+		consumed = append(consumed, undone...)
 	}
 	if err := u.resolveRequested(consumed, ids); err != nil {
 		return err

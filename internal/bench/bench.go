@@ -32,7 +32,7 @@ const (
 // Options of Run; all but Broker are required.
 type Options struct {
 	Dir      string        // on whose disk a folder is made, and removed
-	For      time.Duration // about how long each of the measurements takes, at the most
+	Duration time.Duration // about how long each of the measurements takes, at the most
 	Broker   mqtt.Options  // without a URL: one in this process
 	Topics   record.Topics // all topics are in a level of their own below its root, where no node and no fold listens
 	Log      *slog.Logger
@@ -41,10 +41,10 @@ type Options struct {
 
 // Result is what Run has measured.
 type Result struct {
-	Fsync           []time.Duration // sorted: writing 4 KiB over a part of a file, and its fsync
-	Alone, Together float64         // steps a second, of one run and of 64
-	Drain           float64         // records a second that are acknowledged in the outbox
-	Latency         []time.Duration // sorted, of each event: from the recorded time of its step's transaction to that of the fold's
+	Fsync            []time.Duration // sorted: writing 4 KiB over a part of a file, and its fsync
+	OneRun, ManyRuns float64         // steps a second, of one run and of 64
+	Drain            float64         // records a second that are acknowledged in the outbox
+	Latency          []time.Duration // sorted, of each event: from the recorded time of its step's transaction to that of the fold's
 }
 
 // Run measures, and leaves nothing behind, on the disk or at the broker. A broker that cannot be used is an error before
@@ -69,8 +69,8 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 		return r, fmt.Errorf("make a folder to measure in: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.Dir)) }()
-	if d, err := sqlite.DiskOf(filepath.Join(o.Dir, "steps.db")); err == nil && d.Room < requiredDisk {
-		return r, fmt.Errorf("%w: %.0f MB are left in %s, and it takes %.0f to measure", sqlite.ErrFull, d.Room/1e6, filepath.Dir(o.Dir), requiredDisk/1e6)
+	if d, err := sqlite.DiskOf(filepath.Join(o.Dir, "steps.db")); err == nil && d.FreeBytes < requiredDisk {
+		return r, fmt.Errorf("%w: %.0f MB are left in %s, and it takes %.0f to measure", sqlite.ErrFull, d.FreeBytes/1e6, filepath.Dir(o.Dir), requiredDisk/1e6)
 	}
 	n, err := o.open(ctx, "steps.db")
 	if err != nil {
@@ -82,9 +82,9 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 		measure func() error
 	}{
 		{"fsync", func() (err error) { r.Fsync, err = o.fsync(ctx); return err }},
-		{"steps of one run", func() (err error) { r.Alone, err = o.steps(ctx, n, 1); return err }},
-		{"steps of 64 runs", func() (err error) { r.Together, err = o.steps(ctx, n, concurrentRuns); return err }},
-		{"drain", func() (err error) { r.Drain, err = n.Drain(ctx, o.relay(n), o.For); return err }},
+		{"steps of one run", func() (err error) { r.OneRun, err = o.steps(ctx, n, 1); return err }},
+		{"steps of 64 runs", func() (err error) { r.ManyRuns, err = o.steps(ctx, n, concurrentRuns); return err }},
+		{"drain", func() (err error) { r.Drain, err = n.Drain(ctx, o.relay(n), o.Duration); return err }},
 		{"commit to fold", func() (err error) { r.Latency, err = o.latency(ctx); return err }},
 	}
 	for i, m := range all {

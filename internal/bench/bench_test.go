@@ -19,7 +19,7 @@ import (
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
 func options(t *testing.T) Options {
-	o := Options{Dir: t.TempDir(), For: time.Millisecond, Topics: record.Topics{Root: "plant"},
+	o := Options{Dir: t.TempDir(), Duration: time.Millisecond, Topics: record.Topics{Root: "plant"},
 		Log: slog.New(slog.DiscardHandler), Progress: func(string, int, int) {}}
 	t.Cleanup(func() {
 		if left, err := os.ReadDir(o.Dir); err != nil || len(left) > 0 {
@@ -38,7 +38,7 @@ func TestBenchDoesNotDisturbOtherClients(t *testing.T) {
 	}
 	defer broker.Close()
 	proxy, o, names := mqtttest.NewProxy(t, broker.Addr()), options(t), make(chan string, 1)
-	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if !strings.HasPrefix(p.Topic(), "plant/bench-") || p.Retain() {
 			t.Errorf("published on %s, retained: %t", p.Topic(), p.Retain())
 		}
@@ -55,7 +55,7 @@ func TestBenchDoesNotDisturbOtherClients(t *testing.T) {
 	}
 	defer node.Close()
 	r, err := Run(t.Context(), o)
-	if err != nil || node.Err() != nil || len(r.Fsync) == 0 || r.Alone <= 0 || r.Together <= 0 || r.Drain <= 0 || len(r.Latency) < 2 {
+	if err != nil || node.Err() != nil || len(r.Fsync) == 0 || r.OneRun <= 0 || r.ManyRuns <= 0 || r.Drain <= 0 || len(r.Latency) < 2 {
 		t.Fatalf("%+v, %v; the node: %v", r, err, node.Err())
 	}
 	o.Broker.ClientID += "-" + <-names + "-fold"

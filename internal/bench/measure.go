@@ -33,7 +33,7 @@ func (o Options) fsync(ctx context.Context) (took []time.Duration, err error) {
 		err = cmp.Or(err, write(i))
 	}
 	err = cmp.Or(err, f.Sync())
-	for end := time.Now().Add(o.For); err == nil && (len(took) == 0 || len(took) < most && time.Now().Before(end)); {
+	for end := time.Now().Add(o.Duration); err == nil && (len(took) == 0 || len(took) < most && time.Now().Before(end)); {
 		begin := time.Now()
 		err = cmp.Or(write(len(took)), f.Sync(), context.Cause(ctx))
 		took = append(took, time.Since(begin))
@@ -45,7 +45,7 @@ func (o Options) fsync(ctx context.Context) (took []time.Duration, err error) {
 // steps takes rounds that double, since a disk may need a microsecond or a tenth of a second. The last and longest one counts.
 func (o Options) steps(ctx context.Context, n *Node, runs int) (rate float64, err error) {
 	begin := time.Now()
-	for steps := 4 * runs; rate == 0 || 2*steps < maxSteps && time.Since(begin) < o.For/2; steps *= 2 {
+	for steps := 4 * runs; rate == 0 || 2*steps < maxSteps && time.Since(begin) < o.Duration/2; steps *= 2 {
 		if err := n.Feed(ctx, runs, steps); err != nil {
 			return 0, err
 		}
@@ -98,12 +98,12 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 		}
 		return nil
 	}
-	err = Beside(ctx, sub.Run, func(ctx context.Context) error {
-		return Beside(ctx, r.Run, func(ctx context.Context) error {
+	err = RunWithBackground(ctx, sub.Run, func(ctx context.Context) error {
+		return RunWithBackground(ctx, r.Run, func(ctx context.Context) error {
 			if err := pace(ctx, 0); err != nil { // step 1 waits for both to connect, and does not count
 				return err
 			}
-			return pace(ctx, o.For)
+			return pace(ctx, o.Duration)
 		})
 	})
 	if err != nil {

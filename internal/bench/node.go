@@ -59,7 +59,7 @@ func Open(ctx context.Context, path string, o sqlite.Options) (*Node, error) {
 	}
 	n := &Node{store, outbox.New(store, NodeName), o.Logger}
 	e := n.executor(Step, executor.Options{}) // inputs are taken for an agent that was hosted once
-	err = Beside(ctx, e.Run, func(ctx context.Context) error {
+	err = RunWithBackground(ctx, e.Run, func(ctx context.Context) error {
 		return waitForZero(ctx, func() (int64, error) {
 			if e.Health() != nil {
 				return 1, nil
@@ -112,7 +112,7 @@ func (n *Node) Steps(ctx context.Context, a agent.Agent, workers, steps int) (to
 			last <- time.Since(begin)
 		}
 	}})
-	err = Beside(ctx, e.Run, func(ctx context.Context) error {
+	err = RunWithBackground(ctx, e.Run, func(ctx context.Context) error {
 		return waitForZero(ctx, func() (int64, error) { return int64(steps) - done.Load(), nil })
 	})
 	if err != nil {
@@ -126,7 +126,7 @@ func (n *Node) Steps(ctx context.Context, a agent.Agent, workers, steps int) (to
 func (n *Node) Pace(ctx context.Context, interval, duration time.Duration, notify func()) (took []time.Duration, err error) {
 	committed := make(chan time.Time, 1)
 	e := n.executor(Step, executor.Options{Notify: func() { committed <- time.Now(); notify() }})
-	err = Beside(ctx, e.Run, func(ctx context.Context) error {
+	err = RunWithBackground(ctx, e.Run, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeoutCause(ctx, duration+stallTimeout, errStalled)
 		defer cancel()
 		tick := time.NewTicker(interval)
@@ -176,7 +176,7 @@ func (n *Node) Drain(ctx context.Context, r *relay.Relay, duration time.Duration
 		return 0, err
 	}
 	begin := time.Now()
-	err = Beside(ctx, r.Run, func(ctx context.Context) error {
+	err = RunWithBackground(ctx, r.Run, func(ctx context.Context) error {
 		err := poll(ctx, func() (done bool, err error) {
 			err = n.Store.Get(ctx, "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE shipped < exportable)", nil, &done)
 			return done || time.Since(begin) > duration, err

@@ -12,8 +12,8 @@ const stallTimeout = time.Minute
 
 var errStalled = fmt.Errorf("nothing went on for %s: %w", stallTimeout, context.DeadlineExceeded)
 
-// Beside runs background for as long as work takes, and waits for both. If background returns, work is canceled.
-func Beside(ctx context.Context, background, work func(context.Context) error) error {
+// RunWithBackground runs background for as long as work takes, and waits for both. If background returns, work is canceled.
+func RunWithBackground(ctx context.Context, background, work func(context.Context) error) error {
 	ctx, end := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -55,8 +55,8 @@ func Backlog(t testing.TB, runs, events int, o sqlite.Options) *bench.Node {
 	return n
 }
 
-// Unship has all records of a node pending again.
-func Unship(t testing.TB, n *bench.Node) {
+// ResetShipped has all records of a node pending again.
+func ResetShipped(t testing.TB, n *bench.Node) {
 	t.Helper()
 	Must(t, n.Store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, "UPDATE branch SET shipped = fork_lsn, shipped_bytes = 0")

@@ -17,8 +17,8 @@ func (a *app) noArgs(c *cobra.Command, args []string) error {
 	}
 	err := usagef("%s has no command %q", c.CommandPath(), args[0])
 	c.SuggestionsMinimumDistance = 2
-	if near := c.SuggestionsFor(args[0]); len(near) > 0 && near[0] != args[0] { // behind -- nothing is a command
-		return withHint(err, "did you mean %s?", strings.Join(near, " or "))
+	if suggestions := c.SuggestionsFor(args[0]); len(suggestions) > 0 && suggestions[0] != args[0] { // behind -- nothing is a command
+		return withHint(err, "did you mean %s?", strings.Join(suggestions, " or "))
 	}
 	return withHint(err, "%s --help lists the commands", c.CommandPath())
 }

@@ -56,7 +56,7 @@ below TOPIC/bench-RANDOM where no node or fold listens, with client ids of its o
 
 func (a *app) runBench(ctx context.Context, b benchFlags) (err error) {
 	bar := a.progress()
-	o := bench.Options{Dir: b.Dir, For: b.For, Topics: b.Topics, Log: a.Log,
+	o := bench.Options{Dir: b.Dir, Duration: b.For, Topics: b.Topics, Log: a.Log,
 		Progress: func(what string, done, of int) { bar.show(int64(done), int64(of), what) }}
 	if b.Broker.URL != "" {
 		if o.Broker, err = brokerOptions(b.Broker); err != nil {
@@ -96,13 +96,13 @@ func (w warnings) WithAttrs(as []slog.Attr) slog.Handler        { return warning
 func (a *app) printMeasured(m bench.Result) error {
 	fsync, latency := distributionOf(m.Fsync), distributionOf(m.Latency)
 	if a.output != "table" {
-		return a.printJSON(object("fsync", fsync, "steps_per_second_alone", int64(m.Alone), "steps_per_second_together", int64(m.Together),
+		return a.printJSON(object("fsync", fsync, "steps_per_second_alone", int64(m.OneRun), "steps_per_second_together", int64(m.ManyRuns),
 			"drained_records_per_second", int64(m.Drain), "commit_to_fold", latency))
 	}
 	lines := []string{
 		"fsync", fsync.String(),
-		"one run", fmt.Sprintf("%.0f steps/s", m.Alone),
-		"64 runs", fmt.Sprintf("%.0f steps/s", m.Together),
+		"one run", fmt.Sprintf("%.0f steps/s", m.OneRun),
+		"64 runs", fmt.Sprintf("%.0f steps/s", m.ManyRuns),
 		"drain", fmt.Sprintf("%.0f records/s", m.Drain),
 		"commit to fold", latency.String(),
 	}

@@ -59,7 +59,7 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 	walk(root)
 }
 
-func TestCleanLeavesNothingForATerminalToObey(t *testing.T) {
+func TestEscapeRemovesTerminalControlCodes(t *testing.T) {
 	for in, want := range map[string]string{
 		"plain, größer, 日本 😀":  "plain, größer, 日本 😀",
 		"a\x1b[2Jb\r\nc\td":    `a\x1b[2Jb\r\nc\td`,
@@ -108,7 +108,7 @@ func TestControlCharactersAreEscapedInJSON(t *testing.T) {
 	}
 }
 
-func TestRestsAreTold(t *testing.T) {
+func TestStatusChangesArePrinted(t *testing.T) {
 	rest := func(status, lastError string, wake, claim int64) string {
 		return statusKey(&query.Tailed{RunInfo: query.RunInfo{Status: status, LastError: lastError, WakeUS: wake}, Claim: claim})
 	}

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	completionTime = 2 * time.Second // somebody waits with a finger on the key
-	completionMost = 200
+	completionTimeout = 2 * time.Second // somebody waits with a finger on the key
+	maxCompletions    = 200
 )
 
 // choices are the values of flags that have few, by the flag's name.
@@ -92,27 +92,27 @@ func completing(c *cobra.Command) bool {
 
 // completeRun offers runs for the argument that follows before others, of the agent that is the first of them if any.
 func (a *app) completeRun(before int) cobra.CompletionFunc {
-	return func(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+	return func(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if len(given) != before {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
-			return query.RunNames(ctx, store, a.tenant, strings.Join(given, ""), begun, completionMost)
+			return query.RunNames(ctx, store, a.tenant, strings.Join(given, ""), prefix, maxCompletions)
 		})
 	}
 }
 
 // completeSend offers agents, behind an @ nodes, then the runs of the agent that was chosen.
-func (a *app) completeSend(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeSend(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	if len(given) > 0 {
-		return a.completeRun(1)(c, given, begun)
+		return a.completeRun(1)(c, given, prefix)
 	}
-	name, node, remote := strings.Cut(begun, "@")
+	name, node, remote := strings.Cut(prefix, "@")
 	if !remote {
-		return a.completeAgent(c, nil, begun)
+		return a.completeAgent(c, nil, prefix)
 	}
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
-		nodes, err := query.NodeNames(ctx, store, node, completionMost)
+		nodes, err := query.NodeNames(ctx, store, node, maxCompletions)
 		for i := range nodes {
 			nodes[i] = name + "@" + nodes[i]
 		}
@@ -121,26 +121,26 @@ func (a *app) completeSend(c *cobra.Command, given []string, begun string) ([]st
 }
 
 // completeAgent offers agents.
-func (a *app) completeAgent(c *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeAgent(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
-		return query.AgentNames(ctx, store, begun, completionMost)
+		return query.AgentNames(ctx, store, prefix, maxCompletions)
 	})
 }
 
 // completeInput offers the numbers of inputs in some states, with what they are, those that came malformed among them or
 // not: they have no id.
 func (a *app) completeInput(states []string, malformed bool) cobra.CompletionFunc {
-	return func(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+	return func(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
-			f := query.InputFilter{Tenant: a.tenant, States: states, Limit: completionMost}
-			for more := true; more && len(offers) < completionMost; {
+			f := query.InputFilter{Tenant: a.tenant, States: states, Limit: maxCompletions}
+			for more := true; more && len(offers) < maxCompletions; {
 				var inputs []query.InputInfo
 				if inputs, more, err = query.Inputs(ctx, store, f); err != nil {
 					return offers, err
 				}
 				for _, in := range inputs {
 					n := number(in.Row)
-					if strings.HasPrefix(n, begun) && !slices.Contains(given, n) && (malformed || in.ID != "") {
+					if strings.HasPrefix(n, prefix) && !slices.Contains(given, n) && (malformed || in.ID != "") {
 						offers = append(offers, n+"\t"+escape(in.State+", "+in.Run+" "+in.ID))
 					}
 					f.After = in.Row
@@ -153,19 +153,19 @@ func (a *app) completeInput(states []string, malformed bool) cobra.CompletionFun
 
 // completeRunIn offers runs in one of the statuses.
 func (a *app) completeRunIn(statuses ...string) cobra.CompletionFunc {
-	return func(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+	return func(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if len(given) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
-			return query.RunNamesIn(ctx, store, a.tenant, statuses, begun, completionMost)
+			return query.RunNamesIn(ctx, store, a.tenant, statuses, prefix, maxCompletions)
 		})
 	}
 }
 
 // lookUp asks a node's database. Where there is none, or it cannot be read at once, nothing is offered.
-func (a *app) lookUp(c *cobra.Command, ask func(ctx context.Context, store *sqlite.Store) ([]string, error)) ([]string, cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(context.Background(), completionTime)
+func (a *app) lookUp(c *cobra.Command, list func(ctx context.Context, store *sqlite.Store) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
 	if a.applyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -175,7 +175,7 @@ func (a *app) lookUp(c *cobra.Command, ask func(ctx context.Context, store *sqli
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer store.Close()
-	names, err := ask(ctx, store)
+	names, err := list(ctx, store)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -183,8 +183,8 @@ func (a *app) lookUp(c *cobra.Command, ask func(ctx context.Context, store *sqli
 }
 
 // completeFolded offers the runs that a fold knows.
-func (a *app) completeFolded(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(context.Background(), completionTime)
+func (a *app) completeFolded(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
 	if len(given) > 0 || a.applyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -194,7 +194,7 @@ func (a *app) completeFolded(c *cobra.Command, given []string, begun string) ([]
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer f.Close()
-	names, err := f.RunNames(ctx, a.tenant, begun, completionMost)
+	names, err := f.RunNames(ctx, a.tenant, prefix, maxCompletions)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -202,11 +202,11 @@ func (a *app) completeFolded(c *cobra.Command, given []string, begun string) ([]
 }
 
 // completeRecord offers the ids of dead letters.
-func (a *app) completeRecord(c *cobra.Command, given []string, begun string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeRecord(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
-		records, _, err := outbox.New(store, "").List(ctx, outbox.Filter{Tenant: a.tenant, States: []string{"dead"}, Limit: completionMost})
+		records, _, err := outbox.New(store, "").List(ctx, outbox.Filter{Tenant: a.tenant, States: []string{"dead"}, Limit: maxCompletions})
 		for _, r := range records {
-			if n := number(r.ID); strings.HasPrefix(n, begun) && !slices.Contains(given, n) {
+			if n := number(r.ID); strings.HasPrefix(n, prefix) && !slices.Contains(given, n) {
 				offers = append(offers, n+"\t"+escape(r.Run+" "+r.Type))
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"postrider/internal/demo"
 )
 
-func TestDemoRefusesWhatMeansNothingToIt(t *testing.T) {
+func TestDemoRejectsIrrelevantFlags(t *testing.T) {
 	for _, flag := range []string{"--db=x.db", "--tenant=acme", "--tenant=default"} {
 		var usage *usageError
 		if ran, err := run(t, "demo", flag); !errors.As(err, &usage) || len(ran) != 0 || !strings.Contains(err.Error(), strings.SplitN(flag, "=", 2)[0]) {

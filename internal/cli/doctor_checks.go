@@ -32,9 +32,9 @@ const integrityCheckTimeout = 5 * time.Second
 func (a *app) checkStore(ctx context.Context) (all []finding, node sqlite.Node, wallUS int64) {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	skip := func(why string, checks ...string) { // these, and all that need it open
+	skip := func(reason string, checks ...string) { // these, and all that need it open
 		for _, c := range append(checks, "pragmas", "inputs", "runs", "outbox") {
-			all = append(all, finding{c, stateSkip, why, ""})
+			all = append(all, finding{c, stateSkip, reason, ""})
 		}
 	}
 	const closed = "the database could not be read"
@@ -60,11 +60,11 @@ func (a *app) checkStore(ctx context.Context) (all []finding, node sqlite.Node, 
 		return all, node, 0
 	}
 	defer store.Close()
-	soon, end := context.WithTimeout(ctx, integrityCheckTimeout)
+	checkCtx, end := context.WithTimeout(ctx, integrityCheckTimeout)
 	defer end()
 	var x sqlite.Examination
 	if node, err = sqlite.ReadNode(ctx, store); err == nil {
-		x, err = store.Examine(ctx, soon, schema)
+		x, err = store.Examine(ctx, checkCtx, schema)
 	}
 	if err != nil {
 		all = append(all, failedCheck("file", err))
@@ -76,11 +76,11 @@ func (a *app) checkStore(ctx context.Context) (all []finding, node sqlite.Node, 
 }
 
 func checkInputs(ctx context.Context, store *sqlite.Store) finding {
-	switch near, err := executor.Intake(ctx, store, ""); {
+	switch warning, err := executor.Intake(ctx, store, ""); {
 	case err != nil:
 		return failedCheck("inputs", err)
-	case near != "":
-		return finding{"inputs", stateWarn, near, "--min-free-disk, --max-wal and --max-backlog of the node set the limits"}
+	case warning != "":
+		return finding{"inputs", stateWarn, warning, "--min-free-disk, --max-wal and --max-backlog of the node set the limits"}
 	}
 	return finding{"inputs", stateOK, "no limit is near", ""}
 }
@@ -147,15 +147,15 @@ func (a *app) checkLocks() finding {
 	f := finding{"lock", stateOK, "", ""}
 	var parts []string
 	for _, what := range []string{"node", "relay"} {
-		who, runs, err := sqlite.Holder(a.db, "."+what)
+		holder, runs, err := sqlite.LockHolder(a.db, "."+what)
 		switch {
 		case err != nil:
 			f.state, f.hint = stateWarn, "run this as the user that the node runs as"
 			parts = append(parts, fmt.Sprintf("whether a %s runs cannot be told: %s", what, err))
 		case runs:
-			parts = append(parts, fmt.Sprintf("a %s runs: %s", what, who))
-		case who != "":
-			parts = append(parts, fmt.Sprintf("no %s runs; the last one, %s, did not end in order, which its next start puts right", what, who))
+			parts = append(parts, fmt.Sprintf("a %s runs: %s", what, holder))
+		case holder != "":
+			parts = append(parts, fmt.Sprintf("no %s runs; the last one, %s, did not end in order, which its next start puts right", what, holder))
 		default:
 			parts = append(parts, fmt.Sprintf("no %s runs", what))
 		}
@@ -179,15 +179,15 @@ func (a *app) checkDisk() finding {
 }
 
 func diskFinding(d sqlite.Disk) finding {
-	f := finding{"disk", stateOK, fmt.Sprintf("%s left in %s", size(d.Room), d.Folder), ""}
+	f := finding{"disk", stateOK, fmt.Sprintf("%s left in %s", size(d.FreeBytes), d.Dir), ""}
 	switch {
-	case d.Closed != nil:
-		f.state, f.detail, f.hint = stateFail, fmt.Sprintf("no file can be made in %s: %s", d.Folder, d.Closed), "a node has to be able to; run this as its user"
-	case d.Room < fullDiskBytes:
+	case d.WriteErr != nil:
+		f.state, f.detail, f.hint = stateFail, fmt.Sprintf("no file can be made in %s: %s", d.Dir, d.WriteErr), "a node has to be able to; run this as its user"
+	case d.FreeBytes < fullDiskBytes:
 		f.state, f.hint = stateFail, "make room: nothing can be committed without"
 	case d.Risk != "":
-		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s, on %s: %s", f.detail, d.Kind, d.Risk), "put the database on a local disk, with ext4 say"
-	case d.Room < lowDiskBytes:
+		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s, on %s: %s", f.detail, d.FileSystem, d.Risk), "put the database on a local disk, with ext4 say"
+	case d.FreeBytes < lowDiskBytes:
 		f.state, f.hint = stateWarn, "make room, or have the node keep less: --keep-shipped, --keep-steps"
 	}
 	return f
@@ -199,13 +199,13 @@ func checkClock(now time.Time, lastUS int64) finding {
 	const set = "set it, by NTP say: certificates, epochs and timers with a date need it"
 	last := time.UnixMicro(lastUS)
 	known := sqlite.PlausibleClock(last)
-	switch away := now.Sub(last); {
+	switch elapsed := now.Sub(last); {
 	case !sqlite.PlausibleClock(now):
 		f.state, f.detail, f.hint = stateFail, f.detail+" is before this program was written", set
-	case known && away < -time.Minute:
-		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %s before the last transaction, of %s", f.detail, -away.Round(time.Second), timestamp(lastUS)), set
-	case known && away > 365*24*time.Hour:
-		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %.0f days after the last transaction", f.detail, away.Hours()/24), "if that is not so, set it"
+	case known && elapsed < -time.Minute:
+		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %s before the last transaction, of %s", f.detail, -elapsed.Round(time.Second), timestamp(lastUS)), set
+	case known && elapsed > 365*24*time.Hour:
+		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %.0f days after the last transaction", f.detail, elapsed.Hours()/24), "if that is not so, set it"
 	}
 	return f
 }
@@ -214,7 +214,7 @@ func checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node, db string
 	if d.Broker.URL == "" {
 		return finding{"broker", stateSkip, "none is named", "--broker URL checks one"}
 	}
-	ask, err := epochLookup(d.Broker, d.Topics)
+	lookUp, err := epochLookup(d.Broker, d.Topics)
 	if err != nil {
 		return failedCheck("broker", err)
 	}
@@ -223,7 +223,7 @@ func checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node, db string
 		name = "doctor"
 	}
 	began := time.Now()
-	epoch, err := ask(ctx, name)
+	epoch, err := lookUp(ctx, name)
 	switch {
 	case err != nil:
 		return failedCheck("broker", err)

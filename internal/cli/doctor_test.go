@@ -15,17 +15,17 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func TestDoctorJudges(t *testing.T) {
+func TestDoctorClassifiesFindings(t *testing.T) {
 	now := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	at := func(d time.Duration) int64 { return now.Add(d).UnixMicro() }
 	sound := sqlite.Examination{JournalMode: "wal", Synchronous: 2, ForeignKeys: true}
 	node := sqlite.Node{Name: "n1", Epoch: 7}
-	disk := sqlite.Disk{Folder: "/d", Room: 1 << 40}
+	disk := sqlite.Disk{Dir: "/d", FreeBytes: 1 << 40}
 	with := func(change func(x *sqlite.Examination)) sqlite.Examination { x := sound; change(&x); return x }
 	on := func(change func(d *sqlite.Disk)) finding { d := disk; change(&d); return diskFinding(d) }
 	for name, c := range map[string]struct {
-		got         finding
-		state, says string
+		got             finding
+		state, wantText string
 	}{
 		"clock":                  {checkClock(now, at(-time.Hour)), stateOK, "2026-05-01T12:00:00"},
 		"clock, no database":     {checkClock(now, 0), stateOK, ""},
@@ -44,13 +44,13 @@ func TestDoctorJudges(t *testing.T) {
 		"no WAL":                 {checkPragmas(with(func(x *sqlite.Examination) { x.JournalMode = "delete" })), stateWarn, "journal_mode delete"},
 		"not synchronous":        {checkPragmas(with(func(x *sqlite.Examination) { x.Synchronous = 1 })), stateFail, "synchronous 1"},
 		"disk":                   {diskFinding(disk), stateOK, "1.0 TiB left in /d"},
-		"disk without size":      {on(func(d *sqlite.Disk) { d.Room = math.Inf(1) }), stateOK, "unlimited room"},
-		"little room":            {on(func(d *sqlite.Disk) { d.Room = lowDiskBytes - 1 }), stateWarn, "64.0 MiB"},
-		"no room, and a network": {on(func(d *sqlite.Disk) { d.Room, d.Kind, d.Risk = 0, "NFS", "x" }), stateFail, "0 B left"},
-		"network":                {on(func(d *sqlite.Disk) { d.Kind, d.Risk = "NFS", "locks" }), stateWarn, "on NFS: locks"},
-		"read-only":              {on(func(d *sqlite.Disk) { d.Closed = syscall.EROFS }), stateFail, "read-only file system"},
+		"disk without size":      {on(func(d *sqlite.Disk) { d.FreeBytes = math.Inf(1) }), stateOK, "unlimited room"},
+		"little room":            {on(func(d *sqlite.Disk) { d.FreeBytes = lowDiskBytes - 1 }), stateWarn, "64.0 MiB"},
+		"no room, and a network": {on(func(d *sqlite.Disk) { d.FreeBytes, d.FileSystem, d.Risk = 0, "NFS", "x" }), stateFail, "0 B left"},
+		"network":                {on(func(d *sqlite.Disk) { d.FileSystem, d.Risk = "NFS", "locks" }), stateWarn, "on NFS: locks"},
+		"read-only":              {on(func(d *sqlite.Disk) { d.WriteErr = syscall.EROFS }), stateFail, "read-only file system"},
 	} {
-		if c.got.state != c.state || !strings.Contains(c.got.detail, c.says) || (c.got.hint == "") != (c.state == stateOK) {
+		if c.got.state != c.state || !strings.Contains(c.got.detail, c.wantText) || (c.got.hint == "") != (c.state == stateOK) {
 			t.Errorf("%s: %+v", name, c.got)
 		}
 	}

@@ -40,7 +40,7 @@ var exitStatuses = []struct {
 	{sqlite.ErrGone, exitNotFound, "put the file back and start again; what was sent meanwhile is lost"},
 	{sqlite.ErrNewer, exitNotFound, "use the version of postrider that wrote it, or a later one"},
 	{sqlite.ErrOlder, exitNotFound, "starting its node, or its fold, upgrades it"},
-	{demo.ErrBroken, exitFailure, "--keep leaves both databases to look into"},
+	{demo.ErrViolated, exitFailure, "--keep leaves both databases to look into"},
 	{executor.ErrNotFound, exitNotFound, ""},
 	{fold.ErrNotFound, exitNotFound, ""},
 	{os.ErrNotExist, exitNotFound, ""},
@@ -83,7 +83,7 @@ func diagnosticHint(err error) string {
 	switch {
 	case refused:
 		return "--broker-user, --broker-password-file and --broker-client-id say who this is; the broker's log may say more"
-	case denied, errors.Is(err, mqtt.ErrMute):
+	case denied, errors.Is(err, mqtt.ErrNotDelivered):
 		return "the broker's access rules have to let this user publish and subscribe below --topic-root"
 	case errors.Is(err, mqtt.ErrCredentials):
 		return "--broker-password-file, --broker-ca, --broker-cert and --broker-key name the files; those with a secret have mode 0600 or 0640"

@@ -77,8 +77,8 @@ func (a *app) withFold(c *cobra.Command, limit time.Duration, use func(ctx conte
 	defer cancel()
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true, Logger: a.Log}})
 	if errors.Is(err, sqlite.ErrForeign) {
-		if beside := node.DevFoldPath(a.foldDB); exists(beside) {
-			err = withHint(err, "the fold of a node of that name is in %s", beside)
+		if devFold := node.DevFoldPath(a.foldDB); exists(devFold) {
+			err = withHint(err, "the fold of a node of that name is in %s", devFold)
 		}
 	}
 	if errors.Is(err, sqlite.ErrNotFound) {

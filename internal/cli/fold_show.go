@@ -130,8 +130,8 @@ func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) 
 // foldLookupError adds to a not-found error the nodes that do have a run of that name.
 func foldLookupError(ctx context.Context, f *fold.Fold, tenant, run string, err error) error {
 	s, other := f.Show(ctx, tenant, run, "")
-	if several, ok := errors.AsType[*fold.AmbiguousError](other); ok {
-		return withHint(err, "nodes with a run of that name: %s", strings.Join(several.Nodes, ", "))
+	if ambiguous, ok := errors.AsType[*fold.AmbiguousError](other); ok {
+		return withHint(err, "nodes with a run of that name: %s", strings.Join(ambiguous.Nodes, ", "))
 	}
 	if other == nil {
 		return withHint(err, "node %s has a run of that name", s.Node)

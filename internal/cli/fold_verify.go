@@ -50,7 +50,7 @@ was removed there are no differences; they are counted. Events on their way are 
 		if err != nil {
 			return usagef("--%w", err)
 		}
-		takes := func(tenant, run string) bool {
+		includes := func(tenant, run string) bool {
 			return (!a.onCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
 		}
 		return a.withFold(c, fullScanTimeout, func(ctx context.Context, f *fold.Fold) error {
@@ -59,7 +59,7 @@ was removed there are no differences; they are counted. Events on their way are 
 				return err
 			}
 			if against != "" {
-				if v.Against, err = a.compare(ctx, f, against, takes); err != nil {
+				if v.Against, err = a.compare(ctx, f, against, includes); err != nil {
 					return err
 				}
 			}
@@ -88,7 +88,7 @@ type verified struct {
 	Against *fold.Comparison `json:"against,omitempty"`
 }
 
-func (a *app) compare(ctx context.Context, f *fold.Fold, file string, takes func(tenant, run string) bool) (*fold.Comparison, error) {
+func (a *app) compare(ctx context.Context, f *fold.Fold, file string, includes func(tenant, run string) bool) (*fold.Comparison, error) {
 	store, err := sqlite.Open(ctx, file, sqlite.NodeSchema("", file), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		a.fromEnv = nil // what is said of POSTRIDER_DB is about another file
@@ -97,7 +97,7 @@ func (a *app) compare(ctx context.Context, f *fold.Fold, file string, takes func
 		}
 		return nil, err
 	}
-	c, err := f.Compare(ctx, takes, func(c *fold.Comparer) error { return outbox.History(ctx, store, c) })
+	c, err := f.Compare(ctx, includes, func(c *fold.Comparer) error { return outbox.History(ctx, store, c) })
 	return c, errors.Join(err, store.Close())
 }
 

@@ -123,13 +123,13 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	if in.Node != "" {
 		agent += "@" + in.Node
 	}
-	why := in.Reason
-	if in.LastError != "" && why == "" {
-		why = cause(in.LastError)
+	reason := in.Reason
+	if in.LastError != "" && reason == "" {
+		reason = cause(in.LastError)
 	}
 	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": truncate(in.ID, 80), "TYPE": truncate(in.Type, 80), "STATE": in.State,
 		"DUE": timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": timestamp(in.NextUS), "FROM": truncate(in.Source, 120), "DIED": timestamp(in.EndedUS),
-		"WHY": truncate(cause(why), 200)}
+		"WHY": truncate(cause(reason), 200)}
 	row := make([]string, len(columns))
 	for i, name := range columns {
 		row[i] = cells[name]
@@ -150,8 +150,8 @@ func (a *app) listInputs(c *cobra.Command, f query.InputFilter, columns []string
 	})
 }
 
-// dataInputs is how many inputs one look reads with their data, each of which may have 8 MiB.
-const dataInputs = 16
+// inputsPageWithData is how many inputs one look reads with their data, each of which may have 8 MiB.
+const inputsPageWithData = 16
 
 func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.InputFilter, columns []string) error {
 	out := list{app: a}
@@ -159,7 +159,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 	listed, left, more := 0, f.Limit, true
 	for more && left > 0 {
 		if f.Limit = left; f.Data {
-			f.Limit = min(left, dataInputs)
+			f.Limit = min(left, inputsPageWithData)
 		}
 		var inputs []query.InputInfo
 		var err error

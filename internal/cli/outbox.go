@@ -87,12 +87,12 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	}
 	out := list{app: a}
 	var rows [][]string
-	why := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
+	showErrors := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
 	for _, r := range records {
 		if a.output == "table" {
 			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, truncate(r.Destination, 120), r.State, timestamp(r.RecordedUS),
 				number(r.Bytes)}
-			if why {
+			if showErrors {
 				row = append(row, number(r.Deliveries), number(r.Attempts), timestamp(r.NextUS), truncate(r.LastError, 200))
 			}
 			rows = append(rows, row)
@@ -108,7 +108,7 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	}
 	if a.output == "table" {
 		head := []string{"ID", "TENANT", "RUN", "BRANCH", "LSN", "KIND", "TYPE", "DESTINATION", "STATE", "RECORDED", "DATA BYTES"}
-		if why {
+		if showErrors {
 			head = append(head, "DELIVERIES", "ATTEMPTS", "NEXT TRY", "LAST ERROR")
 		}
 		err = a.table(head, rows)

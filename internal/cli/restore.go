@@ -60,7 +60,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	log, flush := bufferWarnings(a.Log)
 	o := sqlite.RestoreOptions{Logger: log}
 	if r.Known != nil {
-		o.Known = func(ctx context.Context, node string) (int64, error) {
+		o.LookUpEpoch = func(ctx context.Context, node string) (int64, error) {
 			epoch, err := r.Known(ctx, node)
 			if err != nil {
 				err = withHint(fmt.Errorf("ask the broker for the epoch of node %s: %w", node, err), "if this machine's clock is right, --broker can be left out")
@@ -82,11 +82,11 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	}
 	flush()
 	if a.output != "table" {
-		return a.printJSON(object("db", a.db, "node", out.Node, "epoch", out.Epoch, "backup_epoch", out.BackupEpoch, "kept", out.Kept))
+		return a.printJSON(object("db", a.db, "node", out.Node, "epoch", out.Epoch, "backup_epoch", out.BackupEpoch, "kept", out.OldPath))
 	}
 	fields := []string{"db", a.db, "node", out.Node, "epoch", number(out.Epoch), "epoch before", number(out.BackupEpoch)}
-	if out.Kept != "" {
-		fields = append(fields, "old database", out.Kept)
+	if out.OldPath != "" {
+		fields = append(fields, "old database", out.OldPath)
 	}
 	return a.fields(append(fields, "next", "start the node; what it was given after the copy was made has to be sent again")...)
 }

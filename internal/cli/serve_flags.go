@@ -65,9 +65,9 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 			"(umask 077; head -c 24 /dev/urandom | base64 > FILE) makes one; --listen 127.0.0.1:8420 needs none")
 	}
 	for _, flag := range []struct {
-		name  string
-		value int64
-		least int64
+		name    string
+		value   int64
+		minimum int64
 	}{
 		{"agent-procs", int64(n.exec.Procs), 0}, {"step-timeout", int64(n.exec.StepTimeout), int64(time.Millisecond)}, {"workers", int64(n.Steps.Workers), 1},
 		{"max-attempts", int64(n.Steps.MaxAttempts), 1}, {"max-continue", n.Steps.MaxContinue, 1}, {"max-record", int64(n.Steps.MaxRecord), 1},
@@ -78,12 +78,12 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 		if flag.value == 0 && (strings.HasPrefix(flag.name, "keep-") || flag.name == "max-wal") {
 			continue // there is no limit
 		}
-		if flag.value < flag.least {
-			value, least := f.Lookup(flag.name).Value, strconv.FormatInt(flag.least, 10)
+		if flag.value < flag.minimum {
+			value, minimum := f.Lookup(flag.name).Value, strconv.FormatInt(flag.minimum, 10)
 			if value.Type() == "duration" {
-				least = time.Duration(flag.least).String()
+				minimum = time.Duration(flag.minimum).String()
 			}
-			return usagef("--%s: %s is too small, at least %s is allowed", flag.name, value, least)
+			return usagef("--%s: %s is too small, at least %s is allowed", flag.name, value, minimum)
 		}
 	}
 	// A flag's 0 turns these off. In node.Options, 0 is the default and a negative value is off.

@@ -22,8 +22,8 @@ type tailFlags struct {
 }
 
 const (
-	tailPoll = 200 * time.Millisecond // between looks for what other processes have committed
-	dataPage = 16                     // events per look where each may have a state of 16 MiB
+	tailPoll         = 200 * time.Millisecond // between looks for what other processes have committed
+	tailPageWithData = 16                     // events per poll if each may have a state of 16 MiB
 )
 
 func (a *app) runsTail() *cobra.Command {
@@ -80,10 +80,10 @@ func (a *app) tail(ctx context.Context, o tailFlags) error {
 func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) error {
 	limit := page
 	if o.Data {
-		limit = dataPage
+		limit = tailPageWithData
 	}
 	var at query.TailCursor
-	look := func() (t query.Tailed, err error) {
+	read := func() (t query.Tailed, err error) {
 		ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 		defer cancel()
 		return query.Tail(ctx, store, a.tenant, o.Run, &at, limit, o.Data)
@@ -97,12 +97,12 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 			return err
 		}
 	}
-	told := "" // the rest that was printed last
-	silent := o.Last == 0
+	lastStatus := ""
+	skipStatus := o.Last == 0
 	poll := time.NewTicker(tailPoll)
 	defer poll.Stop()
 	for {
-		t, err := look()
+		t, err := read()
 		if err != nil {
 			return noRun(err)
 		}
@@ -114,15 +114,15 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 		if t.More {
 			continue
 		}
-		if rest := statusKey(&t); rest != "" && rest != told {
-			told = rest
-			if !silent {
+		if status := statusKey(&t); status != "" && status != lastStatus {
+			lastStatus = status
+			if !skipStatus {
 				if err := a.printStatus(&t); err != nil {
 					return err
 				}
 			}
 		}
-		silent = false
+		skipStatus = false
 		if o.UntilDone && (t.Status == "done" || t.Status == "failed") {
 			return nil
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // However often it looks, a tail tells each thing once: the clock is the test's, and a minute has 300 looks.
-func TestTailTellsEachThingOnce(t *testing.T) {
+func TestTailPrintsEachEventOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.db")
 	synctest.Test(t, func(t *testing.T) {
 		store, err := sqlite.Open(t.Context(), path, sqlite.NodeSchema("n1", path), sqlite.Options{Create: true,

@@ -37,7 +37,7 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	deadline := time.After(limit)
 	poll := time.NewTicker(waitPoll)
 	defer poll.Stop()
-	look := func() (query.InputInfo, error) {
+	read := func() (query.InputInfo, error) {
 		ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 		defer cancel()
 		if sent.Row != 0 {
@@ -46,7 +46,7 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		return query.FindInput(ctx, store, sent.Tenant, sent.Run, sent.ID)
 	}
 	for {
-		in, err := look()
+		in, err := read()
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
@@ -15,6 +16,10 @@ import (
 
 // releasedPackages are the packages that other modules could import at the release.
 var releasedPackages = []string{"postrider/executor", "postrider/fold", "postrider/outbox", "postrider/relay"}
+
+// renamedTypes maps internal types to their names at the release. Another module cannot spell those names, so only the
+// members of these types must stay.
+var renamedTypes = map[string]string{"record.Ingress": "record.Inlets"}
 
 func TestGoAPI(t *testing.T) {
 	t.Parallel()
@@ -26,7 +31,7 @@ func TestGoAPI(t *testing.T) {
 func exportedAPI(t *testing.T, dir string) []string {
 	t.Helper()
 	packages := compile(t, dir)
-	a := api{names: map[string]string{}, seen: map[*types.Named]bool{}}
+	a := api{names: maps.Clone(renamedTypes), seen: map[*types.Named]bool{}}
 	var exports []types.Object
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {

@@ -37,7 +37,7 @@ const allEffects = `{"state":{"n":1},"events":[{"type":"e","subject":"s","data":
 func writeFixtures(t *testing.T) {
 	b, broker := current(t, t.TempDir()), startBroker(t)
 	proxy := mqtttest.NewProxy(t, broker)
-	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Verdict {
+	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if bytes.Contains(p.Payload(), []byte("undeliverable")) {
 			return mqtttest.CutBefore
 		}

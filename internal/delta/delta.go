@@ -18,17 +18,17 @@ import (
 type Codec int64
 
 const (
-	Same   Codec = iota // as the earlier one: in no bytes
-	Whole               // in its own bytes
-	Splice              // by a splice on the earlier one
-	Packed              // the same, as zstd; without an earlier one, on an empty state
+	Unchanged  Codec = iota // as the earlier one: in no bytes
+	Full                    // in its own bytes
+	Splice                  // by a splice on the earlier one
+	Compressed              // the same, as zstd; without an earlier one, on an empty state
 )
 
 const (
-	// Max is the longest state, in bytes. Nothing longer is put together, whatever the stored bytes say.
-	Max = 16 << 20
-	// Small states are stored whole, and short splices as they are: SQLite reads and writes a page for either.
-	Small = 4 << 10
+	// MaxSize is the longest state, in bytes. Nothing longer is put together, whatever the stored bytes say.
+	MaxSize = 16 << 20
+	// SmallSize is the size below which states are stored in full and splices uncompressed. SQLite writes a page anyway.
+	SmallSize = 4 << 10
 )
 
 // ErrCorrupt: a state was stored in other bytes than these, or on another one.
@@ -45,21 +45,21 @@ type Stored struct {
 // Encode chooses the shortest of the ways to store next that are worth their time. A nil base is none. The result may share
 // memory with next.
 func Encode(base, next []byte) Stored {
-	if len(next) < Small {
-		return Stored{Whole, next, false, len(next)}
+	if len(next) < SmallSize {
+		return Stored{Full, next, false, len(next)}
 	}
 	if base != nil {
 		if splice := diff(base, next); len(splice) < len(next)/4*3 {
-			if packed := pack(splice); len(packed) < len(splice) {
-				return Stored{Packed, packed, true, len(splice)}
+			if packed := compress(splice); len(packed) < len(splice) {
+				return Stored{Compressed, packed, true, len(splice)}
 			}
 			return Stored{Splice, splice, true, len(splice)}
 		}
 	}
-	if packed := pack(diff(nil, next)); len(packed) < len(next)/8*7 {
-		return Stored{Packed, packed, false, len(next)}
+	if packed := compress(diff(nil, next)); len(packed) < len(next)/8*7 {
+		return Stored{Compressed, packed, false, len(next)}
 	}
-	return Stored{Whole, next, false, len(next)}
+	return Stored{Full, next, false, len(next)}
 }
 
 // zstd's coders are made on first use and serve any number of goroutines. Entropy coding of what has no repetition takes a
@@ -69,7 +69,7 @@ var (
 		return must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true), zstd.WithLowerEncoderMem(true)))
 	})
 	decoder = sync.OnceValue(func() *zstd.Decoder {
-		return must(zstd.NewReader(nil, zstd.WithDecoderMaxMemory(Max+Small))) // the longest splice inserts all
+		return must(zstd.NewReader(nil, zstd.WithDecoderMaxMemory(MaxSize+SmallSize))) // the longest splice inserts all
 	})
 )
 
@@ -80,9 +80,9 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// pack returns a short splice as it is.
-func pack(splice []byte) []byte {
-	if len(splice) < Small {
+// compress returns a short splice as it is.
+func compress(splice []byte) []byte {
+	if len(splice) < SmallSize {
 		return splice
 	}
 	return encoder().EncodeAll(splice, nil)
@@ -108,13 +108,13 @@ const maxJoinedPiece = 256
 // which is ErrCorrupt, the state is of no use.
 func (s *State) Apply(codec Codec, stored []byte) (size int, err error) {
 	switch codec {
-	case Same:
+	case Unchanged:
 		return 0, nil
-	case Whole:
+	case Full:
 		*s = State{sum: checksum(stored)}
 		s.add(stored)
 		return len(stored), nil
-	case Packed:
+	case Compressed:
 		splice, err := decoder().DecodeAll(stored, nil)
 		if err != nil {
 			return 0, fmt.Errorf("%w: %w", ErrCorrupt, err)

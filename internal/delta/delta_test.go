@@ -35,7 +35,7 @@ func decode(t interface{ Fatalf(string, ...any) }, chain ...Stored) []byte {
 	var s State
 	for _, c := range chain {
 		size, err := s.Apply(c.Codec, c.Bytes)
-		if err != nil || c.Codec != Packed && size != c.Size {
+		if err != nil || c.Codec != Compressed && size != c.Size {
 			t.Fatalf("codec %d of %d bytes: size %d, want %d, error %v", c.Codec, len(c.Bytes), size, c.Size, err)
 		}
 	}
@@ -110,7 +110,7 @@ func TestWhatIsNewIsStored(t *testing.T) {
 		codec      Codec
 		most       int
 	}{
-		{"small", old, []byte("null"), Whole, 4},
+		{"small", old, []byte("null"), Full, 4},
 		{"the same", old, old, Splice, 20},
 		{"at the end", log(5, old), log(5, old, more), Splice, 1_030},
 		{"at both ends", log(99, old), log(100, old, more), Splice, 1_040},
@@ -118,21 +118,21 @@ func TestWhatIsNewIsStored(t *testing.T) {
 		{"parts change places", log(99, old), log(100, old[1e5:], old[:1e5]), Splice, 60},
 		{"the oldest goes", log(99, old), log(100, old[1e3:], more), Splice, 1_050},
 		{"a hundredth of the rows", []byte(rows.String()), []byte(changed.String()), Splice, 200},
-		{"much that repeats", old, log(1, old, bytes.Repeat(more, 50)), Packed, 1_200},
-		{"all of it", old, noise(r, 300_000), Packed, 230_000},
-		{"no base, repeats", nil, bytes.Repeat(more, 50), Packed, 1_200},
+		{"much that repeats", old, log(1, old, bytes.Repeat(more, 50)), Compressed, 1_200},
+		{"all of it", old, noise(r, 300_000), Compressed, 230_000},
+		{"no base, repeats", nil, bytes.Repeat(more, 50), Compressed, 1_200},
 		{"no base, bytes without any order", nil, func() (b []byte) {
 			for range 10_000 {
 				b = binary.LittleEndian.AppendUint64(b, r.Uint64())
 			}
 			return b
-		}(), Whole, 80_000},
+		}(), Full, 80_000},
 	} {
 		s := Encode(c.base, c.next)
 		if s.Codec != c.codec || len(s.Bytes) > c.most {
 			t.Errorf("%s: codec %d in %d bytes, want %d in at most %d", c.name, s.Codec, len(s.Bytes), c.codec, c.most)
 		}
-		if got := decode(t, Stored{Codec: Whole, Bytes: c.base, Size: len(c.base)}, s); !bytes.Equal(got, c.next) {
+		if got := decode(t, Stored{Codec: Full, Bytes: c.base, Size: len(c.base)}, s); !bytes.Equal(got, c.next) {
 			t.Errorf("%s: it comes back otherwise", c.name)
 		}
 	}
@@ -147,7 +147,7 @@ func TestOtherBaseIsNoticed(t *testing.T) {
 	other[5_000] ^= 1
 	splice := Encode(base, append(bytes.Clone(base), "more"...))
 	var s State
-	if _, err := s.Apply(Whole, other); err != nil {
+	if _, err := s.Apply(Full, other); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Apply(splice.Codec, splice.Bytes); err != nil {
@@ -167,7 +167,7 @@ func TestNothingLongerThanMaxIsMade(t *testing.T) {
 	double = binary.AppendUvarint(double, 1<<20)
 	double = binary.AppendVarint(double, -1<<20)
 	var s State
-	if _, err := s.Apply(Whole, make([]byte, 1<<20)); err != nil {
+	if _, err := s.Apply(Full, make([]byte, 1<<20)); err != nil {
 		t.Fatal(err)
 	}
 	made := 0
@@ -189,7 +189,7 @@ func TestNothingLongerThanMaxIsMade(t *testing.T) {
 		t.Errorf("1 MiB was doubled %d times, want 4", made)
 	}
 	var p State
-	if _, err := p.Apply(Packed, encoder().EncodeAll(make([]byte, 2*Max), nil)); !errors.Is(err, ErrCorrupt) {
+	if _, err := p.Apply(Compressed, encoder().EncodeAll(make([]byte, 2*MaxSize), nil)); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a packed splice of 32 MiB: error %v, want ErrCorrupt", err)
 	}
 }
@@ -205,7 +205,7 @@ func FuzzApply(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, codec int64, stored []byte) {
 		var s State
-		if _, err := s.Apply(Whole, base); err != nil {
+		if _, err := s.Apply(Full, base); err != nil {
 			t.Fatal(err)
 		}
 		for range 3 { // also on what it made itself
@@ -215,7 +215,7 @@ func FuzzApply(f *testing.F) {
 				}
 				return
 			}
-			if s.len() > max(Max, len(stored)) || len(s.pieces) > 2+2*s.len()/maxJoinedPiece {
+			if s.len() > max(MaxSize, len(stored)) || len(s.pieces) > 2+2*s.len()/maxJoinedPiece {
 				t.Fatalf("%d bytes in %d pieces", s.len(), len(s.pieces))
 			}
 		}

@@ -137,7 +137,7 @@ func (s *State) splice(by []byte) (next State, err error) {
 	var at int64
 	for len(by) > 0 {
 		n, k := binary.Uvarint(by)
-		if k <= 0 || n > uint64(len(by)-k) || next.len()+int(n) > Max {
+		if k <= 0 || n > uint64(len(by)-k) || next.len()+int(n) > MaxSize {
 			return State{}, ErrCorrupt
 		}
 		next.add(by[k : k+int(n)])
@@ -149,7 +149,7 @@ func (s *State) splice(by []byte) (next State, err error) {
 			return State{}, ErrCorrupt
 		}
 		distance, l := binary.Varint(by[k:])
-		if at += distance; l <= 0 || at < 0 || at > int64(s.len()) || n > uint64(s.len())-uint64(at) || next.len()+int(n) > Max {
+		if at += distance; l <= 0 || at < 0 || at > int64(s.len()) || n > uint64(s.len())-uint64(at) || next.len()+int(n) > MaxSize {
 			return State{}, ErrCorrupt
 		}
 		next.copy(s, int(at), int(n))

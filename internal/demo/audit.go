@@ -247,11 +247,11 @@ func (f *Figures) err() error {
 		if n > 3 {
 			more = fmt.Sprintf("; and %d more", n-3)
 		}
-		return fmt.Errorf("%w: %s%s", ErrBroken, strings.Join(f.findings[:min(n, 3)], "; "), more)
+		return fmt.Errorf("%w: %s%s", ErrViolated, strings.Join(f.findings[:min(n, 3)], "; "), more)
 	}
 	for what, n := range map[string]int64{"duplicate": f.Duplicates, "withheld record": f.Withheld, "undone record": f.Undone} {
 		if n == 0 {
-			return fmt.Errorf("%w: there was no %s", ErrProvedNothing, what)
+			return fmt.Errorf("%w: there was no %s", ErrInconclusive, what)
 		}
 	}
 	return nil

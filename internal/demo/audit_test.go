@@ -49,47 +49,47 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 		name       string
 		node, fold string // what is done to the databases
 		want       error
-		says       string // all of these words
+		wantText   string // all of these words
 		lost, late int64
 	}{
 		{name: "nothing"},
-		{name: "a record is missing", fold: "DELETE FROM record WHERE id = " + middle, want: ErrBroken, says: `record 5 of run-\d \(branch \w{26}\) is lost; .*the fold finds a gap in run-`, lost: 1},
-		{name: "a tail is missing", fold: "DELETE FROM record WHERE id = " + newest, want: ErrBroken, says: `record \d+ of run-\d .* is lost`, lost: 1},
-		{name: "a byte is another", fold: `UPDATE record SET data = CAST(replace(CAST(data AS TEXT), '4', '5') AS BLOB) WHERE id = ` + middle, want: ErrBroken,
-			says: `record 5 of run-\d .* came as counted "{\\"n\\":5}" and was counted "{\\"n\\":4}"`, lost: 1},
-		{name: "a type is another", fold: `UPDATE record SET type = 'other' WHERE id = ` + middle, want: ErrBroken, says: "came as other", lost: 1},
-		{name: "two arrive the wrong way round", fold: `UPDATE record SET id = -1 WHERE id = ` + middle, want: ErrBroken, says: `record 1 of run-\d .* arrived after record 5; .* and \d+ more`, late: 4},
+		{name: "a record is missing", fold: "DELETE FROM record WHERE id = " + middle, want: ErrViolated, wantText: `record 5 of run-\d \(branch \w{26}\) is lost; .*the fold finds a gap in run-`, lost: 1},
+		{name: "a tail is missing", fold: "DELETE FROM record WHERE id = " + newest, want: ErrViolated, wantText: `record \d+ of run-\d .* is lost`, lost: 1},
+		{name: "a byte is another", fold: `UPDATE record SET data = CAST(replace(CAST(data AS TEXT), '4', '5') AS BLOB) WHERE id = ` + middle, want: ErrViolated,
+			wantText: `record 5 of run-\d .* came as counted "{\\"n\\":5}" and was counted "{\\"n\\":4}"`, lost: 1},
+		{name: "a type is another", fold: `UPDATE record SET type = 'other' WHERE id = ` + middle, want: ErrViolated, wantText: "came as other", lost: 1},
+		{name: "two arrive the wrong way round", fold: `UPDATE record SET id = -1 WHERE id = ` + middle, want: ErrViolated, wantText: `record 1 of run-\d .* arrived after record 5; .* and \d+ more`, late: 4},
 		{name: "one was never committed", fold: `INSERT INTO record (lsn, ` + column + `) SELECT lsn + 1, branch, lsn, ` + strings.TrimPrefix(column, "branch, prevlsn, ") + ` FROM record WHERE id = ` + newest,
-			want: ErrBroken, says: `the fold holds record \d+ of run-\d .*, which was never committed`},
+			want: ErrViolated, wantText: `the fold holds record \d+ of run-\d .*, which was never committed`},
 		{name: "one has two contents", fold: `INSERT INTO record (lsn, ` + column + `) SELECT lsn, branch, prevlsn, 0, ` + strings.TrimPrefix(column, "branch, prevlsn, shown, ") + ` FROM record WHERE id = ` + newest,
-			want: ErrBroken, says: `the fold finds a conflict in run-`},
-		{name: "one is no event", fold: `INSERT INTO malformed (topic, reason, at_us, size, payload) VALUES ('t', 'r', 0, 0, x'')`, want: ErrBroken, says: "1 set aside as malformed"},
+			want: ErrViolated, wantText: `the fold finds a conflict in run-`},
+		{name: "one is no event", fold: `INSERT INTO malformed (topic, reason, at_us, size, payload) VALUES ('t', 'r', 0, 0, x'')`, want: ErrViolated, wantText: "1 set aside as malformed"},
 		{name: "the node commits more", node: `INSERT INTO outbox (branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type, data)
-			SELECT id, head_lsn + 1, 1, 1, head_lsn, 0, 0, 0, 'x', x'00' FROM branch WHERE head_lsn = shipped LIMIT 1`, want: ErrBroken, says: `the outbox has \d+ records and counts \d+`},
-		{name: "one is pending", node: `UPDATE branch SET shipped = shipped - 1 WHERE id = (SELECT live FROM run LIMIT 1)`, want: ErrBroken, says: "1 records are still pending"},
-		{name: "a rewind did not happen", node: `UPDATE branch SET exportable = shipped WHERE exportable < shipped`, want: ErrBroken,
-			says: `record \d+ of run-\d .*: on the live lineage for the node true, for the fold false`},
-		{name: "what was withheld counts as shipped", node: `UPDATE branch SET shipped = head_lsn WHERE exportable < shipped`, want: ErrBroken, says: " is lost", lost: -1},
-		{name: "one was sent after the rewind", node: `UPDATE branch SET opened_us = 0 WHERE parent IS NOT NULL`, want: ErrBroken,
-			says: `record \d+ of run-\d \(branch \w{26}\) was sent after the rewind that took it back`},
-		{name: "the node lacks one", node: `DELETE FROM outbox WHERE id = (SELECT id FROM outbox WHERE lsn = 5 LIMIT 1)`, want: ErrBroken,
-			says: `record 6 of run-\d \(branch \w{26}\) comes next after record 4; run-\d \(branch \w{26}\) has \d+ records and counts \d+`},
-		{name: "the node lacks the last ones", node: `UPDATE branch SET head_lsn = head_lsn + 1 WHERE id = (SELECT live FROM run WHERE name = 'run-2')`, want: ErrBroken,
-			says: `run-2 \(branch \w{26}\) has \d+ records and counts \d+`},
-		{name: "a step left no record", node: `UPDATE checkpoint SET lsn = lsn - 1 WHERE id = ` + fourth, want: ErrBroken, says: `^\S.*: step 4 of run-\d \(branch \w{26}\) has no record$`},
-		{name: "a step consumed nothing", node: `UPDATE checkpoint SET input = NULL WHERE id = ` + fourth, want: ErrBroken,
-			says: `step 4 of run-\d \(branch \w{26}\) consumed no input; input \w+ of run-\d was consumed by no step; its row says step 4$`},
-		{name: "an input is taken twice", node: `UPDATE checkpoint SET input = (SELECT input FROM checkpoint p WHERE p.id = checkpoint.prev_id) WHERE id = ` + fourth, want: ErrBroken,
-			says: `input \w+ of run-\d was consumed by step 3 and step 4; its row says step 3; input \w+ of run-\d was consumed by no step; its row says step 4$`},
-		{name: "an input is left", node: `UPDATE inbox SET consumed_branch = NULL, consumed_step = NULL WHERE id = 3`, want: ErrBroken,
-			says: `input \w+ of run-\d was consumed by step \d+; its row says none$`},
-		{name: "an input is gone", node: `DELETE FROM inbox WHERE id = 3`, want: ErrBroken, says: `step \d+ of run-\d \(branch \w{26}\) consumed no input; \d+ inputs were accepted, and \d+ of them are there$`},
+			SELECT id, head_lsn + 1, 1, 1, head_lsn, 0, 0, 0, 'x', x'00' FROM branch WHERE head_lsn = shipped LIMIT 1`, want: ErrViolated, wantText: `the outbox has \d+ records and counts \d+`},
+		{name: "one is pending", node: `UPDATE branch SET shipped = shipped - 1 WHERE id = (SELECT live FROM run LIMIT 1)`, want: ErrViolated, wantText: "1 records are still pending"},
+		{name: "a rewind did not happen", node: `UPDATE branch SET exportable = shipped WHERE exportable < shipped`, want: ErrViolated,
+			wantText: `record \d+ of run-\d .*: on the live lineage for the node true, for the fold false`},
+		{name: "what was withheld counts as shipped", node: `UPDATE branch SET shipped = head_lsn WHERE exportable < shipped`, want: ErrViolated, wantText: " is lost", lost: -1},
+		{name: "one was sent after the rewind", node: `UPDATE branch SET opened_us = 0 WHERE parent IS NOT NULL`, want: ErrViolated,
+			wantText: `record \d+ of run-\d \(branch \w{26}\) was sent after the rewind that took it back`},
+		{name: "the node lacks one", node: `DELETE FROM outbox WHERE id = (SELECT id FROM outbox WHERE lsn = 5 LIMIT 1)`, want: ErrViolated,
+			wantText: `record 6 of run-\d \(branch \w{26}\) comes next after record 4; run-\d \(branch \w{26}\) has \d+ records and counts \d+`},
+		{name: "the node lacks the last ones", node: `UPDATE branch SET head_lsn = head_lsn + 1 WHERE id = (SELECT live FROM run WHERE name = 'run-2')`, want: ErrViolated,
+			wantText: `run-2 \(branch \w{26}\) has \d+ records and counts \d+`},
+		{name: "a step left no record", node: `UPDATE checkpoint SET lsn = lsn - 1 WHERE id = ` + fourth, want: ErrViolated, wantText: `^\S.*: step 4 of run-\d \(branch \w{26}\) has no record$`},
+		{name: "a step consumed nothing", node: `UPDATE checkpoint SET input = NULL WHERE id = ` + fourth, want: ErrViolated,
+			wantText: `step 4 of run-\d \(branch \w{26}\) consumed no input; input \w+ of run-\d was consumed by no step; its row says step 4$`},
+		{name: "an input is taken twice", node: `UPDATE checkpoint SET input = (SELECT input FROM checkpoint p WHERE p.id = checkpoint.prev_id) WHERE id = ` + fourth, want: ErrViolated,
+			wantText: `input \w+ of run-\d was consumed by step 3 and step 4; its row says step 3; input \w+ of run-\d was consumed by no step; its row says step 4$`},
+		{name: "an input is left", node: `UPDATE inbox SET consumed_branch = NULL, consumed_step = NULL WHERE id = 3`, want: ErrViolated,
+			wantText: `input \w+ of run-\d was consumed by step \d+; its row says none$`},
+		{name: "an input is gone", node: `DELETE FROM inbox WHERE id = 3`, want: ErrViolated, wantText: `step \d+ of run-\d \(branch \w{26}\) consumed no input; \d+ inputs were accepted, and \d+ of them are there$`},
 		{name: "the counter slips", node: `UPDATE outbox SET data = CAST('{"n":7000}' AS BLOB) ` + newestOfRun1("outbox", "live"),
-			fold: `UPDATE record SET data = CAST('{"n":7000}' AS BLOB) ` + newestOfRun1("record", "(SELECT branch FROM live WHERE live.run = run.id)"), want: ErrBroken,
-			says: `record \d+ of run-1 \(branch \w{26}\) says "{\\"n\\":7000}" and not "{\\"n\\":\d+}"; the fold counts to 7000 in run-1, which has \d+ steps$`},
-		{name: "a run has fewer steps", node: `UPDATE branch SET head_step = head_step - 1 WHERE id = (SELECT live FROM run WHERE name = 'run-1')`, want: ErrBroken,
-			says: `the fold counts to \d+ in run-1, which has \d+ steps$`},
-		{name: "no duplicate", fold: "UPDATE meta SET duplicates = 0", want: ErrProvedNothing, says: "there was no duplicate"},
+			fold: `UPDATE record SET data = CAST('{"n":7000}' AS BLOB) ` + newestOfRun1("record", "(SELECT branch FROM live WHERE live.run = run.id)"), want: ErrViolated,
+			wantText: `record \d+ of run-1 \(branch \w{26}\) says "{\\"n\\":7000}" and not "{\\"n\\":\d+}"; the fold counts to 7000 in run-1, which has \d+ steps$`},
+		{name: "a run has fewer steps", node: `UPDATE branch SET head_step = head_step - 1 WHERE id = (SELECT live FROM run WHERE name = 'run-1')`, want: ErrViolated,
+			wantText: `the fold counts to \d+ in run-1, which has \d+ steps$`},
+		{name: "no duplicate", fold: "UPDATE meta SET duplicates = 0", want: ErrInconclusive, wantText: "there was no duplicate"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			db, foldDB := filepath.Join(t.TempDir(), "n.db"), filepath.Join(t.TempDir(), "f.db")
@@ -115,8 +115,8 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 			if !errors.Is(got, c.want) || f.Holds != (c.want == nil) {
 				t.Fatalf("%v, not %v", got, c.want)
 			}
-			if c.want != nil && !regexp.MustCompile(c.says).MatchString(got.Error()) {
-				t.Errorf("%q does not say %q", got, c.says)
+			if c.want != nil && !regexp.MustCompile(c.wantText).MatchString(got.Error()) {
+				t.Errorf("%q does not say %q", got, c.wantText)
 			}
 			if c.lost < 0 {
 				c.lost = f.Lost

@@ -17,10 +17,10 @@ import (
 )
 
 var (
-	// ErrBroken: the databases contradict the promise.
-	ErrBroken = errors.New("the promise does not hold")
-	// ErrProvedNothing: nothing contradicts the promise, but what it is about did not happen.
-	ErrProvedNothing = errors.New("the demo proved nothing")
+	// ErrViolated: the databases contradict the promise.
+	ErrViolated = errors.New("the promise does not hold")
+	// ErrInconclusive: nothing contradicts the promise, but what it is about did not happen.
+	ErrInconclusive = errors.New("the demo proved nothing")
 )
 
 // Options of Run. Out is required.
@@ -110,7 +110,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	f.printTable(s)
 	err = f.err()
 	switch {
-	case errors.Is(err, ErrBroken):
+	case errors.Is(err, ErrViolated):
 		s.paragraph(red, "   ", "The promise does not hold.")
 	case err != nil:
 		s.paragraph(red, "   ", "The demo proved nothing.")

@@ -178,7 +178,7 @@ func TestABrokenPromiseIsAnError(t *testing.T) {
 		return err
 	}
 	err := Run(t.Context(), o)
-	if !errors.Is(err, ErrBroken) || !strings.Contains(err.Error(), "is lost") {
+	if !errors.Is(err, ErrViolated) || !strings.Contains(err.Error(), "is lost") {
 		t.Errorf("%v", err)
 	}
 	if tableValue(t, out.String(), "lost") != 1 || !strings.Contains(out.String(), "The promise does not hold.") || strings.Contains(out.String(), "The promise holds") ||

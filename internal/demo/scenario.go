@@ -93,8 +93,8 @@ func (sc *scenario) drain(ctx context.Context) error {
 	}
 	// What is published while the fold is just coming back could overtake what waits for it in the broker.
 	err = sc.waitFor(ctx, "the fold is back", func(counts) (bool, error) {
-		trouble, err := sc.sub.Health()
-		return trouble == "" && err == nil, nil
+		degraded, err := sc.sub.Health()
+		return degraded == "" && err == nil, nil
 	})
 	if err != nil {
 		return err

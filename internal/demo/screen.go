@@ -55,9 +55,9 @@ func newScreen(w io.Writer, env func(string) string, noRedraw bool) *screen {
 		}
 		return w
 	}
-	smart := env("TERM") != "" && env("TERM") != "dumb"
-	s.redraw = smart && !noRedraw
-	s.colour = smart && env("NO_COLOR") == ""
+	ansiTerminal := env("TERM") != "" && env("TERM") != "dumb"
+	s.redraw = ansiTerminal && !noRedraw
+	s.colour = ansiTerminal && env("NO_COLOR") == ""
 	return s
 }
 

@@ -26,14 +26,14 @@ func BenchmarkBarGrowth(b *testing.B) {
 	b.Run("drain", func(b *testing.B) {
 		// The same records each round, so that both are in the kernel's cache; else this would compare the disk with memory.
 		again := func(n *bench.Node) func() float64 {
-			return func() float64 { benchtest.Unship(b, n); return drainCost(b, n, few) }
+			return func() float64 { benchtest.ResetShipped(b, n); return drainCost(b, n, few) }
 		}
 		benchtest.Compare(b, 15, "µs/record", again(large), again(benchtest.Backlog(b, runs, few, groups)))
 	})
 	b.Run("unread", func(b *testing.B) { // other records each round, from wherever the kernel has left them
 		small := benchtest.Backlog(b, runs, few, groups)
 		benchtest.Compare(b, 9, "µs/record", func() float64 { return drainCost(b, large, few) },
-			func() float64 { benchtest.Unship(b, small); return drainCost(b, small, few) })
+			func() float64 { benchtest.ResetShipped(b, small); return drainCost(b, small, few) })
 	})
 	b.Run("step", func(b *testing.B) {
 		cost := func(n *bench.Node) float64 { return 1e6 / benchtest.StepRate(b, n, bench.Step, runs, 16*runs) }
@@ -102,7 +102,7 @@ func BenchmarkBarProgram(b *testing.B) {
 		benchtest.Must(b, err)
 		defer store.Close()
 		n := &bench.Node{Store: store}
-		benchtest.Unship(b, n)
+		benchtest.ResetShipped(b, n)
 		p := startProgram(b, bin, full, broker[full])
 		defer stopProgram(b, p)
 		for shipped, deadline := int64(0), time.Now().Add(10*time.Minute); shipped < pending; time.Sleep(200 * time.Millisecond) {

@@ -21,7 +21,7 @@ import (
 // they go on without a restart, and nothing shows the secret.
 func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	t.Parallel()
-	bin, dir, ca := binary(t), t.TempDir(), mqtttest.NewAuthority(t)
+	bin, dir, ca := binary(t), t.TempDir(), mqtttest.NewCA(t)
 	from, to := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	cert, key := ca.Issue("127.0.0.1", from, to)
 	own, ownKey := ca.Issue("line-1", from, to)

@@ -65,7 +65,7 @@ func (d *devNode) post(run, id, data string) bool {
 }
 
 // One id, twenty times at once, on three ways: one input.
-func TestOneIDOnThreeWaysIsOneInput(t *testing.T) {
+func TestOneIDOverThreeTransportsIsOneInput(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: "tcp://" + d.mqtt, ClientID: "sender"})

@@ -22,7 +22,7 @@ for line in sys.stdin:
 
 // A real broker hangs up on a record that is too large for it. The record is set aside, the others of its run and all other runs
 // go on, and when the broker's limit is raised it takes its place at the consumer.
-func TestTooLargeRecordIsSetAsideAndComesBack(t *testing.T) {
+func TestOversizedRecordIsDeadLetteredAndRequeued(t *testing.T) {
 	t.Parallel()
 	bin, dir, addr := binary(t), t.TempDir(), mqtttest.Port(t)
 	db, foldDB, script := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db"), filepath.Join(dir, "echo.py")

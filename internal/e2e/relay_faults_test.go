@@ -37,7 +37,7 @@ func newStoppedRelay(t *testing.T) *stoppedRelay {
 	}
 	testkit.Eventually(t, "its steps", func() bool { return showRun(t, f.bin, f.db).Step == 5 })
 	node.stop(syscall.SIGTERM)
-	f.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Answer {
+	f.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
 		if strings.Contains(p.Topic, "/events/") {
 			return mqtttest.Ignore
 		}

@@ -56,7 +56,7 @@ func TestTryLater(t *testing.T) {
 	}{
 		{fmt.Errorf("%w: x", executor.ErrRefused), 503, "30", "limit"},
 		{fmt.Errorf("write: %w: x", sqlite.ErrFull), 503, "60", "full"}, {sqlite.ErrBusy, 503, "1", "busy"}, {sqlite.ErrClosed, 503, "5", "other"},
-		{fmt.Errorf("%w: x", sqlite.ErrUnknown), 503, "5", "other"}, {context.DeadlineExceeded, 503, "5", "busy"},
+		{fmt.Errorf("%w: x", sqlite.ErrCommitUnknown), 503, "5", "other"}, {context.DeadlineExceeded, 503, "5", "busy"},
 		{errors.New("panic in a write: <b>\nstack"), 500, "", "other"},
 	} {
 		var log testkit.Log

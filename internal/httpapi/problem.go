@@ -77,7 +77,7 @@ func problemOf(err error) *problem {
 		return unavailable(reasonFull, time.Minute, "%s", sqlite.ErrFull)
 	case errors.Is(err, sqlite.ErrBusy):
 		return unavailable(reasonBusy, time.Second, "%s", sqlite.ErrBusy)
-	case errors.Is(err, sqlite.ErrUnknown):
+	case errors.Is(err, sqlite.ErrCommitUnknown):
 		return unavailable(reasonOther, 5*time.Second, "the node ends, and whether the input is stored is not known: under its id it can be sent again")
 	case errors.Is(err, sqlite.ErrClosed), errors.Is(err, context.Canceled):
 		return unavailable(reasonOther, 5*time.Second, "the node ends")

@@ -11,9 +11,9 @@ import (
 // Check is one thing that a process is for.
 type Check struct {
 	Name string
-	// Ask says what is in the way of it, "" for nothing, and fails when it does not go on at all. One that does not return
+	// Run says what is in the way of it, "" for nothing, and fails when it does not go on at all. One that does not return
 	// when ctx ended (a disk hangs) counts as failing, and is not asked again before it has.
-	Ask func(ctx context.Context) (trouble string, err error)
+	Run func(ctx context.Context) (degraded string, err error)
 }
 
 const (
@@ -116,12 +116,12 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 }
 
 func (c *Check) run(ctx context.Context) checkResult {
-	trouble, err := c.Ask(ctx)
+	degraded, err := c.Run(ctx)
 	switch {
 	case err != nil:
 		return checkResult{c.Name, statusFailing, err.Error()}
-	case trouble != "":
-		return checkResult{c.Name, statusDegraded, trouble}
+	case degraded != "":
+		return checkResult{c.Name, statusDegraded, degraded}
 	}
 	return checkResult{Name: c.Name, Status: statusOK}
 }

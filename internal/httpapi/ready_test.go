@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-func fixedCheck(name, trouble string, err error) Check {
-	return Check{name, func(context.Context) (string, error) { return trouble, err }}
+func fixedCheck(name, degraded string, err error) Check {
+	return Check{name, func(context.Context) (string, error) { return degraded, err }}
 }
 
 func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {

@@ -312,7 +312,7 @@ func TestALineMayBeAsLongAsTheLimit(t *testing.T) {
 	}
 }
 
-func TestAnExitBeforeTheReplyTellsStatusAndLastWords(t *testing.T) {
+func TestExitBeforeReplyReportsStatusAndStderr(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("crash"), ExecOptions{})
 	for range 2 {
@@ -491,7 +491,7 @@ func TestCloseKillsWhatTheChildLeftBehind(t *testing.T) {
 	fifo.waitAllExited()
 }
 
-func TestTheEndOfItsContextMakesCloseImpatient(t *testing.T) {
+func TestCancelledCloseSkipsGracePeriods(t *testing.T) {
 	t.Parallel()
 	fifo := newLivenessFIFO(t)
 	h := newHost(t, "HOLD="+fifo.path+" "+odd("stubborn"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
@@ -550,7 +550,7 @@ func TestAStepInFlightMayAnswerWhileClosing(t *testing.T) {
 	}
 }
 
-func TestSomebodyWhoLeftTheGroupDoesNotHoldUpAnything(t *testing.T) {
+func TestDetachedChildDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, program("escape")+" & "+odd("say", `"next":"wait"`), ExecOptions{KillGrace: 20 * time.Millisecond})
 	if _, err := h.step("x"); err != nil {

@@ -82,7 +82,7 @@ func TestPublishAfterTheLossFailsAtOnce(t *testing.T) {
 func TestTooManyInFlight(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
-	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
+	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })
 	c := dial(t, mqtt.Options{Broker: f.URL()})
 	var last mqtt.Delivery
 	for range 65535 {
@@ -129,12 +129,12 @@ func TestDialNoticesAPeerThatHangsUp(t *testing.T) {
 func TestErrTellsAPeerThatClosesFromATimeout(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
-	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Close })
+	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Close })
 	c := dial(t, mqtt.Options{Broker: f.URL()})
 	wantErr(t, outcome(t, c.Publish("t", false, nil)), mqtt.ErrPeerClosed)
 	wantErr(t, c.Err(), mqtt.ErrPeerClosed)
 
-	f.Deaf(true)
+	f.IgnorePings(true)
 	c = dial(t, mqtt.Options{Broker: f.URL(), KeepAlive: 50 * time.Millisecond, PingTimeout: 100 * time.Millisecond})
 	awaitLost(t, c.Lost())
 	wantErr(t, c.Err(), mqtt.ErrTimeout)
@@ -146,7 +146,7 @@ func TestErrTellsAPeerThatClosesFromATimeout(t *testing.T) {
 func TestNonsenseFromTheBrokerEndsTheConnection(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
-	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Ignore })
+	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })
 	c := dial(t, mqtt.Options{Broker: f.URL()})
 	d := c.Publish("t", false, nil)
 	f.Send(1, 0x00, 0x00) // no such packet

@@ -94,12 +94,12 @@ func handshakeError(err error) error {
 		return fmt.Errorf("TLS handshake: the broker's certificate of %.80q %s; this machine's clock says %s",
 			invalid.Cert.Subject, validity, now.UTC().Format(time.RFC3339))
 	}
-	why := ""
+	reason := ""
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		why = "nothing here vouches for the broker's certificate; the file of its authority is missing, or another: "
+		reason = "nothing here vouches for the broker's certificate; the file of its authority is missing, or another: "
 	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		why = "does this port speak TLS, and accept this client's certificate? "
+		reason = "does this port speak TLS, and accept this client's certificate? "
 	}
-	return fmt.Errorf("TLS handshake: %s%w", why, err)
+	return fmt.Errorf("TLS handshake: %s%w", reason, err)
 }

@@ -17,12 +17,12 @@ import (
 )
 
 // serverTLS is what a broker of that name needs.
-func serverTLS(t testing.TB, ca *mqtttest.Authority, host string) *tls.Config {
+func serverTLS(t testing.TB, ca *mqtttest.CA, host string) *tls.Config {
 	t.Helper()
 	return serverTLSBetween(t, ca, host, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 }
 
-func serverTLSBetween(t testing.TB, ca *mqtttest.Authority, host string, from, to time.Time) *tls.Config {
+func serverTLSBetween(t testing.TB, ca *mqtttest.CA, host string, from, to time.Time) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(ca.Issue(host, from, to))
 	if err != nil {
@@ -63,7 +63,7 @@ func TestPasswordIsReadForEveryConnection(t *testing.T) {
 func TestFilesThatCannotBeUsed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	ca := mqtttest.NewAuthority(t)
+	ca := mqtttest.NewCA(t)
 	cert, key := ca.Issue("c", time.Now(), time.Now().Add(time.Hour))
 	_, other := ca.Issue("d", time.Now(), time.Now().Add(time.Hour))
 	open := write(t, filepath.Join(dir, "open"), "s3cret")
@@ -119,7 +119,7 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 // What is wrong with a certificate is said in words that help, and is an outage whatever it is.
 func TestWhyTLSFails(t *testing.T) {
 	t.Parallel()
-	b, ca := startBroker(t), mqtttest.NewAuthority(t)
+	b, ca := startBroker(t), mqtttest.NewCA(t)
 	now := time.Now()
 	client := serverTLS(t, ca, "127.0.0.1")
 	client.ClientAuth, client.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
@@ -134,7 +134,7 @@ func TestWhyTLSFails(t *testing.T) {
 		{"expired", serverTLSBetween(t, ca, "127.0.0.1", now.Add(-2*time.Hour), now.Add(-time.Hour)), ca.File, "was valid until", mqtt.ErrUnreachable},
 		{"another host's", serverTLS(t, ca, "broker.example.org"), ca.File, "127.0.0.1", mqtt.ErrUnreachable},
 		{"nobody vouches for it", serverTLS(t, ca, "127.0.0.1"), "", "nothing here vouches", mqtt.ErrUnreachable},
-		{"another authority's", serverTLS(t, ca, "127.0.0.1"), mqtttest.NewAuthority(t).File, "nothing here vouches", mqtt.ErrUnreachable},
+		{"another authority's", serverTLS(t, ca, "127.0.0.1"), mqtttest.NewCA(t).File, "nothing here vouches", mqtt.ErrUnreachable},
 		{"no TLS there", nil, ca.File, "does this port speak TLS", mqtt.ErrUnreachable},
 		{"a client certificate is wanted", client, ca.File, "it wants another certificate", mqtt.ErrPeerClosed},
 	} {
@@ -161,7 +161,7 @@ func TestWhyTLSFails(t *testing.T) {
 // A certificate that was renewed is shown on the next connection.
 func TestCertificateIsReadForEveryConnection(t *testing.T) {
 	t.Parallel()
-	b, ca := startBroker(t), mqtttest.NewAuthority(t)
+	b, ca := startBroker(t), mqtttest.NewCA(t)
 	server := serverTLS(t, ca, "127.0.0.1")
 	server.ClientAuth, server.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
 	var mu sync.Mutex

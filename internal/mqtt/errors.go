@@ -36,14 +36,14 @@ type RefusedError struct {
 }
 
 func (e *RefusedError) Error() string {
-	why, ok := map[byte]string{
+	reason, ok := map[byte]string{
 		1: "unacceptable protocol version", 2: "client id rejected", 3: "server unavailable",
 		4: "bad user name or password", 5: "not authorized",
 	}[e.Code]
 	if !ok {
-		why = "unknown reason"
+		reason = "unknown reason"
 	}
-	return fmt.Sprintf("broker refused the connection: %s (CONNACK code %d)", why, e.Code)
+	return fmt.Sprintf("broker refused the connection: %s (CONNACK code %d)", reason, e.Code)
 }
 
 // SubscribeError is a SUBACK that does not grant QoS 1 for a filter.

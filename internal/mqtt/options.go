@@ -145,7 +145,7 @@ func ParseBroker(s string) (*url.URL, error) {
 			return nil, bad("the port is not between 1 and 65535")
 		}
 	}
-	if web := known.scheme == "ws" || known.scheme == "wss"; !web && (strings.Trim(u.Path, "/") != "" || u.RawQuery != "") || u.Fragment != "" {
+	if isWebsocket := known.scheme == "ws" || known.scheme == "wss"; !isWebsocket && (strings.Trim(u.Path, "/") != "" || u.RawQuery != "") || u.Fragment != "" {
 		return nil, bad("something follows the port")
 	}
 	u.Host = net.JoinHostPort(host, port)

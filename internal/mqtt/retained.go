@@ -11,9 +11,9 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 )
 
-// ErrMute: the broker took a message and did not hand it to the subscriber of its topic: most give no other sign that a
+// ErrNotDelivered: the broker took a message and did not hand it to the subscriber of its topic: most give no other sign that a
 // topic is forbidden.
-var ErrMute = errors.New("broker does not pass on what is published")
+var ErrNotDelivered = errors.New("broker does not pass on what is published")
 
 // probe begins the messages by which Retained finds out that nothing is retained. They are not retained themselves; all others
 // who subscribe to the topic get them too.
@@ -21,7 +21,7 @@ const probe = `{"probe":`
 
 // Retained reads what a broker retains on a topic; nil: nothing. That takes a connection of its own, and no time-out tells
 // that there is nothing: messages of one topic keep their order, so what is retained comes before what is published
-// after the subscription. Options.Will is left out. Errors are those of Dial, ErrMute, and *SubscribeError.
+// after the subscription. Options.Will is left out. Errors are those of Dial, ErrNotDelivered, and *SubscribeError.
 func Retained(ctx context.Context, o Options, topic string) (payload []byte, err error) {
 	o.Will = nil
 	received := make(chan []byte, 16)
@@ -71,7 +71,7 @@ func Retained(ctx context.Context, o Options, topic string) (payload []byte, err
 			}
 		case <-echoTimeout:
 			if len(received) == 0 {
-				return fail(ErrMute)
+				return fail(ErrNotDelivered)
 			}
 			echoTimeout = time.After(timeout) // it was this side that was slow
 		case <-s.lost:

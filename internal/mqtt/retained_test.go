@@ -9,7 +9,7 @@ import (
 	"postrider/internal/mqtttest"
 )
 
-func TestRetainedTellsNothingFromNotYet(t *testing.T) {
+func TestRetainedDistinguishesAbsentFromDelayed(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	read := func(want string) {
@@ -29,17 +29,17 @@ func TestRetainedTellsNothingFromNotYet(t *testing.T) {
 	read("here")
 }
 
-func TestRetainedTellsWhatIsForbidden(t *testing.T) {
+func TestRetainedReportsForbiddenTopics(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {
 		f, o := network.Broker, network.Options(mqtt.Options{ClientID: "reader"})
-		read := func(answer mqtttest.Answer, want error) {
+		read := func(answer mqtttest.Response, want error) {
 			t.Helper()
-			f.OnPublish(func(mqtttest.FakePublish) mqtttest.Answer { return answer })
+			f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return answer })
 			_, err := mqtt.Retained(t.Context(), o, "t/state")
 			wantErr(t, err, want)
 		}
-		read(mqtttest.Swallow, mqtt.ErrMute)
+		read(mqtttest.AckAndDiscard, mqtt.ErrNotDelivered)
 		read(mqtttest.Close, mqtt.ErrPeerClosed)
 		read(mqtttest.Ignore, mqtt.ErrTimeout)
 		f.Suback(0x80)

@@ -101,11 +101,11 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	case err != nil:
 		s.conn.abort()
 		if errors.Is(err, ErrPeerClosed) && s.conn.lastRead.Load() == 0 { // often without a reason: a reset may come before it
-			why := "this port speaks TLS (tls://)"
+			hint := "this port speaks TLS (tls://)"
 			if encrypted(u) {
-				why = "it wants another certificate of this client"
+				hint = "it wants another certificate of this client"
 			}
-			err = fmt.Errorf("%w; perhaps %s", err, why)
+			err = fmt.Errorf("%w; perhaps %s", err, hint)
 		}
 		return nil, explain(err)
 	case ctx.Err() != nil:

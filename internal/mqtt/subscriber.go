@@ -13,20 +13,20 @@ import (
 // Subscription says what a Subscriber receives.
 type Subscription struct {
 	Filters []string
-	// Fleeting are more filters, of what is worth nothing later: at QoS 0, so that the broker does not keep it while no
+	// QoS0Filters are more filters, of what is worth nothing later: at QoS 0, so that the broker does not keep it while no
 	// connection is up, and what else waits in the session keeps its room. They are subscribed on every connection, Resume or
 	// not: what is retained there comes each time. Nobody waits for the broker's answer, and a refusal is no error.
-	Fleeting []string
+	QoS0Filters []string
 	// Resume: the broker's session, if it still has one, was made with exactly these filters. Then nothing is subscribed
 	// again, which would make the broker send all retained messages again. Without it, Subscribe always subscribes: the
 	// safe choice on the first connection of a process, whose filters may have changed since the session was made.
 	// Filters that were dropped stay in the broker's session until Unsubscribe.
 	Resume bool
-	// Connecting is called when the network is open, before the CONNECT, and an error of it ends Subscribe; nil: nothing. A
+	// BeforeConnect is called when the network is open, before the CONNECT, and an error of it ends Subscribe; nil: nothing. A
 	// broker that has no session makes an empty one of a CONNECT and says on the next connection that it has one. So Resume
 	// is to be forgotten here, also by who keeps it on disk, until the Subscriber is Confirmed. Only a *RefusedError leaves
 	// it as it was. An outage in which no connection comes about never gets here.
-	Connecting func(ctx context.Context) error
+	BeforeConnect func(ctx context.Context) error
 	// Buffer is how many messages wait between network and consumer before the network is held back; default 1024.
 	Buffer int
 }
@@ -67,15 +67,15 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 		size = 1024
 	}
 	s := &Subscriber{c: make(chan Message, size), full: make(chan struct{})}
-	session, err := dial(ctx, o, false, sub.Connecting, s.deliver)
+	session, err := dial(ctx, o, false, sub.BeforeConnect, s.deliver)
 	if err != nil {
 		return nil, err
 	}
 	s.session = session
-	if len(sub.Fleeting) > 0 {
+	if len(sub.QoS0Filters) > 0 {
 		defer func() {
 			if err == nil {
-				session.paho.SubscribeMultiple(qos(0, sub.Fleeting), nil)
+				session.paho.SubscribeMultiple(qos(0, sub.QoS0Filters), nil)
 			}
 		}()
 	}
@@ -138,9 +138,9 @@ func qos(level byte, filters []string) map[string]byte {
 	return levels
 }
 
-// Say publishes at QoS 0, once, and nobody knows whether it arrives. Messages with a packet id must not be published on a kept
+// PublishQoS0 publishes at QoS 0, once, and nobody knows whether it arrives. Messages with a packet id must not be published on a kept
 // session: brokers take them for the acknowledgements of others.
-func (s *Subscriber) Say(topic string, payload []byte) error {
+func (s *Subscriber) PublishQoS0(topic string, payload []byte) error {
 	if err := s.conn.admit(); err != nil {
 		return fmt.Errorf("publish: %w", err)
 	}
@@ -180,7 +180,7 @@ func (s *Subscriber) C() <-chan Message { return s.c }
 func (s *Subscriber) SessionPresent() bool { return s.present }
 
 // Confirmed reports whether the broker's session is known to have all filters: the SUBACK has come, or Resume found them.
-// Only then may the next Subscription say Resume; not after a Subscribe that failed meanwhile, see Connecting.
+// Only then may the next Subscription say Resume; not after a Subscribe that failed meanwhile, see BeforeConnect.
 func (s *Subscriber) Confirmed() bool { return s.confirmed.Load() }
 
 // deliver runs on paho's goroutine: it only sends.

@@ -112,13 +112,13 @@ func TestSubscribesAgainOnlyWhenTheSessionIsGoneOrMayHaveChanged(t *testing.T) {
 
 // Whoever keeps it in mind that the session has the filters is told before the broker may make an empty one, and not while
 // there is no broker.
-func TestConnectingIsCalledBeforeTheConnect(t *testing.T) {
+func TestBeforeConnectRunsFirst(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	calls, connects := 0, -1
 	var fails error
-	sub := mqtt.Subscription{Filters: []string{"t/#"}, Connecting: func(context.Context) error {
+	sub := mqtt.Subscription{Filters: []string{"t/#"}, BeforeConnect: func(context.Context) error {
 		calls++
 		connects = p.Counts().Connects
 		return fails
@@ -159,13 +159,13 @@ func TestRefusedSubscriptionIsAnError(t *testing.T) {
 	}
 }
 
-func TestFleetingMessagesAreNotKept(t *testing.T) {
+func TestQoS0MessagesAreNotKept(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	o := mqtt.Options{Broker: b.URL()}
 	c := dial(t, o)
 	<-c.Publish("now/state", true, []byte("up")).Done()
-	sub := mqtt.Subscription{Filters: []string{"t/#"}, Fleeting: []string{"now/#"}}
+	sub := mqtt.Subscription{Filters: []string{"t/#"}, QoS0Filters: []string{"now/#"}}
 	for _, sub.Resume = range []bool{false, true} {
 		s := subscribe(t, o, sub)
 		if m := receive(t, s); m.Topic != "now/state" || !m.Retained {
@@ -188,7 +188,7 @@ func TestFleetingMessagesAreNotKept(t *testing.T) {
 	}
 }
 
-func TestFleetingFiltersMayBeRefused(t *testing.T) {
+func TestQoS0FiltersMayBeRefused(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
 	f.Suback(1)
@@ -196,7 +196,7 @@ func TestFleetingFiltersMayBeRefused(t *testing.T) {
 	s.Close()
 	f.Suback(0x80)
 	p := mqtttest.NewProxy(t, f.Addr())
-	p.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Verdict {
+	p.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Action {
 		if packet.Type == mqtttest.Subscribe && !bytes.Contains(packet.Raw, []byte("now/")) {
 			f.Suback(1)
 		} else if packet.Type == mqtttest.Suback {
@@ -204,7 +204,7 @@ func TestFleetingFiltersMayBeRefused(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	s = subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{Fleeting: []string{"now/#"}})
+	s = subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{QoS0Filters: []string{"now/#"}})
 	p.Await("both SUBACKs", func(n mqtttest.Counts) bool { return n.Subacks == 2 })
 	roundTrip(t, s)
 	if err := s.Err(); err != nil {
@@ -212,12 +212,12 @@ func TestFleetingFiltersMayBeRefused(t *testing.T) {
 	}
 }
 
-func TestSayNeedsNoPacketID(t *testing.T) {
+func TestPublishQoS0NeedsNoPacketID(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Filters: []string{"t/#"}})
 	for n := range 100 {
-		if err := s.Say("t/1", fmt.Append(nil, n)); err != nil {
+		if err := s.PublishQoS0("t/1", fmt.Append(nil, n)); err != nil {
 			t.Fatal(err)
 		}
 	}

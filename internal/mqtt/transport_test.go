@@ -46,7 +46,7 @@ func TestEveryTransportCarriesBothDirections(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
-	web := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	isWebsocket := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/mqtt" {
 			http.NotFound(w, r)
 			return
@@ -56,8 +56,8 @@ func TestEveryTransportCarriesBothDirections(t *testing.T) {
 			mqtttest.Bridge(&stream{Conn: ws}, p.Addr())
 		}
 	})
-	ca := mqtttest.NewAuthority(t)
-	plain, secure := httptest.NewServer(web), httptest.NewUnstartedServer(web)
+	ca := mqtttest.NewCA(t)
+	plain, secure := httptest.NewServer(isWebsocket), httptest.NewUnstartedServer(isWebsocket)
 	secure.Config.ErrorLog = discardLog
 	secure.TLS = serverTLS(t, ca, "127.0.0.1")
 	secure.StartTLS()

@@ -16,7 +16,7 @@ import (
 
 func openWebsocket(ctx context.Context, u *url.URL, o Options) (*transport, error) {
 	var tcp *stallConn
-	unhook := func() bool { return true }
+	stopWatching := func() bool { return true }
 	d := websocket.Dialer{
 		TLSClientConfig: o.tls, Proxy: http.ProxyFromEnvironment, Subprotocols: []string{"mqtt"},
 		ReadBufferSize: readBuffer, WriteBufferSize: writeChunk + 64,
@@ -25,12 +25,12 @@ func openWebsocket(ctx context.Context, u *url.URL, o Options) (*transport, erro
 				return nil, err
 			}
 			opened := tcp // the handshake looks at the context's deadline only, not at its end
-			unhook = context.AfterFunc(ctx, func() { opened.Close() })
+			stopWatching = context.AfterFunc(ctx, func() { opened.Close() })
 			return tcp, nil
 		},
 	}
 	ws, response, err := d.DialContext(ctx, u.String(), nil)
-	if alive := unhook(); err == nil && !alive {
+	if alive := stopWatching(); err == nil && !alive {
 		err = context.Cause(ctx)
 	}
 	if err != nil {

@@ -17,7 +17,7 @@ type Fake struct {
 	// guarded by server.mu
 	connack     func(conn int) int
 	login       func(user, password string) bool
-	publish     func(FakePublish) Answer
+	publish     func(FakePublish) Response
 	suback      byte
 	ignorePings bool
 	conns       int
@@ -36,16 +36,16 @@ type FakePublish struct {
 	ID      uint16
 }
 
-// Answer is what a Fake does about a PUBLISH.
-type Answer int
+// Response is what a Fake does about a PUBLISH.
+type Response int
 
-// Ack acknowledges it, Ignore does nothing, Close hangs up, Swallow acknowledges it and hands it to nobody, as brokers do with
+// Ack acknowledges it, Ignore does nothing, Close hangs up, AckAndDiscard acknowledges it and hands it to nobody, as brokers do with
 // what is forbidden.
 const (
-	Ack Answer = iota
+	Ack Response = iota
 	Ignore
 	Close
-	Swallow
+	AckAndDiscard
 )
 
 // NoConnack as the code of a CONNACK: say nothing.
@@ -87,13 +87,13 @@ func (f *Fake) OnConnect(code func(conn int) int) { f.set(func() { f.connack = c
 func (f *Fake) OnLogin(ok func(user, password string) bool) { f.set(func() { f.login = ok }) }
 
 // OnPublish decides about each PUBLISH; nil: Ack. decide must not call the Fake.
-func (f *Fake) OnPublish(decide func(FakePublish) Answer) { f.set(func() { f.publish = decide }) }
+func (f *Fake) OnPublish(decide func(FakePublish) Response) { f.set(func() { f.publish = decide }) }
 
 // Suback sets the code that a SUBACK has for every filter; 0x80 refuses.
 func (f *Fake) Suback(code byte) { f.set(func() { f.suback = code }) }
 
-// Deaf lets pings go unanswered.
-func (f *Fake) Deaf(deaf bool) { f.set(func() { f.ignorePings = deaf }) }
+// IgnorePings lets pings go unanswered.
+func (f *Fake) IgnorePings(ignorePings bool) { f.set(func() { f.ignorePings = ignorePings }) }
 
 // Send sends raw bytes to the connection with that number, if it is open.
 func (f *Fake) Send(conn int, raw ...byte) {
@@ -141,7 +141,7 @@ func (f *Fake) serveConn(p *peer) {
 // handlePacket replies to a packet and reports whether to keep the connection.
 func (f *Fake) handlePacket(c *fakeConn, n int, packet Packet) bool {
 	f.mu.Lock()
-	connack, login, publish, suback, deaf := f.connack, f.login, f.publish, f.suback, f.ignorePings
+	connack, login, publish, suback, ignorePings := f.connack, f.login, f.publish, f.suback, f.ignorePings
 	f.mu.Unlock()
 	id := packet.ID()
 	hi, lo := byte(id>>8), byte(id)
@@ -166,7 +166,7 @@ func (f *Fake) handlePacket(c *fakeConn, n int, packet Packet) bool {
 		if publish != nil {
 			answer = publish(seen)
 		}
-		if (answer == Ack || answer == Swallow) && packet.QoS() > 0 {
+		if (answer == Ack || answer == AckAndDiscard) && packet.QoS() > 0 {
 			c.send(Puback<<4, 2, hi, lo)
 		}
 		if answer == Ack && slices.Contains(c.topics, seen.Topic) {
@@ -189,7 +189,7 @@ func (f *Fake) handlePacket(c *fakeConn, n int, packet Packet) bool {
 	case Unsubscribe:
 		c.send(Unsuback<<4, 2, hi, lo)
 	case Pingreq:
-		if !deaf {
+		if !ignorePings {
 			c.send(Pingresp<<4, 0)
 		}
 	case Disconnect:

@@ -188,7 +188,7 @@ func TestProxyDecidesByPacket(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
 	p := mqtttest.NewProxy(t, f.Addr())
-	p.OnPublish(func(packet mqtttest.Packet) mqtttest.Verdict {
+	p.OnPublish(func(packet mqtttest.Packet) mqtttest.Action {
 		switch string(packet.Payload()) {
 		case "drop":
 			return mqtttest.Drop
@@ -210,7 +210,7 @@ func TestProxyDecidesByPacket(t *testing.T) {
 	c.expect(mqtttest.Connack, 0)
 	c.publish(4, []byte("half")...)
 	c.expectEnd()
-	p.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Verdict {
+	p.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Action {
 		if !up {
 			return mqtttest.CutInside
 		}
@@ -237,7 +237,7 @@ func TestFakeFollowsItsScript(t *testing.T) {
 	testkit.Eventually(t, "the second connection has its number", func() bool { return asked.Load() == 2 })
 	c.expectNothing(50 * time.Millisecond)
 
-	f.OnPublish(func(m mqtttest.FakePublish) mqtttest.Answer { return mqtttest.Answer(m.ID - 1) })
+	f.OnPublish(func(m mqtttest.FakePublish) mqtttest.Response { return mqtttest.Response(m.ID - 1) })
 	c = connect(t, f.Addr())
 	c.expect(mqtttest.Connack, 0)
 	c.send(0x82, 8, 0, 9, 0, 3, 'a', '/', '#', 1)

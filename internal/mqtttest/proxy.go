@@ -21,8 +21,8 @@ type Proxy struct {
 	stalled   bool
 	delay     time.Duration
 	rate      int
-	onPublish func(Packet) Verdict
-	onPacket  func(packet Packet, up bool) Verdict
+	onPublish func(Packet) Action
+	onPacket  func(packet Packet, up bool) Action
 }
 
 // Counts is what a Proxy has seen since it was made.
@@ -44,19 +44,19 @@ type Counts struct {
 	Open           int // connections open now
 }
 
-// Verdict is what to do with a packet.
-type Verdict int
+// Action is what to do with a packet.
+type Action int
 
 // Pass forwards it, Drop swallows it, CutBefore cuts the connection instead of forwarding it, CutAfter after that, CutInside
-// after its first half. Lose swallows a PUBLISH and acknowledges it in the place of who should have got it. Split forwards
+// after its first half. AckAndDrop drops a PUBLISH and acknowledges it in the place of who should have got it. Split forwards
 // it in two halves, with a pause between them.
 const (
-	Pass Verdict = iota
+	Pass Action = iota
 	Drop
 	CutBefore
 	CutAfter
 	CutInside
-	Lose
+	AckAndDrop
 	Split
 )
 
@@ -92,11 +92,11 @@ func (p *Proxy) Delay(d time.Duration) { p.set(func() { p.delay = d }) }
 func (p *Proxy) Throttle(rate int) { p.set(func() { p.rate = rate }) }
 
 // OnPublish asks decide about every PUBLISH of a client, one at a time; nil: all pass. decide must not call the Proxy.
-func (p *Proxy) OnPublish(decide func(Packet) Verdict) { p.set(func() { p.onPublish = decide }) }
+func (p *Proxy) OnPublish(decide func(Packet) Action) { p.set(func() { p.onPublish = decide }) }
 
 // OnPacket asks decide about every packet, up to the broker and down to clients, one at a time; nil: all pass. What else is
 // set goes first. decide must not call the Proxy.
-func (p *Proxy) OnPacket(decide func(packet Packet, up bool) Verdict) {
+func (p *Proxy) OnPacket(decide func(packet Packet, up bool) Action) {
 	p.set(func() { p.onPacket = decide })
 }
 
@@ -210,27 +210,27 @@ func (p *Proxy) forwardPacket(client *peer, r *bufio.Reader, from io.Writer, que
 	if !p.waitWhileStalled(client) {
 		return net.ErrClosed
 	}
-	verdict, delay := p.classify(packet, up)
-	switch verdict {
+	action, delay := p.classify(packet, up)
+	switch action {
 	case Drop:
 		return nil
 	case CutBefore:
 		return net.ErrClosed
-	case Lose:
+	case AckAndDrop:
 		if packet.QoS() > 0 {
 			_, err = from.Write([]byte{Puback << 4, 2, byte(packet.ID() >> 8), byte(packet.ID())})
 		}
 		return err
 	}
-	if verdict == CutInside {
+	if action == CutInside {
 		packet.Raw = packet.Raw[:len(packet.Raw)/2]
 	}
 	select {
-	case queue <- delayedPacket{time.Now().Add(delay), packet.Raw, verdict == Split}:
+	case queue <- delayedPacket{time.Now().Add(delay), packet.Raw, action == Split}:
 	case <-client.done:
 		return net.ErrClosed
 	}
-	if verdict == CutAfter || verdict == CutInside {
+	if action == CutAfter || action == CutInside {
 		return net.ErrClosed // forward cuts when this packet is written
 	}
 	return nil
@@ -254,7 +254,7 @@ func (p *Proxy) waitWhileStalled(client *peer) bool {
 }
 
 // classify counts a packet and decides what to do with it.
-func (p *Proxy) classify(packet Packet, up bool) (verdict Verdict, delay time.Duration) {
+func (p *Proxy) classify(packet Packet, up bool) (action Action, delay time.Duration) {
 	p.set(func() {
 		delay = p.delay
 		c := &p.counts
@@ -264,10 +264,10 @@ func (p *Proxy) classify(packet Packet, up bool) (verdict Verdict, delay time.Du
 		case up && packet.Type == Publish:
 			c.Publishes++
 			if p.onPublish != nil {
-				verdict = p.onPublish(packet)
+				action = p.onPublish(packet)
 			}
-			if p.cutAt == c.Publishes && verdict == Pass {
-				verdict, p.cutAt = CutAfter, 0
+			if p.cutAt == c.Publishes && action == Pass {
+				action, p.cutAt = CutAfter, 0
 			}
 		case up && packet.Type == Puback:
 			c.ClientPubacks++
@@ -291,15 +291,15 @@ func (p *Proxy) classify(packet Packet, up bool) (verdict Verdict, delay time.Du
 		case !up && packet.Type == Puback:
 			c.Pubacks++
 			if p.drop != 0 {
-				verdict, p.drop = Drop, max(p.drop-1, -1)
+				action, p.drop = Drop, max(p.drop-1, -1)
 				c.DroppedPubacks++
 			}
 		}
-		if p.onPacket != nil && verdict == Pass {
-			verdict = p.onPacket(packet, up)
+		if p.onPacket != nil && action == Pass {
+			action = p.onPacket(packet, up)
 		}
 	})
-	return verdict, delay
+	return action, delay
 }
 
 // throttledReader reads no faster than the rate, a twentieth of a second's worth at a time.

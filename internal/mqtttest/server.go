@@ -1,5 +1,5 @@
 // Package mqtttest has the faults that an MQTT client must survive, for tests: a Proxy that spoils the connection to any
-// broker, a scripted Fake broker, a Silent one, and TLS before any, with an Authority for certificates. Each belongs to a
+// broker, a scripted Fake broker, a Silent one, and TLS before any, with a CA for certificates. Each belongs to a
 // test and is gone, with all its goroutines, when the test ends; each may be changed while connections are open.
 package mqtttest
 

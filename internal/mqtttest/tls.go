@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// Authority issues certificates. Its own is in File.
-type Authority struct {
+// CA issues certificates. Its own is in File.
+type CA struct {
 	File string
 
 	t      testing.TB
@@ -28,10 +28,10 @@ type Authority struct {
 	serial int64
 }
 
-// NewAuthority makes one that nobody trusts yet.
-func NewAuthority(t testing.TB) *Authority {
+// NewCA makes one that nobody trusts yet.
+func NewCA(t testing.TB) *CA {
 	t.Helper()
-	a := &Authority{t: t, File: filepath.Join(t.TempDir(), "ca.pem")}
+	a := &CA{t: t, File: filepath.Join(t.TempDir(), "ca.pem")}
 	certificate, _ := a.Issue("authority", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	if err := os.Rename(certificate, a.File); err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func NewAuthority(t testing.TB) *Authority {
 }
 
 // Issue makes the certificate of a host, or of a client, and returns the files with it and with its key.
-func (a *Authority) Issue(name string, from, to time.Time) (certFile, keyFile string) {
+func (a *CA) Issue(name string, from, to time.Time) (certFile, keyFile string) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -74,7 +74,7 @@ func (a *Authority) Issue(name string, from, to time.Time) (certFile, keyFile st
 }
 
 // Pool has the authority as the only one that is trusted.
-func (a *Authority) Pool() *x509.CertPool {
+func (a *CA) Pool() *x509.CertPool {
 	b, err := os.ReadFile(a.File)
 	pool := x509.NewCertPool()
 	if err != nil || !pool.AppendCertsFromPEM(b) {

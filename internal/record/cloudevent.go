@@ -110,8 +110,8 @@ func (e *envelope) scan(b []byte) error {
 		i = skipSpace(b, i)
 
 		a, known := attrOf(name)
-		_, twice := others[string(name)]
-		if twice || known && seen&(1<<a) != 0 {
+		_, duplicate := others[string(name)]
+		if duplicate || known && seen&(1<<a) != 0 {
 			return fmt.Errorf("attribute %.40q is there twice", name)
 		}
 		switch {

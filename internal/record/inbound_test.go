@@ -17,9 +17,9 @@ const (
 	agentInbox = "postrider/v1/acme/agents/counter/inbox"
 )
 
-func newIngress(t testing.TB, rules ...string) *Inlets {
+func newIngress(t testing.TB, rules ...string) *Ingress {
 	t.Helper()
-	in := &Inlets{Node: "edge-1", Public: []string{"counter"}}
+	in := &Ingress{Node: "edge-1", Public: []string{"counter"}}
 	for _, s := range rules {
 		r, err := ParseRule(s)
 		if err != nil {
@@ -34,7 +34,7 @@ func newIngress(t testing.TB, rules ...string) *Inlets {
 }
 
 // decodeOne decodes a message that must become exactly one input.
-func decodeOne(t testing.TB, in *Inlets, topic, payload string) Inbound {
+func decodeOne(t testing.TB, in *Ingress, topic, payload string) Inbound {
 	t.Helper()
 	list := in.Decode(topic, []byte(payload), false)
 	if len(list) != 1 {
@@ -128,7 +128,7 @@ func TestInboundCloudEvents(t *testing.T) {
 }
 
 // An event that several agents get is an input of each, in a run of its own: a run has one agent.
-func TestRunsNobodyNamedAreOfOneAgent(t *testing.T) {
+func TestDerivedRunNamesDifferByAgent(t *testing.T) {
 	t.Parallel()
 	list := newIngress(t, "a=x", "a=y").Decode("a", []byte(event(``)), false)
 	if len(list) != 2 || list[0].Run == list[1].Run || list[0].ID != list[1].ID {
@@ -329,13 +329,13 @@ func TestRulesAreChecked(t *testing.T) {
 		"postrider": false, "postrider/x": false, "postrider/v1/#": false, "postriders/x": true, "#": false, "+/#": false, "+/v1/#": false, "+/+/+/+/+": false,
 		"+/temp": true, "+/+/+/+": true, "+/v2/#": true, "other/#": true, "+/v1/acme/events/+/+/+": false,
 	} {
-		in := Inlets{Node: "n", Rules: []Rule{{Filter: filter, Agent: "x"}}}
+		in := Ingress{Node: "n", Rules: []Rule{{Filter: filter, Agent: "x"}}}
 		if err := in.Check(); (err == nil) != ok {
 			t.Errorf("%s: %v", filter, err)
 		}
 	}
 	r := Rule{Filter: "a", Agent: "x"}
-	for name, in := range map[string]Inlets{
+	for name, in := range map[string]Ingress{
 		"rule twice": {Node: "n", Rules: []Rule{r, {Filter: "a", Agent: "y"}, r}}, "agent twice": {Node: "n", Public: []string{"a", "b", "a"}},
 		"node": {Node: "a b"}, "agent": {Node: "n", Public: []string{"a/b"}},
 	} {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Inlets says which topics of a broker are inputs, and for whom. Check comes before its other methods.
+// Ingress says which topics of a broker are inputs, and for whom. Check comes before its other methods.
 //
 // On the node's own inbox come CloudEvents with toagent: commands of other nodes, and what anybody else sends in that form.
 // On the inbox of a public agent, whose topic names tenant and agent, and on other people's topics by a Rule, which names
@@ -27,7 +27,7 @@ import (
 // datacontenttype says so or is absent, else it becomes {"datacontenttype":"…","base64":"…"}. A raw payload becomes
 // {"topic":"…","json":…,"retained":false} with the payload's bytes, or "text" of what is UTF-8 and no JSON, or "base64" of
 // the rest; it has no id, so what the broker sends again is another input. Whatever breaks a rule is a Fault, whole.
-type Inlets struct {
+type Ingress struct {
 	Topics Topics
 	Node   string
 	Public []string // agents
@@ -38,7 +38,7 @@ type Inlets struct {
 const DefaultTenant = "default"
 
 // Check says what is wrong with the inlets: names, filters, what is there twice, and filters that take in Postrider's own topics.
-func (in *Inlets) Check() error {
+func (in *Ingress) Check() error {
 	if err := CheckName(in.Node); err != nil {
 		return fmt.Errorf("node %w", err)
 	}
@@ -67,7 +67,7 @@ func (in *Inlets) Check() error {
 
 // Filters is what to subscribe to, each once: the node's inbox and those of the public agents for every tenant, and the
 // rules'.
-func (in *Inlets) Filters() []string {
+func (in *Ingress) Filters() []string {
 	filters := []string{in.Topics.NodeInboxFilter("", in.Node)}
 	for _, agent := range in.Public {
 		filters = append(filters, in.Topics.AgentInboxFilter("", agent))
@@ -82,7 +82,7 @@ func (in *Inlets) Filters() []string {
 
 // Decode makes inputs of a message, one for each inlet that takes its topic; none when no inlet does. It never fails: what is
 // wrong with a message is its Fault. Data may be part of payload, which must not be changed while the inputs are in use.
-func (in *Inlets) Decode(topic string, payload []byte, retained bool) []Inbound {
+func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound {
 	m := inboundMessage{topic: topic, payload: payload, retained: retained}
 	if strings.ContainsAny(topic, "+#") { // no topic, and would match as a filter does
 		return nil
@@ -104,7 +104,7 @@ func (in *Inlets) Decode(topic string, payload []byte, retained bool) []Inbound 
 	return list
 }
 
-func (in *Inlets) fromNodeInbox(m *inboundMessage) Inbound {
+func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 	var to Inbound
 	p, err := in.Topics.Parse(m.topic)
 	if err != nil {
@@ -142,7 +142,7 @@ func (in *Inlets) fromNodeInbox(m *inboundMessage) Inbound {
 	return m.addressedInput(to)
 }
 
-func (in *Inlets) fromAgentInbox(m *inboundMessage) Inbound {
+func (in *Ingress) fromAgentInbox(m *inboundMessage) Inbound {
 	var to Inbound
 	p, err := in.Topics.Parse(m.topic)
 	if err != nil {

@@ -355,14 +355,14 @@ func parseDecimal(b []byte) (int64, bool) {
 
 // depth is how deep the arrays and objects of a value nest, which skipValue has passed.
 func depth(b []byte) (deepest int) {
-	open, inText := 0, false
+	open, inString := 0, false
 	for i := 0; i < len(b); i++ {
 		switch c := b[i]; {
-		case inText && c == '\\':
+		case inString && c == '\\':
 			i++
 		case c == '"':
-			inText = !inText
-		case inText:
+			inString = !inString
+		case inString:
 		case c == '{', c == '[':
 			open++
 			deepest = max(deepest, open)

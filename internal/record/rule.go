@@ -9,7 +9,7 @@ import (
 type Rule struct {
 	Filter string // of MQTT
 	Agent  string
-	Run    string // "": as Inlets says; {n} stands for level n of the topic, counted from 0
+	Run    string // "": as Ingress says; {n} stands for level n of the topic, counted from 0
 }
 
 func (r *Rule) check() error {

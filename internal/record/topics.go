@@ -206,14 +206,14 @@ func (t Topics) Parse(s string) (Topic, error) {
 
 func (p *Topic) check(part string) error {
 	hasTenant := p.Kind != NodeStateTopic && p.Kind != ReceiptsTopic
-	ofPart := p.Kind == SyncTopic || p.Kind == HeadsTopic
-	ofRun := p.Kind == EventsTopic || p.Kind == ResendTopic
+	hasPartition := p.Kind == SyncTopic || p.Kind == HeadsTopic
+	hasRun := p.Kind == EventsTopic || p.Kind == ResendTopic
 	for _, level := range [...]struct {
 		has     bool
 		name, s string
 	}{
 		{hasTenant, "tenant", p.Tenant},
-		{!ofPart && p.Kind != AgentInboxTopic, "node", p.Node},
+		{!hasPartition && p.Kind != AgentInboxTopic, "node", p.Node},
 		{p.Kind == AgentInboxTopic, "agent", p.Agent},
 		{p.Kind == ResendTopic, "fold", p.Fold},
 	} {
@@ -224,12 +224,12 @@ func (p *Topic) check(part string) error {
 			return fmt.Errorf("%s %w", level.name, err)
 		}
 	}
-	if ofPart {
+	if hasPartition {
 		if n, err := parsePartition(part); err != nil || strconv.Itoa(n) != part {
 			return fmt.Errorf("part %.20q is not in 0-%d", part, Partitions-1)
 		}
 	}
-	if ofRun {
+	if hasRun {
 		if err := CheckRun(p.Run); err != nil {
 			return fmt.Errorf("run %w", err)
 		}

@@ -34,8 +34,8 @@ func checkNotSideFile(path string) error {
 	return nil
 }
 
-// Copy is what a backup of a node's database holds.
-type Copy struct {
+// BackupInfo is what a backup of a node's database holds.
+type BackupInfo struct {
 	Node      string `json:"node"`
 	Epoch     int64  `json:"epoch"`
 	CommitSeq int64  `json:"commit_seq"` // meta.commit_seq: transactions so far
@@ -52,30 +52,30 @@ type fileOps struct {
 // grows by what they write meanwhile. The file gets its name when all of it is checked and on the disk: it is whole or not
 // there. It needs nothing beside it, and can be read where nothing can be written. progress, if there is one, is told now
 // and then how many bytes of about how many there are. ErrExists, ErrSideFile, and the errors of Open.
-func Backup(ctx context.Context, path, to string, progress func(done, total int64)) (Copy, error) {
+func Backup(ctx context.Context, path, to string, progress func(done, total int64)) (BackupInfo, error) {
 	return backup(ctx, path, to, progress, fileOps{syncFile, os.Link})
 }
 
-func backup(ctx context.Context, path, to string, progress func(done, total int64), d fileOps) (c Copy, err error) {
+func backup(ctx context.Context, path, to string, progress func(done, total int64), d fileOps) (c BackupInfo, err error) {
 	if err := checkNotSideFile(to); err != nil {
-		return Copy{}, err
+		return BackupInfo{}, err
 	}
 	schema := NodeSchema("", path)
 	s, err := Open(ctx, path, schema, Options{ReadOnly: true})
 	if err != nil {
-		return Copy{}, err
+		return BackupInfo{}, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if _, err := os.Lstat(to); err == nil {
-		return Copy{}, fmt.Errorf("%w: %s", ErrExists, to)
+		return BackupInfo{}, fmt.Errorf("%w: %s", ErrExists, to)
 	}
 	dir, err := filepath.Abs(filepath.Dir(to))
 	if err != nil {
-		return Copy{}, err
+		return BackupInfo{}, err
 	}
 	f, err := createPartialFile(dir, filepath.Base(to))
 	if err != nil {
-		return Copy{}, fmt.Errorf("back up %s: %w", path, err)
+		return BackupInfo{}, fmt.Errorf("back up %s: %w", path, err)
 	}
 	defer f.Close()
 	part := f.Name()
@@ -93,7 +93,7 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 		err = publishFile(part, to, d)
 	}
 	if errors.Is(err, fs.ErrExist) { // somebody was faster
-		return Copy{}, fmt.Errorf("%w: %s", ErrExists, to)
+		return BackupInfo{}, fmt.Errorf("%w: %s", ErrExists, to)
 	}
 	if err == nil {
 		if err = d.sync(dir); err != nil {
@@ -101,7 +101,7 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 		}
 	}
 	if err != nil {
-		return Copy{}, fmt.Errorf("back up %s: %w", path, err)
+		return BackupInfo{}, fmt.Errorf("back up %s: %w", path, err)
 	}
 	return c, nil
 }
@@ -118,13 +118,13 @@ func createPartialFile(dir, name string) (*os.File, error) {
 		if !strings.HasPrefix(entry.Name(), "."+name+".") || !strings.HasSuffix(entry.Name(), suffix) {
 			continue
 		}
-		left := filepath.Join(dir, entry.Name())
-		f, err := os.Open(left)
+		leftover := filepath.Join(dir, entry.Name())
+		f, err := os.Open(leftover)
 		if err != nil {
 			continue
 		}
 		if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil {
-			_, _ = os.Remove(left), os.Remove(left+"-journal")
+			_, _ = os.Remove(leftover), os.Remove(leftover+"-journal")
 		}
 		f.Close()
 	}
@@ -188,21 +188,21 @@ func copyDatabase(ctx context.Context, from, to string) error {
 }
 
 // verifyCopy runs an integrity check on a copy that no process has open, and returns its identity.
-func verifyCopy(ctx context.Context, path string, schema Schema) (Copy, error) {
+func verifyCopy(ctx context.Context, path string, schema Schema) (BackupInfo, error) {
 	id, version, tables, err := readHeader(ctx, path, "&immutable=1")
 	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
-		return Copy{}, err
+		return BackupInfo{}, err
 	}
 	db := openPool(dsn(path, "ro", "&immutable=1"), 1)
 	defer db.Close()
 	var result string
 	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
-		return Copy{}, err
+		return BackupInfo{}, err
 	}
 	if result != "ok" {
-		return Copy{}, fmt.Errorf("%w: damaged: %s", ErrForeign, result)
+		return BackupInfo{}, fmt.Errorf("%w: damaged: %s", ErrForeign, result)
 	}
-	var c Copy
+	var c BackupInfo
 	err = db.QueryRowContext(ctx, `SELECT node, epoch, commit_seq, (SELECT page_size FROM pragma_page_size) * (SELECT page_count FROM pragma_page_count)
 		FROM meta WHERE id = 1`).Scan(&c.Node, &c.Epoch, &c.CommitSeq, &c.Bytes)
 	return c, err

@@ -208,7 +208,7 @@ func TestClocksAreReadAsOfOneMoment(t *testing.T) {
 
 // What is told again and again does not change by the microseconds between two looks at the clocks, and follows the wall
 // clock when that is set.
-func TestWallDoesNotTremble(t *testing.T) {
+func TestWallTimeHasNoJitter(t *testing.T) {
 	t.Parallel()
 	m := newFakeClocks()
 	s := open(t, newPath(t), Options{Create: true, Clocks: m.clocks()})

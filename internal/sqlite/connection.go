@@ -69,7 +69,7 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 
 // reconnect opens a new connection before it closes the old one. While this process has a connection, SQLite keeps its WAL
 // index, which lists no frame of a failed COMMIT. If the last connection closed, the next would rebuild the index from the
-// WAL and accept those frames as committed (TestFailedFsyncIsNotIn).
+// WAL and accept those frames as committed (TestFailedFsyncIsNotCommitted).
 func (w *writer) reconnect() error {
 	_ = w.exec("ROLLBACK") // mostly there is nothing to roll back any more
 	l, err := w.connect(context.Background())

@@ -11,11 +11,11 @@ import (
 
 // Disk is the file system that a database lies on, or would.
 type Disk struct {
-	Folder string
-	Room   float64 // bytes left for this user; infinite where the file system has no size
-	Kind   string  // "": there is nothing to say against it
-	Risk   string  // what can happen to a database there
-	Closed error   // why this user can make no files there; nil: it can
+	Dir        string
+	FreeBytes  float64 // bytes left for this user; infinite where the file system has no size
+	FileSystem string  // "": there is nothing to say against it
+	Risk       string  // what can happen to a database there
+	WriteErr   error   // why this user can make no files there; nil: it can
 }
 
 // DiskOf looks at the disk of the database at path, which may be missing. It opens no file.
@@ -24,14 +24,14 @@ func DiskOf(path string) (Disk, error) {
 	if err != nil {
 		return Disk{}, err
 	}
-	d := Disk{Folder: filepath.Dir(abs)}
+	d := Disk{Dir: filepath.Dir(abs)}
 	var disk unix.Statfs_t
-	if err := unix.Statfs(d.Folder, &disk); err != nil {
-		return d, &os.PathError{Op: "look at the disk of", Path: d.Folder, Err: err}
+	if err := unix.Statfs(d.Dir, &disk); err != nil {
+		return d, &os.PathError{Op: "look at the disk of", Path: d.Dir, Err: err}
 	}
-	d.Room = freeBytes(&disk, os.Geteuid() == 0)
-	d.Kind, d.Risk = riskOf(uint32(disk.Type)) // all magic numbers have 32 bits, on some machines with a sign
-	d.Closed = unix.Access(d.Folder, unix.W_OK|unix.X_OK)
+	d.FreeBytes = freeBytes(&disk, os.Geteuid() == 0)
+	d.FileSystem, d.Risk = riskOf(uint32(disk.Type)) // all magic numbers have 32 bits, on some machines with a sign
+	d.WriteErr = unix.Access(d.Dir, unix.W_OK|unix.X_OK)
 	return d, nil
 }
 

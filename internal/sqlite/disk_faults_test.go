@@ -126,7 +126,7 @@ func TestAnswersAreTrueWhenTheDiskFails(t *testing.T) {
 // What was answered as not in stays out, although its frames stand in the WAL and the process dies at once. Nor does the
 // writer itself take them for good when it reopens a file that nobody else has open, not even while its fsyncs go on
 // failing: that would be an answer too, but one that rests on pages the kernel may hold as clean.
-func TestFailedFsyncIsNotIn(t *testing.T) {
+func TestFailedFsyncIsNotCommitted(t *testing.T) {
 	for _, when := range []string{"9", "9..14"} {
 		path := newDatabaseFile(t)
 		lines, _ := runWithStrace(t, "write", path, "not", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:error=EIO:when="+when)

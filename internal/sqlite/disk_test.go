@@ -35,7 +35,7 @@ func TestFileSystemsThatAreNotFit(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	if d, err := DiskOf(filepath.Join(dir, "none.db")); err != nil || d.Room <= 0 || d.Closed != nil || filepath.Base(d.Folder) != filepath.Base(dir) {
+	if d, err := DiskOf(filepath.Join(dir, "none.db")); err != nil || d.FreeBytes <= 0 || d.WriteErr != nil || filepath.Base(d.Dir) != filepath.Base(dir) {
 		t.Errorf("%+v, %v", d, err)
 	}
 	if _, err := DiskOf(filepath.Join(dir, "no", "folder.db")); err == nil {

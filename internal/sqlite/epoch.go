@@ -109,8 +109,8 @@ func ForkCopy(ctx context.Context, s *Store, fork Unit) error {
 	return last.write(s.path)
 }
 
-// Note writes into the epoch file how far a node's database has come, if it has come further. For the node's process only.
-func Note(ctx context.Context, s *Store, n Node) error {
+// UpdateEpochFile writes into the epoch file how far a node's database has come, if it has come further. For the node's process only.
+func UpdateEpochFile(ctx context.Context, s *Store, n Node) error {
 	if n.Instance == "" || n.Older != "" {
 		return nil
 	}

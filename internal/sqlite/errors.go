@@ -30,8 +30,8 @@ var (
 	ErrClosed = errors.New("store is closed")
 	// ErrGone: the file was removed or replaced while it was open.
 	ErrGone = errors.New("the open database is gone")
-	// ErrUnknown: the store was closed while the fate of a COMMIT was unknown. The unit may or may not be durable.
-	ErrUnknown = errors.New("commit failed and its fate is unknown")
+	// ErrCommitUnknown: the store was closed while the fate of a COMMIT was unknown. The unit may or may not be durable.
+	ErrCommitUnknown = errors.New("commit failed and its fate is unknown")
 )
 
 // resultCode is the driver's extended result code, or 0.

@@ -43,12 +43,12 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 		return x, err
 	}
 	defer conn.Close()
-	have, err := readObjects(ctx, conn)
+	existing, err := readObjects(ctx, conn)
 	if err != nil {
 		return x, err
 	}
 	for _, o := range want {
-		if !slices.ContainsFunc(have, o.equal) {
+		if !slices.ContainsFunc(existing, o.equal) {
 			x.Differs = append(x.Differs, o.kind+" "+o.name)
 		}
 	}

@@ -53,7 +53,7 @@ func TestRestoreCanBeKilledAnywhere(t *testing.T) {
 	for _, point := range append(restoreFaultPoints, "begun") {
 		t.Run(point, func(t *testing.T) {
 			path, saved := newNodeWithBackup(t)
-			was := nodeOf(t, path)
+			before := nodeOf(t, path)
 			cmd := command(t, "restore", path)
 			cmd.Env = append(cmd.Env, "POSTRIDER_TEST_KILL_AT="+point)
 			if err := cmd.Run(); cmd.ProcessState.String() != "signal: killed" {
@@ -77,14 +77,14 @@ func TestRestoreCanBeKilledAnywhere(t *testing.T) {
 					from, want, kept = path, "a b c renewed renewed", ""
 					fallthrough
 				case point == "replaced":
-					if got != strings.TrimSuffix(want, " renewed") && got != want || n.Epoch <= was.Epoch || n.Older != "" {
-						t.Errorf("%q, %+v, was %+v", got, n, was)
+					if got != strings.TrimSuffix(want, " renewed") && got != want || n.Epoch <= before.Epoch || n.Older != "" {
+						t.Errorf("%q, %+v, was %+v", got, n, before)
 					}
 					if kept != "" {
 						kept = want
 					}
-				case got != "a b c" || n != was:
-					t.Errorf("%q, %+v, was %+v", got, n, was)
+				case got != "a b c" || n != before:
+					t.Errorf("%q, %+v, was %+v", got, n, before)
 				}
 			}
 			out, err := runRestore(t, from, path, RestoreOptions{})
@@ -92,8 +92,8 @@ func TestRestoreCanBeKilledAnywhere(t *testing.T) {
 				t.Fatalf("again: %v", err)
 			}
 			wantActions(t, path, want)
-			if out.Kept != "" {
-				if got := actions(t, out.Kept); got != kept {
+			if out.OldPath != "" {
+				if got := actions(t, out.OldPath); got != kept {
 					t.Errorf("kept: %q, want %q", got, kept)
 				}
 			}

@@ -29,8 +29,8 @@ func TakeLock(path, holder string) (*Lock, error) {
 		}
 		b := make([]byte, 256)
 		n, _ := f.Read(b)
-		if who := strings.TrimSpace(string(b[:n])); who != "" {
-			return nil, fmt.Errorf("%s: %w by %s", path, ErrLocked, who)
+		if current := strings.TrimSpace(string(b[:n])); current != "" {
+			return nil, fmt.Errorf("%s: %w by %s", path, ErrLocked, current)
 		}
 		return nil, fmt.Errorf("%s: %w", path, ErrLocked) // by one that is just writing its words
 	}
@@ -44,7 +44,8 @@ func TakeLock(path, holder string) (*Lock, error) {
 	return &Lock{f}, nil
 }
 
-// Stands says whether the lock still keeps others away: not when its file was removed, for the next one makes another.
+// Stands reports whether the lock still excludes other processes. It does not once its file was removed, because the next
+// process creates another. The name is public through outbox.Lock.
 func (l *Lock) Stands() bool {
 	own, err := l.f.Stat()
 	if err != nil {
@@ -54,9 +55,9 @@ func (l *Lock) Stands() bool {
 	return err == nil && os.SameFile(own, exists)
 }
 
-// Held says whether a process holds the lock at path, or was killed while it did. It leaves the lock alone: one that tries to
+// LockHasHolder says whether a process holds the lock at path, or was killed while it did. It leaves the lock alone: one that tries to
 // take it meanwhile gets it.
-func Held(path string) bool {
+func LockHasHolder(path string) bool {
 	f, err := os.Stat(path)
 	return err == nil && f.Size() > 0 || err != nil && !errors.Is(err, os.ErrNotExist)
 }
@@ -64,16 +65,16 @@ func Held(path string) bool {
 // Release gives the lock up and takes the holder's words with it. The file stays: removing it would let two processes hold
 // locks on two files of one name.
 func (l *Lock) Release() error {
-	_ = l.f.Truncate(0) // words that stay only have Held say yes
+	_ = l.f.Truncate(0) // if this fails, LockHasHolder stays true, which is safe
 	// Close alone keeps the lock while a child process that is being started still has a copy of the descriptor.
 	_ = syscall.Flock(int(l.f.Fd()), syscall.LOCK_UN)
 	return l.f.Close()
 }
 
-// Holder says who has the lock file of a database with this ending (.node, .relay), in the holder's own words, and whether
+// LockHolder says who has the lock file of a database with this ending (.node, .relay), in the holder's own words, and whether
 // that process still runs; "": nobody, or it ended in order. Only where the holder was killed is the lock taken for a
 // moment, to find that out.
-func Holder(db, suffix string) (who string, runs bool, err error) {
+func LockHolder(db, suffix string) (current string, runs bool, err error) {
 	abs, err := realPath(db)
 	if err != nil {
 		return "", false, err
@@ -88,14 +89,14 @@ func Holder(db, suffix string) (who string, runs bool, err error) {
 	defer f.Close()
 	b := make([]byte, 256)
 	n, _ := f.Read(b)
-	if who = strings.TrimSpace(string(b[:n])); who == "" {
+	if current = strings.TrimSpace(string(b[:n])); current == "" {
 		return "", false, nil
 	}
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return who, true, nil
+		return current, true, nil
 	}
-	return who, false, err
+	return current, false, err
 }
 
 // takeLocks takes the lock files of a database's long-running processes until unlock is called, or fails with ErrLocked.

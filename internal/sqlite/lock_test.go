@@ -26,7 +26,7 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait()
-	if !Held(path) {
+	if !LockHasHolder(path) {
 		t.Error("nothing tells that the holder was killed")
 	}
 	l, err := TakeLock(path, "me")
@@ -52,7 +52,7 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 	if err != nil || l.Stands() || !other.Stands() {
 		t.Errorf("after its file was removed another one has it: %v", err)
 	}
-	if err := errors.Join(l.Release(), other.Release()); err != nil || Held(path) || Held(path+".none") {
+	if err := errors.Join(l.Release(), other.Release()); err != nil || LockHasHolder(path) || LockHasHolder(path+".none") {
 		t.Errorf("it is still held after its release: %v", err)
 	}
 	third, thirdCmd, resume := startProgram(t, "lock", path)
@@ -91,7 +91,7 @@ func TestHolderOfALock(t *testing.T) {
 	db := filepath.Join(t.TempDir(), "test.db")
 	want := func(when, who string, runs bool) {
 		t.Helper()
-		if w, r, err := Holder(db, ".node"); err != nil || w != who || r != runs {
+		if w, r, err := LockHolder(db, ".node"); err != nil || w != who || r != runs {
 			t.Errorf("%s: %q, %t, %v", when, w, r, err)
 		}
 	}

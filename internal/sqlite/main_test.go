@@ -91,7 +91,7 @@ func printResult(n int64, err error) {
 	switch {
 	case err == nil:
 		fmt.Println("in", n)
-	case errors.Is(err, ErrUnknown):
+	case errors.Is(err, ErrCommitUnknown):
 		fmt.Println("unknown", n)
 	default:
 		fmt.Println("not", n, err)

@@ -56,10 +56,10 @@ func TestOpenRefusesUntouched(t *testing.T) {
 	t.Parallel()
 	ours := fmt.Sprintf("PRAGMA application_id = %d", rowsSchema.AppID)
 	for _, c := range []struct {
-		name string
-		make func(t *testing.T, path string)
-		want error
-		says string
+		name     string
+		make     func(t *testing.T, path string)
+		want     error
+		wantText string
 	}{
 		{"text", func(t *testing.T, path string) { writeBytes(t, path, []byte("dear diary\n")) }, ErrForeign, "is not a database"},
 		{"one byte", func(t *testing.T, path string) { writeBytes(t, path, []byte("x")) }, ErrForeign, "is not a database"},
@@ -81,7 +81,7 @@ func TestOpenRefusesUntouched(t *testing.T) {
 			before := snapshot(t, filepath.Dir(path))
 			for _, o := range []Options{{}, {Create: true}, {ReadOnly: true}} {
 				_, err := Open(t.Context(), path, rowsSchema, o)
-				if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.says) || !strings.Contains(err.Error(), path) {
+				if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.wantText) || !strings.Contains(err.Error(), path) {
 					t.Errorf("%+v: %v", o, err)
 				}
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestBulkGivesWayAndIsNotStarved(t *testing.T) {
+func TestBulkWritesYieldAndAreNotStarved(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	for _, c := range []struct {

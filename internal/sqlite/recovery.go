@@ -65,7 +65,7 @@ func (w *writer) resolveCommit(seq int64, cause error) (committed bool, err erro
 			w.log.Error("fate of a commit is still unknown", "err", err)
 		}
 		if !w.sleep(backoff.Limit(failures)) {
-			return false, ErrUnknown
+			return false, ErrCommitUnknown
 		}
 	}
 }

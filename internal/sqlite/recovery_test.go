@@ -88,7 +88,7 @@ func TestFailedCommitIsResolved(t *testing.T) {
 			if c.in {
 				wantAnswers(t, errs, isNil)
 			} else {
-				wantAnswers(t, errs, func(err error) bool { return err != nil && !errors.Is(err, ErrUnknown) })
+				wantAnswers(t, errs, func(err error) bool { return err != nil && !errors.Is(err, ErrCommitUnknown) })
 			}
 			if hasRow(t, s, 2) != c.in {
 				t.Errorf("row 2 is there: %v, want %v", !c.in, c.in)
@@ -134,8 +134,8 @@ func TestNobodyIsAnsweredWhileACommitIsUnknown(t *testing.T) {
 		for i := range int64(3) {
 			go func() { answers <- s.Write(context.Background(), insert(i+1)) }()
 		}
-		was := f.hit("connect")
-		eventually(t, "the writer tries again and again", func() bool { return f.hit("connect") > was+4 })
+		before := f.hit("connect")
+		eventually(t, "the writer tries again and again", func() bool { return f.hit("connect") > before+4 })
 		select {
 		case err := <-answers:
 			t.Fatalf("answered %v", err)
@@ -167,12 +167,12 @@ func TestCloseWhileACommitIsUnknownSaysSo(t *testing.T) {
 		f.set("checkpoint", math.MaxInt)
 		answer := make(chan error, 1)
 		go func() { answer <- s.Write(context.Background(), insert(1)) }()
-		was := f.hit("checkpoint")
-		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > was+2 })
+		before := f.hit("checkpoint")
+		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > before+2 })
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
-		if err := <-answer; !errors.Is(err, ErrUnknown) {
+		if err := <-answer; !errors.Is(err, ErrCommitUnknown) {
 			t.Errorf("answered %v", err)
 		}
 		if s = open(t, path, Options{}); !hasRow(t, s, 1) {
@@ -183,7 +183,7 @@ func TestCloseWhileACommitIsUnknownSaysSo(t *testing.T) {
 
 // A COMMIT that is in although it failed may stand on pages that the kernel holds as clean: its answer waits until they
 // are in the main file, which a reader of the WAL delays.
-func TestUnknownCommitThatIsInWaitsForReaders(t *testing.T) {
+func TestUnknownCommitThatSucceededWaitsForReaders(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaults()
@@ -202,8 +202,8 @@ func TestUnknownCommitThatIsInWaitsForReaders(t *testing.T) {
 		f.set("committed", 1)
 		answer := make(chan error, 1)
 		go func() { answer <- s.Write(context.Background(), insert(2)) }()
-		was := f.hit("checkpoint")
-		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > was+3 })
+		before := f.hit("checkpoint")
+		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > before+3 })
 		select {
 		case err := <-answer:
 			t.Fatalf("answered %v", err)
@@ -232,7 +232,7 @@ func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
 		}
 	})
 	f.set("commit", 1)
-	if err := s.Write(t.Context(), insert(1)); err == nil || errors.Is(err, ErrUnknown) {
+	if err := s.Write(t.Context(), insert(1)); err == nil || errors.Is(err, ErrCommitUnknown) {
 		t.Errorf("answered %v", err)
 	}
 	f.when("connect", nil)
@@ -262,7 +262,7 @@ func TestBrokenConnectionIsReplaced(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
 	breaks := func(_ context.Context, tx *Tx) error { return tx.conn.Close() }
-	if err := s.Write(t.Context(), breaks); err == nil || errors.Is(err, ErrUnknown) {
+	if err := s.Write(t.Context(), breaks); err == nil || errors.Is(err, ErrCommitUnknown) {
 		t.Errorf("a unit without a connection was answered %v", err)
 	}
 	wantAnswers(t, writeGroup(t, s, insert(1), breaks, insert(2)), isNil, func(err error) bool { return err != nil }, isNil)

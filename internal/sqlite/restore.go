@@ -30,8 +30,8 @@ var ErrBackup = errors.New("read the backup")
 // RestoreOptions of Restore; the zero value works.
 type RestoreOptions struct {
 	Logger *slog.Logger
-	// Known asks others which epoch of the node they have seen; nil: nobody is asked.
-	Known func(ctx context.Context, node string) (epoch int64, err error)
+	// LookUpEpoch asks others which epoch of the node they have seen; nil: nobody is asked.
+	LookUpEpoch func(ctx context.Context, node string) (epoch int64, err error)
 
 	fault func(point string) error // as in Options
 }
@@ -41,15 +41,15 @@ type Restored struct {
 	Node        string
 	Epoch       int64  // that begins
 	BackupEpoch int64  // of the backup
-	Kept        string // where the database is that was there before; "": there was none, or it lives on
+	OldPath     string // where the database is that was there before; "": there was none, or it lives on
 }
 
 // Renew is a restore's part of the transaction that begins epoch; was is that of the backup.
-type Renew func(ctx context.Context, tx *Tx, epoch, was int64) error
+type Renew func(ctx context.Context, tx *Tx, epoch, backupEpoch int64) error
 
 // Restore makes the node's database at path from the backup file, or, where both are the same file, begins a new life of
 // it in place. The new epoch is above that of the backup, of the epoch file, of the database that is replaced, above what
-// Known says and the seconds since 1970. Neither node nor relay runs meanwhile: ErrLocked; nor has any other process the old
+// LookUpEpoch says and the seconds since 1970. Neither node nor relay runs meanwhile: ErrLocked; nor has any other process the old
 // database open: ErrBusy. ErrNotFound, ErrForeign and ErrNewer are about file, which is only read, unless it is the database
 // itself. ErrOtherNode and ErrSideFile are about path.
 //
@@ -87,8 +87,8 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 	if r.node, err = nodeName(ctx, from); err != nil {
 		return Restored{}, fmt.Errorf("%w: %w", ErrBackup, openError(file, err))
 	}
-	if o.Known != nil { // before the work, which may take long
-		if r.knownEpoch, err = o.Known(ctx, r.node); err != nil {
+	if o.LookUpEpoch != nil { // before the work, which may take long
+		if r.knownEpoch, err = o.LookUpEpoch(ctx, r.node); err != nil {
 			return Restored{}, err
 		}
 	}
@@ -111,7 +111,7 @@ type restore struct {
 	path, abs  string
 	renew      Renew
 	node       string // of the backup
-	knownEpoch int64  // epoch, by Known
+	knownEpoch int64  // epoch, from LookUpEpoch
 }
 
 // lock keeps nodes and relays from starting until unlock is called.
@@ -167,7 +167,7 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 	var sidecar epochFile
 	out, sidecar, err = r.prepare(ctx, from, next, old)
 	if err == nil {
-		out.Kept, err = r.swap(ctx, next, fmt.Sprintf("%s.before-%d", r.abs, out.Epoch), readable)
+		out.OldPath, err = r.swap(ctx, next, fmt.Sprintf("%s.before-%d", r.abs, out.Epoch), readable)
 	}
 	if err == nil {
 		err = errors.Join(r.fault("replaced"), sidecar.write(r.abs)) // else the next process to open it does that
@@ -239,7 +239,7 @@ func (r *restore) readTargetEpoch(ctx context.Context) (epoch int64, readable bo
 		return 0, false, err
 	case errors.Is(err, ErrForeign):
 		id, _, tables, unreadable := readHeader(ctx, r.abs, "&immutable=1")
-		if _, none := os.Stat(epochPath(r.abs)); none != nil || unreadable == nil && id != r.schema.AppID && tables > 0 {
+		if _, statErr := os.Stat(epochPath(r.abs)); statErr != nil || unreadable == nil && id != r.schema.AppID && tables > 0 {
 			return 0, false, err
 		}
 	}
@@ -309,26 +309,26 @@ const workDirSuffix = ".restoring"
 
 // createWorkDir creates and locks the work directory. It replaces any that a killed restore left.
 func (r *restore) createWorkDir() (cleanup func() error, err error) {
-	dir, hidden := filepath.Dir(r.abs), "."+filepath.Base(r.abs)+workDirSuffix+"." // its lock comes before its name
+	dir, prefix := filepath.Dir(r.abs), "."+filepath.Base(r.abs)+workDirSuffix+"." // its lock comes before its name
 	list, err := os.ReadDir(dir)
 	for _, entry := range list {
-		if err == nil && strings.HasPrefix(entry.Name(), hidden) {
+		if err == nil && strings.HasPrefix(entry.Name(), prefix) {
 			err = os.RemoveAll(filepath.Join(dir, entry.Name()))
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	made, err := os.MkdirTemp(dir, hidden+"*")
+	tmp, err := os.MkdirTemp(dir, prefix+"*")
 	if err != nil {
 		return nil, err
 	}
-	l, err := TakeLock(filepath.Join(made, "lock"), fmt.Sprint(os.Getpid()))
+	l, err := TakeLock(filepath.Join(tmp, "lock"), fmt.Sprint(os.Getpid()))
 	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(made))
+		return nil, errors.Join(err, os.RemoveAll(tmp))
 	}
-	if err := errors.Join(os.RemoveAll(r.abs+workDirSuffix), os.Rename(made, r.abs+workDirSuffix)); err != nil {
-		return nil, errors.Join(err, l.Release(), os.RemoveAll(made))
+	if err := errors.Join(os.RemoveAll(r.abs+workDirSuffix), os.Rename(tmp, r.abs+workDirSuffix)); err != nil {
+		return nil, errors.Join(err, l.Release(), os.RemoveAll(tmp))
 	}
 	return func() error { return errors.Join(os.RemoveAll(r.abs+workDirSuffix), l.Release()) }, nil
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-func auditRestore(ctx context.Context, tx *Tx, epoch, was int64) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject) VALUES (?, 'renewed', ?)", tx.NowUS, fmt.Sprint(epoch, was))
+func auditRestore(ctx context.Context, tx *Tx, epoch, backupEpoch int64) error {
+	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject) VALUES (?, 'renewed', ?)", tx.NowUS, fmt.Sprint(epoch, backupEpoch))
 	return err
 }
 
@@ -52,7 +52,7 @@ func newNodeWithBackup(t *testing.T) (path, saved string) {
 func closeNode(t *testing.T, s *Store) {
 	t.Helper()
 	n, err := ReadNode(t.Context(), s)
-	if err := errors.Join(err, Note(t.Context(), s, n), s.Close()); err != nil {
+	if err := errors.Join(err, UpdateEpochFile(t.Context(), s, n), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -67,7 +67,7 @@ func wantActions(t *testing.T, path, want string) Node {
 	return n
 }
 
-func TestRestoreBeginsANewLife(t *testing.T) {
+func TestRestoreBeginsANewEpoch(t *testing.T) {
 	t.Parallel()
 	path, saved := newNodeWithBackup(t)
 	before := nodeOf(t, path)
@@ -85,14 +85,14 @@ func TestRestoreBeginsANewLife(t *testing.T) {
 	if fi, err := os.Stat(path); err != nil || fi.Mode() != 0o640 {
 		t.Errorf("%v, %v", fi.Mode(), err)
 	}
-	if got := actions(t, out.Kept); got != "a b c" {
+	if got := actions(t, out.OldPath); got != "a b c" {
 		t.Errorf("the old database is kept with %q", got)
 	}
 	if got := actions(t, saved); got != "a b" {
 		t.Errorf("the backup has %q", got)
 	}
 	second, err := runRestore(t, path, path, RestoreOptions{}) // of itself
-	if err != nil || second.Epoch <= out.Epoch || second.BackupEpoch != out.Epoch || second.Kept != "" {
+	if err != nil || second.Epoch <= out.Epoch || second.BackupEpoch != out.Epoch || second.OldPath != "" {
 		t.Errorf("in place: %+v, %v", second, err)
 	}
 	wantActions(t, path, "a b renewed renewed")
@@ -103,7 +103,7 @@ func TestRestoreBeginsANewLife(t *testing.T) {
 		t.Error("left behind: the folder")
 	}
 	fresh := filepath.Join(t.TempDir(), "fresh.db") // where there was nothing
-	if third, err := runRestore(t, saved, fresh, RestoreOptions{}); err != nil || third.Kept != "" {
+	if third, err := runRestore(t, saved, fresh, RestoreOptions{}); err != nil || third.OldPath != "" {
 		t.Errorf("%+v, %v", third, err)
 	}
 	if n := wantActions(t, fresh, "a b renewed"); n.Instance == before.Instance {
@@ -119,7 +119,7 @@ func TestEpochOfARestoreIsAboveAllThatIsKnown(t *testing.T) {
 			writeBytes(t, epochPath(path), fmt.Appendf(nil, `{"epoch":%d,"instance":"x"}`, future))
 		},
 		"others": func(_ string, future int64, o *RestoreOptions) {
-			o.Known = func(_ context.Context, node string) (int64, error) {
+			o.LookUpEpoch = func(_ context.Context, node string) (int64, error) {
 				if node != "n1" {
 					t.Errorf("asked for %q", node)
 				}
@@ -171,7 +171,7 @@ func TestRestoreThatFailsLeavesTheOldDatabase(t *testing.T) {
 			t.Errorf("%s: %s", point, n.Older)
 		}
 	}
-	failing := RestoreOptions{Known: func(context.Context, string) (int64, error) { return 0, errors.New("nobody answers") }}
+	failing := RestoreOptions{LookUpEpoch: func(context.Context, string) (int64, error) { return 0, errors.New("nobody answers") }}
 	if _, err := runRestore(t, saved, path, failing); err == nil {
 		t.Error("nobody answers: no error")
 	}
@@ -262,7 +262,7 @@ func TestDamagedDatabaseIsReplacedAndKept(t *testing.T) {
 	}
 	wantActions(t, path, "a b renewed")
 	for suffix, want := range map[string]string{"": damaged, "-wal": "perhaps of use"} {
-		if b, err := os.ReadFile(out.Kept + suffix); err != nil || string(b) != want {
+		if b, err := os.ReadFile(out.OldPath + suffix); err != nil || string(b) != want {
 			t.Errorf("kept%s: %d bytes, %v", suffix, len(b), err)
 		}
 	}
@@ -306,7 +306,7 @@ func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
 	first := nodeOf(t, path)
 	s := mustOpenNode(t, path)
 	writeAudit(t, s, "d")
-	if err := Note(t.Context(), s, first); err != nil {
+	if err := UpdateEpochFile(t.Context(), s, first); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil { // without a last note
@@ -319,7 +319,7 @@ func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
 	if err := os.Remove(epochPath(path)); err != nil { // while it runs
 		t.Fatal(err)
 	}
-	if err := errors.Join(Note(t.Context(), s, first), s.Close()); err != nil {
+	if err := errors.Join(UpdateEpochFile(t.Context(), s, first), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if n := nodeOf(t, path); n != first {
@@ -347,7 +347,7 @@ func TestRestoreKeepsTheOldWAL(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantActions(t, left, "a b renewed")
-	if got := actions(t, out.Kept); got != "a b c late" {
+	if got := actions(t, out.OldPath); got != "a b c late" {
 		t.Errorf("kept: %q", got)
 	}
 }

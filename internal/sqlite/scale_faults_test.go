@@ -10,8 +10,8 @@ func TestUpgradeFailsWithoutAChangeFull(t *testing.T) {
 	testUpgradeFailsWithoutAChange(t, 1)
 }
 
-func TestWriteRacingCloseNeitherHangsNorLiesFull(t *testing.T) {
-	testWriteRacingCloseNeitherHangsNorLies(t, 100)
+func TestWriteRacingCloseReportsItsOutcomeFull(t *testing.T) {
+	testWriteRacingClose(t, 100)
 }
 
 func TestProcessesThatCreateOneFileAtOnceAgreeFull(t *testing.T) {

@@ -81,11 +81,11 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	}
 	if err == nil && from < schema.Version {
 		wall, uptime := o.Clocks.read()
-		moment := strings.NewReplacer(":wall", fmt.Sprint(wall), ":up", fmt.Sprint(uptime))
+		clocks := strings.NewReplacer(":wall", fmt.Sprint(wall), ":up", fmt.Sprint(uptime))
 		fill := Fill{}
 		for _, f := range schema.upgradesFrom(from) {
 			for column, value := range f {
-				fill[column] = moment.Replace(value)
+				fill[column] = clocks.Replace(value)
 			}
 		}
 		err = up.applySchema(ctx, want, fill)
@@ -125,20 +125,20 @@ func (u *upgrader) exec(ctx context.Context, statement string, args ...any) {
 }
 
 func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fill) error {
-	have, err := readObjects(ctx, u.conn)
+	existing, err := readObjects(ctx, u.conn)
 	if err != nil {
 		return err
 	}
-	for _, o := range have {
+	for _, o := range existing {
 		if o.kind != "table" && !slices.ContainsFunc(want, o.equal) {
 			u.exec(ctx, "DROP "+o.kind+" "+o.quoted())
 		}
 	}
 	for _, o := range want {
-		if o.kind != "table" || slices.ContainsFunc(have, o.equal) && !fill.covers(o.name) {
+		if o.kind != "table" || slices.ContainsFunc(existing, o.equal) && !fill.covers(o.name) {
 			continue
 		}
-		if !slices.ContainsFunc(have, func(h schemaObject) bool { return h.kind == "table" && h.name == o.name }) {
+		if !slices.ContainsFunc(existing, func(h schemaObject) bool { return h.kind == "table" && h.name == o.name }) {
 			u.exec(ctx, o.sql)
 			continue
 		}
@@ -149,11 +149,11 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 	if u.err != nil {
 		return u.err
 	}
-	if have, err = readObjects(ctx, u.conn); err != nil {
+	if existing, err = readObjects(ctx, u.conn); err != nil {
 		return err
 	}
 	for _, o := range want { // the indexes of a table went with its old form
-		if !slices.ContainsFunc(have, o.equal) {
+		if !slices.ContainsFunc(existing, o.equal) {
 			u.exec(ctx, o.sql)
 		}
 	}
@@ -176,7 +176,7 @@ func (u *upgrader) rebuildTable(ctx context.Context, table schemaObject, fill Fi
 	if u.err != nil {
 		return u.err
 	}
-	had, err := u.columns(ctx, old.name)
+	oldColumns, err := u.columns(ctx, old.name)
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (u *upgrader) rebuildTable(ctx context.Context, table schemaObject, fill Fi
 		switch value, ok := fill[table.name+"."+c]; {
 		case ok:
 			values = append(values, value)
-		case slices.Contains(had, c):
+		case slices.Contains(oldColumns, c):
 			values = append(values, c)
 		default:
 			continue

@@ -117,8 +117,8 @@ func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
 		if err := s.Write(t.Context(), forceWALCheck(s, insertBlob(i+1, 64<<10))); err != nil {
 			t.Fatal(err)
 		}
-		was := size
-		if size = walSize(t, s); size < was {
+		previous := size
+		if size = walSize(t, s); size < previous {
 			emptied++
 		}
 		largest = max(largest, size)

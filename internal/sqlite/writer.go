@@ -18,7 +18,7 @@ import (
 type Unit func(ctx context.Context, tx *Tx) error
 
 // Write runs unit in a transaction with whatever else is waiting and returns once its fate is known: nil only after the
-// COMMIT that holds it was fsynced; the unit's own error if it refused. With any error but ErrUnknown nothing was changed.
+// COMMIT that holds it was fsynced; the unit's own error if it refused. With any error but ErrCommitUnknown nothing was changed.
 // ctx bounds the wait for a place, not the commit.
 func (s *Store) Write(ctx context.Context, unit Unit) error {
 	s.priority.enter()

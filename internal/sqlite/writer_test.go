@@ -189,7 +189,7 @@ func TestCancelledWhileQueuedNeverRuns(t *testing.T) {
 	}
 }
 
-func TestCancelledWhileTakenWaitsForTheTruth(t *testing.T) {
+func TestCancelledWriteInFlightWaitsForItsResult(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, Options{})
@@ -274,12 +274,12 @@ func TestCloseEndsTheGroupInFlightAndAnswersTheRest(t *testing.T) {
 	}
 }
 
-func TestWriteRacingCloseNeitherHangsNorLies(t *testing.T) {
+func TestWriteRacingCloseReportsItsOutcome(t *testing.T) {
 	t.Parallel()
-	testWriteRacingCloseNeitherHangsNorLies(t, 21)
+	testWriteRacingClose(t, 21)
 }
 
-func testWriteRacingCloseNeitherHangsNorLies(t *testing.T, rounds int) {
+func testWriteRacingClose(t *testing.T, rounds int) {
 	path := newPath(t)
 	newStoreAt := func(create bool) *Store {
 		s, err := Open(t.Context(), path, rowsSchema, Options{Create: create, MaxGroup: 4})
@@ -348,7 +348,7 @@ func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
 }
 
 // A's rows made B a duplicate and left C no room; then A's transaction went down, and A changed its mind.
-func TestUnitsThatMetALostNeighbourRunAgain(t *testing.T) {
+func TestUnitsOfALostTransactionAreRetried(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
 	limitPages(t, s, 6)

@@ -66,7 +66,7 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 		if err != nil {
 			return nil, nil, fmt.Errorf("checkpoint %d: %w", b.ID, err)
 		}
-		if codec != delta.Same {
+		if codec != delta.Unchanged {
 			b.Size = int64(size)
 			bases = append(bases, b)
 		}
@@ -104,7 +104,7 @@ func (s *Encoded) BasesWith(checkpoint, step int64) []Base {
 // not be read; the result is then a full state and can still be stored.
 func EncodeState(ctx context.Context, store *sqlite.Store, step int64, state, previous []byte, previousBases []Base) (Encoded, error) {
 	if state == nil {
-		return Encoded{delta.Stored{Codec: delta.Same}, previousBases}, nil
+		return Encoded{delta.Stored{Codec: delta.Unchanged}, previousBases}, nil
 	}
 	var err error
 	on, bases := previous, basesOf(previousBases, step)
@@ -113,7 +113,7 @@ func EncodeState(ctx context.Context, store *sqlite.Store, step int64, state, pr
 		size += b.Size + baseReadCost
 	}
 	switch {
-	case len(state) < delta.Small || size > 2*int64(len(state)): // a full state costs little more to write and much less to read
+	case len(state) < delta.SmallSize || size > 2*int64(len(state)): // a full state costs little more to write and much less to read
 		on = nil
 	case len(bases) < len(previousBases):
 		on, _, err = ReadState(store.Query(ctx, StateQuery, bases[len(bases)-1].ID))

@@ -118,7 +118,7 @@ func TestHandOverOrder(t *testing.T) {
 }
 
 // A reader that scans between any two statements of a hand-over finds the input in either the inbox or the outbox.
-func TestLookDuringAHandOverFindsTheInput(t *testing.T) {
+func TestScanDuringAHandOverFindsTheInput(t *testing.T) {
 	t.Parallel()
 	f := newHandOverFixture(t)
 	scans := 0
