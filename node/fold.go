@@ -20,7 +20,7 @@ type FoldOptions struct {
 	Broker     Broker
 	TopicRoot  string
 	Tenant     string // the only tenant to store; default all
-	Partitions []int  // from 0 to 15; default all
+	Partitions []int  // from 0 to 15; nil means all
 	RetryMarks bool   // request again the events that were marked as undeliverable
 	Listen     string // metrics and health only
 	Logger     *slog.Logger
@@ -30,7 +30,8 @@ type FoldOptions struct {
 // A missing database is created.
 func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	log, root := cmp.Or(o.Logger, Defaults().Logger), cmp.Or(o.TopicRoot, Defaults().TopicRoot)
-	err = cmp.Or(o.Broker.validate(), optionalName("Name", o.Name), optionalName("Tenant", o.Tenant), optionError("TopicRoot", record.CheckRoot(root)))
+	err = cmp.Or(o.Broker.validate(), optionalName("Name", o.Name), optionalName("Tenant", o.Tenant),
+		optionError("TopicRoot", record.CheckRoot(root)), optionError("Partitions", validatePartitions(o.Partitions)))
 	if err != nil {
 		return err
 	}

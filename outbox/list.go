@@ -46,6 +46,12 @@ type Listed struct {
 // List lists records in order of their commit, at most Limit of them, and says whether there are more. Without shipped
 // ones it reads no more of the table than the branches that have unshipped records make it, however many were shipped.
 func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, err error) {
+	if f.Limit < 0 {
+		return nil, false, fmt.Errorf("list records: limit %d is negative", f.Limit)
+	}
+	if !slices.ContainsFunc(f.States, func(s string) bool { return slices.Contains(States, s) }) {
+		return nil, false, fmt.Errorf("list records: states %v include none of %v", f.States, States)
+	}
 	tx, err := o.store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return nil, false, fmt.Errorf("list records: %w", err)

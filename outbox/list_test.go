@@ -216,3 +216,17 @@ func TestListScansNoTable(t *testing.T) {
 		}
 	}
 }
+
+func TestListRejectsAnUnusableFilter(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	for want, f := range map[string]Filter{
+		`states [] include none of`:        {Limit: 1},
+		`states [unknown] include none of`: {Limit: 1, States: []string{"unknown"}},
+		`limit -1 is negative`:             {Limit: -1, States: States},
+	} {
+		if _, _, err := b.List(t.Context(), f); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got %v, want %q", f, err, want)
+		}
+	}
+}

@@ -138,12 +138,24 @@ type InputFilter struct {
 	Data               bool // include the data
 }
 
+func (f InputFilter) validate() error {
+	switch {
+	case f.Limit < 0:
+		return fmt.Errorf("%w limit: %d is negative", validate.ErrInvalid, f.Limit)
+	case !slices.ContainsFunc(f.States, func(s string) bool { return slices.Contains(InputStates, s) }):
+		return fmt.Errorf("%w states: %v include none of %v", validate.ErrInvalid, f.States, InputStates)
+	case slices.Contains(f.States, InputConsumed) && f.Run == "":
+		return fmt.Errorf("%w states: consumed inputs are listed of one run", validate.ErrInvalid)
+	}
+	return nil
+}
+
 // Inputs lists at most f.Limit inputs, ordered by due time and then by arrival, and reports whether there are more.
 // Consumed inputs are read only if f.States includes them, which requires f.Run. Errors: ErrInvalid, ErrNotFound (f.After
 // is not an input).
 func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []InputInfo, more bool, err error) {
-	if slices.Contains(f.States, InputConsumed) && f.Run == "" {
-		return nil, false, fmt.Errorf("%w states: consumed inputs are listed of one run", validate.ErrInvalid)
+	if err := f.validate(); err != nil {
+		return nil, false, err
 	}
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {

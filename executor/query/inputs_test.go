@@ -2,12 +2,14 @@ package query
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 )
@@ -59,5 +61,32 @@ func findWhileRouted(hosted int) func(*testing.T) {
 				return
 			}
 		}
+	}
+}
+
+func TestInputsRejectsAnUnusableFilter(t *testing.T) {
+	t.Parallel()
+	ctx, store := t.Context(), testkit.NewStore(t, sqlite.Options{})
+	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, "INSERT INTO agent (name, kind, hosted, first_us, last_us) VALUES ('a', 'go', 1, 0, 0)")
+		return err
+	})
+	if err == nil {
+		_, err = inbox.Submit(ctx, store, inbox.Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range []InputFilter{
+		{Limit: 1},
+		{Limit: 1, States: []string{"unknown"}},
+		{Limit: -1, States: []string{InputPending}},
+	} {
+		if _, _, err := Inputs(ctx, store, f); !errors.Is(err, validate.ErrInvalid) {
+			t.Errorf("%+v: %v", f, err)
+		}
+	}
+	if list, _, err := Inputs(ctx, store, InputFilter{Limit: 1, States: []string{"unknown", InputPending}}); err != nil || len(list) != 1 {
+		t.Errorf("an unknown state beside a known one: %+v, %v", list, err)
 	}
 }
