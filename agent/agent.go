@@ -75,7 +75,7 @@ type Effects struct {
 
 // Event is a fact on the run's own topic.
 type Event struct {
-	Type    string
+	Type    string          // required
 	Data    json.RawMessage // nil: null
 	Subject string
 }
@@ -84,7 +84,7 @@ type Event struct {
 type Command struct {
 	Agent     string // NAME, or NAME@NODE
 	Run       string
-	Type      string
+	Type      string          // required
 	ID        string          // the sender's name for it, unique within its run; "" gets one
 	Data      json.RawMessage // nil: null
 	In        time.Duration   // due after; at most one of In and At

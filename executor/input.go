@@ -23,8 +23,14 @@ var (
 )
 
 type (
-	// Input is a message for an agent from outside the node's steps. Tenant, Agent, Type and Data (JSON) are required. An
-	// empty Run or ID is generated. In or AtUS delays it.
+	// Input is a message for an agent from outside the node's steps. Its fields are strings unless noted:
+	//
+	//	Tenant, Agent, Type            required; Agent is NAME or NAME@NODE
+	//	Data []byte                    required; JSON, stored byte for byte
+	//	Run, ID                        generated if empty; ID deduplicates within the run
+	//	Source                         a CloudEvents source, or cli, http, mqtt:<topic>
+	//	In time.Duration, AtUS int64   a delay, or a due time in microseconds since 1970
+	//	Correlation, Causation, Trace  optional; Correlation defaults to the ID
 	Input = inbox.Input
 	// Submitted has the Tenant, Run and ID of a stored input, and says whether it was a Duplicate.
 	Submitted = inbox.Submitted

@@ -2,7 +2,8 @@
 //
 // [Open] opens a node's database and registers its agents, [Node.Run] executes steps and publishes their records, and
 // [Node.Send] stores an input. To read runs or to rewind one, pass [Node.Store] to the packages postrider/executor/query
-// and postrider/executor/admin. The postrider command also works on the database while the program runs.
+// and postrider/executor/admin. The postrider command, or another program that calls [OpenStore], can use the
+// database at the same time.
 //
 // [RunRelay] and [RunFold] run the other two kinds of process.
 //

@@ -14,6 +14,7 @@ var (
 	ErrConflict = executor.ErrConflict // the request contradicts what is stored
 	ErrRefused  = executor.ErrRefused  // one of the Limits is reached; try again later
 
+	ErrNoDatabase  = sqlite.ErrNotFound                   // the file is missing; from OpenStore, RunRelay and fold.Open
 	ErrLocked      = sqlite.ErrLocked                     // another node or fold has the database open
 	ErrStopped     = errors.New("the node has stopped")   // Run has returned, or Close was called
 	ErrNotConsumed = errors.New("input was not consumed") // see Node.Wait

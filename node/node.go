@@ -9,13 +9,9 @@ import (
 	"sync/atomic"
 
 	"postrider/executor"
-	"postrider/internal/sqlite"
 	"postrider/outbox"
 	"postrider/relay"
 )
-
-// Store is the database handle that packages query and admin take.
-type Store = sqlite.Store
 
 // Node is an open node. Its methods are safe for concurrent use.
 type Node struct {
@@ -36,7 +32,8 @@ type Node struct {
 // Open opens the node database in the file at path, creating or upgrading it if necessary. It locks the file against other nodes and
 // registers the agents, so Send works before Run. It does not connect to Options.Broker. The caller must call Close.
 //
-// ctx applies only to opening. Errors include *OptionError and ErrLocked.
+// path is always a file name: there is no in-memory mode. ctx applies only to opening. Errors include *OptionError and
+// ErrLocked.
 func Open(ctx context.Context, path string, o Options) (*Node, error) {
 	o = o.withDefaults()
 	o.Agents = maps.Clone(o.Agents)

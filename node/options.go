@@ -35,7 +35,7 @@ type Options struct {
 	Listen    string // host:port for metrics, health and inputs over HTTP; default off
 	TokenFile string // file with the bearer token for HTTP inputs; required unless Listen is a loopback address
 
-	Logger *slog.Logger // default slog.Default()
+	Logger *slog.Logger // default slog.Default(); to tell several nodes apart, give each its own Logger.With
 	Dev    *Dev         // if set, a broker and a fold run in this process; excludes Broker
 }
 

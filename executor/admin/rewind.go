@@ -17,7 +17,8 @@ import (
 	"postrider/outbox"
 )
 
-// Input is the same type as executor.Input.
+// Input is the same type as executor.Input. Rewinding.Inject uses three of its fields: Type (string) and Data ([]byte with
+// JSON), which are both required, and Source (string).
 type Input = inbox.Input
 
 // Rewinding is a request to rewind a run.

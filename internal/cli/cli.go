@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/sqlite"
+	"postrider/node"
 )
 
 // Main runs the command that os.Args names and returns the exit code.
@@ -122,7 +123,7 @@ func (a *app) withNode(c *cobra.Command, readOnly bool, use func(ctx context.Con
 	ctx, cancel := context.WithTimeout(c.Context(), databaseTimeout)
 	defer cancel()
 	log, flush := bufferWarnings(a.Log)
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: readOnly, Logger: log})
+	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: readOnly, Logger: log})
 	if err != nil {
 		return err
 	}

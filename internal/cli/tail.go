@@ -11,6 +11,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
+	"postrider/node"
 )
 
 // tailFlags holds the options of runs tail.
@@ -63,7 +64,7 @@ The node need not be running. With -o jsonl each line is an object with its kind
 
 // tail polls with short snapshots, because a long-lived reader makes the WAL grow.
 func (a *app) tail(ctx context.Context, o tailFlags) error {
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
+	"postrider/node"
 )
 
 // waitPoll is the interval for polling an input's state; the node cannot wake another process.
@@ -22,7 +23,7 @@ func (e *timeoutError) Is(target error) bool { return target == context.Deadline
 
 // wait waits for the step that consumes an input and prints what it did.
 func (a *app) wait(ctx context.Context, sent executor.Submitted, limit time.Duration) error {
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		return err
 	}
