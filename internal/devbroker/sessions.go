@@ -15,7 +15,7 @@ import (
 	"postrider/internal/retry"
 )
 
-// sessions repairs how mochi keeps and hands over sessions. Five things go wrong in v2.7.9:
+// sessions repairs how mochi keeps and hands over sessions. Six things go wrong in v2.7.9:
 //
 //  1. What waits for an offline session is sent in random order within a second: it is sorted by uint16(Created), and
 //     Created is in seconds. Here Created is a counter, and renumbered from 0 when the session comes back, so that 16
@@ -29,12 +29,14 @@ import (
 //     is refused (0x91) when a waiting message has its id. Here it is hidden from the look-up. An UNSUBSCRIBE is answered
 //     then and not done. Here it is done. (A client that publishes with a session that also receives still loses messages:
 //     a PUBLISH ends the delivery with the same id.)
+//  6. A SUBSCRIBE with a wildcard reads the retained topics without the lock under which publishes and wills change them.
+//     Here they wait for the SUBSCRIBE (TestSubscribeWhileRetainedMessagesChange).
 type sessions struct {
 	mochi.HookBase
 	server   *mochi.Server
 	log      *slog.Logger
 	counter  atomic.Int64
-	takeover sync.RWMutex // read: a publish is under way; write: a session is handed over
+	routing  sync.RWMutex // read: a message or will is being published; write: a session is taken over or subscribes
 	warnMu   sync.Mutex
 	throttle retry.Throttle
 	dropped  int64 // at the last warning
@@ -45,7 +47,7 @@ func (h *sessions) ID() string { return "sessions" }
 func (h *sessions) Provides(b byte) bool {
 	return bytes.IndexByte([]byte{
 		mochi.OnConnectAuthenticate, mochi.OnACLCheck, mochi.OnSessionEstablish, mochi.OnPacketSent, mochi.OnPublish,
-		mochi.OnPacketProcessed, mochi.OnSubscribe, mochi.OnUnsubscribe, mochi.OnPacketEncode,
+		mochi.OnPacketProcessed, mochi.OnSubscribe, mochi.OnUnsubscribe, mochi.OnPacketEncode, mochi.OnWill,
 	}, b) >= 0
 }
 
@@ -62,14 +64,14 @@ func (h *sessions) OnSessionEstablish(cl *mochi.Client, pk packets.Packet) {
 			c.abort() // not old.Stop: that may pass for a DISCONNECT, which withholds the will
 			<-c.ended
 		}
-		h.takeover.Lock()
+		h.routing.Lock()
 		if now, _ := h.server.Clients.Get(cl.ID); now == old || now == nil {
 			old = now
 			break
 		}
-		h.takeover.Unlock() // another connection with this id was faster
+		h.routing.Unlock() // another connection with this id was faster
 	}
-	cl.Net.Conn.(*conn).hold(h.takeover.Unlock)
+	cl.Net.Conn.(*conn).hold(h.routing.Unlock)
 	if old != nil && !old.Properties.Clean && !pk.Connect.Clean {
 		moveInflight(old.State.Inflight, cl.State.Inflight)
 	}
@@ -108,25 +110,33 @@ func (h *sessions) OnPacketSent(cl *mochi.Client, pk packets.Packet, _ []byte) {
 	}
 }
 
-// OnPublish and OnPacketProcessed run around the handing out of a message, on the sender's goroutine.
+// OnPublish runs before a message is delivered to subscribers, on the sender's goroutine.
 func (h *sessions) OnPublish(cl *mochi.Client, pk packets.Packet) (packets.Packet, error) {
-	h.takeover.RLock()
-	cl.Net.Conn.(*conn).hold(h.takeover.RUnlock)
+	h.routing.RLock()
+	cl.Net.Conn.(*conn).hold(h.routing.RUnlock)
 	pk.Created = 1<<16 + h.counter.Add(1)
 	return pk, nil
 }
 
+// OnPacketProcessed releases the lock that OnPublish or OnSubscribe took.
 func (h *sessions) OnPacketProcessed(cl *mochi.Client, pk packets.Packet, _ error) {
-	if pk.FixedHeader.Type == packets.Publish {
-		cl.Net.Conn.(*conn).release()
-		if h.droppedTotal() > 0 {
-			h.warn()
-		}
+	cl.Net.Conn.(*conn).release()
+	if pk.FixedHeader.Type == packets.Publish && h.droppedTotal() > 0 {
+		h.warn()
 	}
+}
+
+// OnWill runs before a will is published. The connection is ending, and the listener then releases the lock.
+func (h *sessions) OnWill(cl *mochi.Client, will mochi.Will) (mochi.Will, error) {
+	h.routing.RLock()
+	cl.Net.Conn.(*conn).hold(h.routing.RUnlock)
+	return will, nil
 }
 
 // OnSubscribe and OnPacketEncode run before and after the look-up of the packet id.
 func (h *sessions) OnSubscribe(cl *mochi.Client, pk packets.Packet) packets.Packet {
+	h.routing.Lock()
+	cl.Net.Conn.(*conn).hold(h.routing.Unlock)
 	cl.Net.Conn.(*conn).subscribeID, pk.PacketID = pk.PacketID, 0
 	return pk
 }
