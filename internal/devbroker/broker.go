@@ -20,25 +20,32 @@ import (
 	"syscall"
 
 	mochi "github.com/mochi-mqtt/server/v2"
+
+	"postrider/internal/freeport"
 )
 
 // Broker is a running broker. It accepts everybody: there is no authentication.
 type Broker struct {
-	server   *mochi.Server
-	sessions *sessions
-	listener *listener
-	close    sync.Once
+	server      *mochi.Server
+	releasePort func() // ends the reservation of an automatic port
+	sessions    *sessions
+	listener    *listener
+	close       sync.Once
 }
 
-// Start listens on addr (host:port; an empty host is 127.0.0.1, an empty addr 127.0.0.1:0) and serves until Close.
-// A nil log is quiet.
+// Start listens on addr (host:port; an empty host is 127.0.0.1) and serves until Close. An empty addr chooses a loopback port
+// and keeps it reserved while the broker is down. A nil log is quiet.
 func Start(addr string, log *slog.Logger) (*Broker, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
 	log = log.With("component", "devbroker")
+	var err error
+	releasePort := func() {}
 	if addr == "" {
-		addr = "127.0.0.1:0"
+		if addr, releasePort, err = freeport.Reserve(); err != nil {
+			return nil, fmt.Errorf("start broker: %w", err)
+		}
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -58,8 +65,9 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 		ClientNetWriteBufferSize: 16 << 10,
 		Logger:                   slog.New(slog.DiscardHandler), // it logs payloads
 	})
-	b := &Broker{server: server, sessions: &sessions{server: server, log: log}}
+	b := &Broker{server: server, releasePort: releasePort, sessions: &sessions{server: server, log: log}}
 	if err := server.AddHook(b.sessions, nil); err != nil {
+		releasePort()
 		return nil, fmt.Errorf("start broker: %w", err)
 	}
 	// server.Serve is not called: its listeners race, and its event loop stops the world every second for $SYS and sorts
@@ -105,5 +113,6 @@ func (b *Broker) Close() {
 	b.close.Do(func() {
 		b.listener.down(true) // mochi's own way panics when clients come meanwhile, and hangs on one that does not read
 		_ = b.server.Close()
+		b.releasePort()
 	})
 }
