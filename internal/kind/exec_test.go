@@ -382,6 +382,16 @@ func TestAnAnswerCountsThoughItsProcessIsGone(t *testing.T) {
 	}
 }
 
+// The agent logs nothing else, because the rate limit could drop the line.
+func TestLongStderrLineIsTruncated(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, `head -c 1000000 /dev/zero | tr '\0' e >&2; echo >&2; `+odd("say", `"next":"wait"`), ExecOptions{})
+	if _, err := h.Step(t.Context(), step("x")); err != nil {
+		t.Fatal(err)
+	}
+	h.waitLog("text="+strings.Repeat("e", maxLogLine)+"\n", 1)
+}
+
 func TestFloodsBlockNobody(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("floods"), ExecOptions{})
@@ -392,7 +402,6 @@ func TestFloodsBlockNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h.waitLog("text="+strings.Repeat("e", maxLogLine)+"\n", 1) // cut
 	if err := h.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
