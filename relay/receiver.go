@@ -61,9 +61,9 @@ type Receiver struct {
 	unmatched prometheus.Counter
 }
 
-// NewReceiver returns a receiver of what comes on the topics of inlets, which Check has passed. The broker's client id must
+// NewReceiver returns a receiver of what comes on the topics of ingress, which Check has passed. The broker's client id must
 // be no publisher's.
-func NewReceiver(box *outbox.Outbox, inlets *record.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
+func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
 	if o.KeepFor == 0 {
 		o.KeepFor = 10 * time.Minute // each new connection has the broker send again what it is owed
 	}
@@ -85,10 +85,10 @@ func NewReceiver(box *outbox.Outbox, inlets *record.Ingress, broker mqtt.Options
 	}
 	v := &Receiver{
 		sessionKey: host,
-		box:        box, ingress: inlets, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
+		box:        box, ingress: ingress, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
 		sub: mqtt.Subscription{
-			Filters:     inlets.Filters(),
-			QoS0Filters: []string{inlets.Topics.SyncFilter(""), inlets.Topics.Receipts(box.Node()), inlets.Topics.NodeStateFilter()},
+			Filters:     ingress.Filters(),
+			QoS0Filters: []string{ingress.Topics.SyncFilter(""), ingress.Topics.Receipts(box.Node()), ingress.Topics.NodeStateFilter()},
 			Buffer:      inboundBuffer,
 		},
 		peerEpochs: map[string]int64{},

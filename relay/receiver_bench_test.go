@@ -51,8 +51,8 @@ func BenchmarkInbound(b *testing.B) {
 		}
 		return out, err
 	}
-	inlets := record.Ingress{Node: bench.NodeName, Public: []string{"a"}}
-	receiver := relay.NewReceiver(n.Box, &inlets, mqtt.Options{Broker: broker.URL(), ClientID: "bench-in"}, receive, relay.ReceiverOptions{})
+	topics := record.Ingress{Node: bench.NodeName, Public: []string{"a"}}
+	receiver := relay.NewReceiver(n.Box, &topics, mqtt.Options{Broker: broker.URL(), ClientID: "bench-in"}, receive, relay.ReceiverOptions{})
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error, 1)
 	go func() {

@@ -223,7 +223,7 @@ func (f *Figures) checkTotals(v *fold.Verification) {
 	for _, w := range v.Findings {
 		f.addFinding("the fold finds a %s in %s (branch %s)", w.What, w.Run, w.Branch)
 	}
-	for what, n := range map[string]int64{"parked": v.Parked, "set aside as malformed": v.Malformed, "given up as a hole": v.Holes} {
+	for what, n := range map[string]int64{"parked": v.Parked, "rejected as malformed": v.Malformed, "given up as a hole": v.Holes} {
 		if n > 0 {
 			f.addFinding("the fold has %d %s", n, what)
 		}

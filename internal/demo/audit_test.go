@@ -63,7 +63,7 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 			want: ErrViolated, wantText: `the fold holds record \d+ of run-\d .*, which was never committed`},
 		{name: "one has two contents", fold: `INSERT INTO record (lsn, ` + column + `) SELECT lsn, branch, prevlsn, 0, ` + strings.TrimPrefix(column, "branch, prevlsn, shown, ") + ` FROM record WHERE id = ` + newest,
 			want: ErrViolated, wantText: `the fold finds a conflict in run-`},
-		{name: "one is no event", fold: `INSERT INTO malformed (topic, reason, at_us, size, payload) VALUES ('t', 'r', 0, 0, x'')`, want: ErrViolated, wantText: "1 set aside as malformed"},
+		{name: "one is no event", fold: `INSERT INTO malformed (topic, reason, at_us, size, payload) VALUES ('t', 'r', 0, 0, x'')`, want: ErrViolated, wantText: "1 rejected as malformed"},
 		{name: "the node commits more", node: `INSERT INTO outbox (branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type, data)
 			SELECT id, head_lsn + 1, 1, 1, head_lsn, 0, 0, 0, 'x', x'00' FROM branch WHERE head_lsn = shipped LIMIT 1`, want: ErrViolated, wantText: `the outbox has \d+ records and counts \d+`},
 		{name: "one is pending", node: `UPDATE branch SET shipped = shipped - 1 WHERE id = (SELECT live FROM run LIMIT 1)`, want: ErrViolated, wantText: "1 records are still pending"},

@@ -37,7 +37,7 @@ type Ingress struct {
 // DefaultTenant owns what is not said to be somebody else's.
 const DefaultTenant = "default"
 
-// Check says what is wrong with the inlets: names, filters, what is there twice, and filters that take in Postrider's own topics.
+// Check says what is wrong with the configuration: names, filters, what is there twice, and filters that take in Postrider's own topics.
 func (in *Ingress) Check() error {
 	if err := CheckName(in.Node); err != nil {
 		return fmt.Errorf("node %w", err)
@@ -80,7 +80,7 @@ func (in *Ingress) Filters() []string {
 	return filters
 }
 
-// Decode makes inputs of a message, one for each inlet that takes its topic; none when no inlet does. It never fails: what is
+// Decode makes inputs of a message, one for each inbox or rule that matches its topic, so possibly none. It never fails: what is
 // wrong with a message is its Fault. Data may be part of payload, which must not be changed while the inputs are in use.
 func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound {
 	m := inboundMessage{topic: topic, payload: payload, retained: retained}
