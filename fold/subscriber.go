@@ -64,13 +64,8 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 			o.Partitions = append(o.Partitions, p)
 		}
 	}
-	if len(o.Partitions) == 0 {
-		return nil, errors.New("fold subscriber: no partition")
-	}
-	for _, p := range o.Partitions {
-		if p < 0 || p >= record.Partitions {
-			return nil, fmt.Errorf("fold subscriber: partition %d is not in 0-%d", p, record.Partitions-1)
-		}
+	if err := record.CheckPartitions(o.Partitions); err != nil {
+		return nil, fmt.Errorf("fold subscriber: %w", err)
 	}
 	if o.MinBackoff == 0 {
 		o.MinBackoff = 200 * time.Millisecond

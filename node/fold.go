@@ -31,7 +31,7 @@ type FoldOptions struct {
 func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	log, root := cmp.Or(o.Logger, Defaults().Logger), cmp.Or(o.TopicRoot, Defaults().TopicRoot)
 	err = cmp.Or(o.Broker.validate(), optionalName("Name", o.Name), optionalName("Tenant", o.Tenant),
-		optionError("TopicRoot", record.CheckRoot(root)), optionError("Partitions", validatePartitions(o.Partitions)))
+		optionError("TopicRoot", record.CheckRoot(root)), optionError("Partitions", record.CheckPartitions(o.Partitions)))
 	if err != nil {
 		return err
 	}

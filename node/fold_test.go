@@ -15,13 +15,13 @@ func TestBadFoldOptionIsNamedAndCreatesNothing(t *testing.T) {
 	t.Parallel()
 	broker := startBroker(t)
 	for want, o := range map[string]FoldOptions{
-		"Broker:":        {},
-		"Name:":          {Broker: broker, Name: "a b"},
-		"Tenant:":        {Broker: broker, Tenant: "a b"},
-		"TopicRoot:":     {Broker: broker, TopicRoot: "a/#"},
-		"Partitions: 16": {Broker: broker, Partitions: []int{0, 16}},
-		"Partitions: -1": {Broker: broker, Partitions: []int{-1}},
-		"Partitions: is": {Broker: broker, Partitions: []int{}},
+		"Broker:":                  {},
+		"Name:":                    {Broker: broker, Name: "a b"},
+		"Tenant:":                  {Broker: broker, Tenant: "a b"},
+		"TopicRoot:":               {Broker: broker, TopicRoot: "a/#"},
+		"Partitions: partition 16": {Broker: broker, Partitions: []int{0, 16}},
+		"Partitions: partition -1": {Broker: broker, Partitions: []int{-1}},
+		"Partitions: no partition": {Broker: broker, Partitions: []int{}},
 	} {
 		path := newPath(t)
 		ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)

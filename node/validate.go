@@ -96,19 +96,6 @@ func (o *Options) validateRecipients() error {
 	return nil
 }
 
-// validatePartitions rejects an empty list, which is more likely a mistake than a request for all partitions.
-func validatePartitions(partitions []int) error {
-	if partitions != nil && len(partitions) == 0 {
-		return errors.New("is empty; use nil for all partitions")
-	}
-	for _, p := range partitions {
-		if p < 0 || p >= record.Partitions {
-			return fmt.Errorf("%d is not between 0 and %d", p, record.Partitions-1)
-		}
-	}
-	return nil
-}
-
 func optionalName(option, name string) error {
 	if name == "" {
 		return nil

@@ -25,6 +25,19 @@ func Partition(tenant, run string) int {
 	return int(h % Partitions)
 }
 
+// CheckPartitions validates a selection of partitions. Nil selects all of them; an empty list is an error.
+func CheckPartitions(partitions []int) error {
+	if partitions != nil && len(partitions) == 0 {
+		return errors.New("no partition")
+	}
+	for _, p := range partitions {
+		if p < 0 || p >= Partitions {
+			return fmt.Errorf("partition %d is not in 0-%d", p, Partitions-1)
+		}
+	}
+	return nil
+}
+
 // ParsePartitions reads a list such as "0-3,7" into ascending numbers without repetition.
 func ParsePartitions(s string) ([]int, error) {
 	var has [Partitions]bool
