@@ -1,6 +1,6 @@
-// Package bench is `postrider bench`: what this machine's disk, and a broker, allow. It measures the parts that serve and fold
-// are made of, as durable as ever, on databases of its own. The Go benchmarks behind README's table use the same Node and the
-// same Step.
+// Package bench implements postrider bench, which measures the performance of this machine's disk and of a broker. It runs the
+// same components as serve and fold, with the same durability, on temporary databases. The Go benchmarks behind
+// docs/performance.md use the same Node and Step.
 package bench
 
 import (
@@ -23,32 +23,32 @@ import (
 )
 
 const (
-	concurrentRuns = 64     // runs
-	maxSteps       = 50_000 // of one measurement: with 2.5 KB each, a fast machine must not fill its disk
-	requiredDisk   = 200e6  // bytes that all of them take
+	concurrentRuns = 64     // runs in the ManyRuns measurement
+	maxSteps       = 50_000 // per measurement; a step writes 2.5 KB, and a fast machine must not fill its disk
+	requiredDisk   = 200e6  // bytes that all measurements need together
 	stepInterval   = 5 * time.Millisecond
 )
 
-// Options of Run; all but Broker are required.
+// Options configures Run. All fields except Broker are required.
 type Options struct {
-	Dir      string        // on whose disk a folder is made, and removed
-	Duration time.Duration // about how long each of the measurements takes, at the most
-	Broker   mqtt.Options  // without a URL: one in this process
-	Topics   record.Topics // all topics are in a level of their own below its root, where no node and no fold listens
+	Dir      string        // directory in which Run creates, and later removes, a temporary directory
+	Duration time.Duration // approximate maximum duration of each measurement
+	Broker   mqtt.Options  // if the URL is empty, Run starts an embedded broker
+	Topics   record.Topics // Run publishes under a random level below the root, where no node or fold subscribes
 	Log      *slog.Logger
-	Progress func(what string, done, of int) // before each measurement
+	Progress func(what string, done, of int) // called before each measurement
 }
 
-// Result is what Run has measured.
+// Result holds the measurements of Run.
 type Result struct {
-	Fsync            []time.Duration // sorted: writing 4 KiB over a part of a file, and its fsync
-	OneRun, ManyRuns float64         // steps a second, of one run and of 64
-	Drain            float64         // records a second that are acknowledged in the outbox
-	Latency          []time.Duration // sorted, of each event: from the recorded time of its step's transaction to that of the fold's
+	Fsync            []time.Duration // sorted times to overwrite 4 KiB of a file and fsync it
+	OneRun, ManyRuns float64         // steps per second with one run and with 64 runs
+	Drain            float64         // records acknowledged in the outbox per second
+	Latency          []time.Duration // sorted, one per event: from the recorded time of the step's transaction to the fold's
 }
 
-// Run measures, and leaves nothing behind, on the disk or at the broker. A broker that cannot be used is an error before
-// anything is measured.
+// Run takes all measurements and leaves nothing behind on the disk or the broker. If it cannot connect to the broker, it returns
+// an error before measuring anything.
 func Run(ctx context.Context, o Options) (r Result, err error) {
 	if o.Broker.Broker == "" {
 		broker, err := devbroker.Start("", o.Log)
@@ -60,17 +60,17 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	}
 	name := "bench-" + strings.ToLower(rand.Text()[:8])
 	o.Topics.Root += "/" + name
-	// Never the given id itself: it may come from the environment of a node, whose session would be cut.
+	// Never use the given client ID unchanged: it may come from a node's environment, and the broker would disconnect that node.
 	o.Broker.ClientID = cmp.Or(o.Broker.ClientID, "postrider") + "-" + name
 	if err := clearSession(ctx, o.Broker); err != nil {
 		return r, err
 	}
 	if o.Dir, err = os.MkdirTemp(o.Dir, "postrider-bench-"); err != nil {
-		return r, fmt.Errorf("make a folder to measure in: %w", err)
+		return r, fmt.Errorf("create benchmark directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.Dir)) }()
 	if d, err := sqlite.DiskOf(filepath.Join(o.Dir, "steps.db")); err == nil && d.FreeBytes < requiredDisk {
-		return r, fmt.Errorf("%w: %.0f MB are left in %s, and it takes %.0f to measure", sqlite.ErrFull, d.FreeBytes/1e6, filepath.Dir(o.Dir), requiredDisk/1e6)
+		return r, fmt.Errorf("%w: %.0f MB free in %s, but the benchmark needs %.0f MB", sqlite.ErrFull, d.FreeBytes/1e6, filepath.Dir(o.Dir), requiredDisk/1e6)
 	}
 	n, err := o.open(ctx, "steps.db")
 	if err != nil {

@@ -29,7 +29,7 @@ func options(t *testing.T) Options {
 	return o
 }
 
-// At a broker that is in use, nothing reaches the topics of nodes and folds, nobody is cut off, and no session stays.
+// On a shared broker, the benchmark does not publish on the topics of nodes and folds, disconnect other clients or leave a session.
 func TestBenchDoesNotDisturbOtherClients(t *testing.T) {
 	t.Parallel()
 	broker, err := devbroker.Start("", nil)

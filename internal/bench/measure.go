@@ -15,7 +15,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// fsync writes as into a WAL that has its size: one page after the other, round and round.
+// fsync times page writes, each followed by an fsync. It overwrites a preallocated file sequentially and wraps around, as SQLite
+// does with a WAL that has reached its full size. The result is sorted.
 func (o Options) fsync(ctx context.Context) (took []time.Duration, err error) {
 	const page, pages, most = 4096, 256, 2000
 	f, err := os.Create(filepath.Join(o.Dir, "fsync"))
@@ -42,7 +43,8 @@ func (o Options) fsync(ctx context.Context) (took []time.Duration, err error) {
 	return took, err
 }
 
-// steps takes rounds that double, since a disk may need a microsecond or a tenth of a second. The last and longest one counts.
+// steps measures steps per second. It doubles the number of steps in each round, because a commit may take anything from a
+// microsecond to 100 ms depending on the disk. It returns the rate of the last and longest round.
 func (o Options) steps(ctx context.Context, n *Node, runs int) (rate float64, err error) {
 	begin := time.Now()
 	for steps := 4 * runs; rate == 0 || 2*steps < maxSteps && time.Since(begin) < o.Duration/2; steps *= 2 {
@@ -58,7 +60,8 @@ func (o Options) steps(ctx context.Context, n *Node, runs int) (rate float64, er
 	return rate, nil
 }
 
-// latency has a node without a backlog take steps at ease, beside its relay and a fold.
+// latency measures the time from an event's commit to its arrival in a fold. It uses a new node without a backlog and starts at
+// most one step per stepInterval while the relay and the fold are running.
 func (o Options) latency(ctx context.Context) (took []time.Duration, err error) {
 	n, err := o.open(ctx, "paced.db")
 	if err != nil {
@@ -94,13 +97,13 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 			return missing, err
 		})
 		if err != nil {
-			return fmt.Errorf("%d of %d events did not come through the broker (may this user publish and subscribe below %s?): %w", missing, events, o.Topics.Root, err)
+			return fmt.Errorf("%d of %d events did not arrive through the broker (check that this user may publish and subscribe under %s): %w", missing, events, o.Topics.Root, err)
 		}
 		return nil
 	}
 	err = RunWithBackground(ctx, sub.Run, func(ctx context.Context) error {
 		return RunWithBackground(ctx, r.Run, func(ctx context.Context) error {
-			if err := pace(ctx, 0); err != nil { // step 1 waits for both to connect, and does not count
+			if err := pace(ctx, 0); err != nil { // step 1 waits for the relay and the fold to connect, so it is not measured
 				return err
 			}
 			return pace(ctx, o.Duration)

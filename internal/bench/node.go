@@ -20,14 +20,14 @@ import (
 	"postrider/relay"
 )
 
-// Names of what a Node holds.
+// Names of the node, agent and tenant in a Node's database.
 const (
 	NodeName  = "bench"
 	AgentName = "a"
 	tenant    = "default"
 )
 
-// Step is the step of all measurements: a new state of 1 KiB, and two events with 300 B of data.
+// Step is the agent used in all measurements. Each step returns 1 KiB of new state and two events with 300 bytes of data each.
 var Step agent.Func = func(_ context.Context, s agent.Step) (agent.Effects, error) {
 	return agent.Effects{
 		State:  padded(s.Number, 1024),
@@ -35,7 +35,7 @@ var Step agent.Func = func(_ context.Context, s agent.Step) (agent.Effects, erro
 	}, nil
 }
 
-// padded is a JSON object of size bytes that holds n.
+// padded returns a JSON object that contains n and is exactly size bytes long.
 func padded(n int64, size int) []byte {
 	b := bytes.Repeat([]byte("x"), size)
 	_ = fmt.Appendf(b[:0], `{"n":%d,"pad":"`, n)
@@ -43,14 +43,14 @@ func padded(n int64, size int) []byte {
 	return b
 }
 
-// Node is a node's database, whose executor and relay run only while they are measured.
+// Node is a node database for benchmarks. Its executor and relay run only during a measurement.
 type Node struct {
 	Store *sqlite.Store
 	Box   *outbox.Outbox
 	log   *slog.Logger
 }
 
-// Open makes a Node at path. The caller closes its Store.
+// Open creates a Node with its database at path. The caller must close the Node's Store.
 func Open(ctx context.Context, path string, o sqlite.Options) (*Node, error) {
 	o.Create = true
 	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(NodeName, path), o)
@@ -58,7 +58,7 @@ func Open(ctx context.Context, path string, o sqlite.Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{store, outbox.New(store, NodeName), o.Logger}
-	e := n.executor(Step, executor.Options{}) // inputs are taken for an agent that was hosted once
+	e := n.executor(Step, executor.Options{}) // run once to register the agent, so that its inputs are accepted
 	err = RunWithBackground(ctx, e.Run, func(ctx context.Context) error {
 		return waitForZero(ctx, func() (int64, error) {
 			if e.Health() != nil {
@@ -83,7 +83,7 @@ func (n *Node) submit(ctx context.Context, run string) error {
 	return err
 }
 
-// Feed stores inputs for so many runs, in turn.
+// Feed stores the given number of inputs, distributed round-robin over the given number of runs.
 func (n *Node) Feed(ctx context.Context, runs, inputs int) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -102,7 +102,8 @@ func (n *Node) Feed(ctx context.Context, runs, inputs int) error {
 	return context.Cause(ctx)
 }
 
-// Steps times an executor with so many workers (0: as many as usual), from its start until so many steps are committed.
+// Steps starts an executor and returns the time it takes to commit the given number of steps. If workers is 0, the executor
+// uses its default.
 func (n *Node) Steps(ctx context.Context, a agent.Agent, workers, steps int) (took time.Duration, err error) {
 	var done atomic.Int64
 	last := make(chan time.Duration, 1)
@@ -151,7 +152,7 @@ func (n *Node) Pace(ctx context.Context, interval, duration time.Duration, notif
 	return took, err
 }
 
-// Relay returns a relay that retains nothing at its broker, and receives nothing.
+// Relay returns a relay that only publishes the Node's records. It leaves no retained messages and receives no inputs.
 func (n *Node) Relay(broker mqtt.Options, topics record.Topics, o relay.Options) *relay.Relay {
 	return relay.New(n.Box, topics, func(ctx context.Context) (relay.Conn, error) {
 		c, err := mqtt.Dial(ctx, broker)
@@ -162,7 +163,7 @@ func (n *Node) Relay(broker mqtt.Options, topics record.Topics, o relay.Options)
 	}, o)
 }
 
-// Shipped counts the records that are acknowledged in the outbox.
+// Shipped returns the number of records that are acknowledged in the outbox.
 func (n *Node) Shipped(ctx context.Context) (records int64, err error) {
 	err = n.Store.Get(ctx, "SELECT COALESCE(sum(shipped - fork_lsn), 0) FROM branch", nil, &records)
 	return records, err
@@ -190,7 +191,7 @@ func (n *Node) Drain(ctx context.Context, r *relay.Relay, duration time.Duration
 			return before + 1 - after, err
 		})
 		if errors.Is(err, errStalled) {
-			err = fmt.Errorf("the broker acknowledges no record (the log says why): %w", err)
+			err = fmt.Errorf("the broker has not acknowledged any record (see the log for the cause): %w", err)
 		}
 		return err
 	})

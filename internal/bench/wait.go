@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// stallTimeout is how long a measurement may make no progress.
+// stallTimeout is how long a measurement may go without progress before it fails.
 const stallTimeout = time.Minute
 
-var errStalled = fmt.Errorf("nothing went on for %s: %w", stallTimeout, context.DeadlineExceeded)
+var errStalled = fmt.Errorf("no progress for %s: %w", stallTimeout, context.DeadlineExceeded)
 
 // RunWithBackground runs background for as long as work takes, and waits for both. If background returns, work is canceled.
 func RunWithBackground(ctx context.Context, background, work func(context.Context) error) error {
@@ -26,7 +26,7 @@ func RunWithBackground(ctx context.Context, background, work func(context.Contex
 	return err
 }
 
-// poll calls check until it is done or fails.
+// poll calls check until check reports done or returns an error, or until ctx is canceled.
 func poll(ctx context.Context, check func() (done bool, err error)) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()

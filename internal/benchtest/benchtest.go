@@ -1,4 +1,4 @@
-// Package benchtest is what the Go benchmarks share: nodes with a backlog, a real broker, and the way to compare.
+// Package benchtest provides fixtures for the Go benchmarks: nodes with a backlog, a Mosquitto broker and paired comparisons.
 package benchtest
 
 import (
@@ -21,7 +21,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// Must ends the test at an error.
+// Must fails the test immediately if err is not nil.
 func Must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -29,7 +29,7 @@ func Must(t testing.TB, err error) {
 	}
 }
 
-// Node makes an empty node.
+// Node creates an empty node that is closed when the test ends.
 func Node(t testing.TB, o sqlite.Options) *bench.Node {
 	t.Helper()
 	n, err := bench.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"), o)
@@ -38,8 +38,8 @@ func Node(t testing.TB, o sqlite.Options) *bench.Node {
 	return n
 }
 
-// Backlog makes a node with so many pending events, and the first record of each run. They are made by real steps of all runs
-// side by side, so that those of one branch lie all over the file.
+// Backlog creates a node with the given number of pending events, plus the first record of each run. All runs execute real steps
+// concurrently, so the records of each branch are scattered across the database file.
 func Backlog(t testing.TB, runs, events int, o sqlite.Options) *bench.Node {
 	t.Helper()
 	n, each := Node(t, o), events/2/runs
@@ -55,7 +55,7 @@ func Backlog(t testing.TB, runs, events int, o sqlite.Options) *bench.Node {
 	return n
 }
 
-// ResetShipped has all records of a node pending again.
+// ResetShipped marks all records of a node as pending again.
 func ResetShipped(t testing.TB, n *bench.Node) {
 	t.Helper()
 	Must(t, n.Store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
@@ -64,8 +64,8 @@ func ResetShipped(t testing.TB, n *bench.Node) {
 	}))
 }
 
-// StepRate is the steps a second of so many runs, all in hand at once, each step of which consumes an input that was stored
-// before the clock ran.
+// StepRate returns the steps per second with the given number of runs, all in flight at once. Each step consumes an input that
+// was stored before timing began.
 func StepRate(t testing.TB, n *bench.Node, a agent.Agent, runs, steps int) float64 {
 	t.Helper()
 	Must(t, n.Feed(t.Context(), runs, steps))
@@ -74,11 +74,11 @@ func StepRate(t testing.TB, n *bench.Node, a agent.Agent, runs, steps int) float
 	return float64(steps) / took.Seconds()
 }
 
-// Compare measures two things in turns, so that a machine with moods meets both. It reports the median of each, in its unit, and
-// as "ratio" the median of the rounds' ratios.
+// Compare alternates between two measurements, so that variations in machine load affect both. It reports the median of each
+// in the given unit, and the median, minimum and maximum of the per-round ratios as "ratio", "ratio-min" and "ratio-max".
 func Compare(b *testing.B, rounds int, unit string, what, against func() float64) {
 	b.Helper()
-	syscall.Sync() // what others left to be written is no part of it
+	syscall.Sync() // flush earlier writes so that they do not affect the measurement
 	var whats, againsts, ratios []float64
 	for range rounds {
 		runtime.GC()
@@ -96,13 +96,13 @@ func Compare(b *testing.B, rounds int, unit string, what, against func() float64
 	b.ReportMetric(ratios[rounds-1], "ratio-max")
 }
 
-// Mosquitto runs a broker in a process of its own, with more lines of configuration. Without one the benchmark is skipped, and
-// make bars says that its row was not measured.
+// Mosquitto starts a Mosquitto process and returns its URL. The lines in more are appended to its configuration. If Mosquitto
+// is not installed, the benchmark is skipped and "make bars" reports its row as not measured.
 func Mosquitto(b *testing.B, more ...string) (url string) {
 	b.Helper()
 	path, err := exec.LookPath("mosquitto")
 	if err != nil {
-		if path, err = exec.LookPath("/usr/sbin/mosquitto"); err != nil { // where Debian puts it, off a user's path
+		if path, err = exec.LookPath("/usr/sbin/mosquitto"); err != nil { // Debian installs it outside a normal user's PATH
 			b.Skip("mosquitto is not installed")
 		}
 	}
@@ -117,11 +117,11 @@ func Mosquitto(b *testing.B, more ...string) (url string) {
 	return "tcp://" + addr
 }
 
-// Start starts a program, which the end of the test kills.
+// Start starts a program that is killed when the test ends.
 func Start(t testing.TB, program string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	Must(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // says that it was killed
+	t.Cleanup(func() { _ = cmd.Wait() }) // the error only reports that the process was killed
 	return cmd
 }
