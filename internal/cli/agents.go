@@ -11,13 +11,13 @@ import (
 	"postrider/internal/record"
 )
 
-// hostAgents turns the values of --agent into agents. No process starts before an agent's first step.
+// hostAgents creates an agent for each value of --agent. An agent starts no process before its first step.
 func hostAgents(specs []string, o kind.ExecOptions) (map[string]agent.Agent, error) {
 	agents := map[string]agent.Agent{}
 	for _, spec := range specs {
 		name, hosted, err := hostAgent(spec, o)
 		if agents[name] != nil {
-			return nil, usagef("agent %s is given twice", name)
+			return nil, usagef("agent %s is specified more than once", name)
 		}
 		if err != nil {
 			return nil, err
@@ -38,7 +38,7 @@ func hostAgent(flag string, o kind.ExecOptions) (name string, hosted kind.Hosted
 	return name, hosted, err
 }
 
-// dryRunAgent starts the agent of one --agent, invokes it for a step that is not committed, and stops it.
+// dryRunAgent starts the agent described by one --agent value, invokes it for a step that is not committed, and stops it.
 func dryRunAgent(ctx context.Context, spec string, topics record.Topics, timeout time.Duration) (*executor.Dry, error) {
 	name, hosted, err := hostAgent(spec, kind.ExecOptions{Procs: 1, StepTimeout: timeout})
 	if err != nil {

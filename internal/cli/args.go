@@ -7,20 +7,21 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// noArgs refuses arguments; of a command with subcommands, an argument is a subcommand that does not exist.
+// noArgs rejects positional arguments. If the command has subcommands, it reports the argument as an unknown subcommand.
 func (a *app) noArgs(c *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:
 		return nil
 	case !c.HasSubCommands():
-		return usagef("%s takes no argument; %q is one too many", c.CommandPath(), args[0])
+		return usagef("%s: unexpected argument %q", c.CommandPath(), args[0])
 	}
 	err := usagef("%s has no command %q", c.CommandPath(), args[0])
 	c.SuggestionsMinimumDistance = 2
-	if suggestions := c.SuggestionsFor(args[0]); len(suggestions) > 0 && suggestions[0] != args[0] { // behind -- nothing is a command
+	// After "--", even a valid command name is an argument. Do not suggest the word that the user has just typed.
+	if suggestions := c.SuggestionsFor(args[0]); len(suggestions) > 0 && suggestions[0] != args[0] {
 		return withHint(err, "did you mean %s?", strings.Join(suggestions, " or "))
 	}
-	return withHint(err, "%s --help lists the commands", c.CommandPath())
+	return withHint(err, "run %s --help to list the commands", c.CommandPath())
 }
 
 // rejectFlags rejects global flags that do not apply to a command. The same settings in the environment are ignored, because
@@ -29,7 +30,7 @@ func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.Posi
 	return func(c *cobra.Command, given []string) error {
 		for _, name := range flags {
 			if c.Flags().Changed(name) {
-				return usagef("%s takes no --%s", c.CommandPath(), name)
+				return usagef("%s does not accept --%s", c.CommandPath(), name)
 			}
 		}
 		a.ignoredFlags = flags
@@ -37,17 +38,17 @@ func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.Posi
 	}
 }
 
-// args wants least to most arguments, which names are for the message.
+// args accepts between least and len(names) positional arguments, none of them empty. Error messages use the names.
 func args(least int, names ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, given []string) error {
 		var err error
 		switch {
 		case len(given) < least:
-			err = usagef("%s: %s is missing", c.CommandPath(), names[len(given)])
+			err = usagef("%s: %s is required", c.CommandPath(), names[len(given)])
 		case len(given) > len(names):
-			err = usagef("%s: %q is one argument too many", c.CommandPath(), given[len(names)])
-		case slices.Contains(given, ""): // an unset variable of a script
-			err = usagef("%s: %s is empty", c.CommandPath(), names[slices.Index(given, "")])
+			err = usagef("%s: unexpected argument %q", c.CommandPath(), given[len(names)])
+		case slices.Contains(given, ""): // usually an unset shell variable
+			err = usagef("%s: %s must not be empty", c.CommandPath(), names[slices.Index(given, "")])
 		default:
 			return nil
 		}
@@ -55,7 +56,7 @@ func args(least int, names ...string) cobra.PositionalArgs {
 	}
 }
 
-// group is a command that is nothing without one of its subcommands.
+// group adds subcommands to c and makes it a usage error to run c without one.
 func (a *app) group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	c.Args = a.noArgs
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -63,7 +64,7 @@ func (a *app) group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command
 		for _, sub := range commands {
 			names = append(names, sub.Name())
 		}
-		return usagef("%s: a command is missing: %s", c.CommandPath(), strings.Join(names, ", "))
+		return usagef("%s: a subcommand is required: %s", c.CommandPath(), strings.Join(names, ", "))
 	}
 	c.AddCommand(commands...)
 	return c

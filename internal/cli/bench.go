@@ -19,7 +19,7 @@ import (
 type benchFlags struct {
 	Dir    string
 	For    time.Duration
-	Broker node.Broker // without a URL: one in this process
+	Broker node.Broker // if the URL is empty, bench starts an embedded broker
 	Topics record.Topics
 }
 
@@ -27,20 +27,28 @@ func (a *app) benchCommand() *cobra.Command {
 	var b benchFlags
 	c := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure what this disk, and a broker, allow",
-		Long: `Measure what an fsync costs on this disk, the steps a second of one run and of 64, how many records a second the relay
-drains, and how long an event takes from its step's transaction to a fold's, at up to 200 steps a second. A step consumes an
-input that was stored before, and commits 1 KiB of state and two events of 300 B, as durably as ever.
+		Short: "Measure disk and broker performance",
+		Long: `Take five measurements:
 
-It works in a folder of its own below --dir, which takes up to 200 MB and is removed. At a broker it sends as fast as it can,
-below TOPIC/bench-RANDOM where no node or fold listens, with client ids of its own, and leaves nothing there.`,
+  fsync            the latency of an fsync on this disk
+  one run          steps per second with a single run
+  64 runs          steps per second with 64 concurrent runs
+  drain            records per second that the relay ships from a backlog
+  commit to fold   the latency of an event from its step's transaction to the fold's, at up to 200 steps per second
+
+Each step consumes a previously stored input and commits 1 KiB of state and two 300-byte events, with the same
+durability as a real node.
+
+The benchmark uses up to 200 MB in a temporary directory under --dir and removes it afterwards. It publishes as fast
+as it can under TOPIC/bench-RANDOM, where no node or fold subscribes. It uses its own client IDs and leaves nothing on
+the broker.`,
 		Example: "  postrider bench\n  postrider bench --dir /var/lib/postrider --broker tcp://broker:1883 -o json",
 		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
 	}
-	c.Flags().StringVar(&b.Dir, "dir", ".", "`FOLDER` on the disk to measure")
-	c.Flags().DurationVar(&b.For, "for", 3*time.Second, "about how long each of the five measurements may take, `DURATION`")
-	brokerFlags(c.Flags(), &b.Broker, " (default one in this process)")
-	c.Flags().Lookup("broker-client-id").Usage = "`ID` that the client ids at the broker begin with (default postrider)"
+	c.Flags().StringVar(&b.Dir, "dir", ".", "`DIRECTORY` on the disk to measure")
+	c.Flags().DurationVar(&b.For, "for", 3*time.Second, "approximate maximum `DURATION` of each measurement, from 100ms to 1m")
+	brokerFlags(c.Flags(), &b.Broker, " (default: an embedded broker)")
+	c.Flags().Lookup("broker-client-id").Usage = "`PREFIX` of the MQTT client IDs (default: postrider)"
 	topicRootFlag(c.Flags(), &b.Topics.Root)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := b.check(); err != nil {
@@ -73,10 +81,10 @@ func (a *app) runBench(ctx context.Context, b benchFlags) (err error) {
 
 func (b *benchFlags) check() error {
 	if b.Dir == "" {
-		return usagef("--dir is empty")
+		return usagef("--dir must not be empty")
 	}
 	if b.For < 100*time.Millisecond || b.For > time.Minute {
-		return usagef("--for: %s is not from 100ms to 1m0s", b.For)
+		return usagef("--for: %s is not between 100ms and 1m0s", b.For)
 	}
 	if err := record.CheckRoot(b.Topics.Root); err != nil {
 		return usagef("--topic-root: %w", err)
@@ -87,7 +95,7 @@ func (b *benchFlags) check() error {
 	return checkBrokerFlags(b.Broker)
 }
 
-// warnings lets nothing less through.
+// warnings is a log handler that drops records below the warning level.
 type warnings struct{ slog.Handler }
 
 func (w warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
@@ -119,12 +127,12 @@ type distribution struct {
 	P50       float64  `json:"p50_seconds"`
 	P99       float64  `json:"p99_seconds"`
 	Max       float64  `json:"max_seconds"`
-	Histogram []bucket `json:"histogram"` // from the first that has any to the last; each reaches twice as far as the one before
+	Histogram []bucket `json:"histogram"` // from the first to the last non-empty bucket; the upper bound doubles each time
 }
 
 type bucket struct {
 	UpTo  float64 `json:"up_to_seconds"`
-	Count int     `json:"count"` // without those of the buckets before
+	Count int     `json:"count"` // not cumulative
 }
 
 func distributionOf(sorted []time.Duration) distribution {
@@ -141,5 +149,5 @@ func distributionOf(sorted []time.Duration) distribution {
 }
 
 func (s distribution) String() string {
-	return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms, max %.2f ms, of %d", s.P50*1e3, s.P99*1e3, s.Max*1e3, s.Count)
+	return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms, max %.2f ms, %d samples", s.P50*1e3, s.P99*1e3, s.Max*1e3, s.Count)
 }

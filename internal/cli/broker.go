@@ -13,25 +13,27 @@ import (
 	"postrider/node"
 )
 
-const brokerHelp = `Files with a password, token, key or certificate for the broker are read for every connection: a new one is taken without a
-restart. What waits at the broker for one --broker-client-id does not come to another.`
+const brokerHelp = `The broker password, key and certificate files are read for every connection, so updated credentials are used without a
+restart. Messages that the broker has queued for one --broker-client-id are not delivered to another.`
 
+// brokerFlags defines the flags for connecting to a broker. It appends more to the help text of --broker.
 func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
-	f.StringVar(&b.URL, "broker", "", "`URL` of the broker: tcp://, mqtt://, tls://, ws://, wss:// or host:port"+more)
-	f.StringVar(&b.User, "broker-user", "", "`NAME` that the broker knows this process by")
-	f.StringVar(&b.PasswordFile, "broker-password-file", "", "`FILE` with the password or token that goes with it, one line; mode 0600 or 0640")
-	f.StringVar(&b.CAFile, "broker-ca", "", "`FILE` with the certificate, in PEM form, of who vouches for the broker (default whom the system trusts)")
-	f.StringVar(&b.CertFile, "broker-cert", "", "`FILE` with this process's own certificate, for a broker that asks for one")
-	f.StringVar(&b.KeyFile, "broker-key", "", "`FILE` with the key of that certificate; mode 0600 or 0640")
-	f.StringVar(&b.ClientID, "broker-client-id", "", "client `ID` at the broker, unique there (default one of the database's own); a node also connects as ID-in and ID-look")
+	f.StringVar(&b.URL, "broker", "", "broker `URL`: tcp://, mqtt://, tls://, ws://, wss:// or host:port"+more)
+	f.StringVar(&b.User, "broker-user", "", "user `NAME` for the broker")
+	f.StringVar(&b.PasswordFile, "broker-password-file", "", "`FILE` with the broker password or token on one line; mode 0600 or 0640")
+	f.StringVar(&b.CAFile, "broker-ca", "", "CA certificate `FILE` for the broker, in PEM format (default: system roots)")
+	f.StringVar(&b.CertFile, "broker-cert", "", "client certificate `FILE` for mutual TLS, in PEM format")
+	f.StringVar(&b.KeyFile, "broker-key", "", "private key `FILE` for --broker-cert; mode 0600 or 0640")
+	f.StringVar(&b.ClientID, "broker-client-id", "",
+		"MQTT client `ID`, unique on the broker; a node also connects as ID-in and ID-look (default: an ID stored in the database)")
 }
 
 func checkBrokerFlags(b node.Broker) error {
 	if b.URL == "" {
-		return usagef("--broker URL is missing")
+		return usagef("--broker URL is required")
 	}
 	if (b.CertFile == "") != (b.KeyFile == "") {
-		return usagef("--broker-cert and --broker-key go together")
+		return usagef("--broker-cert and --broker-key must be used together")
 	}
 	if err := record.CheckText(b.User); err != nil {
 		return usagef("--broker-user: %w", err)
@@ -42,7 +44,8 @@ func checkBrokerFlags(b node.Broker) error {
 	return nil
 }
 
-// brokerOptions refuses, before a database is made, what no session could ever be had with.
+// brokerOptions converts the broker flags to client options. It rejects settings with which no connection could succeed, so
+// that a command fails before it creates a database.
 func brokerOptions(b node.Broker) (mqtt.Options, error) {
 	o := mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
 		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile}
@@ -65,7 +68,7 @@ func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Con
 		if o.ClientID == "" {
 			o.ClientID = fmt.Sprintf("postrider-ask-%s-%d", node, os.Getpid())
 		} else {
-			o.ClientID += "-look" // the node's own would cut off a copy of it that ships
+			o.ClientID += "-look" // the node's own ID would disconnect a copy of the node that is shipping
 		}
 		payload, err := mqtt.Retained(ctx, o, topics.NodeState(node))
 		if err != nil || len(payload) == 0 {

@@ -33,10 +33,11 @@ func Main() int {
 	return code
 }
 
-// Commands returns the command tree, for checking documentation against it.
+// Commands returns the command tree, so that documentation can be generated from it and checked against it.
 func Commands() *cobra.Command { return (&app{Stdout: io.Discard, Stderr: io.Discard}).rootCommand() }
 
-// app is what all commands share. Main fills in the first group; the second is set before a command runs.
+// app holds the state that all commands share. Main sets the standard streams; the flags and the logger are set before a
+// command runs.
 type app struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -47,8 +48,8 @@ type app struct {
 	output     string
 
 	logLevel, logFormat string
-	ignoredFlags        []string // flags that mean nothing to the command that runs
-	fromEnv             []string // flags that have their value from the environment
+	ignoredFlags        []string // global flags that do not apply to the running command
+	fromEnv             []string // flags that were set from the environment
 
 	help helpOutput
 
@@ -60,7 +61,7 @@ type app struct {
 func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	err := inFlagTerms(root.ExecuteContext(ctx))
 	if errors.Is(err, sqlite.ErrForeign) && slices.Contains(a.fromEnv, "db") {
-		hint := "POSTRIDER_DB names this database; --db FILE names another one"
+		hint := "this database was selected by POSTRIDER_DB; use --db FILE to select another"
 		if other := hintOf(err); other != "" {
 			hint = other + "; " + hint
 		}
@@ -69,20 +70,28 @@ func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	return errors.Join(err, a.help.err)
 }
 
-// rootCommand joins the commands under the flags that all of them take.
+// rootCommand builds the command tree and defines the global flags.
 func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "postrider",
-		Short: "Runs agents and carries what they decided to the world over MQTT, also after days without a broker",
-		Long: `Postrider runs agents on an edge or developer machine. Each step of a run (its new state, the input it consumed, all it
-wants exported) is one SQLite transaction; a relay ships the committed records to an MQTT broker, whenever there is one;
-a fold on the other side counts every record exactly once.
+		Short: "Run durable agents and publish their results over MQTT, even after days without a broker",
+		Long: `Postrider runs durable agents on an edge or developer machine. Each step of a run commits its new state, the input it
+consumed and its outgoing records in one SQLite transaction. A relay ships the committed records to an MQTT broker
+whenever the broker is reachable. On the consuming side, a fold counts every event exactly once.
 
-Every flag has an environment variable: POSTRIDER_ and its name in capitals, with _ for -, so POSTRIDER_DB for --db. Of a
-flag that may be repeated, each line is one value. A flag on the command line wins.
+Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
+place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
+command line takes precedence over the environment.
 
-Exit codes: 0 done, or stopped by a signal · 1 failure · 2 wrong usage · 3 not found, or a database that cannot be used ·
-4 conflict · 5 node or broker unreachable · 6 refused for now, try later · 124 timeout.`,
+Exit codes:
+  0    success, or graceful shutdown after a signal
+  1    failure
+  2    usage error
+  3    not found, or the database cannot be used
+  4    conflict
+  5    node or broker unreachable
+  6    temporarily rejected; retry later
+  124  timeout`,
 		Example:           "  postrider dev --agent counter=exec:'python3 counter.py'\n  postrider send counter run-1 --data '{\"hello\": 1}'\n  postrider runs show run-1",
 		Args:              a.noArgs,
 		RunE:              func(c *cobra.Command, _ []string) error { return c.Help() },
@@ -98,15 +107,15 @@ Exit codes: 0 done, or stopped by a signal · 1 failure · 2 wrong usage · 3 no
 		if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 			err = fmt.Errorf("--%s: %q is not %s", bad.GetFlag().Name, bad.GetValue(), expectedValue(bad.GetFlag()))
 		}
-		return withHint(&usageError{err}, "%s --help lists the flags", c.CommandPath())
+		return withHint(&usageError{err}, "run %s --help to list the flags", c.CommandPath())
 	})
 	f := root.PersistentFlags()
 	f.StringVar(&a.db, "db", "postrider.db", "database `FILE`")
-	f.StringVar(&a.tenant, "tenant", "default", "`NAME` of the tenant; where something is listed or counted, '' is all of them")
-	f.StringVarP(&a.output, "output", "o", "table", "`FORM` of the output: table, json or jsonl")
-	f.StringVar(&a.logLevel, "log-level", "info", "least `LEVEL` of log lines on stderr: debug, info, warn or error")
-	f.StringVar(&a.logFormat, "log-format", "text", "`FORM` of log lines: text or json")
-	cobra.EnableCommandSorting = false // help lists them in this order
+	f.StringVar(&a.tenant, "tenant", "default", "tenant `NAME`; in commands that list or count, '' selects all tenants")
+	f.StringVarP(&a.output, "output", "o", "table", "output `FORMAT`: table, json or jsonl")
+	f.StringVar(&a.logLevel, "log-level", "info", "minimum `LEVEL` to log to stderr: debug, info, warn or error")
+	f.StringVar(&a.logFormat, "log-format", "text", "log `FORMAT`: text or json")
+	cobra.EnableCommandSorting = false // help lists commands in the order they are added
 	root.AddCommand(a.demoCommand(), a.devCommand(), a.serveCommand(), a.relayCommand(), a.sendCommand(), a.runsCommand(), a.rewindCommand(), a.inboxCommand(),
 		a.outboxCommand(), a.foldCommand(), a.doctorCommand(), a.backupCommand(), a.restoreCommand(), a.benchCommand(), a.versionCommand())
 	root.AddCommand(a.completion(root))

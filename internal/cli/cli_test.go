@@ -17,13 +17,13 @@ import (
 	"postrider/node"
 )
 
-// invocation is a long-running command that would have run.
+// invocation records the options and databases of an intercepted long-running command.
 type invocation struct {
 	options    any
 	db, foldDB string
 }
 
-// tree is the whole command line; what it would run is recorded.
+// tree builds the command tree. Long-running commands are recorded in ran instead of being run.
 func tree(out *bytes.Buffer) (a *app, root *cobra.Command, ran *[]invocation) {
 	ran = &[]invocation{}
 	a = &app{Stdin: strings.NewReader(""), Stdout: out, Stderr: out}
@@ -92,7 +92,8 @@ func TestObjectKeepsRawBytes(t *testing.T) {
 	}
 }
 
-// DEL, the C1 controls and what turns the direction of writing, which the encoder leaves as they are, are escaped in what is encoded here and nowhere else.
+// encoding/json does not escape DEL, C1 controls or bidirectional controls. The CLI escapes them in the values that it encodes
+// itself, and leaves raw JSON unchanged.
 func TestControlCharactersAreEscapedInJSON(t *testing.T) {
 	text := "a\x7f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069\u00a0é\x1b<&>\xff\U0001f600"
 	want := `"a\u007f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069` + "\u00a0é" + `\u001b<&>\ufffd` + "\U0001f600" + `"`

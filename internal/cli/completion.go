@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	completionTimeout = 2 * time.Second // somebody waits with a finger on the key
+	completionTimeout = 2 * time.Second // the user is waiting at the prompt
 	maxCompletions    = 200
 )
 
-// choices are the values of flags that have few, by the flag's name.
+// choices maps the name of a flag to its fixed set of values.
 var choices = map[string][]string{
 	"output":       {"table", "json", "jsonl"},
 	"log-level":    {"debug", "info", "warn", "error"},
@@ -32,13 +32,13 @@ var choices = map[string][]string{
 	"kind":         kinds,
 }
 
-// completion is `completion`.
+// completion returns the completion command, which has one subcommand per shell.
 func (a *app) completion(root *cobra.Command) *cobra.Command {
 	shell := func(name, needs, install string, write func(io.Writer) error) *cobra.Command {
 		return &cobra.Command{
 			Use:     name,
 			Short:   "Print the completion script for " + name,
-			Long:    "Print the script that has " + name + " complete commands, flags, agents and runs." + needs,
+			Long:    "Print the " + name + " script that completes commands, flags, agents and runs." + needs,
 			Example: install,
 			Args:    a.noArgs,
 			RunE:    func(*cobra.Command, []string) error { return write(a.Stdout) },
@@ -46,12 +46,12 @@ func (a *app) completion(root *cobra.Command) *cobra.Command {
 	}
 	return a.group(&cobra.Command{
 		Use:   "completion",
-		Short: "Print a script that has a shell complete commands, flags, agents and runs",
+		Short: "Print a shell completion script",
 		Example: "  source <(postrider completion bash)\n" +
 			"  postrider completion zsh > \"${fpath[1]}/_postrider\"\n" +
 			"  postrider completion fish > ~/.config/fish/completions/postrider.fish",
 	},
-		shell("bash", " It builds on the package bash-completion.", "  source <(postrider completion bash)\n  postrider completion bash > ~/.local/share/bash-completion/completions/postrider",
+		shell("bash", " It requires the bash-completion package.", "  source <(postrider completion bash)\n  postrider completion bash > ~/.local/share/bash-completion/completions/postrider",
 			func(w io.Writer) error { return root.GenBashCompletionV2(w, true) }),
 		shell("zsh", "", "  source <(postrider completion zsh)\n  postrider completion zsh > \"${fpath[1]}/_postrider\"", root.GenZshCompletion),
 		shell("fish", "", "  postrider completion fish | source\n  postrider completion fish > ~/.config/fish/completions/postrider.fish",
@@ -59,8 +59,8 @@ func (a *app) completion(root *cobra.Command) *cobra.Command {
 	)
 }
 
-// registerCompletions does for a command and those below it what all have alike: flags are listed in the order in which they were
-// declared, and a shell completes the values of those that have few, files for --db, and nothing where nothing is known.
+// registerCompletions sets the default completions for c and all commands below it: the values in choices, file names for
+// --db, and nothing for other flags and arguments. It also makes help list flags in the order they were defined.
 func registerCompletions(c *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		flags.SortFlags = false
@@ -73,7 +73,7 @@ func registerCompletions(c *cobra.Command) {
 				return
 			}
 			if err := c.RegisterFlagCompletionFunc(f.Name, offer); err != nil {
-				panic(err) // only a flag that does not exist, or twice
+				panic(err) // only possible if the flag does not exist or is already registered
 			}
 		})
 	}
@@ -85,12 +85,13 @@ func registerCompletions(c *cobra.Command) {
 	}
 }
 
-// completing tells a shell's question from a command: nobody reads its stderr.
+// completing reports whether c is a completion request from a shell. The shell does not read stderr.
 func completing(c *cobra.Command) bool {
 	return c.Name() == cobra.ShellCompRequestCmd || c.Name() == cobra.ShellCompNoDescRequestCmd
 }
 
-// completeRun offers runs for the argument that follows before others, of the agent that is the first of them if any.
+// completeRun completes a run name in the argument that follows before other arguments. If there is a preceding argument, it
+// names an agent, and only that agent's runs are offered.
 func (a *app) completeRun(before int) cobra.CompletionFunc {
 	return func(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if len(given) != before {
@@ -102,7 +103,7 @@ func (a *app) completeRun(before int) cobra.CompletionFunc {
 	}
 }
 
-// completeSend offers agents, behind an @ nodes, then the runs of the agent that was chosen.
+// completeSend completes the arguments of send: an agent, a node after "@", and then a run of that agent.
 func (a *app) completeSend(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	if len(given) > 0 {
 		return a.completeRun(1)(c, given, prefix)
@@ -120,15 +121,15 @@ func (a *app) completeSend(c *cobra.Command, given []string, prefix string) ([]s
 	})
 }
 
-// completeAgent offers agents.
+// completeAgent completes an agent name.
 func (a *app) completeAgent(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) ([]string, error) {
 		return query.AgentNames(ctx, store, prefix, maxCompletions)
 	})
 }
 
-// completeInput offers the numbers of inputs in some states, with what they are, those that came malformed among them or
-// not: they have no id.
+// completeInput completes the numbers of inputs in the given states, each with a description. Inputs that arrived malformed
+// have no ID; they are offered only if malformed is true.
 func (a *app) completeInput(states []string, malformed bool) cobra.CompletionFunc {
 	return func(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
@@ -151,7 +152,7 @@ func (a *app) completeInput(states []string, malformed bool) cobra.CompletionFun
 	}
 }
 
-// completeRunIn offers runs in one of the statuses.
+// completeRunIn completes the names of runs that have one of the given statuses.
 func (a *app) completeRunIn(statuses ...string) cobra.CompletionFunc {
 	return func(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if len(given) > 0 {
@@ -163,7 +164,8 @@ func (a *app) completeRunIn(statuses ...string) cobra.CompletionFunc {
 	}
 }
 
-// lookUp asks a node's database. Where there is none, or it cannot be read at once, nothing is offered.
+// lookUp reads completions from the node database. It offers nothing if the database is missing or cannot be read within
+// completionTimeout.
 func (a *app) lookUp(c *cobra.Command, list func(ctx context.Context, store *sqlite.Store) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
@@ -182,7 +184,7 @@ func (a *app) lookUp(c *cobra.Command, list func(ctx context.Context, store *sql
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeFolded offers the runs that a fold knows.
+// completeFolded completes the names of runs in the fold database.
 func (a *app) completeFolded(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
@@ -201,7 +203,7 @@ func (a *app) completeFolded(c *cobra.Command, given []string, prefix string) ([
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeRecord offers the ids of dead letters.
+// completeRecord completes the IDs of dead letters in the outbox.
 func (a *app) completeRecord(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
 		records, _, err := outbox.New(store, "").List(ctx, outbox.Filter{Tenant: a.tenant, States: []string{"dead"}, Limit: maxCompletions})

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// completed is what a shell is offered for the last of words.
+// completed returns the completions and the directive that a shell receives for the last of words.
 func completed(t *testing.T, words ...string) (offers []string, directive string) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -31,11 +31,11 @@ func completed(t *testing.T, words ...string) (offers []string, directive string
 
 func TestCompletionOffersWhatIsKnown(t *testing.T) {
 	t.Chdir(t.TempDir())
-	t.Setenv("POSTRIDER_OUTPUT", "nonsense") // is no business of a completion
+	t.Setenv("POSTRIDER_OUTPUT", "nonsense") // an invalid value must not affect completion
 	const noFile, files = ":4", ":0"
 	for _, c := range []struct {
 		words     string
-		offers    string // "…": more
+		offers    string // separated by spaces
 		directive string
 	}{
 		{"runs ls --output ", "table json jsonl", noFile}, {"runs ls -o ", "table json jsonl", noFile}, {"runs ls --output=", "table json jsonl", noFile},
@@ -58,7 +58,7 @@ func TestCompletionOffersWhatIsKnown(t *testing.T) {
 	}
 }
 
-// Of a flag that has few values, each is taken and no other is offered.
+// Every value in choices is accepted by its flag, and a value outside the list is a usage error.
 func TestChoicesAreWhatIsTaken(t *testing.T) {
 	_, root, _ := tree(&bytes.Buffer{})
 	seen := map[string]bool{}

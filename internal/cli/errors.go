@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// usageError: the command line is wrong, and nothing was done.
+// usageError reports an invalid command line. The command has changed nothing.
 type usageError struct{ Err error }
 
 func (e *usageError) Error() string { return e.Err.Error() }
 
 func (e *usageError) Unwrap() error { return e.Err }
 
-// usagef formats a usageError.
+// usagef returns a usageError with a formatted message.
 func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
 type hintError struct {
@@ -22,12 +22,12 @@ type hintError struct {
 
 func (h *hintError) Unwrap() error { return h.error }
 
-// withHint adds what the reader can do about err.
+// withHint attaches a hint to err that tells the user how to fix the problem.
 func withHint(err error, format string, args ...any) error {
 	return &hintError{err, fmt.Sprintf(format, args...)}
 }
 
-// hintOf is the outermost hint in err, or "".
+// hintOf returns the outermost hint in err, or "" if there is none.
 func hintOf(err error) string {
 	if h, ok := errors.AsType[*hintError](err); ok {
 		return h.hint
@@ -35,7 +35,7 @@ func hintOf(err error) string {
 	return ""
 }
 
-// printError writes the line, and the line of the hint, that a failed command leaves on stderr.
+// printError writes the error of a failed command to stderr as one line, followed by a line with the hint, if any.
 func (a *app) printError(err error, hint string) {
 	fmt.Fprintf(a.Stderr, "postrider: %s\n", escape(err.Error()))
 	if hint != "" {

@@ -19,7 +19,7 @@ import (
 const (
 	exitFailure     = 1
 	exitUsage       = 2
-	exitNotFound    = 3 // or a database that cannot be used
+	exitNotFound    = 3 // also used for a database that cannot be used
 	exitConflict    = 4
 	exitUnreachable = 5
 	exitTryLater    = 6
@@ -34,30 +34,30 @@ var exitStatuses = []struct {
 }{
 	{executor.ErrInvalid, exitUsage, ""},
 	{sqlite.ErrSideFile, exitUsage, "choose another name"},
-	{sqlite.ErrNotFound, exitNotFound, "postrider dev and postrider serve make a database; --db FILE names another one"},
-	{sqlite.ErrAccess, exitNotFound, "it takes write access to the file, to those beside it (-wal, -shm) and to their folder, also for reading"},
-	{sqlite.ErrForeign, exitNotFound, "--db FILE names the database"},
-	{sqlite.ErrGone, exitNotFound, "put the file back and start again; what was sent meanwhile is lost"},
-	{sqlite.ErrNewer, exitNotFound, "use the version of postrider that wrote it, or a later one"},
-	{sqlite.ErrOlder, exitNotFound, "starting its node, or its fold, upgrades it"},
-	{demo.ErrViolated, exitFailure, "--keep leaves both databases to look into"},
+	{sqlite.ErrNotFound, exitNotFound, "create a database with postrider dev or postrider serve, or select another with --db FILE"},
+	{sqlite.ErrAccess, exitNotFound, "grant write access to the database, its -wal and -shm files and their directory; reading requires it too"},
+	{sqlite.ErrForeign, exitNotFound, "select the database with --db FILE"},
+	{sqlite.ErrGone, exitNotFound, "put the file back and restart; inputs sent in the meantime are lost"},
+	{sqlite.ErrNewer, exitNotFound, "use the version of postrider that wrote the database, or a later one"},
+	{sqlite.ErrOlder, exitNotFound, "start the node or fold that owns the database to upgrade it"},
+	{demo.ErrViolated, exitFailure, "use --keep to keep both databases for inspection"},
 	{executor.ErrNotFound, exitNotFound, ""},
 	{fold.ErrNotFound, exitNotFound, ""},
 	{os.ErrNotExist, exitNotFound, ""},
-	{kind.ErrNoProgram, exitNotFound, "a program is looked for in PATH, or by its path from here; chmod +x makes one of a script"},
-	{sqlite.ErrUnfinished, exitNotFound, "run that postrider restore again; the old database is beside it, its name ends in .before- and a number"},
+	{kind.ErrNoProgram, exitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},
+	{sqlite.ErrUnfinished, exitNotFound, "run the same postrider restore again; the old database is in the same directory, with the suffix .before-NUMBER"},
 	{sqlite.ErrExists, exitConflict, "choose another name, or remove that file first"},
-	{sqlite.ErrLocked, exitConflict, "end that process first, or choose another database with --db FILE"},
-	{fold.ErrOtherName, exitConflict, "leave --name out, or choose another database with --db FILE"},
-	{sqlite.ErrOtherNode, exitConflict, "leave --node out, or choose another database with --db FILE"},
+	{sqlite.ErrLocked, exitConflict, "stop that process first, or select another database with --db FILE"},
+	{fold.ErrOtherName, exitConflict, "omit --name, or select another database with --db FILE"},
+	{sqlite.ErrOtherNode, exitConflict, "omit --node, or select another database with --db FILE"},
 	{executor.ErrConflict, exitConflict, ""},
-	{syscall.EADDRINUSE, exitConflict, "is another postrider dev running? --mqtt 127.0.0.1:0 takes a free port"},
-	{syscall.EADDRNOTAVAIL, exitUsage, "an address to listen on is one of this machine's, such as 127.0.0.1:0"},
-	{mqtt.ErrUnreachable, exitUnreachable, "does the broker run at this address?"},
-	{mqtt.ErrTimeout, exitUnreachable, "does the broker hang, or is something else at this address?"},
-	{sqlite.ErrBusy, exitTryLater, "try again"},
-	{executor.ErrRefused, exitTryLater, "it is again once there is room; --min-free-disk, --max-wal and --max-backlog of the node set the limits"},
-	{sqlite.ErrFull, exitTryLater, "make room, and try again"},
+	{syscall.EADDRINUSE, exitConflict, "check whether another postrider dev is running, or use --mqtt 127.0.0.1:0 to pick a free port"},
+	{syscall.EADDRNOTAVAIL, exitUsage, "listen on an address of this machine, such as 127.0.0.1:0"},
+	{mqtt.ErrUnreachable, exitUnreachable, "check that the broker is running at this address"},
+	{mqtt.ErrTimeout, exitUnreachable, "check that the broker is responding and that no other service uses this address"},
+	{sqlite.ErrBusy, exitTryLater, "retry the command"},
+	{executor.ErrRefused, exitTryLater, "retry when the node is back within its limits, which are set by --min-free-disk, --max-wal and --max-backlog"},
+	{sqlite.ErrFull, exitTryLater, "free some disk space and retry"},
 	{context.DeadlineExceeded, exitTimeout, ""},
 }
 
@@ -71,24 +71,25 @@ func exitStatus(err error) (code int, hint string) {
 		}
 	}
 	if sqlite.IsOutage(err) {
-		return exitTryLater, "the disk has a fault, or takes no writes; once it does, try again"
+		return exitTryLater, "check whether the disk is failing or read-only, and retry when it accepts writes"
 	}
 	return exitFailure, ""
 }
 
-// diagnosticHint returns the hint for a failed check. It also covers broker errors that never end a command.
+// diagnosticHint returns the hint for a failed doctor check or benchmark. It also covers broker errors that other commands
+// retry instead of returning.
 func diagnosticHint(err error) string {
 	_, refused := errors.AsType[*mqtt.RefusedError](err)
 	_, denied := errors.AsType[*mqtt.SubscribeError](err)
 	switch {
 	case refused:
-		return "--broker-user, --broker-password-file and --broker-client-id say who this is; the broker's log may say more"
+		return "check --broker-user, --broker-password-file and --broker-client-id; the broker's log may have details"
 	case denied, errors.Is(err, mqtt.ErrNotDelivered):
-		return "the broker's access rules have to let this user publish and subscribe below --topic-root"
+		return "in the broker's access rules, allow this user to publish and subscribe under --topic-root"
 	case errors.Is(err, mqtt.ErrCredentials):
-		return "--broker-password-file, --broker-ca, --broker-cert and --broker-key name the files; those with a secret have mode 0600 or 0640"
+		return "check --broker-password-file, --broker-ca, --broker-cert and --broker-key; password and key files must have mode 0600 or 0640"
 	case errors.Is(err, mqtt.ErrTimeout), errors.Is(err, mqtt.ErrPeerClosed), errors.Is(err, mqtt.ErrProtocol):
-		return "does MQTT run at this address, and with this scheme: tcp://, tls://, ws:// or wss://?"
+		return "check that an MQTT broker listens at this address and that the scheme is right: tcp://, tls://, ws:// or wss://"
 	}
 	_, hint := exitStatus(err)
 	return hint
@@ -103,15 +104,15 @@ func inFlagTerms(err error) error {
 	}
 	switch err = bad.Err; {
 	case bad.Option == "Name" && errors.Is(err, sqlite.ErrNotFound):
-		return withHint(&usageError{errors.Unwrap(err)}, "the first start makes the database and needs --node NAME")
+		return withHint(&usageError{errors.Unwrap(err)}, "use --node NAME on the first start, which creates the database")
 	case bad.Option == "Routes":
 		return usagef("--route %w", err)
 	case bad.Option == "TokenFile" && errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("--token-file: %w", err)
 	case bad.Option == "TokenFile":
-		return withHint(usagef("--token-file: %w", err), "it has one line of at least 16 printable characters, and mode 0600 or 0640")
+		return withHint(usagef("--token-file: %w", err), "use a file with mode 0600 or 0640 that contains one line of at least 16 printable characters")
 	case bad.Option == "Listen" && errors.Is(err, syscall.EADDRINUSE):
-		return withHint(err, "--listen 127.0.0.1:0 takes a free port, --listen off none")
+		return withHint(err, "use --listen 127.0.0.1:0 to pick a free port, or --listen off to disable HTTP")
 	case bad.Option == "Listen", bad.Option == "Dev.BrokerAddr", errors.Is(err, os.ErrNotExist):
 		return err
 	}

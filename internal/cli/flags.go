@@ -17,7 +17,7 @@ import (
 
 const envPrefix = "POSTRIDER_"
 
-// expectedValue says what the value of a flag has to be.
+// expectedValue describes the values that f accepts, for use in an error message.
 func expectedValue(f *pflag.Flag) string {
 	switch f.Value.Type() {
 	case "bool":
@@ -25,10 +25,10 @@ func expectedValue(f *pflag.Flag) string {
 	case "duration":
 		return "a duration such as 5m"
 	}
-	return "a number that fits" // there are no others that refuse text
+	return "a valid integer" // the remaining flags that can fail to parse are all integers
 }
 
-// applyEnvironment takes flags that were not given from the environment.
+// applyEnvironment sets each flag that is not on the command line from its environment variable.
 func (a *app) applyEnvironment(c *cobra.Command) (err error) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		name := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
@@ -56,9 +56,9 @@ func (a *app) onCommandLine(c *cobra.Command, flag string) bool {
 	return c.Flags().Changed(flag) && !slices.Contains(a.fromEnv, flag)
 }
 
-// prepare takes in the environment and checks the flags that all commands share.
+// prepare applies the environment, validates the global flags and creates the logger.
 func (a *app) prepare(c *cobra.Command) error {
-	if completing(c) { // in the name of another command, whose flags are not known yet
+	if completing(c) { // the request is for another command, whose flags are not parsed yet
 		c.Root().SetErr(io.Discard)
 		return nil
 	}
@@ -66,7 +66,7 @@ func (a *app) prepare(c *cobra.Command) error {
 		return err
 	}
 	if f := c.Flags().Lookup("db"); f != nil && f.Value.String() == "" {
-		return usagef("--db: the name of a file is missing")
+		return usagef("--db must not be empty")
 	}
 	switch a.output {
 	case "table", "json", "jsonl":
@@ -95,23 +95,23 @@ func (a *app) prepare(c *cobra.Command) error {
 	return nil
 }
 
-// requireTenant is for commands that are about one run.
+// requireTenant rejects an empty --tenant. Commands that act on a single run call it.
 func (a *app) requireTenant() error {
 	if a.tenant == "" {
-		return usagef("--tenant: a run has one; '' stands for all of them")
+		return usagef("--tenant: this command requires a single tenant, but '' selects all tenants")
 	}
 	return nil
 }
 
 func topicRootFlag(f *pflag.FlagSet, root *string) {
-	f.StringVar(root, "topic-root", record.DefaultRoot, "`TOPIC` above all topics, the same for nodes and folds")
+	f.StringVar(root, "topic-root", record.DefaultRoot, "root `TOPIC` that prefixes Postrider's topics; nodes and folds must use the same one")
 }
 
 func listenFlag(f *pflag.FlagSet, addr *string, ownDefault string) {
-	f.StringVar(addr, "listen", ownDefault, "`ADDR` of metrics and health over HTTP; port 0 takes a free one, off is none")
+	f.StringVar(addr, "listen", ownDefault, "serve metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
 }
 
-// checkListen refuses what is no address, and turns off into "".
+// checkListen validates the value of --listen and replaces "off" with "".
 func checkListen(addr *string) error {
 	if *addr == "off" {
 		*addr = ""
@@ -122,12 +122,12 @@ func checkListen(addr *string) error {
 
 func checkAddr(flag, addr string) error {
 	if addr == "" {
-		return usagef("--%s: an address is missing", flag)
+		return usagef("--%s must not be empty", flag)
 	}
 	if _, port, err := net.SplitHostPort(addr); err != nil {
 		return usagef("--%s: %q is not host:port", flag, addr)
 	} else if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return usagef("--%s: %q is not a port", flag, port)
+		return usagef("--%s: %q is not a valid port", flag, port)
 	}
 	return nil
 }

@@ -19,23 +19,24 @@ func (a *app) foldCommand() *cobra.Command {
 	var partitions string
 	c := &cobra.Command{
 		Use:   "fold",
-		Short: "Count every event of the nodes exactly once",
-		Long: `Subscribe to the events of all nodes and keep each exactly once in a database, which is made when it is missing. Several
-folds share the work by partition. --tenant limits a fold to one tenant.
+		Short: "Consume events from all nodes and store each exactly once",
+		Long: `Subscribe to the events of all nodes and store each event exactly once in a database. The database is created if it does
+not exist. Use --partitions to divide the work among several folds, and --tenant to limit a fold to one tenant.
 
-What is missing, also the end of a quiet run, or all that was shipped before the fold was there, the nodes send again, as long as
-they keep it (--keep-shipped). An event that does not come even so is a mark after some times: "acknowledged but not delivered".
+The fold asks the nodes to resend missing events, including the last events of an idle run and events shipped before
+the fold first started. A node can resend an event for as long as it keeps it (see --keep-shipped of serve). If an event
+still does not arrive after several resends, the fold stores a mark in its place: "acknowledged but not delivered".
 
 ` + brokerHelp,
 		Example: "  postrider fold --broker tcp://broker:1883\n  postrider fold --broker tcp://broker:1883 --partitions 0-7 --name east --db east.db",
 		Args:    a.noArgs,
 	}
-	c.PersistentFlags().StringVar(&a.foldDB, "db", "postrider.fold.db", "database `FILE` of the fold")
+	c.PersistentFlags().StringVar(&a.foldDB, "db", "postrider.fold.db", "fold database `FILE`")
 	brokerFlags(c.Flags(), &o.Broker, " (required)")
-	c.Flags().StringVar(&o.Name, "name", "", "`NAME` of the fold (default the host's name and a random suffix, kept in the database)")
-	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of the partitions to take, such as 0-3,7")
-	c.Flags().StringVar(&o.Tenant, "tenant", "", "`NAME` of the only tenant to take (default all)")
-	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "ask again for all events in whose place there are marks")
+	c.Flags().StringVar(&o.Name, "name", "", "fold `NAME`, stored in the database (default: the host name with a random suffix)")
+	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of partitions to consume, such as 0-3,7")
+	c.Flags().StringVar(&o.Tenant, "tenant", "", "consume only the events of tenant `NAME` (default: all tenants)")
+	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "request a resend of every event that was replaced by a mark")
 	topicRootFlag(c.Flags(), &o.TopicRoot)
 	listenFlag(c.Flags(), &o.Listen, "127.0.0.1:8422")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
@@ -78,11 +79,11 @@ func (a *app) withFold(c *cobra.Command, limit time.Duration, use func(ctx conte
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true, Logger: a.Log}})
 	if errors.Is(err, sqlite.ErrForeign) {
 		if devFold := node.DevFoldPath(a.foldDB); exists(devFold) {
-			err = withHint(err, "the fold of a node of that name is in %s", devFold)
+			err = withHint(err, "if this is a node database, its fold database is %s", devFold)
 		}
 	}
 	if errors.Is(err, sqlite.ErrNotFound) {
-		err = withHint(err, "postrider fold or postrider dev makes one; --db names it")
+		err = withHint(err, "create a fold database with postrider fold or postrider dev, or select another with --db FILE")
 	}
 	if err != nil {
 		return err

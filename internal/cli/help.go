@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// helpOutput is where help goes. Cobra does not look at the error of writing it.
+// helpOutput is the writer for help text. It records the first write error, which cobra ignores.
 type helpOutput struct {
 	io.Writer
 	err error
@@ -20,11 +20,11 @@ func (h *helpOutput) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// helpCommand is `help`. Cobra's own takes any word for a topic and is content.
+// helpCommand returns the help command. It replaces cobra's, which exits successfully even for an unknown command.
 func (a *app) helpCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:     "help [COMMAND]",
-		Short:   "Show what a command does, as --help does",
+		Short:   "Show help for a command",
 		Example: "  postrider help runs tail",
 		RunE: func(_ *cobra.Command, given []string) error {
 			c, rest, err := root.Find(given)

@@ -10,17 +10,20 @@ import (
 )
 
 func ingressFlags(f *pflag.FlagSet, m *node.Messaging) {
-	f.StringArrayVar(&m.Public, "public", nil, "take inputs from anybody for `AGENT`, on its topic …/agents/AGENT/inbox; may be repeated")
-	f.StringArray("subscribe", nil, "take what comes on other topics, `FILTER=AGENT[/RUN]`; {1} in RUN is level 1 of the topic, the first is {0}; may be repeated")
+	f.StringArrayVar(&m.Public, "public", nil, "accept inputs for `AGENT` from any MQTT client on the topic .../agents/AGENT/inbox; may be repeated")
+	f.StringArray("subscribe", nil,
+		"turn messages on other topics into inputs, as `FILTER=AGENT[/RUN]`; {n} in RUN is level n of the topic, counted from 0; may be repeated")
 }
 
 func receiptTimeoutFlag(f *pflag.FlagSet, d *time.Duration) {
-	f.DurationVar(d, "receipt-timeout", node.Defaults().Messaging.ReceiptTimeout, "after how long commands are shown as unreceipted whose receiver has not said what became of them, `DURATION`")
+	f.DurationVar(d, "receipt-timeout", node.Defaults().Messaging.ReceiptTimeout,
+		"report a command as unreceipted after `DURATION` without a receipt from the receiving node")
 }
 
-// onPoisonFlag is --on-poison.
+// onPoisonFlag defines --on-poison. holdPoison reads its value.
 func onPoisonFlag(f *pflag.FlagSet) {
-	f.String("on-poison", "dead-letter", "`WHAT` becomes of a record that makes the broker hang up each time: dead-letter, or hold it and what comes after it in its run")
+	f.String("on-poison", "dead-letter",
+		"`ACTION` for a record that repeatedly makes the broker disconnect: dead-letter, or hold the record and the later records of its run")
 }
 
 // parseMessaging reads --subscribe and --on-poison into m.
@@ -47,7 +50,7 @@ func holdPoison(f *pflag.FlagSet) (bool, error) {
 	}
 }
 
-// checkRecipients refuses agents that no input could ever reach.
+// checkRecipients rejects a --public or --subscribe whose agent is not hosted and has no route, since no input could reach it.
 func checkRecipients(m node.Messaging, hosted func(agent string) bool) error {
 	agents := m.Public
 	for _, r := range m.Subscriptions {
@@ -59,8 +62,8 @@ func checkRecipients(m node.Messaging, hosted func(agent string) bool) error {
 			flag = "--subscribe"
 		}
 		if !hosted(a) {
-			return withHint(usagef("%s: agent %s is neither hosted here nor has a route", flag, a),
-				"--agent %[1]s=KIND:SPEC hosts it, --route %[1]s=NODE has its inputs handed over", a)
+			return withHint(usagef("%s: agent %s is not hosted here and has no route", flag, a),
+				"host it with --agent %[1]s=KIND:SPEC, or route its inputs to another node with --route %[1]s=NODE", a)
 		}
 	}
 	return nil

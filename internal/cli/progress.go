@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// progress is a bar on stderr that is redrawn in place. Where that is no terminal, there is none.
+// progress is a progress bar on stderr that is redrawn in place. It prints nothing if stderr is not a terminal.
 type progress struct {
 	terminal *os.File
 	shown    bool

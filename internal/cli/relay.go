@@ -14,9 +14,9 @@ func (a *app) relayCommand() *cobra.Command {
 	var r node.RelayOptions
 	c := &cobra.Command{
 		Use:   "relay",
-		Short: "Ship a node's records and receive its inputs, as a process of its own",
-		Long: `Ship the records of a node to a broker and take in what comes for it, beside serve --no-relay or while the node is stopped.
-Of several relays of one database, one works and the others wait until it ends.
+		Short: "Ship a node's records and receive its MQTT inputs in a separate process",
+		Long: `Ship a node's records to a broker and receive the node's MQTT inputs. Run it alongside serve --no-relay, or while the
+node is stopped. If several relays use the same database, one is active and the others wait until it exits.
 
 ` + brokerHelp,
 		Example: "  postrider relay --broker tcp://broker:1883 --db /var/lib/postrider/line-1.db",
@@ -36,7 +36,7 @@ Of several relays of one database, one works and the others wait until it ends.
 			return err
 		}
 		if r.Messaging.ReceiptTimeout < time.Minute {
-			return usagef("--receipt-timeout: %s is too small, at least 1m0s is allowed", r.Messaging.ReceiptTimeout)
+			return usagef("--receipt-timeout: %s is below the minimum of 1m0s", r.Messaging.ReceiptTimeout)
 		}
 		if err := checkBrokerFlags(r.Broker); err != nil {
 			return err

@@ -17,34 +17,46 @@ import (
 	"postrider/node"
 )
 
+// register defines the flags that serve and dev share. nodeUsage is the help text of --node.
 func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.SortFlags = false
 	f.StringVar(&n.Name, "node", "", nodeUsage)
-	f.StringArrayVar(&n.agentSpecs, "agent", nil, "agent to host, `NAME=KIND:SPEC`; may be repeated")
-	f.IntVar(&n.exec.Procs, "agent-procs", 0, "processes of each exec agent, at most `N` (default one per core)")
-	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second, "how long an exec agent may be silent in a step, `DURATION`")
-	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "runs in hand at once, at most `N`")
-	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "failed attempts after which a step is exhausted, `N`")
-	f.String("on-exhausted", "pause", "`WHAT` then: pause the run, or dead-letter its input")
+	f.StringArrayVar(&n.agentSpecs, "agent", nil, "agent to host, as `NAME=KIND:SPEC`; may be repeated")
+	f.IntVar(&n.exec.Procs, "agent-procs", 0, "run at most `N` processes per exec agent (default: one per CPU core)")
+	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second, "fail an attempt if an exec agent is silent for `DURATION`")
+	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "keep at most `N` runs in flight at once")
+	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "stop retrying a step after `N` failed attempts")
+	f.String("on-exhausted", "pause", "`ACTION` after the last failed attempt: pause or dead-letter")
 	onPoisonFlag(f)
-	f.Int64Var(&n.Steps.MaxContinue, "max-continue", n.Steps.MaxContinue, "steps in a row without input, at most `N`; then the run is paused")
-	f.IntVar(&n.Steps.MaxRecord, "max-record", n.Steps.MaxRecord, "`BYTES` of data that one record may have")
-	f.StringArrayVar(&n.routes, "route", nil, "where inputs for an agent go that is not hosted here, `AGENT=NODE`, or AGENT=NODE,best-effort; may be repeated")
-	f.DurationVar(&n.Retention.DedupWindow, "dedup-window", n.Retention.DedupWindow, "how long ids of inputs are remembered, `DURATION`")
-	f.DurationVar(&n.Retention.KeepShipped, "keep-shipped", n.Retention.KeepShipped, "how long records are kept after they were shipped, `DURATION` of at least 1m; 0 keeps them for good")
-	f.Int64Var(&n.Retention.KeepSteps, "keep-steps", n.Retention.KeepSteps, "newest steps of a run to which it can be rewound, at least `N` (default all, unless --keep-for is given)")
-	f.DurationVar(&n.Retention.KeepFor, "keep-for", n.Retention.KeepFor, "how long a run can be rewound to a step, at least, `DURATION` of at least 1m (default for good, unless --keep-steps is given)")
-	f.Int64Var(&n.Limits.MinFree, "min-free-disk", n.Limits.MinFree, "`BYTES` that must be left on the disk, or a quarter of a small one, for new inputs to be taken; 0 is no limit")
-	f.Int64Var(&n.Limits.MaxWAL, "max-wal", n.Limits.MaxWAL, "`BYTES` of write-ahead log, which grows while a reader keeps a transaction open, with which no new inputs are taken; at least 32 MiB, 0 is no limit")
-	f.StringVar(&n.maxBacklog, "max-backlog", "", "`RECORDS` that wait for the broker with which no new inputs are taken; RECORDS,N does so for a tenant with N of its own, except for inputs over MQTT (default no limit)")
+	f.Int64Var(&n.Steps.MaxContinue, "max-continue", n.Steps.MaxContinue, "pause a run after `N` consecutive steps without input")
+	f.IntVar(&n.Steps.MaxRecord, "max-record", n.Steps.MaxRecord, "maximum size of a record's data, in `BYTES`")
+	f.StringArrayVar(&n.routes, "route", nil,
+		"send inputs for an agent that is not hosted here to another node, as `AGENT=NODE`; add \",best-effort\" to bypass the outbox; may be repeated")
+	f.DurationVar(&n.Retention.DedupWindow, "dedup-window", n.Retention.DedupWindow, "remember input IDs for `DURATION` to detect duplicates")
+	f.DurationVar(&n.Retention.KeepShipped, "keep-shipped", n.Retention.KeepShipped,
+		"keep shipped records for `DURATION`, at least 1m; 0 keeps them forever")
+	f.Int64Var(&n.Retention.KeepSteps, "keep-steps", n.Retention.KeepSteps,
+		"keep at least the newest `N` steps of each run for rewinding (default: all, unless --keep-for is set)")
+	f.DurationVar(&n.Retention.KeepFor, "keep-for", n.Retention.KeepFor,
+		"keep steps for rewinding for at least `DURATION`, minimum 1m (default: forever, unless --keep-steps is set)")
+	f.Int64Var(&n.Limits.MinFree, "min-free-disk", n.Limits.MinFree,
+		"reject new inputs when free disk space is below `BYTES` or a quarter of the disk, whichever is less; 0 disables the limit")
+	f.Int64Var(&n.Limits.MaxWAL, "max-wal", n.Limits.MaxWAL,
+		"reject new inputs when the write-ahead log reaches `BYTES`, at least 32 MiB; the log grows while a reader keeps a "+
+			"transaction open; 0 disables the limit")
+	f.StringVar(&n.maxBacklog, "max-backlog", "",
+		"reject new inputs when `N` records are pending; N,M also rejects a tenant's inputs, except those over MQTT, when M of "+
+			"its records are pending (default: no limit)")
 	ingressFlags(f, &n.Messaging)
 	receiptTimeoutFlag(f, &n.Messaging.ReceiptTimeout)
 	topicRootFlag(f, &n.TopicRoot)
-	f.StringVar(&n.Listen, "listen", "127.0.0.1:8420", "`ADDR` of metrics, health and inputs over HTTP; port 0 takes a free one, off is none")
-	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the token that inputs over HTTP then need; required where --listen is no loopback address")
+	f.StringVar(&n.Listen, "listen", "127.0.0.1:8420",
+		"serve inputs, metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
+	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the bearer token for HTTP inputs; required unless --listen is a loopback address")
 }
 
-// check refuses values that are out of range: 0 would mean a default further in.
+// check validates the flags and completes n.Options from them. It checks ranges itself because package node would replace
+// a 0 with the default.
 func (n *serveFlags) check(f *pflag.FlagSet) error {
 	if n.Name != "" {
 		if err := record.CheckName(n.Name); err != nil {
@@ -59,10 +71,10 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	}
 	switch {
 	case f.Changed("token-file") && n.TokenFile == "":
-		return usagef("--token-file: the name of a file is missing")
+		return usagef("--token-file must not be empty")
 	case n.TokenFile == "" && httpapi.IsPublic(n.Listen):
-		return withHint(usagef("--listen %s is open to the network, which takes --token-file FILE", n.Listen),
-			"(umask 077; head -c 24 /dev/urandom | base64 > FILE) makes one; --listen 127.0.0.1:8420 needs none")
+		return withHint(usagef("--listen %s is not a loopback address, so --token-file FILE is required", n.Listen),
+			"create a token with (umask 077; head -c 24 /dev/urandom | base64 > FILE), or use --listen 127.0.0.1:8420")
 	}
 	for _, flag := range []struct {
 		name    string
@@ -76,14 +88,14 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 		{"min-free-disk", n.Limits.MinFree, 0}, {"max-wal", n.Limits.MaxWAL, 32 << 20},
 	} {
 		if flag.value == 0 && (strings.HasPrefix(flag.name, "keep-") || flag.name == "max-wal") {
-			continue // there is no limit
+			continue // 0 means no limit
 		}
 		if flag.value < flag.minimum {
 			value, minimum := f.Lookup(flag.name).Value, strconv.FormatInt(flag.minimum, 10)
 			if value.Type() == "duration" {
 				minimum = time.Duration(flag.minimum).String()
 			}
-			return usagef("--%s: %s is too small, at least %s is allowed", flag.name, value, minimum)
+			return usagef("--%s: %s is below the minimum of %s", flag.name, value, minimum)
 		}
 	}
 	// A flag's 0 turns these off. In node.Options, 0 is the default and a negative value is off.
@@ -122,7 +134,7 @@ func (n *serveFlags) parseBacklog() error {
 		n.Limits.MaxTenantBacklog, err = strconv.ParseInt(each, 10, 64)
 	}
 	if err != nil || n.Limits.MaxBacklog < 0 || n.Limits.MaxTenantBacklog < 0 {
-		return usagef("--max-backlog: %q is not RECORDS or RECORDS,N", n.maxBacklog)
+		return usagef("--max-backlog: %q is not N or N,M, where N and M are record counts", n.maxBacklog)
 	}
 	return nil
 }
@@ -133,11 +145,11 @@ func (n *serveFlags) parseRoute(s string) error {
 	to, quality, more := strings.Cut(to, ",")
 	switch {
 	case !ok:
-		return errors.New("is not AGENT=NODE")
+		return errors.New("must be AGENT=NODE")
 	case more && quality != "best-effort":
-		return fmt.Errorf("%q is not best-effort, which is all that may follow a node", quality)
+		return fmt.Errorf("unknown option %q; only best-effort may follow the node", quality)
 	case n.Routes[agent].Node != "":
-		return fmt.Errorf("agent %s has a route already", agent)
+		return fmt.Errorf("agent %s already has a route", agent)
 	}
 	if err := record.CheckName(agent); err != nil {
 		return fmt.Errorf("agent %w", err)

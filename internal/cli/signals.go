@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// shutdownTimeout bounds a graceful shutdown, whatever a broker, an agent or a disk does.
+// shutdownTimeout bounds a graceful shutdown, even if a broker, an agent or a disk hangs.
 const shutdownTimeout = 10 * time.Second
 
 // untilSignal runs a command that needs a graceful shutdown. The first SIGINT, SIGTERM or SIGHUP cancels its context; a second
-// one, or shutdownTimeout, exits the process. Other commands die at the first signal, since they write one transaction.
+// signal, or shutdownTimeout, exits the process. Other commands need no handler, because they write a single transaction.
 func untilSignal[T any](ctx context.Context, a *app, command func(context.Context, T) error, options T) error {
 	if a.intercept != nil {
 		return a.intercept(options)
@@ -45,7 +45,7 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 }
 
 // watchSignals calls cancel at the first signal, and reports whether the process must exit before the command has finished.
-// The second signal's default action would not do: a shell starts background jobs with SIGINT ignored.
+// Restoring the default action for the second signal would not work, because a shell starts background jobs with SIGINT ignored.
 func (a *app) watchSignals(signals <-chan os.Signal, cancel func(), finished <-chan struct{}) (exit bool) {
 	var first os.Signal
 	select {
@@ -65,7 +65,7 @@ func (a *app) watchSignals(signals <-chan os.Signal, cancel func(), finished <-c
 				return true
 			}
 		case <-timeout:
-			fmt.Fprintf(a.Stderr, "postrider: the end took longer than %s\n", shutdownTimeout)
+			fmt.Fprintf(a.Stderr, "postrider: shutdown timed out after %s\n", shutdownTimeout)
 			return true
 		}
 	}

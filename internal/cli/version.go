@@ -22,12 +22,12 @@ func (a *app) versionCommand() *cobra.Command {
 			}
 			db, err := sql.Open("sqlite", ":memory:")
 			if err != nil {
-				return fmt.Errorf("ask SQLite for its version: %w", err)
+				return fmt.Errorf("query SQLite version: %w", err)
 			}
 			defer db.Close()
 			var lib string
 			if err := db.QueryRowContext(c.Context(), "SELECT sqlite_version()").Scan(&lib); err != nil {
-				return fmt.Errorf("ask SQLite for its version: %w", err)
+				return fmt.Errorf("query SQLite version: %w", err)
 			}
 			if a.output != "table" {
 				return a.printJSON(object("version", own, "go", runtime.Version(), "sqlite", lib))
