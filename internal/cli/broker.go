@@ -26,6 +26,7 @@ func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
 	f.StringVar(&b.KeyFile, "broker-key", "", "private key `FILE` for --broker-cert; mode 0600 or 0640")
 	f.StringVar(&b.ClientID, "broker-client-id", "",
 		"MQTT client `ID`, unique on the broker; a node also connects as ID-in and ID-look (default: an ID stored in the database)")
+	setFlagGroup(f, groupBroker, "broker", "broker-user", "broker-password-file", "broker-ca", "broker-cert", "broker-key", "broker-client-id")
 }
 
 func checkBrokerFlags(b node.Broker) error {

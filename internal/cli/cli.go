@@ -116,10 +116,16 @@ Exit codes:
 	f.StringVar(&a.logLevel, "log-level", "info", "minimum `LEVEL` to log to stderr: debug, info, warn or error")
 	f.StringVar(&a.logFormat, "log-format", "text", "log `FORMAT`: text or json")
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added
-	root.AddCommand(a.demoCommand(), a.devCommand(), a.serveCommand(), a.relayCommand(), a.sendCommand(), a.runsCommand(), a.rewindCommand(), a.inboxCommand(),
-		a.outboxCommand(), a.foldCommand(), a.doctorCommand(), a.backupCommand(), a.restoreCommand(), a.benchCommand(), a.versionCommand())
-	root.AddCommand(a.completion(root))
-	root.SetHelpCommand(a.helpCommand(root))
+	help := a.helpCommand(root)
+	addCommandGroup(root, "Get started", a.demoCommand(), a.devCommand())
+	addCommandGroup(root, "Run a node", a.serveCommand(), a.relayCommand())
+	addCommandGroup(root, "Work with runs", a.sendCommand(), a.runsCommand(), a.rewindCommand(), a.inboxCommand(), a.outboxCommand())
+	addCommandGroup(root, "Consume events", a.foldCommand())
+	addCommandGroup(root, "Maintain a database", a.doctorCommand(), a.backupCommand(), a.restoreCommand())
+	addCommandGroup(root, "Other", a.benchCommand(), a.versionCommand(), a.completion(root))
+	help.GroupID = "Other" // cobra adds the help command itself, when the root command is executed
+	root.SetHelpCommand(help)
+	root.SetUsageFunc(printUsage)
 	registerCompletions(root)
 	return root
 }

@@ -105,10 +105,12 @@ func (a *app) requireTenant() error {
 
 func topicRootFlag(f *pflag.FlagSet, root *string) {
 	f.StringVar(root, "topic-root", record.DefaultRoot, "root `TOPIC` that prefixes Postrider's topics; nodes and folds must use the same one")
+	setFlagGroup(f, groupBroker, "topic-root")
 }
 
 func listenFlag(f *pflag.FlagSet, addr *string, ownDefault string) {
 	f.StringVar(addr, "listen", ownDefault, "serve metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
+	setFlagGroup(f, groupHTTP, "listen")
 }
 
 // checkListen validates the value of --listen and replaces "off" with "".

@@ -37,6 +37,8 @@ still does not arrive after several resends, the fold stores a mark in its place
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of partitions to consume, such as 0-3,7")
 	c.Flags().StringVar(&o.Tenant, "tenant", "", "consume only the events of tenant `NAME` (default: all tenants)")
 	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "request a resend of every event that was replaced by a mark")
+	setFlagGroup(c.PersistentFlags(), groupFold, "db")
+	setFlagGroup(c.Flags(), groupFold, "name", "partitions", "tenant", "retry-marks")
 	topicRootFlag(c.Flags(), &o.TopicRoot)
 	listenFlag(c.Flags(), &o.Listen, "127.0.0.1:8422")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {

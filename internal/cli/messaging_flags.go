@@ -13,17 +13,20 @@ func ingressFlags(f *pflag.FlagSet, m *node.Messaging) {
 	f.StringArrayVar(&m.Public, "public", nil, "accept inputs for `AGENT` from any MQTT client on the topic .../agents/AGENT/inbox; may be repeated")
 	f.StringArray("subscribe", nil,
 		"turn messages on other topics into inputs, as `FILTER=AGENT[/RUN]`; {n} in RUN is level n of the topic, counted from 0; may be repeated")
+	setFlagGroup(f, groupMessaging, "public", "subscribe")
 }
 
 func receiptTimeoutFlag(f *pflag.FlagSet, d *time.Duration) {
 	f.DurationVar(d, "receipt-timeout", node.Defaults().Messaging.ReceiptTimeout,
 		"report a command as unreceipted after `DURATION` without a receipt from the receiving node")
+	setFlagGroup(f, groupMessaging, "receipt-timeout")
 }
 
 // onPoisonFlag defines --on-poison. holdPoison reads its value.
 func onPoisonFlag(f *pflag.FlagSet) {
 	f.String("on-poison", "dead-letter",
 		"`ACTION` for a record that repeatedly makes the broker disconnect: dead-letter, or hold the record and the later records of its run")
+	setFlagGroup(f, groupBroker, "on-poison")
 }
 
 // parseMessaging reads --subscribe and --on-poison into m.

@@ -36,6 +36,7 @@ There are two kinds of agents:
 	brokerFlags(c.Flags(), &n.Broker, "")
 	var noRelay bool
 	c.Flags().BoolVar(&noRelay, "no-relay", false, "do not connect to a broker; run postrider relay separately to ship records")
+	setFlagGroup(c.Flags(), groupBroker, "no-relay")
 	n.register(c.Flags(), "node `NAME`, unique in the fleet; required on the first start")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := n.check(c.Flags()); err != nil {
@@ -80,6 +81,7 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 	}
 	n.Dev = &node.Dev{}
 	c.Flags().StringVar(&n.Dev.BrokerAddr, "mqtt", "127.0.0.1:1883", "run the embedded broker on `ADDR`; port 0 picks a free port")
+	setFlagGroup(c.Flags(), groupBroker, "mqtt")
 	n.register(c.Flags(), "node `NAME` (default: the host name)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := n.check(c.Flags()); err != nil {

@@ -53,6 +53,13 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.StringVar(&n.Listen, "listen", "127.0.0.1:8420",
 		"serve inputs, metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
 	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the bearer token for HTTP inputs; required unless --listen is a loopback address")
+
+	setFlagGroup(f, groupNode, "node", "agent", "agent-procs")
+	setFlagGroup(f, groupSteps, "step-timeout", "workers", "max-attempts", "on-exhausted", "max-continue")
+	setFlagGroup(f, groupMessaging, "route")
+	setFlagGroup(f, groupHTTP, "listen", "token-file")
+	setFlagGroup(f, groupRetention, "dedup-window", "keep-shipped", "keep-steps", "keep-for")
+	setFlagGroup(f, groupLimits, "max-record", "min-free-disk", "max-wal", "max-backlog")
 }
 
 // check validates the flags and completes n.Options from them. It checks ranges itself because package node would replace
