@@ -18,8 +18,8 @@ func (a *app) serveCommand() *cobra.Command {
 		Use:   "serve",
 		Short: "Run a node: host agents and ship their records to a broker",
 		Long: `Run a node: host its agents, commit their steps to a database and ship the resulting records to a broker. The first
-start creates the database and fixes the node name, so later starts may omit --node. Only one node process can use a
-database at a time.
+start creates the database and sets the node name permanently, so later starts may omit --node. Only one node process
+can use a database at a time.
 
 There are two kinds of agents:
 
