@@ -13,10 +13,12 @@ import (
 func (a *app) backupCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Copy the database of a node, which may be running",
-		Long: `Copy a node's database, as it is at one moment, into one new file; the node goes on meanwhile. The copy is checked and on the
-disk before it gets its name, and an existing file is never replaced. Do not copy the database by other means while a
-process has it open, and do not start a node on a copy: postrider restore makes a database of it.`,
+		Short: "Back up a node's database, even while the node is running",
+		Long: `Write a consistent snapshot of a node's database to a new file. The node may be running. The copy is verified and
+synced to disk before it gets its final name. An existing file is never overwritten (exit code 4).
+
+Do not copy the database in any other way while a process has it open. Do not start a node directly on a backup: run
+postrider restore first.`,
 		Example: "  postrider backup /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider backup \"node-$(date +%F).backup\" -o json",
 		Args:    a.rejectFlags(args(1, "FILE"), "tenant"),
 		RunE:    func(c *cobra.Command, given []string) error { return untilSignal(c.Context(), a, a.backup, given[0]) },
@@ -28,7 +30,7 @@ func (a *app) backup(ctx context.Context, file string) error {
 	c, err := sqlite.Backup(ctx, a.db, file, func(done, total int64) { bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6)) })
 	bar.clear()
 	if err != nil && ctx.Err() != nil {
-		return errors.New("the backup was interrupted, and there is none")
+		return errors.New("backup interrupted; no backup was written")
 	}
 	if err != nil {
 		return err

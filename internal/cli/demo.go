@@ -21,18 +21,18 @@ func (a *app) demoCommand() *cobra.Command {
 	var d demo.Options
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Show in ten seconds what Postrider promises",
-		Long: `Run a node, a broker and a fold in this process, in a temporary folder: eight runs of the built-in agent finish while the
-broker is down; then it comes back, and while everything is shipped PUBACKs get lost, the relay panics, and a run is
-rewound. At the end both databases are compared record by record. Exit code 1 when anything is lost, counted twice or out
-of order.
+		Short: "Run a ten-second demo of a broker outage and recovery",
+		Long: `Run a node, an MQTT broker and a fold (the consumer) in this process, using a temporary directory. Eight runs of the
+built-in counter agent process their inputs while the broker is down. Then the broker returns. While the backlog ships,
+acknowledgements (PUBACKs) are lost, the relay panics and a run is rewound. Finally the node's and the fold's databases
+are compared record by record. The exit code is 1 if any record was lost, counted twice or delivered out of order.
 
-Nothing outside that folder is read or written, so --db and --tenant are refused. With -o json only the figures are
-printed. The parts log nothing unless --log-level is given, or something fails.`,
+The demo reads and writes nothing outside its directory, so it rejects --db and --tenant. With -o json it prints only
+the final figures. Logs are shown only if --log-level is set or the demo fails.`,
 		Example: "  postrider demo\n  postrider demo --keep\n  postrider demo -o json",
 		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
 	}
-	c.Flags().BoolVar(&d.Keep, "keep", false, "leave the folder with both databases, and say how to look into them")
+	c.Flags().BoolVar(&d.Keep, "keep", false, "keep both databases and print commands for inspecting them")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		d.JSON = a.output != "table"
 		var lines firstLines
@@ -48,7 +48,7 @@ printed. The parts log nothing unless --log-level is given, or something fails.`
 	return c
 }
 
-// firstLines keeps the first lines that are written to it.
+// firstLines is a writer that keeps about the first 16 KiB of log lines and discards the rest.
 type firstLines struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -63,7 +63,7 @@ func (l *firstLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// programName is how this program was called.
+// programName returns the command that runs this program, for use in the commands that the demo suggests.
 func programName() string {
 	if strings.Contains(filepath.ToSlash(os.Args[0]), "/go-build") {
 		return "go run ."

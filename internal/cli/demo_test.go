@@ -17,7 +17,7 @@ func TestDemoRejectsIrrelevantFlags(t *testing.T) {
 			t.Errorf("%s: %v, ran %v", flag, err, ran)
 		}
 	}
-	t.Setenv("POSTRIDER_DB", "x.db") // is meant for other commands
+	t.Setenv("POSTRIDER_DB", "x.db") // ignored, because it may be meant for other commands
 	t.Setenv("POSTRIDER_TENANT", "acme")
 	for _, c := range []struct {
 		args string

@@ -16,48 +16,51 @@ import (
 
 // doctorFlags holds the options of doctor.
 type doctorFlags struct {
-	Node        string      // "": what the database says
-	Broker      node.Broker // its zero value: none is looked at
+	Node        string      // node name to use if the database does not provide one
+	Broker      node.Broker // the zero value skips the broker check
 	Topics      record.Topics
 	Agents      []string // NAME=KIND:SPEC
 	StepTimeout time.Duration
 }
 
-// finding is what one check comes to.
+// finding is the result of one check.
 type finding struct{ check, state, detail, hint string }
 
-// The states of a finding. Only one that fails has the command fail.
+// The states of a finding. Only stateFail makes the command fail.
 const (
 	stateOK   = "ok"
 	stateWarn = "warn"
 	stateFail = "fail"
-	stateSkip = "skip" // there is nothing to look at
+	stateSkip = "skip" // there is nothing to check
 )
 
-// errChecksFailed: at least one check failed.
-var errChecksFailed = errors.New("not well")
+// errChecksFailed reports that at least one check failed.
+var errChecksFailed = errors.New("checks failed")
 
 func (a *app) doctorCommand() *cobra.Command {
 	var d doctorFlags
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check database, disk, clock, broker and agents, and say what to do",
-		Long: `Check the database, who runs on it, its disk and the clock; with --broker also the broker, by a message to itself on the
-node's own topic; with --agent also agents, as serve takes them: each is started and decides one step, of a run doctor-…
-that does not exist. What it answers is thrown away; what it does itself, such as asking a model, is done.
-Of all tenants it counts what waits for a person: paused runs, dead letters, held branches, commands without a receipt. It
-fails while a limit of the node refuses inputs.
+		Short: "Check the database, disk, clock, broker and agents, and suggest fixes",
+		Long: `Check a node's database, the processes that use it, its disk and the system clock. Across all tenants, count the items
+that need an operator: paused runs, dead letters, held branches and unreceipted commands. The inputs check fails while
+the node is rejecting inputs because it has reached a limit.
 
-Each check is ok, warn, fail, or skip where there is nothing to look at. The exit code is 0 if none failed, else 1. Nothing is
-changed, and no database is made; the node may be running.`,
+With --broker, also check the broker by publishing a test message on the node's own topic and waiting to receive it.
+
+With --agent, which has the same format as for serve, also start each agent and invoke it for one step of a nonexistent
+run named doctor-…. The reply is discarded, but the agent's own side effects, such as calling a model, do happen.
+
+Each check reports ok, warn, fail, or skip if there is nothing to check. The exit code is 1 if any check failed and 0
+otherwise. The command does not change or create a database. The node may be running.`,
 		Example: "  postrider doctor\n  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n  postrider doctor --db /var/lib/postrider/line-1.db -o json",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	f := c.Flags()
-	brokerFlags(f, &d.Broker, "; it is checked too")
-	f.StringVar(&d.Node, "node", "", "`NAME` that the node will have, where there is no database yet")
-	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, `NAME=KIND:SPEC`; may be repeated")
-	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "how long an agent may take for the step, `DURATION`")
+	brokerFlags(f, &d.Broker, "; enables the broker check")
+	f.StringVar(&d.Node, "node", "", "node `NAME` for the broker check, if there is no database yet")
+	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, as `NAME=KIND:SPEC`; may be repeated")
+	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "maximum `DURATION` of an agent's test step")
 	topicRootFlag(f, &d.Topics.Root)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if d.Node != "" {
@@ -69,7 +72,7 @@ changed, and no database is made; the node may be running.`,
 			return usagef("--topic-root: %w", err)
 		}
 		if d.StepTimeout < time.Millisecond {
-			return usagef("--step-timeout: %s is too small, at least 1ms is allowed", d.StepTimeout)
+			return usagef("--step-timeout: %s is too short; the minimum is 1ms", d.StepTimeout)
 		}
 		if d.Broker != (node.Broker{}) {
 			if err := checkBrokerFlags(d.Broker); err != nil {
@@ -87,7 +90,7 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	if node.Name == "" {
 		node.Name = d.Node
 	}
-	rest := make([]finding, 1+len(d.Agents)) // those that may take long, side by side
+	rest := make([]finding, 1+len(d.Agents)) // the broker and agent checks can be slow, so they run concurrently
 	var each sync.WaitGroup
 	each.Go(func() { rest[0] = checkBroker(ctx, d, node, a.db) })
 	for i, agent := range d.Agents {
@@ -98,7 +101,7 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 		return errors.New("the checks were interrupted")
 	}
 	if len(d.Agents) == 0 {
-		rest = append(rest, finding{"agents", stateSkip, "none is named", "--agent NAME=KIND:SPEC checks one"})
+		rest = append(rest, finding{"agents", stateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
 	all = append(all, rest...)
 	if err := a.printFindings(all); err != nil {
@@ -126,7 +129,7 @@ func (a *app) printFindings(all []finding) error {
 			}
 			rows = append(rows, []string{f.check, f.state, text})
 		}
-		return a.table([]string{"CHECK", "STATE", "WHAT IS FOUND, AND WHAT TO DO"}, rows)
+		return a.table([]string{"CHECK", "STATE", "DETAIL"}, rows)
 	}
 	out := list{app: a}
 	for _, f := range all {

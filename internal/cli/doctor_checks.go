@@ -16,7 +16,7 @@ import (
 	"postrider/outbox"
 )
 
-// failed is a check that err has ended.
+// failedCheck returns the finding for a check that failed with err.
 func failedCheck(check string, err error) finding {
 	hint := hintOf(err)
 	if hint == "" {
@@ -28,11 +28,12 @@ func failedCheck(check string, err error) finding {
 // integrityCheckTimeout bounds the integrity check, whose snapshot makes a running node's WAL grow.
 const integrityCheckTimeout = 5 * time.Second
 
-// checkStore looks at the file, its schema, pragmas and content. wallUS is what the clock said at the last transaction; 0: unknown.
+// checkStore checks the database's file, schema, pragmas and content. wallUS is the wall-clock time of the last transaction in
+// Unix microseconds, or 0 if it is unknown.
 func (a *app) checkStore(ctx context.Context) (all []finding, node sqlite.Node, wallUS int64) {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	skip := func(reason string, checks ...string) { // these, and all that need it open
+	skip := func(reason string, checks ...string) { // skips the given checks and every check that needs an open database
 		for _, c := range append(checks, "pragmas", "inputs", "runs", "outbox") {
 			all = append(all, finding{c, stateSkip, reason, ""})
 		}
@@ -43,7 +44,7 @@ func (a *app) checkStore(ctx context.Context) (all []finding, node sqlite.Node, 
 	folder, ferr := os.Stat(filepath.Dir(a.db))
 	switch {
 	case errors.Is(err, sqlite.ErrNotFound) && ferr == nil && folder.IsDir():
-		all = append(all, finding{"file", stateWarn, "there is no database " + a.db + " yet", "the first start of a node makes it; --db FILE names another one"})
+		all = append(all, finding{"file", stateWarn, "database " + a.db + " does not exist yet", "start a node to create it, or select another with --db FILE"})
 		skip("there is no database", "schema")
 		return all, node, 0
 	case errors.Is(err, sqlite.ErrOlder):
@@ -80,12 +81,12 @@ func checkInputs(ctx context.Context, store *sqlite.Store) finding {
 	case err != nil:
 		return failedCheck("inputs", err)
 	case warning != "":
-		return finding{"inputs", stateWarn, warning, "--min-free-disk, --max-wal and --max-backlog of the node set the limits"}
+		return finding{"inputs", stateWarn, warning, "set the limits with the node's --min-free-disk, --max-wal and --max-backlog"}
 	}
-	return finding{"inputs", stateOK, "no limit is near", ""}
+	return finding{"inputs", stateOK, "not close to any limit", ""}
 }
 
-// checkStuck looks for what waits for a person, among runs and among records.
+// checkStuck counts the runs, inputs and records that need an operator. It returns the findings "runs" and "outbox".
 func checkStuck(ctx context.Context, store *sqlite.Store) []finding {
 	stuck, err := query.CountStuck(ctx, store)
 	var s outbox.Stats
@@ -97,36 +98,36 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []finding {
 	}
 	runs := finding{"runs", stateOK, fmt.Sprintf("paused: %d, dead inputs: %d", stuck.Paused, stuck.DeadInputs), ""}
 	if stuck.Paused+stuck.DeadInputs > 0 {
-		runs.state, runs.hint = stateWarn, "postrider runs ls --tenant '' and inbox dead --tenant '' say why"
+		runs.state, runs.hint = stateWarn, "run postrider runs ls --tenant '' and inbox dead --tenant '' to see the causes"
 	}
 	box := finding{"outbox", stateOK, fmt.Sprintf("pending: %d, held branches: %d, dead letters: %d, unreceipted: %d", s.Pending, stuck.Held, s.Dead, s.Unreceipted), ""}
 	if stuck.Held+s.Dead+s.Unreceipted > 0 {
-		box.state, box.hint = stateWarn, "postrider outbox ls --tenant '' says why, outbox requeue and outbox drop decide"
+		box.state, box.hint = stateWarn, "run postrider outbox ls --tenant '' to see the causes, then outbox requeue or outbox drop"
 	}
 	return []finding{runs, box}
 }
 
-const restoreHint = "stop the node; postrider restore FILE --db DB begins again from a backup"
+const restoreHint = "stop the node, then restore a backup with postrider restore FILE --db DB"
 
 func checkFile(db string, node sqlite.Node, x sqlite.Examination) finding {
-	f := finding{"file", stateOK, fmt.Sprintf("%s is node %s, epoch %d, %s", db, node.Name, node.Epoch, size(float64(x.Bytes))), ""}
+	f := finding{"file", stateOK, fmt.Sprintf("%s: node %s, epoch %d, %s", db, node.Name, node.Epoch, size(float64(x.Bytes))), ""}
 	switch {
 	case x.Damage != "":
-		f.state, f.detail, f.hint = stateFail, f.detail+", and damaged: "+x.Damage, restoreHint
+		f.state, f.detail, f.hint = stateFail, f.detail+", corrupt: "+x.Damage, restoreHint
 	case node.Older != "":
-		f.state, f.detail = stateFail, f.detail+", and an older copy of itself, whose relay ships nothing: "+node.Older
-		f.hint = "stop the node; postrider restore " + db + " begins a new life of it"
+		f.state, f.detail = stateFail, f.detail+", an outdated copy of the database, so its relay ships nothing: "+node.Older
+		f.hint = "stop the node, then run postrider restore " + db + " with the same --db to start a new epoch"
 	case x.Partly:
-		f.detail += fmt.Sprintf("; no damage in what could be read of it in %s", integrityCheckTimeout)
+		f.detail += fmt.Sprintf(", no corruption found in the part checked within %s", integrityCheckTimeout)
 	default:
-		f.detail += ", without damage"
+		f.detail += ", no corruption found"
 	}
 	return f
 }
 
 func checkSchema(x sqlite.Examination) finding {
 	if len(x.Differs) > 0 {
-		return finding{"schema", stateFail, fmt.Sprintf("version %d, but somebody changed or removed %s", x.Version, strings.Join(x.Differs, ", ")), restoreHint}
+		return finding{"schema", stateFail, fmt.Sprintf("version %d, but these objects were changed or removed: %s", x.Version, strings.Join(x.Differs, ", ")), restoreHint}
 	}
 	return finding{"schema", stateOK, fmt.Sprintf("version %d", x.Version), ""}
 }
@@ -135,14 +136,14 @@ func checkPragmas(x sqlite.Examination) finding {
 	f := finding{"pragmas", stateOK, fmt.Sprintf("journal_mode %s, synchronous %d, foreign_keys %t", x.JournalMode, x.Synchronous, x.ForeignKeys), ""}
 	switch {
 	case x.Synchronous != 2 || !x.ForeignKeys:
-		f.state, f.detail, f.hint = stateFail, f.detail+" instead of wal, 2, true", "use a build of postrider that is not changed"
+		f.state, f.detail, f.hint = stateFail, f.detail+" (expected wal, 2, true)", "use an unmodified build of postrider"
 	case x.JournalMode != "wal":
-		f.state, f.detail, f.hint = stateWarn, f.detail+" instead of wal, 2, true", "somebody changed the file; the next start of its node sets it right"
+		f.state, f.detail, f.hint = stateWarn, f.detail+" (expected wal, 2, true)", "start the node to reset the journal mode, which was changed outside postrider"
 	}
 	return f
 }
 
-// checkLocks says who runs on the database.
+// checkLocks reports whether a node or a relay is running on the database.
 func (a *app) checkLocks() finding {
 	f := finding{"lock", stateOK, "", ""}
 	var parts []string
@@ -150,21 +151,21 @@ func (a *app) checkLocks() finding {
 		holder, runs, err := sqlite.LockHolder(a.db, "."+what)
 		switch {
 		case err != nil:
-			f.state, f.hint = stateWarn, "run this as the user that the node runs as"
-			parts = append(parts, fmt.Sprintf("whether a %s runs cannot be told: %s", what, err))
+			f.state, f.hint = stateWarn, "run doctor as the node's user"
+			parts = append(parts, fmt.Sprintf("cannot determine whether a %s is running: %s", what, err))
 		case runs:
-			parts = append(parts, fmt.Sprintf("a %s runs: %s", what, holder))
+			parts = append(parts, fmt.Sprintf("a %s is running: %s", what, holder))
 		case holder != "":
-			parts = append(parts, fmt.Sprintf("no %s runs; the last one, %s, did not end in order, which its next start puts right", what, holder))
+			parts = append(parts, fmt.Sprintf("no %s is running; the last one (%s) did not shut down cleanly and will recover at its next start", what, holder))
 		default:
-			parts = append(parts, fmt.Sprintf("no %s runs", what))
+			parts = append(parts, fmt.Sprintf("no %s is running", what))
 		}
 	}
 	f.detail = strings.Join(parts, "; ")
 	return f
 }
 
-// Room on the disk below which a node has little time left, and none.
+// The disk check warns if less than lowDiskBytes is free, and fails if less than fullDiskBytes is free.
 const (
 	lowDiskBytes  = 64 << 20
 	fullDiskBytes = 1 << 20
@@ -173,46 +174,46 @@ const (
 func (a *app) checkDisk() finding {
 	d, err := sqlite.DiskOf(a.db)
 	if err != nil {
-		return finding{"disk", stateFail, err.Error(), "--db FILE names the database; its folder has to be there"}
+		return finding{"disk", stateFail, err.Error(), "check the --db path; its directory must exist"}
 	}
 	return diskFinding(d)
 }
 
 func diskFinding(d sqlite.Disk) finding {
-	f := finding{"disk", stateOK, fmt.Sprintf("%s left in %s", size(d.FreeBytes), d.Dir), ""}
+	f := finding{"disk", stateOK, fmt.Sprintf("%s free in %s", size(d.FreeBytes), d.Dir), ""}
 	switch {
 	case d.WriteErr != nil:
-		f.state, f.detail, f.hint = stateFail, fmt.Sprintf("no file can be made in %s: %s", d.Dir, d.WriteErr), "a node has to be able to; run this as its user"
+		f.state, f.detail, f.hint = stateFail, fmt.Sprintf("cannot create a file in %s: %s", d.Dir, d.WriteErr), "run doctor as the node's user, who needs write access to this directory"
 	case d.FreeBytes < fullDiskBytes:
-		f.state, f.hint = stateFail, "make room: nothing can be committed without"
+		f.state, f.hint = stateFail, "free up disk space; the node cannot commit on a full disk"
 	case d.Risk != "":
-		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s, on %s: %s", f.detail, d.FileSystem, d.Risk), "put the database on a local disk, with ext4 say"
+		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s, on %s: %s", f.detail, d.FileSystem, d.Risk), "move the database to a local disk with a file system such as ext4"
 	case d.FreeBytes < lowDiskBytes:
-		f.state, f.hint = stateWarn, "make room, or have the node keep less: --keep-shipped, --keep-steps"
+		f.state, f.hint = stateWarn, "free up disk space, or reduce the node's retention with --keep-shipped and --keep-steps"
 	}
 	return f
 }
 
-// checkClock compares the wall clock with what it said at the last transaction, 0: unknown.
+// checkClock compares now with lastUS, the wall-clock time of the last transaction in Unix microseconds, or 0 if unknown.
 func checkClock(now time.Time, lastUS int64) finding {
 	f := finding{"clock", stateOK, timestamp(now.UnixMicro()), ""}
-	const set = "set it, by NTP say: certificates, epochs and timers with a date need it"
+	const set = "set the clock, for example with NTP; certificates, epochs and timers with an absolute time depend on it"
 	last := time.UnixMicro(lastUS)
 	known := sqlite.PlausibleClock(last)
 	switch elapsed := now.Sub(last); {
 	case !sqlite.PlausibleClock(now):
-		f.state, f.detail, f.hint = stateFail, f.detail+" is before this program was written", set
+		f.state, f.detail, f.hint = stateFail, f.detail+" is earlier than this program was written", set
 	case known && elapsed < -time.Minute:
-		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %s before the last transaction, of %s", f.detail, -elapsed.Round(time.Second), timestamp(lastUS)), set
+		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %s before the last transaction (%s)", f.detail, -elapsed.Round(time.Second), timestamp(lastUS)), set
 	case known && elapsed > 365*24*time.Hour:
-		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %.0f days after the last transaction", f.detail, elapsed.Hours()/24), "if that is not so, set it"
+		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %.0f days after the last transaction", f.detail, elapsed.Hours()/24), "set the clock if this time is wrong"
 	}
 	return f
 }
 
 func checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node, db string) finding {
 	if d.Broker.URL == "" {
-		return finding{"broker", stateSkip, "none is named", "--broker URL checks one"}
+		return finding{"broker", stateSkip, "no broker specified", "use --broker URL to check a broker"}
 	}
 	lookUp, err := epochLookup(d.Broker, d.Topics)
 	if err != nil {
@@ -228,10 +229,10 @@ func checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node, db string
 	case err != nil:
 		return failedCheck("broker", err)
 	case node.Epoch != 0 && epoch > node.Epoch:
-		return finding{"broker", stateFail, fmt.Sprintf("it knows epoch %d of node %s, this database has epoch %d: it is an older copy, and its relay ships nothing", epoch, name, node.Epoch),
-			"stop the node; postrider restore " + db + " --broker URL begins a new life of it"}
+		return finding{"broker", stateFail, fmt.Sprintf("the broker has epoch %d for node %s, but this database has epoch %d; the database is an outdated copy, so its relay ships nothing", epoch, name, node.Epoch),
+			"stop the node, then run postrider restore " + db + " --broker URL with the same --db to start a new epoch"}
 	}
-	return finding{"broker", stateOK, fmt.Sprintf("a message on %s came back after %s", d.Topics.NodeState(name), time.Since(began).Truncate(time.Millisecond)+time.Millisecond), ""}
+	return finding{"broker", stateOK, fmt.Sprintf("a test message on %s was received after %s", d.Topics.NodeState(name), time.Since(began).Truncate(time.Millisecond)+time.Millisecond), ""}
 }
 
 func checkAgent(ctx context.Context, d doctorFlags, agent string) finding {
@@ -242,19 +243,19 @@ func checkAgent(ctx context.Context, d doctorFlags, agent string) finding {
 	case err != nil:
 		f := failedCheck(check, err)
 		if _, usage := errors.AsType[*usageError](err); f.hint == "" && !usage {
-			f.hint = "agent/README.md has what an agent is asked and may answer"
+			f.hint = "see docs/agents.md for the agent protocol"
 		}
 		return f
 	case dry.Said != "":
-		return finding{check, stateWarn, fmt.Sprintf("it answers, and refuses an input of type message with null: %s", dry.Said), "that is in order if it has to"}
+		return finding{check, stateWarn, fmt.Sprintf("responds, but rejected the test input (type message, data null): %s", dry.Said), "ignore this if the agent is meant to reject that input"}
 	}
-	return finding{check, stateOK, fmt.Sprintf("it decided a step in %s; events: %d, commands: %d, messages: %d", dry.Took.Truncate(time.Millisecond)+time.Millisecond, dry.Events, dry.Commands, dry.Messages), ""}
+	return finding{check, stateOK, fmt.Sprintf("completed a step in %s; events: %d, commands: %d, messages: %d", dry.Took.Truncate(time.Millisecond)+time.Millisecond, dry.Events, dry.Commands, dry.Messages), ""}
 }
 
-// size is a number of bytes for people.
+// size formats a number of bytes in binary units, such as "1.5 MiB".
 func size(bytes float64) string {
 	if math.IsInf(bytes, 1) {
-		return "unlimited room"
+		return "unlimited space"
 	}
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	i := 0

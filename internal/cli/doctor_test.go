@@ -27,28 +27,28 @@ func TestDoctorClassifiesFindings(t *testing.T) {
 		got             finding
 		state, wantText string
 	}{
-		"clock":                  {checkClock(now, at(-time.Hour)), stateOK, "2026-05-01T12:00:00"},
-		"clock, no database":     {checkClock(now, 0), stateOK, ""},
-		"clock of 1970":          {checkClock(time.Unix(60, 0), 0), stateFail, "1970-01-01T00:01:00"},
-		"clock was of 1970":      {checkClock(now, 60e6), stateOK, ""},
-		"clock set back":         {checkClock(now, at(time.Hour)), stateWarn, "is 1h0m0s before the last transaction"},
-		"clock a moment behind":  {checkClock(now, at(time.Second)), stateOK, ""},
-		"clock far ahead":        {checkClock(now, at(-400*24*time.Hour)), stateWarn, "400 days after"},
-		"file":                   {checkFile("x.db", node, sound), stateOK, "x.db is node n1, epoch 7, 0 B, without damage"},
-		"file too big":           {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Partly = true })), stateOK, "in what could be read"},
-		"file damaged":           {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Damage = "row 7" })), stateFail, "damaged: row 7"},
-		"older copy":             {checkFile("x.db", sqlite.Node{Older: "it had 3 commits"}, sound), stateFail, "older copy of itself"},
-		"schema":                 {checkSchema(sqlite.Examination{Version: 3}), stateOK, "version 3"},
-		"schema changed":         {checkSchema(sqlite.Examination{Differs: []string{"index a", "table b"}}), stateFail, "index a, table b"},
-		"pragmas":                {checkPragmas(sound), stateOK, "journal_mode wal, synchronous 2"},
-		"no WAL":                 {checkPragmas(with(func(x *sqlite.Examination) { x.JournalMode = "delete" })), stateWarn, "journal_mode delete"},
-		"not synchronous":        {checkPragmas(with(func(x *sqlite.Examination) { x.Synchronous = 1 })), stateFail, "synchronous 1"},
-		"disk":                   {diskFinding(disk), stateOK, "1.0 TiB left in /d"},
-		"disk without size":      {on(func(d *sqlite.Disk) { d.FreeBytes = math.Inf(1) }), stateOK, "unlimited room"},
-		"little room":            {on(func(d *sqlite.Disk) { d.FreeBytes = lowDiskBytes - 1 }), stateWarn, "64.0 MiB"},
-		"no room, and a network": {on(func(d *sqlite.Disk) { d.FreeBytes, d.FileSystem, d.Risk = 0, "NFS", "x" }), stateFail, "0 B left"},
-		"network":                {on(func(d *sqlite.Disk) { d.FileSystem, d.Risk = "NFS", "locks" }), stateWarn, "on NFS: locks"},
-		"read-only":              {on(func(d *sqlite.Disk) { d.WriteErr = syscall.EROFS }), stateFail, "read-only file system"},
+		"clock":                 {checkClock(now, at(-time.Hour)), stateOK, "2026-05-01T12:00:00"},
+		"clock, no database":    {checkClock(now, 0), stateOK, ""},
+		"clock of 1970":         {checkClock(time.Unix(60, 0), 0), stateFail, "1970-01-01T00:01:00"},
+		"clock was of 1970":     {checkClock(now, 60e6), stateOK, ""},
+		"clock set back":        {checkClock(now, at(time.Hour)), stateWarn, "is 1h0m0s before the last transaction"},
+		"clock a moment behind": {checkClock(now, at(time.Second)), stateOK, ""},
+		"clock far ahead":       {checkClock(now, at(-400*24*time.Hour)), stateWarn, "400 days after"},
+		"file":                  {checkFile("x.db", node, sound), stateOK, "x.db: node n1, epoch 7, 0 B, no corruption found"},
+		"file too big":          {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Partly = true })), stateOK, "in the part checked"},
+		"file damaged":          {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Damage = "row 7" })), stateFail, "corrupt: row 7"},
+		"older copy":            {checkFile("x.db", sqlite.Node{Older: "it had 3 commits"}, sound), stateFail, "outdated copy of the database"},
+		"schema":                {checkSchema(sqlite.Examination{Version: 3}), stateOK, "version 3"},
+		"schema changed":        {checkSchema(sqlite.Examination{Differs: []string{"index a", "table b"}}), stateFail, "index a, table b"},
+		"pragmas":               {checkPragmas(sound), stateOK, "journal_mode wal, synchronous 2"},
+		"no WAL":                {checkPragmas(with(func(x *sqlite.Examination) { x.JournalMode = "delete" })), stateWarn, "journal_mode delete"},
+		"not synchronous":       {checkPragmas(with(func(x *sqlite.Examination) { x.Synchronous = 1 })), stateFail, "synchronous 1"},
+		"disk":                  {diskFinding(disk), stateOK, "1.0 TiB free in /d"},
+		"disk without size":     {on(func(d *sqlite.Disk) { d.FreeBytes = math.Inf(1) }), stateOK, "unlimited space"},
+		"low disk":              {on(func(d *sqlite.Disk) { d.FreeBytes = lowDiskBytes - 1 }), stateWarn, "64.0 MiB"},
+		"full network disk":     {on(func(d *sqlite.Disk) { d.FreeBytes, d.FileSystem, d.Risk = 0, "NFS", "x" }), stateFail, "0 B free"},
+		"network":               {on(func(d *sqlite.Disk) { d.FileSystem, d.Risk = "NFS", "locks" }), stateWarn, "on NFS: locks"},
+		"read-only":             {on(func(d *sqlite.Disk) { d.WriteErr = syscall.EROFS }), stateFail, "read-only file system"},
 	} {
 		if c.got.state != c.state || !strings.Contains(c.got.detail, c.wantText) || (c.got.hint == "") != (c.state == stateOK) {
 			t.Errorf("%s: %+v", name, c.got)
@@ -56,10 +56,10 @@ func TestDoctorClassifiesFindings(t *testing.T) {
 	}
 }
 
-// What comes from a broker, an agent or a database is escaped, in either form; one check that fails is enough.
+// Text from a broker, an agent or a database is escaped in every output format. Any failed check fails the command.
 func TestDoctorEscapesWhatItFinds(t *testing.T) {
 	const evil = "\x1b[2Jgone\nx ok \u009b31m"
-	// The agent refuses its step with that text. The broker check fails on a file with it in the name, before it connects.
+	// The agent returns that text as its error. The broker check fails before it connects, on a file whose name contains the text.
 	script := filepath.Join(t.TempDir(), "refuse.sh")
 	reply := `{"id":"%s","error":{"code":"terminal","message":%s}}\n`
 	source := `while read -r step; do id=${step#*'"id":"'}; printf '` + reply + `' "${id%%'"'*}" '` + string(appendJSON(nil, evil)) + `'; done`

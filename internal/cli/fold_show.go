@@ -15,18 +15,19 @@ func (a *app) foldShow() *cobra.Command {
 	var branches bool
 	c := &cobra.Command{
 		Use:   "show RUN",
-		Short: "Show a run's events as they arrived: the live lineage, in order, up to the first gap",
-		Long: `Show what has happened in a run: the events of its live lineage, in order, up to the first gap. What a rewind or a restore
-has undone is not among them. The table names holes: what the node had removed (--keep-shipped) before it arrived here.
+		Short: "Show the events of a run's live lineage, in order, up to the first gap",
+		Long: `Show the events of a run's live lineage that the fold has received, in order, up to the first gap. Events undone by a
+rewind or a restore are left out. Table output also lists holes: ranges of events that the node deleted (see
+--keep-shipped) before the fold received them.
 
---branches shows all that is held of the run: each branch, where it forked, whether it is live, and how many of its events
-are shown, parked behind a gap, or abandoned. As JSON the events themselves are with them.`,
+With --branches, show every branch of the run instead: where it forked, whether it is live, and how many of its events
+are shown, parked behind a gap or abandoned. JSON output also includes the events themselves.`,
 		Example:           "  postrider fold show run-1\n  postrider fold show run-1 --node line-1 -o json\n  postrider fold show run-1 --branches",
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeFolded,
 	}
-	c.Flags().StringVar(&node, "node", "", "`NAME` of the run's node, where several have one of that name")
-	c.Flags().BoolVar(&branches, "branches", false, "all branches, also what was undone or waits behind a gap")
+	c.Flags().StringVar(&node, "node", "", "`NAME` of the run's node; required if several nodes have a run with this name")
+	c.Flags().BoolVar(&branches, "branches", false, "show all branches, including abandoned events and events parked behind a gap")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -38,13 +39,13 @@ are shown, parked behind a gap, or abandoned. As JSON the events themselves are 
 		return a.withFold(c, databaseTimeout, func(ctx context.Context, f *fold.Fold) error {
 			err := show(ctx, f, given[0], node)
 			if _, ok := errors.AsType[*fold.AmbiguousError](err); ok {
-				return withHint(&usageError{err}, "--node NAME says which")
+				return withHint(&usageError{err}, "select a node with --node NAME")
 			}
 			if errors.Is(err, fold.ErrNotFound) && node != "" {
 				return foldLookupError(ctx, f, a.tenant, given[0], err)
 			}
 			if errors.Is(err, fold.ErrNotFound) {
-				return withHint(err, "no event of it has arrived here: postrider outbox ls lists, on its node, what is not shipped yet; --tenant NAME names another tenant")
+				return withHint(err, "the fold has no events of this run; run postrider outbox ls on its node to list unshipped records, or select another tenant with --tenant NAME")
 			}
 			return err
 		})
@@ -75,7 +76,7 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string) e
 		holes = append(holes, number(h[0])+"-"+number(h[1]))
 	}
 	if len(holes) > 0 {
-		fields = append(fields, "holes", "LSN "+strings.Join(holes, ", ")+": the node no longer had them when this fold asked")
+		fields = append(fields, "holes", "LSN "+strings.Join(holes, ", ")+": deleted on the node before this fold requested them")
 	}
 	if err := a.fields(fields...); err != nil {
 		return err
@@ -127,14 +128,14 @@ func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) 
 	return a.table([]string{"BRANCH", "GEN", "EPOCH", "LIVE", "PARENT", "FORK STEP", "FORK LSN", "SHOWN", "PARKED", "ABANDONED"}, rows)
 }
 
-// foldLookupError adds to a not-found error the nodes that do have a run of that name.
+// foldLookupError adds a hint to a not-found error that lists the nodes that do have a run with this name.
 func foldLookupError(ctx context.Context, f *fold.Fold, tenant, run string, err error) error {
 	s, other := f.Show(ctx, tenant, run, "")
 	if ambiguous, ok := errors.AsType[*fold.AmbiguousError](other); ok {
-		return withHint(err, "nodes with a run of that name: %s", strings.Join(ambiguous.Nodes, ", "))
+		return withHint(err, "these nodes have a run with this name: %s", strings.Join(ambiguous.Nodes, ", "))
 	}
 	if other == nil {
-		return withHint(err, "node %s has a run of that name", s.Node)
+		return withHint(err, "node %s has a run with this name", s.Node)
 	}
 	return err
 }

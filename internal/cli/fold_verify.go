@@ -15,8 +15,8 @@ import (
 	"postrider/outbox"
 )
 
-// errVerifyFailed: a fold lacks records or has two contents for one.
-var errVerifyFailed = errors.New("not sound")
+// errVerifyFailed reports that a fold lacks records, has conflicting records, or differs from a node's database.
+var errVerifyFailed = errors.New("verification failed")
 
 // fullScanTimeout bounds commands that read a whole fold.
 const fullScanTimeout = 24 * time.Hour
@@ -25,13 +25,21 @@ func (a *app) foldVerify() *cobra.Command {
 	var against, partitions string
 	c := &cobra.Command{
 		Use:   "verify",
-		Short: "Say whether anything is missing or contradicts itself, in all tenants",
-		Long: `Go through all that a fold holds. Exit code 1 when there are gaps, events parked behind a gap, or records that came with
-two contents.
+		Short: "Check a fold for missing and conflicting events, across all tenants",
+		Long: `Check every run in a fold's database. The exit code is 1 if there are gaps, events parked behind a gap, or conflicts
+(records that arrived with two different contents).
 
---against compares it, event by event, with the database of a node, and lists what differs: missing (shipped, and not here),
-extra (here, and never made), content, lineage. What the node has yet to ship, what a rewind or a restore has undone, and what
-was removed there are no differences; they are counted. Events on their way are missing: ask again once they have arrived.`,
+With --against, also compare the fold with a node's database, event by event. The exit code is 1 if any event differs:
+
+  missing   shipped by the node, but not in the fold
+  extra     in the fold, but never committed by the node
+  content   the event has different content on the two sides
+  lineage   the two sides disagree about the run's lineage
+
+Events that the node has not shipped yet, that a rewind or a restore undid, or that the node has deleted are counted but
+are not differences. Events still in transit are reported as missing; run the command again after they arrive.
+
+--tenant and --partitions require --against. Use them to limit the comparison to the events that this fold consumes.`,
 		Example: "  postrider fold verify -o json\n  postrider fold verify --against postrider.db\n  postrider fold verify --against postrider.db --partitions 0-7",
 		Args: func(c *cobra.Command, given []string) error {
 			if c.Flags().Changed("against") {
@@ -40,10 +48,10 @@ was removed there are no differences; they are counted. Events on their way are 
 			return a.rejectFlags(a.noArgs, "tenant", "partitions")(c, given)
 		},
 	}
-	c.Flags().StringVar(&against, "against", "", "`FILE` of a node's database to compare with; --tenant and --partitions say what of it this fold takes")
-	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of the partitions that this fold takes")
+	c.Flags().StringVar(&against, "against", "", "node database `FILE` to compare the fold with")
+	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of partitions that this fold consumes; requires --against")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if c.Flags().Changed("against") && against == "" { // a script's variable that is not set must not pass for a comparison
+		if c.Flags().Changed("against") && against == "" { // an unset shell variable must not silently skip the comparison
 			return usagef("--against must not be empty")
 		}
 		parts, err := record.ParsePartitions(partitions)
@@ -72,9 +80,9 @@ was removed there are no differences; they are counted. Events on their way are 
 			case err != nil:
 				return err
 			case !v.OK():
-				return fmt.Errorf("fold %s is %w: %d gaps, %d parked, %d conflicts", a.foldDB, errVerifyFailed, v.Gaps, v.Parked, v.Conflicts)
+				return fmt.Errorf("fold %s: %w: %d gaps, %d parked, %d conflicts", a.foldDB, errVerifyFailed, v.Gaps, v.Parked, v.Conflicts)
 			case v.Against != nil && v.Against.Faults > 0:
-				return fmt.Errorf("fold %s is %w: %d differences from node %s", a.foldDB, errVerifyFailed, v.Against.Faults, v.Against.Node)
+				return fmt.Errorf("fold %s: %w: %d differences from node %s", a.foldDB, errVerifyFailed, v.Against.Faults, v.Against.Node)
 			}
 			return nil
 		})
@@ -82,7 +90,7 @@ was removed there are no differences; they are counted. Events on their way are 
 	return c
 }
 
-// verified is what `fold verify -o json` prints.
+// verified is the output of `fold verify -o json`.
 type verified struct {
 	*fold.Verification
 	Against *fold.Comparison `json:"against,omitempty"`
@@ -91,9 +99,9 @@ type verified struct {
 func (a *app) compare(ctx context.Context, f *fold.Fold, file string, includes func(tenant, run string) bool) (*fold.Comparison, error) {
 	store, err := sqlite.Open(ctx, file, sqlite.NodeSchema("", file), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
-		a.fromEnv = nil // what is said of POSTRIDER_DB is about another file
+		a.fromEnv = nil // suppress the hint about POSTRIDER_DB, which names a different file
 		if errors.Is(err, sqlite.ErrNotFound) || errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) {
-			err = withHint(err, "--against FILE names the database of a node, such as postrider.db")
+			err = withHint(err, "set --against to a node's database, such as postrider.db")
 		}
 		return nil, err
 	}

@@ -20,7 +20,7 @@ import (
 func (a *app) inboxCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "inbox",
-		Short:   "Look at the inputs, and decide on those that are stuck",
+		Short:   "List, requeue and drop inputs",
 		Example: "  postrider inbox ls\n  postrider inbox dead\n  postrider inbox requeue 17\n  postrider inbox drop --run run-1",
 	}, a.inboxLs(), a.inboxDead(), a.inboxRequeue(), a.inboxDrop())
 }
@@ -30,24 +30,31 @@ func (a *app) inboxLs() *cobra.Command {
 	f := query.InputFilter{}
 	c := &cobra.Command{
 		Use:   "ls",
-		Short: "List inputs in the order in which they are due, those that are not over",
-		Long: `List inputs in the order in which they are due. Those that are not over:
+		Short: "List inputs in the order they are due",
+		Long: `List inputs in the order they are due. By default, only unfinished inputs are listed. Their states are:
 
-  waiting     its time has not come
-  pending     due; it waits for its turn, or for what WHY says
-  running     in hand
-  paused      its run is paused at it
-  unhosted    nobody here has its agent
-  elsewhere   it belongs to another node, and is about to be handed over
+  waiting       not due yet
+  pending       due, and waiting for its turn or for the reason in the WHY column
+  running       a step is processing it
+  paused        its run is paused at this input
+  unhosted      its agent is not hosted on this node
+  elsewhere     belongs to another node and will be handed over
 
-With --state also: dead (set aside after its last attempt), dropped (by an operator), handed-over (to another node),
-cancelled (by the agent that sent it), consumed (by a step; listed of one --run). N is what requeue and drop take.`,
+Use --state to list inputs in the other states:
+
+  dead          a dead letter; see postrider inbox dead
+  dropped       dropped by an operator
+  handed-over   handed over to another node
+  cancelled     cancelled by the agent that sent it
+  consumed      consumed by a step; listed only with --run
+
+The N column is the number to pass to inbox requeue and inbox drop.`,
 		Example: "  postrider inbox ls\n" +
 			"  postrider inbox ls --run run-1 --state all\n" +
 			"  postrider inbox ls --tenant '' --state paused --state dead -o jsonl",
 		Args: a.noArgs,
 	}
-	c.Flags().StringArrayVar(&states, "state", nil, "only inputs in this `STATE`, or all; may be repeated (default those that are not over)")
+	c.Flags().StringArrayVar(&states, "state", nil, "list only inputs in this `STATE`, or all; may be repeated (default: unfinished inputs)")
 	a.inputFlags(c, &f)
 	must(c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(append(slices.Clone(query.InputStates), "all"), cobra.ShellCompDirectiveNoFileComp)))
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -67,7 +74,7 @@ cancelled (by the agent that sent it), consumed (by a step; listed of one --run)
 			f.States = slices.DeleteFunc(slices.Clone(query.InputStates), func(s string) bool { return s == query.InputConsumed })
 		}
 		if slices.Contains(f.States, query.InputConsumed) && f.Run == "" {
-			return usagef("--state consumed: --run RUN is missing")
+			return usagef("--state consumed requires --run RUN")
 		}
 		return a.listInputs(c, f, inboxColumns)
 	}
@@ -78,14 +85,14 @@ func (a *app) inboxDead() *cobra.Command {
 	f := query.InputFilter{States: []string{query.InputDead}}
 	c := &cobra.Command{
 		Use:   "dead",
-		Short: "List the dead letters: inputs that were set aside, and why",
-		Long: `List the inputs that were set aside, with the reason. Nothing happens to them until somebody decides:
+		Short: "List dead-lettered inputs and why they failed",
+		Long: `List the dead letters in the inbox, with the reason for each. A dead letter stays until you requeue or drop it:
 
-  postrider inbox requeue N   gives one to its run again, once the cause is mended
-  postrider inbox drop N      gives it up; it stays listed with inbox ls --state dropped
+  postrider inbox requeue N   redeliver the input to its run, after you have fixed the cause
+  postrider inbox drop N      discard the input; inbox ls --state dropped still lists it
 
-What came in and is no input at all, from a broker, can only be dropped. One for a run that is done or failed can be
-requeued after postrider runs reopen RUN.`,
+A malformed message from the broker can only be dropped. To requeue an input for a run that is done or failed, first run
+postrider runs reopen RUN.`,
 		Example: "  postrider inbox dead\n  postrider inbox dead --run run-1 --data\n  postrider inbox dead --tenant '' -o json",
 		Args:    a.noArgs,
 	}
@@ -94,18 +101,18 @@ requeued after postrider runs reopen RUN.`,
 	return c
 }
 
-// inputFlags are those of what lists inputs.
+// inputFlags adds the flags that inbox ls and inbox dead share.
 func (a *app) inputFlags(c *cobra.Command, f *query.InputFilter) {
-	c.Flags().StringVar(&f.Run, "run", "", "only inputs of this `RUN`")
-	c.Flags().StringVar(&f.Agent, "agent", "", "only inputs for this `AGENT`")
-	c.Flags().BoolVar(&f.Data, "data", false, "with the data of each, as far as a table has room")
-	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("at most `N` inputs, up to %d", maxListed))
-	c.Flags().Int64Var(&f.After, "after", 0, "only inputs behind the one with this `N`")
+	c.Flags().StringVar(&f.Run, "run", "", "list only inputs of this `RUN`")
+	c.Flags().StringVar(&f.Agent, "agent", "", "list only inputs for this `AGENT`")
+	c.Flags().BoolVar(&f.Data, "data", false, "include each input's data (truncated in table output)")
+	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("maximum `NUMBER` of inputs to list, up to %d", maxListed))
+	c.Flags().Int64Var(&f.After, "after", 0, "start the list after input number `N`")
 	must(c.RegisterFlagCompletionFunc("run", a.completeRun(0)))
 	must(c.RegisterFlagCompletionFunc("agent", a.completeAgent))
 }
 
-// must is for what only a mistake in this package can make fail.
+// must panics if err is not nil. It is for calls that can fail only through a bug in this package.
 func must(err error) {
 	if err != nil {
 		panic(err)
@@ -117,7 +124,7 @@ var (
 	deadColumns  = []string{"N", "TENANT", "RUN", "AGENT", "ID", "TYPE", "FROM", "DIED", "ATTEMPTS", "WHY"}
 )
 
-// inputRow is an input under one of the heads above.
+// inputRow returns the table row of an input. columns is inboxColumns or deadColumns.
 func inputRow(in *query.InputInfo, columns []string) []string {
 	agent := in.Agent
 	if in.Node != "" {
@@ -140,7 +147,7 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 func (a *app) listInputs(c *cobra.Command, f query.InputFilter, columns []string) error {
 	switch {
 	case f.Limit < 1 || f.Limit > maxListed:
-		return usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
+		return usagef("--limit: %d is out of range (1 to %d)", f.Limit, maxListed)
 	case f.After < 0:
 		return usagef("--after: %d is negative", f.After)
 	}
@@ -150,7 +157,7 @@ func (a *app) listInputs(c *cobra.Command, f query.InputFilter, columns []string
 	})
 }
 
-// inputsPageWithData is how many inputs one look reads with their data, each of which may have 8 MiB.
+// inputsPageWithData is the number of inputs that one query reads with --data. It is small because each may hold 8 MiB.
 const inputsPageWithData = 16
 
 func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.InputFilter, columns []string) error {
@@ -182,7 +189,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 		}
 		listed, left = listed+len(inputs), left-len(inputs)
 	}
-	if listed == 0 && f.Run != "" && f.Tenant != "" { // nothing to list, or no such run?
+	if listed == 0 && f.Run != "" && f.Tenant != "" { // distinguish an empty list from an unknown run
 		if err := knownRun(ctx, store, f.Tenant, f.Run); err != nil {
 			return err
 		}
@@ -197,13 +204,13 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 		err = out.end()
 	}
 	if err == nil && more {
-		fmt.Fprintf(a.Stderr, "there are more: --after %d lists them\n", f.After)
+		fmt.Fprintf(a.Stderr, "more inputs follow; list them with --after %d\n", f.After)
 	}
 	return err
 }
 
-// knownRun fails when there is neither a run of that name nor an input for one: those for other nodes, and those that came
-// malformed, have no run here.
+// knownRun returns an error unless a run with this name, or an input for it, exists. Inputs count because those for other
+// nodes and malformed ones have no local run.
 func knownRun(ctx context.Context, store *sqlite.Store, tenant, run string) error {
 	_, err := query.TailFrom(ctx, store, tenant, run, 0)
 	if !errors.Is(err, executor.ErrNotFound) {
@@ -219,7 +226,7 @@ func knownRun(ctx context.Context, store *sqlite.Store, tenant, run string) erro
 	return nil
 }
 
-// inputPairs is an input for object.
+// inputPairs returns the JSON fields of an input as arguments for object.
 func inputPairs(in *query.InputInfo, data bool) []any {
 	pairs := []any{"n", in.Row, "tenant", in.Tenant, "run", in.Run, "agent", in.Agent, "node", in.Node, "id", in.ID, "type", in.Type, "source", in.Source,
 		"state", in.State, "reason", in.Reason, "attempts", in.Attempts, "last_error", in.LastError, "next_try_at", timestampOrNull(in.NextUS),
@@ -231,7 +238,7 @@ func inputPairs(in *query.InputInfo, data bool) []any {
 	return pairs
 }
 
-// payload is data for object, as it came: what is not JSON in base64.
+// payload returns data as arguments for object: unchanged under "data" if it is valid JSON, otherwise under "data_base64".
 func payload(data []byte) []any {
 	if utf8.Valid(data) && json.Valid(data) {
 		return []any{"data", raw(data)}

@@ -16,46 +16,52 @@ import (
 func (a *app) outboxCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "outbox",
-		Short:   "Look at the records, and decide on those that the broker does not take",
+		Short:   "List, count, requeue and drop outgoing records",
 		Example: "  postrider outbox ls\n  postrider outbox stats -o json\n  postrider outbox dead\n  postrider outbox requeue 17\n  postrider outbox drop --run run-1",
 	}, a.outboxLs(), a.outboxDead(), a.outboxRequeue(), a.outboxDrop(), a.outboxStats())
 }
 
-// kinds are all kinds of records.
+// kinds lists the record kinds.
 var kinds = []string{"event", "command", "message"}
 
-// maxListed bounds --limit: what is listed is held in memory, and read in one snapshot.
+// maxListed is the maximum --limit. A list is read in one snapshot and held in memory.
 const maxListed = 10_000
 
 func (a *app) outboxLs() *cobra.Command {
 	f := outbox.Filter{Limit: 100}
 	c := &cobra.Command{
 		Use:   "ls",
-		Short: "List records in order of commit, those that are not shipped",
-		Long: `List records in the order in which they were committed. States are pending (waits for the broker's confirmation), withheld
-(a rewind keeps it back), dead, dropped (an operator gave it up), expired (too late to be sent), unreceipted (a command
-whose receiver has not said for a day, or the node's --receipt-timeout, what became of it; it is sent again now and then) and
-shipped. All but the shipped ones are listed, unless --state says otherwise.
+		Short: "List records in commit order",
+		Long: `List records in commit order. By default, every state except shipped is listed.
 
-The first pending record of a branch, for which the others of the branch wait, has in its row what it waits for: how
-often it was sent without a confirmation, how often that was its own fault, the last error, when it is tried next.`,
+  pending       not yet acknowledged by the broker
+  withheld      will not be shipped, because a rewind abandoned its step
+  dead          a dead letter; see postrider outbox dead
+  dropped       dropped by an operator
+  expired       expired before it could be sent
+  unreceipted   a command with no receipt within the node's --receipt-timeout (default 24h); resent periodically
+  shipped       acknowledged by the broker
+
+The records of a branch wait behind its first pending record. If that record is delayed, its row shows how often it was
+sent without an acknowledgement (DELIVERIES), how many of those failures the record itself caused (ATTEMPTS), the time
+of the next retry and the last error.`,
 		Example: "  postrider outbox ls\n" +
 			"  postrider outbox ls --run run-1 --state all\n" +
 			"  postrider outbox ls --tenant '' --state dead --state expired --kind message -o jsonl",
 		Args: a.noArgs,
 	}
-	c.Flags().StringArrayVar(&f.States, "state", nil, "only records in this `STATE`, or all; may be repeated (default all but shipped)")
-	c.Flags().StringVar(&f.Run, "run", "", "only records of this `RUN`")
-	c.Flags().StringVar(&f.Kind, "kind", "", "only records of this `KIND`: event, command or message")
-	c.Flags().StringVar(&f.Type, "type", "", "only records of this `TYPE`")
-	c.Flags().IntVar(&f.Limit, "limit", f.Limit, fmt.Sprintf("at most `N` records, up to %d", maxListed))
-	c.Flags().Int64Var(&f.After, "after", 0, "only records after the one with this `ID`")
+	c.Flags().StringArrayVar(&f.States, "state", nil, "list only records in this `STATE`, or all; may be repeated (default: all except shipped)")
+	c.Flags().StringVar(&f.Run, "run", "", "list only records of this `RUN`")
+	c.Flags().StringVar(&f.Kind, "kind", "", "list only records of this `KIND`: event, command or message")
+	c.Flags().StringVar(&f.Type, "type", "", "list only records of this `TYPE`")
+	c.Flags().IntVar(&f.Limit, "limit", f.Limit, fmt.Sprintf("maximum `NUMBER` of records to list, up to %d", maxListed))
+	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case f.Kind != "" && !slices.Contains(kinds, f.Kind):
 			return usagef("--kind: %q is not event, command or message", f.Kind)
 		case f.Limit < 1 || f.Limit > maxListed:
-			return usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
+			return usagef("--limit: %d is out of range (1 to %d)", f.Limit, maxListed)
 		case f.After < 0:
 			return usagef("--after: %d is negative", f.After)
 		}
@@ -80,7 +86,7 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	if err != nil {
 		return err
 	}
-	if len(records) == 0 && f.Run != "" && f.Tenant != "" { // is there nothing to list, or no such run?
+	if len(records) == 0 && f.Run != "" && f.Tenant != "" { // distinguish an empty list from an unknown run
 		if _, err := query.TailFrom(ctx, store, f.Tenant, f.Run, 0); err != nil {
 			return noRun(err)
 		}
@@ -116,7 +122,7 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 		err = out.end()
 	}
 	if err == nil && more {
-		fmt.Fprintf(a.Stderr, "there are more: --after %d lists them\n", records[len(records)-1].ID)
+		fmt.Fprintf(a.Stderr, "more records follow; list them with --after %d\n", records[len(records)-1].ID)
 	}
 	return err
 }
@@ -124,7 +130,7 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 func (a *app) outboxStats() *cobra.Command {
 	return &cobra.Command{
 		Use:     "stats",
-		Short:   "Count the records by what became of them",
+		Short:   "Count records by state",
 		Example: "  postrider outbox stats\n  postrider outbox stats --tenant '' -o json",
 		Args:    a.noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -15,24 +15,25 @@ func (a *app) outboxDead() *cobra.Command {
 	causes := false
 	c := &cobra.Command{
 		Use:   "dead",
-		Short: "List the dead letters: records that the broker does not take, and why",
-		Long: `List the records that were set aside since each time that one was sent alone the broker hung up, or left it unconfirmed.
-Consumers have a mark in the place of an event. Nothing happens to them until somebody decides:
+		Short: "List dead-lettered records and why they failed",
+		Long: `List the dead letters in the outbox. A record becomes a dead letter when it is repeatedly sent on its own and the broker
+disconnects or does not acknowledge it each time. In place of a dead event, consumers receive a mark (a placeholder).
+A dead letter stays until you requeue or drop it:
 
-  postrider outbox requeue ID   has one sent again, once the cause is mended
-  postrider outbox drop ID      gives it up; it stays listed with outbox ls --state dropped`,
+  postrider outbox requeue ID   resend the record, after you have fixed the cause
+  postrider outbox drop ID      discard the record; outbox ls --state dropped still lists it`,
 		Example: "  postrider outbox dead\n  postrider outbox dead --causes\n  postrider outbox dead --tenant '' -o json",
 		Args:    a.noArgs,
 	}
-	c.Flags().StringVar(&f.Run, "run", "", "only records of this `RUN`")
-	c.Flags().BoolVar(&causes, "causes", false, "count them by cause")
-	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("at most `N` records, up to %d", maxListed))
-	c.Flags().Int64Var(&f.After, "after", 0, "only records after the one with this `ID`")
+	c.Flags().StringVar(&f.Run, "run", "", "list only records of this `RUN`")
+	c.Flags().BoolVar(&causes, "causes", false, "count dead letters by cause instead of listing them")
+	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("maximum `NUMBER` of records to list, up to %d", maxListed))
+	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
 	must(c.RegisterFlagCompletionFunc("run", a.completeRun(0)))
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case f.Limit < 1 || f.Limit > maxListed:
-			return usagef("--limit: %d is not 1 to %d", f.Limit, maxListed)
+			return usagef("--limit: %d is out of range (1 to %d)", f.Limit, maxListed)
 		case f.After < 0:
 			return usagef("--after: %d is negative", f.After)
 		}

@@ -12,8 +12,8 @@ import (
 	"unicode/utf8"
 )
 
-// escape makes text from anywhere fit for one line of a terminal: what does not print (control characters with their
-// escape sequences, marks that turn the direction of writing, broken UTF-8) is shown as an escape.
+// escape makes untrusted text safe to print on one line of a terminal. It replaces unprintable characters with Go escapes.
+// These include control characters, which can start terminal escape sequences, bidirectional controls and invalid UTF-8.
 func escape(s string) string {
 	if strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) < 0 {
 		return s
@@ -35,7 +35,7 @@ func escape(s string) string {
 	return string(b)
 }
 
-// truncate shortens text for a table cell.
+// truncate shortens s to at most n bytes, at a character boundary, and appends an ellipsis if it removed anything.
 func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -46,7 +46,7 @@ func truncate(s string, n int) string {
 	return s[:n] + "…"
 }
 
-// table prints rows in columns.
+// table prints rows in aligned columns. It escapes every cell and prints "-" for an empty one.
 func (a *app) table(head []string, rows [][]string) error {
 	w := tabwriter.NewWriter(a.Stdout, 0, 0, 2, ' ', 0)
 	for _, row := range append([][]string{head}, rows...) {
@@ -63,7 +63,7 @@ func (a *app) table(head []string, rows [][]string) error {
 	return w.Flush()
 }
 
-// fields prints one thing as lines of name and value.
+// fields prints alternating names and values, one pair per line. It escapes the values.
 func (a *app) fields(pairs ...string) error {
 	w := tabwriter.NewWriter(a.Stdout, 0, 0, 2, ' ', 0)
 	for i := 0; i < len(pairs); i += 2 {
@@ -79,10 +79,10 @@ func (a *app) blank() error {
 	return err
 }
 
-// raw is JSON that stands in an object as it is. json.RawMessage would be compacted and escaped.
+// raw is JSON that object copies byte for byte. A json.RawMessage would be compacted and escaped.
 type raw []byte
 
-// object is a JSON object of names and values in turn.
+// object builds a JSON object from alternating names and values.
 func object(pairs ...any) []byte {
 	b := []byte{'{'}
 	for i := 0; i < len(pairs); i += 2 {
@@ -99,16 +99,16 @@ func object(pairs ...any) []byte {
 	return append(b, '}')
 }
 
-// appendJSON writes v without the escapes that json.Marshal adds for HTML, and with those that it leaves out: DEL, the control
-// characters from U+0080, some of which begin an escape sequence as ESC [ does, and those that turn the direction of writing.
+// appendJSON appends v to b as JSON. Unlike json.Marshal, it does not escape HTML characters. It does escape DEL, bidirectional
+// controls and the C1 controls (U+0080 to U+009F), some of which start a terminal escape sequence just as ESC [ does.
 func appendJSON(b []byte, v any) []byte {
 	w := bytes.NewBuffer(nil)
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {
-		panic(err) // strings, numbers and structs of them always can be
+		panic(err) // callers pass only strings, numbers and structs of them, which always encode
 	}
-	for _, r := range string(w.Bytes()[:w.Len()-1]) { // without Encode's newline; always UTF-8
+	for _, r := range string(w.Bytes()[:w.Len()-1]) { // omit Encode's newline; the output is always valid UTF-8
 		if r >= 0x7f && r < 0xa0 || unicode.Is(unicode.Bidi_Control, r) {
 			b = fmt.Appendf(b, `\u%04x`, r)
 		} else {
@@ -118,7 +118,7 @@ func appendJSON(b []byte, v any) []byte {
 	return b
 }
 
-// printJSON prints one value: as it is for json, on one line for jsonl.
+// printJSON prints one JSON value: unchanged for -o json, on one line for -o jsonl.
 func (a *app) printJSON(value []byte) error {
 	if a.output == "jsonl" {
 		return a.printLine(value)
@@ -127,7 +127,8 @@ func (a *app) printJSON(value []byte) error {
 	return err
 }
 
-// printLine prints one value on one line. Between tokens, where alone JSON allows line ends, a space means the same.
+// printLine prints one JSON value on one line, replacing line breaks in value with spaces. This keeps the meaning, because
+// JSON allows line breaks only between tokens.
 func (a *app) printLine(value []byte) error {
 	for i, c := range value {
 		if c == '\n' || c == '\r' {
@@ -138,7 +139,7 @@ func (a *app) printLine(value []byte) error {
 	return err
 }
 
-// list prints values as they come: an array for json, lines for jsonl.
+// list streams JSON values: as an array for -o json, one per line for -o jsonl.
 type list struct {
 	app *app
 	n   int
@@ -169,7 +170,7 @@ func (l *list) end() error {
 	return err
 }
 
-// timestamp is a time in microseconds as RFC 3339; 0 is "".
+// timestamp formats Unix microseconds as RFC 3339 in UTC. It returns "" for 0.
 func timestamp(us int64) string {
 	if us == 0 {
 		return ""
@@ -177,7 +178,7 @@ func timestamp(us int64) string {
 	return time.UnixMicro(us).UTC().Format("2006-01-02T15:04:05.000000Z07:00")
 }
 
-// timestampOrNull is timestamp for JSON.
+// timestampOrNull is like timestamp, but returns nil (JSON null) for 0.
 func timestampOrNull(us int64) any {
 	if us == 0 {
 		return nil

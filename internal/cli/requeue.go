@@ -16,50 +16,58 @@ import (
 )
 
 func (a *app) inboxRequeue() *cobra.Command {
-	return a.operation("requeue", "Give dead letters to their runs again", `Give dead letters to their runs again: under the same id, at the same place in the order, with all attempts again. One
-whose time to expire has passed does not expire again. The node may be running.
+	return a.operation("requeue", "Redeliver dead-lettered inputs to their runs", `Redeliver dead-lettered inputs to their runs. Each input keeps its ID and its position in the run's order, and its
+attempt count is reset. An input whose expiry time has passed no longer expires. The node may be running.
 
-With numbers, all of them are requeued or none; with --run or --all, those that can be, and the others are named. What
-came in malformed cannot be; nor what is for a run that is done or failed, before postrider runs reopen RUN. The input
-that a run is paused at is not dead: postrider runs resume RUN tries it again.`,
+If you pass input numbers, either all of them are requeued or none. With --run or --all, the inputs that cannot be
+requeued are skipped and listed. The exit code is 4 if nothing was requeued because an input was not eligible.
+
+A malformed input cannot be requeued. For a run that is done or failed, first run postrider runs reopen RUN. The input
+at which a run is paused is not a dead letter; retry it with postrider runs resume RUN.`,
 		"  postrider inbox requeue 17 18\n  postrider inbox requeue --run run-1 --reason 'disk replaced'\n  postrider inbox requeue --all --tenant ''",
-		admin.Requeue, a.completeInput([]string{query.InputDead}, false)) // one that is malformed cannot be requeued
+		admin.Requeue, a.completeInput([]string{query.InputDead}, false)) // a malformed input cannot be requeued
 }
 
 func (a *app) inboxDrop() *cobra.Command {
-	return a.operation("drop", "Give inputs up for good", `Give up inputs that are dead or not over yet: by number, or with --run and --all the dead letters there are. A step in
-hand with one changes nothing any more, and a run that is paused at one goes on with the next. Nothing is deleted: they
-stay listed with postrider inbox ls --state dropped, and their ids stay taken. The node may be running.`,
+	return a.operation("drop", "Discard inputs permanently", `Discard inputs permanently. By number, you can drop dead letters and unfinished inputs. --run and --all select only dead
+letters. The node may be running.
+
+If a step is processing the input, its result is ignored. A run that is paused at the input continues with the next one.
+Dropped inputs are kept for the node's --dedup-window. Until then, postrider inbox ls --state dropped lists them, and
+their IDs still count for deduplication.`,
 		"  postrider inbox drop 17 --reason 'ordered twice'\n  postrider inbox drop --run run-1\n  postrider inbox drop --all",
 		admin.Drop, a.completeInput(append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), true))
 }
 
 func (a *app) outboxRequeue() *cobra.Command {
-	return a.operation("requeue", "Have dead letters sent again", `Have dead letters sent again, each alone, after all that is pending: under the key that it always had, so that consumers
-put it in its place and nobody counts it twice. One stays a dead letter until the broker has confirmed it. The node may be
-running.
+	return a.operation("requeue", "Resend dead-lettered records", `Resend dead-lettered records. Each is sent on its own, after all pending records. It keeps its original key, so
+consumers put it in the right position and count it only once. A record stays a dead letter until the broker
+acknowledges it. The node may be running.
 
-With ids, all of them are requeued or none; with --run or --all, those that can be, and the others are named. What a rewind
-took back cannot be, nor what has expired.`,
+If you pass record IDs, either all of them are requeued or none. With --run or --all, the records that cannot be
+requeued are skipped and listed. The exit code is 4 if nothing was requeued because a record was not eligible. A record
+that has expired, or whose step a rewind abandoned, cannot be requeued.`,
 		"  postrider outbox requeue 17 18\n  postrider outbox requeue --run run-1 --reason 'limit raised'\n  postrider outbox requeue --all --tenant ''",
 		admin.RequeueRecords, a.completeRecord)
 }
 
 func (a *app) outboxDrop() *cobra.Command {
-	return a.operation("drop", "Give records up for good", `Give up dead letters, or the record at which a run's records are held, which then go on. Consumers keep the mark of an
-event. Nothing is deleted before its time: they stay listed with postrider outbox ls --state dropped. The node may be
+	return a.operation("drop", "Discard records permanently", `Discard dead-lettered records permanently. Consumers keep the mark (the placeholder) of a dropped event. Dropped records
+are not deleted early: postrider outbox ls --state dropped lists them until retention removes them. The node may be
 running.
 
-By its id, and never by --run or --all, also a command whose receiver has not said what became of it: it is not sent again,
-and may or may not have arrived.`,
+--run and --all select only dead letters. By ID, you can also drop:
+
+  - The record that blocks a held branch. The records behind it are then shipped.
+  - A command that is awaiting a receipt. It is not resent, and it may or may not have arrived.`,
 		"  postrider outbox drop 17 --reason 'no longer needed'\n  postrider outbox drop --run run-1\n  postrider outbox drop --all",
 		admin.DropRecords, a.completeRecord)
 }
 
-// listed is what the commands of a group are about.
+// listed maps a command group to the noun for the items that it handles.
 var listed = map[string]string{"inbox": "input", "outbox": "record"}
 
-// operation is a command that handles inputs or records, of which offer completes the numbers.
+// operation builds a requeue or drop command for inputs or records. offer completes the numbers in a shell.
 func (a *app) operation(name, short, long, example string,
 	do func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error), offer cobra.CompletionFunc) *cobra.Command {
 	var which admin.Selection
@@ -71,28 +79,28 @@ func (a *app) operation(name, short, long, example string,
 		Example:           example,
 		ValidArgsFunction: offer,
 	}
-	c.Flags().StringVar(&which.Run, "run", "", "all dead letters of this `RUN`")
-	c.Flags().BoolVar(&which.All, "all", false, "all dead letters of the tenant")
-	c.Flags().StringVar(&reason, "reason", "", "`TEXT` that is kept with what was done")
+	c.Flags().StringVar(&which.Run, "run", "", "select all dead letters of this `RUN`")
+	c.Flags().BoolVar(&which.All, "all", false, "select all dead letters of the tenant")
+	c.Flags().StringVar(&reason, "reason", "", "`TEXT` to record in the audit table")
 	must(c.RegisterFlagCompletionFunc("run", a.completeRun(0)))
 	c.RunE = func(c *cobra.Command, given []string) error {
 		group := c.Parent().Name()
 		usage := func(format string, args ...any) error {
-			return withHint(usagef(format, args...), "usage: %s; postrider %s ls and %[2]s dead list the numbers", c.UseLine(), group)
+			return withHint(usagef(format, args...), "usage: %s; run postrider %s ls or %[2]s dead to find the numbers", c.UseLine(), group)
 		}
 		if c.Flags().Changed("run") && which.Run == "" {
 			return usage("--run must not be empty")
 		}
 		switch {
 		case len(given) > 0 && (which.Run != "" || which.All), which.Run != "" && which.All:
-			return usage("numbers, --run and --all exclude each other")
+			return usage("numbers, --run and --all are mutually exclusive")
 		case len(given) == 0 && which.Run == "" && !which.All:
-			return usage("%s: no %s is named", c.CommandPath(), listed[group])
+			return usage("%s: no %s specified", c.CommandPath(), listed[group])
 		}
 		for _, arg := range given {
 			n, err := strconv.ParseInt(arg, 10, 64)
 			if err != nil || n < 1 {
-				return usage("%q is no number", arg)
+				return usage("%q is not a positive integer", arg)
 			}
 			which.Rows = append(which.Rows, n)
 		}
@@ -113,10 +121,10 @@ func (a *app) operation(name, short, long, example string,
 	return c
 }
 
-// operationHint adds a hint to a refused requeue or drop. group is "inbox" or "outbox".
+// operationHint adds a hint to a rejected requeue or drop. group is "inbox" or "outbox".
 func operationHint(group string, err error) error {
 	if errors.Is(err, executor.ErrNotFound) {
-		return withHint(err, "postrider %[1]s dead --tenant '' lists the dead letters of a database, %[1]s ls what is not over", group)
+		return withHint(err, "run postrider %[1]s dead --tenant '' to list all dead letters, or %[1]s ls to list unfinished items", group)
 	}
 	r, ok := errors.AsType[*admin.Refusal](err)
 	if !ok {
@@ -124,13 +132,13 @@ func operationHint(group string, err error) error {
 	}
 	switch r.Helps {
 	case "resume":
-		return withHint(err, "postrider runs resume RUN tries it again, postrider inbox drop %d has the run go on without it", r.Row)
+		return withHint(err, "run postrider runs resume RUN to retry the input, or postrider inbox drop %d to continue without it", r.Row)
 	case "reopen":
-		return withHint(err, "postrider runs reopen RUN has the run take inputs again, postrider inbox drop %d gives this one up", r.Row)
+		return withHint(err, "run postrider runs reopen RUN to let the run accept inputs again, or postrider inbox drop %d to discard this input", r.Row)
 	case "drop":
-		return withHint(err, "postrider %s drop %d gives it up", group, r.Row)
+		return withHint(err, "run postrider %s drop %d to discard it", group, r.Row)
 	}
-	return withHint(err, "postrider %s ls --run RUN --state all lists what became of a run's %ss", group, listed[group])
+	return withHint(err, "run postrider %s ls --run RUN --state all to see the states of a run's %ss", group, listed[group])
 }
 
 func (a *app) printHandled(group, action string, all []admin.Handled) error {
@@ -143,8 +151,8 @@ func (a *app) printHandled(group, action string, all []admin.Handled) error {
 			refused = cmp.Or(refused, error(h.Refused))
 		}
 	}
-	if n > 0 && n == len(all) { // then it failed
-		return operationHint(group, fmt.Errorf("none of %d dead letters can be %s: %w", n, done, refused))
+	if n > 0 && n == len(all) { // the command fails only if every item was rejected
+		return operationHint(group, fmt.Errorf("none of the %d dead letters can be %s: %w", n, done, refused))
 	}
 	out := list{app: a}
 	var rows [][]string
@@ -153,7 +161,7 @@ func (a *app) printHandled(group, action string, all []admin.Handled) error {
 		if h.Refused != nil {
 			result, note = "left", h.Refused.Text
 		} else if h.NoExpiry {
-			note = "its time to expire had passed; it does not expire again"
+			note = "its expiry time had passed and was removed"
 		}
 		if a.output == "table" {
 			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, truncate(h.ID, 80), result, truncate(note, 300)})

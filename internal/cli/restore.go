@@ -16,7 +16,7 @@ import (
 // restoreFlags holds the options of restore.
 type restoreFlags struct {
 	File  string
-	Known func(ctx context.Context, node string) (epoch int64, err error) // nil: no broker was named
+	Known func(ctx context.Context, node string) (epoch int64, err error) // reads the epoch from the broker; nil without --broker
 }
 
 func (a *app) restoreCommand() *cobra.Command {
@@ -24,19 +24,23 @@ func (a *app) restoreCommand() *cobra.Command {
 	var topics record.Topics
 	c := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Make a node's database from a backup, or begin a new life of a copy",
-		Long: `Make the database --db from a backup. Where FILE is that database itself, begin a new life of it in place: after it was copied
-here, or put back by other means than this. Neither node nor relay may run on it. A database that is replaced is kept
-under another name; that of another node is not replaced (exit code 4).
+		Short: "Restore a node's database from a backup or a copy",
+		Long: `Restore the database at --db from the backup FILE. If FILE is that database itself, start a new epoch in place. Do this
+after you have copied or restored the database file by other means.
 
-What the node did after the backup is undone as by a rewind: every run goes on from where the backup has it, in a new epoch
-and on a new branch, and folds abandon the events that the backup does not know. Commands and messages that were sent
-cannot be taken back, and what the node was given after the backup has to be sent again. The new epoch must be higher than
-those before. A clock that is right is enough for that; --broker also asks the broker.`,
+Stop the node and its relay first; otherwise the exit code is 4. A replaced database is kept under another name. The
+database of a different node is never replaced (exit code 4).
+
+A restore undoes everything after the backup, as a rewind does. Every run continues from its state in the backup, on a
+new branch and in a new epoch, and folds abandon the events that are not in the backup. Commands and messages that were
+already sent cannot be recalled. Inputs that the node received after the backup must be sent again.
+
+The new epoch must be higher than all earlier ones. A correct system clock ensures this. With --broker, restore also
+reads the node's last epoch from the broker.`,
 		Example: "  postrider restore /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider restore postrider.db --broker tcp://broker:1883",
 		Args:    a.rejectFlags(args(1, "FILE"), "tenant"),
 	}
-	brokerFlags(c.Flags(), &broker, "; it is asked which epoch it knows")
+	brokerFlags(c.Flags(), &broker, "; used to look up the node's last epoch")
 	topicRootFlag(c.Flags(), &topics.Root)
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := record.CheckRoot(topics.Root); err != nil {
@@ -63,7 +67,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		o.LookUpEpoch = func(ctx context.Context, node string) (int64, error) {
 			epoch, err := r.Known(ctx, node)
 			if err != nil {
-				err = withHint(fmt.Errorf("ask the broker for the epoch of node %s: %w", node, err), "if this machine's clock is right, --broker can be left out")
+				err = withHint(fmt.Errorf("read the epoch of node %s from the broker: %w", node, err), "omit --broker if this machine's clock is correct")
 			}
 			return epoch, err
 		}
@@ -71,12 +75,12 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	out, err := sqlite.Restore(ctx, r.File, a.db, executor.Renew, o)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return errors.New("the restore was interrupted, and changed nothing")
+		return errors.New("restore interrupted; nothing was changed")
 	case errors.Is(err, sqlite.ErrOtherNode):
-		return withHint(err, "--db FILE names that node's database, or a new one")
+		return withHint(err, "set --db to the database of the backup's node, or to a new file")
 	case errors.Is(err, sqlite.ErrNotFound),
 		errors.Is(err, sqlite.ErrBackup) && errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess):
-		return withHint(err, "postrider backup FILE makes a backup")
+		return withHint(err, "create a backup with postrider backup FILE")
 	case err != nil:
 		return err
 	}
@@ -88,5 +92,5 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	if out.OldPath != "" {
 		fields = append(fields, "old database", out.OldPath)
 	}
-	return a.fields(append(fields, "next", "start the node; what it was given after the copy was made has to be sent again")...)
+	return a.fields(append(fields, "next", "start the node, then resend the inputs that it received after the backup")...)
 }

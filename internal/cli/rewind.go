@@ -21,40 +21,45 @@ func (a *app) rewindCommand() *cobra.Command {
 	var inject string
 	c := &cobra.Command{
 		Use:   "rewind RUN --to STEP",
-		Short: "Take a run back to an earlier step",
-		Long: `Open a new live branch of a run at a step of its live lineage (0 is the state before the first). A step in progress is
-dropped, records after that step which were not shipped are withheld, and what was pending at it is pending again. The
-node may be running. A rewind to its own last step sets a paused run going again.
+		Short: "Rewind a run to an earlier step",
+		Long: `Rewind a run by opening a new live branch at a step of its live lineage. Step 0 is the state before the first step. A
+step in flight is discarded, later records that were not yet shipped are withheld, and the timers and commands that
+were pending at the target step are pending again. Rewinding a paused run to its last step resumes it. The node may be
+running.
 
-Inputs from outside that the abandoned steps consumed are not given again, unless --inputs names them by their ids, or
-all of them. Where the step was followed by one without input, that one comes first again, then --inject, then everything
-else. A run that the step ended stays ended: it takes no --inject, and what it is given waits for postrider runs reopen.
+External inputs that the abandoned steps consumed are not redelivered unless you select them with --inputs. If the
+target step returned "continue", the run first takes that step without input. The --inject input comes next, then all
+other inputs. If the target step ended the run, the run stays ended: --inject is rejected, and pending inputs wait for
+postrider runs reopen.
 
-What is done is listed: inputs by what becomes of them, and commands and messages that were sent and cannot be taken
-back. --dry-run lists the same and changes nothing.`,
+The output lists what happens to each affected input, and the commands and messages that were already sent and cannot be
+recalled. Tables show at most 50 rows; -o json has them all. --dry-run prints the same report and changes nothing.
+
+The exit code is 3 if the run, the step or a selected input is not found. It is 4 if the run is not at --expect-step, or
+if an input cannot be injected or redelivered.`,
 		Example: "  postrider rewind run-1 --to 3 --dry-run\n  postrider rewind run-1 --to 0 --reason 'wrong model' --inputs all\n" +
 			"  postrider rewind run-1 --to 3 --inputs order-17,order-18 --inject 'hint={\"careful\": true}'",
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 	}
 	f := c.Flags()
-	f.Int64Var(&r.To, "to", -1, "`STEP` to go back to (required)")
-	f.Lookup("to").DefValue = "0" // so that none is shown: it must be given
-	f.StringVar(&r.Reason, "reason", "", "`TEXT` that is exported with the new branch, and kept")
-	f.StringArrayVar(&inputs, "inputs", nil, "which inputs from outside to give again, by their ids: `none|all|ID,ID`; may be repeated (default none)")
-	f.StringVar(&inject, "inject", "", "give the run a new input before all others, `TYPE=JSON`; TYPE=@FILE reads it from a file, TYPE=- from stdin")
+	f.Int64Var(&r.To, "to", -1, "`STEP` to rewind to (required)")
+	f.Lookup("to").DefValue = "0" // hides the default in the help, because the flag is required
+	f.StringVar(&r.Reason, "reason", "", "`TEXT` to publish with the new branch and to record in the audit table")
+	f.StringArrayVar(&inputs, "inputs", nil, "external inputs to redeliver, as `none|all|ID,ID`; may be repeated (default: none)")
+	f.StringVar(&inject, "inject", "", "input to deliver first, as `TYPE=JSON`; TYPE=@FILE reads a file, TYPE=- reads stdin")
 	f.Int64Var(&expect, "expect-step", 0, "fail with exit code 4 unless the run is at `STEP`")
-	f.BoolVar(&r.DryRun, "dry-run", false, "say what would be done, and change nothing")
+	f.BoolVar(&r.DryRun, "dry-run", false, "print what would happen without changing anything")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		hint := func(err error) error {
-			return withHint(err, "postrider runs steps %s lists its steps, postrider runs ls --tenant '' all runs", given[0])
+			return withHint(err, "run postrider runs steps %s to list its steps, or postrider runs ls --tenant '' to list all runs", given[0])
 		}
 		switch {
 		case !c.Flags().Changed("to"):
-			return hint(usagef("--to STEP is missing"))
+			return hint(usagef("--to STEP is required"))
 		case r.To < 0:
 			return hint(usagef("--to: %d is negative", r.To))
 		}
@@ -81,12 +86,12 @@ back. --dry-run lists the same and changes nothing.`,
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			out, err := r.Do(ctx, store)
 			if errors.Is(err, executor.ErrNotFound) {
-				if _, other := query.TailFrom(ctx, store, a.tenant, given[0], 0); other != nil { // it is the run that there is not
+				if _, other := query.TailFrom(ctx, store, a.tenant, given[0], 0); other != nil { // the run itself does not exist
 					return noRun(err)
 				}
 			}
 			if errors.Is(err, executor.ErrNotFound) || errors.Is(err, executor.ErrConflict) {
-				return withHint(err, "postrider runs steps %s lists its steps and their inputs", given[0])
+				return withHint(err, "run postrider runs steps %s to list its steps and their inputs", given[0])
 			}
 			if err != nil {
 				return err
@@ -100,13 +105,13 @@ back. --dry-run lists the same and changes nothing.`,
 	return c
 }
 
-// rewoundRows is how much of a list of what a rewind did is shown; -o json has all.
+// rewoundRows is the maximum number of rows in each table that rewind prints. JSON output is not limited.
 const rewoundRows = 50
 
 func (a *app) printRewound(out *admin.Rewound) error {
 	shipped := number(out.Shipped)
 	if out.Possibly > 0 {
-		shipped = fmt.Sprintf("%s, and possibly %d of those withheld", shipped, out.Possibly)
+		shipped = fmt.Sprintf("%s, and possibly %d of the withheld records", shipped, out.Possibly)
 	}
 	pairs := []string{"tenant", out.Tenant, "run", out.Run, "branch", out.Branch, "parent", out.Parent,
 		"fork step", number(out.ForkStep), "fork lsn", number(out.ForkLSN), "steps abandoned", number(out.Abandoned),
@@ -135,7 +140,7 @@ func (a *app) printRewound(out *admin.Rewound) error {
 	return a.printLimited([]string{"INPUT IS", "N", "RUN", "ID", "TYPE"}, inputs)
 }
 
-// printLimited prints the first rows of a list, if there are any, below what was printed before.
+// printLimited prints a blank line and a table of at most rewoundRows rows. It prints nothing if rows is empty.
 func (a *app) printLimited(head []string, rows [][]string) error {
 	if len(rows) == 0 {
 		return nil
@@ -144,6 +149,6 @@ func (a *app) printLimited(head []string, rows [][]string) error {
 	if err := errors.Join(a.blank(), a.table(head, rows[:min(len(rows), rewoundRows)])); err != nil || more <= 0 {
 		return err
 	}
-	_, err := fmt.Fprintf(a.Stdout, "and %d more; -o json lists them all\n", more)
+	_, err := fmt.Fprintf(a.Stdout, "and %d more; use -o json to list them all\n", more)
 	return err
 }

@@ -17,17 +17,20 @@ func (a *app) runsRm() *cobra.Command {
 	var reason string
 	c := &cobra.Command{
 		Use:   "rm RUN",
-		Short: "Remove a run that is done or failed, with all its rows",
-		Long: `Remove a run that is done or failed: its steps and states, its records, its inputs, also those that it left and its dead
-letters, and their ids. It cannot be undone. The node may be running. What was shipped stays where it arrived.
+		Short: "Remove a done or failed run and all its data",
+		Long: `Remove a run that is done or failed. This deletes its steps, states, records and inputs, including unconsumed inputs,
+dead-lettered inputs and the input IDs kept for deduplication. It cannot be undone. Consumers keep the records that were
+already shipped. The node may be running.
 
-Refused, with exit code 4, as long as somebody needs its records: some are not shipped yet, are dead letters, or are commands
-whose receiver has not said what became of them. A later run of that name is a new one; consumers take it for the later.`,
+The exit code is 4 if the run has not ended, or if any of its records are still needed: pending records, dead letters,
+or commands that are awaiting a receipt.
+
+A later run with the same name is a new run, and consumers treat it as superseding the removed one.`,
 		Example:           "  postrider runs rm run-1\n  postrider runs rm run-1 --reason 'customer asked for it'",
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn("done", "failed"),
 	}
-	c.Flags().StringVar(&reason, "reason", "", "`TEXT` that is kept with the note that it was removed")
+	c.Flags().StringVar(&reason, "reason", "", "`TEXT` to record in the audit table")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -37,12 +40,12 @@ whose receiver has not said what became of them. A later run of that name is a n
 			kept, ok := errors.AsType[*admin.Kept](err)
 			switch {
 			case ok && kept.State != "":
-				return withHint(err, "postrider outbox ls --run %s --state %s lists them", given[0], kept.State)
+				return withHint(err, "run postrider outbox ls --run %s --state %s to list them", given[0], kept.State)
 			case ok:
-				return withHint(err, "they are sent until their receiver answers; postrider outbox drop %s gives up %d of them",
+				return withHint(err, "they are resent until a receipt arrives; run postrider outbox drop %s to discard %d of them",
 					strings.Trim(fmt.Sprint(kept.Awaited), "[]"), len(kept.Awaited))
 			case errors.Is(err, executor.ErrConflict):
-				return withHint(err, "postrider runs show %s shows what it does", given[0])
+				return withHint(err, "run postrider runs show %s to see its status", given[0])
 			case err != nil:
 				return noRun(err)
 			}

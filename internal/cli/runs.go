@@ -17,7 +17,7 @@ import (
 func (a *app) runsCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "runs",
-		Short:   "Look at runs, have those that stopped go on, remove old ones",
+		Short:   "List, inspect, resume and remove runs",
 		Example: "  postrider runs ls\n  postrider runs show run-1 -o json\n  postrider runs tail run-1\n  postrider runs resume run-1",
 	}, a.runsLs(), a.runsShow(), a.runsSteps(), a.runsTail(), a.runsResume(), a.runsReopen(), a.runsRm())
 }
@@ -28,7 +28,7 @@ const page = 1000
 func (a *app) runsLs() *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
-		Short:   "List the runs, by tenant and name",
+		Short:   "List runs, sorted by tenant and name",
 		Example: "  postrider runs ls\n  postrider runs ls --tenant '' -o jsonl",
 		Args:    a.noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -73,19 +73,22 @@ func (a *app) runsLs() *cobra.Command {
 	}
 }
 
-// stepOf is how errors of steps begin; a row says that already.
+// stepOf matches the prefix of a step error, which names the agent, the step and the run.
 var stepOf = regexp.MustCompile(`^agent [A-Za-z0-9_-]+, step [^ ]+(?: of [^ ]+)?: `)
 
-// cause is the end of an error that tells a reader of a row what is wrong.
+// cause returns a step error without its prefix, for output that already identifies the run.
 func cause(lastError string) string { return stepOf.ReplaceAllString(lastError, "") }
 
 func (a *app) runsShow() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show RUN",
-		Short: "Show a run: what it does, its state, its branches, its last steps",
-		Long: `Show what a run does, its state, its branches, and its last ten steps as a chain: what went in (in), and what came of it,
-records that leave by MQTT and inputs of runs of this node (to). CORRELATION is the same for all that goes back to one
-input, on every node; CAUSATION is the input, or BRANCH/STEP the step, that something came of.`,
+		Short: "Show a run's status, state, branches and recent steps",
+		Long: `Show a run's status, state and branches, and its last ten steps. Each step has one "in" row for the input that it
+consumed, and a "to" row for each output: a record to publish over MQTT, or an input for a run on this node. The table
+shows at most 20 outputs per step; -o json has them all.
+
+CORRELATION is shared by everything that descends from the same original input, on every node. CAUSATION is the direct
+cause: an input ID, or BRANCH/STEP for a step.`,
 		Example:           "  postrider runs show run-1\n  postrider runs show run-1 -o json | jq .state",
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
@@ -139,11 +142,11 @@ input, on every node; CAUSATION is the input, or BRANCH/STEP the step, that some
 }
 
 const (
-	chainSteps = 10 // that runs show shows
-	chainWidth = 20 // of what came of one step; -o json has all
+	chainSteps = 10 // number of steps that runs show prints
+	chainWidth = 20 // maximum outputs per step in the table; JSON output is not limited
 )
 
-// chainRows are the steps, each with what went in and what came of it.
+// chainRows returns the table rows of runs show: for each step, its input followed by its outputs.
 func chainRows(links []query.Link) (rows [][]string) {
 	for i := range links {
 		l := &links[i]
@@ -170,7 +173,7 @@ func chainRows(links []query.Link) (rows [][]string) {
 	return rows
 }
 
-// chainJSON is the same for runs show -o json.
+// chainJSON returns the steps with their inputs and outputs for runs show -o json.
 func chainJSON(links []query.Link) raw {
 	all := make([][]byte, len(links))
 	for i := range links {
@@ -208,7 +211,7 @@ func (a *app) restartCommand(name, short, long, example string, do func(context.
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn(statuses...),
 	}
-	c.Flags().StringVar(&reason, "reason", "", "`TEXT` that is exported with it, and kept")
+	c.Flags().StringVar(&reason, "reason", "", "`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -231,18 +234,23 @@ func (a *app) restartCommand(name, short, long, example string, do func(context.
 }
 
 func (a *app) runsResume() *cobra.Command {
-	return a.restartCommand("resume", "Have a paused run go on", `Have a paused run go on with what it stopped at, with all attempts again; the reason why it stopped is in runs show. The node
-may be running. To go on without the input that the run is paused at, drop it: postrider inbox drop N.`,
+	return a.restartCommand("resume", "Resume a paused run", `Resume a paused run. The run retries the step at which it paused, and its attempt count is reset. The node may be
+running. The exit code is 4 if the run is not paused.
+
+To see why the run paused, run postrider runs show RUN. To continue without the input at which it paused, run
+postrider inbox drop N instead.`,
 		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'", admin.Resume,
-		"postrider runs show %s shows what it does", "paused")
+		"run postrider runs show %s to see its status", "paused")
 }
 
 func (a *app) runsReopen() *cobra.Command {
-	return a.restartCommand("reopen", "Have a run that is done or failed take inputs again", `Have a run that is done or failed take inputs again, beginning with those that it left. The node may be running. Dead
-letters that came after its end can be requeued then: postrider inbox dead --run RUN. A rewind to the step that ended the
-run ends it again.`,
+	return a.restartCommand("reopen", "Reopen a done or failed run so that it accepts inputs again", `Reopen a run that is done or failed so that it accepts inputs again, starting with any that it left unconsumed. The node
+may be running. The exit code is 4 if the run is not done or failed.
+
+Inputs that were dead-lettered because the run had ended can then be requeued; list them with
+postrider inbox dead --run RUN. Rewinding to the step that ended the run ends it again.`,
 		"  postrider runs reopen run-1\n  postrider runs reopen run-1 --reason 'customer came back'", admin.Reopen,
-		"postrider runs show %s shows what it does; postrider runs resume is for a paused run", "done", "failed")
+		"run postrider runs show %s to see its status; use postrider runs resume for a paused run", "done", "failed")
 }
 
 func (a *app) runsSteps() *cobra.Command {
@@ -255,14 +263,14 @@ func (a *app) runsSteps() *cobra.Command {
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 	}
-	c.Flags().IntVar(&limit, "limit", 50, "at most `N` steps")
-	c.Flags().Int64Var(&before, "before", 0, "only steps before `STEP` (default from the newest)")
+	c.Flags().IntVar(&limit, "limit", 50, "maximum `NUMBER` of steps to list")
+	c.Flags().Int64Var(&before, "before", 0, "list only steps before this `STEP` (default: start at the newest)")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		if limit < 1 || before < 0 {
-			return usagef("--limit is at least 1, and --before not negative")
+			return usagef("--limit must be at least 1, and --before must not be negative")
 		}
 		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
 			steps, err := query.Steps(ctx, store, a.tenant, given[0], before, limit)
@@ -294,7 +302,7 @@ func (a *app) runsSteps() *cobra.Command {
 
 func noRun(err error) error {
 	if errors.Is(err, executor.ErrNotFound) {
-		return withHint(err, "postrider runs ls --tenant '' lists the runs of a database")
+		return withHint(err, "run postrider runs ls --tenant '' to list all runs in the database")
 	}
 	return err
 }

@@ -17,7 +17,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// maxData is how much of a file or of stdin is read; what an input may have is less.
+// maxData is the maximum number of bytes read from a file or stdin. The limit on an input's data is lower.
 const maxData = 64 << 20
 
 func (a *app) sendCommand() *cobra.Command {
@@ -27,19 +27,21 @@ func (a *app) sendCommand() *cobra.Command {
 	var wait bool
 	c := &cobra.Command{
 		Use:   "send AGENT[@NODE] [RUN]",
-		Short: "Give an agent an input",
-		Long: `Store an input for a run of an agent, durably, and print where it went. Without RUN a new run is started. The node
-need not be running; one that runs takes the input within a quarter of a second.
+		Short: "Send an input to an agent",
+		Long: `Durably store an input for a run of an agent, and print the run and the input's ID. Without RUN, a new run is started.
+The node does not have to be running. A running node picks up the input within a quarter of a second.
 
-An input with an --id counts once in its run, however often it is sent; the same id with other content is a conflict.
+An input with an --id is processed once in its run, however often it is sent. Reusing an ID with different content is a
+conflict (exit code 4).
 
-AGENT is one that was hosted on this database before, or has a route; AGENT@NODE is another node's, and the input is
-handed over to it by MQTT. A traceparent in the environment variable TRACEPARENT goes along.
+AGENT must have been hosted on this database before, or have a route; otherwise the exit code is 3. AGENT@NODE addresses
+an agent on another node, and the input is handed over to that node through MQTT. If the TRACEPARENT environment
+variable holds a valid W3C traceparent, it is attached to the input.
 
-With --wait the command ends when a step has consumed the input, and prints what that step did. It fails when the input
-is set aside (exit code 1), when its run is paused at it, done or failed (1), or when --timeout has passed (124): then the input waits on.
-An input that was handed over to another node has come as far as can be waited for. Of an input that was sent before,
-what its step did is printed.`,
+With --wait, the command waits until a step consumes the input and prints that step's effects. For a duplicate input, it
+prints the effects of the step that consumed the original. For an input that goes to another node, it waits only until
+the hand-over. The exit code is 1 if the input is dead-lettered, dropped or cancelled, if the run pauses at it, or if
+the run ends without consuming it. The exit code is 124 if --timeout expires; the input then stays queued.`,
 		Example: "  postrider send counter run-1 --data '{\"hello\": 1}'\n" +
 			"  postrider send counter run-1 --type order --id order-17 --data @order.json\n" +
 			"  postrider send counter run-1 --wait --timeout 10s -o json\n" +
@@ -50,12 +52,12 @@ what its step did is printed.`,
 	}
 	f := c.Flags()
 	f.StringVar(&in.Type, "type", "message", "`TYPE` of the input")
-	f.StringVar(&in.ID, "id", "", "`ID` that makes the input count once (default a new one)")
-	f.StringVar(&data, "data", "null", "`JSON` of the input, @FILE to read it from a file, - from stdin")
-	f.DurationVar(&later, "in", 0, "due after this `DURATION`, such as 5m")
-	f.StringVar(&at, "at", "", "due at this `TIME`, RFC 3339")
-	f.BoolVar(&wait, "wait", false, "wait for the step that consumes the input, and print what it did")
-	f.DurationVar(&timeout, "timeout", time.Minute, "how long --wait waits, `DURATION`")
+	f.StringVar(&in.ID, "id", "", "input `ID`, used for deduplication (default: a new ID)")
+	f.StringVar(&data, "data", "null", "input data as `JSON`; @FILE reads a file, - reads stdin")
+	f.DurationVar(&later, "in", 0, "deliver the input after this `DURATION`, such as 5m")
+	f.StringVar(&at, "at", "", "deliver the input at this `TIME`, in RFC 3339 format")
+	f.BoolVar(&wait, "wait", false, "wait for the step that consumes the input, and print its effects")
+	f.DurationVar(&timeout, "timeout", time.Minute, "maximum `DURATION` to wait with --wait")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -65,13 +67,13 @@ what its step did is printed.`,
 			in.Run = given[1]
 		}
 		if c.Flags().Changed("id") && in.ID == "" {
-			return withHint(usagef("--id must not be empty"), "left out, it stands for a new one")
+			return withHint(usagef("--id must not be empty"), "omit --id to generate a new ID")
 		}
 		if !wait && a.onCommandLine(c, "timeout") {
-			return withHint(usagef("--timeout is how long --wait waits, which is not given"), "--in DURATION has the input wait")
+			return withHint(usagef("--timeout requires --wait"), "use --in DURATION to delay the input")
 		}
 		if timeout <= 0 {
-			return usagef("--timeout: %s is no time to wait", timeout)
+			return usagef("--timeout: %s is not a positive duration", timeout)
 		}
 		if in.AtUS, err = due(later, at); err != nil {
 			return err
@@ -90,7 +92,7 @@ what its step did is printed.`,
 			return err
 		})
 		if errors.Is(err, executor.ErrNotFound) {
-			err = withHint(err, "start a node on this database with --agent %s=KIND:SPEC, or --route %s=NODE; it may be stopped afterwards", in.Agent, in.Agent)
+			err = withHint(err, "start a node on this database once with --agent %s=KIND:SPEC or --route %s=NODE; it does not have to keep running", in.Agent, in.Agent)
 		}
 		if err != nil {
 			return err
@@ -106,10 +108,10 @@ what its step did is printed.`,
 	return c
 }
 
-// traceparentForm is a W3C traceparent of version 00.
+// traceparentForm matches a W3C traceparent of version 00.
 var traceparentForm = regexp.MustCompile(`^00-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]{2}$`)
 
-// traceparent is s if it is one; else it is to be ignored.
+// traceparent returns s if it is a valid traceparent, and "" otherwise.
 func traceparent(s string) string {
 	m := traceparentForm.FindStringSubmatch(s)
 	if m == nil || strings.Trim(m[1], "0") == "" || strings.Trim(m[2], "0") == "" {
@@ -118,11 +120,11 @@ func traceparent(s string) string {
 	return s
 }
 
-// due is the time that --at gives, in microseconds; 0: none.
+// due validates --in and --at. It returns the --at time in Unix microseconds, or 0 if --at is not set.
 func due(in time.Duration, at string) (int64, error) {
 	switch {
 	case in != 0 && at != "":
-		return 0, usagef("--in and --at exclude each other")
+		return 0, usagef("--in and --at are mutually exclusive")
 	case in < 0:
 		return 0, usagef("--in: %s is negative", in)
 	case at == "":
@@ -135,14 +137,15 @@ func due(in time.Duration, at string) (int64, error) {
 	return us, nil
 }
 
-// data is the JSON that the argument of a flag is or names. What cannot be read is a wrong argument.
+// data returns the bytes that a flag's argument specifies: the argument itself, a file for "@FILE", or stdin for "-". A missing
+// file is a not-found error. Every other failure is a usage error.
 func (a *app) data(flag, arg string) (b []byte, err error) {
 	from, name := io.Reader(strings.NewReader(arg)), "the argument"
 	switch {
 	case arg == "-":
 		from, name = a.Stdin, "stdin"
 	case arg == "@":
-		return nil, usagef("--%s: the name of a file is missing behind @", flag)
+		return nil, usagef("--%s: a file name is required after @", flag)
 	case strings.HasPrefix(arg, "@"):
 		name = arg[1:]
 		f, err := os.Open(name)
@@ -158,13 +161,13 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 	b, err = io.ReadAll(io.LimitReader(from, maxData+1))
 	switch {
 	case errors.Is(err, syscall.EISDIR):
-		return nil, usagef("--%s: %s is a folder", flag, name)
+		return nil, usagef("--%s: %s is a directory", flag, name)
 	case err != nil:
 		return nil, usagef("--%s: %w", flag, err)
 	case len(b) > maxData:
-		return nil, usagef("--%s: more than %d bytes", flag, maxData)
+		return nil, usagef("--%s: data is larger than %d bytes", flag, maxData)
 	case len(b) == 0:
-		return nil, withHint(usagef("--%s: %s is empty, which is no JSON", flag, name), "null is JSON for nothing")
+		return nil, withHint(usagef("--%s: %s is empty, which is not valid JSON", flag, name), "use null for an input without data")
 	}
 	return b, nil
 }

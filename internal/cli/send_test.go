@@ -17,7 +17,7 @@ func TestDueRefusesWhatIsNoTime(t *testing.T) {
 		{0, "1969-12-31T23:59:59Z", "--at: year 1969 is outside 1970 to 9999"},
 		{0, "9999-12-31T23:59:59-01:00", "--at: year 10000 is outside 1970 to 9999"},
 		{-1, "", "--in: -1ns is negative"},
-		{1, "2026-01-31T12:00:00Z", "--in and --at exclude each other"},
+		{1, "2026-01-31T12:00:00Z", "--in and --at are mutually exclusive"},
 	} {
 		if _, err := due(c.in, c.at); err == nil || !strings.HasPrefix(err.Error(), c.want) {
 			t.Errorf("in %v, at %q: %v, want %s", c.in, c.at, err, c.want)

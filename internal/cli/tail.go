@@ -23,32 +23,33 @@ type tailFlags struct {
 }
 
 const (
-	tailPoll         = 200 * time.Millisecond // between looks for what other processes have committed
-	tailPageWithData = 16                     // events per poll if each may have a state of 16 MiB
+	tailPoll         = 200 * time.Millisecond // interval between polls for commits by other processes
+	tailPageWithData = 16                     // events per query with --data; each may include a state of 16 MiB
 )
 
 func (a *app) runsTail() *cobra.Command {
 	var o tailFlags
 	c := &cobra.Command{
 		Use:   "tail RUN",
-		Short: "Follow a run live",
-		Long: `Print what happened last in a run, then each new thing once it is committed, until interrupted:
+		Short: "Follow a run's activity as it happens",
+		Long: `Print a run's recent activity, then print each new entry when it is committed, until interrupted. The kinds are:
 
   step     a step was committed
-  rewind   a new branch was opened at STEP, and is the live one now
-  dead     an input was set aside
-  status   the run rests: it waits for a timer or after an error, is paused, done, failed, or its agent is not hosted
+  rewind   a new live branch was opened at STEP
+  dead     an input was dead-lettered
+  status   the run is waiting for a timer or a retry, is paused, done or failed, or its agent is not hosted
 
-The node need not be running. With -o jsonl each line is an object with its kind; for what has no end, json is the same.`,
+The node does not have to be running. With -o jsonl, each line is a JSON object with a "kind" field. -o json prints the
+same, because the stream has no end. With --until-done, the exit code is 0 whether the run is done or failed.`,
 		Example: "  postrider runs tail run-1\n" +
 			"  postrider runs tail run-1 --last 0 --data\n" +
 			"  postrider runs tail run-1 --until-done -o jsonl | jq 'select(.kind == \"step\")'",
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 	}
-	c.Flags().IntVar(&o.Last, "last", 10, "begin with the last `N` of what already happened; 0: with what comes")
-	c.Flags().BoolVar(&o.Data, "data", false, "also print the data of inputs and the states after steps")
-	c.Flags().BoolVar(&o.UntilDone, "until-done", false, "end when the run is done or failed")
+	c.Flags().IntVar(&o.Last, "last", 10, "`NUMBER` of past steps and rewinds to print first; 0 prints only new activity")
+	c.Flags().BoolVar(&o.Data, "data", false, "also print each input's data and the state after each step")
+	c.Flags().BoolVar(&o.UntilDone, "until-done", false, "exit when the run is done or failed")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -72,8 +73,8 @@ func (a *app) tail(ctx context.Context, o tailFlags) error {
 	if ctx.Err() != nil {
 		err = nil
 	}
-	if gone := store.Check(); err != nil && gone != nil { // the reason for whatever went wrong
-		err = withHint(gone, "--db FILE names the database")
+	if gone := store.Check(); err != nil && gone != nil { // a removed or replaced database is the root cause of err
+		err = withHint(gone, "select the database with --db FILE")
 	}
 	return errors.Join(err, store.Close())
 }
@@ -138,8 +139,8 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 	}
 }
 
-// statusKey changes when tail has a new status to print. It is "" while the run is active or idle. A step that leaves a
-// timer unchanged does not change it.
+// statusKey returns a string that changes whenever tail has a new status to print. It is "" while the run is active or idle.
+// A step that leaves a timer unchanged does not change the key.
 func statusKey(t *query.Tailed) string {
 	switch {
 	case t.Status == "waiting" && t.LastError == "":
@@ -212,7 +213,7 @@ func (a *app) printStatus(t *query.Tailed) error {
 	detail := truncate(cause(t.LastError), 500)
 	switch {
 	case t.Status == "unhosted":
-		detail = "no agent " + t.Agent + " in the node"
+		detail = "agent " + t.Agent + " is not hosted on this node"
 	case t.WakeUS != 0 && detail == "":
 		detail = "until " + timestamp(t.WakeUS)
 	case t.WakeUS != 0:

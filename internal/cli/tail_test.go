@@ -14,7 +14,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// However often it looks, a tail tells each thing once: the clock is the test's, and a minute has 300 looks.
+// Tail prints each entry once, however often it polls. The clock is simulated, and each minute has 300 polls.
 func TestTailPrintsEachEventOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.db")
 	synctest.Test(t, func(t *testing.T) {
@@ -48,16 +48,16 @@ func TestTailPrintsEachEventOnce(t *testing.T) {
 			<-time.After(time.Minute)
 			synctest.Wait()
 			if e, s := strings.Count(out.String(), " rewind "), strings.Count(out.String(), " status "); e != event || s != status {
-				t.Fatalf("%d rewinds, want %d; %d rests, want %d:\n%s", e, event, s, status, out.String())
+				t.Fatalf("%d rewinds, want %d; %d status lines, want %d:\n%s", e, event, s, status, out.String())
 			}
 		}
 		later(0, 1)
 		if _, err := admin.Rewind(t.Context(), store, "d", "r", 0, ""); err != nil {
 			t.Fatal(err)
 		}
-		later(1, 1) // ready is no rest
+		later(1, 1) // the status ready is not printed
 		exec("UPDATE run SET status = 'paused', last_error = 'why', wake_us = NULL")
-		later(1, 2) // the same reason, and a pause of its own
+		later(1, 2) // a new pause is printed even though its reason is the same
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)

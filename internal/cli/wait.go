@@ -21,7 +21,7 @@ type timeoutError struct{ text string }
 func (e *timeoutError) Error() string        { return e.text }
 func (e *timeoutError) Is(target error) bool { return target == context.DeadlineExceeded }
 
-// wait waits for the step that consumes an input and prints what it did.
+// wait waits for the step that consumes an input and prints that step's effects.
 func (a *app) wait(ctx context.Context, sent executor.Submitted, limit time.Duration) error {
 	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true, Logger: a.Log})
 	if err != nil {
@@ -29,7 +29,7 @@ func (a *app) wait(ctx context.Context, sent executor.Submitted, limit time.Dura
 	}
 	err = a.await(ctx, store, sent, limit)
 	if gone := store.Check(); err != nil && gone != nil {
-		err = withHint(gone, "--db FILE names the database")
+		err = withHint(gone, "select the database with --db FILE")
 	}
 	return errors.Join(err, store.Close())
 }
@@ -58,18 +58,18 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		case query.InputHanded:
 			return a.printHandedOver(sent, &in)
 		case query.InputDead:
-			return withHint(fmt.Errorf("%s was set aside: %s", what, in.Reason), "postrider inbox requeue %d gives it again, postrider inbox drop %d gives it up", in.Row, in.Row)
+			return withHint(fmt.Errorf("%s was dead-lettered: %s", what, in.Reason), "run postrider inbox requeue %d to retry it, or postrider inbox drop %d to discard it", in.Row, in.Row)
 		case query.InputDropped:
 			return fmt.Errorf("%s was %s: %s", what, in.State, in.Reason)
 		case query.InputCancelled:
 			return fmt.Errorf("%s was cancelled by the agent that sent it", what)
 		case query.InputPaused:
-			return withHint(fmt.Errorf("%s is not consumed: the run is paused at it: %s", what, in.LastError),
-				"postrider runs resume %s tries it again, postrider inbox drop %d has the run go on without it", in.Run, in.Row)
+			return withHint(fmt.Errorf("%s was not consumed: the run is paused at this input: %s", what, in.LastError),
+				"run postrider runs resume %s to retry the input, or postrider inbox drop %d to continue without it", in.Run, in.Row)
 		}
 		if in.RunOver() {
-			return withHint(fmt.Errorf("%s is not consumed: run %s is %s", what, in.Run, in.RunStatus),
-				"postrider runs reopen %s has the run take its inputs again, postrider inbox drop %d gives this one up", in.Run, in.Row)
+			return withHint(fmt.Errorf("%s was not consumed: run %s is %s", what, in.Run, in.RunStatus),
+				"run postrider runs reopen %s to let the run accept inputs again, or postrider inbox drop %d to discard this input", in.Run, in.Row)
 		}
 		select {
 		case <-poll.C:
@@ -81,12 +81,12 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 
 // waitTimeoutError describes the state of an input that was not consumed in time.
 func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) error {
-	text := fmt.Sprintf("%s is not consumed after %s: %s", what, limit, in.State)
+	text := fmt.Sprintf("%s was not consumed within %s: %s", what, limit, in.State)
 	switch {
 	case in.LastError != "":
 		text += fmt.Sprintf(", failed %d times", in.Attempts)
 		if in.NextUS != 0 {
-			text += ", next try at " + timestamp(in.NextUS)
+			text += ", next retry at " + timestamp(in.NextUS)
 		}
 		text += ": " + cause(in.LastError)
 	case in.Reason != "":
@@ -94,12 +94,12 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 	case in.State == query.InputWaiting:
 		text += " until " + timestamp(in.DueUS)
 	}
-	hint := "postrider runs show " + in.Run + " shows its run; the input is stored, and waits on"
-	if in.RunStatus == "" { // there is no such run here
-		hint = "postrider inbox ls --run " + in.Run + " --state all shows what becomes of it; it is stored, and waits on"
+	hint := "run postrider runs show " + in.Run + " to see the run's status; the input stays queued"
+	if in.RunStatus == "" { // the run does not exist on this node
+		hint = "run postrider inbox ls --run " + in.Run + " --state all to see the input's state; the input stays queued"
 	}
 	if in.State == query.InputPending && in.LastError == "" && in.Reason == "" {
-		hint = "does a node run on this database? the input is stored, and waits on"
+		hint = "check that a node is running on this database; the input stays queued"
 	}
 	return withHint(&timeoutError{text}, "%s", hint)
 }
@@ -144,7 +144,7 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	pairs := []string{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "branch", l.Branch, "step", number(l.Step),
 		"next", l.Next, "state", truncate(string(l.State), 2000)}
 	if !l.Live {
-		pairs = append(pairs, "taken back", "yes: a rewind abandoned this step")
+		pairs = append(pairs, "undone", "yes: a rewind abandoned this step")
 	}
 	if err := a.fields(pairs...); err != nil || len(l.Records)+len(l.Commands) == 0 {
 		return err
@@ -164,7 +164,7 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	return a.table([]string{"LSN", "KIND", "TYPE", "ID", "TO", "DATA"}, rows)
 }
 
-// where is a record's destination; of a command also the run.
+// where returns a record's destination, followed by the target run if the record is a command.
 func where(r *query.RecordInfo) string {
 	if r.Run != "" {
 		return r.Destination + " " + r.Run
@@ -172,7 +172,7 @@ func where(r *query.RecordInfo) string {
 	return r.Destination
 }
 
-// array is a JSON array of values that stand in it as they are.
+// array builds a JSON array, copying each value byte for byte.
 func array(values [][]byte) raw {
 	b := []byte{'['}
 	for i, v := range values {

@@ -23,7 +23,7 @@ func TestTraceparentIsTakenOrIgnored(t *testing.T) {
 	}
 }
 
-// Data stands in JSON output as it came, or in base64, and nowhere in between.
+// JSON output contains data either byte for byte or in base64, never in an altered form.
 func TestPayloadIsAsItCame(t *testing.T) {
 	for data, want := range map[string]string{
 		`{"a": 9007199254740993, "b": 0.10}`: `{"data":{"a": 9007199254740993, "b": 0.10}}`, "ON": `{"data_base64":"T04="}`, "": `{"data_base64":""}`,
@@ -40,13 +40,13 @@ func TestPayloadIsAsItCame(t *testing.T) {
 
 func TestStuckSaysWhereAndWhy(t *testing.T) {
 	for want, in := range map[string]query.InputInfo{
-		"x is not consumed after 1s: pending":                                                                              {State: query.InputPending},
-		"x is not consumed after 1s: pending, its run is paused at input 3":                                                {State: query.InputPending, Reason: "its run is paused at input 3"},
-		"x is not consumed after 1s: waiting until 1970-01-01T00:00:01.000000Z":                                            {State: query.InputWaiting, DueUS: 1e6},
-		"x is not consumed after 1s: unhosted, agent a is not hosted here":                                                 {State: query.InputUnhosted, Reason: "agent a is not hosted here"},
-		"x is not consumed after 1s: pending, failed 2 times, next try at 1970-01-01T00:00:01.000000Z: boom":               {State: query.InputPending, Attempts: 2, NextUS: 1e6, LastError: "boom"},
-		"x is not consumed after 1s: pending, failed 2 times, next try at 1970-01-01T00:00:02.000000Z: no such file or so": {State: query.InputPending, Attempts: 2, NextUS: 2e6, LastError: "agent a, step 1 of d/r: no such file or so"},
-		"x is not consumed after 1s: running":                                                                              {State: query.InputRunning},
+		"x was not consumed within 1s: pending":                                                                                {State: query.InputPending},
+		"x was not consumed within 1s: pending, its run is paused at input 3":                                                  {State: query.InputPending, Reason: "its run is paused at input 3"},
+		"x was not consumed within 1s: waiting until 1970-01-01T00:00:01.000000Z":                                              {State: query.InputWaiting, DueUS: 1e6},
+		"x was not consumed within 1s: unhosted, agent a is not hosted here":                                                   {State: query.InputUnhosted, Reason: "agent a is not hosted here"},
+		"x was not consumed within 1s: pending, failed 2 times, next retry at 1970-01-01T00:00:01.000000Z: boom":               {State: query.InputPending, Attempts: 2, NextUS: 1e6, LastError: "boom"},
+		"x was not consumed within 1s: pending, failed 2 times, next retry at 1970-01-01T00:00:02.000000Z: no such file or so": {State: query.InputPending, Attempts: 2, NextUS: 2e6, LastError: "agent a, step 1 of d/r: no such file or so"},
+		"x was not consumed within 1s: running":                                                                                {State: query.InputRunning},
 	} {
 		err := waitTimeoutError("x", &in, time.Second)
 		if err.Error() != want || !errors.Is(err, context.DeadlineExceeded) || hintOf(err) == "" || strings.Contains(err.Error(), "deadline") {
