@@ -13,26 +13,27 @@ import (
 	"postrider/outbox"
 )
 
-// Figures is what the two databases say. Each committed record is in exactly one of Folded, Withheld, Undone, Escaped and
-// Lost; each delivery is either the first of a record, so in Folded, Undone or Escaped, or a duplicate.
+// Figures is the result of comparing the node's and the fold's databases. Each committed record is counted in exactly one of
+// Folded, Withheld, Undone, Escaped and Lost. Each delivery is either a duplicate or the first delivery of a record that is
+// counted in Folded, Undone or Escaped.
 type Figures struct {
 	Runs       int64  `json:"runs"`
-	Committed  int64  `json:"committed"`    // records in the node's outbox
-	Folded     int64  `json:"folded"`       // held by the fold exactly once, as committed, and part of the run's live lineage
-	Withheld   int64  `json:"withheld"`     // off the live lineage, never shipped, and not at the fold
-	Undone     int64  `json:"undone"`       // off the live lineage, sent by the time of the rewind, and at the fold, which does not count them
-	Escaped    int64  `json:"escaped"`      // likewise, but sent after the rewind
-	Deliveries int64  `json:"deliveries"`   // that the fold took in
-	Duplicates int64  `json:"duplicates"`   // of these, those that changed nothing
-	OutOfOrder int64  `json:"out_of_order"` // records that first arrived after a later one of their branch
-	Lost       int64  `json:"lost"`         // not at the fold as they were committed, though nothing took them back
-	Holds      bool   `json:"holds"`
-	Folder     string `json:"folder,omitempty"` // if the databases are kept
+	Committed  int64  `json:"committed"`        // records in the node's outbox
+	Folded     int64  `json:"folded"`           // on the live lineage, and stored by the fold exactly once with the committed content
+	Withheld   int64  `json:"withheld"`         // off the live lineage, never shipped, and not in the fold
+	Undone     int64  `json:"undone"`           // off the live lineage and sent before the rewind; stored but not counted by the fold
+	Escaped    int64  `json:"escaped"`          // like Undone, but sent after the rewind
+	Deliveries int64  `json:"deliveries"`       // messages that the fold received
+	Duplicates int64  `json:"duplicates"`       // deliveries that changed nothing
+	OutOfOrder int64  `json:"out_of_order"`     // records that first arrived after a later record of their branch
+	Lost       int64  `json:"lost"`             // live or shipped records missing from the fold, and records whose content changed
+	Holds      bool   `json:"holds"`            // no guarantee was violated, and every injected fault had an effect
+	Folder     string `json:"folder,omitempty"` // directory of the databases, if they are kept
 
-	findings []string // all that contradicts the promise, in words
+	findings []string // a description of each violation
 }
 
-// recordKey names a record in both databases.
+// recordKey identifies a record in both databases.
 type recordKey struct {
 	node string
 	key  record.BranchKey
@@ -43,22 +44,22 @@ func (p recordKey) String() string {
 	return fmt.Sprintf("record %d of %s (branch %s)", p.lsn, p.key.Run, p.key.Branch)
 }
 
-// nodeRecord is a record of the node.
+// nodeRecord is a record in the node's outbox.
 type nodeRecord struct {
 	recordKey
 	kind    record.Kind
 	typ     string
 	data    []byte
 	live    bool // on the run's live lineage
-	shipped bool // or behind the shipped mark
-	sent    bool // or perhaps sent before the rewind
+	shipped bool // at or below its branch's shipped LSN
+	sent    bool // sent, or possibly in flight, before the rewind
 }
 
-// foldRecord is a record of the fold.
+// foldRecord is a record that the fold has stored.
 type foldRecord struct {
 	typ  string
 	data []byte
-	live bool // counted
+	live bool // on the live lineage, so the fold counts it
 }
 
 // nodeHistory holds the node's runs, and its records in commit order.
@@ -68,7 +69,7 @@ type nodeHistory struct {
 	runs    []runHead
 }
 
-// audit compares the two databases, which nobody has open any more.
+// audit compares the node's and the fold's databases. All components must have stopped.
 func audit(ctx context.Context, o Options, db, foldDB string) (f *Figures, err error) {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
@@ -99,9 +100,10 @@ func (f *Figures) addFinding(format string, args ...any) {
 	f.findings = append(f.findings, fmt.Sprintf(format, args...))
 }
 
-// recordsQuery reads the outbox. Live is what may be exported: of an abandoned branch the part before the fork. Sent is
-// what had its PUBACK when the run's next branch was opened, and the one record that may have been on its way then (G7):
-// the scenario rewinds when nothing else is. Both times are the node's recorded time.
+// recordsQuery reads the outbox. A record is live if it may be exported; on an abandoned branch, that is the part up to the
+// fork. A record is sent if it was acknowledged before the run's next branch was opened, or if it is the one record that may
+// have been in flight then. The scenario rewinds only when no other record is in flight. Both timestamps come from the
+// node's recorded time.
 const recordsQuery = `WITH line AS MATERIALIZED (
 	SELECT b.id, b.ulid, r.tenant, r.name, b.exportable, b.shipped, 1 + coalesce((SELECT max(s.upto) FROM ship_log s
 		JOIN branch next ON next.run = b.run AND next.gen = b.gen + 1 WHERE s.branch = b.id AND s.at_us <= next.opened_us), b.fork_lsn) AS sent
@@ -109,7 +111,7 @@ const recordsQuery = `WITH line AS MATERIALIZED (
 	SELECT l.tenant, l.name, l.ulid, o.lsn, o.kind, o.type, o.data, o.lsn <= l.exportable, o.lsn <= l.shipped, o.lsn <= l.sent
 	FROM outbox o JOIN line l ON l.id = o.branch ORDER BY o.id`
 
-// readNode returns all that was committed, and holds the node's database against itself.
+// readNode returns all committed records and checks the node's database for internal consistency.
 func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err error) {
 	store, err := sqlite.Open(ctx, db, sqlite.NodeSchema("", db), sqlite.Options{ReadOnly: true})
 	if err != nil {
@@ -145,17 +147,17 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 		f.addFinding("%d records are still pending", stats.Pending)
 	}
 	if sum := stats.Pending + stats.Shipped + stats.Withheld + stats.Dead + stats.Expired; sum != f.Committed {
-		f.addFinding("the outbox has %d records and counts %d", f.Committed, sum)
+		f.addFinding("the outbox has %d records, but its statistics count %d", f.Committed, sum)
 	}
 	return l, errors.Join(rows.Err(), f.checkNode(ctx, store))
 }
 
-// readFold returns all that arrived, each record once, and the fold's own verification.
+// readFold returns every record that the fold received, without duplicates, and the result of the fold's own verification.
 func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[recordKey]foldRecord, v *fold.Verification, err error) {
 	if v, err = events.Verify(ctx); err != nil {
 		return nil, nil, err
 	}
-	// record.id is the order of arrival; shown = 0 is a second content under one key.
+	// record.id gives the order of arrival. A row with shown = 0 is a conflict: different content under the same key.
 	rows, err := events.Reader().QueryContext(ctx, `WITH counted AS MATERIALIZED (SELECT branch, lo, hi FROM lineage)
 		SELECT n.name, u.tenant, u.name, b.ulid, r.lsn, r.shown, r.type, r.data,
 			EXISTS (SELECT 1 FROM counted c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi)
@@ -186,24 +188,24 @@ func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[record
 	return all, v, rows.Err()
 }
 
-// compare finds for each committed record what became of it.
+// compare classifies each committed record by its outcome in the fold. It removes the records that it matches from folded.
 func (f *Figures) compare(l *nodeHistory, folded map[recordKey]foldRecord) {
 	for _, c := range l.records {
 		h, arrived := folded[c.recordKey]
 		delete(folded, c.recordKey)
 		switch {
 		case c.kind != record.Event:
-			f.addFinding("%s is no event, and the fold counts nothing else", c)
+			f.addFinding("%s is not an event, and the fold counts only events", c)
 		case arrived && (h.typ != c.typ || !bytes.Equal(h.data, c.data)):
 			f.Lost++
-			f.addFinding("%s came as %s %.60q and was %s %.60q", c, h.typ, h.data, c.typ, c.data)
+			f.addFinding("%s arrived as %s %.60q but was committed as %s %.60q", c, h.typ, h.data, c.typ, c.data)
 		case arrived && h.live != c.live:
-			f.addFinding("%s: on the live lineage for the node %t, for the fold %t", c, c.live, h.live)
+			f.addFinding("%s: node and fold disagree on whether it is on the live lineage (node %t, fold %t)", c, c.live, h.live)
 		case arrived && c.live:
 			f.Folded++
 		case arrived && !c.sent:
 			f.Escaped++
-			f.addFinding("%s was sent after the rewind that took it back", c)
+			f.addFinding("%s was sent after the rewind that abandoned it", c)
 		case arrived:
 			f.Undone++
 		case c.live || c.shipped:
@@ -213,7 +215,7 @@ func (f *Figures) compare(l *nodeHistory, folded map[recordKey]foldRecord) {
 			f.Withheld++
 		}
 	}
-	for at := range folded { // what is left
+	for at := range folded { // records that matched nothing in the outbox
 		f.addFinding("the fold holds %s, which was never committed", at)
 	}
 }
@@ -221,22 +223,22 @@ func (f *Figures) compare(l *nodeHistory, folded map[recordKey]foldRecord) {
 // checkTotals checks that the figures add up and match the fold's own counts.
 func (f *Figures) checkTotals(v *fold.Verification) {
 	for _, w := range v.Findings {
-		f.addFinding("the fold finds a %s in %s (branch %s)", w.What, w.Run, w.Branch)
+		f.addFinding("the fold reports a %s in %s (branch %s)", w.What, w.Run, w.Branch)
 	}
-	for what, n := range map[string]int64{"parked": v.Parked, "rejected as malformed": v.Malformed, "given up as a hole": v.Holes} {
+	for what, n := range map[string]int64{"parked records": v.Parked, "malformed messages": v.Malformed, "holes": v.Holes} {
 		if n > 0 {
 			f.addFinding("the fold has %d %s", n, what)
 		}
 	}
 	off := f.Undone + f.Escaped
 	if f.Committed != f.Folded+f.Withheld+off+f.Lost {
-		f.addFinding("%d committed are not %d folded, %d withheld, %d undone or escaped and %d lost", f.Committed, f.Folded, f.Withheld, off, f.Lost)
+		f.addFinding("%d committed records do not equal %d folded + %d withheld + %d undone or escaped + %d lost", f.Committed, f.Folded, f.Withheld, off, f.Lost)
 	}
 	if f.Deliveries != f.Folded+off+f.Duplicates {
-		f.addFinding("%d deliveries are not %d folded, %d undone or escaped and %d duplicates", f.Deliveries, f.Folded, off, f.Duplicates)
+		f.addFinding("%d deliveries do not equal %d folded + %d undone or escaped + %d duplicates", f.Deliveries, f.Folded, off, f.Duplicates)
 	}
 	if v.Records != f.Folded+off || v.Abandoned != off {
-		f.addFinding("the fold counts %d records, %d of them undone", v.Records, v.Abandoned)
+		f.addFinding("the fold's own totals (%d records, %d undone) do not match the audit", v.Records, v.Abandoned)
 	}
 }
 

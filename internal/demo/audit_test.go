@@ -11,16 +11,17 @@ import (
 	"testing"
 )
 
-// record is one that the runs' history has, from the middle of a branch, and the newest of its branch.
+// middle and newest select a record on a live lineage in the fold: one in the middle of a branch, and the newest of a branch.
 const (
 	middle = `(SELECT r.id FROM record r JOIN lineage c ON c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi WHERE r.lsn = 5 AND r.type = 'counted' ORDER BY r.id LIMIT 1)`
 	newest = `(SELECT r.id FROM record r JOIN live l ON l.branch = r.branch ORDER BY r.lsn DESC LIMIT 1)`
 )
 
-// fourth is the checkpoint of a step at the node.
+// fourth selects the checkpoint of a step 4 in the node's database.
 const fourth = `(SELECT id FROM checkpoint WHERE step = 4 ORDER BY id LIMIT 1)`
 
-// newestOfRun1 is in either database the record that run-1 ends with; live is how the run names its live branch there.
+// newestOfRun1 returns a WHERE clause for the last record of run-1 in either database. live is that database's SQL expression
+// for the run's live branch.
 func newestOfRun1(table, live string) string {
 	return fmt.Sprintf(`WHERE id = (SELECT o.id FROM %s o WHERE o.branch = (SELECT %s FROM run WHERE name = 'run-1') ORDER BY o.lsn DESC LIMIT 1)`, table, live)
 }
@@ -47,35 +48,35 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 	const column = "branch, prevlsn, shown, mark, step, occurred_us, recorded_us, arrived_us, type, subject, correlation, causation, trace, data"
 	for _, c := range []struct {
 		name       string
-		node, fold string // what is done to the databases
+		node, fold string // SQL that corrupts each database
 		want       error
-		wantText   string // all of these words
+		wantText   string // regular expression for the error
 		lost, late int64
 	}{
 		{name: "nothing"},
-		{name: "a record is missing", fold: "DELETE FROM record WHERE id = " + middle, want: ErrViolated, wantText: `record 5 of run-\d \(branch \w{26}\) is lost; .*the fold finds a gap in run-`, lost: 1},
+		{name: "a record is missing", fold: "DELETE FROM record WHERE id = " + middle, want: ErrViolated, wantText: `record 5 of run-\d \(branch \w{26}\) is lost; .*the fold reports a gap in run-`, lost: 1},
 		{name: "a tail is missing", fold: "DELETE FROM record WHERE id = " + newest, want: ErrViolated, wantText: `record \d+ of run-\d .* is lost`, lost: 1},
 		{name: "a byte is another", fold: `UPDATE record SET data = CAST(replace(CAST(data AS TEXT), '4', '5') AS BLOB) WHERE id = ` + middle, want: ErrViolated,
-			wantText: `record 5 of run-\d .* came as counted "{\\"n\\":5}" and was counted "{\\"n\\":4}"`, lost: 1},
-		{name: "a type is another", fold: `UPDATE record SET type = 'other' WHERE id = ` + middle, want: ErrViolated, wantText: "came as other", lost: 1},
+			wantText: `record 5 of run-\d .* arrived as counted "{\\"n\\":5}" but was committed as counted "{\\"n\\":4}"`, lost: 1},
+		{name: "a type is another", fold: `UPDATE record SET type = 'other' WHERE id = ` + middle, want: ErrViolated, wantText: "arrived as other", lost: 1},
 		{name: "two arrive the wrong way round", fold: `UPDATE record SET id = -1 WHERE id = ` + middle, want: ErrViolated, wantText: `record 1 of run-\d .* arrived after record 5; .* and \d+ more`, late: 4},
 		{name: "one was never committed", fold: `INSERT INTO record (lsn, ` + column + `) SELECT lsn + 1, branch, lsn, ` + strings.TrimPrefix(column, "branch, prevlsn, ") + ` FROM record WHERE id = ` + newest,
 			want: ErrViolated, wantText: `the fold holds record \d+ of run-\d .*, which was never committed`},
 		{name: "one has two contents", fold: `INSERT INTO record (lsn, ` + column + `) SELECT lsn, branch, prevlsn, 0, ` + strings.TrimPrefix(column, "branch, prevlsn, shown, ") + ` FROM record WHERE id = ` + newest,
-			want: ErrViolated, wantText: `the fold finds a conflict in run-`},
-		{name: "one is no event", fold: `INSERT INTO malformed (topic, reason, at_us, size, payload) VALUES ('t', 'r', 0, 0, x'')`, want: ErrViolated, wantText: "1 rejected as malformed"},
+			want: ErrViolated, wantText: `the fold reports a conflict in run-`},
+		{name: "one is no event", fold: `INSERT INTO malformed (topic, reason, at_us, size, payload) VALUES ('t', 'r', 0, 0, x'')`, want: ErrViolated, wantText: "1 malformed messages"},
 		{name: "the node commits more", node: `INSERT INTO outbox (branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type, data)
-			SELECT id, head_lsn + 1, 1, 1, head_lsn, 0, 0, 0, 'x', x'00' FROM branch WHERE head_lsn = shipped LIMIT 1`, want: ErrViolated, wantText: `the outbox has \d+ records and counts \d+`},
+			SELECT id, head_lsn + 1, 1, 1, head_lsn, 0, 0, 0, 'x', x'00' FROM branch WHERE head_lsn = shipped LIMIT 1`, want: ErrViolated, wantText: `the outbox has \d+ records, but its statistics count \d+`},
 		{name: "one is pending", node: `UPDATE branch SET shipped = shipped - 1 WHERE id = (SELECT live FROM run LIMIT 1)`, want: ErrViolated, wantText: "1 records are still pending"},
 		{name: "a rewind did not happen", node: `UPDATE branch SET exportable = shipped WHERE exportable < shipped`, want: ErrViolated,
-			wantText: `record \d+ of run-\d .*: on the live lineage for the node true, for the fold false`},
+			wantText: `record \d+ of run-\d .*: node and fold disagree on whether it is on the live lineage \(node true, fold false\)`},
 		{name: "what was withheld counts as shipped", node: `UPDATE branch SET shipped = head_lsn WHERE exportable < shipped`, want: ErrViolated, wantText: " is lost", lost: -1},
 		{name: "one was sent after the rewind", node: `UPDATE branch SET opened_us = 0 WHERE parent IS NOT NULL`, want: ErrViolated,
-			wantText: `record \d+ of run-\d \(branch \w{26}\) was sent after the rewind that took it back`},
+			wantText: `record \d+ of run-\d \(branch \w{26}\) was sent after the rewind that abandoned it`},
 		{name: "the node lacks one", node: `DELETE FROM outbox WHERE id = (SELECT id FROM outbox WHERE lsn = 5 LIMIT 1)`, want: ErrViolated,
-			wantText: `record 6 of run-\d \(branch \w{26}\) comes next after record 4; run-\d \(branch \w{26}\) has \d+ records and counts \d+`},
+			wantText: `record 6 of run-\d \(branch \w{26}\) directly follows record 4; run-\d \(branch \w{26}\) has \d+ records, want \d+`},
 		{name: "the node lacks the last ones", node: `UPDATE branch SET head_lsn = head_lsn + 1 WHERE id = (SELECT live FROM run WHERE name = 'run-2')`, want: ErrViolated,
-			wantText: `run-2 \(branch \w{26}\) has \d+ records and counts \d+`},
+			wantText: `run-2 \(branch \w{26}\) has \d+ records, want \d+`},
 		{name: "a step left no record", node: `UPDATE checkpoint SET lsn = lsn - 1 WHERE id = ` + fourth, want: ErrViolated, wantText: `^\S.*: step 4 of run-\d \(branch \w{26}\) has no record$`},
 		{name: "a step consumed nothing", node: `UPDATE checkpoint SET input = NULL WHERE id = ` + fourth, want: ErrViolated,
 			wantText: `step 4 of run-\d \(branch \w{26}\) consumed no input; input \w+ of run-\d was consumed by no step; its row says step 4$`},
@@ -83,10 +84,10 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 			wantText: `input \w+ of run-\d was consumed by step 3 and step 4; its row says step 3; input \w+ of run-\d was consumed by no step; its row says step 4$`},
 		{name: "an input is left", node: `UPDATE inbox SET consumed_branch = NULL, consumed_step = NULL WHERE id = 3`, want: ErrViolated,
 			wantText: `input \w+ of run-\d was consumed by step \d+; its row says none$`},
-		{name: "an input is gone", node: `DELETE FROM inbox WHERE id = 3`, want: ErrViolated, wantText: `step \d+ of run-\d \(branch \w{26}\) consumed no input; \d+ inputs were accepted, and \d+ of them are there$`},
+		{name: "an input is gone", node: `DELETE FROM inbox WHERE id = 3`, want: ErrViolated, wantText: `step \d+ of run-\d \(branch \w{26}\) consumed no input; \d+ inputs were accepted, but \d+ are stored$`},
 		{name: "the counter slips", node: `UPDATE outbox SET data = CAST('{"n":7000}' AS BLOB) ` + newestOfRun1("outbox", "live"),
 			fold: `UPDATE record SET data = CAST('{"n":7000}' AS BLOB) ` + newestOfRun1("record", "(SELECT branch FROM live WHERE live.run = run.id)"), want: ErrViolated,
-			wantText: `record \d+ of run-1 \(branch \w{26}\) says "{\\"n\\":7000}" and not "{\\"n\\":\d+}"; the fold counts to 7000 in run-1, which has \d+ steps$`},
+			wantText: `record \d+ of run-1 \(branch \w{26}\) has data "{\\"n\\":7000}", want "{\\"n\\":\d+}"; the fold counts to 7000 in run-1, which has \d+ steps$`},
 		{name: "a run has fewer steps", node: `UPDATE branch SET head_step = head_step - 1 WHERE id = (SELECT live FROM run WHERE name = 'run-1')`, want: ErrViolated,
 			wantText: `the fold counts to \d+ in run-1, which has \d+ steps$`},
 		{name: "no duplicate", fold: "UPDATE meta SET duplicates = 0", want: ErrInconclusive, wantText: "there was no duplicate"},

@@ -22,7 +22,7 @@ import (
 
 const (
 	nodeName  = "demo"
-	tenant    = "default" // what commands that look into a kept folder take without --tenant
+	tenant    = "default" // the CLI's default, so that inspecting the kept databases needs no --tenant
 	agentName = "counter"
 	// stopTimeout limits how long each component may take to stop.
 	stopTimeout = 10 * time.Second
@@ -38,12 +38,12 @@ type components struct {
 	fold   *fold.Fold
 	sub    *fold.Subscriber
 
-	fail    func(error)    // ends the demo
+	fail    func(error)    // aborts the demo
 	closers []func() error // called in reverse order
 }
 
 // startComponents creates the databases, starts the broker, subscribes the fold, takes the broker down, and starts the
-// rest. A component that later stops unexpectedly calls fail.
+// fold's subscriber, the relay and the executor. A component that later stops unexpectedly calls fail.
 func startComponents(ctx context.Context, o Options, db, foldDB string, fail func(error)) (_ *components, err error) {
 	p := &components{fail: fail}
 	defer func() {
@@ -88,7 +88,7 @@ func startComponents(ctx context.Context, o Options, db, foldDB string, fail fun
 	})
 	p.box = outbox.New(p.store, nodeName)
 	p.link = newLink(mqtt.Options{Broker: p.broker.URL(), ClientID: id.ClientID})
-	// Short pauses: nobody wants to watch half a minute of backoff.
+	// Use a short backoff, so that the demo does not stall for up to half a minute.
 	r := relay.New(p.box, record.Topics{}, p.link.dial, relay.Options{
 		BackoffMin: 100 * time.Millisecond, BackoffMax: 300 * time.Millisecond, Grace: 300 * time.Millisecond, Logger: o.Log})
 	p.exec = executor.New(p.store, nodeName, map[string]agent.Agent{agentName: counter}, executor.Options{Notify: r.Notify, Logger: o.Log})
@@ -98,14 +98,14 @@ func startComponents(ctx context.Context, o Options, db, foldDB string, fail fun
 	return p, nil
 }
 
-// start runs one part in a goroutine of its own until close.
+// start runs a component in its own goroutine until close is called.
 func (p *components) start(what string, run func(context.Context) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() {
 		err := run(ctx)
 		if ctx.Err() == nil {
-			p.fail(errors.Join(fmt.Errorf("the %s ended by itself", what), err))
+			p.fail(errors.Join(fmt.Errorf("the %s stopped unexpectedly", what), err))
 		}
 		ended <- err
 	}()
@@ -117,12 +117,12 @@ func (p *components) start(what string, run func(context.Context) error) {
 		case err := <-ended:
 			return err
 		case <-limit.C:
-			return fmt.Errorf("the %s did not end within %s", what, stopTimeout)
+			return fmt.Errorf("the %s did not stop within %s", what, stopTimeout)
 		}
 	})
 }
 
-// close ends the executor, the relay, the fold, then closes what they used. Closing again is fine.
+// close stops the executor, the relay and the fold, in that order, then releases their resources. It may be called again.
 func (p *components) close() error {
 	var errs []error
 	for _, end := range slices.Backward(p.closers) {

@@ -1,7 +1,10 @@
-// Package demo is `postrider demo`: the promise, shown in ten seconds on the parts that serve and dev are made of. Runs
-// work while the broker is down; then the backlog drains over a link that is slowed so that it can be watched, loses
-// PUBACKs, breaks the relay, and sees a run rewound. At the end everything is stopped, and what happened is read from the
-// node's and the fold's databases, record by record: nothing that the demo counted itself is in the result.
+// Package demo implements `postrider demo`, which demonstrates the delivery guarantees in about ten seconds, using the same
+// components as serve and dev.
+//
+// First, runs process inputs while the broker is down. Then the backlog drains over a link that is slowed so that a user can
+// watch. Meanwhile PUBACKs are lost, the relay panics and a run is rewound. Finally the demo stops all components and compares
+// the node's and the fold's databases record by record. The result comes only from the databases, never from counts that the
+// demo kept itself.
 package demo
 
 import (
@@ -17,29 +20,30 @@ import (
 )
 
 var (
-	// ErrViolated: the databases contradict the promise.
-	ErrViolated = errors.New("the promise does not hold")
-	// ErrInconclusive: nothing contradicts the promise, but what it is about did not happen.
-	ErrInconclusive = errors.New("the demo proved nothing")
+	// ErrViolated reports that the databases show a violation of the delivery guarantees.
+	ErrViolated = errors.New("guarantee violated")
+	// ErrInconclusive reports that no guarantee was violated, but an injected fault had no effect and so tested nothing.
+	ErrInconclusive = errors.New("demo inconclusive")
 )
 
-// Options of Run. Out is required.
+// Options configures Run. Out is required.
 type Options struct {
-	Out   io.Writer    // the story; redrawn in place if it is a terminal
-	Self  string       // how this program is called, for the commands that are shown; "": postrider
-	JSON  bool         // no story: only the figures, as one JSON object
-	Plain bool         // nothing is redrawn in place: something else writes to the same terminal
-	Keep  bool         // both databases stay
-	Log   *slog.Logger // of the parts; nil: none
+	Out   io.Writer    // receives the narration; on a terminal, the status line is redrawn in place
+	Self  string       // program name in the suggested commands; default "postrider"
+	JSON  bool         // print only the Figures, as one JSON object
+	Plain bool         // never redraw in place, because logs go to the same terminal
+	Keep  bool         // keep both databases
+	Log   *slog.Logger // logger for the components; nil discards their logs
 
-	// How much, and how long it should take at least; 0: 8 runs, 3,000 inputs in 3 s, shipped in 5 s.
+	// Runs and Inputs are the total numbers of runs and inputs (default 8 and 3,000). Feed and Drain are the times over which
+	// the inputs are submitted and the backlog is shipped (default 3 s and 5 s). A slow machine may take longer.
 	Runs, Inputs int
 	Feed, Drain  time.Duration
 
 	env         func(string) string           // nil: os.Getenv
-	timeout     time.Duration                 // for anything that has to happen; 0: 30 s
+	timeout     time.Duration                 // limit for each wait and for the audit; 0: 30 s
 	tempDir     string                        // "": os.TempDir
-	beforeAudit func(db, foldDB string) error // tests spoil the databases here
+	beforeAudit func(db, foldDB string) error // lets tests inspect or corrupt the databases
 }
 
 func (o Options) withDefaults() Options {
@@ -56,13 +60,13 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Run shows the demo and returns nil if the promise held. It leaves nothing behind unless told to, also when ctx ends it
-// early; then the error is the cause of ctx.
+// Run runs the demo. It returns nil if the guarantees held, and an error that wraps ErrViolated or ErrInconclusive if the audit
+// failed. If ctx is cancelled, Run returns the context's cause. It always removes its files unless o.Keep is set.
 func Run(ctx context.Context, o Options) (err error) {
 	o = o.withDefaults()
 	dir, err := os.MkdirTemp(o.tempDir, "postrider-demo-")
 	if err != nil {
-		return fmt.Errorf("make a folder for the demo: %w", err)
+		return fmt.Errorf("create a directory for the demo: %w", err)
 	}
 	defer func() {
 		if !o.Keep {
@@ -74,9 +78,12 @@ func Run(ctx context.Context, o Options) (err error) {
 		s = newScreen(io.Discard, o.env, true)
 	}
 	db, foldDB := filepath.Join(dir, "demo.db"), filepath.Join(dir, "demo.fold.db")
-	s.paragraph(bold, "", "A node, a broker and a fold, for about ten seconds")
+	s.paragraph(bold, "", "Postrider demo: a broker outage and recovery in about ten seconds")
+	s.paragraph(plain, "", "A node runs agents. It commits each step to SQLite, together with the records that the step publishes. "+
+		"The node's relay ships these records to an MQTT broker. A consumer, the fold, receives them and counts each record once. "+
+		"Here they all run in one process.")
 	if o.Keep {
-		s.println("Both databases are made in " + dir)
+		s.println("Both databases are created in " + dir)
 	}
 	if err := runScenario(ctx, o, s, db, foldDB); err != nil {
 		s.endStatus()
@@ -90,8 +97,8 @@ func Run(ctx context.Context, o Options) (err error) {
 			return err
 		}
 	}
-	s.heading("3", "What the two databases say, record by record")
-	s.paragraph(plain, "   ", "All parts have ended; this is read from their files.")
+	s.heading("3", "Comparing the node's and the fold's databases, record by record")
+	s.paragraph(plain, "   ", "Everything has stopped. These figures are read from the database files.")
 	f, err := audit(ctx, o, db, foldDB)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -111,11 +118,11 @@ func Run(ctx context.Context, o Options) (err error) {
 	err = f.err()
 	switch {
 	case errors.Is(err, ErrViolated):
-		s.paragraph(red, "   ", "The promise does not hold.")
+		s.paragraph(red, "   ", "A guarantee was violated.")
 	case err != nil:
-		s.paragraph(red, "   ", "The demo proved nothing.")
+		s.paragraph(red, "   ", "The demo was inconclusive: an injected fault had no effect.")
 	default:
-		s.paragraph(green, "   ", "The promise holds: nothing lost, nothing twice, nothing out of order.")
+		s.paragraph(green, "   ", "All guarantees held: no record was lost, counted twice or out of order.")
 	}
 	if o.Keep {
 		printKept(s, o.Self, db, foldDB)

@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// smallDemo is a demo of a second.
+// smallDemo returns options for a demo that takes about a second.
 func smallDemo(t testing.TB, out io.Writer) Options {
 	t.Helper()
 	return Options{Out: out, Runs: 4, Inputs: 160, Feed: time.Millisecond, Drain: time.Millisecond, timeout: testkit.Timeout, tempDir: t.TempDir()}
@@ -55,7 +55,7 @@ func count(t testing.TB, path, query string) (n int64) {
 	return n
 }
 
-// tableValue reads the table at the end.
+// tableValue returns the figure with the given name from the demo's final table.
 func tableValue(t testing.TB, out, name string) int64 {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)^ +` + name + ` +([0-9,]+)( |$)`).FindStringSubmatch(out)
@@ -103,8 +103,8 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 	if f("records committed") != f("folded exactly once")+f("withheld")+f("undone") || f("deliveries") != f("folded exactly once")+f("undone")+f("duplicates among them") {
 		t.Errorf("it does not add up:\n%s", &out)
 	}
-	// What was said when the run was rewound is what the table says at the end; one record may have been on its way.
-	m := regexp.MustCompile(`Of the steps undone, ([0-9,]+) records had been shipped. The other ([0-9,]+) must not follow`).
+	// The counts printed at the rewind match the final table, except for one record that may have been in flight.
+	m := regexp.MustCompile(`Of their records, ([0-9,]+) were already shipped, so the fold stops counting them. The other ([0-9,]+) are withheld`).
 		FindStringSubmatch(strings.Join(strings.Fields(out.String()), " "))
 	if m == nil {
 		t.Fatalf("no rewind:\n%s", &out)
@@ -113,7 +113,7 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 		t.Errorf("said: %s. shown: %d undone, %d withheld", m[0], f("undone"), f("withheld"))
 	}
 	for _, text := range []string{"1  The broker is down", "2  The broker is back", "PUBACKs are lost", "The relay panics", " is rewound to step ",
-		"100%", "The promise holds", "What to try next", "postrider dev"} {
+		"100%", "All guarantees held", "What to try next", "postrider dev"} {
 		if !strings.Contains(out.String(), text) {
 			t.Errorf("no %q in:\n%s", text, &out)
 		}
@@ -168,7 +168,7 @@ func TestJSONIsTheFiguresAlone(t *testing.T) {
 	}
 }
 
-// The databases decide, not what the demo has seen.
+// The result comes from the databases, not from what the demo observed while it ran.
 func TestABrokenPromiseIsAnError(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
@@ -181,7 +181,7 @@ func TestABrokenPromiseIsAnError(t *testing.T) {
 	if !errors.Is(err, ErrViolated) || !strings.Contains(err.Error(), "is lost") {
 		t.Errorf("%v", err)
 	}
-	if tableValue(t, out.String(), "lost") != 1 || !strings.Contains(out.String(), "The promise does not hold.") || strings.Contains(out.String(), "The promise holds") ||
+	if tableValue(t, out.String(), "lost") != 1 || !strings.Contains(out.String(), "A guarantee was violated.") || strings.Contains(out.String(), "All guarantees held") ||
 		strings.Contains(out.String(), "What to try next") {
 		t.Errorf("it says:\n%s", &out)
 	}
@@ -190,7 +190,7 @@ func TestABrokenPromiseIsAnError(t *testing.T) {
 	}
 }
 
-// cancelingWriter cancels when a text has been written.
+// cancelingWriter calls cancel once text has been written.
 type cancelingWriter struct {
 	b      bytes.Buffer
 	text   string
@@ -207,7 +207,7 @@ func (w *cancelingWriter) Write(p []byte) (int, error) {
 
 func TestCancelRemovesFiles(t *testing.T) {
 	t.Parallel()
-	for _, at := range []string{"A node", "broker down", "The broker is back", "The relay panics", "What the two databases say"} {
+	for _, at := range []string{"Postrider demo", "broker down", "The broker is back", "The relay panics", "Comparing the node's and the fold's databases"} {
 		t.Run(at, func(t *testing.T) {
 			t.Parallel()
 			ctx, cancel := context.WithCancel(t.Context())
@@ -217,8 +217,8 @@ func TestCancelRemovesFiles(t *testing.T) {
 			if err := Run(ctx, o); !errors.Is(err, context.Canceled) {
 				t.Errorf("%v", err)
 			}
-			if strings.Contains(out.b.String(), "records committed") || strings.Contains(out.b.String(), "promise") {
-				t.Errorf("it pretends to have come to its end:\n%s", &out.b)
+			if strings.Contains(out.b.String(), "records committed") || strings.Contains(out.b.String(), "guarantee") {
+				t.Errorf("a cancelled demo printed a result:\n%s", &out.b)
 			}
 			if l := leftovers(t, o); len(l) != 0 {
 				t.Errorf("left behind: %v", l)
@@ -232,7 +232,7 @@ func TestStalledDemoTimesOut(t *testing.T) {
 	o := smallDemo(t, io.Discard)
 	o.Drain, o.timeout = time.Hour, 300*time.Millisecond
 	err := Run(t.Context(), o)
-	if err == nil || !strings.HasPrefix(err.Error(), "waited 300ms in vain until ") {
+	if err == nil || !strings.HasPrefix(err.Error(), "timed out after 300ms waiting for ") {
 		t.Errorf("%v", err)
 	}
 	if l := leftovers(t, o); len(l) != 0 {
@@ -240,7 +240,7 @@ func TestStalledDemoTimesOut(t *testing.T) {
 	}
 }
 
-// brokenPipe takes the first bytes only.
+// brokenPipe accepts the first n bytes and then fails.
 type brokenPipe struct{ n int }
 
 func (b *brokenPipe) Write(p []byte) (int, error) {
@@ -263,7 +263,7 @@ func TestComponentFailureStopsDemo(t *testing.T) {
 	p := &components{fail: func(err error) { failed <- err }}
 	own := errors.New("disk is gone")
 	p.start("executor", func(context.Context) error { return own })
-	if err := <-failed; !errors.Is(err, own) || !strings.Contains(err.Error(), "the executor ended by itself") {
+	if err := <-failed; !errors.Is(err, own) || !strings.Contains(err.Error(), "the executor stopped unexpectedly") {
 		t.Errorf("%v", err)
 	}
 	p.start("relay", func(ctx context.Context) error { <-ctx.Done(); return nil })

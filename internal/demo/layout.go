@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// layout is how wide the place before the four columns of figures is.
+// layout holds the width of the label that precedes the four columns of figures.
 type layout struct{ label int }
 
-const columnWidth = 10 // columns of a figure
+const columnWidth = 10 // width of one figure, in characters
 
 func layoutOf(width int) layout { return layout{min(max(width-4*columnWidth, 0), 32)} }
 
@@ -21,7 +21,7 @@ func (l layout) row(label string, figures ...string) string {
 	return b.String()
 }
 
-// bar is how much of all is done, as "   [###.....]  37%". Only all of all is 100%.
+// bar returns a progress bar such as "   [###.....]  37%". It rounds down, so it shows 100% only when done equals all.
 func (l layout) bar(done, all int64) string {
 	if all <= 0 {
 		done, all = 0, 1
@@ -35,7 +35,7 @@ func (l layout) bar(done, all int64) string {
 	return "   [" + strings.Repeat("#", full) + strings.Repeat(".", barWidth-full) + "]" + percent
 }
 
-// comma writes 1234567 as 1,234,567.
+// comma formats n with thousands separators, such as 1,234,567.
 func comma(n int64) string {
 	s := fmt.Sprint(n)
 	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {

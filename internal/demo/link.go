@@ -11,35 +11,36 @@ import (
 	"postrider/relay"
 )
 
-// link is the way from the relay to the broker, and all that goes wrong on it. It is closed at first, then slow, loses
-// PUBACKs, makes the relay panic, and stands still before the record from which on it wants a permit for each. Below it is
-// the real client. The relay publishes from one goroutine at a time, session after session.
+// link wraps the relay's real MQTT client and injects faults. It blocks every publish until open is called. Then it slows
+// publishes down, loses PUBACKs and makes the relay panic. From publish number permitAt on, each record waits for a permit.
+// The relay publishes from only one goroutine at a time, even across sessions.
 type link struct {
 	client mqtt.Options
 	opened chan struct{} // closed by open
 
-	plan      faultPlan // from here on the publishing goroutine's
-	publishes int       // calls of publish
-	due       time.Time
-	unacked   []mqtt.Delivery // their PUBACKs are kept from the relay
+	// After open, only the publishing goroutine uses these fields.
+	plan      faultPlan
+	publishes int             // number of calls to Publish
+	due       time.Time       // when the current record may be sent
+	unacked   []mqtt.Delivery // deliveries whose PUBACKs are hidden from the relay
 
-	lost     chan struct{} // closed when the PUBACKs were lost and the connection with them
+	lost     chan struct{} // closed after the PUBACKs are lost and the connection is killed
 	panicked chan struct{} // closed before the panic
-	permit   chan struct{} // closed: one for all
+	permit   chan struct{} // a send releases one record; closing it releases all
 
 	mu         sync.Mutex
-	blocked    string           // branch of the record that waits for a permit; "": none does
-	sentOnConn map[string]int64 // by branch, the last LSN given to this connection's client
-	sentOnAny  map[string]int64 // or to any connection's
+	blocked    string           // branch of the record that waits for a permit, or ""
+	sentOnConn map[string]int64 // last LSN published on the current connection, by branch
+	sentOnAny  map[string]int64 // highest LSN published on any connection, by branch
 }
 
 // faultPlan schedules faults by the number of publishes, including resends.
 type faultPlan struct {
-	interval  time.Duration // between records
-	firstLoss int           // the first one whose PUBACK is lost
-	losses    int           // how many are
-	panicAt   int
-	permitAt  int
+	interval  time.Duration // delay between records
+	firstLoss int           // first publish whose PUBACK is lost
+	losses    int           // number of PUBACKs to lose
+	panicAt   int           // publish that panics
+	permitAt  int           // first publish that waits for a permit
 }
 
 func newLink(client mqtt.Options) *link {
@@ -47,7 +48,7 @@ func newLink(client mqtt.Options) *link {
 		permit: make(chan struct{}), sentOnConn: map[string]int64{}, sentOnAny: map[string]int64{}}
 }
 
-// open lets records through, as planned.
+// open starts letting records through, with the faults in p.
 func (l *link) open(p faultPlan) {
 	l.plan = p
 	close(l.opened)
@@ -61,7 +62,7 @@ func (l *link) progress() (branch string, sentOnConn, sentOnAny map[string]int64
 	return l.blocked, maps.Clone(l.sentOnConn), maps.Clone(l.sentOnAny)
 }
 
-// dial is the relay's.
+// dial is the relay's dial function.
 func (l *link) dial(ctx context.Context) (relay.Conn, error) {
 	c, err := mqtt.Dial(ctx, l.client)
 	if err != nil {
@@ -75,23 +76,23 @@ func (l *link) dial(ctx context.Context) (relay.Conn, error) {
 type conn struct {
 	relay.Conn
 	link    *link
-	stopped <-chan struct{} // of the relay
+	stopped <-chan struct{} // closed when the relay stops
 }
 
-// Publish waits as a slow link does, and fails as planned.
+// Publish delays the message to simulate a slow link and injects the planned faults.
 func (c *conn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
 	l := c.link
 	if !c.wait(l.opened) || !c.pace() {
-		return c.Conn.Publish(topic, retain, payload) // it says what is wrong
+		return c.Conn.Publish(topic, retain, payload) // let the real client report the error
 	}
 	l.publishes++
 	if l.publishes == l.plan.panicAt {
 		close(l.panicked)
-		panic("the demo breaks the relay here")
+		panic("panic injected by the demo")
 	}
 	r, err := record.ParseCloudEvent(payload)
 	if err != nil {
-		r.Key.Branch = "?" // the fold will say so
+		r.Key.Branch = "?" // the fold will report the message as malformed
 	}
 	if l.publishes >= l.plan.permitAt {
 		l.locked(func() { l.blocked = r.Key.Branch })
@@ -107,7 +108,7 @@ func (c *conn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery 
 	l.unacked = append(l.unacked, d)
 	if len(l.unacked) == l.plan.losses {
 		for _, d := range l.unacked {
-			c.wait(d.Done()) // the broker has them, which is the point
+			c.wait(d.Done()) // the broker must have these records, so that resending them creates duplicates
 		}
 		c.Kill()
 		close(l.lost)
@@ -115,7 +116,7 @@ func (c *conn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery 
 	return lostAck{c}
 }
 
-// wait is false when the connection or the relay has ended.
+// wait blocks until it receives from ready. It returns false if the connection is lost or the relay has stopped.
 func (c *conn) wait(ready <-chan struct{}) bool {
 	select {
 	case <-ready:
@@ -125,7 +126,7 @@ func (c *conn) wait(ready <-chan struct{}) bool {
 	return !isClosed(c.Lost()) && !isClosed(c.stopped)
 }
 
-// pace keeps to the plan's interval between records; a delay is made up for within reason.
+// pace waits until the next record is due, and reports the same result as wait. It catches up on delays of up to 50 ms.
 func (c *conn) pace() bool {
 	l, at := c.link, time.Now()
 	if l.due = l.due.Add(l.plan.interval); at.Sub(l.due) > 50*time.Millisecond {

@@ -9,7 +9,7 @@ import (
 
 func (f *Figures) writeJSON(w io.Writer) error { return json.NewEncoder(w).Encode(f) }
 
-// printTable shows the figures.
+// printTable prints the figures.
 func (f *Figures) printTable(s *screen) {
 	s.println("")
 	for _, r := range []struct {
@@ -18,13 +18,13 @@ func (f *Figures) printTable(s *screen) {
 		note string
 	}{
 		{"records committed", f.Committed, "by the node"},
-		{"  folded exactly once", f.Folded, "the history of the runs"},
-		{"  withheld", f.Withheld, "rewound, never shipped"},
-		{"  undone", f.Undone, "rewound, sent by then"},
-		{"deliveries", f.Deliveries, "to the fold"},
-		{"  duplicates among them", f.Duplicates, "changed nothing"},
+		{"  folded exactly once", f.Folded, "the runs' final history"},
+		{"  withheld", f.Withheld, "rewound, never sent"},
+		{"  undone", f.Undone, "sent, then rewound"},
+		{"deliveries", f.Deliveries, "received by the fold"},
+		{"  duplicates among them", f.Duplicates, "ignored by the fold"},
 		{"out of order", f.OutOfOrder, ""},
-		{"escaped", f.Escaped, "rewound, and yet sent"},
+		{"escaped", f.Escaped, "sent after the rewind"},
 		{"lost", f.Lost, ""},
 	} {
 		s.println(strings.TrimRight(fmt.Sprintf("   %-24s%7s  %s", r.name, comma(r.n), r.note), " "))
@@ -34,7 +34,7 @@ func (f *Figures) printTable(s *screen) {
 
 // printKept prints commands that inspect the kept databases.
 func printKept(s *screen, self, db, foldDB string) {
-	s.heading("", "Both databases are kept")
+	s.heading("", "Both databases were kept. To inspect them:")
 	for _, c := range []string{"runs show run-1 --db " + db, "outbox stats --db " + db, "fold show run-1 --db " + foldDB, "fold verify --db " + foldDB} {
 		s.println("   " + self + " " + c)
 	}
@@ -42,13 +42,13 @@ func printKept(s *screen, self, db, foldDB string) {
 
 // printNextSteps suggests commands to try.
 func printNextSteps(s *screen, self string) {
-	s.heading("", "What to try next")
+	s.heading("", "What to try next (leave dev running and use a second terminal)")
 	for _, c := range [][2]string{
-		{self + " dev", "a node of your own"},
-		{self + " send counter run-1", "from another terminal"},
-		{self + " fold show run-1", "what arrived"},
-		{self + " rewind run-1 --to 0", "take it back"},
-		{"make test", "what holds, tested"},
+		{self + " dev", "start your own node"},
+		{self + " send counter run-1", "send an input to an agent"},
+		{self + " fold show run-1", "show the received events"},
+		{self + " rewind run-1 --to 0", "undo the run's steps"},
+		{"make test", "run the test suite"},
 	} {
 		s.println(fmt.Sprintf("   %-29s  %s", c[0], c[1]))
 	}

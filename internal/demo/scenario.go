@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	pollInterval = 100 * time.Millisecond // of the databases
-	minInputs    = 25                     // inputs of a run, however slow the disk is
+	pollInterval = 100 * time.Millisecond // interval between reads of the databases
+	minInputs    = 25                     // feed does not cut a run below this many inputs, however slow the disk is
 )
 
 // scenario is the state of a running demo.
@@ -24,7 +24,7 @@ type scenario struct {
 	o        Options
 	screen   *screen
 	feeds    sync.WaitGroup
-	draining bool // the figures get a progress bar
+	draining bool // show a progress bar in the status line
 }
 
 // runScenario runs the outage and the drain, then stops all components.
@@ -40,7 +40,7 @@ func runScenario(parent context.Context, o Options, s *screen, db, foldDB string
 		fail(nil)
 		sc.feeds.Wait()
 		if cerr := p.close(); err == nil {
-			err = cerr // else mostly the same once more
+			err = cerr // after a failure, cerr usually repeats err
 		}
 	}()
 	if err := sc.outage(ctx); err != nil {
@@ -49,16 +49,18 @@ func runScenario(parent context.Context, o Options, s *screen, db, foldDB string
 	return sc.drain(ctx)
 }
 
-// outage: the runs work off their inputs without a broker.
+// outage is the first phase: the runs process their inputs while the broker is down.
 func (sc *scenario) outage(ctx context.Context) error {
-	sc.screen.heading("1", fmt.Sprintf("The broker is down, and %d runs work all the same", sc.o.Runs))
+	sc.screen.heading("1", fmt.Sprintf("The broker is down, but %d runs keep working", sc.o.Runs))
+	sc.screen.paragraph(plain, "   ", "A run is one task of an agent, here a counter. A committed record is pending until the broker "+
+		"acknowledges it. It then counts as shipped, and as folded once the fold has stored it.")
 	sc.header()
-	if err := sc.waitFor(ctx, "the executor starts", func(counts) (bool, error) { return sc.exec.Health() == nil, nil }); err != nil {
+	if err := sc.waitFor(ctx, "the executor to start", func(counts) (bool, error) { return sc.exec.Health() == nil, nil }); err != nil {
 		return err
 	}
 	fed := sc.feed(ctx, max(1, sc.o.Inputs/sc.o.Runs), sc.o.Feed)
 	var steps int64
-	err := sc.waitFor(ctx, "all inputs are worked off", func(counts) (bool, error) {
+	err := sc.waitFor(ctx, "all inputs to be processed", func(counts) (bool, error) {
 		if ok, err := feedResult(fed); !ok || err != nil {
 			return false, err
 		}
@@ -73,26 +75,26 @@ func (sc *scenario) outage(ctx context.Context) error {
 		return err
 	}
 	sc.screen.endStatus()
-	sc.screen.bullet(fmt.Sprintf("All %d runs have worked off their inputs: %s steps, each one durable on disk.", sc.o.Runs, comma(steps)))
+	sc.screen.bullet(fmt.Sprintf("All %d runs have processed their inputs: %s steps, each saved to disk.", sc.o.Runs, comma(steps)))
 	return nil
 }
 
-// drain: the broker comes back, and everything goes wrong.
+// drain is the second phase: the broker returns, and the backlog ships despite lost PUBACKs, a panic and a rewind.
 func (sc *scenario) drain(ctx context.Context) error {
 	before, err := sc.counts(ctx)
 	if err != nil {
 		return err
 	}
 	total := int(before.pending)
-	sc.screen.heading("2", "The broker is back, and all goes wrong on the way")
-	sc.screen.paragraph(plain, "   ", "The link is slowed down, so that you can watch.")
+	sc.screen.heading("2", "The broker is back, and the backlog ships despite injected faults")
+	sc.screen.paragraph(plain, "   ", "The connection is slowed down so that you can watch.")
 	sc.header()
 	sc.draining = true
 	if err := sc.broker.Up(); err != nil {
 		return err
 	}
-	// What is published while the fold is just coming back could overtake what waits for it in the broker.
-	err = sc.waitFor(ctx, "the fold is back", func(counts) (bool, error) {
+	// Wait for the fold first. A record published while it reconnects could overtake records that the broker has queued for it.
+	err = sc.waitFor(ctx, "the fold to reconnect", func(counts) (bool, error) {
 		degraded, err := sc.sub.Health()
 		return degraded == "" && err == nil, nil
 	})
@@ -102,21 +104,22 @@ func (sc *scenario) drain(ctx context.Context) error {
 	losses := min(max(3, total/20), 150)
 	sc.link.open(faultPlan{interval: sc.o.Drain / time.Duration(max(1, total)), firstLoss: total / 5, losses: losses, panicAt: losses + total*2/5, permitAt: losses + total*13/20})
 
-	if err := sc.waitFor(ctx, "PUBACKs are lost", func(counts) (bool, error) { return isClosed(sc.link.lost), nil }); err != nil {
+	if err := sc.waitFor(ctx, "PUBACKs to be lost", func(counts) (bool, error) { return isClosed(sc.link.lost), nil }); err != nil {
 		return err
 	}
-	sc.screen.bullet(fmt.Sprintf("%d PUBACKs are lost, then the connection. The broker has these records; the relay cannot know, and sends them again.", losses))
-	if err := sc.waitFor(ctx, "the relay panics", func(counts) (bool, error) { return isClosed(sc.link.panicked), nil }); err != nil {
+	sc.screen.bullet(fmt.Sprintf("%d PUBACKs are lost (the broker's acknowledgements), then the connection drops. "+
+		"The broker has these records, but the relay cannot know that and resends them.", losses))
+	if err := sc.waitFor(ctx, "the relay to panic", func(counts) (bool, error) { return isClosed(sc.link.panicked), nil }); err != nil {
 		return err
 	}
-	sc.screen.bullet("The relay panics. Its supervisor starts it anew; the node notices nothing.")
+	sc.screen.bullet("The relay panics and is restarted automatically. The runs are unaffected.")
 	if err := sc.rewind(ctx); err != nil {
 		return err
 	}
 	fed := sc.feed(ctx, max(2, sc.o.Inputs/sc.o.Runs/50), 0)
 	close(sc.link.permit)
 	var runs []query.RunInfo
-	err = sc.waitFor(ctx, "everything is shipped", func(counts) (bool, error) {
+	err = sc.waitFor(ctx, "all records to be shipped", func(counts) (bool, error) {
 		if ok, err := feedResult(fed); !ok || err != nil {
 			return false, err
 		}
@@ -124,31 +127,31 @@ func (sc *scenario) drain(ctx context.Context) error {
 		if runs, idle, err = sc.runs(ctx); !idle {
 			return false, err
 		}
-		n, err := sc.counts(ctx) // only now: an earlier count may lack the records of the last steps
+		n, err := sc.counts(ctx) // count again: an earlier count may lack the records of the last steps
 		return n.pending == 0, err
 	})
 	if err != nil {
 		return err
 	}
-	err = sc.waitFor(ctx, "everything arrives", func(counts) (bool, error) { return sc.allFolded(ctx, runs) })
+	err = sc.waitFor(ctx, "all records to reach the fold", func(counts) (bool, error) { return sc.allFolded(ctx, runs) })
 	sc.screen.endStatus()
 	if errors.Is(err, errTimeout) {
-		sc.screen.bullet(fmt.Sprintf("Something is still missing after %s.", sc.o.timeout))
-		return nil // what is missing will be named
+		sc.screen.bullet(fmt.Sprintf("Some records have still not reached the fold after %s.", sc.o.timeout))
+		return nil // the audit reports the missing records
 	}
 	return err
 }
 
-// rewind takes a run back to before what it has shipped, while more of it waits. The link stands still meanwhile, so that
-// both are sure to be there.
+// rewind rewinds a run so that the abandoned steps have both shipped and pending records. The link is blocked meanwhile, which
+// guarantees that both kinds still exist when the rewind commits.
 func (sc *scenario) rewind(ctx context.Context) error {
 	var out admin.Rewound
-	err := sc.waitFor(ctx, "a run can be rewound", func(counts) (bool, error) {
+	err := sc.waitFor(ctx, "a run that can be rewound", func(counts) (bool, error) {
 		name, to, settled, err := sc.findRewindPoint(ctx)
 		switch {
 		case err != nil || !settled:
 			return false, err
-		case name == "": // each run has shipped all or nothing
+		case name == "": // no run has enough shipped and pending records, so release one more record
 			select {
 			case sc.link.permit <- struct{}{}:
 			default:
@@ -162,8 +165,9 @@ func (sc *scenario) rewind(ctx context.Context) error {
 		return err
 	}
 	sc.exec.Wake()
-	sc.screen.bullet(fmt.Sprintf("%s is rewound to step %d. Of the steps undone, %d records had been shipped. The other %d must not follow, "+
-		"but for one that may be on its way. All runs get new inputs.", out.Run, out.ForkStep, out.Shipped, out.Withheld))
+	sc.screen.bullet(fmt.Sprintf("%s is rewound to step %d, which undoes its later steps. Of their records, %d were already shipped, "+
+		"so the fold stops counting them. The other %d are withheld, except one that may be in flight. All runs then get new inputs.",
+		out.Run, out.ForkStep, out.Shipped, out.Withheld))
 	return nil
 }
 
@@ -191,21 +195,21 @@ func (sc *scenario) findRewindPoint(ctx context.Context) (name string, to int64,
 			return "", 0, false, nil
 		}
 		both := min(b.Shipped, b.LSN-b.Shipped)
-		if both < 4 || b.Shipped < sentOnAny[b.Branch] { // an earlier connection had more of it
+		if both < 4 || b.Shipped < sentOnAny[b.Branch] { // too few records, or an earlier connection sent unacknowledged ones
 			continue
 		}
 		if b.Branch == next {
 			both = 1
 		}
 		if both > most {
-			most, name, to = both, r.Run, b.Shipped/2-1 // a step of the counter is one record, after the run's first one
+			most, name, to = both, r.Run, b.Shipped/2-1 // each counter step adds one record; LSN 1 is postrider.run.started
 		}
 	}
 	return name, to, true, nil
 }
 
-// feed gives n inputs to each run, evenly over the time given; a disk that is too slow for that gets fewer. The channel
-// has the outcome once.
+// feed submits n inputs to each run in the background, spread evenly over the given duration. If the disk is too slow for that,
+// a run gets fewer inputs. The returned channel delivers the result and is then closed.
 func (sc *scenario) feed(ctx context.Context, n int, over time.Duration) <-chan error {
 	begin := time.Now()
 	one := func(run int) error {
@@ -238,7 +242,7 @@ func (sc *scenario) feed(ctx context.Context, n int, over time.Duration) <-chan 
 			all.Go(func() { errs[run] = one(run) })
 		}
 		all.Wait()
-		outcome <- cmp.Or(errs...) // one disk fails for all runs alike
+		outcome <- cmp.Or(errs...) // report one error, because a disk failure affects all runs alike
 		close(outcome)
 	})
 	return outcome
@@ -263,11 +267,11 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-var errTimeout = errors.New("in vain")
+var errTimeout = errors.New("timed out")
 
-// waitFor polls and displays the counts until ready returns true.
+// waitFor polls and displays the counts until ready returns true. what completes "waiting for" in the timeout error.
 func (sc *scenario) waitFor(parent context.Context, what string, ready func(counts) (bool, error)) error {
-	ctx, cancel := context.WithTimeoutCause(parent, sc.o.timeout, fmt.Errorf("waited %s %w until %s", sc.o.timeout, errTimeout, what))
+	ctx, cancel := context.WithTimeoutCause(parent, sc.o.timeout, fmt.Errorf("%w after %s waiting for %s", errTimeout, sc.o.timeout, what))
 	defer cancel()
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
@@ -277,10 +281,10 @@ func (sc *scenario) waitFor(parent context.Context, what string, ready func(coun
 		if err == nil {
 			sc.show(n)
 			if ok, err = ready(n); err == nil {
-				err = sc.screen.err // nobody watches any more
+				err = sc.screen.err // stop if the output can no longer be written
 			}
 		}
-		if err == nil && ok { // what ready saw may be newer
+		if err == nil && ok { // refresh the counts, because ready may have seen newer data
 			if n, err = sc.counts(ctx); err == nil {
 				sc.show(n)
 			}
@@ -299,13 +303,13 @@ func (sc *scenario) waitFor(parent context.Context, what string, ready func(coun
 	}
 }
 
-// header names the columns that show fills.
+// header prints the headings of the columns that show fills.
 func (sc *scenario) header() {
 	l := layoutOf(sc.screen.width())
 	sc.screen.println(l.row("", "committed", "pending", "shipped", "folded"))
 }
 
-// show updates the line of figures.
+// show updates the status line with the counts.
 func (sc *scenario) show(n counts) {
 	l := layoutOf(sc.screen.width())
 	label := "   broker down"

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/term"
 )
 
-// style is the number of an SGR sequence.
+// style is the parameter of an ANSI SGR (colour or bold) sequence.
 type style string
 
 const (
@@ -23,25 +23,25 @@ const (
 const (
 	clearLine      = "\r\x1b[K"
 	defaultWidth   = 80
-	statusInterval = time.Second // status lines where nothing can be redrawn
+	statusInterval = time.Second // minimum interval between status lines when redrawing is off
 )
 
-// screen is where the story is told: lines, and one status line below them that is redrawn in place on a terminal.
-// Elsewhere the status line is printed now and then, and no escape sequence ever.
+// screen prints the narration, with one status line below it. On a terminal, the status line is redrawn in place. On any other
+// writer, it is printed periodically, and no escape sequences are written.
 type screen struct {
 	w       io.Writer
 	redraw  bool
 	colour  bool
-	columns func() int // of the terminal; 0: not known
+	columns func() int // returns the terminal's width, or 0 if it is unknown
 	now     func() time.Time
 
-	line        string    // the status line
-	lastPrinted string    // where nothing is redrawn: the one that was printed last
-	printedAt   time.Time // when
-	err         error     // the first one
+	line        string    // the current status line
+	lastPrinted string    // the last status line printed when redrawing is off
+	printedAt   time.Time // time of the last flush
+	err         error     // the first write error
 }
 
-// newScreen looks at what w is, and at what the environment asks for.
+// newScreen returns a screen for w. Redrawing and colour require a terminal and respect TERM. NO_COLOR turns colour off.
 func newScreen(w io.Writer, env func(string) string, noRedraw bool) *screen {
 	s := &screen{w: w, columns: func() int { return 0 }, now: time.Now}
 	f, ok := w.(*os.File)
@@ -61,7 +61,7 @@ func newScreen(w io.Writer, env func(string) string, noRedraw bool) *screen {
 	return s
 }
 
-// width is what a line may take. The last column stays free: some terminals wrap as soon as it is written.
+// width returns the maximum line length. It leaves the last column free, because some terminals wrap as soon as it is written.
 func (s *screen) width() int {
 	n := s.columns()
 	if n <= 0 {
@@ -83,7 +83,7 @@ func (s *screen) styled(sc style, text string) string {
 	return "\x1b[" + string(sc) + "m" + text + "\x1b[0m"
 }
 
-// println prints one line above the status line, as it is.
+// println prints one line above the status line, without wrapping it.
 func (s *screen) println(text string) {
 	if !s.redraw || s.line == "" {
 		s.write(text + "\n")
@@ -100,7 +100,7 @@ func (s *screen) paragraph(sc style, lead, text string) {
 	}
 }
 
-// heading begins a part of the story.
+// heading prints a blank line and a bold heading. number may be empty.
 func (s *screen) heading(number, text string) {
 	s.println("")
 	lead := ""
@@ -147,7 +147,7 @@ func (s *screen) endStatus() {
 	s.line, s.lastPrinted, s.printedAt = "", "", time.Time{}
 }
 
-// flush prints the status line where nothing can be redrawn, unless it stands there already.
+// flush prints the status line when redrawing is off, unless it equals the last one printed.
 func (s *screen) flush() {
 	if s.line != s.lastPrinted {
 		s.write(s.line + "\n")

@@ -12,7 +12,7 @@ func terminal(out *bytes.Buffer, columns int) *screen {
 	return &screen{w: out, now: time.Now, redraw: true, colour: true, columns: func() int { return columns }}
 }
 
-// rows is what a terminal shows that obeys CR and erase-line and wraps what is too long.
+// rows returns the lines that a terminal would show for out. It emulates carriage return, erase-line and line wrapping.
 func rows(t *testing.T, out string, columns int) []string {
 	t.Helper()
 	lines := []string{""}
@@ -75,7 +75,7 @@ func TestWithoutATerminalStatusLinesAreFewAndWhole(t *testing.T) {
 	s.println("said")
 	s.endStatus()
 	s.endStatus()
-	s.status("again") // a new part begins with a line
+	s.status("again") // the first status line of a new phase is printed at once
 	s.endStatus()
 	if want := "first\nsecond\nsaid\nthird\nagain\n"; out.String() != want {
 		t.Errorf("%q", &out)
