@@ -14,8 +14,8 @@ import (
 const ackFlushInterval = 10 * time.Millisecond
 
 // ackLoop waits for PUBACKs in publish order and commits the acknowledged prefix in batches. A batch is flushed when it is
-// full and every ackFlushInterval. The loop ends at the first record that gets no PUBACK, and still flushes the earlier
-// ones.
+// full and every ackFlushInterval. The loop returns at the first record that gets no PUBACK, after flushing the earlier
+// records.
 func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error) {
 	b := ackBatch{s: s, stop: stop, marks: map[int64]outbox.Shipped{}}
 	defer func() { err = errors.Join(err, b.flush(ctx)) }()
@@ -33,7 +33,7 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		for f.delivery == nil {
 			select {
 			case f, open = <-s.inFlight:
-				if !open { // the publisher is ending: its reason goes first
+				if !open { // the publisher is exiting; wait, so that its error becomes the session's error
 					if stop != nil {
 						<-stop
 					}
@@ -91,7 +91,7 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		}
 		rate.acked(f.size)
 		if len(s.inFlight) == 0 {
-			rate.sampleStart = time.Time{} // idle time is not slowness
+			rate.sampleStart = time.Time{} // exclude idle time from the measured rate
 		}
 		s.inFlightBytes.Add(-f.size)
 		s.windowBytes.Store(min(s.windowBytes.Load()+f.size, maxWindowBytes))
@@ -114,10 +114,10 @@ func (s *session) markUnacked(f inFlightRecord) {
 	s.unacked[f.shipped.Branch] = max(s.unacked[f.shipped.Branch], f.shipped.LSN)
 }
 
-// ackBatch gathers acknowledgements for one transaction.
+// ackBatch collects acknowledgements for one transaction.
 type ackBatch struct {
 	s     *session
-	stop  <-chan struct{} // the session ends
+	stop  <-chan struct{} // closed when the session is stopping
 	marks map[int64]outbox.Shipped
 	n     int
 }
@@ -172,7 +172,7 @@ func (b *ackBatch) store(ctx context.Context, list []outbox.Shipped) error {
 			return err
 		}
 		if b.s.r.throttle.Allow("ack") {
-			b.s.r.log.Warn("acknowledgements cannot be stored; nothing more is shipped until they are", "err", err)
+			b.s.r.log.Warn("acknowledgements cannot be stored; shipping is paused", "err", err)
 		}
 		t := time.NewTimer(storeBackoff.Limit(failures))
 		select {
@@ -185,12 +185,12 @@ func (b *ackBatch) store(ctx context.Context, list []outbox.Shipped) error {
 	}
 }
 
-// ackRate measures how fast PUBACKs come, to tell a slow link from a silent broker.
+// ackRate measures the rate at which bytes are acknowledged, to distinguish a slow link from an unresponsive broker.
 type ackRate struct {
 	lastAck        time.Time
 	sampleStart    time.Time
-	bytes          int64   // in the current sample
-	bytesPerSecond float64 // 0: not measured yet
+	bytes          int64   // acknowledged in the current sample
+	bytesPerSecond float64 // moving average; 0 until the first sample is complete
 }
 
 func (p *ackRate) acked(n int64) {
@@ -211,7 +211,8 @@ func (p *ackRate) acked(n int64) {
 	}
 }
 
-// timeout returns how long to wait for the next PUBACK with that many bytes in flight.
+// timeout returns how long to wait for the next PUBACK: four times the expected transfer time of inFlight bytes, but at
+// least minimum.
 func (p *ackRate) timeout(inFlight int64, minimum time.Duration) time.Duration {
 	if p.bytesPerSecond == 0 {
 		return minimum

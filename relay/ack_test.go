@@ -31,7 +31,7 @@ func TestFailedDeliveryStaysPendingAndIsRecorded(t *testing.T) {
 			return newFakeConn(func(int, string, []byte) error { return fmt.Errorf("publish: %w", mqtt.ErrPeerClosed) }), nil
 		}, relay.Options{}))
 		testkit.Eventually(t, "several sessions failed", func() bool { return n.count("SELECT max(deliveries) FROM branch") >= 3 })
-		testkit.Eventually(t, "the lease has the failure and the next try", func() bool { // until the next session takes it
+		testkit.Eventually(t, "the lease records the failure and the next retry", func() bool { // until the next session takes the lease
 			return n.count("SELECT count(*) FROM relay_lease WHERE last_error LIKE '%closed the connection%' AND next_us > since_us") == 1
 		})
 		stop()
@@ -76,7 +76,7 @@ func TestFailedAcknowledgementRedelivers(t *testing.T) {
 	})
 }
 
-// A disk that takes no acknowledgements: they wait, with the connection, and no record is sent twice for it.
+// While the disk rejects acknowledgements, the relay keeps them and stays connected, so no record is sent twice.
 func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -131,7 +131,7 @@ func TestShutdownWaitsForRecordsInFlight(t *testing.T) {
 	})
 }
 
-// A broker that says nothing more is given up, and the grace period bounds the end.
+// The relay disconnects from a broker that stops responding, and the grace period bounds the shutdown.
 func TestSilenceEndsTheSession(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -186,8 +186,8 @@ func (u halfOpenConn) Publish(topic string, retain bool, payload []byte) mqtt.De
 	return d
 }
 
-// PUBACKs that come when their connection was given up, and the next one has other records under the same packet ids, confirm
-// nothing.
+// PUBACKs that arrive after their connection was abandoned acknowledge nothing, even if the next connection uses the same
+// packet IDs for other records.
 func TestLatePubacksConfirmNothing(t *testing.T) {
 	t.Parallel()
 	const window = 5
@@ -210,7 +210,7 @@ func TestLatePubacksConfirmNothing(t *testing.T) {
 		return list
 	}
 	first := inFlight(1, window)
-	another := []runKey{{"another", "run"}} // a new backlog comes first
+	another := []runKey{{"another", "run"}} // a newly backlogged branch ships first
 	n.feed(another, 3, "go")
 	n.awaitStatus(another, "idle")
 	close(lost)

@@ -16,36 +16,40 @@ import (
 
 // errStaleCopy means that another database with this node's name is shipping, or has shipped records unknown to this one.
 // Consumers may already hold different records under this database's next LSNs.
-var errStaleCopy = errors.New("this is not the newest copy of the node's database; postrider restore begins a new life of it")
+var errStaleCopy = errors.New("this is not the newest copy of the node's database (run postrider restore to start a new epoch)")
 
 const (
 	announceInterval   = time.Minute     // how often the node announces a changed ship sequence
-	tenantPollInterval = 2 * time.Second // how soon it announces a new tenant, so that folds request its events
+	tenantPollInterval = 2 * time.Second // how often it checks for a new tenant to announce, so that folds request its events
 )
 
-// maxCheckFailures is the number of consecutive failed state checks after which a session starts unchecked.
+// maxCheckFailures is the number of consecutive failed state checks after which a session starts without the check.
 const maxCheckFailures = 3
 
-// Copy is what stands beside a database, and tells it from its copies.
+// Copy identifies one copy of a node's database. Its values come from the epoch file next to the database.
 type Copy struct {
-	Instance string // "": unknown, so that nothing can be told
-	Origin   string // instance that it was copied from, with what stands beside it; "": none is known
-	Older    string // what shows that this is an older copy; "": nothing does
+	Instance string // random ID of this copy; if it is empty (unknown), other copies cannot be detected
+	Origin   string // instance that this database was copied from together with its epoch file; empty if none is known
+	Older    string // evidence that this database is an older copy; empty if there is none
 }
 
-// Birth is the state of a node that the broker retains: which instance of its database ships, in which epoch, and how
-// far it has come. Every session reads it first, over a connection of its own, and ships nothing if it speaks of a newer
-// copy; then it says its own. Whoever connects next with the same client id cuts the session, which then finds that.
+// Birth maintains the node's state as a retained message at the broker, and uses it to detect stale copies of the database.
+// The state holds the instance of the database that is shipping, its epoch, and its ship sequence, which grows as records
+// are shipped.
 //
-//	retained                                  this database
-//	of another instance and a lower epoch     takes over: it was restored, or is new
-//	of another instance and any other epoch   ships nothing: it is a copy, or has the name of another node
-//	of this instance, and not further         goes on, also when that is a last will that came late
-//	of the one that this was copied from,     takes over: the database was moved
-//	gone, and not further
-//	of this instance, and further             ships nothing: it is an older copy
+// Before each session, the relay reads the retained state over a separate connection. If the state shows a newer copy, the
+// relay ships nothing. Otherwise it connects and publishes its own state. If another copy later connects with the same
+// client ID, the broker disconnects this relay, whose next check then finds the other copy's state.
 //
-// After an unclean end the will stands there, which knows what was shipped when its session began.
+//	retained state                                   this database
+//	another instance, lower epoch                    takes over: it was restored or is new
+//	another instance, same or higher epoch           ships nothing: it is a copy, or uses another node's name
+//	Copy.Origin, offline, same epoch and not ahead   takes over: it was moved
+//	this instance, not ahead                         continues, even if the state is a will that arrived late
+//	this instance, ahead                             ships nothing: it is an older copy
+//
+// A state is ahead if it has a higher epoch than this database, or the same epoch and a higher ship sequence. After an
+// unclean disconnect, the retained state is the will, which holds the ship sequence from the start of its session.
 type Birth struct {
 	box    *outbox.Outbox
 	topic  string
@@ -57,25 +61,26 @@ type Birth struct {
 	readRetained func(context.Context, mqtt.Options, string) ([]byte, error) // mqtt.Retained, except in tests
 
 	will          *mqtt.Will // for the next session; nil if the state topic is unusable
-	checkFailures int        // consecutive
+	checkFailures int        // consecutive failed checks
 	topicErr      error      // why the state topic is unusable
 	warned        bool
 
 	firstCheck       sync.Once
 	announcedSeq     atomic.Int64          // ship sequence in the last announcement
-	announcedTenants atomic.Int64          // number of tenants in it
+	announcedTenants atomic.Int64          // number of tenants in the last announcement
 	checked          chan struct{}         // closed after the first check
 	copyErr          atomic.Pointer[error] // result of the last conclusive check; nil if there is no newer copy
 }
 
-// NewBirth returns the state of box's node; public are the agents that anybody may send to. broker says how to look at what
-// is retained, with a client id of its own.
+// NewBirth returns the Birth for the node that owns box. public lists the agents that accept inputs from any MQTT client.
+// broker configures the connection that reads the retained state; it must have its own client ID.
 func NewBirth(box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger) *Birth {
 	return &Birth{box: box, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
 		log: log.With("component", "relay"), readRetained: mqtt.Retained, checked: make(chan struct{})}
 }
 
-// Will is the last will of the session that comes next: the broker says that the node is gone. nil: none.
+// Will returns the MQTT will for the next session, which marks the node as offline. It returns nil if the node's state
+// cannot be stored at the broker.
 func (b *Birth) Will() *mqtt.Will { return b.will }
 
 // check reads the retained state and returns errStaleCopy if this database must not ship. A broker that forbids the state
@@ -146,28 +151,32 @@ func (b *Birth) awaitCheck(ctx context.Context) error {
 // until then the cause may be a wrong password instead of the topic.
 func (b *Birth) warnUnchecked() {
 	if !b.warned {
-		b.log.Warn("a second copy of the node's database would not be noticed: its state cannot be kept at the broker", "topic", b.topic, "err", b.topicErr)
+		b.log.Warn("node state cannot be stored at the broker; a second copy of the database would not be detected",
+			"topic", b.topic, "err", b.topicErr)
 	}
 	b.warned = true
 }
 
+// compare returns errStaleCopy if the retained state shows a newer copy of the database. See the table at Birth.
 func (b *Birth) compare(retained []byte, stored outbox.Standing) error {
 	if len(retained) == 0 {
 		return nil
 	}
 	last, err := record.ParseBirth(retained)
 	if err == nil && last.Node != b.box.Node() {
-		err = fmt.Errorf("it is of node %s", last.Node)
+		err = fmt.Errorf("state belongs to node %s", last.Node)
 	}
 	switch {
 	case err != nil:
-		b.log.Warn("what the broker retains is no state of this node, and is replaced", "topic", b.topic, "err", err)
+		b.log.Warn("retained message is not a valid state of this node; replacing it", "topic", b.topic, "err", err)
 	case last.Instance == b.copy.Origin && !last.Online && last.Epoch == stored.Epoch && last.ShipSeq <= stored.ShipSeq:
 	case last.Instance != b.copy.Instance && last.Epoch >= stored.Epoch:
-		b.copy.Origin = "" // at the next check the origin may be offline only briefly
-		return fmt.Errorf("%w: the broker knows another database of node %s, of epoch %d; this one is of epoch %d", errStaleCopy, last.Node, last.Epoch, stored.Epoch)
+		b.copy.Origin = "" // the origin is in use; if a later check finds it offline, that may be only temporary
+		return fmt.Errorf("%w: the broker reports another database for node %s in epoch %d; this database is in epoch %d",
+			errStaleCopy, last.Node, last.Epoch, stored.Epoch)
 	case last.Instance == b.copy.Instance && (last.Epoch > stored.Epoch || last.Epoch == stored.Epoch && last.ShipSeq > stored.ShipSeq):
-		return fmt.Errorf("%w: the broker knows of shipment %d in epoch %d, this one of %d in epoch %d", errStaleCopy, last.ShipSeq, last.Epoch, stored.ShipSeq, stored.Epoch)
+		return fmt.Errorf("%w: the broker reports ship sequence %d in epoch %d; this database is at %d in epoch %d",
+			errStaleCopy, last.ShipSeq, last.Epoch, stored.ShipSeq, stored.Epoch)
 	}
 	return nil
 }
@@ -223,7 +232,7 @@ func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool,
 	defer cancel()
 	d, err := b.announce(ctx, conn, false)
 	if err != nil {
-		b.log.Warn("the node's end could not be told", "err", err)
+		b.log.Warn("offline state could not be published", "err", err)
 	}
 	if d == nil || !waitForAck {
 		return

@@ -21,7 +21,7 @@ func newBirth(t *testing.T, broker string, known Copy) (*Birth, *testkit.Log) {
 	return NewBirth(box, record.Topics{}, MQTTOptions(broker, "check"), known, []string{"a"}, log.Logger()), log
 }
 
-// A node ships unless the broker knows that another copy of its database has come further.
+// A node ships unless the retained state shows that another copy of its database is ahead.
 func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 	t.Parallel()
 	b, _ := newBirth(t, mqtttest.Port(t), Copy{Instance: "own"})
@@ -57,7 +57,7 @@ func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 	}
 }
 
-// A copy that ships nothing takes in nothing either: the node's inputs are for the other one.
+// A copy that must not ship does not receive either, because the node's inputs belong to the newer copy.
 func TestCopyReceivesNothing(t *testing.T) {
 	t.Parallel()
 	b, _ := newBirth(t, mqtttest.NewFake(t).URL(), Copy{Instance: "own"})
@@ -79,8 +79,7 @@ func TestCopyReceivesNothing(t *testing.T) {
 	}
 }
 
-// A broker that does not let the node's state be kept says so in its own way; records are shipped all the same, and one
-// warning is given.
+// Brokers forbid the state topic in different ways. In each case the relay still ships records and logs one warning.
 func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 	t.Parallel()
 	for name, forbid := range map[string]func(f *mqtttest.Fake){
@@ -101,27 +100,27 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 				b.broker.ConnectTimeout = 200 * time.Millisecond
 			}
 			failed, started := 0, false
-			for range 2 { // sessions that began
+			for range 2 { // two sessions start
 				for b.check(t.Context()) != nil {
 					if failed++; failed == maxCheckFailures {
 						t.Fatalf("no session after %d checks", failed)
 					}
 				}
-				if strings.Contains(log.String(), "would not") && !started { // a wrong password looks the same until here
-					t.Error("a warning before there is a session")
+				if strings.Contains(log.String(), "would not") && !started { // until a session connects, the cause may be a wrong password
+					t.Error("warning logged before a session connected")
 				}
 				if d, err := b.announce(t.Context(), nil, true); b.Will() != nil || d != nil || err != nil {
 					t.Errorf("a topic that is forbidden is used: %v", err)
 				}
 				started = true
 			}
-			if n := log.Count("would not be noticed"); n != 1 {
+			if n := log.Count("would not be detected"); n != 1 {
 				t.Errorf("%d warnings:\n%s", n, log)
 			}
 		})
 	}
 	b, _ := newBirth(t, mqtttest.Port(t), Copy{Instance: "own"})
-	for range 2 * maxCheckFailures { // nobody is there, so nothing is known
+	for range 2 * maxCheckFailures { // the broker is unreachable, so the check is inconclusive
 		if err := b.check(t.Context()); !errors.Is(err, mqtt.ErrUnreachable) {
 			t.Fatalf("no broker: %v", err)
 		}
@@ -129,7 +128,7 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 	f := mqtttest.NewFake(t)
 	f.OnConnect(func(int) int { return 4 })
 	b, _ = newBirth(t, f.URL(), Copy{Instance: "own"})
-	for range 2 * maxCheckFailures { // it may be put right before the session is tried
+	for range 2 * maxCheckFailures { // the cause may be fixed before the session connects, so the check must not be skipped
 		if err := b.check(t.Context()); !errors.As(err, new(*mqtt.RefusedError)) {
 			t.Fatalf("a wrong password: %v", err)
 		}
@@ -140,7 +139,7 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 			t.Fatalf("no password: %v", err)
 		}
 	}
-	b, _ = newBirth(t, mqtttest.Port(t), Copy{}) // the epoch file is another user's
+	b, _ = newBirth(t, mqtttest.Port(t), Copy{}) // as if the epoch file belonged to another user
 	if err := b.check(t.Context()); err != nil {
 		t.Errorf("no instance: %v", err)
 	}

@@ -16,8 +16,8 @@ import (
 	"postrider/outbox"
 )
 
-// BenchmarkReturn is the time from a broker's return until a fold has the last of 100,000 pending events, without the pause
-// that the relay may just be making, of up to 30 s. The events have 300 bytes and are of 100 runs.
+// BenchmarkReturn measures the time from the end of a broker outage until a fold has stored all of 100,000 pending events.
+// It excludes the relay's reconnect backoff of up to 30 s. The events are 300 bytes each and belong to 100 runs.
 func BenchmarkReturn(b *testing.B) {
 	b.Run("broker=devbroker", func(b *testing.B) {
 		broker, err := devbroker.Start("127.0.0.1:0", nil)
@@ -28,7 +28,7 @@ func BenchmarkReturn(b *testing.B) {
 		benchReturn(b, broker.URL())
 	})
 	b.Run("broker=mosquitto", func(b *testing.B) { benchReturn(b, benchtest.Mosquitto(b, "max_queued_messages 0")) })
-	// As it comes, it drops what a fold has not taken when a thousand messages wait.
+	// By default, Mosquitto drops messages for a fold once 1,000 are queued.
 	b.Run("broker=mosquitto-1000", func(b *testing.B) { benchReturn(b, benchtest.Mosquitto(b)) })
 }
 

@@ -8,9 +8,9 @@ import (
 // A PUBACK does not prove that a command has arrived; only a receipt from the receiving node does. Until then the command
 // is retried with backoff, and the receiver deduplicates it by LSN.
 //
-//	sender                                                      receiver
-//	outbox ─▶ command ─▶ PUBACK ─▶ unreceipted ──(again)──────▶ inbox, one commit
-//	                                   retired ◀── receipt ◀── what became of it
+//	sending node                                                receiving node
+//	outbox ─▶ command ─▶ PUBACK ─▶ unreceipted ──(retry)──────▶ inbox, one commit
+//	                                   retired ◀── receipt ◀─── outcome
 
 // commandRetryInterval is how often the outbox is polled for commands without a receipt.
 const commandRetryInterval = time.Second
@@ -42,7 +42,7 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 			s.r.resendPause.start(stableSessionAge)
 		}
 		if err != nil && s.r.throttle.Allow("repeat") {
-			s.r.log.Warn("commands without a receipt are not sent again", "err", err)
+			s.r.log.Warn("resending unreceipted commands failed; will retry", "err", err)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 // retryDueCommands reads and sends one burst at a time, because on a slow link later commands may expire meanwhile.
 func (s *session) retryDueCommands(ctx context.Context) error {
 	for limit := commandRetryBatch; ; {
-		if s.r.isolateCommands.remaining() > 0 { // otherwise a poison command would always take the rest of its burst with it
+		if s.r.isolateCommands.remaining() > 0 { // otherwise a poison command would make the rest of its burst fail every time
 			limit = 1
 		}
 		list, err := s.r.box.Unreceipted(ctx, limit)
@@ -67,7 +67,7 @@ func (s *session) retryDueCommands(ctx context.Context) error {
 				break
 			}
 		}
-		if limit == commandRetryBatch { // not for each of many small bursts
+		if limit == commandRetryBatch { // yield once per full batch, not before each of many small bursts
 			s.yield(ctx)
 		}
 		limit = min(2*len(list), commandRetryBatch)

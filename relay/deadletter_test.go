@@ -21,7 +21,7 @@ func newDeadLetterFixture(t *testing.T) (m *syncFixture, c *consumer, keys []run
 	m, c, keys = newSyncFixture(t), newFold(t), someRuns(1, 1)
 	m.feed(keys, 2, "go")
 	m.awaitStatus(keys, "idle")
-	for _, lsn := range []int64{2, 4} { // one branch: ids are as dense as LSNs
+	for _, lsn := range []int64{2, 4} { // with a single branch, row IDs equal LSNs
 		if err := m.store.Write(m.ctx, func(ctx context.Context, tx *sqlite.Tx) error { return outbox.Bury(ctx, tx, 1, lsn, lsn, false) }); err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +35,7 @@ func newDeadLetterFixture(t *testing.T) (m *syncFixture, c *consumer, keys []run
 	return m, c, keys, stopFold
 }
 
-// The loss of a requeued event leaves no gap, since its mark is there. It comes all the same, and nobody has to ask for that.
+// A lost requeued event leaves no gap, because its mark fills its place. The fold still gets the event, without operator action.
 func TestRequeuedEventThatIsLostReplacesItsMark(t *testing.T) {
 	t.Parallel()
 	m, c, keys, _ := newDeadLetterFixture(t)
@@ -46,7 +46,8 @@ func TestRequeuedEventThatIsLostReplacesItsMark(t *testing.T) {
 	m.awaitConverged(c, keys)
 }
 
-// All marks are asked for again, but not for ever: one has been removed here, and a rewind has taken back the other.
+// The fold requests all marked events again, and stops if they cannot be resent. Here one event has been removed, and a
+// rewind has abandoned the other.
 func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
 	t.Parallel()
 	m, c, keys, stop := newDeadLetterFixture(t)
@@ -60,14 +61,14 @@ func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
 	testkit.Eventually(t, "the fold asks no more", func() bool { return c.count("SELECT count(*) FROM vain") == 0 })
 }
 
-// Dead letters that are requeued take their places at the consumer, whatever kills the relay meanwhile; none is lost, and none
-// counts twice. What is dropped stays a mark.
+// Requeued dead letters replace their marks at the consumer, even if the relay is killed meanwhile. None is lost, and none
+// counts twice. A dropped record remains a mark.
 func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 	w := newRestoreFixture(t)
 	n := w.open(t.TempDir() + "/node.db")
 	w.steps(n, 150, "e")
 	err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		for lsn := int64(2); lsn <= 151; lsn++ { // one branch: ids are as dense as LSNs
+		for lsn := int64(2); lsn <= 151; lsn++ { // with a single branch, row IDs equal LSNs
 			if err := outbox.Bury(ctx, tx, 1, lsn, lsn, false); err != nil {
 				return err
 			}
@@ -82,7 +83,7 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 		t.Fatalf("after the marks: %+v", s)
 	}
 	all := executor.Selection{Tenant: w.run.tenant, Run: w.run.run}
-	for i := range 2 { // the second time changes nothing
+	for i := range 2 { // the second requeue changes nothing
 		if done, err := executor.RequeueRecords(n.ctx, n.store, all, "mended"); err != nil || len(done) != 150 {
 			t.Fatalf("requeue %d: %d, %v", i, len(done), err)
 		}
@@ -91,7 +92,7 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 		left := n.stats().Dead
 		proxy, sent := mqtttest.NewProxy(t, strings.TrimPrefix(w.broker, "tcp://")), 0
 		proxy.OnPublish(func(mqtttest.Packet) mqtttest.Action {
-			if sent++; sent > 50 { // however late the kill comes, some are left for the next relay
+			if sent++; sent > 50 { // leave some records for the next relay, however late the kill happens
 				return mqtttest.Drop
 			}
 			return mqtttest.Pass
@@ -113,7 +114,8 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 	}
 }
 
-// What cannot be requeued is refused with its reason, and what is dropped no longer counts as dead. Its branch goes on.
+// A record that cannot be requeued is rejected with a reason. A dropped record no longer counts as dead, and its branch
+// continues.
 func TestDeadLettersThatCannotBeRequeued(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

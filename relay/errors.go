@@ -11,11 +11,11 @@ import (
 
 var (
 	errPanic = errors.New("panic")
-	errLost  = errors.New("connection is gone and says no reason")
-	errEnded = errors.New("session ended by itself")
+	errLost  = errors.New("connection lost for an unknown reason")
+	errEnded = errors.New("session ended unexpectedly")
 )
 
-// recovering turns an actor's panic into its error: it ends the session, not the process.
+// recovering wraps actor so that a panic is returned as an error. A panic then ends the session instead of the process.
 func recovering(actor func() error) func() error {
 	return func() (err error) {
 		defer func() {

@@ -53,7 +53,7 @@ func (c *consumer) showAll(keys []runKey) map[runKey]string {
 	return all
 }
 
-// check demands that the fold holds exactly want, each record once, no gap and no conflict.
+// check requires the fold to hold exactly want, with each record once and no gaps or conflicts.
 func (c *consumer) check(keys []runKey, want map[runKey]string, events int) {
 	c.t.Helper()
 	testkit.Eventually(c.t, "the fold has everything", func() bool { return c.count("SELECT count(*) FROM record") >= int64(events) })
@@ -117,7 +117,7 @@ func newNamedFold(t *testing.T, name string) *consumer {
 	return &consumer{t, f}
 }
 
-// apply folds events as a consumer got them, in batches.
+// apply folds events in batches, in the order in which a consumer received them.
 func apply(t *testing.T, f *consumer, events []record.Record, batch int) {
 	t.Helper()
 	for len(events) > 0 {
@@ -162,7 +162,7 @@ func (n *node) referenceFold(keys []runKey) (folded map[runKey]string, events in
 	return f.showAll(keys), events
 }
 
-// tap is a raw consumer that notes every delivery as it comes.
+// tap is a plain MQTT consumer that records every delivery in order of arrival.
 type tap struct {
 	t      *testing.T
 	mu     sync.Mutex
@@ -195,7 +195,7 @@ func (tp *tap) seen() []record.Record {
 	return slices.Clip(tp.events)
 }
 
-// awaitEvents waits until that many different records have come.
+// awaitEvents waits until n distinct records have arrived.
 func (tp *tap) awaitEvents(n int) []record.Record {
 	tp.t.Helper()
 	testkit.Eventually(tp.t, fmt.Sprintf("the consumer has %d records", n), func() bool { return len(firstDeliveries(tp.seen())) >= n })
@@ -234,7 +234,7 @@ func firstDeliveries(events []record.Record) (firsts []record.Record) {
 	return firsts
 }
 
-// checkOrder demands that first deliveries of each branch ascend by LSN, and those of a run's lineage in its order.
+// checkOrder requires first deliveries to be in LSN order within each branch, and in lineage order within each run.
 func checkOrder(t *testing.T, n *node, keys []runKey, events []record.Record) {
 	t.Helper()
 	place := map[recordKey]int{}

@@ -32,7 +32,7 @@ type node struct {
 	reg   *prometheus.Registry
 
 	stopExecutor func()
-	relay        atomic.Pointer[relay.Relay] // the last one started
+	relay        atomic.Pointer[relay.Relay] // the most recently started relay
 }
 
 func newNode(t *testing.T) *node {
@@ -174,7 +174,7 @@ func mixedStep(_ context.Context, s agent.Step) (agent.Effects, error) {
 
 type runKey struct{ tenant, run string }
 
-// someRuns names runs of several tenants; two tenants share run names.
+// someRuns returns run keys for several tenants, which share run names.
 func someRuns(tenants, runs int) []runKey {
 	var keys []runKey
 	for r := range runs {
@@ -206,7 +206,7 @@ func (n *node) submit(agent, typ, data string, keys ...runKey) {
 	n.exec.Wake()
 }
 
-// feed gives each run that many inputs. All but the last have the type "go".
+// feed submits the given number of inputs to each run. All but the last have the type "go".
 func (n *node) feed(keys []runKey, inputs int, last string) {
 	n.t.Helper()
 	n.submit("worker", "go", "null", slices.Repeat(keys, inputs-1)...)
@@ -251,10 +251,10 @@ func (n *node) runWorkload(keys []runKey) {
 	n.awaitStatus(keys, "idle")
 	for i, k := range keys {
 		if i%4 == 0 {
-			n.rewind(k, 40) // of the second branch
+			n.rewind(k, 40) // a step of the second branch
 		}
 		if i%6 == 0 {
-			n.rewind(k, 33) // of the first branch again
+			n.rewind(k, 33) // a step of the first branch again
 		}
 	}
 	n.feed(keys, 10, "end")
@@ -296,7 +296,7 @@ func (n *node) awaitShipped() {
 	testkit.Eventually(n.t, "everything is shipped", func() bool { return n.stats().Pending == 0 })
 }
 
-// lineage is a run's live lineage of events as the node's own database has it, in the form in which a fold shows it.
+// lineage reads the events of a run's live lineage from the node's database, in the form that a fold shows.
 func (n *node) lineage(k runKey) *fold.Shown {
 	n.t.Helper()
 	shown := &fold.Shown{Tenant: k.tenant, Node: nodeName, Run: k.run}

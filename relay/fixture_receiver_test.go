@@ -27,7 +27,7 @@ type fakeInbox struct {
 	mu     sync.Mutex
 	calls  int
 	stored []string                               // data, in order
-	result func(n int, in []record.Inbound) error // of the nth call; nil: all is taken
+	result func(n int, in []record.Inbound) error // result of the nth call; nil accepts all inputs
 }
 
 func (d *fakeInbox) receive(_ context.Context, in []record.Inbound) ([]record.Outcome, error) {

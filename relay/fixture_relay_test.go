@@ -35,7 +35,7 @@ func startBroker(t *testing.T) *devbroker.Broker {
 // shortAckTimeout makes a session time out soon after its PUBACKs stop. A spurious timeout only costs another session.
 var shortAckTimeout = relay.Options{AckTimeout: 100 * time.Millisecond}
 
-// newRelay returns a relay with a real MQTT client, which wrap may intercept. PUBACKs time out only if o says so.
+// newRelay returns a relay with a real MQTT client, which wrap may intercept. PUBACKs time out only if o sets AckTimeout.
 func newRelay(box *outbox.Outbox, broker string, wrap func(relay.Conn) relay.Conn, o relay.Options) *relay.Relay {
 	o.BackoffMin, o.BackoffMax = cmp.Or(o.BackoffMin, 20*time.Millisecond), cmp.Or(o.BackoffMax, 300*time.Millisecond)
 	o.AckTimeout = cmp.Or(o.AckTimeout, testkit.Timeout)
@@ -60,7 +60,7 @@ func newRelay(box *outbox.Outbox, broker string, wrap func(relay.Conn) relay.Con
 
 var checkClients atomic.Int64
 
-// newBirth returns a node's state. Each gets its own client ID, so that concurrent checks do not disconnect each other.
+// newBirth returns a Birth with a unique client ID, so that concurrent checks do not disconnect each other.
 func newBirth(box *outbox.Outbox, broker string, identity relay.Copy) *relay.Birth {
 	o := relay.MQTTOptions(broker, fmt.Sprint("check-", checkClients.Add(1)))
 	return relay.NewBirth(box, record.Topics{Root: root}, o, identity, nil, slog.New(slog.DiscardHandler))
@@ -100,9 +100,9 @@ func (s *spyConn) Publish(topic string, retain bool, payload []byte) mqtt.Delive
 	return s.Conn.Publish(topic, retain, payload)
 }
 
-// fakeConn is a connection whose PUBACKs the test gives.
+// fakeConn is a connection whose PUBACKs the test controls.
 type fakeConn struct {
-	answer func(n int, topic string, payload []byte) error // of the nth record; errWithheld: none yet
+	answer func(n int, topic string, payload []byte) error // result for the nth record; errWithheld delays the PUBACK
 	mu     sync.Mutex
 	sent   []*fakeDelivery
 	lost   chan struct{}

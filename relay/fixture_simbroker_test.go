@@ -22,7 +22,7 @@ const (
 // bandwidth and a fixed round trip time.
 type simBroker struct {
 	mu        sync.Mutex
-	rate      int // bytes per second; 0: fastLink
+	rate      int // bytes per second; default fastLink
 	decide    func(mqtttest.FakePublish) mqtttest.Response
 	published []mqtttest.FakePublish
 	conns     []*simConn

@@ -8,20 +8,21 @@ import (
 	"postrider/internal/retry"
 )
 
-// Forward calls send for each input that is due and leaves the node by a route without an outbox behind it, and says how
-// many send took. send returns nil only after the PUBACK on the session's connection; it must not be called after Forward
-// has returned. The end of ctx is the session's.
+// Forward calls send for each due input of a best-effort route, which bypasses the outbox. It returns the number of inputs
+// that were sent successfully. send returns nil only after the PUBACK has arrived on the session's connection, and must
+// not be called after Forward has returned. ctx is canceled when the session ends.
 type Forward func(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error)
 
 // forwardState is the forwarder's retry state, which outlasts sessions.
 type forwardState struct {
 	wake     chan struct{}
-	failures int // consecutive
+	failures int // consecutive failed calls of Forward
 	retryAt  time.Time
 }
 
 // forwardLoop calls Forward after every Notify and poll until ctx ends. Its errors and panics do not end the session. The
-// backoff carries over, so that records are shipped before an input that broke the last connection is retried.
+// backoff carries over to the next session, so that records are shipped before an input that broke the last connection is
+// retried.
 func (s *session) forwardLoop(ctx context.Context) error {
 	f := &s.r.forward
 	poll := time.NewTicker(s.r.o.Poll)
@@ -58,7 +59,7 @@ func (s *session) forwardLoop(ctx context.Context) error {
 		f.retryAt = time.Now().Add(retry.Backoff{Min: s.r.o.BackoffMin, Max: s.r.o.BackoffMax}.Delay(f.failures))
 		f.failures++
 		if ctx.Err() == nil && s.r.throttle.Allow("forward") {
-			s.r.log.Warn("inputs of a best-effort route are not forwarded; they wait", "err", err)
+			s.r.log.Warn("forwarding inputs on a best-effort route failed; will retry", "err", err)
 		}
 	}
 }

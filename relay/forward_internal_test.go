@@ -11,7 +11,7 @@ import (
 	"postrider/internal/record"
 )
 
-// delivery is one that a test ends.
+// delivery is an mqtt.Delivery that the test completes.
 type delivery struct {
 	done chan struct{}
 	err  error
@@ -32,7 +32,7 @@ func (c *chanConn) Publish(string, bool, []byte) mqtt.Delivery {
 	return d
 }
 
-// A command counts as sent with its PUBACK, and by nothing else.
+// A command counts as sent only when its PUBACK arrives.
 func TestSendIsAnsweredByThePuback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -76,7 +76,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 		}
 		<-c.sent
 
-		// The session ends: the PUBACK may be on its way, and what it answers must not be sent again.
+		// The session ends while the PUBACK may be in transit. An acknowledged command must not be sent again.
 		over := errors.New("the session is over")
 		for _, late := range []error{nil, mqtt.ErrPeerClosed} {
 			answer = send()
@@ -88,7 +88,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 			want(answer, late)
 			ctx, cancel = context.WithCancelCause(t.Context())
 		}
-		for range 100 { // both at once
+		for range 100 { // the PUBACK and the end of the session coincide
 			answer = send()
 			d = <-c.sent
 			synctest.Wait()
@@ -112,7 +112,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 	})
 }
 
-// What breaks every connection is not the first thing that is sent on the next one: shipping has its turn.
+// An input that breaks every connection is not sent first on the next connection, so records can still ship.
 func TestForwardPausesAfterFailures(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestForwardPausesAfterFailures(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		for range 6000 { // sessions, which end all the time
+		for range 6000 { // many short sessions
 			run(150 * time.Millisecond)
 		}
 		if n := len(at); n < 15 || n > 200 {
@@ -147,7 +147,7 @@ func TestForwardPausesAfterFailures(t *testing.T) {
 		}
 		before = len(at)
 		r.Notify()
-		run(10 * time.Millisecond) // no poll comes in this time
+		run(10 * time.Millisecond) // shorter than the poll interval
 		if n := len(at) - before; n != 1 {
 			t.Errorf("%d calls for a Notify", n)
 		}

@@ -59,7 +59,7 @@ func (f *fakeForwarder) state() (due int, errs []error) {
 	return len(f.due), slices.Clone(f.errs)
 }
 
-// send, retire: without its PUBACK on this connection nothing counts as sent, and the order stays.
+// An input is retired only after its PUBACK on the same connection, and inputs stay in order.
 func TestForwardNeedsPuback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -101,7 +101,7 @@ func TestForwardNeedsPuback(t *testing.T) {
 	})
 }
 
-// Whatever Forward does, records are shipped, and it is tried again.
+// Records are shipped however Forward fails, and Forward is retried.
 func TestForwardNeverStopsShipping(t *testing.T) {
 	t.Parallel()
 	for name, do := range map[string]func(ctx context.Context, n int){
@@ -121,7 +121,7 @@ func TestForwardNeverStopsShipping(t *testing.T) {
 				testkit.Eventually(t, "it is called again", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.calls > 3 })
 			}
 			stop()
-			if err := testutil.GatherAndCompare(n.reg, strings.NewReader("# HELP postrider_relay_sessions_total Connections that were established.\n"+
+			if err := testutil.GatherAndCompare(n.reg, strings.NewReader("# HELP postrider_relay_sessions_total Connections established to the broker for publishing.\n"+
 				"# TYPE postrider_relay_sessions_total counter\npostrider_relay_sessions_total 1\n"), "postrider_relay_sessions_total"); err != nil {
 				t.Error(err)
 			}

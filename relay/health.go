@@ -17,7 +17,7 @@ import (
 const stallTimeout = time.Minute
 
 // heartbeat records when a loop last ran. It does not allocate, because it is updated for every record.
-type heartbeat struct{ last atomic.Int64 } // nanoseconds since processStart; 0: never
+type heartbeat struct{ last atomic.Int64 } // nanoseconds since processStart; 0 before the first beat
 
 var processStart = time.Now()
 
@@ -34,12 +34,12 @@ func (s *heartbeat) age() time.Duration {
 
 // relayHealth is the state that Relay.Health reports.
 type relayHealth struct {
-	supervisor     heartbeat   // of Run, or of ackLoop during a session
-	publisher      heartbeat   // of publishLoop
+	supervisor     heartbeat   // updated by Run, and by ackLoop during a session
+	publisher      heartbeat   // updated by publishLoop
 	waitingForAcks atomic.Bool // publishLoop is waiting for PUBACKs, which is not a stall
 
 	mu            sync.Mutex
-	session       *session // nil: none is connected
+	session       *session // nil while disconnected
 	lastErr       error    // why the last session ended; nil if none has
 	localFault    bool     // lastErr was not caused by the broker
 	since         time.Time
@@ -47,14 +47,15 @@ type relayHealth struct {
 	shortSessions int // consecutive connections that the broker accepted and soon closed
 }
 
-// MQTT 3.1.1 does not tell a client that another one took its ID. The only symptom is a series of short sessions.
+// MQTT 3.1.1 does not notify a client that another client has connected with its ID. The only symptom is a series of short
+// sessions.
 const (
 	flappingThreshold = 3
-	flappingMessage   = "the broker closes each connection soon after taking it: it has another client with this client id, or keeps restarting"
+	flappingMessage   = "the broker keeps closing new connections: another client uses the same client ID, or the broker keeps restarting"
 )
 
-// countShortSession counts an ended session and reports whether the connection is flapping. Sessions that a record may
-// have ended do not count.
+// countShortSession counts an ended session and reports whether the connection is flapping. A session does not count if a
+// poison record may have ended it.
 func (c *relayHealth) countShortSession(end sessionResult, onTrial bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,23 +88,26 @@ func (c *relayHealth) ended(end sessionResult, localFault bool, delay time.Durat
 	c.session, c.lastErr, c.localFault, c.retryAt = nil, end.err, localFault, now.Add(delay)
 }
 
-// Health says in one line what keeps records from being shipped, "" if nothing does, and fails when Run itself does not
-// go on, or when a session ended for a reason of its own: a lock file that may not be opened, a full disk, a panic. A
-// broker that is away is trouble and no failure. It counts what sessions achieve: a connection on which no PUBACK
-// comes for what is in flight does not end the trouble that was before it.
+// Health reports the state of the relay. trouble is one line that explains why records are not being shipped, or empty if
+// nothing prevents shipping. An unreachable broker is reported as trouble, not as an error.
+//
+// err is non-nil if Run has not started or has stalled, or if the last session ended because of a local fault, such as a
+// lock file that cannot be opened, a full disk or a panic.
+//
+// Reconnecting alone does not clear trouble: while records are in flight, trouble remains until one is acknowledged.
 func (r *Relay) Health() (trouble string, err error) {
 	r.health.mu.Lock()
 	defer r.health.mu.Unlock()
 	s, failed := r.health.session, r.health.lastErr
 	idle := r.health.supervisor.age()
 	if idle < 0 {
-		return "", errors.New("the relay did not start yet")
+		return "", errors.New("the relay has not started yet")
 	}
 	if s != nil && !r.health.waitingForAcks.Load() {
 		idle = max(idle, r.health.publisher.age())
 	}
 	if idle > stallTimeout {
-		return "", fmt.Errorf("the relay did nothing for %s", idle.Round(time.Second))
+		return "", fmt.Errorf("the relay has been stalled for %s", idle.Round(time.Second))
 	}
 	if r.health.shortSessions >= flappingThreshold && (s == nil || time.Since(s.connectedAt) <= stableSessionAge) {
 		return flappingMessage, nil
@@ -117,13 +121,13 @@ func (r *Relay) Health() (trouble string, err error) {
 	if errors.Is(failed, outbox.ErrLocked) {
 		return "another relay ships the records of this database: " + failed.Error(), nil
 	}
-	cause, _, _ := strings.Cut(failed.Error(), "\n") // a panic has its stack behind it
-	trouble = fmt.Sprintf("nothing is shipped since %s: %s", r.health.since.UTC().Format(time.RFC3339), truncate(cause))
+	cause, _, _ := strings.Cut(failed.Error(), "\n") // omit the stack trace of a panic
+	trouble = fmt.Sprintf("nothing shipped since %s: %s", r.health.since.UTC().Format(time.RFC3339), truncate(cause))
 	if s != nil {
-		return trouble + "; connected again, no PUBACK came yet", nil
+		return trouble + "; reconnected, no PUBACK received yet", nil
 	}
 	if r.health.localFault {
 		return "", errors.New(trouble)
 	}
-	return trouble + "; next try " + r.health.retryAt.UTC().Format(time.RFC3339), nil
+	return trouble + "; next retry at " + r.health.retryAt.UTC().Format(time.RFC3339), nil
 }

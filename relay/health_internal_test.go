@@ -14,7 +14,7 @@ import (
 	"postrider/outbox"
 )
 
-// What is said follows what sessions achieve, from the start to the return of a broker that was away.
+// Health reflects the progress of sessions, from start-up through a broker outage to recovery.
 func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -33,7 +33,7 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 			}
 		}
 		unacked := []int64{1}
-		wantError("before Run", "the relay did not start yet")
+		wantError("before Run", "the relay has not started yet")
 		r.health.supervisor.beat()
 		wantTrouble("the first session begins", "not connected yet")
 		s := &session{}
@@ -43,39 +43,39 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 		wantTrouble("records in flight, and nothing went wrong before", "")
 
 		r.health.ended(sessionResult{err: errors.New("closed\nstack"), unackedBranches: unacked}, false, 10*time.Second)
-		wantTrouble("ended", "nothing is shipped since 2000-01-01T00:00:00Z: closed; next try 2000-01-01T00:00:10Z")
+		wantTrouble("ended", "nothing shipped since 2000-01-01T00:00:00Z: closed; next retry at 2000-01-01T00:00:10Z")
 		<-time.After(20 * time.Second)
 		r.health.ended(sessionResult{err: errors.New("refused")}, false, 10*time.Second)
-		wantTrouble("ended again", "nothing is shipped since 2000-01-01T00:00:00Z: refused; next try 2000-01-01T00:00:30Z")
+		wantTrouble("ended again", "nothing shipped since 2000-01-01T00:00:00Z: refused; next retry at 2000-01-01T00:00:30Z")
 
 		s = &session{}
 		r.health.connected(s)
 		wantTrouble("connected again, nothing to ship", "")
 		s.inFlightBytes.Store(100)
-		wantTrouble("no PUBACK comes", "nothing is shipped since 2000-01-01T00:00:00Z: refused; connected again, no PUBACK came yet")
+		wantTrouble("no PUBACK comes", "nothing shipped since 2000-01-01T00:00:00Z: refused; reconnected, no PUBACK received yet")
 		s.acked.Store(true)
 		wantTrouble("a PUBACK came", "")
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, progress: true, unackedBranches: unacked}, false, time.Second)
-		wantTrouble("ended after progress", "nothing is shipped since 2000-01-01T00:00:20Z: closed; next try 2000-01-01T00:00:21Z")
+		wantTrouble("ended after progress", "nothing shipped since 2000-01-01T00:00:20Z: closed; next retry at 2000-01-01T00:00:21Z")
 
 		r.health.connected(&session{})
 		<-time.After(5 * time.Second)
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, unackedBranches: unacked}, false, time.Second)
-		wantTrouble("ended with records in flight, and no PUBACK", "nothing is shipped since 2000-01-01T00:00:20Z: closed")
+		wantTrouble("ended with records in flight, and no PUBACK", "nothing shipped since 2000-01-01T00:00:20Z: closed")
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true}, false, time.Second)
-		wantTrouble("ended, and there was nothing to ship", "nothing is shipped since 2000-01-01T00:00:25Z: closed")
+		wantTrouble("ended, and there was nothing to ship", "nothing shipped since 2000-01-01T00:00:25Z: closed")
 		r.health.ended(sessionResult{err: errors.New("disk is full")}, true, time.Second)
-		wantError("no broker is to blame", "nothing is shipped since 2000-01-01T00:00:25Z: disk is full")
+		wantError("no broker is to blame", "nothing shipped since 2000-01-01T00:00:25Z: disk is full")
 		r.health.connected(&session{})
 		wantTrouble("it goes on", "")
 		r.health.ended(sessionResult{err: errors.New("closed")}, false, time.Second)
 
 		<-time.After(stallTimeout - 25*time.Second)
-		wantTrouble("at the limit", "nothing is shipped")
+		wantTrouble("at the limit", "nothing shipped")
 		<-time.After(time.Second)
-		wantError("no turn for too long", "the relay did nothing for 1m1s")
+		wantError("no turn for too long", "the relay has been stalled for 1m1s")
 		r.health.supervisor.beat()
-		wantTrouble("it turns again", "nothing is shipped")
+		wantTrouble("it turns again", "nothing shipped")
 	})
 }
 
@@ -96,7 +96,8 @@ func TestRestartReasons(t *testing.T) {
 	}
 }
 
-// A row of short sessions is told also during the next, until one lasts. A record on trial explains it otherwise.
+// A series of short sessions is still reported during the next session, until a session lasts. A session that ends during
+// a trial does not count, because the record may be the cause.
 func TestHealthOfARowOfShortSessions(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -13,7 +13,8 @@ import (
 	"postrider/relay"
 )
 
-// A broker that takes records and confirms none is trouble, also while a session is connected; the first PUBACK ends it.
+// A broker that receives records but acknowledges none is reported as trouble, even while a session is connected. The first
+// PUBACK clears it.
 func TestHealthOfASilentBroker(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -31,7 +32,7 @@ func TestHealthOfASilentBroker(t *testing.T) {
 		n.runRelay(r)
 		testkit.Eventually(t, "a session waits for a PUBACK after one that got none", func() bool {
 			trouble, err := r.Health()
-			return err == nil && strings.HasSuffix(trouble, "no PUBACK came yet")
+			return err == nil && strings.HasSuffix(trouble, "no PUBACK received yet")
 		})
 		repaired.Store(true)
 		n.awaitShipped()
@@ -41,13 +42,13 @@ func TestHealthOfASilentBroker(t *testing.T) {
 	})
 }
 
-// A session that has nothing to do, and one that waits long for a PUBACK, are no standstill; a publisher that hangs is one.
+// An idle session and a session that waits a long time for a PUBACK are not stalled. A publisher that hangs is stalled.
 func TestHealthOfAQuietSession(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		answer  func(int, string, []byte) error
 		window  int
-		hangs   bool // in Publish
+		hangs   bool // Publish blocks
 		healthy bool
 	}{
 		"idle":                          {ack, 0, false, true},
@@ -69,7 +70,7 @@ func TestHealthOfAQuietSession(t *testing.T) {
 				if c.healthy && (trouble != "" || err != nil) {
 					t.Errorf("%q, %v", trouble, err)
 				}
-				if !c.healthy && (err == nil || !strings.HasPrefix(err.Error(), "the relay did nothing for ")) {
+				if !c.healthy && (err == nil || !strings.HasPrefix(err.Error(), "the relay has been stalled for ")) {
 					t.Errorf("%q, %v", trouble, err)
 				}
 				if c.hangs {

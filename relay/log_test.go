@@ -26,9 +26,9 @@ func TestLostSessionLogsAreThrottled(t *testing.T) {
 			proxy.SetTarget(addr)
 			proxy.Cut()
 		}
-		testkit.Eventually(t, "inputs are subscribed", func() bool { return log.Count("inputs are subscribed") > i })
+		testkit.Eventually(t, "subscribed to inputs", func() bool { return log.Count("subscribed to inputs") > i })
 	}
-	if n := log.Count("did not keep the session"); n != 1 {
+	if n := log.Count("lost the node's persistent session"); n != 1 {
 		t.Errorf("%d lines", n)
 	}
 }
@@ -49,7 +49,7 @@ func TestFailureRecordingErrorsAreThrottled(t *testing.T) {
 	})
 }
 
-// Another client connects with the relay's id, again and again. Log and health name the likely reason.
+// Another client repeatedly connects with the relay's client ID. The log and Health report the likely cause.
 func TestTakenClientIDIsNamed(t *testing.T) {
 	t.Parallel()
 	b, n := startBroker(t), newDatabase(t)
@@ -59,7 +59,7 @@ func TestTakenClientIDIsNamed(t *testing.T) {
 	}
 	r := relay.New(n.box, record.Topics{Root: root}, dial, relay.Options{Logger: log.Logger(), BackoffMax: time.Millisecond})
 	n.runRelay(r)
-	const reason = "another client with this client id"
+	const reason = "another client uses the same client ID"
 	sessions := 0
 	testkit.Eventually(t, "the reason is named", func() bool {
 		now := log.Count("msg=connected")

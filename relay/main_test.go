@@ -25,7 +25,7 @@ var seed = flag.Uint64("seed", 1, "seed of the randomized tests")
 
 func newRand() *rand.Rand { return rand.New(rand.NewPCG(*seed, 0)) }
 
-// TestMain is also the relay process that tests kill.
+// TestMain also serves as the entry point of the relay process that tests kill.
 func TestMain(m *testing.M) {
 	if path := os.Getenv("POSTRIDER_TEST_RELAY_DB"); path != "" {
 		if err := relayProcess(path, os.Getenv("POSTRIDER_TEST_RELAY_BROKER")); err != nil {
@@ -46,7 +46,7 @@ func relayProcess(path, broker string) error {
 	return newRelay(outbox.New(store, nodeName), broker, nil, shortAckTimeout).Run(ctx)
 }
 
-// startRelayProcess runs a relay in a process of its own; kill ends it with SIGKILL and waits. The calling test must not
+// startRelayProcess runs a relay in a separate process; kill sends it SIGKILL and waits. The calling test must not
 // be parallel: between fork and exec the child holds the file locks and listeners of every running test.
 func startRelayProcess(t *testing.T, path, broker string) (kill func()) {
 	t.Helper()
@@ -62,7 +62,7 @@ func startRelayProcess(t *testing.T, path, broker string) (kill func()) {
 			if err := cmd.Process.Kill(); err != nil {
 				t.Error(err)
 			}
-			_ = cmd.Wait() // says that it was killed
+			_ = cmd.Wait() // the error only reports the kill
 		})
 	}
 	t.Cleanup(kill)

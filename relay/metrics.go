@@ -17,14 +17,14 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: "postrider_relay_" + name, Help: help})
 	}
 	m := &metrics{
-		connected:   gauge("connected", "1 while a session has a connection."),
-		lastAck:     gauge("last_ack_timestamp_seconds", "When the last PUBACK was committed to the outbox; 0: none yet."),
-		sessions:    counter("sessions_total", "Connections that were established."),
-		published:   counter("published_total", "Records handed to the MQTT client, repeated ones among them."),
-		acked:       counter("acked_total", "Records acknowledged in the outbox after their PUBACK."),
-		redelivered: counter("redelivered_total", "Records published again because an earlier session did not see their PUBACK."),
+		connected:   gauge("connected", "1 while the relay is connected to the broker, otherwise 0."),
+		lastAck:     gauge("last_ack_timestamp_seconds", "Unix time of the last acknowledgement committed to the outbox, or 0 if none."),
+		sessions:    counter("sessions_total", "Connections established to the broker for publishing."),
+		published:   counter("published_total", "Records passed to the MQTT client, including redeliveries."),
+		acked:       counter("acked_total", "Records acknowledged in the outbox after their PUBACK, or skipped as expired or withheld."),
+		redelivered: counter("redelivered_total", "Records published again because an earlier session did not acknowledge them."),
 		restarts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "postrider_relay_restarts_total", Help: "Sessions that ended without being told to, by reason.",
+			Name: "postrider_relay_restarts_total", Help: "Relay sessions that failed or could not start, by reason.",
 		}, []string{"reason"}),
 	}
 	for _, reason := range []string{"refused", "panic", "locked", "fenced", "copy", "credentials", "unreachable", "timeout", "protocol", "closed", "other"} {

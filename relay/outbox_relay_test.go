@@ -21,9 +21,9 @@ import (
 	"postrider/relay"
 )
 
-// TestOutboxRelay is the acceptance test: what the executor committed reaches a consumer in order and counts exactly once,
-// whatever broker, connection and relay do, and the executor notices none of it. Several tenants, runs and branches are
-// interleaved throughout: within one branch any implementation is ordered.
+// TestOutboxRelay is the acceptance test. Committed records reach a consumer in order and count exactly once, however the
+// broker, the connection or the relay fails, and the executor is unaffected. Several tenants, runs and branches are
+// interleaved throughout, because any implementation would keep the order within a single branch.
 func TestOutboxRelay(t *testing.T) {
 	saved := saveBacklog(t)
 	withBacklog := func(test func(*testing.T, *backlog)) func(*testing.T) {
@@ -78,7 +78,7 @@ func completeRuns(t *testing.T, condition string, keys []runKey) (n *node, took 
 // Assertions 3 and 4: once the broker is up everything ships, ascending by LSN in each branch, a parent's kept prefix
 // before its child.
 func shipsInOrder(t *testing.T, b *backlog) {
-	// Down for the relay only: this broker does not keep the order for a consumer that is reconnecting.
+	// The broker is down only for the relay, because this broker reorders messages for a consumer that is reconnecting.
 	b.proxy.Refuse(true)
 	b.startRelay(b.proxy.Addr(), nil, relay.Options{Metrics: b.reg})
 	testkit.Eventually(t, "a connection fails", func() bool { return metricValue(t, b.reg, "postrider_relay_restarts_total", "unreachable") > 0 })
@@ -127,7 +127,7 @@ func (s *savedBacklog) open(t *testing.T) *backlog {
 	return b
 }
 
-// check demands that everything is shipped, and that it folded to single delivery although records came more than once.
+// check requires that everything is shipped, and that the fold equals the result of single delivery despite duplicates.
 func (b *backlog) check() {
 	b.t.Helper()
 	b.awaitShipped()
@@ -139,8 +139,8 @@ func (b *backlog) check() {
 	}
 }
 
-// noneAcknowledged demands, while every PUBACK is dropped, that no record is acknowledged in the outbox. It waits until the
-// relay gave a whole session up for want of PUBACKs, or did acknowledge: to look earlier would prove nothing.
+// noneAcknowledged requires that no record is acknowledged in the outbox while every PUBACK is dropped. It first waits until
+// a session has timed out or the relay has acknowledged a record, because an earlier check would prove nothing.
 func (b *backlog) noneAcknowledged() {
 	b.t.Helper()
 	testkit.Eventually(b.t, "a session is given up, or acknowledges", func() bool {
@@ -151,9 +151,9 @@ func (b *backlog) noneAcknowledged() {
 	}
 }
 
-// Assertion 5: PUBACKs are lost again and again, and the fold comes to what single delivery gives, to the byte.
+// Assertion 5: although PUBACKs are lost repeatedly, the fold is byte for byte the same as with single delivery.
 func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
-	// Every connection loses its PUBACKs from some point on; the relay gives each up and starts again.
+	// Every connection loses its PUBACKs from some point on, so the relay times out and reconnects.
 	b.proxy.DropPubacks(-1)
 	b.startRelay(b.proxy.Addr(), nil, shortAckTimeout)
 	b.proxy.Await("records without PUBACK", func(c mqtttest.Counts) bool { return c.DroppedPubacks > 0 })
@@ -172,13 +172,13 @@ func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
 	b.check()
 }
 
-// Assertion 6, first way: a panic inside the session, with records in flight.
+// Assertion 6, first case: a panic inside the session, with records in flight.
 func survivesPanicMidBatch(t *testing.T, b *backlog) {
 	var published, panics atomic.Int64
 	var repaired atomic.Bool
-	b.proxy.DropPubacks(-1) // so that what was in flight is in doubt
+	b.proxy.DropPubacks(-1) // so that the relay cannot know whether the records in flight arrived
 	b.startRelay(b.proxy.Addr(), func(c relay.Conn) relay.Conn {
-		if panics.Load() == 1 && !repaired.Swap(true) { // the session that panicked has acknowledged what it ever will
+		if panics.Load() == 1 && !repaired.Swap(true) { // the session that panicked has ended and can acknowledge no more
 			if s := b.stats(); s.Shipped != 0 {
 				t.Errorf("%d records are acknowledged in the outbox, and no PUBACK ever came", s.Shipped)
 			}
@@ -197,7 +197,7 @@ func survivesPanicMidBatch(t *testing.T, b *backlog) {
 	}
 }
 
-// Assertion 6, second way: SIGKILL of the relay's process.
+// Assertion 6, second case: SIGKILL of the relay's process.
 func survivesSIGKILLMidBatch(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(-1)
 	kill := startRelayProcess(t, b.store.Path(), b.proxy.Addr())
@@ -207,12 +207,12 @@ func survivesSIGKILLMidBatch(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(0)
 	kill = startRelayProcess(t, b.store.Path(), b.proxy.Addr())
 	testkit.Eventually(t, "something is shipped", func() bool { return b.count("SELECT count(*) FROM ship_log") > 0 })
-	kill() // perhaps between PUBACK and acknowledgement
+	kill() // possibly between a PUBACK and its commit
 	b.startRelay(b.proxy.Addr(), nil, shortAckTimeout)
 	b.check()
 }
 
-// Assertion 6, third way: the connection is cut with PUBACKs outstanding, also inside a record and inside a PUBACK.
+// Assertion 6, third case: the connection is cut with PUBACKs outstanding, including in the middle of a record or a PUBACK.
 func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	b.proxy.DropPubacks(-1)
 	b.startRelay(b.proxy.Addr(), nil, shortAckTimeout)
@@ -220,7 +220,7 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	b.noneAcknowledged()
 	b.proxy.DropPubacks(0)
 	seen := map[byte]int{}
-	b.proxy.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Action { // asked one at a time
+	b.proxy.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Action { // calls are serialized
 		if seen[p.Type]++; (p.Type == mqtttest.Publish || p.Type == mqtttest.Puback) && (seen[p.Type] == 50 || seen[p.Type] == 200) {
 			return mqtttest.CutInside
 		}
@@ -234,9 +234,9 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	}
 }
 
-// Assertion 7: no call of the client, and no dial, has a frame of the executor on its stack, the creators of its
-// goroutine included. That executor and client cannot import each other is TestImportArrows' in package main; that Notify
-// does no I/O is TestNotifyOnlySignals's.
+// Assertion 7: no dial and no call of the MQTT client has an executor frame on its stack, including the frame that created
+// its goroutine. TestImportArrows in package main checks that the executor and the client do not import each other, and
+// TestNotifyOnlySignals checks that Notify does no I/O.
 func executorNeverCallsBroker(t *testing.T) {
 	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
 	var calls atomic.Int64
@@ -272,18 +272,18 @@ func (w *tracedConn) Err() error            { w.onCall(); return w.Conn.Err() }
 func (w *tracedConn) Close()                { w.onCall(); w.Conn.Close() }
 func (w *tracedConn) Kill()                 { w.onCall(); w.Conn.Kill() }
 
-// Assertion 8: rewinds during a backlog, committed by another process while records are drained and not yet written. At
-// most the one record that is being handed over passes each rewind.
+// Assertion 8: another process commits rewinds while records have been read from the outbox but not yet published. At most
+// one record, the one being passed to the client, is sent despite each rewind.
 func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
 	tp := newTap(t, broker.Addr())
 	n.feed(keys, 12, "go")
 	n.awaitStatus(keys, "idle")
-	// The gate holds the relay inside the write of one record, with the rest of its batch drained.
+	// The gate blocks the relay inside the Publish call of one record, with the rest of its batch already read.
 	arrived, release := make(chan struct{}), make(chan struct{})
 	var published atomic.Int64
 	var mu sync.Mutex
-	later := map[string]bool{} // topic and payload of what was handed over after the gate
+	later := map[string]bool{} // topic and payload of each record published after the gate
 	n.startRelay(broker.Addr(), func(c relay.Conn) relay.Conn {
 		return &spyConn{c, func(topic string, payload []byte) {
 			switch i := published.Add(1); {
@@ -346,8 +346,8 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 			t.Errorf("run %v folded to\n%s\nthe node has\n%s", k, got, want)
 		}
 	}
-	// 99 records were handed over before the rewinds and the 100th was being handed over; after it, of all kinds, nothing
-	// that a rewind had abandoned.
+	// 99 records were published before the rewinds, and the 100th was being published. After that, no abandoned record of
+	// any kind may be published.
 	abandoned := n.abandoned()
 	mu.Lock()
 	defer mu.Unlock()
@@ -361,7 +361,7 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 	}
 }
 
-// abandoned is what the relay would publish, topic and payload, of all records that are off their run's live lineage.
+// abandoned returns the topic and payload of every record that is not on its run's live lineage.
 func (n *node) abandoned() (list []string) {
 	n.t.Helper()
 	rows, err := n.store.Reader().QueryContext(n.ctx, `SELECT r.tenant, r.name, b.ulid, b.gen, b.epoch, o.lsn, o.step, o.kind, o.prevlsn, o.type,

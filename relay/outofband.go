@@ -10,12 +10,13 @@ import (
 	"postrider/internal/mqtt"
 )
 
-// Replies to folds, retried commands and forwarded inputs are sent out of band: on the same connection as the live
-// records, but outside their window and one burst at a time.
+// Replies to folds, retried commands and forwarded inputs are sent out of band. They use the same connection as the live
+// records, which are the pending records that publishLoop ships, but they do not count towards the window. They are sent
+// one burst at a time. A burst is a group of messages that are published together and then awaited together.
 
 const (
-	burstBytes = 64 << 10    // bounds the wait of a live record; a larger message is a burst by itself
-	maxYield   = time.Second // the longest that a resend waits for the live records
+	burstBytes = 64 << 10    // payload limit of a burst, which bounds the delay of live records; a larger message is sent alone
+	maxYield   = time.Second // maximum time that a resend waits for the live records
 )
 
 // burstLen returns how many of the leading messages fit into one burst.
@@ -63,7 +64,7 @@ func (s *session) sendBurst(ctx context.Context, messages ...message) error {
 }
 
 // behindBurst reports whether f is queued on the link behind a burst. The wait for that burst does not count towards the
-// PUBACK timeout of f. TestLargestRecordsOnASlowLink.
+// PUBACK timeout of f. See TestLargestRecordsOnASlowLink.
 func (s *session) behindBurst(f *inFlightRecord) bool {
 	at := s.burstAt.Load()
 	return at != nil && !at.After(f.sentAt)
@@ -74,7 +75,7 @@ func possiblyRejected(err error) bool {
 	return errors.Is(err, mqtt.ErrPeerClosed) || errors.Is(err, mqtt.ErrTimeout)
 }
 
-// cooldown is a period that outlasts sessions. The zero value has expired.
+// cooldown is a waiting period that can span sessions. The zero value has expired.
 type cooldown struct{ end atomic.Pointer[time.Time] }
 
 func (p *cooldown) start(d time.Duration) { p.end.Store(new(time.Now().Add(d))) }
@@ -87,7 +88,7 @@ func (p *cooldown) remaining() time.Duration {
 }
 
 // awaitPuback waits for a PUBACK until the timeout, or for the grace period once ctx ends. A PUBACK that has arrived
-// always wins, because an error would cause the message to be sent again.
+// takes precedence over both, because an error would cause the message to be sent again.
 func (s *session) awaitPuback(ctx context.Context, d mqtt.Delivery, timeout time.Duration) error {
 	limit := time.NewTimer(timeout)
 	defer limit.Stop()

@@ -24,7 +24,7 @@ type linkFixture struct {
 	broker simBroker
 }
 
-// newLinkFixture has an agent that exports each input's data: as a command if that is its type, else as an event.
+// newLinkFixture hosts an agent that emits each input's data: as a command if the input's type is "command", else as an event.
 func newLinkFixture(t *testing.T) *linkFixture {
 	t.Helper()
 	l := &linkFixture{}
@@ -41,13 +41,13 @@ func newLinkFixture(t *testing.T) *linkFixture {
 	return l
 }
 
-// export has a run export a text of size bytes that begins with name.
+// export makes a run emit a text of size bytes that begins with name.
 func (l *linkFixture) export(run, typ, name string, size int) {
 	l.t.Helper()
 	l.submit("worker", typ, fmt.Sprintf(`"%-*s"`, size-2, name), runKey{"t", run})
 }
 
-// degrade lets pending records ship and forgets them. It then limits the bandwidth, and has the broker disconnect on
+// degrade lets pending records ship and forgets them. It then limits the bandwidth, and makes the broker disconnect on
 // payloads above maxPayload.
 func (l *linkFixture) degrade(rate, maxPayload int) {
 	<-time.After(5 * time.Second)
@@ -82,7 +82,8 @@ func (l *linkFixture) checkDelivered(texts ...string) {
 	}
 }
 
-// Records of 256 KiB get through at 64 kbit/s, 33 seconds each, and so do the small ones of another run meanwhile.
+// Records of 256 KiB are delivered at 64 kbit/s, which takes 33 seconds each. Small records of another run are delivered
+// in between.
 func TestLargestRecordsOnASlowLink(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -109,7 +110,7 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 					l.export("live", "event", fmt.Sprint("small-", i), 20)
 					<-time.After(10 * time.Second)
 					if i == 3 && c.again != nil {
-						l.checkDelivered("small-1") // it waits for one of them, not for all
+						l.checkDelivered("small-1") // a small record waits for one large record, not for all of them
 					}
 				}
 				l.checkDelivered("large-1", "large-2", "small-14")
@@ -121,8 +122,8 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 	}
 }
 
-// What the broker hangs up over is left out of an answer. The rest comes, and the end, by which the fold counts it as sent in
-// vain: TestUndeliverableEventBecomesAMark goes on from there.
+// An event that makes the broker disconnect is left out of a reply. The other events arrive, and so does the end-of-reply
+// message, from which the fold counts a failed resend. TestUndeliverableEventBecomesAMark covers what happens next.
 func TestResentEventThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

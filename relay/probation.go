@@ -12,37 +12,42 @@ import (
 	"postrider/outbox"
 )
 
-// A broker may disconnect because of a poison record or because of an outage, and MQTT 3.1.1 does not say which. The relay
-// finds out by trial. A record that was first in flight when two consecutive connections ended is put on probation: its
-// branch is held, the others keep shipping, and the record is periodically retried in isolation between two probes. A
-// probe is the node's state message, which the broker retains anyway.
+// A broker may disconnect because of a poison record or because of an outage, and MQTT 3.1.1 does not report which. The
+// relay finds out by experiment. If the same record was first in flight when two consecutive connections ended, the relay
+// puts it on probation: its branch is held while the other branches keep shipping, and the record is retried periodically.
 //
-//	probe before   record                 probe after   what it was
-//	lost           –                      –             an outage
-//	confirmed      confirmed              –             an outage: its branch goes on
-//	confirmed      lost: broker closes    –             a strike, if the connection had lasted longer without the record
-//	confirmed      lost                   confirmed     a strike
-//	confirmed      lost: anything else    lost          an outage
+// Each retry is a trial. With nothing else in flight, the relay publishes a probe, the record, and a second probe. A probe
+// is the node's state message, which the broker retains anyway. The PUBACKs decide the result:
 //
-// After maxStrikes the record becomes a dead letter and its branch continues. Strikes do not count until the broker has
-// acknowledged a record of the same kind since the relay started, because the node may lack permission for that kind. Such
-// a record is reported as refused and waits. Requeued dead letters are sent in the same way, after all pending records.
+//	first probe    record                    second probe   result
+//	no PUBACK      –                         –              outage
+//	acknowledged   acknowledged              –              it was an outage; the branch continues
+//	acknowledged   broker disconnects        –              failed delivery (*)
+//	acknowledged   no PUBACK                 acknowledged   failed delivery
+//	acknowledged   no PUBACK, other cause    no PUBACK      outage
+//
+//	(*) only if the connection lasted longer before the record was sent than after
+//
+// Identifiers call a failed delivery a strike. After maxStrikes of them, the record becomes a dead letter and its branch
+// continues, unless Options.HoldPoison is set. Failed deliveries do not count until the broker has acknowledged a record of
+// the same kind since the relay started, because the node may lack permission to publish that kind. Such a record is
+// reported as rejected and stays pending. Requeued dead letters are also sent as trials, after all pending records.
 
 const (
 	failuresBeforeProbation = 2
 	maxStrikes              = 3
-	// A trial waits until the connection has outlived the last one without a trial, so that a broker that closes every
-	// connection after a while causes no strikes. maxTrialDelay caps that wait.
+	// A trial waits until the connection is twice as old as the last one that the broker closed without a trial. A broker
+	// that closes every connection after a fixed time then causes no failed deliveries. maxTrialDelay caps that wait.
 	maxTrialDelay = 5 * time.Second
-	// minLinkRate is the slowest link that the timeouts of trials and bursts allow for.
+	// minLinkRate is the slowest link speed that the timeouts of trials and bursts allow for.
 	minLinkRate = 4 << 10 // bytes per second
 )
 
-// Causes of strikes are always the same words, so that dead letters can be grouped by them.
+// These texts are stored as the cause of a failed trial. They are fixed, because dead letters are grouped by their cause.
 const (
 	causeCloses  = "the broker closes the connection when it gets this record"
 	causeIgnores = "the broker confirms what comes after this record, but not the record"
-	causeRefused = "; it has confirmed no %s since the relay started: perhaps the node may not send any"
+	causeRefused = "; it has acknowledged no %s since the relay started, so the node may lack permission to publish any"
 )
 
 var kindNames = map[record.Kind]string{record.Event: "event", record.Command: "command", record.Message: "message"}
@@ -50,22 +55,23 @@ var kindNames = map[record.Kind]string{record.Event: "event", record.Command: "c
 // probation is the state of poison detection, which outlasts sessions. It is owned by publishLoop, and by Run between
 // sessions.
 type probation struct {
-	branch, lsn int64                    // first in flight when the last connection ended
-	failures    int                      // consecutive connections that ended with that record first
-	connAge     time.Duration            // of the last connection without a trial, if the broker closed it
-	trial       *trial                   // in progress
+	branch, lsn int64                    // the record that was first in flight when the last connection ended
+	failures    int                      // consecutive connections that ended with that record first in flight
+	connAge     time.Duration            // age of the last connection without a trial if the broker closed it, else 0
+	trial       *trial                   // the trial in progress, or nil
 	confirmed   [record.Message + 1]bool // whether the broker has acknowledged a record of each kind; also written by ackLoop
 }
 
+// trial is one attempt to send a record in isolation.
 type trial struct {
 	*outbox.Item
-	probed  bool          // the probe before was confirmed
-	connAge time.Duration // of the connection when the record was sent
-	ignored bool          // the probe after was confirmed, and the record was not
+	probed  bool          // the broker acknowledged the first probe
+	connAge time.Duration // age of the connection when the record was sent
+	ignored bool          // the broker acknowledged the second probe but not the record
 }
 
-// runTrial sends the next record on probation, if any, and waits for the result. When idle, it also takes requeued dead
-// letters. Nothing else is in flight meanwhile.
+// runTrial sends the next record on probation, if any, and waits for the result. If idle is true, it also considers
+// requeued dead letters. No other record is in flight during a trial.
 func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err error) {
 	p := &s.r.probation
 	if time.Since(s.connectedAt) < min(2*p.connAge, maxTrialDelay) || !s.outOfBand.TryLock() {
@@ -99,7 +105,8 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 		}
 		p.trial, p.confirmed[it.Kind] = nil, true
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second) // the record is not to be sent twice
+	// Store the result even if the session is stopping, so that the record is not sent twice.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
 	if it.Requeued {
 		err = s.r.box.Requeued(ctx, s.fence, it, expired)
@@ -121,8 +128,8 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 	return true, err
 }
 
-// probe publishes a message that the broker is known to accept. It returns nil if there is none; no strikes are given
-// then.
+// probe publishes the node's state, which the broker is known to accept. It returns a nil delivery if the state cannot be
+// published. A trial without probes never counts as a failed delivery.
 func (s *session) probe(ctx context.Context) (mqtt.Delivery, error) {
 	if s.r.o.Birth == nil {
 		return nil, nil
@@ -130,7 +137,7 @@ func (s *session) probe(ctx context.Context) (mqtt.Delivery, error) {
 	return s.r.o.Birth.announce(ctx, s.conn, true)
 }
 
-// sendIsolated returns nil only when the record is confirmed.
+// sendIsolated publishes the trial's record and the second probe. It returns nil only if the broker acknowledges the record.
 func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	one := outboundBatch{items: []outbox.Item{*t.Item}}
 	one.encode(s.r.topics)
@@ -152,7 +159,7 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 			return sent.Error()
 		case <-after:
 			err = probe.Error()
-			after, limit = nil, time.After(s.r.o.AckTimeout/4) // brokers confirm in order, but one may not
+			after, limit = nil, time.After(s.r.o.AckTimeout/4) // PUBACKs should arrive in order, but allow for a broker that reorders
 		case <-limit:
 			err = fmt.Errorf("%w: no PUBACK for a record on probation", mqtt.ErrTimeout)
 			t.ignored = probe != nil && after == nil
@@ -161,7 +168,7 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 		}
 	}
 	select {
-	case <-sent.Done(): // at the same moment
+	case <-sent.Done(): // the record's own result takes precedence over a simultaneous error
 		return sent.Error()
 	default:
 		return err
@@ -193,7 +200,7 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 		o.Strike = false
 		o.Cause += fmt.Sprintf(causeRefused, kindNames[t.Kind])
 		if r.throttle.Allow("refused record") {
-			log.Error("record is refused and waits, with what comes after it in its branch", "err", o.Cause)
+			log.Error("broker rejects a record; it and the rest of its branch stay pending", "err", o.Cause)
 		}
 	}
 	if !r.o.HoldPoison {
@@ -201,7 +208,7 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 	}
 	dead, err := r.box.Tried(ctx, end.fence, t.Item, o)
 	if dead && r.throttle.Allow("dead record") {
-		log.Error("record is a dead letter; its branch goes on", "err", o.Cause)
+		log.Error("record became a dead letter; its branch continues", "err", o.Cause)
 	}
 	return err
 }

@@ -15,8 +15,8 @@ import (
 	"postrider/relay"
 )
 
-// trialNode is a node whose runs export one event of the type of each input, or as a message for type "message", and a broker
-// that does with them what the test says.
+// trialNode is a node with a scripted broker. For each input, its runs emit one event of the input's type, or a message if
+// the type is "message".
 type trialNode struct {
 	*node
 	broker scriptedBroker
@@ -40,7 +40,7 @@ func newTrialNode(t *testing.T, broker scriptedBroker) *trialNode {
 	return &trialNode{n, broker}
 }
 
-// steps gives a run inputs of these types, and waits until it has taken them.
+// steps submits inputs of these types to a run and waits until the run has consumed them.
 func (n *trialNode) steps(run string, types ...string) {
 	n.t.Helper()
 	for _, typ := range types {
@@ -49,7 +49,7 @@ func (n *trialNode) steps(run string, types ...string) {
 	n.awaitStatus([]runKey{{"t", run}}, "idle")
 }
 
-// ship runs a relay as the program does, with the node's state at the broker.
+// ship runs a relay as the postrider command does, with the node's state retained at the broker.
 func (n *trialNode) ship(o relay.Options) (stop func()) {
 	n.t.Helper()
 	if fake, ok := n.broker.(*mqtttest.Fake); ok {
@@ -67,8 +67,8 @@ func hasType(p mqtttest.FakePublish, typ string) bool {
 	return strings.Contains(p.Payload, `"type":"`+typ+`"`) && !strings.Contains(p.Payload, record.TypeRecordDead) || p.Payload == `"`+typ+`"`
 }
 
-// A record that drives the broker away is a dead letter after its strikes, whatever way the broker has, and its mark goes out.
-// No other record dies, and all of them arrive.
+// A poison record becomes a dead letter after maxStrikes failed deliveries, however the broker rejects it, and its mark is
+// published. All other records arrive, and none of them becomes a dead letter.
 func TestOnlyThePoisonRecordIsDeadLettered(t *testing.T) {
 	t.Parallel()
 	for name, answer := range map[string]mqtttest.Response{"closes": mqtttest.Close, "ignores": mqtttest.Ignore} {
@@ -106,7 +106,7 @@ func deadLettersOnlyThePoisonRecord(t *testing.T, broker scriptedBroker, answer 
 	if c := n.count("SELECT count(*) FROM branch WHERE attempts > 0 AND (SELECT kind FROM outbox WHERE branch = branch.id AND lsn = shipped + 1) IS NOT 3"); c != 0 {
 		t.Errorf("%d others are struck", c)
 	}
-	marks, after := map[string]bool{}, false // one whose PUBACK was late is sent again
+	marks, after := map[string]bool{}, false // a set, because a mark is resent if its PUBACK is late
 	for _, p := range n.broker.Published() {
 		if strings.Contains(p.Payload, record.TypeRecordDead) {
 			marks[p.Payload] = true
@@ -116,9 +116,9 @@ func deadLettersOnlyThePoisonRecord(t *testing.T, broker scriptedBroker, answer 
 	if len(marks) != 1 || !after {
 		t.Errorf("%d marks; what came after the dead letter was sent: %v", len(marks), after)
 	}
-	// The broker has taken no message since the relay started: perhaps the node may send none.
+	// The broker has acknowledged no message since the relay started, so the node may lack permission to publish messages.
 	testkit.Eventually(t, "the message is refused", func() bool {
-		return n.count("SELECT count(*) FROM branch WHERE attempts = 0 AND hold_us > 0 AND last_error LIKE '%confirmed no message%'") == 1
+		return n.count("SELECT count(*) FROM branch WHERE attempts = 0 AND hold_us > 0 AND last_error LIKE '%acknowledged no message%'") == 1
 	})
 	n.steps("run4", "good")
 	testkit.Eventually(t, "others ship on", func() bool { return n.stats().Pending == 1 })
@@ -129,7 +129,7 @@ func deadLettersOnlyThePoisonRecord(t *testing.T, broker scriptedBroker, answer 
 	}
 }
 
-// Outages strike nobody, whatever the broker does. When it is back, everything is shipped.
+// No kind of outage counts as a failed delivery. When the broker recovers, everything is shipped.
 func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 	t.Parallel()
 	isState := func(p mqtttest.FakePublish) bool { return strings.HasSuffix(p.Topic, "/state") }
@@ -138,7 +138,7 @@ func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 	deliveries := func(n *trialNode, most int64) {
 		testkit.Eventually(n.t, "it was tried several times", func() bool { return n.count("SELECT max(deliveries) FROM branch") > most })
 	}
-	// startOutage ships an event of each run, so that strikes would count, then applies the script and adds more events.
+	// startOutage ships an event of each run, so that failed deliveries would count. It then applies the script and adds events.
 	startOutage := func(n *trialNode, o relay.Options, outage func(mqtttest.FakePublish) mqtttest.Response) {
 		n.ship(o)
 		n.awaitShipped()
@@ -162,7 +162,7 @@ func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 				n.broker.Cut()
 			}
 		},
-		"closes after a while": func(n *trialNode) { // which is less than it would take for a record
+		"closes after a while": func(n *trialNode) { // sooner than a record's PUBACK would time out
 			last := 0
 			startOutage(n, relay.Options{AckTimeout: 10 * time.Second}, func(p mqtttest.FakePublish) mqtttest.Response {
 				if p.Conn > last {
@@ -215,8 +215,9 @@ func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 					n.steps(run, "good")
 				}
 				outage(n)
-				if c := n.count("SELECT count(*) FROM dead") + n.count("SELECT count(*) FROM branch WHERE attempts > 1"); c != 0 { // one may be bad luck
-					t.Errorf("%d are struck", c)
+				// A single failed delivery can happen by chance.
+				if c := n.count("SELECT count(*) FROM dead") + n.count("SELECT count(*) FROM branch WHERE attempts > 1"); c != 0 {
+					t.Errorf("%d records are dead or have several failed deliveries", c)
 				}
 				n.broker.OnPublish(nil)
 				n.awaitShipped()

@@ -49,7 +49,7 @@ var alreadyDone = func() chan struct{} { c := make(chan struct{}); close(c); ret
 func (s *session) publishLoop(ctx context.Context) error {
 	var cursor outbox.Cursor
 	ahead := make(chan outboundBatch, 1)
-	reading := false // one batch ahead; the cursor belongs to that goroutine then
+	reading := false // a goroutine is reading the next batch and owns the cursor
 	fetch := func() {
 		s.pruneCursor(&cursor)
 		reading = true
@@ -57,7 +57,7 @@ func (s *session) publishLoop(ctx context.Context) error {
 			var d outboundBatch
 			d.err = recovering(func() (err error) {
 				d.items, err = s.r.box.Drain(ctx, "", &cursor, drainLimit)
-				d.encode(s.r.topics) // off the publishing goroutine, which limits the throughput
+				d.encode(s.r.topics) // encode here, because the publishing goroutine is the bottleneck
 				return err
 			})()
 			ahead <- d
@@ -82,13 +82,13 @@ func (s *session) publishLoop(ctx context.Context) error {
 			return batch.err
 		}
 		idle := len(batch.items) == 0
-		if tried = !tried || idle; tried { // trials alternate with ordinary batches, which go first
+		if tried = !tried || idle; tried { // trials (see probation.go) alternate with ordinary batches, which go first
 			var err error
 			if tried, err = s.runTrial(ctx, idle); err != nil || ctx.Err() != nil {
 				return err
 			}
 		}
-		if tried { // the batch is read again: a rewind may have been seen there
+		if tried { // read the batch again, because the trial may have consumed the notice of a rewind
 			cursor.Return(batch.items)
 			fetch()
 			continue
@@ -127,7 +127,7 @@ func (s *session) publishLoop(ctx context.Context) error {
 // outboundBatch is one result of Drain, encoded for publishing.
 type outboundBatch struct {
 	items    []outbox.Item
-	messages []message // of each item
+	messages []message // one per item
 	err      error
 }
 
@@ -150,22 +150,22 @@ func (d *outboundBatch) encode(topics record.Topics) {
 }
 
 // publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends or
-// a rewind has been committed, so at most the record being published escapes a rewind.
+// a rewind has been committed. At most one record, the one being published at that moment, is sent despite a rewind.
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
 	for i := range batch.items {
 		it, topic, payload := &batch.items[i], batch.messages[i].topic, batch.messages[i].payload
 		size := int64(len(payload) + len(topic))
 		if i%16 == 15 {
-			s.r.box.GiveWay() // paho and this loop hand the processor to each other, and steps would wait for it
+			s.r.box.GiveWay() // otherwise paho and this loop keep the processor between them, and steps are delayed
 		}
 		s.r.health.publisher.beat()
 		if !s.acquireWindow(ctx, size) {
 			return i, nil
 		}
-		// Acknowledging moves a mark over everything below it, so nothing may ever be left out.
+		// An acknowledgement advances the shipped mark past all lower LSNs, so a skipped record would be lost.
 		if last, ok := s.lastPublished[it.Branch]; ok && it.LSN != last+1 {
 			<-s.slots
-			return i, fmt.Errorf("record %d of branch %s does not follow record %d", it.LSN, it.Key.Branch, last)
+			return i, fmt.Errorf("record %d of branch %s is out of sequence: the previous record was %d", it.LSN, it.Key.Branch, last)
 		}
 		rewound, err := s.watch.Rewound(ctx)
 		if err != nil && ctx.Err() == nil {

@@ -18,7 +18,7 @@ import (
 	"postrider/relay"
 )
 
-// Each kind of record goes to its topic in its form.
+// Each kind of record is published to the right topic with the right encoding.
 func TestRecordsGoToTheirTopics(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -71,15 +71,15 @@ func windowBounds(t *testing.T, window int) {
 	n.awaitShipped()
 }
 
-// A batch that is read ahead and fails, just when a rewind has passed, is neither sent nor acknowledged: the records that
-// the failed read had gone over come again.
+// If reading ahead fails just after a rewind, that batch is neither sent nor acknowledged. The records that the failed read
+// had passed are read again.
 func TestFailedReadAheadLosesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, keys := newNode(t), someRuns(1, 20)
 		n.feed(keys, 40, "go")
 		n.awaitStatus(keys, "idle")
-		// The chain of a branch in the middle of the second batch is broken.
+		// Break the prev_id chain of a branch in the middle of the second batch.
 		id := n.count("SELECT o.id FROM outbox o WHERE o.lsn = 40 AND o.branch = (SELECT id FROM branch ORDER BY backlog_id LIMIT 1 OFFSET 11)")
 		prev := n.count(fmt.Sprintf("SELECT prev_id FROM outbox WHERE id = %d", id))
 		n.write("UPDATE outbox SET prev_id = NULL WHERE id = ?", id)
@@ -114,7 +114,7 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 	})
 }
 
-// An order to a device must not arrive two days late: an expired message is counted and not sent, and what follows is.
+// An instruction to a device must not arrive days late. An expired message is counted but not sent, and later records are sent.
 func TestExpiredMessageIsNotSent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestExpiredMessageIsNotSent(t *testing.T) {
 	})
 }
 
-// Whether a message has expired is decided when it is published, not when it is read: it may have waited for a place.
+// Expiry is checked when a message is published, not when it is read, because it may have waited for room in the window.
 func TestMessageThatExpiresOnItsWayIsNotSent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -153,7 +153,7 @@ func TestMessageThatExpiresOnItsWayIsNotSent(t *testing.T) {
 			if topic == "plant/lamp/set" {
 				t.Error("a message is sent after its time")
 			}
-			<-time.After(soon) // it was committed before, so its time is over
+			<-time.After(soon) // the message was committed earlier, so it has expired after this wait
 			return nil
 		})
 		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
@@ -164,20 +164,20 @@ func TestMessageThatExpiresOnItsWayIsNotSent(t *testing.T) {
 	})
 }
 
-// The first record of a new run waits for no backlog, be it large or held: at most two batches go before it.
+// The first record of a new run does not wait for a large or held backlog: at most two batches are published before it.
 func TestNewRunShipsWithinTwoBatches(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNodeWith(t, bulkStep)
 		old := []runKey{{"t", "held"}}
-		for i := range 30 { // they take longer in turn than two batches
+		for i := range 30 { // one round over these runs takes more than two batches
 			old = append(old, runKey{"t", fmt.Sprint("run", i)})
 		}
 		n.feed(old, 1, "go")
 		n.awaitStatus(old, "idle")
 		n.write("UPDATE branch SET hold_us = ? WHERE run = (SELECT id FROM run WHERE name = 'held')", n.store.SteadyUS()+time.Hour.Microseconds())
 		const batch, begins = 512, 100
-		var first atomic.Int64 // record of the new run
+		var first atomic.Int64 // position of the new run's first record
 		conn := newFakeConn(func(i int, topic string, _ []byte) error {
 			if i == begins {
 				n.feed([]runKey{{"t", "new"}}, 1, "go")
@@ -196,7 +196,8 @@ func TestNewRunShipsWithinTwoBatches(t *testing.T) {
 	})
 }
 
-// A record that a rewind withheld in its own row, as a handed-over input is, is not sent, and the mark passes over it.
+// A record that a rewind withheld individually, as it does with a handed-over input, is not sent. The shipped mark advances
+// past it.
 func TestWithheldRecordIsPassedOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -44,7 +44,8 @@ func (r receipts) add(s commandSource, outcome record.Outcome) {
 	m.Items = append(m.Items, record.ReceiptItem{Tenant: s.key.Tenant, Run: s.key.Run, Branch: s.key.Branch, Ranges: [][2]int64{{s.lsn, s.lsn}}, Outcome: outcome})
 }
 
-// sendReceipts reports the outcomes to the sending nodes. If a receipt is lost, the sender retries and gets another.
+// sendReceipts reports the outcomes to the sending nodes. If a receipt is lost, the sender retries the command and gets a
+// new receipt.
 func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from []commandSource, outcomes []record.Outcome) error {
 	all := receipts{}
 	for i, o := range outcomes {
@@ -67,7 +68,7 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 }
 
 // applyControl applies a receipt or another node's state. A node in a new epoch may have lost commands that it sent
-// receipts for, so these are queued again.
+// receipts for, so those commands are queued again.
 func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload []byte) {
 	var err error
 	switch topic.Kind {
@@ -86,10 +87,10 @@ func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload
 			v.peerEpochs[b.Node] = b.Epoch
 		}
 		if again > 0 {
-			v.log.Info("a node began a new life: its commands are sent again", "receiver", b.Node, "epoch", b.Epoch, "commands", again)
+			v.log.Info("receiving node started a new epoch; resending its commands", "receiver", b.Node, "epoch", b.Epoch, "commands", again)
 		}
 	}
 	if err != nil && v.throttle.Allow("receipt") {
-		v.log.Warn("what a node says of this one's commands is not taken in; they are sent again", "from", topic.Node, "err", err)
+		v.log.Warn("receipt or node state could not be applied; unreceipted commands will be resent", "from", topic.Node, "err", err)
 	}
 }

@@ -50,7 +50,7 @@ func (p *peer) awaitReceipts() {
 	})
 }
 
-// orders sends each input on, as a command for a node named hq.
+// orders forwards each input as a command to the node named hq.
 var orders = map[string]agent.Agent{"shop": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 	return agent.Effects{Commands: []agent.Command{{Agent: s.Input.Type + "@hq", Run: "r", Type: "order", Data: s.Input.Data}}}, nil
 })}
@@ -66,8 +66,8 @@ func (p *peer) order(agent string, n int) {
 	p.awaitCount(0, "SELECT count(*) FROM branch WHERE shipped < exportable")
 }
 
-// A command that the broker has confirmed and dropped is sent again until its receiver has said what became of it, and counts
-// there once; also when the receipts are dropped.
+// A command that the broker acknowledged and then dropped is resent until its receipt arrives. The receiving node counts it
+// once, even if receipts are dropped too.
 func TestCommandsAreSentAgainUntilTheirReceipt(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
@@ -101,8 +101,8 @@ func TestCommandsAreSentAgainUntilTheirReceipt(t *testing.T) {
 	}
 }
 
-// A receiver that was restored from a backup has forgotten what it gave receipts for: it gets all of that again, and counts what
-// the backup had not.
+// A node that was restored from a backup has lost commands that it sent receipts for. The sender resends all of them, and
+// the node counts only those that the backup lacks.
 func TestRestoredReceiverGetsTheCommandsAgain(t *testing.T) {
 	t.Parallel()
 	b, dir := startBroker(t), t.TempDir()

@@ -16,30 +16,37 @@ import (
 	"postrider/outbox"
 )
 
-// Receive takes inputs in, all or none, and says what became of each. After nil they are durable and may be acknowledged;
-// an error is for what may succeed later: what can be no input is a dead letter.
+// Receive stores a batch of inputs atomically and returns the outcome of each. If it returns a nil error, the inputs are
+// durable and their messages may be acknowledged. It must return an error only if a retry may succeed. An invalid input is
+// not an error: it is stored as a dead letter.
 type Receive func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error)
 
-// ReceiverOptions of NewReceiver; the zero value works.
+// ReceiverOptions configures a Receiver. The zero value is valid.
 type ReceiverOptions struct {
-	KeepFor    time.Duration // how long a failing commit is retried before reconnecting; 0: 10 min
-	BackoffMin time.Duration // between sessions; 0: 0.2 s
-	BackoffMax time.Duration // 0: 30 s
-	Grace      time.Duration // at shutdown, for the commit in flight; 0: 1 s
-	Session    string        // tells apart, in the database, the kept sessions of several client ids at one broker
-	Logger     *slog.Logger
-	Metrics    prometheus.Registerer // nil: none
-	Birth      *Birth                // the Relay's; nil: inputs are taken in whatever other copies of the database there are
+	KeepFor    time.Duration // how long a failing commit is retried before reconnecting; default 10 min
+	BackoffMin time.Duration // initial backoff between connections; default 200 ms
+	BackoffMax time.Duration // maximum backoff between connections; default 30 s
+	Grace      time.Duration // how long shutdown waits for the commit in flight; default 1 s
+	// Session names the persistent MQTT session in the database. It keeps the subscriptions of different client IDs at the
+	// same broker separate.
+	Session string
+	Logger  *slog.Logger          // nil discards the log
+	Metrics prometheus.Registerer // nil leaves the metrics unregistered
+	// Birth is the Relay's Birth. The receiver does not connect while Birth reports a newer copy of the database. If Birth is
+	// nil, the receiver accepts inputs regardless of other copies.
+	Birth *Birth
 }
 
-// Receiver takes inputs from a broker. It has a connection and a kept session of its own: a client id that publishes as well
-// would lose messages. A message is acknowledged after its input is committed, in the order of arrival; until then the
-// broker keeps it and sends it again. A Relay runs it while it holds the lock of the database, beside its sessions: one
-// failing does not stop the other.
+// Receiver receives inputs from a broker. It acknowledges messages in order of arrival, each only after its input has been
+// committed. Until then, the broker keeps the message and redelivers it on the next connection.
 //
-// It subscribes when the broker has no session, or one that perhaps does not have all of its filters: then retained messages
-// come again. A broker that is away is no reason; one that ends a connection instead of answering the CONNECT is, since it
-// may have made an empty session of it.
+// The receiver has its own connection and a persistent MQTT session. It cannot share the publisher's client ID, because the
+// publisher's clean session would discard the queued messages. A Relay runs the receiver while it holds the relay lock.
+// Receiving and publishing are independent: a failure of one does not stop the other.
+//
+// Subscribing makes the broker redeliver retained messages, so the receiver subscribes only if the broker has no session or
+// the session may lack some of the filters. An unreachable broker does not cause a new subscription. A connection that ends
+// before the CONNECT is answered does, because the broker may have created an empty session.
 type Receiver struct {
 	box           *outbox.Outbox
 	ingress       *record.Ingress
@@ -52,7 +59,7 @@ type Receiver struct {
 	staleFilters  []string                                 // no longer configured, but possibly still in the broker's session
 	filtersLoaded bool                                     // staleFilters has been read from the database
 	onSync        func(topic record.Topic, payload []byte) // passes a fold's request to the Relay
-	peerEpochs    map[string]int64                         // by node name
+	peerEpochs    map[string]int64                         // last known epoch of each node, by name
 	throttle      retry.Throttle
 	health        receiverHealth
 
@@ -61,11 +68,11 @@ type Receiver struct {
 	unmatched prometheus.Counter
 }
 
-// NewReceiver returns a receiver of what comes on the topics of ingress, which Check has passed. The broker's client id must
-// be no publisher's.
+// NewReceiver returns a receiver that subscribes to the topics of ingress and passes the inputs to receive. ingress must
+// have passed its Check method. The client ID in broker must differ from that of every publisher.
 func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
 	if o.KeepFor == 0 {
-		o.KeepFor = 10 * time.Minute // each new connection has the broker send again what it is owed
+		o.KeepFor = 10 * time.Minute // long, because each reconnect makes the broker redeliver all unacknowledged messages
 	}
 	if o.BackoffMin == 0 {
 		o.BackoffMin = 200 * time.Millisecond
@@ -80,7 +87,7 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	host := ""
-	if u, err := mqtt.ParseBroker(broker.Broker); err == nil { // else no session ever comes about
+	if u, err := mqtt.ParseBroker(broker.Broker); err == nil { // with an invalid URL, the receiver never connects anyway
 		host = strings.TrimSpace(u.Host + " " + o.Session)
 	}
 	v := &Receiver{
@@ -92,10 +99,11 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 			Buffer:      inboundBuffer,
 		},
 		peerEpochs: map[string]int64{},
-		connected:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected", Help: "1 while inputs are subscribed at the broker."}),
+		connected: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected",
+			Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0."}),
 		messages: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "postrider_inbound_messages_total",
-			Help: "Inputs made of messages, once for each agent that gets one, by what became of them; unmatched: of none, the message was dropped.",
+			Help: "Inputs received over MQTT, one per message and target agent, by outcome; unmatched counts dropped messages.",
 		}, []string{"outcome"}),
 	}
 	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
@@ -112,7 +120,7 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 	return v
 }
 
-// run keeps one session at a time until ctx ends, whatever goes wrong in it.
+// run runs one session at a time until ctx is done. After any error or panic, it reconnects with backoff.
 func (v *Receiver) run(ctx context.Context) {
 	v.health.setRunning(true)
 	defer v.health.setRunning(false)
@@ -132,11 +140,12 @@ func (v *Receiver) run(ctx context.Context) {
 		delay := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
 		v.health.ended(err, progress, delay)
 		if reason := restartReason(err); v.throttle.Allow(reason) {
-			level := slog.LevelWarn // brokers come back
+			level := slog.LevelWarn // a broker outage usually resolves itself
 			if errors.Is(err, errPanic) || errors.Is(err, errStore) {
 				level = slog.LevelError
 			}
-			v.log.Log(ctx, level, "inputs are not received; they wait at the broker", "reason", reason, "err", err, "next_in", delay.Round(time.Millisecond))
+			v.log.Log(ctx, level, "cannot receive inputs; they wait at the broker",
+				"reason", reason, "err", err, "next_in", delay.Round(time.Millisecond))
 		}
 		retry.Sleep(ctx, delay)
 	}
@@ -158,7 +167,8 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	}
 	resume := v.sub.Resume
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
-	if refused := (*mqtt.RefusedError)(nil); resume && errors.As(err, &refused) { // the broker looked at no session
+	// A refused CONNECT leaves the broker's session unchanged, so the session can still be resumed.
+	if refused := (*mqtt.RefusedError)(nil); resume && errors.As(err, &refused) {
 		v.sub.Resume = true
 		return errors.Join(err, v.recordSubscribed(ctx))
 	}
@@ -166,7 +176,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		return err
 	}
 	defer conn.Close()
-	// Without the SUBACK nobody knows what the session has, and the next connection subscribes again.
+	// Without a SUBACK, the session's filters are unknown, so the next connection must subscribe again.
 	defer func() { v.sub.Resume = conn.Confirmed() }()
 	v.connected.Set(1)
 	defer v.connected.Set(0)
@@ -179,9 +189,9 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		}
 	}
 	if resume && !conn.SessionPresent() && v.throttle.Allow("session lost") {
-		v.log.Warn("the broker did not keep the session of this node's inputs; what was sent meanwhile is lost")
+		v.log.Warn("the broker lost the node's persistent session; inputs sent while it was disconnected are lost")
 	}
-	v.log.Info("inputs are subscribed", "client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
+	v.log.Info("subscribed to inputs", "client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
 
 	var g run.Group
 	{ // consumer
@@ -201,7 +211,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	return g.Run()
 }
 
-// recordSubscribed stores that the broker's session has all filters. It ignores cancellation, because otherwise the next
+// recordSubscribed records that the broker's session has all filters. It ignores cancellation, because otherwise the next
 // process would subscribe again.
 func (v *Receiver) recordSubscribed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
@@ -221,7 +231,7 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 	if err := v.box.Unsubscribed(ctx, v.sessionKey, v.staleFilters); err != nil {
 		return err
 	}
-	v.log.Info("subscriptions are dropped", "filters", len(v.staleFilters))
+	v.log.Info("removed subscriptions that are no longer configured", "filters", len(v.staleFilters))
 	v.staleFilters = nil
 	return nil
 }

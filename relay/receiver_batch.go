@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	inboundBuffer    = 128     // messages between network and commit; each may be as large as the broker lets through
-	maxBatchMessages = 256     // per commit
-	maxBatchBytes    = 8 << 20 // of payload per commit; the last message may exceed it
+	inboundBuffer    = 128     // messages buffered before the commit; only the broker limits the size of each
+	maxBatchMessages = 256     // messages per commit
+	maxBatchBytes    = 8 << 20 // payload bytes per commit; the last message may exceed the limit
 )
 
 // storeBackoff spaces the retries of a database write that may succeed later.
@@ -28,7 +28,7 @@ var errStore = errors.New("inputs cannot be stored")
 func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress *bool) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	var next inboundBatch // arrived while the previous commit was being retried
+	var next inboundBatch // messages that arrived while the previous commit was being retried
 	for {
 		b := next
 		next = inboundBatch{}
@@ -93,10 +93,10 @@ func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 		}
 	}
 	in := v.ingress.Decode(m.Topic, m.Payload, m.Retained)
-	if len(in) == 0 { // of a filter that another configuration left behind
+	if len(in) == 0 { // the message matched only a filter left over from an earlier configuration
 		v.unmatched.Inc()
 		if v.throttle.Allow("unmatched") {
-			v.log.Warn("a message came on a topic that nobody subscribed to; it is dropped", "topic", truncate(m.Topic))
+			v.log.Warn("dropped a message that matches no configured subscription", "topic", truncate(m.Topic))
 		}
 	}
 	b.inputs = append(b.inputs, in...)
@@ -129,10 +129,11 @@ func (b *inboundBatch) fill(v *Receiver, c <-chan mqtt.Message) {
 	}
 }
 
-// commit calls Receive until it succeeds, at most for KeepFor, since a lock or a full disk may be temporary. When ctx
-// ends, the call in flight gets Grace to finish, because raw inputs that are committed but not acknowledged are
-// duplicated. Between retries, sync requests and control messages are still handled, and new inputs go into next until it
-// is full.
+// commit retries Receive for up to KeepFor, because a locked database or a full disk may be temporary. Between retries,
+// sync requests and control messages are still handled, and new inputs are added to next until it is full.
+//
+// When ctx ends, the call in flight gets Grace to finish. An input that is committed but not acknowledged is redelivered,
+// and an input without an ID would then be stored twice.
 func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []record.Inbound, next *inboundBatch) error {
 	commitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -155,7 +156,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 				v.messages.WithLabelValues(string(o)).Inc()
 			}
 			if err := v.sendReceipts(commitCtx, conn, from, outcomes); err != nil && v.throttle.Allow("say") {
-				v.log.Warn("senders are not told what became of their commands; they will send them again", "err", err)
+				v.log.Warn("receipts could not be sent; the senders will resend their commands", "err", err)
 			}
 			return nil
 		}
@@ -167,7 +168,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 			return fmt.Errorf("%w: %w", errStore, err)
 		}
 		if v.throttle.Allow("store") {
-			v.log.Warn("inputs cannot be stored; they are kept and tried again", "inputs", len(in), "err", err)
+			v.log.Warn("inputs cannot be stored; will retry", "inputs", len(in), "err", err)
 		}
 		retryTimer := time.After(storeBackoff.Limit(failures))
 		for retryDue := false; !retryDue; {

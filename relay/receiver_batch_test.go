@@ -10,13 +10,13 @@ import (
 	"postrider/internal/record"
 )
 
-// A batch of the largest messages must not take all memory, and one of small ones no commit too long.
+// Batches are limited in bytes to bound memory use, and in messages to bound the duration of a commit.
 func TestBatchesAreBounded(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		messages int
-		bytes    int // of each
+		bytes    int // per message
 		taken    int
 	}{
 		{"large", 40, 1 << 20, maxBatchBytes >> 20},

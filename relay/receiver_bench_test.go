@@ -22,14 +22,14 @@ import (
 )
 
 const (
-	inboundInputs  = 8192 // of a round
+	inboundInputs  = 8192 // per round
 	inboundClients = 64
 )
 
-// BenchmarkInbound compares inputs that come over MQTT, from one sender with a window of 1024 to the commit of the last,
-// with the same ones handed to executor.Submit by 64 at once, each of which waits for its answer: what the writer alone can
-// do. Broker, sender and receiver are in one process. The two take turns, on one store, for runs that exist; ratio is the
-// median of the rounds' ratios.
+// BenchmarkInbound compares two ways to store the same inputs. In the first, one sender publishes them over MQTT with a
+// window of 1024, timed until the last commit. In the second, 64 goroutines call executor.Submit and each waits for its
+// result, which shows the capacity of the database writer alone. The broker, sender and receiver run in one process. The two
+// methods alternate on one store, with existing runs. The ratio metric is the median of the per-round ratios.
 func BenchmarkInbound(b *testing.B) {
 	broker, err := devbroker.Start("127.0.0.1:0", nil)
 	if err != nil {
@@ -38,7 +38,7 @@ func BenchmarkInbound(b *testing.B) {
 	b.Cleanup(broker.Close)
 	const benchRounds, benchWindow, benchBranches, dataSize = 5, 1024, 100, 300
 	n := benchtest.Backlog(b, benchBranches, 2*benchBranches, sqlite.Options{})
-	for i := range inboundClients { // the runs are made before the clock runs
+	for i := range inboundClients { // create the runs before timing starts
 		if _, err := executor.Submit(b.Context(), n.Store, executor.Input{Tenant: "default", Agent: "a", Run: fmt.Sprint("in-", i), Type: "order", Source: "bench", Data: []byte("null")}); err != nil {
 			b.Fatal(err)
 		}
@@ -77,7 +77,7 @@ func BenchmarkInbound(b *testing.B) {
 		next++
 		return fmt.Appendf(nil, `{"specversion":"1.0","id":"order-%d","source":"/shop","type":"order","torun":"in-%d","data":%s}`, next, next%inboundClients, data)
 	}
-	for connected := false; !connected; { // what is published before reaches nobody
+	for connected := false; !connected; { // messages published before the receiver subscribes are lost
 		sender.Publish(topic, false, event())
 		select {
 		case <-stored:
@@ -135,7 +135,7 @@ func BenchmarkInbound(b *testing.B) {
 	var ours, bares time.Duration
 	var ratios []float64
 	b.ReportAllocs()
-	for b.Loop() { // an iteration is all rounds, whatever -benchtime says
+	for b.Loop() { // one iteration runs all rounds, regardless of -benchtime
 		for range benchRounds {
 			o, s := overMQTT(), bare()
 			ratios = append(ratios, s.Seconds()/o.Seconds())

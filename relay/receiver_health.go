@@ -55,28 +55,29 @@ func (c *receiverHealth) ended(err error, progress bool, delay time.Duration) {
 	})
 }
 
-// Health says in one line why inputs do not come in, "" if they do, and fails when the receiver itself does not go on. A
-// broker that is away and a database that takes nothing are trouble and no failure: the inputs wait at the broker.
+// Health reports the state of the receiver. trouble is one line that explains why inputs are not being received, or empty
+// if they are. err is non-nil only if the receiver has stalled. An unreachable broker or a database that rejects writes is
+// reported as trouble, not as an error, because the inputs wait at the broker.
 func (v *Receiver) Health() (trouble string, err error) {
 	v.health.mu.Lock()
 	defer v.health.mu.Unlock()
 	line := func(what string, since time.Time, err error) string {
-		cause, _, _ := strings.Cut(err.Error(), "\n") // a panic has its stack behind it
+		cause, _, _ := strings.Cut(err.Error(), "\n") // omit the stack trace of a panic
 		return fmt.Sprintf("%s since %s: %s", what, since.UTC().Format(time.RFC3339), truncate(cause))
 	}
 	switch idle := v.health.loop.age(); {
 	case !v.health.running:
-		return "not subscribed: this process does not hold the lock of the relay", nil
+		return "not subscribed: this process does not hold the relay lock", nil
 	case idle > stallTimeout:
-		return "", fmt.Errorf("the receiver did nothing for %s", idle.Round(time.Second))
+		return "", fmt.Errorf("the receiver has been stalled for %s", idle.Round(time.Second))
 	case v.health.commitErr != nil:
 		return line("inputs cannot be stored", v.health.since, v.health.commitErr), nil
 	case v.health.subscribed && errors.Is(v.health.lastErr, errStore):
-		return line("no input was stored", v.health.since, v.health.lastErr), nil
+		return line("no input stored", v.health.since, v.health.lastErr), nil
 	case v.health.subscribed:
 		return "", nil
 	case v.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}
-	return line("not subscribed", v.health.since, v.health.lastErr) + "; next try " + v.health.retryAt.UTC().Format(time.RFC3339), nil
+	return line("not subscribed", v.health.since, v.health.lastErr) + "; next retry at " + v.health.retryAt.UTC().Format(time.RFC3339), nil
 }

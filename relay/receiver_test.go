@@ -33,7 +33,7 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 	send := newPublisher(t, b.URL())
 	send(nodeTopic, orderEvent(1))
 	testkit.Receive(t, "a commit starts", committing)
-	// A second message goes all the way while the first is being committed.
+	// A second message is delivered while the first is being committed.
 	proxy.Await("the first message", func(c mqtttest.Counts) bool { return c.Delivered == 1 })
 	send(nodeTopic, orderEvent(2))
 	proxy.Await("the second message", func(c mqtttest.Counts) bool { return c.Delivered == 2 })
@@ -48,7 +48,7 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 	d.await(t, "1", "2")
 }
 
-// What was committed and not acknowledged comes again, and is offered again.
+// A message that was committed but not acknowledged is redelivered and passed to Receive again.
 func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
@@ -67,7 +67,8 @@ func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 	d.await(t, "1", "1")
 }
 
-// A database that takes nothing: what came is kept and tried again on the same connection, then on others.
+// While the database rejects writes, the receiver keeps the messages and retries, first on the same connection and then on
+// new connections.
 func TestFailedCommitIsRetried(t *testing.T) {
 	t.Parallel()
 	for name, cause := range map[string]error{"locked": sqlite.ErrBusy, "full": sqlite.ErrFull} {
@@ -165,7 +166,7 @@ func TestAcknowledgementsAreInOrder(t *testing.T) {
 	d.await(t, want...)
 }
 
-// What is wrong never holds up what is right, and all of it is counted. With the executor behind it.
+// Invalid messages never block valid ones, and all outcomes are counted. This test uses the real executor.
 func TestMalformedNeverBlocks(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
@@ -181,7 +182,7 @@ func TestMalformedNeverBlocks(t *testing.T) {
 	send := newPublisher(t, b.URL())
 	send(nodeTopic, orderEvent(1), "garbage", orderEvent(1), strings.Replace(orderEvent(1), `"data":1`, `"data":2`, 1), strings.Replace(orderEvent(9), "counter", "nobody", 1), orderEvent(2))
 	send(agentTopic, "\xff\x00", strings.Repeat("x", 10<<20), orderEvent(3))
-	send("plant/a b/temp", "1") // no run of that name, and a good one for the other rule
+	send("plant/a b/temp", "1") // an invalid run name for the first rule, but valid for the second rule
 	send("plant/a/temp", "2")
 	proxy.Await("all PUBACKs", func(c mqtttest.Counts) bool { return c.ClientPubacks == 11 })
 	got := map[string]float64{}
@@ -196,7 +197,7 @@ func TestMalformedNeverBlocks(t *testing.T) {
 			}
 		}
 	}
-	// stored: 1, 2, the bytes, 3, one of the first plant message, two of the second
+	// stored: events 1 and 2, the binary payload, event 3, one input from the first plant message and two from the second
 	want := map[string]float64{"stored": 7, "duplicate": 1, "conflict": 1, "dead": 4, "unmatched": 0}
 	for outcome, n := range want {
 		if got[outcome] != n {
@@ -236,7 +237,7 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 	})
 }
 
-// Only the process that ships receives.
+// Only the process that holds the relay lock receives inputs.
 func TestReceiverRunsWhereTheLockIs(t *testing.T) {
 	t.Parallel()
 	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
@@ -248,7 +249,7 @@ func TestReceiverRunsWhereTheLockIs(t *testing.T) {
 	waits := newRelay(db.box, b.URL(), nil, relay.Options{Receiver: second})
 	db.runRelay(waits)
 	testkit.Eventually(t, "the second relay waits", func() bool { trouble, _ := waits.Health(); return strings.HasPrefix(trouble, "another relay") })
-	awaitTrouble(t, second, "does not hold the lock")
+	awaitTrouble(t, second, "does not hold the relay lock")
 	newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
 	d.await(t, "1")
 	if n := proxy.Counts().Connections; n != 0 {
@@ -256,7 +257,7 @@ func TestReceiverRunsWhereTheLockIs(t *testing.T) {
 	}
 	stop()
 	awaitHealthy(t, second)
-	awaitTrouble(t, first, "does not hold the lock")
+	awaitTrouble(t, first, "does not hold the relay lock")
 }
 
 // Shutdown waits for the commit in flight and acknowledges it, but only for the grace period.
@@ -297,7 +298,7 @@ func TestShutdownDuringACommit(t *testing.T) {
 	awaitHealthy(t, v)
 	send(nodeTopic, orderEvent(2))
 	testkit.Receive(t, "a commit starts", committing)
-	stop() // fails the test when it does not end
+	stop() // fails the test if the receiver does not exit
 	if n := proxy.Counts().ClientPubacks; n != 1 {
 		t.Errorf("%d PUBACKs, one input was committed", n)
 	}
@@ -318,6 +319,6 @@ func TestControlMessagesAreAppliedWhileCommitsFail(t *testing.T) {
 	awaitTrouble(t, v, sqlite.ErrFull.Error())
 	send(record.Topics{Root: root}.Receipts(nodeName), "no receipt")
 	testkit.Eventually(t, "it is heard", func() bool {
-		return strings.Contains(log.String(), "what a node says of this one's commands is not taken in")
+		return strings.Contains(log.String(), "receipt or node state could not be applied")
 	})
 }

@@ -1,9 +1,3 @@
-// Package relay ships committed records from the outbox to the broker, at least once and in order. Run supervises one
-// session at a time: it ends on any error or panic and starts again after a delay, and nothing of that reaches the
-// executor, which only calls Notify. A session is one connection: it drains the outbox, publishes within a window, and
-// moves the shipped marks only for records whose PUBACK came on this very connection. The outbox is the only queue, the
-// supervisor the only reconnector. Exclusion is an OS lock on a file beside the database; every write names the fence of
-// the session's lease, so that a stale relay changes nothing.
 package relay
 
 import (
@@ -19,36 +13,45 @@ import (
 	"postrider/outbox"
 )
 
-// Conn is one connection to a broker. *mqtt.Client is one; tests have others.
+// Conn is one connection to a broker. *mqtt.Client implements it, and tests use fakes.
 type Conn interface {
-	// Publish sends at QoS 1 and does not wait for the PUBACK. The payload belongs to the connection until then.
+	// Publish sends a message at QoS 1 without waiting for the PUBACK. The connection owns the payload until the PUBACK
+	// arrives.
 	Publish(topic string, retain bool, payload []byte) mqtt.Delivery
-	Lost() <-chan struct{} // closed when the connection is gone
-	Err() error            // why
-	Close()                // orderly and bounded
-	Kill()                 // at once
+	// Lost returns a channel that is closed when the connection has ended.
+	Lost() <-chan struct{}
+	// Err returns the reason why the connection ended, or nil while it is open.
+	Err() error
+	// Close disconnects gracefully, within a limited time.
+	Close()
+	// Kill closes the connection immediately.
+	Kill()
 }
 
-// Options of New; the zero value works.
+// Options configures a Relay. The zero value is valid.
 type Options struct {
-	Window     int           // records in flight; 0: outbox.Window
-	AckBatch   int           // records per acknowledging transaction; 0: outbox.Window
-	Poll       time.Duration // how often the outbox is looked at without a Notify; 0: 200 ms
-	BackoffMin time.Duration // between sessions; 0: 0.2 s
-	BackoffMax time.Duration // 0: 30 s
-	AckTimeout time.Duration // without any PUBACK, at least; 0: 3 s
-	Grace      time.Duration // at the end, for PUBACKs of what is in flight; 0: 1 s
-	HoldPoison bool          // a record that drives the broker away waits until an operator drops it; false: it dies
-	// ReceiptTimeout is after how long without a receipt a command is shown as unreceipted; 0: 24 h.
+	Window     int           // maximum number of records in flight; default outbox.Window
+	AckBatch   int           // maximum number of records acknowledged in one transaction; default outbox.Window
+	Poll       time.Duration // interval at which the outbox is polled without a Notify; default 200 ms
+	BackoffMin time.Duration // initial backoff between sessions; default 200 ms
+	BackoffMax time.Duration // maximum backoff between sessions; default 30 s
+	AckTimeout time.Duration // time without any PUBACK that ends a session, extended on slow links; default 3 s
+	Grace      time.Duration // how long a stopping session waits for outstanding PUBACKs; default 1 s
+	// HoldPoison keeps a poison record pending, and its branch blocked, until an operator drops the record. By default, the
+	// record becomes a dead letter after three failed deliveries.
+	HoldPoison bool
+	// ReceiptTimeout is how long a command may go without a receipt before it is reported as unreceipted. The default is 24 h.
 	ReceiptTimeout time.Duration
-	Logger         *slog.Logger
-	Metrics        prometheus.Registerer // nil: none
-	Forward        Forward               // nil: nothing is forwarded
-	Receiver       *Receiver             // runs while Run holds the lock; nil: nothing is received
-	Birth          *Birth                // nil: nobody is told of the node, and no copy of its database is noticed
+	Logger         *slog.Logger          // nil discards the log
+	Metrics        prometheus.Registerer // nil leaves the metrics unregistered
+	Forward        Forward               // supplies the inputs of best-effort routes; nil disables forwarding
+	Receiver       *Receiver             // runs while Run holds the lock; nil disables receiving, resends and command retries
+	// Birth publishes the node's state and detects copies of its database. If it is nil, the relay does neither. It then
+	// also has no probe, so it never dead-letters a poison record.
+	Birth *Birth
 }
 
-// Relay is the relay of one database.
+// Relay publishes the outbox of one database to a broker.
 type Relay struct {
 	box        *outbox.Outbox
 	topics     record.Topics
@@ -57,20 +60,21 @@ type Relay struct {
 	log        *slog.Logger
 	metrics    *metrics
 	wake       chan struct{}
-	ackTimeout time.Duration   // doubles with every session that timed out without progress
-	unacked    map[int64]int64 // per branch, the highest LSN that ended sessions published and did not see acknowledged
+	ackTimeout time.Duration   // current PUBACK timeout; doubles after each session that times out without progress
+	unacked    map[int64]int64 // per branch, the highest LSN that earlier sessions published but did not acknowledge
 	probation  probation
 	throttle   retry.Throttle
 	forward    forwardState
 	health     relayHealth
 
-	syncRequests    chan syncRequest // not answered yet
-	resendPause     cooldown         // no resends or command retries after one lost the connection, so that live records get through
+	syncRequests    chan syncRequest // requests from folds that await a reply
+	resendPause     cooldown         // pauses resends and command retries after a disconnect during one, so live records ship
 	headsPause      cooldown         // no heads are sent after the broker rejected some
 	isolateCommands cooldown         // commands are retried one at a time after the broker rejected a burst
 }
 
-// New returns a relay that ships box's records over connections made by dial, while it keeps other relays away.
+// New returns a relay that publishes the records in box. The relay calls dial once per session to connect to the broker.
+// New does no I/O; call Run to start the relay.
 func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (Conn, error), o Options) *Relay {
 	if o.Window == 0 {
 		o.Window = outbox.Window
@@ -108,8 +112,8 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 	return r
 }
 
-// Notify has the relay look at the outbox, and at what is to be forwarded, now. It does no I/O, never blocks, and may be
-// lost: the poll alone suffices.
+// Notify wakes the relay to check for new records and for inputs to forward. It does no I/O and never blocks. It only
+// reduces latency: the relay also polls, so a missed call loses nothing.
 func (r *Relay) Notify() {
 	for _, wake := range [...]chan struct{}{r.wake, r.forward.wake} {
 		select {

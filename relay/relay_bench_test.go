@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // as it comes, it is the yardstick
+	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // the unwrapped client is the baseline
 
 	"postrider/agent"
 	"postrider/internal/bench"
@@ -23,8 +23,8 @@ func benchRelay(n *bench.Node, broker string) *relay.Relay {
 	return n.Relay(mqtt.Options{Broker: broker, ClientID: "bench"}, record.Topics{}, relay.Options{})
 }
 
-// BenchmarkBarRelay has the relay drain 1,000,000 pending records of 1,000 branches into mosquitto, to which nobody is subscribed.
-// Its clock runs from its start, and what counts is acknowledged in the outbox.
+// BenchmarkBarRelay measures the relay shipping 1,000,000 pending records of 1,000 branches to Mosquitto, with no subscribers.
+// Timing starts when the relay starts, and a record counts once it is acknowledged in the outbox.
 func BenchmarkBarRelay(b *testing.B) {
 	const pending = 1_000_000
 	broker := benchtest.Mosquitto(b)
@@ -39,7 +39,7 @@ func BenchmarkBarRelay(b *testing.B) {
 			return rate
 		}
 	}
-	b.Run("stock", func(b *testing.B) { // all of them
+	b.Run("stock", func(b *testing.B) { // ships the whole backlog
 		benchtest.Compare(b, 3, "records/s", drain(b, 10*time.Minute), func() float64 { return stock(b, broker, items, pending) })
 	})
 	b.Run("naive", func(b *testing.B) {
@@ -61,11 +61,11 @@ func BenchmarkBarRelay(b *testing.B) {
 			return drain(b, long)()
 		}, drain(b, long))
 		b.ReportMetric(half, "steps/s")
-		b.ReportMetric(least, "pace-kept") // in the worst round: the relay must not be fast because the steps are not
+		b.ReportMetric(least, "pace-kept") // worst round; shows whether the relay's speed came at the expense of the steps
 	})
 }
 
-// paced takes so many steps a second, evenly.
+// paced returns an agent that takes rate steps per second, evenly spaced.
 func paced(rate float64) agent.Func {
 	var taken atomic.Int64
 	begin := time.Now()
@@ -75,11 +75,12 @@ func paced(rate float64) agent.Func {
 	}
 }
 
-// BenchmarkBarLatency is the 99th percentile of the time from sending an input to the commit of its step, up to 500 or 100 times a second,
-// beside a relay in trouble or at full speed, and beside one that has nothing but these steps' records to ship.
+// BenchmarkBarLatency measures the 99th percentile of the time from sending an input to the commit of its step, at up to 500
+// or 100 inputs per second. It compares a relay that is failing or shipping a backlog at full speed with a relay that ships
+// only the records of these steps.
 func BenchmarkBarLatency(b *testing.B) {
 	const often = 2 * time.Millisecond
-	const long, pending = 4 * time.Second, 1_000_000 // in that time a hanging broker is given up, and tried again
+	const long, pending = 4 * time.Second, 1_000_000 // long enough for the relay to time out on a hanging broker and reconnect
 	broker := benchtest.Mosquitto(b)
 	p99 := func(b *testing.B, n *bench.Node, broker string, every time.Duration) (ms float64, sent int) {
 		r := benchRelay(n, broker)
@@ -108,14 +109,15 @@ func BenchmarkBarLatency(b *testing.B) {
 					b.Fatalf("%d records were shipped, so the relay was not as meant all the time: %v", shipped, err)
 				}
 				b.ReportMetric(float64(shipped)/long.Seconds(), "records/s")
-				b.ReportMetric(float64(sent)/long.Seconds(), "inputs/s") // each waits for the step before, so a stall is one sample
+				b.ReportMetric(float64(sent)/long.Seconds(), "inputs/s") // each input waits for the previous step, so a stall is one sample
 				return ms
 			}, func() float64 { ms, _ := p99(b, idle, broker, c.every); return ms })
 		})
 	}
 }
 
-// dialStock connects paho with its defaults, but for what makes its tokens true. publish sends the i-th of items, round and round.
+// dialStock connects paho with its defaults, except for the settings that make a completed token imply a PUBACK. publish
+// sends item i, wrapping around at the end of items.
 func dialStock(b *testing.B, broker string, items []outbox.Item) (publish func(i int) paho.Token, hangUp func()) {
 	var topics []string
 	var payloads [][]byte
@@ -128,12 +130,12 @@ func dialStock(b *testing.B, broker string, items []outbox.Item) (publish func(i
 }
 
 func awaitToken(b *testing.B, t paho.Token) {
-	if t != nil && t.Wait() && t.Error() != nil { // paho's pings end the wait
+	if t != nil && t.Wait() && t.Error() != nil { // paho's keep-alive bounds the wait
 		b.Fatal(t.Error())
 	}
 }
 
-// stock is the messages a second of paho with a full window, and no outbox at all.
+// stock returns the messages per second that paho publishes with a full window and no outbox.
 func stock(b *testing.B, broker string, items []outbox.Item, messages int) float64 {
 	publish, hangUp := dialStock(b, broker, items)
 	defer hangUp()
@@ -147,8 +149,8 @@ func stock(b *testing.B, broker string, items []outbox.Item, messages int) float
 	return float64(messages) / time.Since(begin).Seconds()
 }
 
-// naive is the records a second of the relay that everybody writes first: publish, wait, commit, one by one. It has them read and
-// encoded for nothing.
+// naive returns the records per second of the simplest relay, which publishes, waits and commits one record at a time. The
+// time to read and encode the records is not counted.
 func naive(b *testing.B, broker string, n *bench.Node, items []outbox.Item) float64 {
 	defer benchtest.ResetShipped(b, n)
 	fence, err := n.Box.Lease(b.Context(), "naive")

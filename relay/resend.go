@@ -7,12 +7,13 @@ import (
 	"postrider/internal/retry"
 )
 
-// Folds send sync requests for the branch heads and for missing events. Replies yield to live records and are sent in
-// small bursts. Requests are not stored: a fold that gets no reply asks again.
+// A broker can acknowledge an event and still lose it, so folds check for gaps themselves. A fold sends sync requests for
+// the heads (the last shipped event of each branch) and for ranges of missing events. Replies yield to live records and are
+// sent in small bursts. Requests are not stored: a fold that gets no reply repeats its request.
 //
 // When the broker rejects a burst, the rest of its range is queued behind the other requests and sent one event at a time.
-// An event that is rejected in isolation is skipped. The fold treats it as dropped, and requests a mark after several
-// attempts.
+// An event that is also rejected in isolation is skipped. The fold counts that as a failed resend, and after several
+// failed resends it puts a mark in the event's place.
 
 const (
 	maxQueuedSyncs   = 256  // further requests are dropped
@@ -34,7 +35,7 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 	m, err := record.ParseSync(payload)
 	if err != nil {
 		if r.throttle.Allow("sync") {
-			r.log.Warn("a fold's question cannot be read", "tenant", topic.Tenant, "err", err)
+			r.log.Warn("ignoring an invalid sync request", "tenant", topic.Tenant, "err", err)
 		}
 		return
 	}
@@ -68,7 +69,7 @@ func (s *session) syncLoop(ctx context.Context) error {
 				s.r.resendPause.start(stableSessionAge)
 			}
 			if err != nil && s.r.throttle.Allow("answer") {
-				s.r.log.Warn("a fold gets no answer; it will ask again", "fold", q.Fold, "tenant", q.tenant, "err", err)
+				s.r.log.Warn("reply to a sync request failed; the fold will retry", "fold", q.Fold, "tenant", q.tenant, "err", err)
 			}
 		}
 	}
@@ -142,7 +143,7 @@ func (s *session) resend(ctx context.Context, q syncRequest, g record.Range) (ne
 			return nil, err
 		}
 		var messages []message
-		var lsns []int64 // of each message; 0 if it is not an event
+		var lsns []int64 // the LSN of each message; 0 if the message is not an event
 		add := func(lsn int64, payload []byte) {
 			messages, lsns = append(messages, message{topic, payload}), append(lsns, lsn)
 		}
@@ -175,8 +176,8 @@ func (s *session) resend(ctx context.Context, q syncRequest, g record.Range) (ne
 	return &q, nil
 }
 
-// remainder returns what is left of a single-range request after a failed burst. lsn is that of the burst's first message,
-// or 0 if that was not an event.
+// remainder returns the unsent part of a single-range request after a failed burst, or nil to drop the request. lsn is the
+// LSN of the burst's first message, or 0 if that message was not an event.
 func (q *syncRequest) remainder(err error, lsn int64) *syncRequest {
 	if !possiblyRejected(err) || q.isolated && lsn == 0 {
 		return nil

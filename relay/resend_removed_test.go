@@ -8,7 +8,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// finish has the only run of a tenant rewound, ended and shipped.
+// finish rewinds, completes and ships the only run of a tenant.
 func (m *syncFixture) finish() runKey {
 	m.t.Helper()
 	keys := someRuns(1, 1)
@@ -30,7 +30,7 @@ func (m *syncFixture) remove(k runKey) {
 	}
 }
 
-// Of a removed run a fold has the only copy, and a restore has undone nothing of it.
+// A fold has the only copy of a removed run, so a restore of the node must not abandon any of it.
 func TestRestoreKeepsARemovedRunAtTheFold(t *testing.T) {
 	t.Parallel()
 	m, c, w := newSyncFixture(t), newFold(t), &restoreFixture{t: t, run: runKey{"other", "r"}}
@@ -45,12 +45,12 @@ func TestRestoreKeepsARemovedRunAtTheFold(t *testing.T) {
 	m.node = w.open(path)
 	w.steps(m.node, 1, "new")
 	m.ship()
-	m.awaitConverged(c, []runKey{w.run}) // the fold knows of the new epoch
+	m.awaitConverged(c, []runKey{w.run}) // the fold has seen the new epoch
 	testkit.Eventually(t, "the removed run is shown as it was", func() bool { return c.showAll([]runKey{k})[k] == want })
 	m.awaitVerified(c, "nothing is abandoned", func(v *fold.Verification) bool { return v.Abandoned == 0 })
 }
 
-// A run that never reached a fold and is removed is a loss that is counted, also when its tenant has no other.
+// A run that is removed before it reaches a fold is counted as a hole, even if its tenant has no other run.
 func TestLostRunThatWasRemovedIsAHole(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)

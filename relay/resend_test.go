@@ -24,7 +24,7 @@ type syncFixture struct {
 	proxy   *mqtttest.Proxy // between node and broker
 	decide  atomic.Pointer[func(p mqtttest.Packet) mqtttest.Action]
 	lost    atomic.Int64
-	replies atomic.Int64 // heads and events to folds
+	replies atomic.Int64 // heads and resent events published to folds
 }
 
 func newSyncFixture(t *testing.T) *syncFixture {
@@ -43,7 +43,7 @@ func newSyncFixture(t *testing.T) *syncFixture {
 	return m
 }
 
-// lose has the broker acknowledge and drop what the node publishes on some topics.
+// lose makes the broker acknowledge and drop the node's packets for which the function returns true.
 func (m *syncFixture) lose(lose func(p mqtttest.Packet) bool) {
 	decide := func(p mqtttest.Packet) mqtttest.Action {
 		if !lose(p) {
@@ -89,7 +89,7 @@ func (m *syncFixture) convergeBeforePeriodicSync(c *consumer, keys []runKey) {
 	}
 }
 
-// awaitConverged waits until the fold shows what the node has made.
+// awaitConverged waits until the fold shows the same lineages as the node.
 func (m *syncFixture) awaitConverged(c *consumer, keys []runKey) {
 	m.t.Helper()
 	want, records := map[runKey]string{}, int64(0)
@@ -137,8 +137,8 @@ func (m *syncFixture) awaitVerified(c *consumer, what string, ok func(*fold.Veri
 	return v
 }
 
-// Whatever the broker acknowledged and dropped, of live records and of answers: the fold comes to the node's lineages, with all
-// tenants, runs and rewinds.
+// The fold converges to the node's lineages, whichever live records and replies the broker acknowledged and then dropped.
+// The test covers several tenants, runs and rewinds.
 func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
 	t.Parallel()
 	for _, share := range []float64{0.05, 1} {
@@ -172,7 +172,7 @@ func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
 	}
 }
 
-// A fold that was not there gets everything, and the others nothing of that.
+// A new fold receives the whole history, and the resent events do not reach other folds.
 func TestNewFoldRequestsAllHistory(t *testing.T) {
 	t.Parallel()
 	m, old := newSyncFixture(t), newFold(t)
@@ -183,7 +183,7 @@ func TestNewFoldRequestsAllHistory(t *testing.T) {
 	m.ship()
 	m.awaitStatus(keys, "idle")
 	m.awaitConverged(old, keys)
-	stopAfterAcks(proxy, int(old.verify().Records), stop) // its session stays
+	stopAfterAcks(proxy, int(old.verify().Records), stop) // the broker keeps the old fold's session
 	before, late := old.verify(), newNamedFold(t, "late")
 	late.consume(m.broker, syncNormal)
 	m.awaitConverged(late, keys)
@@ -210,7 +210,8 @@ func TestNewFoldRequestsHeadsImmediately(t *testing.T) {
 	m.convergeBeforePeriodicSync(c, keys)
 }
 
-// A broker whose queue overflows drops the middle of some runs and the end of others. The ends do not wait for the next round.
+// A broker whose queue overflows drops the middle of some runs and the end of others. A gap triggers a heads request, so the
+// fold finds the lost ends without waiting for its periodic sync.
 func TestGapTriggersAHeadsRequest(t *testing.T) {
 	t.Parallel()
 	m, c, keys := newSyncFixture(t), newFold(t), someRuns(1, 1)
@@ -219,7 +220,7 @@ func TestGapTriggersAHeadsRequest(t *testing.T) {
 	var repairing atomic.Bool
 	m.lose(func(p mqtttest.Packet) bool {
 		repairing.CompareAndSwap(false, isResend(p))
-		first := strings.Contains(p.Topic(), "/heads/") && !repairing.Load() // as if that round had been before the loss
+		first := strings.Contains(p.Topic(), "/heads/") && !repairing.Load() // as if the first heads request had preceded the loss
 		return first || isEvent(p) && (bytes.Contains(p.Payload(), []byte(`"n": 2,`)) || bytes.Contains(p.Payload(), []byte(`"n": 4,`)))
 	})
 	c.subscribe(m.broker, syncNever)
@@ -231,7 +232,7 @@ func TestGapTriggersAHeadsRequest(t *testing.T) {
 	}
 }
 
-// What the node has removed is one hole, also when it is all of a run; what is left comes.
+// Events that the node has removed become one hole, even if they are the whole run. The remaining events arrive.
 func TestRemovedEventsAreAHole(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
@@ -261,7 +262,7 @@ func TestRemovedEventsAreAHole(t *testing.T) {
 	}
 }
 
-// An event that the broker never delivers stops its run for a while, and not for ever.
+// An event that the broker never delivers blocks its run at the fold only temporarily.
 func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
@@ -276,7 +277,7 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 		t.Errorf("it was sent %d times, want once and 5 times again", n)
 	}
 	stop()
-	// Answers to earlier questions may wait in relay and broker, and would use up the new tries.
+	// Replies to earlier requests may be queued in the relay and the broker, and would use up the new attempts.
 	stopRelay()
 	fresh := startBroker(t)
 	m.broker, m.proxy = fresh.URL(), mqtttest.NewProxy(t, fresh.Addr())
@@ -289,7 +290,7 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	m.awaitConverged(c, keys)
 }
 
-// When all is there, a fold asks once for each part of each tenant, and the node says nothing.
+// A fold that has everything sends one request for each partition of each tenant, and the node does not reply.
 func TestIdleFoldSendsFewRequests(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
@@ -321,7 +322,7 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 			})
 		}
 	}
-	// Questions from before may still wait for their answers. They end with fold and relay.
+	// Earlier requests may still await their replies. Stopping the fold and the relay discards them.
 	stopFold()
 	stop()
 	awaitClosed(foldProxy)
@@ -374,7 +375,7 @@ func TestRejectedResendsDoNotStopLiveRecords(t *testing.T) {
 	}
 }
 
-// Every packet of relay and fold comes in two halves, in both directions: that costs no connection.
+// Every packet of the relay and the fold is split in two, in both directions. No connection is lost as a result.
 func TestSplitPacketsArriveWhole(t *testing.T) {
 	t.Parallel()
 	m, c, keys := newSyncFixture(t), newFold(t), someRuns(1, 1)

@@ -33,7 +33,7 @@ func newRestoreFixture(t *testing.T) *restoreFixture {
 	return w
 }
 
-// open opens a database and has its agent export one event for each input.
+// open opens a database whose agent emits one event for each input.
 func (w *restoreFixture) open(path string) *node {
 	w.t.Helper()
 	return openNode(w.t, path, map[string]agent.Agent{"worker": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
@@ -47,7 +47,7 @@ func (w *restoreFixture) steps(n *node, count int, typ string) {
 	n.awaitStatus([]runKey{w.run}, "idle")
 }
 
-// startRelay ships n's records as the program does, with the node's state at the broker.
+// startRelay ships n's records as the postrider command does, with the node's state retained at the broker.
 func (w *restoreFixture) startRelay(n *node) (r *relay.Relay, stop func()) {
 	w.t.Helper()
 	return w.startRelayAs(n, n.identity())
@@ -59,7 +59,7 @@ func (w *restoreFixture) startRelayAs(n *node, known relay.Copy) (r *relay.Relay
 	return r, n.runRelay(r)
 }
 
-// ship runs a relay until nothing is left.
+// ship runs a relay until no records are pending.
 func (w *restoreFixture) ship(n *node) {
 	w.t.Helper()
 	_, stop := w.startRelay(n)
@@ -67,7 +67,7 @@ func (w *restoreFixture) ship(n *node) {
 	stop()
 }
 
-// awaitConverged waits until the fold shows the run as the node has it, and wants no gap and no conflict.
+// awaitConverged waits until the fold shows the same run as the node, and requires that there are no gaps or conflicts.
 func (w *restoreFixture) awaitConverged(n *node) *fold.Verification {
 	w.t.Helper()
 	want := string(n.lineage(w.run).AppendJSON(nil))
@@ -82,8 +82,8 @@ func (w *restoreFixture) awaitConverged(n *node) *fold.Verification {
 	return v
 }
 
-// The world has LSNs 1 to 100 when the backup of LSN 60 comes back and goes on: under 61 to 100 there are other records
-// now, and the consumer ends with those, and says what it abandoned.
+// Consumers have LSNs 1 to 100 when the node is restored from a backup at LSN 60 and continues. LSNs 61 to 100 then hold
+// different records. The consumer ends up with the new records and reports the old ones as abandoned.
 func TestConsumersFollowARestoredNode(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
@@ -118,7 +118,7 @@ func TestConsumersFollowARestoredNode(t *testing.T) {
 	}
 }
 
-// A rewind that the backup does not know was exported with a higher gen than the backup has.
+// A rewind after the backup was published with a higher branch generation than the backup has. The restored branch still wins.
 func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
@@ -161,7 +161,8 @@ func (w *restoreFixture) checkRefusesToShip(n *node, r *relay.Relay) {
 	}
 }
 
-// Two machines have the same database. The one that knows less ships nothing, until it is restored; then the other does.
+// Two machines have copies of one database. The copy that is behind ships nothing until it is restored. After that, the other
+// copy ships nothing.
 func TestCopyOnAnotherMachineShipsNothing(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
@@ -187,8 +188,8 @@ func TestCopyOnAnotherMachineShipsNothing(t *testing.T) {
 	w.awaitConverged(second)
 }
 
-// A folder that was copied while its node runs has the epoch file too. It must not take the node's place; once that is gone, as
-// after a move to another machine, it goes on.
+// A directory that was copied while its node is running includes the epoch file. The copy must not replace the running node.
+// A copy does take over if the original has stopped, as after a move to another machine.
 func TestCopyOfTheFolderLeavesItsNodeAlone(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
@@ -227,7 +228,8 @@ func TestCopyOfTheFolderLeavesItsNodeAlone(t *testing.T) {
 	w.checkRefusesToShip(n, r)
 }
 
-// An older copy in the place of the database is known by the file beside it, and, where that was copied with it, by the broker.
+// An older copy that replaces the database is detected by the epoch file or, if that file was replaced too, by the state
+// retained at the broker.
 func TestOlderCopyShipsNothing(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
@@ -247,12 +249,12 @@ func TestOlderCopyShipsNothing(t *testing.T) {
 		older.shutdown()
 	}
 	n = w.open(path)
-	w.steps(n, 5, "old") // it is healthy, and did not get a rival
+	w.steps(n, 5, "old") // the original still ships; the older copies have not displaced it
 	w.ship(n)
 	w.awaitConverged(n)
 }
 
-// retainedState is what the broker retains of the node.
+// retainedState returns the node state that the broker retains.
 func (w *restoreFixture) retainedState() (b record.Birth) {
 	w.t.Helper()
 	payload, err := mqtt.Retained(w.t.Context(), relay.MQTTOptions(w.broker, "test"), record.Topics{Root: root}.NodeState(nodeName))
@@ -265,7 +267,7 @@ func (w *restoreFixture) retainedState() (b record.Birth) {
 	return b
 }
 
-// After a cut the last will stands at the broker, and the node goes on.
+// After a lost connection, the broker retains the node's will. The node still continues to ship.
 func TestNodeGoesOnAfterItsOwnWill(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)

@@ -17,8 +17,8 @@ import (
 	"postrider/relay"
 )
 
-// A hundred rewinds at random moments of a run whose steps take their time, while a relay ships and a fold takes it in: after
-// each there is one live branch, no LSN is missing or there twice, and the fold comes to what the node has.
+// A run with slow steps is rewound 100 times at random moments, while a relay ships to a fold. After each rewind there is one
+// live branch, no LSN is missing or duplicated, and the fold converges to the node's lineage.
 func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 	t.Parallel()
 	var hold atomic.Bool // makes the next step wait for release
@@ -38,7 +38,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 	keys := []runKey{k}
 	busy, undone := 0, int64(0)
 	for i := range 100 {
-		midStep := i%4 == 0 // these rewinds certainly meet a step in flight; the others race with the executor
+		midStep := i%4 == 0 // these rewinds always happen during a step; the others race with the executor
 		hold.Store(midStep)
 		n.feed(keys, 1+random.IntN(6), "go")
 		if midStep {
@@ -73,7 +73,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 		testkit.Eventually(t, "the fold comes to what the node has", func() bool {
 			shown, err := f.Show(t.Context(), k.tenant, k.run, "")
 			if err != nil {
-				return false // nothing has come yet
+				return false // nothing has arrived yet
 			}
 			return string(shown.AppendJSON(nil)) == want
 		})
@@ -87,7 +87,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 	}
 }
 
-// Records were on their way when the relay was killed: nobody knows whether they arrived, and a rewind says so.
+// Records that were in flight when the relay was killed may or may not have arrived. A rewind reports them as possibly sent.
 func TestRewindAfterAKilledRelay(t *testing.T) {
 	n, keys := newNode(t), someRuns(1, 1)
 	n.feed(keys, 10, "go")
@@ -113,8 +113,8 @@ func TestRewindAfterAKilledRelay(t *testing.T) {
 	}
 }
 
-// While acknowledgements wait for the disk the window goes on, so more than one window is beyond the shipped mark. A rewind counts
-// all of it as possibly sent.
+// The window advances while acknowledgements wait to be committed, so more than one window of records can be beyond the
+// shipped mark. A rewind counts all of them as possibly sent.
 func TestRewindCountsWhatWaitsForItsAcknowledgement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -16,16 +16,17 @@ import (
 // sessionResult describes how a session ended.
 type sessionResult struct {
 	err             error
-	fence           int64           // 0: none was taken
+	fence           int64           // 0 if the session did not get a lease
 	connected       bool            // the connection was established
-	progress        bool            // something was acknowledged
-	unackedBranches []int64         // branches with records published and not acknowledged
-	firstUnacked    *inFlightRecord // the first of these records; nil: none
-	age             time.Duration
+	progress        bool            // at least one record was acknowledged in the outbox
+	unackedBranches []int64         // branches with records that were published but not acknowledged
+	firstUnacked    *inFlightRecord // the first record that got no PUBACK, or nil
+	age             time.Duration   // how long the session was connected
 }
 
-// session is one connection and the records in flight on it. publishLoop passes records to the client, and ackLoop waits
-// for their PUBACKs in the same order and commits the acknowledged prefix.
+// session is one connection and the records in flight on it. publishLoop passes records to the MQTT client. ackLoop waits
+// for their PUBACKs in the same order and commits the acknowledged prefix. The window limits both the number and the total
+// size of the records in flight.
 //
 //	outbox.Drain ─▶ publishLoop ─▶ inFlight ─▶ ackLoop ─▶ outbox.Ack
 //	                  ▲  window: records, bytes   │
@@ -37,15 +38,15 @@ type session struct {
 	connectedAt   time.Time
 	watch         *outbox.Watch
 	slots         chan struct{}       // semaphore: one slot per record in flight
-	inFlight      chan inFlightRecord // in the order of publishing
+	inFlight      chan inFlightRecord // in publish order
 	inFlightBytes atomic.Int64
-	windowBytes   atomic.Int64 // limit of inFlightBytes
+	windowBytes   atomic.Int64 // current limit for inFlightBytes
 	windowFreed   chan struct{}
 	outOfBand     sync.Mutex      // held while sending outside the window
 	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
 	acked         atomic.Bool     // at least one acknowledgement was committed
-	unacked       map[int64]int64 // per branch, the highest LSN without a PUBACK at the end
-	firstUnacked  *inFlightRecord // the first of them
+	unacked       map[int64]int64 // per branch, the highest LSN that was published but not acknowledged when the session ended
+	firstUnacked  *inFlightRecord // the first record that got no PUBACK
 
 	burstAt atomic.Pointer[time.Time] // when the burst in flight was sent; nil if there is none
 
@@ -53,9 +54,10 @@ type session struct {
 	committed map[int64]int64 // per branch, the LSN acknowledged in the outbox since the last pruneCursor
 }
 
-// runSession takes the lease, connects and ships until something ends it.
+// runSession takes the lease, checks the node's retained state and connects. It then ships records until an error occurs
+// or ctx is done.
 func (r *Relay) runSession(ctx context.Context) sessionResult {
-	// The barrier: whatever Drain will see is durable after this commit.
+	// The lease's commit is a durability barrier: after it, every record that Drain can return is on disk.
 	fence, err := r.box.Lease(ctx, processID())
 	if err == nil {
 		err = r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout)
@@ -97,7 +99,7 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 	if r.o.Birth == nil {
 		return s.run(ctx)
 	}
-	if _, err := r.o.Birth.announce(ctx, conn, true); err != nil { // before the first record
+	if _, err := r.o.Birth.announce(ctx, conn, true); err != nil { // announce the node before its first record
 		return sessionResult{err: err, fence: fence, connected: true}
 	}
 	end := s.run(ctx)
@@ -107,7 +109,7 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 	return end
 }
 
-// run runs the session's loops until one of them, the connection or ctx ends.
+// run runs the session's loops until one of them returns, the connection is lost or ctx is done.
 func (s *session) run(ctx context.Context) sessionResult {
 	end := sessionResult{fence: s.fence, connected: true}
 	var g run.Group
@@ -119,7 +121,7 @@ func (s *session) run(ctx context.Context) sessionResult {
 		stop := make(chan struct{})
 		g.Add(recovering(func() error { return s.ackLoop(context.WithoutCancel(ctx), stop) }), func(error) { close(stop) })
 	}
-	{ // connection
+	{ // connection watcher
 		watching, cancel := context.WithCancel(ctx)
 		g.Add(recovering(func() error {
 			select {
@@ -131,7 +133,7 @@ func (s *session) run(ctx context.Context) sessionResult {
 			switch {
 			case err == nil:
 				return errLost
-			case errors.Is(err, mqtt.ErrClosed): // by another actor, which has the reason
+			case errors.Is(err, mqtt.ErrClosed): // another actor closed the connection and will return the real cause
 				<-watching.Done()
 				return nil
 			}

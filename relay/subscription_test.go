@@ -32,8 +32,8 @@ func TestSessionIsKept(t *testing.T) {
 	proxy.Refuse(true)
 	proxy.Cut()
 	awaitClosed(proxy)
-	awaitTrouble(t, v, "refused")      // an outage with attempts to connect in it
-	send(nodeTopic, payloads[:100]...) // while the connection is away
+	awaitTrouble(t, v, "refused")      // an outage that includes failed connection attempts
+	send(nodeTopic, payloads[:100]...) // while the receiver is disconnected
 	proxy.Refuse(false)
 	d.await(t, want[:100]...)
 	awaitHealthy(t, v)
@@ -54,7 +54,7 @@ func TestSessionIsKept(t *testing.T) {
 		t.Errorf("%d SUBSCRIBEs of two processes whose session was kept", n)
 	}
 
-	// A broker without the session.
+	// Switch to a broker that does not have the session.
 	other := startBroker(t)
 	proxy.SetTarget(other.Addr())
 	proxy.Cut()
@@ -64,8 +64,8 @@ func TestSessionIsKept(t *testing.T) {
 	d.await(t, want...)
 }
 
-// The broker has lost its sessions. It makes an empty one of the CONNECT, and says on the next connection that it has kept
-// it: a connection or a process that ends in between must not leave a node that hears nothing.
+// A broker that has lost its sessions creates an empty one on CONNECT, and reports it as present on the next connection. If
+// the connection or the process ends in between, the node must still subscribe again, or it would receive nothing.
 func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 	t.Parallel()
 	for name, gone := range map[string]func(packet mqtttest.Packet, up bool) bool{
@@ -91,7 +91,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 						return mqtttest.Pass
 					}
 					cuts++
-					cutting = restart // without one, the next connection stays
+					cutting = restart // without a restart, the next connection is not cut
 					return mqtttest.CutBefore
 				})
 				proxy.SetTarget(after.Addr())
@@ -105,7 +105,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 					v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
 					db.startReceiver(after.URL(), v)
 				}
-				// Connected is not enough: the SUBACK is on record.
+				// Being connected is not enough: wait until the SUBACK is recorded in the database.
 				testkit.Eventually(t, "the filters are granted again", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
 				awaitHealthy(t, v)
 				newPublisher(t, after.URL())(nodeTopic, orderEvent(1))
@@ -115,7 +115,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 	}
 }
 
-// A broker that refuses a connection has looked at no session: nothing is subscribed again, now or by the next process.
+// A refused connection leaves the broker's session unchanged, so neither this process nor the next one subscribes again.
 func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 	t.Parallel()
 	f, b, db := mqtttest.NewFake(t), startBroker(t), newDatabase(t)
@@ -126,7 +126,7 @@ func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 	stop()
 	f.OnConnect(func(int) int { return 3 })
 	proxy.SetTarget(f.Addr())
-	// This one tries once. Stopped in the middle of a later CONNECT, it could not know what became of the session.
+	// This receiver connects only once. If it were stopped during a later CONNECT, the state of the session would be unknown.
 	const never = 1 << 62
 	v = db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{BackoffMin: never, BackoffMax: never})
 	stop = db.startReceiver(b.URL(), v)
@@ -142,7 +142,7 @@ func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 	}
 }
 
-// Until the SUBACK, which comes behind all that the session had kept, no process may count on the session.
+// No process may rely on the session's filters before the SUBACK, which arrives after all the messages queued in the session.
 func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
@@ -172,8 +172,8 @@ func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 	stop()
 }
 
-// A connection that ends before the SUBACK, which comes behind all that the session had kept, leaves the next one to
-// subscribe again.
+// If a connection ends before the SUBACK, which arrives after all the messages queued in the session, the next connection
+// subscribes again.
 func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
@@ -182,12 +182,12 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	stop()
-	db.write("UPDATE subscription SET granted = 0") // as if it had ended before
+	db.write("UPDATE subscription SET granted = 0") // as if the last connection had ended before its SUBACK
 	payloads, want := orderEvents(0, 2000)
 	newPublisher(t, b.URL())(nodeTopic, payloads...)
 
 	proxy.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Action {
-		if packet.Type == mqtttest.Suback { // else it may be read from the kernel's buffer after the cut
+		if packet.Type == mqtttest.Suback { // otherwise the SUBACK could be read from the kernel's buffer after the cut
 			return mqtttest.Drop
 		}
 		return mqtttest.Pass
@@ -204,7 +204,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	proxy.Await("a third SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes == 3 })
-	testkit.Eventually(t, "all inputs", func() bool { // some of them twice
+	testkit.Eventually(t, "all inputs", func() bool { // some arrive twice
 		got := map[string]bool{}
 		for _, data := range d.all() {
 			got[data] = true
@@ -267,7 +267,7 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	if n := proxy.Counts().Unsubscribes; n != 1 {
 		t.Errorf("%d UNSUBSCRIBEs", n)
 	}
-	if err := testutil.GatherAndCompare(reg, strings.NewReader(`# HELP postrider_inbound_messages_total Inputs made of messages, once for each agent that gets one, by what became of them; unmatched: of none, the message was dropped.
+	if err := testutil.GatherAndCompare(reg, strings.NewReader(`# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, by outcome; unmatched counts dropped messages.
 # TYPE postrider_inbound_messages_total counter
 postrider_inbound_messages_total{outcome="conflict"} 0
 postrider_inbound_messages_total{outcome="dead"} 0
@@ -279,7 +279,7 @@ postrider_inbound_messages_total{outcome="unmatched"} 2
 	}
 }
 
-// A retained message is an input as any other, and says so.
+// A retained message becomes an ordinary input that is flagged as retained.
 func TestRetainedMessages(t *testing.T) {
 	t.Parallel()
 	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
@@ -300,7 +300,7 @@ func TestRetainedMessages(t *testing.T) {
 	awaitHealthy(t, v)
 	stopAfterAcks(proxy, 1, stop)
 
-	// A restart is no reason to have it again.
+	// A restart does not cause the retained message to be delivered again.
 	v = db.receiver(proxy.URL(), ingress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
@@ -308,7 +308,7 @@ func TestRetainedMessages(t *testing.T) {
 	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`, `{"topic":"plant/b/temp","json":2,"retained":false}`)
 }
 
-// Each client id has a session of its own at the broker: what one was told to take says nothing of another's.
+// Each client ID has its own session at the broker, so the subscriptions of each are tracked separately.
 func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
 	t.Parallel()
 	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}

@@ -16,8 +16,11 @@ const stableSessionAge = 5 * time.Second
 // maxLockRetryDelay is the longest delay between attempts to take a lock that another relay holds.
 const maxLockRetryDelay = 2 * time.Second
 
-// Run ships until ctx ends, and returns nil. Sessions end and start again inside it. The lock is kept between them, so
-// that another relay of this database is refused and names this one; as long as it is, the receiver runs.
+// Run ships records until ctx is done, and then returns nil. It restarts failed sessions with backoff.
+//
+// Run first acquires the relay lock, and waits if another relay holds it. It keeps the lock between sessions, so that a
+// second relay of this database stays locked out and can report which process holds the lock. The receiver runs for as
+// long as the lock is held.
 func (r *Relay) Run(ctx context.Context) error {
 	var lock *outbox.Lock
 	stopReceiver := func() {}
@@ -34,7 +37,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	for failures := 0; ctx.Err() == nil; failures++ {
 		r.health.supervisor.beat()
 		var end sessionResult
-		if lock != nil && !lock.Stands() { // somebody removed its file, and another relay may have begun
+		if lock != nil && !lock.Stands() { // the lock file was removed, so another relay may have started
 			release()
 		}
 		if lock == nil {
@@ -64,7 +67,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		case end.progress:
 			r.ackTimeout = r.o.AckTimeout
 		case reason == "timeout":
-			// The link may be so slow that one large record takes this long.
+			// On a slow link, a single large record may take longer than the current timeout.
 			r.ackTimeout = min(2*r.ackTimeout, 2*time.Minute)
 		}
 		r.metrics.restarts.WithLabelValues(reason).Inc()
@@ -72,13 +75,13 @@ func (r *Relay) Run(ctx context.Context) error {
 		switch {
 		case !r.throttle.Allow(reason):
 		case reason == "locked":
-			r.log.Info("another relay ships the records of this database; this one waits", "err", end.err)
+			r.log.Info("another relay holds the lock on this database; waiting", "err", end.err)
 		case reason == "copy":
-			log.Error("nothing is shipped; steps go on")
+			log.Error("shipping is blocked; steps continue")
 		case end.connected:
 			log.Warn("session ended; records wait in the outbox", "first_in_flight", end.firstUnacked.String())
 		default:
-			log.Warn("no session with the broker; records wait in the outbox")
+			log.Warn("cannot start a session with the broker; records wait in the outbox")
 		}
 		if r.health.countShortSession(end, r.probation.trial != nil) && r.throttle.Allow("cuts") {
 			r.log.Warn(flappingMessage)
@@ -89,7 +92,7 @@ func (r *Relay) Run(ctx context.Context) error {
 				err = r.classifyFailure(ctx, end)
 			}
 			if err != nil && ctx.Err() == nil && r.throttle.Allow("record failure") {
-				r.log.Warn("failure could not be recorded", "err", err)
+				r.log.Warn("session failure could not be recorded", "err", err)
 			}
 		}
 		retry.Sleep(ctx, delay)
@@ -97,7 +100,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	return nil
 }
 
-// startReceiver runs the receiver until the end of ctx, or until stop is called, which waits for its end.
+// startReceiver runs the receiver until ctx is done or stop is called. stop waits for the receiver to exit.
 func (r *Relay) startReceiver(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -108,6 +111,7 @@ func (r *Relay) startReceiver(ctx context.Context) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
+// processID returns "pid@host", which identifies this process as the holder of the lock and the lease.
 func processID() string {
 	host, err := os.Hostname()
 	if err != nil {

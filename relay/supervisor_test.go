@@ -44,7 +44,7 @@ func TestSecondRelayIsRefusedNamesTheHolderAndTakesOver(t *testing.T) {
 	})
 }
 
-// With the lock taken away under it, a relay whose PUBACKs come late finds a newer lease and changes nothing.
+// A relay that has lost its lock finds a newer lease when its late PUBACKs arrive, and changes nothing.
 func TestStaleRelayChangesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
