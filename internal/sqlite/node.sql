@@ -1,88 +1,148 @@
--- The whole current schema of a Postrider database; numbered upgrade steps from older ones live in internal/sqlite.
+-- The current schema of a Postrider node database. The upgrade steps from older versions are in internal/sqlite.
+-- docs/concepts.md defines the terms used here.
 --
--- Times are INTEGER microseconds since 1970, UTC, in columns named *_us; those that something is scheduled by are steady time
--- (meta.steady_us): due_us, wake_us, next_us, hold_us, requeued_us, expires_us. JSON is kept as the bytes that came, in BLOB
--- columns that stand last, so that the small columns of a row are on its first page. AUTOINCREMENT wherever an id must
--- never come back. Big tables are append-only rowid heaps: any index entry per step dirties one leaf page per branch, so
--- (branch, lsn) and (branch, step) are found by a sparse partial index and a walk along prev_id. Tables that a step writes
--- have no CHECK with IN of more than two values: SQLite would build a b-tree of them for each row.
+-- Overview
+--
+-- A run is one task or conversation of an agent. It advances in steps. A step consumes at most one input from the inbox,
+-- stores the run's new state as a checkpoint, and appends records to the outbox, all in one transaction. The relay then
+-- publishes the records to an MQTT broker. Checkpoints and records belong to a branch, which is one line of a run's
+-- history. A rewind opens a new branch. A record is identified by its branch and its LSN, its position in that branch.
+--
+--   Node        meta, writer, agent, route, audit
+--   History     run, branch, checkpoint, tombstone, removed_branch
+--   Inputs      inbox, seen, seen_lsn, subscription
+--   Delivery    outbox, dead, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
+--   Retention   age, remains
+--   Unused      resend, resend_vain
+--
+-- Times
+--
+-- Columns named *_us hold microseconds since 1970, UTC, by one of these clocks:
+--
+--   recorded time   Follows the wall clock, but never goes back within one boot of the machine (meta.clock_us). This is
+--                   the clock of every column that is not listed below.
+--   steady time     Advances with the machine's uptime, even if the wall clock is set (meta.steady_us). Scheduling uses
+--                   it: due_us, wake_us, hold_us, requeued_us, expires_us, alone_us, and next_us except in relay_lease.
+--   observed time   Steady time minus meta.skip_us, so that a long downtime counts as one day. Retention and
+--                   deduplication windows use it: age.seen_us, seen.at_us.
+--   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us.
+--
+-- meta.up_us and meta.skip_us are durations.
+--
+-- Conventions
+--
+--   - An INTEGER column named run holds a run.id, and one named branch or *_branch holds a branch.id.
+--   - (a, b] is the range of numbers greater than a, up to and including b.
+--   - JSON is stored byte for byte as it arrived, in a BLOB column. That column comes last, so that the small columns of
+--     a row are on its first page.
+--   - AUTOINCREMENT is used wherever an ID must never be reused.
+--   - The large tables checkpoint and outbox are appended to in rowid order. An index entry for every step would dirty one
+--     leaf page per branch, so only every 16th step and LSN is indexed. A lookup by (branch, step) or (branch, lsn) starts
+--     at the next indexed row, or at the branch's newest row, and follows prev_id backwards.
+--   - Tables that a step writes have no CHECK with an IN list of more than two values, because SQLite would build a b-tree
+--     of the values for each row.
 
--- One row: the identity and life of this database.
+-- The identity, clocks and shared settings of this database. The table has exactly one row.
+--
+-- Every write transaction updates the clocks, commit_seq and writer. After a reboot, the difference between the wall clock
+-- and wall_us shows how long the machine was off.
+--
+-- rewinds is incremented by every rewind, and when the input of a step in flight is withdrawn. The relay checks it before
+-- each write to the broker, and the executor uses it to cancel steps that can no longer commit.
 CREATE TABLE meta (
   id          INTEGER PRIMARY KEY CHECK (id = 1),
-  node        TEXT    NOT NULL,                       -- unique in the fleet, fixed for the life of the file
-  epoch       INTEGER NOT NULL CHECK (epoch > 0),     -- a restore starts a higher one
-  client_id   TEXT    NOT NULL,                       -- of the publishing relay: the broker cuts an older session
-  boot        TEXT    NOT NULL,                       -- machine boot that clock_us and up_us belong to; '': none yet
-  clock_us    INTEGER NOT NULL,                       -- last recorded time; within one boot it never goes back
-  up_us       INTEGER NOT NULL,                       -- how long that boot had lasted then, time asleep included
-  wall_us     INTEGER NOT NULL,                       -- what the wall clock said then: the next boot measures by it how long the machine was off
-  steady_us   INTEGER NOT NULL,                       -- time at the machine's pace, whatever is done to the wall clock; began as clock_us
-  skip_us     INTEGER NOT NULL DEFAULT 0,             -- steady time that no process saw pass, beyond a day at a time; windows do not count it
-  commit_seq  INTEGER NOT NULL,                       -- set by every transaction; tells whether an unknown COMMIT is in
-  writer      TEXT    NOT NULL DEFAULT '',            -- whose transaction that was
-  rewinds     INTEGER NOT NULL DEFAULT 0,             -- moved by every rewind, and when a step in hand loses its input; the relay reads it before each write
-  receipt_timeout INTEGER NOT NULL DEFAULT 86400,     -- seconds, as the last relay was told: see view overdue
-  -- As the node's last process was told, for every process that takes inputs:
-  max_record  INTEGER NOT NULL DEFAULT 262144,        -- bytes of data that may leave in one record
-  min_free    INTEGER NOT NULL DEFAULT 0,             -- bytes that new inputs leave free on the disk
-  max_wal     INTEGER NOT NULL DEFAULT 0,             -- bytes of the WAL with which no new inputs are taken; 0: any number
-  max_backlog INTEGER NOT NULL DEFAULT 0,             -- pending records with which no new inputs are taken; 0: any number
-  max_tenant_backlog INTEGER NOT NULL DEFAULT 0       -- the same of one tenant, for its inputs but those over MQTT
+  node        TEXT    NOT NULL,                       -- node name; unique in the fleet, and fixed for the life of the file
+  epoch       INTEGER NOT NULL CHECK (epoch > 0),     -- incarnation of the database; a restore starts a higher epoch
+  client_id   TEXT    NOT NULL,                       -- MQTT client ID of the relay; fixed, so the broker closes an older session
+  boot        TEXT    NOT NULL,                       -- ID of the machine boot that clock_us and up_us belong to; '': none yet
+  clock_us    INTEGER NOT NULL,                       -- recorded time of the last transaction
+  up_us       INTEGER NOT NULL,                       -- the machine's uptime at that transaction, including time suspended
+  wall_us     INTEGER NOT NULL,                       -- the wall clock at that transaction
+  steady_us   INTEGER NOT NULL,                       -- steady time of that transaction; initially equal to clock_us
+  skip_us     INTEGER NOT NULL DEFAULT 0,             -- total steady time beyond the first day of each gap between transactions
+  commit_seq  INTEGER NOT NULL,                       -- number of the last transaction; shows whether a COMMIT in doubt succeeded
+  writer      TEXT    NOT NULL DEFAULT '',            -- ID of the process that wrote the last transaction, as in writer.id
+  rewinds     INTEGER NOT NULL DEFAULT 0,             -- change counter; see above
+  receipt_timeout INTEGER NOT NULL DEFAULT 86400,     -- seconds, as last configured for the relay; see view overdue
+  -- Limits as last configured for the node. They are stored here so that every process that accepts inputs applies them.
+  max_record  INTEGER NOT NULL DEFAULT 262144,        -- maximum bytes of data in one record
+  min_free    INTEGER NOT NULL DEFAULT 0,             -- free disk bytes below which new inputs are rejected
+  max_wal     INTEGER NOT NULL DEFAULT 0,             -- WAL size in bytes at which new inputs are rejected; 0: no limit
+  max_backlog INTEGER NOT NULL DEFAULT 0,             -- number of pending records at which new inputs are rejected; 0: no limit
+  max_tenant_backlog INTEGER NOT NULL DEFAULT 0       -- like max_backlog, per tenant; does not apply to inputs over MQTT
 ) STRICT;
 
--- One row per process that wrote before meta.writer: its last transaction. meta.commit_seq alone cannot tell one process's
--- unknown COMMIT from another's that came after it.
+-- The last transaction of each process that wrote before the one in meta.writer. When a COMMIT fails, its process must find
+-- out whether the transaction is in the database. meta.commit_seq alone cannot distinguish that transaction from a later
+-- one by another process.
 CREATE TABLE writer (
-  id          TEXT PRIMARY KEY,                       -- random per opened store
-  commit_seq  INTEGER NOT NULL,
-  at_us       INTEGER NOT NULL
+  id          TEXT PRIMARY KEY,                       -- random; chosen each time the database is opened
+  commit_seq  INTEGER NOT NULL,                       -- meta.commit_seq of the process's last transaction
+  at_us       INTEGER NOT NULL                        -- time of that transaction
 ) STRICT, WITHOUT ROWID;
 
--- Agents that were ever hosted here: send to any other is refused, unless it has a route.
+-- Every agent that this node has ever hosted. An input for any other agent is rejected, unless the agent has a route or
+-- the input is addressed to another node.
 CREATE TABLE agent (
   name        TEXT PRIMARY KEY,
-  kind        TEXT    NOT NULL,
-  hosted      INTEGER NOT NULL CHECK (hosted IN (0, 1)), -- by the node's last process
-  first_us    INTEGER NOT NULL,
-  last_us     INTEGER NOT NULL
+  kind        TEXT    NOT NULL,                       -- how the agent is hosted, such as go or exec
+  hosted      INTEGER NOT NULL CHECK (hosted IN (0, 1)), -- 1: the node's most recent process hosts it
+  first_us    INTEGER NOT NULL,                       -- when it was first registered
+  last_us     INTEGER NOT NULL                        -- when it was last registered
 ) STRICT, WITHOUT ROWID;
 
--- Where inputs for agents that are not hosted here go, as the node's last process was told.
+-- The nodes that receive the inputs for agents that are not hosted here, as last configured for this node.
+--
+-- On a durable route, an input becomes an outbox record. A best-effort route bypasses the outbox: the input is sent first
+-- and marked as handed over afterwards.
 CREATE TABLE route (
   agent       TEXT PRIMARY KEY,
   node        TEXT    NOT NULL,
-  best_effort INTEGER NOT NULL CHECK (best_effort IN (0, 1)) -- 1: no outbox behind it: sent, then retired
+  best_effort INTEGER NOT NULL CHECK (best_effort IN (0, 1)) -- 0: durable route; 1: best-effort route
 ) STRICT, WITHOUT ROWID;
 
--- A run and what it does now.
+-- A run and its current status:
 --
---            input due            step committed, more due
---   idle ──────────────▶ ready ──▶ running ◀──┐   idle: nothing due, nothing scheduled
---    ▲  ▲                  ▲          │  └────┘   waiting: until wake_us (a timer, or a pause after an error)
---    │  └── waiting ◀──────┼──────────┤           paused: attempts or continues exhausted; a person decides
---    └─────────────────────┼──────────┘           done, failed: over
---                   paused ┘                      unhosted: its agent is not in this process
+--   idle       Nothing is due or scheduled.
+--   ready      A step is due and waits for a worker.
+--   running    A worker has claimed a step.
+--   waiting    Nothing is due before wake_us: the run waits for a timer, or for the retry of a failed step.
+--   paused     The run reached the limit on failed attempts or on consecutive steps without input. An operator must act.
+--   done       The agent finished the run.
+--   failed     The agent ended the run as failed.
+--   unhosted   The node does not currently host the run's agent.
+--
+--                     input due           claim
+--   idle, waiting ────────────────▶ ready ──────▶ running ──▶ done, failed
+--         ▲                           ▲            │   │
+--         │                           └── paused ◀─┘   │     A run stays running while further steps are due.
+--         └────────────────────────────────────────────┘
+--
+-- A worker records a claim before it calls the agent. The step commits only if the claim number is still the same, so
+-- incrementing the number fences a step in flight. After a crash without a reboot, each step that was in flight gets an
+-- isolated retry, in which no other step runs. Such a run waits for its turn with status running and claim_alone NULL.
+--
+-- A tenant may also have a reserved run named ~node. It takes no steps. Its records carry handed-over inputs.
 CREATE TABLE run (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   tenant      TEXT    NOT NULL,
   name        TEXT    NOT NULL,
   agent       TEXT    NOT NULL,
-  live        INTEGER NOT NULL,                       -- branch.id; 0 only inside the transaction that makes the run
-  gens        INTEGER NOT NULL,                       -- highest branch.gen given out
-  oldest      INTEGER NOT NULL DEFAULT 0,             -- first step that it can be rewound to: retention removed those before
+  live        INTEGER NOT NULL,                       -- branch.id of the live branch; 0 only while the run is being created
+  gens        INTEGER NOT NULL,                       -- highest branch.gen assigned
+  oldest      INTEGER NOT NULL DEFAULT 0,             -- earliest step that a rewind can reach; retention removed earlier steps
   status      TEXT    NOT NULL CHECK (status = 'idle' OR status = 'ready' OR status = 'running' OR status = 'waiting'
                                    OR status = 'paused' OR status = 'done' OR status = 'failed' OR status = 'unhosted'),
-  wake_us     INTEGER,                                -- not before; NULL: nothing scheduled
-  claim       INTEGER NOT NULL DEFAULT 0,             -- fences: a step commits only under the claim it was started with
-  claim_step  INTEGER,                                -- step in hand; NULL: none
-  claim_input INTEGER,                                -- inbox.id in hand; NULL: none
-  claim_alone INTEGER CHECK (claim_alone IN (0, 1)),  -- nothing else was in hand in this process; NULL of a running one: it waits for its turn alone
-  claim_boot  TEXT,                                   -- machine boot of the claim
-  alone_us    INTEGER,                                -- last turn alone after an unclean end: whose is longest ago comes first
-  attempts    INTEGER NOT NULL DEFAULT 0,             -- failed ones of the step in hand
-  continues   INTEGER NOT NULL DEFAULT 0,             -- steps without input in a row
-  last_error  TEXT,
+  wake_us     INTEGER,                                -- earliest time of the next step; NULL: nothing scheduled
+  claim       INTEGER NOT NULL DEFAULT 0,             -- claim number; see above
+  claim_step  INTEGER,                                -- step that is claimed and not yet committed; NULL: none
+  claim_input INTEGER,                                -- inbox.id of that step's input; NULL: none
+  claim_alone INTEGER CHECK (claim_alone IN (0, 1)),  -- 1: no other step was in flight in the process at the time of the claim
+  claim_boot  TEXT,                                   -- meta.boot at the time of the claim
+  alone_us    INTEGER,                                -- last isolated retry; the least recently isolated run goes first
+  attempts    INTEGER NOT NULL DEFAULT 0,             -- failed attempts of the current step
+  continues   INTEGER NOT NULL DEFAULT 0,             -- consecutive steps that requested another step without input
+  last_error  TEXT,                                   -- why the last attempt failed, or why the run is paused
   created_us  INTEGER NOT NULL,
   updated_us  INTEGER NOT NULL,
   UNIQUE (tenant, name)
@@ -91,68 +151,86 @@ CREATE INDEX run_wake ON run (agent, wake_us, id) WHERE status IN ('ready', 'wai
 CREATE INDEX run_running ON run (id) WHERE status = 'running';
 CREATE INDEX run_unhosted ON run (id) WHERE status = 'unhosted';
 
--- A removed run: a later one of that name goes on counting gen.
+-- The name of a removed run. A later run with the same name continues its generation numbers, so that consumers recognize
+-- the new run as the later one.
+--
+-- The removed run's rows are deleted in batches (see remains). Column input lets a later run reuse the old input IDs at
+-- once: an ID in table seen is free if it refers to an input of the run whose inbox.id is not above that value.
 CREATE TABLE tombstone (
   tenant      TEXT    NOT NULL,
   name        TEXT    NOT NULL,
-  gens        INTEGER NOT NULL,
+  gens        INTEGER NOT NULL,                       -- run.gens at removal
   removed_us  INTEGER NOT NULL,
-  run         INTEGER UNIQUE,                         -- run.id that it had; NULL: from before schema 3
-  input       INTEGER NOT NULL DEFAULT 0,             -- highest inbox.id then: what its ids stand for up to this one is gone, and they are free
+  run         INTEGER UNIQUE,                         -- the former run.id; NULL: removed before schema version 3
+  input       INTEGER NOT NULL DEFAULT 0,             -- highest inbox.id at removal
   PRIMARY KEY (tenant, name)
 ) STRICT, WITHOUT ROWID;
 
--- The live lineage of the run that a tombstone stands for. Heads go on listing it: else a fold would take it for undone by the
--- next restore, and one that never got it would miss nothing.
+-- The live lineage of a removed run, one row per branch. The node keeps listing these branches in its heads. Otherwise a
+-- fold would treat the run as undone after the next restore, and a fold that never received the run would not notice.
+-- Columns without a comment are copied from tables run and branch.
 CREATE TABLE removed_branch (
   tenant      TEXT    NOT NULL,
   run_name    TEXT    NOT NULL,
   ulid        TEXT    NOT NULL,
   gen         INTEGER NOT NULL,
   epoch       INTEGER NOT NULL,
-  parent      TEXT    NOT NULL,                       -- its ULID; '': root
+  parent      TEXT    NOT NULL,                       -- ULID of the parent branch; '': root branch
   fork_lsn    INTEGER NOT NULL,
-  shipped     INTEGER NOT NULL CHECK (shipped > fork_lsn), -- its last LSN in the lineage
-  event_lsn   INTEGER NOT NULL,                       -- last event of the live branch; 0 of the others
+  shipped     INTEGER NOT NULL CHECK (shipped > fork_lsn), -- the branch's last LSN in the lineage
+  event_lsn   INTEGER NOT NULL,                       -- LSN of the last event if this was the live branch, otherwise 0
   ship_seq    INTEGER NOT NULL,
   PRIMARY KEY (tenant, run_name, ulid)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX removed_branch_ship ON removed_branch (tenant, ship_seq);
 
--- One line of history of a run, its head, and how far the relay has come with it.
--- fork_lsn ≤ shipped; pending are (shipped, exportable], withheld (max(shipped, exportable), head_lsn].
+-- One line of a run's history, with its head and its delivery progress.
+--
+-- A run starts on a root branch. A rewind or restore opens a child branch at a fork point and makes it the live branch.
+-- The run's lineage is the live branch plus the part of each ancestor up to the fork. A branch's own LSNs start at
+-- fork_lsn + 1 and have no gaps. fork_lsn ≤ shipped always holds, and the LSNs divide into three ranges:
+--
+--   (fork_lsn, shipped]                    finished: acknowledged by the broker, or skipped (see record_state)
+--   (shipped, exportable]                  pending; these records are the branch's backlog
+--   (max(shipped, exportable), head_lsn]   withheld by a rewind
+--
+-- exportable equals head_lsn while the branch is live. A rewind lowers it to the last LSN that stays in the lineage.
+--
+-- The columns from deliveries to last_error describe the first pending record, and are reset when the branch moves past
+-- it. A record that may be causing disconnects is put on probation: the branch is held, and the record is sent alone. A
+-- send counts as a failed delivery only if it proves that the record is at fault, so an outage never counts.
 CREATE TABLE branch (
   id             INTEGER PRIMARY KEY AUTOINCREMENT,
-  ulid           TEXT    NOT NULL UNIQUE,
+  ulid           TEXT    NOT NULL UNIQUE,             -- the branch's public ID, as in the BranchKey
   run            INTEGER NOT NULL REFERENCES run (id),
-  tenant         TEXT    NOT NULL,                    -- of the run: the relay takes tenants in turn
-  gen            INTEGER NOT NULL,                    -- 1, 2, … per run
-  epoch          INTEGER NOT NULL,
-  parent         INTEGER REFERENCES branch (id),      -- NULL: root
-  fork_step      INTEGER NOT NULL,                    -- 0 on a root
-  fork_lsn       INTEGER NOT NULL,                    -- 0 on a root; the first LSN is fork_lsn + 1
-  reason         TEXT,                                -- of the rewind that opened it
+  tenant         TEXT    NOT NULL,                    -- copy of run.tenant; the relay serves tenants in turn
+  gen            INTEGER NOT NULL,                    -- generation: 1, 2, … within the run
+  epoch          INTEGER NOT NULL,                    -- meta.epoch when the branch was opened
+  parent         INTEGER REFERENCES branch (id),      -- NULL: root branch
+  fork_step      INTEGER NOT NULL,                    -- last step shared with the parent; 0 on a root branch
+  fork_lsn       INTEGER NOT NULL,                    -- last LSN shared with the parent; 0 on a root branch
+  reason         TEXT,                                -- reason for the rewind or restore that opened the branch
   opened_us      INTEGER NOT NULL,
-  head_step      INTEGER NOT NULL,
-  head_lsn       INTEGER NOT NULL,
-  event_lsn      INTEGER NOT NULL,                    -- last event of the lineage: the next event's prevlsn
-  head_id        INTEGER NOT NULL,                    -- newest checkpoint
-  tail_id        INTEGER NOT NULL,                    -- newest record
+  head_step      INTEGER NOT NULL,                    -- last committed step
+  head_lsn       INTEGER NOT NULL,                    -- last LSN assigned
+  event_lsn      INTEGER NOT NULL,                    -- LSN of the lineage's last event; the next event's prevlsn
+  head_id        INTEGER NOT NULL,                    -- checkpoint.id of head_step; an ancestor's row until the first step here
+  tail_id        INTEGER NOT NULL,                    -- outbox.id of the newest record; 0: none
   head_bytes     INTEGER NOT NULL,                    -- outbox.bytes at head_lsn
-  exportable     INTEGER NOT NULL,                    -- last LSN that may be shipped: head_lsn while live, then the fork
-  export_bytes   INTEGER NOT NULL,
-  shipped        INTEGER NOT NULL,                    -- last LSN with its PUBACK
-  shipped_bytes  INTEGER NOT NULL,
-  shipped_us     INTEGER NOT NULL,                    -- recorded time of that record: no pending one is older
-  ship_seq       INTEGER NOT NULL DEFAULT 0,          -- of its last shipment in ship_log; 0: none yet
-  requeue_seq    INTEGER NOT NULL DEFAULT 0,          -- of the last one that was an event in the place of its mark; 0: none
-  gone_lsn       INTEGER NOT NULL DEFAULT 0,          -- retention removed the records up to this one, but for those that table remains holds
-  backlog_id     INTEGER NOT NULL,                    -- outbox.id that began the present backlog: newest come first
-  deliveries     INTEGER NOT NULL DEFAULT 0,          -- of the first unshipped record, all without a PUBACK
-  attempts       INTEGER NOT NULL DEFAULT 0,          -- proven strikes against it
-  attempt_us     INTEGER,                             -- last delivery
-  hold_us        INTEGER,                             -- on probation: it is sent alone, not before; NULL: with all others
-  first_us       INTEGER,                             -- first failure
+  exportable     INTEGER NOT NULL,                    -- last LSN that may be shipped
+  export_bytes   INTEGER NOT NULL,                    -- outbox.bytes at exportable
+  shipped        INTEGER NOT NULL,                    -- last LSN that was acknowledged or skipped
+  shipped_bytes  INTEGER NOT NULL,                    -- outbox.bytes at shipped
+  shipped_us     INTEGER NOT NULL,                    -- outbox.recorded_us at shipped; no pending record is older
+  ship_seq       INTEGER NOT NULL DEFAULT 0,          -- ship_log.seq of the last shipment; 0: none yet
+  requeue_seq    INTEGER NOT NULL DEFAULT 0,          -- ship_log.seq of the last requeued event, which replaces its mark; 0: none
+  gone_lsn       INTEGER NOT NULL DEFAULT 0,          -- retention removed records up to this LSN, except those in table remains
+  backlog_id     INTEGER NOT NULL,                    -- outbox.id of the record that began the backlog; new backlogs go first
+  deliveries     INTEGER NOT NULL DEFAULT 0,          -- sends without a PUBACK, for any reason
+  attempts       INTEGER NOT NULL DEFAULT 0,          -- failed deliveries among those sends
+  attempt_us     INTEGER,                             -- time of the last send without a PUBACK
+  hold_us        INTEGER,                             -- earliest time of the next send on probation; NULL: not on probation
+  first_us       INTEGER,                             -- time of the first send without a PUBACK
   first_error    TEXT,
   last_error     TEXT,
   UNIQUE (run, gen)
@@ -163,97 +241,121 @@ CREATE INDEX branch_held ON branch (hold_us) WHERE hold_us IS NOT NULL AND shipp
 CREATE INDEX branch_withheld ON branch (id) WHERE exportable < head_lsn;
 CREATE INDEX branch_parent ON branch (parent) WHERE parent IS NOT NULL;
 
--- The state after each step. Step 0 is the state before the first.
+-- The state of a run after each step. Step 0 holds the state before the first step.
+--
+-- next is the agent's choice of what follows the step: wait for an input, continue without one, or end the run (done or
+-- fail). codec says how the state is stored:
+--
+--   0   unchanged: state is NULL, and the state is that of checkpoint base_id
+--   1   in full
+--   2   as a delta (a splice) against the state of checkpoint base_id
+--   3   like 2, but compressed with zstd; without a base_id, the delta applies to an empty state
+--
+-- A base may itself be a delta. Package internal/delta defines the formats.
 CREATE TABLE checkpoint (
   id            INTEGER PRIMARY KEY AUTOINCREMENT,
   branch        INTEGER NOT NULL,
   step          INTEGER NOT NULL,
-  prev_id       INTEGER,                              -- the branch's checkpoint before; NULL: its first
+  prev_id       INTEGER,                              -- the branch's previous checkpoint; NULL: this is its first
   next          TEXT    NOT NULL CHECK (next = 'wait' OR next = 'continue' OR next = 'done' OR next = 'fail'),
-  input         INTEGER,                              -- inbox.id that it consumed; NULL: none
-  lsn           INTEGER NOT NULL,                     -- LSN head after the step
-  event_lsn     INTEGER NOT NULL,                     -- last event of the lineage after the step
+  input         INTEGER,                              -- inbox.id of the input that the step consumed; NULL: none
+  lsn           INTEGER NOT NULL,                     -- branch.head_lsn after the step
+  event_lsn     INTEGER NOT NULL,                     -- branch.event_lsn after the step
   bytes         INTEGER NOT NULL,                     -- outbox.bytes at lsn
   started_us    INTEGER NOT NULL,
   committed_us  INTEGER NOT NULL,
-  codec         INTEGER NOT NULL CHECK (codec BETWEEN 0 AND 3), -- 0 as base_id · 1 whole · 2 splice on base_id · 3 the same, its middle as zstd
-  base_id       INTEGER CHECK (iif(codec = 1, base_id IS NULL, codec = 3 OR base_id IS NOT NULL)), -- codec 3 without one: of an empty state
+  codec         INTEGER NOT NULL CHECK (codec BETWEEN 0 AND 3),
+  base_id       INTEGER CHECK (iif(codec = 1, base_id IS NULL, codec = 3 OR base_id IS NOT NULL)),
   state         BLOB    CHECK ((state IS NULL) = (codec = 0))
 ) STRICT;
 CREATE UNIQUE INDEX checkpoint_mark ON checkpoint (branch, step) WHERE step % 16 = 0;
 
--- Records in commit order, which keeps every branch's LSN order.
+-- The records to publish, in commit order, which is also the LSN order within each branch. There are three kinds:
+--
+--   1   event     a fact about the run, published as a CloudEvent for consumers
+--   2   command   an input for an agent on another node
+--   3   message   a raw MQTT message to any topic
+--
+-- Shipping does not change or delete a row. Table branch tracks the progress, table dead holds the exceptions, and view
+-- record_state combines them. Retention deletes old records.
+--
+-- A command that hands over an input is on a branch of the run ~node, not on the branch of the step that created the input.
+-- creator_branch and creator_step identify that step, so that a rewind of it can withhold this one record by setting
+-- withheld_us.
 CREATE TABLE outbox (
   id           INTEGER PRIMARY KEY AUTOINCREMENT,
-  prev_id      INTEGER,                               -- the branch's record before; NULL: its first
+  prev_id      INTEGER,                               -- the branch's previous record; NULL: this is its first
   branch       INTEGER NOT NULL,
   lsn          INTEGER NOT NULL,
-  step         INTEGER NOT NULL,
-  kind         INTEGER NOT NULL CHECK (kind BETWEEN 1 AND 3), -- 1 event · 2 command · 3 message
-  prevlsn      INTEGER NOT NULL,
-  bytes        INTEGER NOT NULL,                      -- cumulative in the branch: a backlog's size needs no scan
-  occurred_us  INTEGER NOT NULL,
-  recorded_us  INTEGER NOT NULL,
+  step         INTEGER NOT NULL,                      -- step that the record belongs to
+  kind         INTEGER NOT NULL CHECK (kind BETWEEN 1 AND 3), -- see above
+  prevlsn      INTEGER NOT NULL,                      -- LSN of the previous event in the lineage; 0: none
+  bytes        INTEGER NOT NULL,                      -- running total of the branch's record sizes; a backlog's size needs no scan
+  occurred_us  INTEGER NOT NULL,                      -- time of occurrence; the CloudEvents attribute time
+  recorded_us  INTEGER NOT NULL,                      -- when the record was stored
   type         TEXT    NOT NULL,
   subject      TEXT,
-  correlation  TEXT,
-  causation    TEXT,
-  trace        TEXT,
-  topic        TEXT,                                  -- message
-  retain       INTEGER CHECK (retain IN (0, 1)),
-  to_node      TEXT,                                  -- command
+  correlation  TEXT,                                  -- ID shared by a whole chain of inputs and records
+  causation    TEXT,                                  -- ID of the input that directly caused the record
+  trace        TEXT,                                  -- W3C traceparent
+  topic        TEXT,                                  -- messages only: MQTT topic
+  retain       INTEGER CHECK (retain IN (0, 1)),      -- messages only: MQTT retain flag
+  to_node      TEXT,                                  -- commands only: the receiving node, agent and run
   to_agent     TEXT,
   to_run       TEXT,
-  input_id     TEXT,
-  hops         INTEGER,
-  expires_us   INTEGER,                               -- command, message; NULL: never
-  creator_branch INTEGER,                             -- a handed-over input: who created it, so that a rewind of the creator
-  creator_step   INTEGER,                             --   can set this record aside
-  withheld_us  INTEGER,                               --   in its own row
+  input_id     TEXT,                                  -- commands only: the ID that the input has at the receiver
+  hops         INTEGER,                               -- commands only: number of hand-overs, including this one
+  expires_us   INTEGER,                               -- commands and messages only; NULL: never expires
+  creator_branch INTEGER,                             -- handed-over inputs only; see above
+  creator_step   INTEGER,
+  withheld_us  INTEGER,                               -- when a rewind withheld this handed-over input
   data         BLOB    NOT NULL,
   CHECK (kind <> 2 OR (to_node IS NOT NULL AND to_agent IS NOT NULL AND to_run IS NOT NULL AND input_id IS NOT NULL AND hops IS NOT NULL)),
   CHECK (kind <> 3 OR (topic IS NOT NULL AND retain IS NOT NULL))
 ) STRICT;
--- LSNs are dense, so every 16th finds its neighbours by a walk of at most 15 rows.
+-- LSNs have no gaps, so every record is at most 15 rows from an indexed record or from the branch's newest record.
 CREATE UNIQUE INDEX outbox_mark ON outbox (branch, lsn) WHERE lsn % 16 = 0;
 CREATE INDEX outbox_creator ON outbox (creator_branch, creator_step) WHERE creator_branch IS NOT NULL;
 
--- Records that ended without a PUBACK: dead letters, and those that expired. A dead one that its branch has not passed yet is
--- pending: an event's mark goes out in its place. One that was requeued and shipped after all has no row any more.
--- A command that an operator gave up for want of its receipt is here as a dead letter that was dropped.
+-- Records that left the queue without a PUBACK: dead letters (reason poison) and expired records.
+--
+-- A dead letter stays pending until branch.shipped passes it. For an event, the relay first publishes a mark in its place:
+-- a small event that tells consumers that the record is dead. If a requeued dead letter is shipped, its row is deleted.
+-- A command that an operator dropped while it awaited a receipt is stored here as a dropped dead letter.
 CREATE TABLE dead (
   branch       INTEGER NOT NULL,
   lsn          INTEGER NOT NULL,
-  record       INTEGER,                               -- outbox.id of a dead one
+  record       INTEGER,                               -- outbox.id; NULL if the record expired without becoming a dead letter
   reason       TEXT    NOT NULL CHECK (reason IN ('poison', 'expired')),
-  deliveries   INTEGER NOT NULL DEFAULT 0,
-  attempts     INTEGER NOT NULL,                      -- proven strikes
+  deliveries   INTEGER NOT NULL DEFAULT 0,            -- sends without a PUBACK, for any reason
+  attempts     INTEGER NOT NULL,                      -- failed deliveries among those sends; see branch
   first_error  TEXT,
-  first_us     INTEGER NOT NULL,
+  first_us     INTEGER NOT NULL,                      -- time of first_error
   last_error   TEXT,
-  last_us      INTEGER NOT NULL,
-  dropped_us   INTEGER,                               -- an operator gave it up
-  requeued_us  INTEGER,                               -- an operator has it sent again, alone, not before
+  last_us      INTEGER NOT NULL,                      -- time of last_error
+  dropped_us   INTEGER,                               -- when an operator dropped the record; NULL: not dropped
+  requeued_us  INTEGER,                               -- earliest time to resend the record, alone; NULL: not requeued
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dead_letter ON dead (record) WHERE reason = 'poison' AND dropped_us IS NULL;
 CREATE INDEX dead_requeued ON dead (requeued_us) WHERE requeued_us IS NOT NULL;
 
--- Ranges to send again, drained after live records.
+-- Unused; kept for compatibility. Nothing inserts rows. The table was meant for LSN ranges to resend after the pending
+-- records.
 CREATE TABLE resend (
   id           INTEGER PRIMARY KEY AUTOINCREMENT,
   branch       INTEGER NOT NULL,
   lo           INTEGER NOT NULL,                      -- next LSN to send
   hi           INTEGER NOT NULL CHECK (lo <= hi),
-  consumer     TEXT,                                  -- a fold by name; NULL: everybody
+  consumer     TEXT,                                  -- name of a fold; NULL: all consumers
   reason       TEXT    NOT NULL,
   asked_us     INTEGER NOT NULL,
-  next_us      INTEGER                                -- not before; NULL: now
+  next_us      INTEGER                                -- earliest time to send; NULL: now
 ) STRICT;
 CREATE INDEX resend_branch ON resend (branch, consumer);
 
--- Records that a consumer asked for and did not get, while later ones of the same answer arrived: after some times it
--- gets a mark instead.
+-- Unused; kept for compatibility. Nothing inserts rows. The table was meant to count failed resends: records that a
+-- consumer requested and did not receive, although later records of the same answer arrived.
 CREATE TABLE resend_vain (
   branch       INTEGER NOT NULL,
   lsn          INTEGER NOT NULL,
@@ -263,7 +365,9 @@ CREATE TABLE resend_vain (
   PRIMARY KEY (branch, lsn, consumer)
 ) STRICT, WITHOUT ROWID;
 
--- What was shipped, up to where, when, in sequence: a consumer's cursor is (epoch, seq).
+-- The log of shipments. A row says that a branch was shipped up to an LSN, or that the requeued event at that LSN was
+-- shipped. A consumer's cursor is (meta.epoch, seq). Retention uses the log to find the records that were shipped long
+-- enough ago to delete.
 CREATE TABLE ship_log (
   seq         INTEGER PRIMARY KEY AUTOINCREMENT,
   branch      INTEGER NOT NULL,
@@ -271,165 +375,193 @@ CREATE TABLE ship_log (
   at_us       INTEGER NOT NULL
 ) STRICT;
 
--- How far the big tables had come at times past, by time that a process saw pass: retention asks this, and no clock that may be
--- set, which rows are old.
+-- Periodic samples of the highest IDs in the large tables. Retention decides which rows are old by comparing their IDs with
+-- these samples, because timestamps depend on a clock that may be set.
 CREATE TABLE age (
-  seen_us     INTEGER PRIMARY KEY,                    -- steady_us - skip_us
-  checkpoint  INTEGER NOT NULL,                       -- highest id then
-  input       INTEGER NOT NULL,
-  ship_seq    INTEGER NOT NULL
+  seen_us     INTEGER PRIMARY KEY,                    -- observed time of the sample
+  checkpoint  INTEGER NOT NULL,                       -- highest checkpoint.id
+  input       INTEGER NOT NULL,                       -- highest inbox.id
+  ship_seq    INTEGER NOT NULL                        -- highest ship_log.seq
 ) STRICT;
 
--- What nobody can ask for any more, of runs that were removed or lost old steps: the rows go a few at a time. An entry is a
--- row with those before it, by prev_id, as long as their step or LSN is above low.
+-- Pending deletes: rows that are no longer needed because their run was removed or its old steps were pruned. Retention
+-- deletes them in small batches. An entry covers the given row and its predecessors along prev_id, as long as their step or
+-- LSN is greater than low. Column what says which rows are meant:
+--
+--   1   checkpoints, with the inputs that their steps consumed or cancelled
+--   2   like 1, for steps that a rewind abandoned
+--   3   records
+--   4   records that are kept for now, because one of them is a dead letter or awaits a receipt
+--   5   the inputs and input IDs of a removed run
+--   6   only the inputs of steps; their checkpoints stay as bases of later states
 CREATE TABLE remains (
-  run         INTEGER NOT NULL,                       -- it may have no row any more
-  what        INTEGER NOT NULL CHECK (what BETWEEN 1 AND 6), -- 1 steps · 2 steps that a rewind took back · 3 records
-                                                      --   4 records that stay as long as a dead letter beside them
-                                                      --   5 inputs and ids of a removed run · 6 inputs of steps that
-                                                      --   stay since later states are stored upon theirs
-  row         INTEGER NOT NULL,                       -- checkpoint.id, outbox.id; the run for 5
-  low         INTEGER NOT NULL,
+  run         INTEGER NOT NULL,                       -- run.id; the run may already be deleted
+  what        INTEGER NOT NULL CHECK (what BETWEEN 1 AND 6),
+  row         INTEGER NOT NULL,                       -- checkpoint.id for 1, 2 and 6; outbox.id for 3 and 4; run.id for 5
+  low         INTEGER NOT NULL,                       -- step or LSN at which to stop, exclusive
   PRIMARY KEY (run, what, row)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX remains_held ON remains (what) WHERE what = 4;
 
--- Commands that were shipped and whose receiver has not said what became of them: sent again, with growing pauses.
+-- Shipped commands that await a receipt from the receiving node. The relay resends them with increasing delays.
 CREATE TABLE unreceipted (
   branch      INTEGER NOT NULL,
   lsn         INTEGER NOT NULL,
-  receiver    TEXT    NOT NULL,                       -- node
-  since_us    INTEGER NOT NULL,                       -- first shipped
-  sends       INTEGER NOT NULL,
-  next_us     INTEGER NOT NULL,
+  receiver    TEXT    NOT NULL,                       -- name of the receiving node
+  since_us    INTEGER NOT NULL,                       -- when the wait began, normally at the first shipment
+  sends       INTEGER NOT NULL,                       -- number of sends since then
+  next_us     INTEGER NOT NULL,                       -- time of the next resend
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX unreceipted_next ON unreceipted (next_us);
 
--- What receivers said, as ranges per branch.
+-- Receipts: the outcomes that receiving nodes reported for commands, as LSN ranges per branch. If a receiver announces a
+-- higher epoch, it may have lost these commands in a restore, so they move back to unreceipted and are resent.
 CREATE TABLE receipt (
   branch      INTEGER NOT NULL,
-  lsn         INTEGER NOT NULL,                       -- first of the range
-  hi          INTEGER NOT NULL CHECK (lsn <= hi),
-  receiver    TEXT    NOT NULL,
+  lsn         INTEGER NOT NULL,                       -- first LSN of the range
+  hi          INTEGER NOT NULL CHECK (lsn <= hi),     -- last LSN of the range
+  receiver    TEXT    NOT NULL,                       -- name of the receiving node
   outcome     TEXT    NOT NULL CHECK (outcome IN ('stored','duplicate','conflict','dead')),
-  epoch       INTEGER NOT NULL,                       -- of the receiver: a higher birth has it sent again
+  epoch       INTEGER NOT NULL,                       -- the receiver's epoch when it sent the receipt
   at_us       INTEGER NOT NULL,
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;
 
 CREATE INDEX receipt_receiver ON receipt (receiver, epoch);
 
--- The relay that may write. fence grows with every session; each write of a relay names the one it was given.
+-- The lease of the current relay session. The table has at most one row. Each session increments fence, and passes its
+-- value whenever it records the result of a send. A write with an older value changes nothing.
 CREATE TABLE relay_lease (
   id          INTEGER PRIMARY KEY CHECK (id = 1),
   fence       INTEGER NOT NULL,
-  holder      TEXT    NOT NULL,                       -- pid@host, for people
-  since_us    INTEGER NOT NULL,
-  last_error  TEXT,                                   -- why the last session ended
-  next_us     INTEGER                                 -- when the next is tried
+  holder      TEXT    NOT NULL,                       -- pid@host; informational
+  since_us    INTEGER NOT NULL,                       -- when the session took the lease
+  last_error  TEXT,                                   -- why the last session ended; NULL once a session is connected
+  next_us     INTEGER                                 -- when the next session starts; NULL once a session is connected
 ) STRICT;
 
--- What a broker's kept session of this node's inputs was told to take: a filter that is dropped must be unsubscribed, and
--- one that was granted need not be subscribed again, which would have all retained messages sent again.
+-- The topic filters that this node's persistent session for inputs may have at a broker. A filter that is no longer
+-- configured must be unsubscribed. A granted filter is not subscribed again, because the broker would then resend all its
+-- retained messages.
 CREATE TABLE subscription (
-  broker      TEXT    NOT NULL,                       -- host:port
+  broker      TEXT    NOT NULL,                       -- host:port, then a space and the session name if there is one
   filter      TEXT    NOT NULL,
-  granted     INTEGER NOT NULL DEFAULT 0 CHECK (granted IN (0, 1)),
+  granted     INTEGER NOT NULL DEFAULT 0 CHECK (granted IN (0, 1)), -- 1: the session is known to have the filter
   PRIMARY KEY (broker, filter)
 ) STRICT, WITHOUT ROWID;
 
--- Inputs in order of arrival. A consumed one stays, since a rewind may need it. Pending: not consumed, not cancelled,
--- not withdrawn, not dead, not handed over.
+-- Inputs in order of arrival. A timer is an input with a due time in the future. A run consumes its inputs in the order
+-- (due_us, id). A consumed input is kept, because a rewind may make it pending again.
+--
+-- An input is pending until a step consumes it, a step cancels it, or it ends with one of these outcomes:
+--
+--   dead          It is a dead letter, which an operator can requeue or drop.
+--   dropped       An operator discarded it.
+--   handed-over   It was passed to another node.
+--   withdrawn     The step that consumed it was abandoned by a rewind and then pruned. The row stays because a rewind of
+--                 the run that created the input needs it to free the input's ID.
 CREATE TABLE inbox (
   id               INTEGER PRIMARY KEY AUTOINCREMENT,
-  run              INTEGER,                           -- run.id; NULL: no run here (malformed, or for another node)
+  run              INTEGER,                           -- NULL: unassigned, e.g. malformed or for another node
   tenant           TEXT    NOT NULL,
   run_name         TEXT    NOT NULL,
   agent            TEXT    NOT NULL,
-  node             TEXT,                              -- an explicit @node is kept
-  input_id         TEXT    NOT NULL,
+  node             TEXT,                              -- node from an explicit agent@node address; NULL: none
+  input_id         TEXT    NOT NULL,                  -- the input's public ID; see table seen
   type             TEXT    NOT NULL,
-  source           TEXT    NOT NULL,
-  hops             INTEGER NOT NULL DEFAULT 0,
-  correlation      TEXT,
+  source           TEXT    NOT NULL,                  -- origin: a CloudEvents source, cli, http, mqtt:<topic> or timer
+  hops             INTEGER NOT NULL DEFAULT 0,        -- number of hand-overs between nodes so far
+  correlation      TEXT,                              -- correlation, causation and trace are as in table outbox
   causation        TEXT,
   trace            TEXT,
   arrived_us       INTEGER NOT NULL,
-  due_us           INTEGER NOT NULL,                  -- max(arrival, due): the order within a run, then id
-  at_us            INTEGER,                           -- the wall-clock time that due_us stands for; NULL: none was given
-  expires_us       INTEGER,
-  attempts         INTEGER NOT NULL DEFAULT 0,
-  next_us          INTEGER,
+  due_us           INTEGER NOT NULL,                  -- the later of the arrival time and the requested due time
+  at_us            INTEGER,                           -- requested due time by the wall clock; NULL: none was given
+  expires_us       INTEGER,                           -- NULL: never expires
+  attempts         INTEGER NOT NULL DEFAULT 0,        -- failed attempts to process or forward the input
+  next_us          INTEGER,                           -- earliest time of the next attempt
   last_error       TEXT,
-  created_branch   INTEGER,                           -- the step that created it; NULL: from outside
+  created_branch   INTEGER,                           -- branch and step that created the input; NULL: it came from outside
   created_step     INTEGER,
-  command_id       TEXT,                              -- its creator's own name for it, for cancel
-  consumed_branch  INTEGER,
+  command_id       TEXT,                              -- the ID that the creating step gave the command, for cancelling it
+  consumed_branch  INTEGER,                           -- branch and step that consumed the input
   consumed_step    INTEGER,
-  cancelled_branch INTEGER,
+  cancelled_branch INTEGER,                           -- branch and step that cancelled the input
   cancelled_step   INTEGER,
-  ended_us         INTEGER,                           -- left the inbox otherwise: as outcome says
+  ended_us         INTEGER,                           -- when the input got its outcome
   outcome          TEXT CHECK (outcome = 'dead' OR outcome = 'withdrawn' OR outcome = 'handed-over' OR outcome = 'dropped'),
-  reason           TEXT,                              -- of the outcome
+  reason           TEXT,                              -- explanation of the outcome
   data             BLOB    NOT NULL,
   CHECK ((ended_us IS NULL) = (outcome IS NULL))
 ) STRICT;
 CREATE INDEX inbox_pending ON inbox (run, due_us, id) WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;
--- What a step created or cancelled: a rewind puts it back.
+-- The inputs that a step created or cancelled, so that a rewind can undo the step.
 CREATE INDEX inbox_created ON inbox (created_branch, created_step) WHERE created_branch IS NOT NULL;
 CREATE INDEX inbox_cancelled ON inbox (cancelled_branch, cancelled_step) WHERE cancelled_branch IS NOT NULL;
--- A run's own commands that it may still cancel.
+-- Pending commands that the creating run can still cancel.
 CREATE INDEX inbox_command ON inbox (command_id, created_branch) WHERE command_id IS NOT NULL AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;
 CREATE INDEX inbox_ended ON inbox (run, outcome, id) WHERE outcome IS NOT NULL;
 CREATE INDEX inbox_dead ON inbox (tenant, id) WHERE outcome = 'dead';
--- What retention removes: all that ended but dead letters.
+-- Inputs that retention may delete: all that have an outcome, except dead letters.
 CREATE INDEX inbox_over ON inbox (id) WHERE outcome <> 'dead';
--- Pending without a run: for other nodes, or not given to a run yet. By run, whose later inputs come behind them.
+-- Pending inputs that are unassigned: they are for another node, or not yet assigned to their run. The index is by run name,
+-- because later inputs for the same run must queue behind them.
 CREATE INDEX inbox_stray ON inbox (tenant, run_name, due_us, id) WHERE run IS NULL AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;
--- Timers by the wall clock: when that is set, they are due at another steady time.
+-- Pending wall-clock timers. Their due_us is recomputed when the wall clock is set.
 CREATE INDEX inbox_at ON inbox (id) WHERE at_us IS NOT NULL AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;
 
--- Input ids that were accepted: explicit and foreign ones. A second arrival is a duplicate when the content agrees,
--- else a conflict.
+-- Input IDs for deduplication: IDs that a sender chose, and IDs of inputs that were handed over. A second input with the
+-- same ID is a duplicate if its content is the same, and a conflict otherwise. A row expires after the deduplication window,
+-- unless its input is still pending.
 CREATE TABLE seen (
   tenant      TEXT    NOT NULL,
   run_name    TEXT    NOT NULL,
   input_id    TEXT    NOT NULL,
   hash        BLOB    NOT NULL,                       -- SHA-256 of agent, type and data
-  input       INTEGER,                                -- inbox.id that it came with; NULL: from before schema 2
-  hops        INTEGER NOT NULL DEFAULT 0,             -- that it came with
-  outcome     TEXT    CHECK (outcome IN ('handed-over')), -- accepted again with more hops
-  at_us       INTEGER NOT NULL,                       -- steady_us - skip_us: the window begins
+  input       INTEGER,                                -- inbox.id of the input; NULL: stored before schema version 2
+  hops        INTEGER NOT NULL DEFAULT 0,             -- inbox.hops of the input
+  outcome     TEXT    CHECK (outcome IN ('handed-over')), -- if set, the ID is accepted again with more hops
+  at_us       INTEGER NOT NULL,                       -- observed time at which the window began
   PRIMARY KEY (tenant, run_name, input_id)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX seen_age ON seen (at_us);
 
--- The same for Postrider senders: LSNs by the sender's BranchKey, as ranges, without expiry.
+-- Deduplication of commands from other Postrider nodes: the LSNs received from each of the sender's branches, as ranges.
+-- These rows never expire.
 CREATE TABLE seen_lsn (
-  node        TEXT    NOT NULL,
-  tenant      TEXT    NOT NULL,
+  node        TEXT    NOT NULL,                       -- sending node
+  tenant      TEXT    NOT NULL,                       -- tenant, run_name and branch are the sender's BranchKey
   run_name    TEXT    NOT NULL,
-  branch      TEXT    NOT NULL,
-  lo          INTEGER NOT NULL,
-  hi          INTEGER NOT NULL CHECK (lo <= hi),
+  branch      TEXT    NOT NULL,                       -- ULID
+  lo          INTEGER NOT NULL,                       -- first LSN of the range
+  hi          INTEGER NOT NULL CHECK (lo <= hi),      -- last LSN of the range
   PRIMARY KEY (node, tenant, run_name, branch, lo)
 ) STRICT, WITHOUT ROWID;
 
--- What operators did.
+-- The log of operator actions.
 CREATE TABLE audit (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   at_us       INTEGER NOT NULL,
-  action      TEXT    NOT NULL,
-  subject     TEXT    NOT NULL,
-  detail      TEXT
+  action      TEXT    NOT NULL,                       -- such as rewind, resume, requeue, drop or remove
+  subject     TEXT    NOT NULL,                       -- the run, input or record that was affected
+  detail      TEXT                                    -- the operator's reason, and any further details
 ) STRICT;
 
--- Commands that have waited for their receipt for so long that people are told. Derived: it is so also while nothing is sent.
+-- Commands that have awaited a receipt for longer than meta.receipt_timeout. Operators see them as unreceipted. This is a
+-- view so that it stays current even while no relay is sending.
 CREATE VIEW overdue AS
 SELECT branch, lsn FROM unreceipted WHERE since_us < (SELECT (unixepoch() - receipt_timeout) * 1000000 FROM meta WHERE id = 1);
 
--- Where each record stands; what an operator sees.
+-- Every record with the state that operators see:
+--
+--   pending       waiting to be shipped
+--   shipped       acknowledged by the broker
+--   unreceipted   a shipped command whose receipt is overdue
+--   withheld      not sent, because a rewind abandoned the step that created it
+--   expired       not sent, because its expiry time had passed
+--   dead          a dead letter
+--   dropped       discarded by an operator
 CREATE VIEW record_state AS
 SELECT o.id, r.tenant, r.name AS run, b.ulid AS branch, b.gen, o.lsn, o.step,
        CASE o.kind WHEN 1 THEN 'event' WHEN 2 THEN 'command' ELSE 'message' END AS kind,
