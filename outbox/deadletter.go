@@ -8,7 +8,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Bury makes the first pending record of a branch, at lsn in row id, a dead letter, or one that an operator dropped. Its branch goes on.
+// Bury turns the first pending record of a branch into a dead letter, so that the branch can continue. lsn and id are the
+// record's LSN and outbox.id. If dropped is set, the record is also marked as dropped by an operator.
 func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped bool) error {
 	_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, deliveries, attempts, first_error, first_us, last_error, last_us, dropped_us)
 		SELECT id, ?1, ?5, 'poison', deliveries, attempts, first_error, COALESCE(first_us, ?2), last_error, ?2, iif(?3, ?2, NULL) FROM branch WHERE id = ?4`,
@@ -19,8 +20,8 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 	return err
 }
 
-// Requeued says that a requeued record has its PUBACK, or was withheld: it is no dead letter any more. One that had expired
-// stays behind as that.
+// Requeued records that a requeued dead letter was acknowledged by the broker or was withheld, so it is no longer a dead
+// letter. If expired is set, the record was not sent and is listed as expired instead.
 func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bool) error {
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		query := "DELETE FROM dead WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
@@ -53,14 +54,15 @@ func logRequeuedEvent(ctx context.Context, tx *sqlite.Tx, it *Item) error {
 	return nil
 }
 
-// Cause is why some records are dead.
+// Cause is a group of dead letters that have the same last error.
 type Cause struct {
-	Cause           string // their last error
+	Cause           string // the last error
 	Records         int64
-	FirstUS, LastUS int64 // when the first of them failed first, and the last one last
+	FirstUS, LastUS int64 // earliest and latest failure in the group, in microseconds
 }
 
-// Causes counts the dead letters by cause, the most frequent one first. Tenant and run may be "".
+// Causes counts the dead letters by cause and returns up to 1,000 causes, the most frequent first. An empty tenant or run
+// matches all.
 func (o *Outbox) Causes(ctx context.Context, tenant, run string) (list []Cause, err error) {
 	rows, err := o.store.Query(ctx, `SELECT COALESCE(d.last_error, ''), count(*), min(d.first_us), max(d.last_us)
 		FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run

@@ -11,52 +11,54 @@ import (
 )
 
 const (
-	stride     = 16      // of the sparse index outbox_mark
-	quantum    = 64      // records of one branch in its turn; a multiple of stride, so that no walked row is wasted
-	drainBytes = 1 << 20 // of one Drain, checked per turn; a single larger record still comes
+	stride     = 16      // the sparse index outbox_mark holds every stride-th LSN
+	quantum    = 64      // records per turn of a branch; a multiple of stride, so that every row walked is used
+	drainBytes = 1 << 20 // byte limit of one Drain, checked per turn; a single larger record is still returned
 )
 
-// Item is one pending record, with what Ack needs. In the place of an event that is dead it has its mark.
+// Item is a pending record with the data that Ack needs. For a dead event, Record is the event's mark.
 type Item struct {
 	record.Record
-	Branch int64 // row id
-	ID     int64 // its own, in order of commit
-	Bytes  int64 // cumulative in the branch
-	// Withheld: a rewind took back what made this record, in its own row, or it is dead and leaves no mark. It is passed over,
-	// not sent.
+	Branch int64 // branch.id
+	ID     int64 // outbox.id, which ascends in commit order
+	Bytes  int64 // cumulative size of the branch's records, up to and including this one
+	// Withheld means that the relay must skip the record. Either it hands over an input whose creating step was rewound, or
+	// it is a dead command or message, which has no mark.
 	Withheld bool
-	// Of a Suspect only:
-	Requeued   bool  // a dead letter that is sent again
-	Deliveries int64 // until now
+	// Only Suspect sets these fields.
+	Requeued   bool  // the record is a requeued dead letter
+	Deliveries int64 // sends without a PUBACK so far
 }
 
-// Cursor is how far a session has come: per branch, what was handed out and not yet acknowledged; per tenant, whose turn
-// it is. Drain moves it. The zero value starts at the shipped marks. It belongs to one goroutine.
+// Cursor is a relay session's position in the outbox. For each branch it tracks the records that Drain has returned and that
+// are not yet acknowledged, and for each tenant the branch to serve next. Drain advances it. The zero value starts at the
+// shipped LSN of every branch. A Cursor is not safe for concurrent use.
 type Cursor struct {
 	branches map[int64]position
 	tenants  map[string]*roundRobin
-	tenant   string // served last
+	tenant   string // the tenant served last
 }
 
 type position struct{ lsn, bytes int64 }
 
 // roundRobin is a tenant's position in its ring of backlogged branches, which are ordered by backlog_id.
 type roundRobin struct {
-	maxSeen    int64 // highest backlog_id met: higher ones are new and go first, with one quantum
+	maxSeen    int64 // highest backlog_id seen; higher ones are new backlogs, which go first for one quantum
 	lastServed int64 // backlog_id that the ring served last
-	roundEnd   int64 // highest backlog_id of this round, so that it ends whatever comes meanwhile
-	odd        int   // 0 and 1 in turn: whose is the odd record of a batch that new ones and the ring share
+	roundEnd   int64 // highest backlog_id of this round, so that the round ends even if new backlogs keep appearing
+	odd        int   // alternates between 0 and 1, so that new backlogs and the ring take turns at a batch's odd record
 }
 
-// Settle forgets a branch's position once everything handed out is acknowledged; the shipped mark says the same.
+// Settle reports that a branch is acknowledged up to lsn. If that covers every record that Drain returned, the cursor forgets
+// the branch, because the shipped LSN now gives the same position.
 func (c *Cursor) Settle(branch, lsn int64) {
 	if c.branches[branch].lsn <= lsn {
 		delete(c.branches, branch)
 	}
 }
 
-// Return takes back items, in the order in which they were handed out, that will not be sent: the next Drain starts
-// before them again.
+// Return moves the cursor back before items that will not be sent, so that Drain can return them again. The items must be
+// in the order in which Drain returned them.
 func (c *Cursor) Return(items []Item) {
 	for _, it := range slices.Backward(items) {
 		c.branches[it.Branch] = position{it.LSN - 1, it.Bytes - size(&it.Record)}
@@ -79,10 +81,15 @@ func (c *candidate) fields() []any {
 		&c.backlog, &c.held, &c.tenant, &c.run, &c.ulid, &c.parent, &c.parentShipped, &c.parentExportable}
 }
 
-// Drain returns up to limit pending records after the cursor: ascending by LSN within a branch, branches in turn, one
-// that is newly backlogged first with one quantum, a child only when its parent's kept prefix was handed out. tenant ""
-// takes all tenants in turn. Fewer than limit are returned when there are no more, or when they are large. After an error
-// the cursor counts nothing that nobody was given.
+// Drain returns up to limit pending records after the cursor, and advances the cursor. An empty tenant means all tenants,
+// which are served in turn.
+//
+// Records ascend by LSN within a branch. Branches are served in turn, but a newly backlogged branch goes first for one turn
+// of up to 64 records. A child branch is served only after Drain has returned the records that its parent keeps in the
+// lineage.
+//
+// Drain returns fewer than limit records if no more are available, or if they reach about 1 MiB. After an error it returns
+// no records, and the cursor has not moved past any.
 func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit int) ([]Item, error) {
 	var items []Item
 	var err error
@@ -98,7 +105,7 @@ func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit 
 	return items, nil
 }
 
-// drainAll is Drain over all tenants. With an error it returns what was handed out before.
+// drainAll is Drain for all tenants. On error, it also returns the items that the cursor has already passed.
 func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item, error) {
 	tenants, err := o.backloggedTenants(ctx)
 	if err != nil {
@@ -108,7 +115,7 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 	budget := int64(drainBytes)
 	for before := -1; before < len(items); {
 		before = len(items)
-		// The one after the tenant served last begins; each gets an even share, and what one leaves goes to the next.
+		// Start after the tenant served last. Each tenant gets an equal share, and an unused share goes to the following ones.
 		first, _ := slices.BinarySearch(tenants, after.tenant+"\x00")
 		for i := range tenants {
 			t, left := tenants[(first+i)%len(tenants)], len(tenants)-i
@@ -137,7 +144,7 @@ const backloggedQuery = `WITH RECURSIVE t (tenant) AS (
 	UNION ALL SELECT (SELECT min(tenant) FROM branch WHERE shipped < exportable AND tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL)
 	SELECT tenant FROM t WHERE tenant IS NOT NULL LIMIT 100000`
 
-// backloggedTenants lists the tenants with pending records, by one index step each.
+// backloggedTenants lists the tenants with pending records, using one index lookup per tenant.
 func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
 	rows, err := o.store.Query(ctx, backloggedQuery)
 	if err != nil {
@@ -155,27 +162,27 @@ func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
 	return tenants, rows.Err()
 }
 
-// maxCandidates is the most branches that one query returns.
+// maxCandidates is the maximum number of branches that one query returns.
 const maxCandidates = 256
 
-// drainTenant is Drain for one tenant. With an error it returns what was handed out before.
+// drainTenant is Drain for one tenant. On error, it also returns the items that the cursor has already passed.
 func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, limit int, budget int64) ([]Item, error) {
 	t, err := o.roundRobinOf(ctx, tenant, after)
 	if err != nil {
 		return nil, err
 	}
 	var items []Item
-	// serve gives a branch its turn, as far as fewer than upTo records are there and bytes are left.
+	// serve gives a branch one turn. It stops when the batch has upTo records or the turn has used the given bytes.
 	serve := func(c candidate, upTo int, bytes int64) error {
 		more, err := o.drainBranch(ctx, c, after, min(quantum, upTo-len(items)), bytes)
 		budget -= sizeOf(more)
-		if len(more) == quantum { // the batch will be full
+		if len(more) == quantum { // the batch will probably fill up
 			items = slices.Grow(items, min(limit, Window)-min(len(items), Window))
 		}
 		items = append(items, more...)
 		return err
 	}
-	// New ones first, with half of the batch at the most: a steady stream of them must not starve the ring.
+	// New backlogs go first, but get at most half of the batch, so that a steady stream of them cannot starve the ring.
 	half, rest := (limit+t.odd)/2, budget/2
 	t.odd ^= 1
 	fresh, err := o.candidates(ctx, tenant, t.maxSeen, math.MaxInt64, min(half, maxCandidates))
@@ -191,10 +198,11 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 		}
 		t.maxSeen = c.backlog
 	}
-	// Then the ring, until the batch is full or it was passed from end to end in vain.
+	// Then serve the ring, until the batch is full or a complete round yields no records. Pages start small, because a few
+	// long backlogs are enough to fill the batch.
 	budget = max(budget, 1)
 	full := func() bool { return len(items) >= limit || budget <= 0 }
-	for ends, pageSize := 0, min(limit/quantum+1, maxCandidates); ends < 2 && !full(); pageSize = min(2*pageSize, maxCandidates) { // long backlogs fill it with the first few
+	for ends, pageSize := 0, min(limit/quantum+1, maxCandidates); ends < 2 && !full(); pageSize = min(2*pageSize, maxCandidates) {
 		ring, err := o.candidates(ctx, tenant, t.lastServed, t.roundEnd, pageSize)
 		if err != nil {
 			return items, err
@@ -291,15 +299,15 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		return nil, nil
 	}
 	if c.parent.Valid && max(c.parentShipped.Int64, after.branches[c.parent.Int64].lsn) < c.parentExportable.Int64 {
-		return nil, nil // the parent's kept prefix comes first
+		return nil, nil // the parent's records up to the fork go first
 	}
 	hi := from.lsn + int64(limit)
 	if aligned := hi / stride * stride; hi >= c.exportable {
 		hi = c.exportable
 	} else if aligned > from.lsn {
-		hi = aligned // where the next turn finds its start by the index
+		hi = aligned // end at an indexed LSN, so that no walk reads extra rows
 	}
-	if hi-from.lsn >= stride { // a trickle is not held up
+	if hi-from.lsn >= stride { // small reads are not delayed
 		o.GiveWay()
 	}
 	items, err := o.readRecords(ctx, c, from, hi, budget, false)

@@ -19,7 +19,7 @@ func TestDrainAscendsWithinEachBranch(t *testing.T) {
 			for i := range 6 {
 				branches = append(branches, b.root([]string{"t1", "t2", "t3"}[i%3]))
 			}
-			for range 3 { // commits interleaved
+			for range 3 { // interleave the branches' commits
 				for i, id := range branches {
 					b.fill(id, 3+4*i)
 				}
@@ -48,7 +48,7 @@ func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
 			t.Errorf("branch %d: %d of 400 records, want at least %d", id, n, least)
 		}
 	}
-	// Also over several small batches.
+	// Tenants also take turns across several small batches.
 	c, seen := new(Cursor), map[string]bool{}
 	for range 2 {
 		seen[b.drain(c, 1)[0].Key.Tenant] = true
@@ -56,12 +56,12 @@ func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
 	if len(seen) != 2 {
 		t.Errorf("two batches of one record are both of tenant %v", seen)
 	}
-	// A tenant that is asked for by name comes alone.
+	// Draining a named tenant returns only that tenant's records.
 	items, err := b.Drain(t.Context(), "t2", new(Cursor), 1000)
 	if err != nil || len(items) != 400 {
 		t.Errorf("tenant t2: %d records, %v", len(items), err)
 	}
-	// What one tenant leaves, the others get, in the same call.
+	// A tenant's unused share goes to the other tenants in the same call.
 	if items := b.drain(new(Cursor), 1200); len(items) != 1200 {
 		t.Errorf("%d of 1406 pending records with limit 1200", len(items))
 	}
@@ -79,7 +79,7 @@ func TestDrainHandsOutNothingTwice(t *testing.T) {
 	if err := b.Ack(t.Context(), fence, []Shipped{shippedUpTo(first[9])}); err != nil {
 		t.Fatal(err)
 	}
-	c.Settle(branch, first[9].LSN) // more are on their way: the position stays
+	c.Settle(branch, first[9].LSN) // later records are still in flight, so the position is kept
 	third := b.drain(c, 10)
 	last := third[len(third)-1]
 	if err := b.Ack(t.Context(), fence, []Shipped{shippedUpTo(last)}); err != nil {
@@ -126,7 +126,7 @@ func testDrainNeverDelaysANewBacklog(t *testing.T, backlog int64) {
 	b := newFixture(t)
 	big := b.root("t")
 	b.bulk(big, backlog)
-	for range 50 { // also branches whose backlog is old already
+	for range 50 { // add more branches with an old backlog
 		b.fill(b.root("t"), 20)
 	}
 	for _, limit := range []int{1, 7, 1000} {
@@ -158,7 +158,7 @@ func TestNewBacklogsDoNotStarveOldOnes(t *testing.T) {
 				drains, got := 20, 0
 				sample := event(string(make([]byte, bytes)))
 				for range drains {
-					fresh := b.root("t") // brings as much as one drain takes
+					fresh := b.root("t") // a new backlog that could fill a whole batch
 					records := make([]record.Record, min(limit, 1_000_000/bytes))
 					for i := range records {
 						records[i] = sample
@@ -187,7 +187,7 @@ func TestDrainBringsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
 	for _, limit := range []int{1, 7, 1000} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
 			b := newFixture(t)
-			b.fill(b.root("t"), 50) // takes turns in between
+			b.fill(b.root("t"), 50) // an unrelated branch that also takes turns
 			root := b.root("t")
 			b.fill(root, 100)
 			c := new(Cursor)
@@ -201,7 +201,7 @@ func TestDrainBringsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
 			b.fill(grandchild, 5)
 			acked := 0
 			for got := more(); len(got) > 0; got = more() {
-				// The parent is acknowledged meanwhile, in part and with delay.
+				// Meanwhile, acknowledge part of the parent's records, with a delay.
 				if mine := lsns(items, root); len(mine)/2 > acked {
 					acked = len(mine) / 2
 					i := slices.IndexFunc(items, func(it Item) bool { return it.Branch == root && it.LSN == int64(acked) })
@@ -256,7 +256,7 @@ func TestAbandonedSuffixIsNeverDrained(t *testing.T) {
 	b.fill(root, 40)
 	child := b.rewind(root, 20)
 	b.fill(child, 20)
-	b.rewind(root, 10, child) // the child goes whole
+	b.rewind(root, 10, child) // abandons the whole child branch
 	items := b.drainAll(new(Cursor), 7)
 	if got := lsns(items, root); !slices.Equal(got, upTo(1, 10)) {
 		t.Errorf("root: %v", got)
@@ -297,7 +297,7 @@ func TestDrainIsBoundedInBytes(t *testing.T) {
 			t.Errorf("branch %d: %v", id, got)
 		}
 	}
-	// A record larger than the whole budget comes all the same.
+	// A record larger than the whole byte budget is still returned.
 	big := b.root("t9")
 	b.add(big, message("before"), record.Record{Kind: record.Message, Topic: "x", Data: make([]byte, 2*drainBytes), Occurred: 1}, message("after"))
 	if got := lsns(b.drainAll(c, 10), big); !slices.Equal(got, upTo(1, 3)) {
@@ -323,7 +323,7 @@ func TestHeldBranchWaitsAndNothingOvertakesIt(t *testing.T) {
 	}
 }
 
-// An error, too, hands out nothing that the caller did not get.
+// After an error, the cursor must not have passed any record that the caller did not receive.
 func TestDrainReportsAHoleInABranch(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

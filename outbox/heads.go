@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	maxHeads   = 256    // branches in one answer, at about 200 bytes each
-	maxIdleLag = 10_000 // shipments that a consumer of a quiet part may lag behind: it would get nothing but a number
+	maxHeads   = 256    // branches per answer, at about 200 bytes each
+	maxIdleLag = 10_000 // shipments that an idle partition's cursor may lag before it gets an answer with only a new Seq
 )
 
-// headsQuery has the branches of removed runs too; a later run of the name is the live one.
+// headsQuery includes the branches of removed runs. Such a branch is not live if a later run has the same name.
 const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, r.live = b.id, b.event_lsn,
 	min(b.shipped, b.exportable), b.head_lsn, b.tail_id, b.ship_seq AS seq, r.name, b.requeue_seq
 	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
@@ -23,14 +23,16 @@ const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b
 	FROM removed_branch g LEFT JOIN run r ON r.tenant = g.tenant AND r.name = g.run_name WHERE g.tenant = ?1 AND g.ship_seq > ?2
 	ORDER BY seq`
 
-// Heads says how far the branches of a tenant's part were shipped, those first that were shipped last the longest ago after a
-// consumer's cursor; the zero cursor is the beginning, and so is one of another epoch. more says that others follow: ask
-// again after Seq. It is nil when there is nothing to say. All that it speaks of has its PUBACK.
+// Heads reports how far the branches in one partition of a tenant were shipped. It lists the branches whose last shipment
+// is after the consumer's cursor, oldest shipment first. The zero cursor, or a cursor from another epoch, starts at the
+// beginning. Heads never reports a record that is still pending.
+//
+// If more is true, call Heads again with a cursor at h.Seq. h is nil if there is nothing to report.
 func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after record.Cursor) (h *record.Heads, more bool, err error) {
 	h = &record.Heads{Node: o.node}
-	// The last shipment first: what is shipped meanwhile may be in the answer, but nothing before may be missing.
+	// Read the last shipment number first. The answer may then include later shipments, but cannot miss an earlier one.
 	if err := o.store.Get(ctx, "SELECT epoch, ("+lastShipmentQuery+") FROM meta WHERE id = 1", nil, &h.Epoch, &h.Seq); err != nil {
-		return nil, false, fmt.Errorf("read how far was shipped: %w", err)
+		return nil, false, fmt.Errorf("read last shipment number: %w", err)
 	}
 	known := after.Epoch == h.Epoch && after.Seq <= h.Seq
 	if known {
@@ -38,18 +40,18 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 	}
 	rows, err := o.store.Query(ctx, headsQuery, tenant, h.After)
 	if err != nil {
-		return nil, false, fmt.Errorf("list what was shipped of %s: %w", tenant, err)
+		return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
 	}
 	defer rows.Close()
 	type place struct{ branch, upto, head, tail int64 }
-	var behind map[int]place // heads whose last event is not the branch's own last one
+	var behind map[int]place // by index in h.Runs: branches whose last shipped event may not be their last event
 	last, found := int64(0), false
 	for rows.Next() {
 		var b record.Head
 		var p place
 		var seq int64
 		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &p.head, &p.tail, &seq, &b.Run, &b.RequeueSeq); err != nil {
-			return nil, false, fmt.Errorf("list what was shipped of %s: %w", tenant, err)
+			return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
 		}
 		if len(h.Runs) >= maxHeads && seq != last {
 			h.Seq, more = last, true
@@ -68,7 +70,7 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 		h.Runs = append(h.Runs, b)
 	}
 	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
-		return nil, false, fmt.Errorf("list what was shipped of %s: %w", tenant, err)
+		return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
 	}
 	if !found && !known || len(h.Runs) == 0 && known && h.Seq < h.After+maxIdleLag {
 		return nil, false, nil
@@ -81,7 +83,8 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 	return h, more, nil
 }
 
-// lastEvent is the last event up to LSN upto of a branch that goes on after it: the next record names it.
+// lastEvent returns the LSN of the last event at or before upto, which is the prevlsn of the following record. The branch's
+// head must be beyond upto.
 func (o *Outbox) lastEvent(ctx context.Context, branch, upto, head, tail int64) (lsn int64, err error) {
 	start := tail
 	if mark := (upto/stride + 1) * stride; mark <= head {
@@ -94,7 +97,7 @@ func (o *Outbox) lastEvent(ctx context.Context, branch, upto, head, tail int64) 
 			SELECT prevlsn FROM walk WHERE lsn = ?2`, []any{start, upto + 1}, &lsn)
 	}
 	if errors.Is(err, sql.ErrNoRows) {
-		return 0, nil // withheld, and removed since
+		return 0, nil // the following record was withheld and has since been deleted
 	}
 	if err != nil {
 		return 0, fmt.Errorf("find last event up to %d of branch %d: %w", upto, branch, err)

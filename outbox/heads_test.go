@@ -21,7 +21,7 @@ func (b *fixture) ship() {
 	}
 }
 
-// allHeads asks as a consumer does, page by page.
+// allHeads requests heads page by page, as a consumer does.
 func allHeads(t *testing.T, b *fixture, tenant string, after record.Cursor) (heads []string, next record.Cursor, pages int) {
 	t.Helper()
 	for part := range record.Partitions {
@@ -54,7 +54,7 @@ func allHeads(t *testing.T, b *fixture, tenant string, after record.Cursor) (hea
 	return heads, next, pages
 }
 
-// Heads say the last event that was shipped, of every branch that was shipped after the cursor, and nothing that was not.
+// Heads reports the last shipped event of every branch that was shipped after the cursor, and no unshipped record.
 func TestHeads(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
@@ -81,7 +81,7 @@ func TestHeads(t *testing.T) {
 	if heads, _, pages := allHeads(t, b, "a", at); pages != 0 {
 		t.Errorf("nothing new: %q", heads)
 	}
-	b.add(r0, message("z")) // pending: not spoken of
+	b.add(r0, message("z")) // pending, so not reported
 	child := b.rewind(r0, 7)
 	live(child)
 	b.add(child, message("z"), event("1"))
@@ -93,14 +93,14 @@ func TestHeads(t *testing.T) {
 	if want := []string{"r0 gen 2 from 7, 10, live true"}; !slices.Equal(heads, want) {
 		t.Errorf("after the cursor: %q, want %q", heads, want)
 	}
-	at.Epoch++ // of another life
+	at.Epoch++ // a cursor from another epoch
 	heads, _, _ = allHeads(t, b, "a", at)
 	if want := []string{"r0 gen 1 from 0, 7, live false", "r0 gen 2 from 7, 10, live true", "r1 gen 1 from 0, 3, live true"}; !slices.Equal(heads, want) {
 		t.Errorf("from the beginning: %q, want %q", heads, want)
 	}
 }
 
-// However many branches there are, each is in one of the pages, and the cursor after them knows all.
+// Every branch appears in one of the pages, however many there are, and the final cursor covers them all.
 func TestHeadsComeInPages(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

@@ -10,28 +10,32 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Witness is told what a node has made, to compare it with what arrived elsewhere.
+// Witness receives a node's branches and events from History, to compare them with the events that a consumer received.
 type Witness interface {
-	// Begin comes once it is settled what counts as shipped, and before it is read what was made: what a witness reads now,
-	// on a node that goes on, has all that counts as shipped, as far as it arrived, and nothing that was not made.
+	// Begin is called after History has taken its snapshot of the shipped LSNs, and before it takes its snapshot of the
+	// events. The witness should take its own snapshot now. Even if the node is running, that snapshot then contains every
+	// event that counts as shipped and has arrived, and no event that was committed too late for History to report.
 	Begin(node string, epoch int64) error
-	// Branch comes in the order of tenant, run and ULID, a removed run before the later branches of its name.
+	// Branch is called for each branch, ordered by tenant, run and ULID. A removed run comes before the branches of a later
+	// run with the same name.
 	Branch(b *record.Branch) error
-	// Event is one of the branch that came last; the newest comes first. dead: a mark may stand in its place.
+	// Event is called for each event of the most recent Branch, newest first. If dead is set, the consumer may have received
+	// a mark in place of the event.
 	Event(r *record.Record, dead bool) error
 }
 
-// History tells w all events that a node has made and still has. It reads them as a stream.
+// History streams to w all branches and events that the node still stores. It stops at the first error from w and returns it.
 func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 	shipped, err := snapshot(ctx, store)
 	if err != nil {
-		return fmt.Errorf("read what was shipped: %w", err)
+		return fmt.Errorf("read shipped LSNs: %w", err)
 	}
 	defer shipped.Rollback()
 	var node string
 	var epoch int64
-	if err := shipped.QueryRowContext(ctx, "SELECT node, epoch FROM meta WHERE id = 1").Scan(&node, &epoch); err != nil { // the snapshot begins
-		return fmt.Errorf("read what was shipped: %w", err)
+	// The first read starts the snapshot.
+	if err := shipped.QueryRowContext(ctx, "SELECT node, epoch FROM meta WHERE id = 1").Scan(&node, &epoch); err != nil {
+		return fmt.Errorf("read shipped LSNs: %w", err)
 	}
 	if err := w.Begin(node, epoch); err != nil {
 		return err
@@ -43,7 +47,7 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 	defer committed.Rollback()
 	h := historyReader{witness: w}
 	if h.shipped, err = shipped.PrepareContext(ctx, "SELECT shipped FROM branch WHERE id = ?"); err != nil {
-		return fmt.Errorf("read what was shipped: %w", err)
+		return fmt.Errorf("read shipped LSNs: %w", err)
 	}
 	defer h.shipped.Close()
 	if h.events, err = committed.PrepareContext(ctx, eventsQuery); err != nil {
@@ -55,7 +59,7 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 
 type historyReader struct {
 	witness Witness
-	shipped *sql.Stmt // mark of a branch, in the older snapshot
+	shipped *sql.Stmt // reads a branch's shipped LSN from the older snapshot
 	events  *sql.Stmt
 }
 
@@ -86,11 +90,11 @@ func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) er
 			return fmt.Errorf("read history: %w", err)
 		}
 		err := h.shipped.QueryRowContext(ctx, id).Scan(&b.Shipped)
-		if errors.Is(err, sql.ErrNoRows) { // opened since, or a removed run
+		if errors.Is(err, sql.ErrNoRows) { // a branch opened after the older snapshot, or a removed run
 			b.Shipped, err = b.ForkLSN, nil
 		}
 		if err != nil {
-			return fmt.Errorf("read what was shipped: %w", err)
+			return fmt.Errorf("read shipped LSNs: %w", err)
 		}
 		if err := h.witness.Branch(&b); err != nil {
 			return err

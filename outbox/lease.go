@@ -8,20 +8,21 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// ErrLocked: another relay of this database runs; the message names it.
+// ErrLocked means that another relay is running on this database. The error message names that relay.
 var ErrLocked = sqlite.ErrLocked
 
-// Lock keeps other relays away.
+// Lock is the relay lock that Exclude returns.
 type Lock = sqlite.Lock
 
-// Exclude keeps every other relay of this database away until the lock is released, or this process ends, however it ends:
-// an OS lock on a file beside the database. holder names this process to the others. ErrLocked: another one has it.
+// Exclude takes the relay lock, an OS lock on a file next to the database. It excludes every other relay of this database
+// until the lock is released or this process exits for any reason. holder identifies this process to other relays. Exclude
+// returns ErrLocked if another relay holds the lock.
 func (o *Outbox) Exclude(holder string) (*Lock, error) {
 	return sqlite.TakeLock(o.store.Path()+".relay", holder)
 }
 
-// Lease makes the caller the one relay that may write and returns its fence. Its commit is the barrier of a relay
-// session: what Drain returns after it is durable, also what a process killed inside its fsync left behind.
+// Lease makes the caller the only relay that may write, and returns its fence. The commit is also the barrier of a relay
+// session: every record that Drain returns afterwards is durable, even one left by a process that was killed during fsync.
 func (o *Outbox) Lease(ctx context.Context, holder string) (fence int64, err error) {
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		return tx.Get(ctx, `INSERT INTO relay_lease (id, fence, holder, since_us) VALUES (1, 1, ?1, ?2)
@@ -29,7 +30,7 @@ func (o *Outbox) Lease(ctx context.Context, holder string) (fence int64, err err
 			[]any{holder, tx.NowUS}, &fence)
 	})
 	if err != nil {
-		return 0, fmt.Errorf("take lease: %w", err)
+		return 0, fmt.Errorf("acquire relay lease: %w", err)
 	}
 	return fence, nil
 }
@@ -55,13 +56,14 @@ func (o *Outbox) writeFenced(ctx context.Context, fence int64, unit sqlite.Unit)
 	})
 }
 
-// Failed records that a session ended with cause while records of these branches were on their way, and when the next
-// is tried. Nothing is held against a record: an outage is not an attempt.
+// Failed records that a session ended with cause while the given branches had records in flight, and that the next session
+// starts at next. It counts a send for each branch's first pending record, but not a failed delivery, because an outage is
+// not the record's fault.
 func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, cause string, next time.Time) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = ?, next_us = ? WHERE id = 1 AND fence = ?", cause, next.UnixMicro(), fence)
 		if err != nil {
-			return fmt.Errorf("record failure of the session: %w", err)
+			return fmt.Errorf("record session failure: %w", err)
 		}
 		if n == 0 {
 			return ErrFenced
@@ -70,14 +72,14 @@ func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, caus
 			_, _, err := tx.Exec(ctx, `UPDATE branch SET deliveries = deliveries + 1, attempt_us = ?1, last_error = ?2,
 				first_us = COALESCE(first_us, ?1), first_error = COALESCE(first_error, ?2) WHERE id = ?3 AND shipped < exportable`, tx.NowUS, cause, b)
 			if err != nil {
-				return fmt.Errorf("record failed delivery of branch %d: %w", b, err)
+				return fmt.Errorf("record unacknowledged send on branch %d: %w", b, err)
 			}
 		}
 		return nil
 	})
 }
 
-// Connected clears what Failed left on the lease.
+// Connected clears the error and retry time that Failed stored in the lease.
 func (o *Outbox) Connected(ctx context.Context, fence int64) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = NULL, next_us = NULL WHERE id = 1 AND fence = ?", fence)

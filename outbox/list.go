@@ -10,14 +10,15 @@ import (
 	"strings"
 )
 
-// States are all states of a record.
+// States lists every state that a record can have.
 var States = []string{"pending", "shipped", "withheld", "dead", "dropped", "expired", "unreceipted"}
 
-// Filter chooses what List lists. The zero value of a field does not filter, but States and Limit must be set.
+// Filter selects the records that List returns. States and Limit are required. Any other field matches all records if it is
+// zero.
 type Filter struct {
 	Tenant, Run string
-	States      []string // of States
-	Kind        string   // event, command, message
+	States      []string // a subset of the package variable States
+	Kind        string   // event, command or message
 	Type        string
 	After       int64 // only records with a greater Listed.ID
 	Limit       int
@@ -25,26 +26,26 @@ type Filter struct {
 
 // Listed is a record as an operator sees it.
 type Listed struct {
-	ID                  int64 // order of commit
+	ID                  int64 // outbox.id, which ascends in commit order
 	Tenant, Run, Branch string
 	Gen, LSN, Step      int64
 	Kind, Type          string
 	Destination         string // topic of a message, agent@node of a command
 	State               string
 	RecordedUS          int64
-	Bytes               int64 // of data
-	// Of a branch's first pending record, behind which the others of the branch wait, and of a dead one: deliveries without
-	// a PUBACK, strikes among them, the errors or else that of the relay's last session, and when the next try is.
-	Deliveries, Attempts  int64
-	FirstError, LastError string
-	NextUS                int64 // by the wall clock; 0: now, or not known; of a dead one: none
-	DiedUS                int64 // of a dead one, the last failure; 0: it lives
+	Bytes               int64 // size of the data
+	// The remaining fields are set only for dead and dropped records, and for the first pending record of a branch, which
+	// the branch's other records wait for.
+	Deliveries, Attempts  int64  // sends without a PUBACK, and the failed deliveries among them
+	FirstError, LastError string // a pending record without its own LastError gets that of the relay's last session
+	NextUS                int64  // next retry by the wall clock; 0: now or unknown, or never for a dead record
+	DiedUS                int64  // time of a dead record's last failure; 0 if the record is pending
 
 	holdUS int64 // NextUS in steady time
 }
 
-// List lists records in order of their commit, at most Limit of them, and says whether there are more. Without shipped
-// ones it reads no more of the table than the branches that have unshipped records make it, however many were shipped.
+// List returns up to f.Limit records in commit order, and reports whether there are more. Unless f.States includes "shipped",
+// it reads only the LSN ranges that can hold matching records, so its cost does not grow with the number of shipped records.
 func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, err error) {
 	if f.Limit < 0 {
 		return nil, false, fmt.Errorf("list records: limit %d is negative", f.Limit)
@@ -68,7 +69,7 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	if more = len(list) > f.Limit; more {
 		list = list[:f.Limit]
 	}
-	for i := range list { // the relay's own next try is one by the wall clock
+	for i := range list { // the lease's retry time is already by the wall clock, but a record's is in steady time
 		if l := &list[i]; l.holdUS != 0 {
 			l.NextUS, l.holdUS = o.store.Wall(l.holdUS), 0
 		}
@@ -76,15 +77,15 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	return list, more, nil
 }
 
-// span is a part (lo, hi] of a branch in which wanted records may be.
+// span is an LSN range (lo, hi] of a branch that may contain matching records.
 type span struct {
 	branch, lo, hi int64
-	low            int64 // its records have greater ids
+	low            int64 // every record in the span has a greater outbox.id
 	states         string
 }
 
-// listRanges merges the spans by id. They come in order of a lower bound of their ids, so that only those are read which
-// may have one of the first records.
+// listRanges merges the records of all spans by ID. It visits the spans in order of their lower ID bound, so it reads only
+// those that can contribute to the page.
 func (f Filter) listRanges(ctx context.Context, tx *sql.Tx) (list []Listed, err error) {
 	spans, err := f.spans(ctx, tx)
 	if err != nil {
@@ -92,7 +93,7 @@ func (f Filter) listRanges(ctx context.Context, tx *sql.Tx) (list []Listed, err 
 	}
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.low, b.low) })
 	byID := func(a, b Listed) int { return cmp.Compare(a.ID, b.ID) }
-	upTo := int64(math.MaxInt64) // where the list is full
+	upTo := int64(math.MaxInt64) // once the page is full, the ID of the first record after it
 	for _, s := range spans {
 		if s.low >= upTo {
 			break
@@ -111,7 +112,8 @@ func (f Filter) listRanges(ctx context.Context, tx *sql.Tx) (list []Listed, err 
 	return list, nil
 }
 
-// The spans of each state; ?1 is the tenant, ?2 the run. Dead ones are found by blocks, which end where the index has a mark.
+// These queries select the spans for each state. ?1 is the tenant and ?2 the run. Dead records are grouped into blocks that
+// end at an indexed LSN.
 const (
 	pendingSpans  = `SELECT b.id, b.shipped, b.exportable, b.backlog_id - 1, 'pending withheld' FROM branch b %s WHERE b.shipped < b.exportable AND %s`
 	withheldSpans = `SELECT b.id, max(b.shipped, b.exportable), b.head_lsn, 0, 'withheld' FROM branch b %s WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
@@ -136,7 +138,7 @@ func (f Filter) spansQuery() string {
 	if wants("shipped") {
 		parts = append(parts, fmt.Sprintf(wholeSpans, of))
 	} else {
-		if wants("pending", "withheld") { // a handed-over input is withheld in its own row
+		if wants("pending", "withheld") { // a withheld hand-over can lie inside the pending range
 			parts = append(parts, fmt.Sprintf(pendingSpans, backlog, of))
 		}
 		if wants("withheld") {
@@ -149,7 +151,7 @@ func (f Filter) spansQuery() string {
 			parts = append(parts, fmt.Sprintf(deadSpans, of))
 		}
 	}
-	// Nothing of a span has an id above that of the record where reading it begins.
+	// No record in a span has a greater ID than the record at which the backward walk starts, so ?3 can exclude whole spans.
 	return `WITH spans (branch, lo, hi, low, states) AS (` + strings.Join(parts, " UNION ALL ") + `)
 		SELECT s.branch, s.lo, s.hi, max(s.low, COALESCE((SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = s.lo / 16 * 16 AND m.lsn % 16 = 0), 0)), s.states
 		FROM spans s WHERE ?3 < COALESCE((SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = (s.hi + 15) / 16 * 16 AND m.lsn % 16 = 0),
@@ -172,9 +174,10 @@ func (f Filter) spans(ctx context.Context, tx *sql.Tx) (list []span, err error) 
 	return list, rows.Err()
 }
 
-// read reads the first wanted records of a span, up to one more than the limit, in chunks that end at marks.
+// read returns the first matching records of a span, until it has more than f.Limit or reaches ID upTo. It reads in chunks
+// that end at indexed LSNs.
 func (f Filter) read(ctx context.Context, tx *sql.Tx, s span, upTo int64) (list []Listed, err error) {
-	if f.After > 0 { // where the records after it begin, as far as marks tell
+	if f.After > 0 { // skip to the last indexed record at or before f.After
 		if err := tx.QueryRowContext(ctx, skipQuery, s.branch, s.lo, s.hi, f.After).Scan(&s.lo); err != nil {
 			return nil, err
 		}
@@ -203,15 +206,16 @@ func (f Filter) read(ctx context.Context, tx *sql.Tx, s span, upTo int64) (list 
 
 const skipQuery = "SELECT COALESCE(max(lsn), ?2) FROM outbox WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND lsn % 16 = 0 AND id <= ?4"
 
-// chunkOfSpan is the records (?8, ?9] of branch ?7, from the mark at or after ?9, or the newest record, down the chain.
+// chunkOfSpan selects the records (?8, ?9] of branch ?7. It walks backwards from the first indexed record at or after ?9, or
+// from the newest record.
 const chunkOfSpan = `(WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?7 AND lsn = (?9 + 15) / 16 * 16 AND lsn % 16 = 0),
 		(SELECT tail_id FROM branch WHERE id = ?7 AND head_lsn < (?9 + 15) / 16 * 16))
 	UNION ALL SELECT n.id, n.prev_id, n.lsn FROM walk w JOIN outbox n ON n.id = w.prev_id WHERE w.lsn > ?8 + 1)
 	SELECT id FROM walk WHERE lsn > ?8 AND lsn <= ?9) w CROSS JOIN outbox o ON o.id = w.id`
 
-// listQuery lists records of from, which ends with table outbox as o. View record_state says what state is. The joins are
-// CROSS because the order of the tables matters: SQLite would rather scan the outbox by id, which is the order asked for.
+// listQuery returns the query that lists records. from is a FROM clause that ends with table outbox as o. View record_state
+// supplies the state. CROSS JOIN fixes the join order: SQLite would otherwise scan the whole outbox by ID to satisfy ORDER BY.
 func listQuery(from string) string {
 	first := "CASE WHEN s.state = 'pending' AND s.lsn = b.shipped + 1 THEN %s WHEN s.state IN ('dead', 'dropped') THEN %s ELSE %s END"
 	return `SELECT s.id, s.tenant, s.run, s.branch, s.gen, s.lsn, s.step, s.kind, s.type, s.destination, s.state, s.recorded_us, length(o.data),

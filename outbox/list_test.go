@@ -38,7 +38,7 @@ func mixedFixture(t *testing.T, r *rand.Rand) *fixture {
 					t.Fatal(err)
 				}
 			}
-		case k == 5: // what the relay will do to poison
+		case k == 5: // simulate the relay dead-lettering a poison record
 			b.exec(`INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_error, last_us, dropped_us)
 				SELECT id, shipped, 'poison', 3, 1, 'too large', 1, ? FROM branch WHERE shipped > fork_lsn
 				AND NOT EXISTS (SELECT 1 FROM dead WHERE branch = id AND lsn = shipped) ORDER BY id LIMIT 2`, []any{nil, 1}[r.IntN(2)])
@@ -55,7 +55,7 @@ func mixedFixture(t *testing.T, r *rand.Rand) *fixture {
 
 var listSeed = flag.Uint64("list.seed", 1, "random seed of TestListIsTheRecordsOfTheView")
 
-// What is listed is what view record_state says, in order of commit, with any filter, in pages of any size.
+// List returns the same records as view record_state, in commit order, for any filter and page size.
 func TestListIsTheRecordsOfTheView(t *testing.T) {
 	t.Parallel()
 	testListIsTheRecordsOfTheView(t, 30)
@@ -117,7 +117,7 @@ func testListIsTheRecordsOfTheView(t *testing.T, filters int) {
 	}
 }
 
-// The row of the record that a branch waits with says why; records behind it do not.
+// A branch's first pending record shows why the branch is waiting. The records behind it do not.
 func TestListSaysWhyARecordWaits(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
@@ -148,7 +148,7 @@ func TestListSaysWhyARecordWaits(t *testing.T) {
 	}
 }
 
-// A backlog that Reship made begins with its first record, also for those who look for the oldest.
+// A backlog created by Reship starts at its first record, so List still returns the oldest pending records first.
 func TestListAfterReship(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
@@ -178,7 +178,8 @@ func TestListAfterReship(t *testing.T) {
 	}
 }
 
-// Without shipped records nothing scans the table: behind a million of those a few pending ones are found at once.
+// Unless shipped records are requested, no query scans the outbox, so a few pending records are found quickly even behind
+// a million shipped ones.
 func TestListScansNoTable(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
@@ -186,7 +187,7 @@ func TestListScansNoTable(t *testing.T) {
 	for name, q := range map[string]struct {
 		query string
 		args  int
-		sort  bool // is fine: of what was found
+		sort  bool // the query may sort its results
 	}{
 		"all spans":    {Filter{States: unshipped}.spansQuery(), 3, true},
 		"a run":        {Filter{States: States, Run: "r"}.spansQuery(), 3, true},
@@ -208,8 +209,8 @@ func TestListScansNoTable(t *testing.T) {
 			}
 			scanned, scan := strings.CutPrefix(step, "SCAN ")
 			fine := slices.Contains([]string{"w", "walk", "s", "d", "b USING INDEX branch_backlog", "b USING INDEX branch_withheld", "CONSTANT ROW"}, scanned) ||
-				strings.HasPrefix(scanned, "run USING COVERING INDEX") && q.args == 3 // of all tenants
-			scan = scan || strings.Contains(step, "(rowid>?)") && name != "with shipped" // the same, in disguise
+				strings.HasPrefix(scanned, "run USING COVERING INDEX") && q.args == 3 // finds a run name across all tenants
+			scan = scan || strings.Contains(step, "(rowid>?)") && name != "with shipped" // an open rowid range is also a scan
 			if scan && !fine || strings.Contains(step, "TEMP B-TREE") && !q.sort {
 				t.Errorf("%s: %s", name, step)
 			}

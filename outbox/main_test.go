@@ -21,13 +21,13 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// fixture is an outbox on a real database, with runs and branches made directly: what executor does, without its steps.
+// fixture is an outbox on a real database. It creates runs and branches as the executor does, but without running steps.
 type fixture struct {
 	*Outbox
 	t     testkit.T
 	store *sqlite.Store
 	heads map[int64]Head
-	n     int // branches made
+	n     int // number of branches created
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -59,7 +59,7 @@ func (b *fixture) queryInt(query string, args ...any) (n int64) {
 	return n
 }
 
-// root makes a run with its root branch, empty.
+// root creates a run with an empty root branch.
 func (b *fixture) root(tenant string) (branch int64) {
 	b.t.Helper()
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
@@ -116,7 +116,7 @@ func (b *fixture) fill(branch int64, n int) {
 	b.add(branch, records...)
 }
 
-// bulk appends n events by one statement, for backlogs that fill would take too long for.
+// bulk appends n events in one statement, for backlogs that are too large for fill.
 func (b *fixture) bulk(branch int64, n int64) {
 	b.t.Helper()
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
@@ -137,7 +137,7 @@ func (b *fixture) bulk(branch int64, n int64) {
 	})
 }
 
-// rewind forks branch at an LSN of its own and leaves the lineage below; the branches in below are abandoned whole.
+// rewind forks branch at one of its own LSNs and returns the child. The branches in below are abandoned entirely.
 func (b *fixture) rewind(branch, lsn int64, below ...int64) (child int64) {
 	b.t.Helper()
 	b.write(func(ctx context.Context, tx *sqlite.Tx) error {
@@ -181,7 +181,7 @@ func (b *fixture) drain(c *Cursor, limit int) []Item {
 	return items
 }
 
-// drainAll drains to the end.
+// drainAll calls Drain until it returns no more records.
 func (b *fixture) drainAll(c *Cursor, limit int) (all []Item) {
 	b.t.Helper()
 	for {
@@ -222,7 +222,7 @@ func command(run string) record.Record {
 	return record.Record{Kind: record.Command, Type: "c", ToNode: "n2", ToAgent: "b", ToRun: run, InputID: "pr:x", Hops: 1, Data: []byte("{}"), Occurred: 1}
 }
 
-// lsns lists what was drained of one branch.
+// lsns returns the LSNs of the items that belong to branch.
 func lsns(items []Item, branch int64) (list []int64) {
 	for _, it := range items {
 		if it.Branch == branch {

@@ -9,12 +9,12 @@ import (
 
 var (
 	descPending     = prometheus.NewDesc("postrider_outbox_pending_records", "Records waiting for the broker's confirmation.", []string{"tenant"}, nil)
-	descOldest      = prometheus.NewDesc("postrider_outbox_oldest_pending_timestamp_seconds", "Recorded time of the oldest pending record; 0: none.", []string{"tenant"}, nil)
+	descOldest      = prometheus.NewDesc("postrider_outbox_oldest_pending_timestamp_seconds", "Unix time at which the oldest pending record was stored, or 0 if none is pending.", []string{"tenant"}, nil)
 	descBytes       = prometheus.NewDesc("postrider_outbox_pending_bytes", "Size of the pending records' contents.", nil, nil)
-	descDead        = prometheus.NewDesc("postrider_outbox_dead_records", "Dead letters of the outbox.", nil, nil)
-	descWithheld    = prometheus.NewDesc("postrider_outbox_withheld_records", "Records that a rewind keeps from being shipped.", nil, nil)
-	descExpired     = prometheus.NewDesc("postrider_outbox_expired_records", "Records that were not sent because it was too late.", nil, nil)
-	descUnreceipted = prometheus.NewDesc("postrider_outbox_unreceipted_records", "Commands whose receivers have not said for too long what became of them.", nil, nil)
+	descDead        = prometheus.NewDesc("postrider_outbox_dead_records", "Dead letters in the outbox.", nil, nil)
+	descWithheld    = prometheus.NewDesc("postrider_outbox_withheld_records", "Records withheld from shipping by a rewind.", nil, nil)
+	descExpired     = prometheus.NewDesc("postrider_outbox_expired_records", "Records that expired before they were sent.", nil, nil)
+	descUnreceipted = prometheus.NewDesc("postrider_outbox_unreceipted_records", "Commands that have awaited a receipt for longer than the receipt timeout.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -24,7 +24,7 @@ func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector: the figures are read from the database at each scrape.
+// Collect implements prometheus.Collector. It reads the values from the database on each scrape.
 func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

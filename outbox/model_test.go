@@ -11,7 +11,7 @@ import (
 	"postrider/internal/record"
 )
 
-// modelBranch is a branch as the model knows it.
+// modelBranch is the model's view of a branch.
 type modelBranch struct {
 	id      int64
 	tenant  string
@@ -20,13 +20,13 @@ type modelBranch struct {
 	head    int64
 	export  int64
 	shipped int64
-	drained int64    // handed out in this session up to
-	data    []string // from fork+1
+	drained int64    // last LSN that Drain returned in this session
+	data    []string // data of each record, starting at LSN fork+1
 }
 
 func (l *modelBranch) from() int64 { return max(l.shipped, l.drained) }
 
-// due says whether Drain owes records of this branch.
+// due reports whether Drain must return records of this branch.
 func (l *modelBranch) due() bool {
 	return l.from() < l.export && (l.parent == nil || l.parent.from() >= l.parent.export)
 }
@@ -35,11 +35,11 @@ func (l *modelBranch) due() bool {
 type model struct {
 	b        *fixture
 	branches map[int64]*modelBranch
-	live     []*modelBranch // of each run
+	live     []*modelBranch // the live branch of each run
 	cursor   *Cursor
 	fence    int64
 	next     int
-	inFlight []Item // handed out and not acknowledged, in order
+	inFlight []Item // drained and not yet acknowledged, in order
 }
 
 func (m *model) init(t *rapid.T, b *fixture) {
@@ -79,7 +79,7 @@ func (m *model) add(t *rapid.T, l *modelBranch, n int) {
 	l.export = l.head
 }
 
-// rewind forks a run at some LSN of its live lineage. A branch is no parent at its own fork.
+// rewind forks a run at a random LSN of its live lineage. A branch is never forked at its own fork LSN.
 func (m *model) rewind(t *rapid.T) {
 	run := rapid.IntRange(0, len(m.live)-1).Draw(t, "run")
 	top := m.live[run].head
@@ -130,7 +130,7 @@ func (m *model) drain(t *rapid.T, limit int) {
 	}
 }
 
-// ack acknowledges the first n records that are out, as a relay does: one mark per branch.
+// ack acknowledges the first n records in flight as a relay does, with one Shipped per branch.
 func (m *model) ack(t *rapid.T, n int) {
 	marks := map[int64]Shipped{}
 	for _, it := range m.inFlight[:n] {
@@ -149,7 +149,7 @@ func (m *model) ack(t *rapid.T, n int) {
 	}
 }
 
-// check compares the figures with a count of all records.
+// check compares Stats with a count of all rows in view record_state.
 func (m *model) check(t *rapid.T) {
 	var want Stats
 	rows, err := m.b.store.Reader().QueryContext(t.Context(), `SELECT s.state, s.recorded_us, length(o.data) + length(o.type) + COALESCE(length(o.topic), 0)
@@ -200,13 +200,13 @@ func (m *model) check(t *rapid.T) {
 	}
 }
 
-// Whatever is appended, rewound, drained, returned, acknowledged or lost with its session: each record that may be
-// exported is handed out once a session, in order, and in the end all of them are shipped and no other.
+// For any sequence of appends, rewinds, drains, returns, acknowledgements and lost sessions, Drain returns each exportable
+// record once per session and in order. In the end, all exportable records are shipped, and no others.
 func TestOutboxAgreesWithItsModel(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	rapid.Check(t, func(t *rapid.T) {
-		// One database for all cases: opening one takes longer than a case. What the last case left is shipped.
+		// All cases share one database, because opening one takes longer than a case. Ship the previous case's leftovers.
 		b.t = t
 		if b.n > 0 {
 			b.exec("UPDATE branch SET shipped = max(shipped, exportable), shipped_bytes = max(shipped_bytes, export_bytes)")

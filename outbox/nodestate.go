@@ -5,16 +5,16 @@ import (
 	"fmt"
 )
 
-// Standing is what a database can say of its place among all its copies, and whom it works for.
+// Standing is the stored part of the node state. Epoch and ShipSeq show which of several copies of a database is the newest.
 type Standing struct {
 	Epoch   int64
-	ShipSeq int64    // of the last shipment, also of one that retention forgot
-	Tenants []string // that have runs, or had, the first 500
+	ShipSeq int64    // number of the last shipment, even if retention has deleted its log entry
+	Tenants []string // up to 500 tenants that have or had runs
 }
 
 const (
 	nodeStateQuery = "SELECT epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1"
-	// One look into the indexes of run names for each tenant.
+	// tenantsQuery needs only one lookup per tenant in the run name indexes of run and tombstone.
 	tenantsQuery = `WITH RECURSIVE t (tenant) AS (SELECT min(tenant) FROM run
 		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL LIMIT 500),
 		g (tenant) AS (SELECT min(tenant) FROM tombstone
@@ -23,10 +23,10 @@ const (
 			AND NOT EXISTS (SELECT 1 FROM run r WHERE r.tenant = g.tenant) LIMIT 500`
 )
 
-// Standing reads it.
+// Standing reads the node state from the database.
 func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
 	if err := o.store.Get(ctx, nodeStateQuery, nil, &s.Epoch, &s.ShipSeq); err != nil {
-		return Standing{}, fmt.Errorf("read standing: %w", err)
+		return Standing{}, fmt.Errorf("read node state: %w", err)
 	}
 	rows, err := o.store.Query(ctx, tenantsQuery)
 	if err != nil {
@@ -43,10 +43,10 @@ func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
 	return s, rows.Err()
 }
 
-// Node is whose outbox it is.
+// Node returns the name of the node that owns the outbox.
 func (o *Outbox) Node() string { return o.node }
 
-// Epoch is the present life of the database.
+// Epoch returns the database's current epoch.
 func (o *Outbox) Epoch(ctx context.Context) (epoch int64, err error) {
 	if err := o.store.Get(ctx, "SELECT epoch FROM meta WHERE id = 1", nil, &epoch); err != nil {
 		return 0, fmt.Errorf("read epoch: %w", err)

@@ -1,9 +1,15 @@
-// Package outbox is the durable queue between executor and relay. Append writes a step's records inside the step's own
-// transaction; Drain hands out what is pending without removing it, ascending by LSN within a branch, branches and
-// tenants in turn, a parent's kept prefix before its child; Ack moves a branch's shipped mark once the broker has
-// confirmed. A record is pending while shipped < LSN ≤ exportable of its branch; a rewind lowers exportable, and
-// what lies beyond is withheld. Every write of a relay names the fence of its lease and changes nothing under a newer
-// one.
+// Package outbox is the durable queue between the executor and the relay.
+//
+// Append writes a step's records inside the step's own transaction. Drain returns pending records without removing them,
+// in ascending LSN order within each branch. It serves branches and tenants in turn, and returns the records that a parent
+// branch keeps in the lineage before those of its child. Ack advances a branch's shipped LSN once the broker has
+// acknowledged the records.
+//
+// A record is pending while shipped < LSN ≤ exportable on its branch. A rewind lowers exportable, and the unshipped records
+// beyond it are withheld.
+//
+// A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a send.
+// Once a newer lease exists, those methods change nothing and return ErrFenced.
 package outbox
 
 import (
@@ -15,11 +21,12 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// ErrFenced: a newer lease exists; nothing was changed.
+// ErrFenced means that a newer lease exists. Nothing was changed.
 var ErrFenced = errors.New("a newer relay holds the lease")
 
-// ErrNotNow: the database takes nothing, for a reason that may pass: a full disk, an I/O error, another process.
-var ErrNotNow = errors.New("the database takes nothing now")
+// ErrNotNow means that the database cannot be written for a reason that may be temporary, such as a full disk, an I/O error
+// or a lock held by another process.
+var ErrNotNow = errors.New("the database is temporarily not writable")
 
 // Outbox reads and writes the outbox tables of one database. It is safe for concurrent use.
 type Outbox struct {
@@ -27,22 +34,24 @@ type Outbox struct {
 	node  string
 }
 
-// New returns the outbox of node's database.
+// New returns the outbox of the database in store. node is the name of the node that owns the database.
 func New(store *sqlite.Store, node string) *Outbox { return &Outbox{store: store, node: node} }
 
-// GiveWay is for a relay, every few records: a step of this process that comes now and then has the processor first.
+// GiveWay briefly yields the processor to this process's writes. A relay calls it every few records, so that shipping a
+// backlog does not delay an occasional step.
 func (o *Outbox) GiveWay() { o.store.GiveWay() }
 
-// Head is the end of a branch: where the next record goes.
+// Head is the end of a branch, after which the next record is appended.
 type Head struct {
-	Branch   int64 // row id
-	LSN      int64
-	EventLSN int64 // last event of the lineage
-	TailID   int64 // row id of the record at LSN
+	Branch   int64 // branch.id
+	LSN      int64 // last LSN assigned
+	EventLSN int64 // LSN of the last event in the lineage
+	TailID   int64 // outbox.id of the record at LSN; 0 if the branch has no records
 	Bytes    int64 // cumulative size of the branch's records
 }
 
-// One statement per kind: each bound value has its price, and most records are events.
+// Each kind of record has its own statement, because binding a value takes time and most records are events, which need
+// the fewest columns.
 const (
 	insertColumns = `INSERT INTO outbox (prev_id, branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type,
 		subject, correlation, causation, trace, data`
@@ -52,9 +61,11 @@ const (
 	messageInsert = insertColumns + ", topic, retain, expires_us) " + insertValues + ", ?, ?, ?)"
 )
 
-// Append writes records after head, in order, with dense LSNs, and returns the new head. It belongs to the transaction
-// of the step that made them: the caller moves the branch's head to the returned one in the same transaction. From each
-// record it takes Kind, Type, Subject, Data, times, correlation, destination and expiry (in steady time); LSN and PrevLSN are given here.
+// Append writes records after head, in order and with consecutive LSNs, and returns the new head. It must run in the
+// transaction of the step that created the records, and the caller must store the new head in the same transaction.
+//
+// Append stores each record's Kind, Type, Subject, Data, Occurred, correlation fields, destination and expiry (in steady
+// time). It sets LSN, PrevLSN, Step and Recorded in the elements of records.
 func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records []record.Record) (Head, error) {
 	for i := range records {
 		r := &records[i]
@@ -88,44 +99,47 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 	return head, nil
 }
 
-// Creator is the step of this node that created an input which was handed over; Branch 0: none did.
+// Creator identifies the step on this node that created a handed-over input. Branch is 0 if no step created the input.
 type Creator struct{ Branch, Step int64 }
 
-// SetCreator notes who created the input that the record at row id hands over, so that WithholdCreated finds it.
+// SetCreator stores the creator of the input that the record with outbox.id id hands over, so that WithholdCreated can
+// find the record.
 func SetCreator(ctx context.Context, tx *sqlite.Tx, id int64, c Creator) error {
 	if c.Branch == 0 {
 		return nil
 	}
 	_, _, err := tx.Exec(ctx, "UPDATE outbox SET creator_branch = ?, creator_step = ? WHERE id = ?", c.Branch, c.Step, id)
 	if err != nil {
-		return fmt.Errorf("note who created record %d: %w", id, err)
+		return fmt.Errorf("store creator of record %d: %w", id, err)
 	}
 	return nil
 }
 
-// size is what a record counts in backlog bytes: what its maker chose, without the envelope.
+// size returns the number of bytes that a record adds to a backlog: its data, type, subject and topic, without the envelope.
 func size(r *record.Record) int64 {
 	return int64(len(r.Data) + len(r.Type) + len(r.Subject) + len(r.Topic))
 }
 
-// Shipped says that every record of a branch up to LSN has its PUBACK, or had expired.
+// Shipped reports that every record of a branch up to LSN was acknowledged by the broker or skipped.
 type Shipped struct {
-	Branch   int64 // row id
+	Branch   int64 // branch.id
 	LSN      int64
-	Bytes    int64     // Item.Bytes of that record
-	Recorded int64     // its recorded time
-	Expired  []int64   // LSNs among them that were too late to send and have none
-	Commands []Awaited // among them, that were sent
+	Bytes    int64     // Item.Bytes of the record at LSN
+	Recorded int64     // recorded time of the record at LSN, in microseconds
+	Expired  []int64   // LSNs of the records that expired and were not sent
+	Commands []Awaited // the commands that were sent
 }
 
-// Ack moves the shipped marks, one update per branch, in one transaction, and logs what was shipped. A mark never moves
-// back. LSNs beyond exportable are accepted: a rewind may have come after the record was on its way. Returns ErrFenced,
-// with nothing changed, when fence is not the newest, and ErrNotNow when the database takes nothing.
+// Ack advances the shipped LSN of each branch and logs the shipments, in one transaction with one update per branch. It
+// never lowers a shipped LSN. It accepts LSNs beyond exportable, because a rewind may commit while a record is in flight.
+//
+// Ack returns ErrFenced and changes nothing if fence is not the newest. It returns ErrNotNow if the database is temporarily
+// not writable.
 func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error {
 	err := o.store.WriteBulk(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		var seq int64
 		if err := tx.Get(ctx, lastShipmentQuery, nil, &seq); err != nil {
-			return fmt.Errorf("read number of the last shipment: %w", err)
+			return fmt.Errorf("read last shipment number: %w", err)
 		}
 		for _, s := range shipped {
 			n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1, shipped_bytes = ?2, shipped_us = ?3, ship_seq = ?6, `+resetAttempts+`
@@ -138,13 +152,13 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 				if err := checkFence(ctx, tx, fence); err != nil {
 					return err
 				}
-				continue // shipped before
+				continue // already acknowledged
 			}
 			for _, lsn := range s.Expired {
 				_, _, err := tx.Exec(ctx, "INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, 'expired', 0, ?, ?) ON CONFLICT DO NOTHING",
 					s.Branch, lsn, tx.NowUS, tx.NowUS)
 				if err != nil {
-					return fmt.Errorf("record that record %d of branch %d expired: %w", lsn, s.Branch, err)
+					return fmt.Errorf("mark record %d of branch %d as expired: %w", lsn, s.Branch, err)
 				}
 			}
 			if err := awaitReceipts(ctx, tx, s.Branch, s.Commands); err != nil {
@@ -166,7 +180,7 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 // lastShipmentQuery selects the number of the last shipment, even if retention has deleted it, or 0.
 const lastShipmentQuery = "SELECT COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0)"
 
-// Expired says whether a record that Drain gave is too late to be sent. It is decided when it would be published.
+// Expired reports whether a record from Drain has expired. Call it just before publishing the record.
 func (o *Outbox) Expired(r *record.Record) bool {
 	return r.Expires != 0 && r.Expires <= o.store.Wall(o.store.SteadyUS())
 }

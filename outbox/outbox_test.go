@@ -48,7 +48,7 @@ func TestAppendGivesDenseLSNsAndLinksEvents(t *testing.T) {
 	if got := lsns(items, branch); !slices.Equal(got, upTo(1, 8)) {
 		t.Fatalf("LSNs %v", got)
 	}
-	wantPrev := []int64{0, 1, 1, 3, 3, 3, 6, 7} // messages and commands are no link of the chain
+	wantPrev := []int64{0, 1, 1, 3, 3, 3, 6, 7} // prevlsn never points to a message or command
 	total := int64(0)
 	for i, it := range items {
 		if it.PrevLSN != wantPrev[i] {

@@ -12,30 +12,32 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Hold puts a branch's first pending record on probation: Drain passes over the branch, and Suspect hands that record out.
+// Hold puts the record at lsn on probation, if it is the branch's first pending record. Drain then skips the branch, and
+// Suspect returns the record.
 func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, "UPDATE branch SET hold_us = ? WHERE id = ? AND shipped = ? AND shipped < exportable", tx.SteadyUS, branch, lsn-1)
 		if err != nil {
-			return fmt.Errorf("hold branch %d: %w", branch, err)
+			return fmt.Errorf("put branch %d on probation: %w", branch, err)
 		}
 		return nil
 	})
 }
 
 const (
-	// The parent's kept prefix comes first, as ever.
+	// As in Drain, the parent's records up to the fork go first.
 	heldQuery = "SELECT " + candidateColumns + `, b.shipped + 1, b.deliveries, 0
 	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
 	WHERE b.hold_us <= ? AND b.shipped < b.exportable AND (p.id IS NULL OR p.shipped >= p.exportable) ORDER BY b.hold_us LIMIT 1`
-	// After what stands in its place. A rewind may have taken it back since it was requeued.
+	// A requeued record waits until its branch has passed it, so that it follows its mark. A rewind may have abandoned it
+	// since it was requeued.
 	requeuedQuery = "SELECT " + candidateColumns + `, d.lsn, d.deliveries, 1
 	FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
 	WHERE d.requeued_us <= ? AND d.lsn <= b.shipped AND d.lsn <= b.exportable ORDER BY d.requeued_us LIMIT 1`
 )
 
-// Suspect returns the next record that is to be sent alone, nil if there is none: one on probation, or, if all is asked for, a
-// dead letter that was requeued.
+// Suspect returns the next record that is due to be sent alone, or nil if there is none. Records on probation come first.
+// If all is set, Suspect also returns requeued dead letters.
 func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 	var c candidate
 	var lsn, deliveries int64
@@ -51,7 +53,7 @@ func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look for records on probation: %w", err)
+		return nil, fmt.Errorf("find records on probation: %w", err)
 	}
 	items, err := o.readRecords(ctx, c, position{lsn: lsn - 1}, lsn, math.MaxInt64, requeued)
 	if err != nil {
@@ -62,17 +64,17 @@ func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 	return it, nil
 }
 
-// Trial is how it ended that a Suspect was sent and got no PUBACK.
+// Trial is the result of sending a record from Suspect without receiving a PUBACK.
 type Trial struct {
-	Cause  string
-	Strike bool          // it is the record's fault
-	Limit  int64         // with so many strikes it is dead; 0: never
-	Pause  time.Duration // until the next
+	Cause  string        // the error
+	Strike bool          // the record is at fault, so the trial counts as a failed delivery
+	Limit  int64         // failed deliveries after which the record becomes a dead letter; 0: no limit
+	Pause  time.Duration // delay until the next trial
 }
 
-// Tried notes a trial. When the record is dead its branch goes on: Drain gives out the mark of an event, and passes over a
-// command or message. The runtime's own events never die. One that was requeued is a dead letter as before with its first
-// strike.
+// Tried stores the result of a trial and reports whether the record became a dead letter. Its branch then continues: Drain
+// returns a mark in place of a dead event, and flags a dead command or message as withheld. The runtime's own events never
+// become dead letters. A requeued record is an ordinary dead letter again after one failed delivery.
 func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dead bool, err error) {
 	if it.Kind == record.Event && record.IsReserved(it.Type) {
 		t.Limit = 0
@@ -92,7 +94,7 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 			WHERE id = ?5 AND shipped = ?6 AND shipped < exportable AND hold_us IS NOT NULL RETURNING attempts`,
 			[]any{next, t.Strike, t.Cause, tx.NowUS, it.Branch, it.LSN - 1}, &strikes)
 		if errors.Is(err, sql.ErrNoRows) {
-			return nil // a rewind or an operator was faster
+			return nil // a rewind or an operator has already dealt with the record
 		}
 		if err != nil || !t.Strike || t.Limit == 0 || strikes < t.Limit {
 			return err
@@ -101,7 +103,7 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 		return Bury(ctx, tx, it.Branch, it.LSN, it.ID, false)
 	})
 	if err != nil {
-		return false, fmt.Errorf("note trial of record %d of branch %d: %w", it.LSN, it.Branch, err)
+		return false, fmt.Errorf("store probation result for record %d of branch %d: %w", it.LSN, it.Branch, err)
 	}
 	return dead, nil
 }

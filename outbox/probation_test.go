@@ -29,7 +29,7 @@ func (b *fixture) tried(fence int64, it *Item, o Trial) (dead bool) {
 	return dead
 }
 
-// states lists the states of a branch's records, in their order.
+// states returns the states of a branch's records in LSN order.
 func (b *fixture) states(branch int64) (list []string) {
 	b.t.Helper()
 	rows, err := b.store.Reader().Query("SELECT v.state FROM record_state v JOIN outbox o ON o.id = v.id WHERE o.branch = ? ORDER BY o.lsn", branch)
@@ -47,7 +47,7 @@ func (b *fixture) states(branch int64) (list []string) {
 	return list
 }
 
-// An event that is dead leaves its mark, a command or message nothing; the branch goes on with both.
+// A dead event is replaced by its mark, and a dead command or message is skipped. The branch continues in both cases.
 func TestDeadRecordIsReplaced(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
@@ -108,7 +108,7 @@ func TestDeadRecordIsReplaced(t *testing.T) {
 			t.Errorf("listed: %+v", l)
 		}
 	}
-	// Read again, as Reship has it done: the mark is at its place, and is the same.
+	// Drain the records again, as after Reship. The same mark appears at the same LSN.
 	b.exec("UPDATE branch SET shipped = 1")
 	mark := b.drainAll(new(Cursor), 10)[0]
 	dead, err := record.ParseDead(mark.Data)
@@ -117,7 +117,7 @@ func TestDeadRecordIsReplaced(t *testing.T) {
 	}
 }
 
-// The runtime's own events wait for ever: what a consumer must know of a run is in them.
+// The runtime's own events are retried indefinitely, because consumers need them to follow a run.
 func TestRuntimeEventsAreNeverDeadLettered(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
@@ -134,7 +134,7 @@ func TestRuntimeEventsAreNeverDeadLettered(t *testing.T) {
 	}
 }
 
-// What waits longest for its next trial comes first, and none before its time.
+// The record that has waited longest for its next trial goes first, and no record is returned before it is due.
 func TestSuspectsTakeTurns(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

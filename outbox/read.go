@@ -29,8 +29,8 @@ func (p chain) walkStart(ctx context.Context, tx *sql.Tx, lsn int64) (id int64, 
 	return id, err
 }
 
-// Each column of each row has its price, and most records are events that nothing has befallen. What the others have beyond that
-// is read in a second walk, where there are any.
+// Every column read takes time, and most records are events that are neither dead nor withheld. walkQuery therefore reads
+// only the columns of such events. detailsQuery reads the other columns in a second walk, if any record needs them.
 const (
 	walkCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 		SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
@@ -66,7 +66,7 @@ func (o *Outbox) readRecords(ctx context.Context, c candidate, from position, hi
 	slices.Reverse(items)
 	for i := range items {
 		if want := from.lsn + 1 + int64(i); items[i].LSN != want {
-			return nil, fmt.Errorf("branch %s has record %d where %d must be", c.ulid, items[i].LSN, want)
+			return nil, fmt.Errorf("branch %s has LSN %d where LSN %d was expected", c.ulid, items[i].LSN, want)
 		}
 	}
 	return items, nil
@@ -77,7 +77,7 @@ func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, fro
 	if ctx.Err() != nil {
 		return nil, false, context.Cause(ctx)
 	}
-	// It is short. To watch ctx, the driver would spend a tenth more on each row.
+	// The query is short, so it ignores cancellation. Watching ctx would cost the driver about 10% more per row.
 	rows, err := o.store.Query(context.WithoutCancel(ctx), walkQuery, start, from.lsn, hi, from.bytes+budget, c.id)
 	if err != nil {
 		return nil, false, err
@@ -94,7 +94,7 @@ func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, fro
 		}
 		items, needDetails = append(items, it), needDetails || more
 		if len(items)%stride == 0 {
-			runtime.Gosched() // a batch takes milliseconds, and steps would wait for the processor
+			runtime.Gosched() // a batch takes milliseconds, during which steps would otherwise wait for the processor
 		}
 	}
 	return items, needDetails, rows.Err()
@@ -110,7 +110,7 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 	for i := range items {
 		it, dead, strikes := &items[i], record.Dead{Reason: "poison"}, sql.NullInt64{}
 		if !rows.Next() {
-			return cmp.Or(rows.Err(), fmt.Errorf("record %d was removed meanwhile: %w", it.LSN, sql.ErrNoRows))
+			return cmp.Or(rows.Err(), fmt.Errorf("record %d was deleted during the read: %w", it.LSN, sql.ErrNoRows))
 		}
 		if err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
 			&it.Expires, &it.Withheld, &strikes, &dead.FirstError, &dead.LastError); err != nil {

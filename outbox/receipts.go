@@ -12,13 +12,13 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// receiptBackoff is how long a command waits for its receipt before it is sent again.
+// receiptBackoff is how long a command waits for its receipt before it is resent.
 var receiptBackoff = retry.Backoff{Min: 30 * time.Second, Max: time.Hour}
 
-// Awaited is a command that was shipped to another node, which is to say what became of it.
+// Awaited is a shipped command that awaits a receipt from another node.
 type Awaited struct {
 	LSN      int64
-	Receiver string
+	Receiver string // name of the receiving node
 }
 
 // awaitReceipts records that commands await a receipt, in the transaction that acknowledges them.
@@ -27,22 +27,22 @@ func awaitReceipts(ctx context.Context, tx *sqlite.Tx, branch int64, sent []Awai
 		_, _, err := tx.Exec(ctx, "INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) VALUES (?, ?, ?, ?, 1, ?) ON CONFLICT DO NOTHING",
 			branch, s.LSN, s.Receiver, tx.NowUS, tx.SteadyUS+receiptBackoff.Min.Microseconds())
 		if err != nil {
-			return fmt.Errorf("note that command %d of branch %d has no receipt: %w", s.LSN, branch, err)
+			return fmt.Errorf("mark command %d of branch %d as awaiting a receipt: %w", s.LSN, branch, err)
 		}
 	}
 	return nil
 }
 
-// Unreceipted is a command that is to be sent again.
+// Unreceipted is a command that has no receipt and is due to be resent.
 type Unreceipted struct {
 	record.Record
-	Branch int64 // row id
-	Sends  int   // so far
-	// Over: a rewind took it back, it has expired, or it is gone: nobody waits for its receipt any more.
+	Branch int64 // branch.id
+	Sends  int   // number of sends so far
+	// Over means that the command was rewound, has expired or was deleted. It must not be resent, and needs no receipt.
 	Over bool
 }
 
-// Unreceipted lists up to limit commands whose receivers have not said what became of them, and whose time has come.
+// Unreceipted returns up to limit commands that await a receipt and are due to be resent, earliest first.
 func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted, err error) {
 	tx, err := snapshot(ctx, o.store)
 	if err != nil {
@@ -102,8 +102,8 @@ func (o *Outbox) readCommand(ctx context.Context, tx *sql.Tx, p chain, u *Unrece
 	return err
 }
 
-// SetReceiptTimeout notes, for every process that reads, after how long without a receipt a command is shown as unreceipted.
-// It commits only when that changes.
+// SetReceiptTimeout stores how long a command may await its receipt before it is shown as unreceipted. The value is rounded
+// down to seconds and applies to every process that reads the database. Nothing is written if the value is unchanged.
 func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Duration) error {
 	var previous int64
 	err := o.store.Get(ctx, "SELECT receipt_timeout FROM meta WHERE id = 1", nil, &previous)
@@ -119,7 +119,8 @@ func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Dura
 	return nil
 }
 
-// SentAgain notes that commands are about to be sent again, or are over.
+// SentAgain records that the commands are about to be resent, and schedules their next resend. For commands with Over set,
+// it ends the wait for a receipt instead.
 func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		if err := checkFence(ctx, tx, fence); err != nil {
@@ -135,14 +136,14 @@ func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted)
 					tx.SteadyUS+wait.Microseconds(), u.Branch, u.LSN)
 			}
 			if err != nil {
-				return fmt.Errorf("note that command %d of branch %d was sent again: %w", u.LSN, u.Branch, err)
+				return fmt.Errorf("record resend of command %d of branch %d: %w", u.LSN, u.Branch, err)
 			}
 		}
 		return nil
 	})
 }
 
-// Receipted takes in what a receiver says of this node's commands. It returns how many it had been waiting for.
+// Receipted stores a receipt for commands that this node sent. It returns the number of commands that were awaiting it.
 func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err error) {
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		n = 0
@@ -150,7 +151,7 @@ func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err e
 			var branch int64
 			err := tx.Get(ctx, "SELECT b.id FROM branch b JOIN run r ON r.id = b.run WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?", []any{it.Branch, it.Tenant, it.Run}, &branch)
 			if errors.Is(err, sql.ErrNoRows) {
-				continue // of a removed run, or of another life of the node
+				continue // the run was removed, or the branch belongs to another epoch of this node
 			}
 			for _, g := range it.Ranges {
 				if err == nil {
@@ -165,7 +166,7 @@ func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err e
 				}
 			}
 			if err != nil {
-				return fmt.Errorf("take in a receipt of %s: %w", r.From, err)
+				return fmt.Errorf("store receipt from node %s: %w", r.From, err)
 			}
 		}
 		return nil
@@ -173,8 +174,9 @@ func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err e
 	return n, err
 }
 
-// Reborn has the commands sent again that an earlier life of their receiver has given receipts for, as far as they are kept: it
-// may have forgotten them. Their LSNs tell the new one which of them it knows. It returns how many they are.
+// Reborn handles a receiver's announcement of its epoch. It schedules a resend of the stored commands that the receiver
+// confirmed in an earlier epoch, because a restore may have lost them. The receiver recognizes duplicates by their LSNs.
+// Reborn returns the number of commands scheduled.
 func (o *Outbox) Reborn(ctx context.Context, receiver string, epoch int64) (n int64, err error) {
 	var some bool
 	err = o.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM receipt WHERE receiver = ? AND epoch < ?)", []any{receiver, epoch}, &some)
@@ -189,12 +191,13 @@ func (o *Outbox) Reborn(ctx context.Context, receiver string, epoch int64) (n in
 		})
 	}
 	if err != nil {
-		return 0, fmt.Errorf("have commands sent to %s again: %w", receiver, err)
+		return 0, fmt.Errorf("schedule resend of commands to node %s: %w", receiver, err)
 	}
 	return n, nil
 }
 
-// GiveUp ends the wait for the receipt of a command, whose outbox.id is id: it is not sent again, and stays listed as dropped.
+// GiveUp ends the wait for a command's receipt. The command is not resent, and is listed as dropped with why as its last
+// error. id is its outbox.id.
 func GiveUp(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, why string) error {
 	_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, deliveries, attempts, first_us, last_error, last_us, dropped_us)
 		SELECT branch, lsn, ?3, 'poison', sends, 0, since_us, ?4, ?5, ?5 FROM unreceipted WHERE branch = ?1 AND lsn = ?2 ON CONFLICT DO NOTHING`,

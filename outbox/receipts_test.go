@@ -8,7 +8,7 @@ import (
 	"postrider/internal/record"
 )
 
-// shipAll acknowledges what is pending as a relay does, with its commands.
+// shipAll acknowledges all pending records as a relay does, so that their commands await receipts.
 func (b *fixture) shipAll(t *testing.T, fence int64) {
 	t.Helper()
 	for _, it := range b.drainAll(&Cursor{}, 1000) {
@@ -91,7 +91,7 @@ func TestUnreceiptedCommands(t *testing.T) {
 		t.Errorf("shown as unreceipted: %v", got)
 	}
 
-	// What a receiver says ends the wait; another's word does not.
+	// A receipt from the receiver ends the wait. A receipt from another node does not.
 	key := record.ReceiptItem{Tenant: "a", Run: "r0", Branch: "01J00000000000000000000001", Ranges: [][2]int64{{1, 3}}, Outcome: record.Stored}
 	if err := b.store.Get(t.Context(), "SELECT ulid FROM branch", nil, &key.Branch); err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestUnreceiptedCommands(t *testing.T) {
 		t.Errorf("due without a receipt: %v", got)
 	}
 
-	// What has expired, or a rewind took back, is not sent again.
+	// Expired and rewound commands are not resent.
 	b.exec("UPDATE outbox SET expires_us = 1000000 WHERE lsn = 4")
 	b.rewind(root, 5)
 	soon()
@@ -118,7 +118,7 @@ func TestUnreceiptedCommands(t *testing.T) {
 		t.Errorf("after these were over: %v", got)
 	}
 
-	// A later life of the receiver may have forgotten all.
+	// A receiver with a higher epoch may have lost all the commands.
 	for epoch, want := range []int64{7: 0, 8: 2, 9: 0} {
 		if epoch < 7 {
 			continue

@@ -9,24 +9,24 @@ import (
 	"postrider/internal/record"
 )
 
-// Answer is a piece of what a consumer asked to have sent again.
+// Answer is one batch of the response to a consumer's resend request.
 type Answer struct {
-	Events []record.Record // in order; a dead one as its mark
-	Hole   *record.Hole    // comes before them; nil: nothing of the range is gone
-	Upto   int64           // the answer is for the range up to here
-	// Complete: all of it was exported. What a rewind has withheld, and what is not shipped yet, is not sent again.
+	Events []record.Record // in LSN order; a dead event is replaced by its mark
+	Hole   *record.Hole    // deleted records that precede Events; nil if no record in the range was deleted
+	Upto   int64           // last LSN of the range that this batch covers
+	// Complete means that the whole requested range was shipped. Withheld and pending records are never resent.
 	Complete bool
 }
 
-// resendBatch is how many records an Answer reads; a multiple of stride.
+// resendBatch is the maximum number of records read for one Answer. It is a multiple of stride.
 const resendBatch = 4 * stride
 
-// Answer gives the events of a range that were shipped, the first of them; ask again from Upto + 1. A branch of a removed run is
-// a hole, and so is what is asked for of one that nobody knows.
+// Answer returns the first batch of shipped events in the range g. For the next batch, call it again with g.From set to
+// Upto + 1. A branch of a removed run is answered with a hole, and so is a range of an unknown branch.
 func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a Answer, err error) {
-	tx, err := snapshot(ctx, o.store) // retention goes on
+	tx, err := snapshot(ctx, o.store) // retention may delete records concurrently
 	if err != nil {
-		return Answer{}, fmt.Errorf("read what is asked for: %w", err)
+		return Answer{}, fmt.Errorf("read records to resend: %w", err)
 	}
 	defer func() { err = errors.Join(err, tx.Rollback()) }()
 	b := record.Hole{Branch: g.Branch}
@@ -66,7 +66,7 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	return a, nil
 }
 
-// eventRangeQuery reads the events (?2, ?3] of a branch from record ?1 down the chain.
+// eventRangeQuery reads the events (?2, ?3] of a branch, walking backwards from the record with ID ?1.
 const eventRangeQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
 	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)

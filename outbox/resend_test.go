@@ -10,7 +10,7 @@ import (
 	"postrider/internal/record"
 )
 
-// An answer has the events of the range that were exported, in order, as they were sent at first; a hole for what is gone.
+// An answer contains the range's shipped events in order, exactly as first sent, and a hole for deleted records.
 func TestAnswer(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

@@ -10,12 +10,15 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// sizeOfRow is size of a record o in the table: the one before it may be gone.
+// sizeOfRow follows "o.bytes - " in a query to subtract the size of record o. That gives the cumulative size before o without
+// reading the previous record, which may have been deleted.
 const sizeOfRow = "length(o.data) - octet_length(o.type) - COALESCE(octet_length(o.subject), 0) - COALESCE(octet_length(o.topic), 0)"
 
-// Reship makes pending again what was shipped and did not arrive at a consumer that this process owns: in each branch,
-// everything from the first event after the last that held knows of. It is for a broker that keeps nothing over a
-// restart (`postrider dev`) and is called before a relay starts. Returns how many records are pending again.
+// Reship makes shipped records pending again if a consumer in this process did not receive them. held returns the LSN of the
+// last event that the consumer has from a branch. The next event and all later records of that branch become pending.
+// Reship returns the number of those records.
+//
+// It is meant for a broker that loses its messages on restart, as in `postrider dev`. Call it before the relay starts.
 func (o *Outbox) Reship(ctx context.Context, held func(ctx context.Context, key record.BranchKey) (lsn int64, err error)) (records int64, err error) {
 	type shipped struct {
 		id, lsn, fork int64
@@ -41,7 +44,7 @@ func (o *Outbox) Reship(ctx context.Context, held func(ctx context.Context, key 
 	for _, s := range list {
 		at, err := held(ctx, s.key)
 		if err != nil {
-			return records, fmt.Errorf("ask what arrived of branch %s: %w", s.key.Branch, err)
+			return records, fmt.Errorf("find last received event of branch %s: %w", s.key.Branch, err)
 		}
 		if at >= s.lsn {
 			continue
@@ -56,7 +59,7 @@ func (o *Outbox) Reship(ctx context.Context, held func(ctx context.Context, key 
 				SELECT o.lsn, o.id, o.bytes - `+sizeOfRow+`, COALESCE(p.recorded_us, 0) FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN outbox p ON p.id = o.prev_id
 				WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind = 1 ORDER BY w.lsn LIMIT 1`, []any{s.id, max(at, s.fork), s.lsn}, &first, &id, &bytes, &recorded)
 			if errors.Is(err, sql.ErrNoRows) {
-				return nil // only commands and messages: nobody here counts those
+				return nil // only commands and messages follow, and the consumer does not track those
 			}
 			if err != nil {
 				return fmt.Errorf("find first missing event of branch %s: %w", s.key.Branch, err)

@@ -31,7 +31,7 @@ func TestReshipStartsAtTheFirstEventThatDidNotArrive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Held are LSNs of events, which are odd here: 39 is the last one of twenty.
+	// The consumer reports LSNs of events, which are odd here. The last of the twenty events has LSN 39.
 	arrived := map[int64]int64{whole: 39, tail: 25, messages: 1, nothing: 0, never: 0}
 	names := map[string]int64{}
 	for branch := range arrived {

@@ -10,15 +10,15 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Window is how many records a relay has on their way at most, unless it was told otherwise.
+// Window is the default limit on the number of records that a relay has in flight.
 const Window = 1024
 
-// InDoubt is how many records after the shipped mark may have been sent: a window, behind as many whose PUBACKs are not
-// committed yet.
+// InDoubt is the number of records after a branch's shipped LSN that may already have been sent: one window in flight, and
+// one whose PUBACKs are not yet committed.
 const InDoubt = 2 * Window
 
-// Relaying says whether records may be on their way that no mark tells of: a relay of the database at path has a connection,
-// or was killed while it had one.
+// Relaying reports whether records beyond the shipped LSNs may have been sent. That is the case if a relay of the database at
+// path is connected, or was killed while connected.
 func Relaying(ctx context.Context, tx *sqlite.Tx, path string) (yes bool, err error) {
 	if !sqlite.LockHasHolder(path + ".relay") {
 		return false, nil
@@ -30,19 +30,20 @@ func Relaying(ctx context.Context, tx *sqlite.Tx, path string) (yes bool, err er
 	return yes, nil
 }
 
-// Sent is a command or message that was sent: no rewind takes it back.
+// Sent is a command or message that was sent, so a rewind cannot undo it.
 type Sent struct {
 	Branch      string `json:"branch"`
 	LSN         int64  `json:"lsn"`
-	Kind        string `json:"kind"` // command, message
+	Kind        string `json:"kind"` // command or message
 	Type        string `json:"type"`
 	Destination string `json:"destination"` // topic of a message, agent@node of a command
-	Possibly    bool   `json:"possibly"`    // it may have been: there is no PUBACK yet
+	Possibly    bool   `json:"possibly"`    // it may have been sent, but has no PUBACK yet
 }
 
 const sentColumns = "SELECT v.branch, v.lsn, v.kind, v.type, v.destination, v.state = 'pending' "
 
-// SentOf lists the commands and messages among records (lo, hi] of a branch, which are shipped, or pending and possibly sent.
+// SentOf lists the shipped and pending commands and messages among the records (lo, hi] of a branch, in LSN order. Pending
+// ones are reported as possibly sent.
 func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, error) {
 	if lo >= hi {
 		return nil, nil
@@ -57,8 +58,9 @@ func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, e
 	return list, err
 }
 
-// WithholdCreated withholds the handed-over inputs that steps (from, to] of a branch created and that were not shipped, and
-// lists those that were, or may have been. They stay in their branch, and the relay passes over them.
+// WithholdCreated withholds the unshipped hand-overs of inputs that steps (from, to] of a branch created. Their records stay
+// in the outbox, and the relay skips them. It returns the number withheld, and the hand-overs that were or may have been
+// sent. relaying is the result of Relaying.
 func WithholdCreated(ctx context.Context, tx *sqlite.Tx, branch, from, to int64, relaying bool) (withheld int64, sent []Sent, err error) {
 	sent, err = scanSent(ctx, tx, sentColumns+`FROM outbox o JOIN branch b ON b.id = o.branch JOIN record_state v ON v.id = o.id
 		WHERE o.creator_branch = ?1 AND o.creator_step > ?2 AND o.creator_step <= ?3 AND v.state IN ('shipped', 'pending')
@@ -77,13 +79,13 @@ func WithholdCreated(ctx context.Context, tx *sqlite.Tx, branch, from, to int64,
 func scanSent(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list []Sent, err error) {
 	rows, err := tx.Query(ctx, query, args...)
 	if err != nil {
-		return nil, fmt.Errorf("list what was sent: %w", err)
+		return nil, fmt.Errorf("list sent records: %w", err)
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var s Sent
 		if err := rows.Scan(&s.Branch, &s.LSN, &s.Kind, &s.Type, &s.Destination, &s.Possibly); err != nil {
-			return nil, fmt.Errorf("list what was sent: %w", err)
+			return nil, fmt.Errorf("list sent records: %w", err)
 		}
 		list = append(list, s)
 	}

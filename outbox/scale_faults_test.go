@@ -4,7 +4,7 @@ package outbox
 
 import "testing"
 
-// These tests run at full size what the default suite runs with fewer cases.
+// These are the full-size versions of tests that the default suite runs with fewer cases.
 
 func TestListIsTheRecordsOfTheViewFull(t *testing.T) {
 	testListIsTheRecordsOfTheView(t, 100)

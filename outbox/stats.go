@@ -9,20 +9,20 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Stats counts records by state. Each is in exactly one.
+// Stats counts records by state. Each record is in exactly one state.
 type Stats struct {
 	Pending      int64
-	PendingBytes int64 // of data, type, subject and topic
+	PendingBytes int64 // total size of the pending records' data, type, subject and topic
 	Shipped      int64
 	Withheld     int64
 	Dead         int64
-	Dropped      int64 // dead letters that an operator gave up
+	Dropped      int64 // records that an operator dropped
 	Expired      int64
-	Unreceipted  int64 // commands whose receivers have been silent for too long
-	OldestUS     int64 // recorded time of the oldest pending record; 0: none
+	Unreceipted  int64 // commands that have awaited a receipt for longer than the receipt timeout
+	OldestUS     int64 // recorded time of the oldest pending record, in microseconds; 0: none
 }
 
-// Stats counts the records of one tenant, or of all for "".
+// Stats counts the records of one tenant, or of all tenants if tenant is empty.
 func (o *Outbox) Stats(ctx context.Context, tenant string) (Stats, error) {
 	all, err := o.statsByTenant(ctx)
 	if err != nil {
@@ -48,7 +48,7 @@ func (o *Outbox) Stats(ctx context.Context, tenant string) (Stats, error) {
 	return sum, nil
 }
 
-// statsByTenant has an entry for every tenant that has a run. All numbers are of one snapshot.
+// statsByTenant returns an entry for every tenant that has a run. All numbers come from one snapshot.
 func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 	tx, err := o.store.Reader().BeginTx(ctx, nil)
 	if err != nil {
@@ -74,27 +74,27 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 	if err := rows.Err(); err != nil {
 		return nil, fmt.Errorf("count records: %w", err)
 	}
-	// What retention left beside a dead letter lies below the mark of what it removed.
+	// Records that retention kept for a dead letter or a missing receipt lie at or below gone_lsn, so they are not counted yet.
 	rows, err = tx.QueryContext(ctx, `SELECT b.tenant, sum(o.lsn - r.low) FROM remains r JOIN outbox o ON o.id = r.row JOIN branch b ON b.id = o.branch
 		WHERE r.what = 4 GROUP BY b.tenant`)
 	if err != nil {
-		return nil, fmt.Errorf("count records beside dead ones: %w", err)
+		return nil, fmt.Errorf("count records kept past retention: %w", err)
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var tenant string
 		var n int64
 		if err := rows.Scan(&tenant, &n); err != nil {
-			return nil, fmt.Errorf("count records beside dead ones: %w", err)
+			return nil, fmt.Errorf("count records kept past retention: %w", err)
 		}
 		s := all[tenant]
 		s.Shipped += n
 		all[tenant] = s
 	}
 	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("count records beside dead ones: %w", err)
+		return nil, fmt.Errorf("count records kept past retention: %w", err)
 	}
-	// Dead and expired ones lie below the shipped mark: they left the queue without a PUBACK.
+	// Dead, dropped and expired records lie at or below the shipped LSN, so they were counted as shipped above.
 	rows, err = tx.QueryContext(ctx, `SELECT b.tenant, iif(d.dropped_us IS NULL, d.reason, 'dropped') AS state, count(*) FROM dead d JOIN branch b ON b.id = d.branch
 		WHERE d.lsn <= b.shipped GROUP BY b.tenant, state`)
 	if err != nil {
@@ -140,7 +140,7 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 	if err := rows.Err(); err != nil {
 		return nil, fmt.Errorf("count commands without a receipt: %w", err)
 	}
-	// Handed-over inputs that a rewind of their creator withheld, each in its own row.
+	// A rewind withholds handed-over inputs individually, so they were counted as pending or shipped above.
 	rows, err = tx.QueryContext(ctx, `SELECT b.tenant, sum(o.lsn > b.shipped), sum(o.lsn <= b.shipped), sum(iif(o.lsn > b.shipped, length(o.data) + length(CAST(o.type AS BLOB)), 0))
 		FROM outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL
 		AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn) GROUP BY b.tenant`)
@@ -181,8 +181,8 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 	if err := rows.Err(); err != nil {
 		return nil, fmt.Errorf("find oldest pending record: %w", err)
 	}
-	// No pending record is older than its branch's last shipped one, nor than the one that began the backlog, and ids are
-	// in order of time. So few branches need a look.
+	// No pending record is older than its branch's last shipped record, or than the record that began the backlog, and IDs
+	// ascend with time. These bounds rule out most branches without reading their records.
 	slices.SortFunc(list, func(a, b backlog) int { return cmp.Compare(a.notBeforeUS, b.notBeforeUS) })
 	oldest := map[string]int64{} // outbox.id by tenant
 	for _, b := range list {
@@ -212,8 +212,8 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 	return all, nil
 }
 
-// Backlog counts the pending records of each tenant that has any, at the price of a look at each branch that has. A
-// handed-over input that was withheld counts until the relay has passed it.
+// Backlog returns the number of pending records for each tenant that has any. It reads one row per backlogged branch. A
+// withheld hand-over counts as pending until the relay has skipped it.
 func Backlog(ctx context.Context, store *sqlite.Store) (map[string]int64, error) {
 	rows, err := store.Query(ctx, "SELECT tenant, sum(exportable - shipped) FROM branch INDEXED BY branch_backlog WHERE shipped < exportable GROUP BY tenant")
 	if err != nil {

@@ -70,7 +70,7 @@ func TestBacklogIsAMetricPerTenant(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := fmt.Sprintf(`
-# HELP postrider_outbox_dead_records Dead letters of the outbox.
+# HELP postrider_outbox_dead_records Dead letters in the outbox.
 # TYPE postrider_outbox_dead_records gauge
 postrider_outbox_dead_records 0
 # HELP postrider_outbox_pending_bytes Size of the pending records' contents.
@@ -80,7 +80,7 @@ postrider_outbox_pending_bytes %d
 # TYPE postrider_outbox_pending_records gauge
 postrider_outbox_pending_records{tenant="t1"} 5
 postrider_outbox_pending_records{tenant="t2"} 4
-# HELP postrider_outbox_withheld_records Records that a rewind keeps from being shipped.
+# HELP postrider_outbox_withheld_records Records withheld from shipping by a rewind.
 # TYPE postrider_outbox_withheld_records gauge
 postrider_outbox_withheld_records 17
 `, s.PendingBytes)
@@ -139,15 +139,16 @@ func TestHotQueriesScanNoTable(t *testing.T) {
 	}
 }
 
-// Stats count by marks and by tables of exceptions, the view looks at every record: of records in every state, in two tenants,
-// both come to the same, and so do the metrics.
+// Stats counts from each branch's LSNs and the tables of exceptions, while view record_state examines every record. Stats, the
+// view and the metrics must agree for records in every state, in two tenants.
 func TestStatsAgreeWithEveryRow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t)
 		fence := b.lease()
 		for _, tenant := range []string{"t1", "t2", "t2"} {
-			// 1 shipped, 2 dropped, 3 expired, 4 and 5 commands without a receipt, 6 dead, 7 a hand-over that is withheld, 8 pending; 9 and 10 withheld.
+			// States by LSN: 1 shipped, 2 dropped, 3 expired, 4 and 5 commands without a receipt, 6 dead, 7 a withheld
+			// hand-over, 8 pending, 9 and 10 withheld.
 			root := b.root(tenant)
 			b.add(root, event("1"), event("2"), message("a/b"), command("r"), command("r"), message("c/d"), command("r"), event("8"), event("9"), event("10"))
 			b.write(func(ctx context.Context, tx *sqlite.Tx) error {
@@ -175,7 +176,7 @@ func TestStatsAgreeWithEveryRow(t *testing.T) {
 				}
 			}
 		}
-		// One command of each run has waited for too long, the other has not.
+		// In each run, one command's receipt is overdue and the other's is not.
 		b.exec("UPDATE unreceipted SET since_us = iif(lsn = 4, 0, unixepoch() * 1000000)")
 
 		for _, tenant := range []string{"", "t1", "t2"} {
@@ -204,7 +205,7 @@ func TestStatsAgreeWithEveryRow(t *testing.T) {
 	})
 }
 
-// gauges are the metrics of records by state, all tenants together.
+// gauges returns the record count metrics by state, summed over all tenants.
 func gauges(t *testing.T, c prometheus.Collector) map[string]int64 {
 	t.Helper()
 	reg := prometheus.NewPedanticRegistry()

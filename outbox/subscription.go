@@ -9,10 +9,11 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Subscribing records, before a SUBSCRIBE, the filters that a broker's kept session of this node's inputs is told to take,
-// and returns those that it was told before and that are not among them: they must be unsubscribed, or what comes on them
-// would come for ever. granted says that the session has all of filters, if the broker still has it. A process may end at
-// any point: the record always holds at least what the session does.
+// Subscribing records the filters of this node's persistent session for inputs. Call it before sending SUBSCRIBE. The stored
+// filters then always include those of the broker's session, even if the process exits at any point.
+//
+// dropped lists the stored filters that are not in filters. The caller must unsubscribe them, or their messages would keep
+// arriving. granted reports whether the session already has all of filters, provided that the broker still has the session.
 func (o *Outbox) Subscribing(ctx context.Context, broker string, filters []string) (dropped []string, granted bool, err error) {
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, f := range filters {
@@ -54,8 +55,8 @@ func subscriptions(ctx context.Context, tx *sqlite.Tx, broker string, wanted []s
 	return dropped, granted, nil
 }
 
-// Connecting forgets, before a CONNECT, that the broker's session has any filter: it may be lost, and the CONNECT make an
-// empty one in its place, whoever ends before a SUBACK.
+// Connecting marks all filters of the broker as not granted. Call it before sending CONNECT. If the broker has lost the
+// session, CONNECT creates an empty one, and the process or the connection may end before a SUBACK restores its filters.
 func (o *Outbox) Connecting(ctx context.Context, broker string) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		if _, _, err := tx.Exec(ctx, "UPDATE subscription SET granted = 0 WHERE broker = ? AND granted = 1", broker); err != nil {
@@ -65,12 +66,13 @@ func (o *Outbox) Connecting(ctx context.Context, broker string) error {
 	})
 }
 
-// Subscribed records that the broker's session has filters: their SUBACK came, or it had them and was found again.
+// Subscribed records that the broker's session has filters, either because their SUBACK arrived or because a session that
+// had them was resumed.
 func (o *Outbox) Subscribed(ctx context.Context, broker string, filters []string) error {
 	return o.execPerFilter(ctx, "UPDATE subscription SET granted = 1 WHERE broker = ? AND filter = ?", broker, filters)
 }
 
-// Unsubscribed forgets filters, after the UNSUBACK or when the broker has no session.
+// Unsubscribed deletes the stored filters. Call it after the UNSUBACK, or when the broker has no session.
 func (o *Outbox) Unsubscribed(ctx context.Context, broker string, filters []string) error {
 	return o.execPerFilter(ctx, "DELETE FROM subscription WHERE broker = ? AND filter = ?", broker, filters)
 }

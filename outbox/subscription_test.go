@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What the broker's session may have is on record before it is told, and until it is told otherwise.
+// A filter is stored before it is subscribed, and stays stored until it is unsubscribed.
 func TestSubscriptionsAreOnRecord(t *testing.T) {
 	t.Parallel()
 	b, ctx := newFixture(t), t.Context()
@@ -19,7 +19,7 @@ func TestSubscriptionsAreOnRecord(t *testing.T) {
 	}
 	subscribing(nil, "a", "b/#", "c")
 	subscribing([]string{"a", "b/#"}, "c", "d")
-	subscribing([]string{"a", "b/#"}, "c", "d") // the process ended before it could unsubscribe
+	subscribing([]string{"a", "b/#"}, "c", "d") // the process exited before it could unsubscribe
 	if err := b.Unsubscribed(ctx, "b:1883", []string{"a", "none"}); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestSubscriptionsAreOnRecord(t *testing.T) {
 	subscribing([]string{"a", "c", "d"}, "b/#")
 	granted = true
 	subscribing([]string{"b/#", "d"}, "a", "c")
-	// A connection to another broker says nothing about this one's session; one to this broker, all of it may be gone.
+	// Connecting to another broker does not affect this broker's filters. Connecting to this broker marks them as not granted.
 	if err := b.Connecting(ctx, "other:1883"); err != nil {
 		t.Fatal(err)
 	}

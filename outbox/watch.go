@@ -8,16 +8,16 @@ import (
 	"fmt"
 )
 
-// Watch tells a relay, before each of its writes, whether a rewind has passed. It holds one reading connection.
+// Watch detects rewinds. A relay checks it before each write to the broker. It holds one read connection until it is closed.
 type Watch struct {
 	conn        *sql.Conn
-	version     driver.Stmt // of conn; by itself, since database/sql around it takes a third of the time
+	version     driver.Stmt // prepared on conn; used directly, because database/sql would account for a third of the time
 	rewinds     *sql.Stmt
 	lastVersion int64
 	lastRewinds int64
 }
 
-// Watch starts watching; the first call of Rewound counts from here.
+// Watch returns a new Watch. Its first call of Rewound reports rewinds that were committed after Watch returned.
 func (o *Outbox) Watch(ctx context.Context) (*Watch, error) {
 	conn, err := o.store.Reader().Conn(ctx)
 	if err != nil {
@@ -42,9 +42,9 @@ func (o *Outbox) Watch(ctx context.Context) (*Watch, error) {
 	return w, nil
 }
 
-// Rewound reports whether a rewind was committed since the last call, by any process. It costs microseconds when
-// nothing at all was committed. The end of ctx does not cut it short: to watch for that, the driver would start a
-// goroutine, for every record that is sent.
+// Rewound reports whether any process has committed a rewind since the last call. It takes microseconds if nothing at all
+// was committed. It ignores cancellation of ctx, because the driver would otherwise start a goroutine for every record
+// that is sent.
 func (w *Watch) Rewound(ctx context.Context) (bool, error) {
 	ctx = context.WithoutCancel(ctx)
 	version, err := w.dataVersion(ctx)
@@ -78,7 +78,7 @@ func (w *Watch) dataVersion(ctx context.Context) (version int64, err error) {
 	return row[0].(int64), nil
 }
 
-// Close gives the connection back.
+// Close releases the connection.
 func (w *Watch) Close() error {
 	var errs []error
 	if w.version != nil {

@@ -55,7 +55,7 @@ func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 	if !rewound() {
 		t.Error("a rewind of another process is not seen")
 	}
-	// Without a commit, only the version is read: the other statement is not even usable.
+	// Without a commit, Rewound reads only the data version. Closing the other statement proves that it is not used.
 	if err := w.rewinds.Close(); err != nil {
 		t.Fatal(err)
 	}
