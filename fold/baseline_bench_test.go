@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // as it comes, it is the yardstick
+	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // the unwrapped client is the baseline
 
 	"postrider/fold"
 	"postrider/internal/bench"
@@ -18,12 +18,12 @@ import (
 	"postrider/relay"
 )
 
-// BenchmarkBarFold compares a fold with a subscriber that acknowledges by hand and keeps nothing. Each finds in its kept session
-// at mosquitto what a relay has shipped of 1,000 runs, so that no publisher sets the pace.
+// BenchmarkBarFold compares a fold with a subscriber that acknowledges manually and stores nothing. The events of 1,000 runs
+// are queued in each subscriber's persistent mosquitto session beforehand, so that the publisher does not limit the rate.
 func BenchmarkBarFold(b *testing.B) {
 	const runs, records = 1000, 60_000 + 1000
 	n := benchtest.Backlog(b, runs, records-runs, sqlite.Options{})
-	for _, window := range []string{"20", "1024"} { // mosquitto as it comes, and as it should be set
+	for _, window := range []string{"20", "1024"} { // mosquitto's default, and the recommended setting
 		b.Run("window="+window, func(b *testing.B) {
 			broker := func() mqtt.Options {
 				return mqtt.Options{Broker: benchtest.Mosquitto(b, "max_queued_messages 0", "max_inflight_messages "+window)}

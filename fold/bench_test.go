@@ -9,7 +9,7 @@ import (
 	"postrider/internal/record"
 )
 
-// stream makes n events of 300 B, round robin over runs of several tenants; every 64th is followed by a rewind of its run.
+// stream returns n events of 300 bytes, round robin over runs of several tenants. A run is rewound at every 64th LSN.
 func stream(n, runs int) []record.Record {
 	type head struct {
 		branch   record.BranchKey

@@ -7,23 +7,23 @@ import (
 	"strconv"
 )
 
-// Branches is everything that is held of a run, also what was undone or waits behind a gap.
+// Branches holds all stored events of a run, including abandoned and parked events.
 type Branches struct {
 	Tenant, Node, Run string
-	Branches          []Branch // in the order in which they rank: the last one that is known is live
+	Branches          []Branch // sorted by (Epoch, Gen, Branch), the order that selects the live branch
 }
 
 // Branch is one line of a run's history.
 type Branch struct {
 	Branch   string
-	Gen      int64  // 0: only a child has spoken of it
-	Epoch    int64  // 0: the same
-	Known    bool   // by its root or its branch.opened; else nobody can say where it belongs
-	Live     bool   // what Show shows ends on it
-	Parent   string // "": a root, or not known
+	Gen      int64  // 0 if the branch has only been named as another branch's parent
+	Epoch    int64  // 0 in the same case
+	Known    bool   // its start is known from LSN 1, branch.opened, heads or a hole; otherwise it cannot be placed in the run
+	Live     bool   // the lineage that Show returns ends on this branch
+	Parent   string // empty for a root or unknown branch
 	ForkStep int64
 	ForkLSN  int64
-	// How many of Records are shown, parked behind a gap of what would be shown, or abandoned: undone by a rewind or a restore.
+	// The number of Records in each state. Parked events follow a gap. Abandoned events were undone by a rewind or a restore.
 	Shown, Parked, Abandoned int64
 	Records                  []BranchRecord
 }
@@ -34,7 +34,7 @@ type BranchRecord struct {
 	State string // shown, parked or abandoned
 }
 
-// AppendJSON appends {"tenant","node","run","branches":[…]} with data byte for byte.
+// AppendJSON appends {"tenant","node","run","branches":[…]} to dst. Event data is copied byte for byte.
 func (b *Branches) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"tenant":`...), b.Tenant)
 	dst = appendString(append(dst, `,"node":`...), b.Node)
@@ -50,7 +50,7 @@ func (b *Branches) AppendJSON(dst []byte) []byte {
 }
 
 // AppendJSON appends {"branch","gen","epoch","known","live","parent","fork_step","fork_lsn","shown","parked","abandoned",
-// "records":[{"lsn","state","type","data"}]}.
+// "records":[{"lsn","state","type","data"}]} to dst.
 func (b *Branch) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"branch":`...), b.Branch)
 	dst = strconv.AppendInt(append(dst, `,"gen":`...), b.Gen, 10)
@@ -76,7 +76,8 @@ func (b *Branch) AppendJSON(dst []byte) []byte {
 	return append(dst, "]}"...)
 }
 
-// Branches reads everything that is held of a run, where Show has only its live lineage. Errors as of Show.
+// Branches returns all stored events of a run, whereas Show returns only its live lineage. The arguments and errors are the
+// same as for Show.
 func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branches, error) {
 	all := &Branches{Tenant: tenant, Run: run}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
@@ -105,7 +106,7 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 				return err
 			}
 			b.Live = b.Branch == s.Branch
-			own := segment{lo: 0, hi: 0} // of the live lineage
+			own := segment{lo: 0, hi: 0} // this branch's part of the live lineage, if any
 			for _, p := range segments {
 				if p.branch == branch {
 					own = p
@@ -133,7 +134,7 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 	return all, nil
 }
 
-// read adds the records of a branch.
+// read loads the events of a branch into b, and uses state to classify each one.
 func (b *Branch) read(ctx context.Context, tx *sql.Tx, branch int64, state func(lsn int64) string) error {
 	rows, err := tx.QueryContext(ctx, "SELECT lsn, type, data FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn", branch)
 	if err != nil {

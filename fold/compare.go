@@ -10,37 +10,37 @@ import (
 	"postrider/internal/record"
 )
 
-// Comparison says how what is held of a node agrees with what that node has made. As JSON it is the field "against" of
-// `fold verify --against FILE -o json`.
+// Comparison is the result of comparing the fold's events with one node's database. Its JSON form is the "against" field in
+// the output of `postrider fold verify --against FILE -o json`.
 type Comparison struct {
 	Node        string       `json:"node"`
-	Same        int64        `json:"same"`        // events with the same content and place on both sides
-	Marks       int64        `json:"marks"`       // marks that stand here for dead letters of the node
-	Pending     int64        `json:"pending"`     // events that the node has yet to ship
-	Withheld    int64        `json:"withheld"`    // events that a rewind has kept it from shipping
-	Removed     int64        `json:"removed"`     // events that are here and no longer there: by retention, or with their run
-	Undone      int64        `json:"undone"`      // events of an earlier life of the node, which a restore has undone
-	Faults      int64        `json:"faults"`      // all the rest
-	Differences []Difference `json:"differences"` // the faults, at most maxFindings of them
+	Same        int64        `json:"same"`        // events with the same content and position on both sides
+	Marks       int64        `json:"marks"`       // marks in the fold for events that the node dead-lettered
+	Pending     int64        `json:"pending"`     // events that the node has not shipped yet
+	Withheld    int64        `json:"withheld"`    // events that the node will not ship because of a rewind
+	Removed     int64        `json:"removed"`     // events that the node has since deleted, by retention or with their run
+	Undone      int64        `json:"undone"`      // events from an earlier epoch of the node that a restore has undone
+	Faults      int64        `json:"faults"`      // all other differences
+	Differences []Difference `json:"differences"` // the first 1,000 faults
 }
 
-// Difference is one fault. Kind is one of
+// Difference is one fault found by Compare. Kind is one of:
 //
-//	missing  the node has shipped the event, and it is not here, or only a mark is
-//	extra    the event is here, and the node never made it
-//	content  what is held of the event is not what the node made: Detail says in what
-//	lineage  a branch or an event has another place in the history: Detail says in what
+//	missing  the node shipped the event, but the fold does not have it or has only a mark
+//	extra    the fold has an event that the node never committed
+//	content  the two sides have different content; Detail names the first field that differs
+//	lineage  a branch or an event has a different position in the history; Detail describes the difference
 type Difference struct {
 	Kind   string `json:"kind"`
 	Tenant string `json:"tenant"`
 	Run    string `json:"run"`
 	Branch string `json:"branch"`
-	LSN    int64  `json:"lsn"` // 0: it is about the branch
+	LSN    int64  `json:"lsn"` // 0 if the difference concerns the branch itself
 	Detail string `json:"detail"`
 }
 
 // Compare compares the stored events of one node with that node's history, which visit feeds to the Comparer, as
-// outbox.History does. Both sides are streamed, so memory use does not grow with them. includes selects the runs that this
+// outbox.History does. Both sides are streamed, so memory use is bounded. includes selects the runs that this
 // fold subscribes to. If the node is still shipping, events in flight count as missing.
 func (f *Fold) Compare(ctx context.Context, includes func(tenant, run string) bool, visit func(c *Comparer) error) (*Comparison, error) {
 	c := &Comparer{Comparison: Comparison{Differences: []Difference{}}, ctx: ctx, includes: includes}
@@ -58,41 +58,41 @@ func (f *Fold) Compare(ctx context.Context, includes func(tenant, run string) bo
 	return &c.Comparison, nil
 }
 
-// Comparer walks what is held of a node beside what that node has made, both in the order of tenant, run and ULID, and within
-// a branch from the newest event down. Its methods are those of outbox.Witness, which says when they are called.
+// Comparer merges the fold's events with a node's history. Both are ordered by tenant, run and branch ULID, and within a
+// branch from the newest event to the oldest. Comparer implements outbox.Witness, which defines the order of the calls.
 type Comparer struct {
 	Comparison
-	ctx      context.Context // of Compare, which outlives it
+	ctx      context.Context // the context of Compare, which outlives the Comparer
 	includes func(tenant, run string) bool
 	tx       *sql.Tx
-	epoch    int64         // the node's
-	removed  record.Branch // the removed run that came last
+	epoch    int64         // the node's epoch
+	removed  record.Branch // the most recently reported removed run
 
-	// What is held, each as far as it was walked: the next one, which is nil when there are no more.
+	// The fold's side of the merge. branch and event are the next unread rows, or nil when no rows are left.
 	branches   *sql.Rows
 	branch     *storedBranch
 	eventsStmt *sql.Stmt
 	events     *sql.Rows
 	event      *record.Record
 
-	nodeBranch *record.Branch // the node's branch that events is compared with; nil: the node has none
+	nodeBranch *record.Branch // the node's branch that events is compared with; nil if the node does not have it
 }
 
 type storedBranch struct {
 	id     int64
 	known  bool
-	record record.Branch // without what only the node knows
+	record record.Branch // the fields that only the node knows are zero
 }
 
-// Begin begins the snapshot of what is held.
+// Begin starts reading a snapshot of the events that the fold has stored for node.
 func (c *Comparer) Begin(node string, epoch int64) (err error) {
 	c.Node, c.epoch = node, epoch
 	c.eventsStmt, err = c.tx.PrepareContext(c.ctx, "SELECT lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn DESC")
 	if err != nil {
 		return err
 	}
-	// Without an epoch: only a child has spoken of it, and nothing is held.
-	//nolint:rowserrcheck // nextBranch does
+	// A branch with epoch 0 has only been named as a parent and has no stored events.
+	//nolint:rowserrcheck // nextBranch checks Err
 	c.branches, err = c.tx.QueryContext(c.ctx, `SELECT b.id, b.known, r.tenant, r.name, b.ulid, b.gen, b.epoch, coalesce(p.ulid, ''), b.fork_lsn,
 			coalesce(b.id = (SELECT v.branch FROM live v WHERE v.run = r.id), 0)
 		FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent
@@ -139,7 +139,7 @@ func (c *Comparer) nextEvent() error {
 // enterBranch starts reading the events of the next stored branch.
 func (c *Comparer) enterBranch() (h *storedBranch, err error) {
 	h = c.branch
-	if c.events, err = c.eventsStmt.QueryContext(c.ctx, h.id); err != nil { //nolint:rowserrcheck // nextEvent does
+	if c.events, err = c.eventsStmt.QueryContext(c.ctx, h.id); err != nil { //nolint:rowserrcheck // nextEvent checks Err
 		return nil, err
 	}
 	return h, errors.Join(c.nextEvent(), c.nextBranch())
@@ -184,7 +184,7 @@ func (c *Comparer) skipEvents(b *record.Branch, lsn int64) error {
 	return nil
 }
 
-// Branch compares a branch of the node, after those that come before it and that only this side has.
+// Branch compares one branch of the node. It first accounts for the branches that sort before b and exist only in the fold.
 func (c *Comparer) Branch(b *record.Branch) error {
 	err := c.skipBranches(func(held record.BranchKey) bool {
 		return cmp.Or(cmp.Compare(held.Tenant, b.Key.Tenant), cmp.Compare(held.Run, b.Key.Run), cmp.Compare(held.Branch, b.Key.Branch)) < 0
@@ -217,14 +217,14 @@ func (c *Comparer) Branch(b *record.Branch) error {
 			c.addDifference("lineage", b.Key, 0, "generation")
 		}
 	}
-	// The first record of a branch is an event, and says that the branch is live.
+	// The first record of a branch is an event that makes the branch live, so once it is shipped the fold must agree.
 	if b.Live && b.Shipped > b.ForkLSN && !held.Live {
 		c.addDifference("lineage", b.Key, 0, "another branch is live")
 	}
 	return nil
 }
 
-// Event compares an event of the node's current branch.
+// Event compares one event of the branch last passed to Branch. If dead is true, the fold may have a mark in its place.
 func (c *Comparer) Event(r *record.Record, dead bool) error {
 	if c.nodeBranch == nil {
 		return nil
@@ -234,7 +234,7 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 	}
 	if c.event == nil || c.event.LSN < r.LSN {
 		switch {
-		case r.LSN > c.nodeBranch.Exportable: // also if it was shipped before the rewind: the node does not send it again
+		case r.LSN > c.nodeBranch.Exportable: // even if it was shipped before the rewind, because the node will not resend it
 			c.Withheld++
 		case r.LSN <= c.nodeBranch.Shipped:
 			c.addDifference("missing", r.Key, r.LSN, "")

@@ -19,10 +19,10 @@ import (
 	"postrider/internal/record"
 )
 
-// The example for other languages, testdata/consumer, must come to what this package comes to. A missing python3 fails
-// these tests; they never skip.
+// These tests check that the Python example in testdata/consumer produces the same results as this package. They fail if
+// python3 is missing; they never skip.
 
-// drive has the example fold lists of messages. A request and an answer are a line of JSON each.
+// drive is a Python program that feeds lists of messages to the example. Each request and each reply is one line of JSON.
 const drive = `
 import base64, contextlib, io, json, sys
 sys.path.insert(0, "../testdata/consumer")
@@ -46,15 +46,15 @@ type message struct {
 	Payload []byte `json:"payload"`
 }
 
-// outcome is what a consumer made of messages.
+// outcome is a consumer's result for a list of messages.
 type outcome struct {
-	Shown     []string `json:"shown"` // of each run
+	Shown     []string `json:"shown"` // one JSON document per run
 	Records   int64    `json:"records"`
 	Malformed int64    `json:"malformed"`
-	Told      string   `json:"told"` // on stderr
+	Told      string   `json:"told"` // stderr output
 }
 
-// conflicts counts the lines that told of one.
+// conflicts counts the conflicts reported on stderr.
 func (o *outcome) conflicts() int { return strings.Count("\n"+o.Told, "\nCONFLICT: ") }
 
 // example is the running Python program.
@@ -91,7 +91,7 @@ func startExample(t *testing.T) *example {
 	return x
 }
 
-// fatal is what the tests of testing and of rapid have in common.
+// fatal is the subset of methods that testing.T and rapid.T share.
 type fatal interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -124,7 +124,8 @@ func onWire(records ...record.Record) []message {
 	return list
 }
 
-// compare has both fold the messages in this order, each in a transaction of its own. runs are sources without branch.
+// compare applies the messages in order to a Fold and to the example, one transaction per message, and compares the results.
+// Each element of runs has the form /<node>/<tenant>/<run>.
 func compare(t *testing.T, x *example, messages []message, runs ...string) outcome {
 	t.Helper()
 	f := openNew(t, Options{})
@@ -166,7 +167,7 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		in        []record.Record
-		shown     string // must be in what is shown
+		shown     string // expected substring of the shown JSON
 		conflicts int
 	}{
 		{"duplicates", []record.Record{started, second, started, second, second}, `"lsn":2,"records"`, 0},
@@ -207,7 +208,8 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 	}
 }
 
-// All that is on the wire, on the topic of a run's events: what is no event there is set aside, and stops nothing.
+// The test sends every wire format to a run's events topic. Messages that are not valid events there must be counted as
+// malformed and must not block the others.
 func TestExampleConsumerReadsTheWire(t *testing.T) {
 	t.Parallel()
 	x := startExample(t)
@@ -249,7 +251,7 @@ func TestExampleConsumerReadsTheWire(t *testing.T) {
 		}
 		slices.Reverse(in)
 	}
-	// From the wire to the page, byte for byte, whatever stands between the attributes.
+	// The data reaches the output byte for byte, regardless of whitespace between the attributes.
 	full := strings.Replace(string(spaced), `"prevlsn":"2"`, `"prevlsn":"0"`, 1)
 	full = strings.NewReplacer(`"id":"3"`, `"id":"1"`, "0000000003", "0000000001", `{"n":3}`, `{ "n" : 3.00 }`).Replace(full)
 	if got := compare(t, x, []message{{topic, []byte(full)}}, "/edge-1/default/order-9"); !strings.Contains(got.Shown[0], `"data":{ "n" : 3.00 }`) {
@@ -257,8 +259,8 @@ func TestExampleConsumerReadsTheWire(t *testing.T) {
 	}
 }
 
-// Whatever histories of runs, rewinds and restores there are, marks and conflicts among them, in any order, with
-// duplicates and with a part missing: the example shows what the fold shows.
+// The example shows the same as the fold for any history of runs, rewinds and restores, including marks and conflicts,
+// delivered in any order, with duplicates and with some events missing.
 func TestExampleConsumerComesToTheSame(t *testing.T) {
 	t.Parallel()
 	x, dir := startExample(t), t.TempDir()

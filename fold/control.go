@@ -7,7 +7,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// applyControl stores what a control message reports.
+// applyControl stores the contents of a control message.
 func applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessage) error {
 	switch {
 	case t.birth != nil:
@@ -59,8 +59,8 @@ func applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *recor
 	return err
 }
 
-// applyHead records the head of one branch, unless a newer head is stored. If the head reports a new requeue, the events
-// of all marks on the branch are requested.
+// applyHead records the head of one branch, unless a newer head is stored. If the head reports a new requeue, applyHead
+// schedules a resend request for every event on the branch for which only a mark is stored.
 func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads, head record.Head) error {
 	n, _, err := tx.Exec(ctx, `UPDATE branch SET kept_epoch = ?1, heads_seq = ?2, heads_live = ?3, heads_lsn = ?4, requeue_seq = iif(kept_epoch = ?1, requeue_seq, 0)
 		WHERE id = ?5 AND (kept_epoch IS NULL OR (kept_epoch, heads_seq) < (?1, ?2))`, h.Epoch, h.Seq, bit(head.Live), head.EventLSN, branch)

@@ -6,7 +6,7 @@ import (
 	"postrider/internal/record"
 )
 
-// Heads may overtake a mark that waits at the broker: its event is asked for all the same.
+// Heads can overtake a mark that is queued at the broker. The mark's event must still be requested.
 func TestLateMarkOfARequeuedEventIsRequested(t *testing.T) {
 	t.Parallel()
 	f, topics, e := openNew(t, Options{}), record.Topics{}, events(2)[1]

@@ -7,7 +7,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// insert adds a record unless it is there already. The usual case, a new key, costs one statement and no hash.
+// insert stores a record unless it is a duplicate. The common case, a new key, takes one statement and no hashing.
 func (b *batch) insert(ctx context.Context, tx *sqlite.Tx, branch int64, r *record.Record) (added bool, err error) {
 	n, _, err := tx.Exec(ctx, insertRecord+" ON CONFLICT (branch, lsn) WHERE shown = 1 DO NOTHING", columns(tx, branch, r, true)...)
 	if err != nil {
@@ -27,7 +27,7 @@ const insertRecord = `INSERT INTO record
 func columns(tx *sqlite.Tx, branch int64, r *record.Record, shown bool) []any {
 	data := r.Data
 	if data == nil {
-		data = []byte("null") // as it would have travelled; a nil slice would bind NULL
+		data = []byte("null") // the wire form of absent data; a nil slice would bind SQL NULL
 	}
 	return []any{branch, r.LSN, r.PrevLSN, bit(shown), bit(r.IsMark()), r.Step, r.Occurred, r.Recorded, tx.NowUS,
 		r.Type, r.Subject, r.Correlation, r.Causation, r.Trace, data}
@@ -41,7 +41,7 @@ func bit(v bool) int64 {
 }
 
 // rank orders the versions stored under one key; the lowest is shown. An event ranks before a mark. A version is
-// identified by its content hash and its position in the lineage, which the hash does not cover.
+// identified by its content hash and its prevlsn, which the hash does not cover.
 type rank struct {
 	mark    bool
 	hash    [32]byte

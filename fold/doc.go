@@ -1,16 +1,32 @@
-// Package fold counts every event exactly once: it takes the redelivered, reordered, rewound stream of events from a
-// broker, stores each under (BranchKey, LSN), and derives from what is stored which events are a run's true history.
+// Package fold is the consumer of Postrider's events. It reads events from an MQTT broker, stores each one exactly once in
+// a SQLite database, and derives the history of every run from the stored events.
 //
-// Its guarantees:
+// Delivery is at least once, so events can arrive twice, late or out of order. A rewind or a restore at the node can also
+// undo events that the fold has already received. The fold therefore never relies on the order of arrival:
 //
-//   - One transaction a batch, and a message is acknowledged to the broker only after the commit that holds it.
-//   - Redelivery changes nothing but a counter. The same key with other content is a conflict: both are kept, the one with
-//     the smaller content hash is shown, and an Error line, a counter and Verify tell.
-//   - Order of arrival does not matter: after any mix of duplication, reordering, loss of acknowledgements, crash and
-//     rewind, Show and Verify say what they say after single delivery in order.
-//   - Nothing that is missing goes unnoticed: an event names the one before it (prevlsn), and whatever follows a gap is
-//     parked, not shown.
-//   - What is no event never stops the ones that are: it is set aside, counted and acknowledged.
+//   - Every event is stored under its key, (BranchKey, LSN). A branch is one line of a run's history, and the LSN is the
+//     event's position in that branch. A rewind or a restore opens a new branch that forks from an earlier one.
+//   - The newest branch of a run is its live branch. The run's history, called its lineage, consists of the live branch
+//     and the part of each ancestor up to the fork. Events outside the lineage are abandoned.
+//   - Every event carries the LSN of the event before it (prevlsn), which reveals gaps. The fold shows the lineage up to
+//     the first gap. Later events are parked until the gap is filled.
 //
-// The rule itself is in schema.sql, as views over what is stored.
+// This is the fold rule. schema.sql states it in full and implements it as views over the stored events.
+// docs/consuming.md describes it for authors of consumers in other languages.
+//
+// A [Fold] is the database. A [Subscriber] feeds it from a broker and asks the nodes to resend missing events.
+// [Fold.Show] reads the history of a run, and [Fold.Verify] reports gaps and conflicts.
+//
+// # Guarantees
+//
+//   - Each batch of messages is stored in one transaction. A message is acknowledged to the broker only after that
+//     transaction has committed.
+//   - A redelivery changes nothing except a counter. Different content under an existing key is a conflict. Both versions
+//     are kept, and the one with the smaller content hash is shown. The conflict is logged at Error level, counted in a
+//     metric and reported by Verify.
+//   - The order of arrival does not matter. After any mix of duplication, reordering, lost acknowledgements, crashes and
+//     rewinds, Show and Verify return the same results as after a single in-order delivery, except for the number of
+//     duplicates.
+//   - Missing events are detected. Events that follow a gap are parked and not shown.
+//   - A malformed message never blocks valid events. It is stored separately, counted and acknowledged.
 package fold

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// dump is everything that is stored and derived, in an order of its own, but for row ids, times of arrival and the
-// counter of duplicates: those are all that may depend on how the records came.
+// dump returns all stored and derived data in a canonical order. It omits row IDs, arrival times and the duplicate counter,
+// which are the only values that may depend on how the records arrived.
 func dump(t testing.TB, f *Fold) string {
 	t.Helper()
 	return dumpOf(t, f)

@@ -22,17 +22,17 @@ import (
 //go:embed schema.sql
 var schemaText string
 
-// Options of Open; the zero value opens an existing database for reading and writing.
+// Options configures Open. The zero value opens an existing database for reading and writing.
 type Options struct {
-	// Name is what nodes know this fold by. "": the one in the database; in a new one the host's name and a random suffix.
-	// It is fixed for the life of the database: the broker's kept session belongs to it.
+	// Name identifies this fold to the nodes. If empty, an existing database keeps its name, and a new database is named
+	// after the host with a random suffix. The name cannot change later, because the broker's persistent session is tied to it.
 	Name    string
 	Store   sqlite.Options
-	Logger  *slog.Logger          // nil: Store.Logger, else none
-	Metrics prometheus.Registerer // for the fold's own metrics; nil: none
+	Logger  *slog.Logger          // nil uses Store.Logger; if both are nil, nothing is logged
+	Metrics prometheus.Registerer // registers the fold's own metrics; may be nil
 }
 
-// Fold is one open fold database. Its methods are safe for concurrent use.
+// Fold is an open fold database. Its methods are safe for concurrent use.
 type Fold struct {
 	store    *sqlite.Store
 	name     string
@@ -42,10 +42,11 @@ type Fold struct {
 	throttle retry.Throttle
 
 	mu     sync.Mutex
-	cached map[branchName]branchRow // committed rows
+	cached map[branchName]branchRow // holds committed rows only
 }
 
-// Open opens the fold database at path, or makes one with Options.Store.Create.
+// Open opens the fold database at path, and creates it if Options.Store.Create is set. The error wraps ErrOtherName if
+// Options.Name is set and differs from the name in the database.
 func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 	if o.Logger == nil {
 		o.Logger = o.Store.Logger
@@ -65,7 +66,7 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 	f := &Fold{store: store, log: o.Logger.With("component", "fold"), cached: map[branchName]branchRow{}}
 	err = store.Reader().QueryRowContext(ctx, "SELECT name, client_id FROM meta WHERE id = 1").Scan(&f.name, &f.clientID)
 	if err == nil && o.Name != "" && o.Name != f.name {
-		err = fmt.Errorf("%w %s, not %s: a new name needs a new database", ErrOtherName, f.name, o.Name)
+		err = fmt.Errorf("%w %s, not %s: a different name requires a new database", ErrOtherName, f.name, o.Name)
 	}
 	if err == nil {
 		f.metrics, err = newMetrics(o.Metrics)
@@ -87,8 +88,8 @@ func schema(name string) sqlite.Schema {
 				host = hostName()
 				name = host + "-" + suffix
 			}
-			// The suffix is in the client id also when the name is given: two databases of one name would otherwise
-			// cut each other off for ever.
+			// The client ID gets the suffix even if a name is given. Otherwise two databases with the same name would
+			// share a client ID and keep disconnecting each other.
 			_, _, err := tx.Exec(ctx, `INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq)
 				VALUES (1, ?, ?, '', ?, 0, ?, ?, 0)`, name, "postrider-fold-"+host+"-"+suffix, tx.NowUS, tx.WallUS, tx.SteadyUS)
 			return err
@@ -96,7 +97,7 @@ func schema(name string) sqlite.Schema {
 	}
 }
 
-// hostName is the machine's name as far as it can be part of a name.
+// hostName returns the host name, with invalid characters replaced and shortened so that it fits in a fold name.
 func hostName() string {
 	host, err := os.Hostname()
 	if err != nil {
@@ -115,19 +116,19 @@ func hostName() string {
 	return host[:min(len(host), 48)]
 }
 
-// Close ends the store. A Subscriber must have returned before.
+// Close closes the database. Subscriber.Run must have returned before Close is called.
 func (f *Fold) Close() error { return f.store.Close() }
 
-// Reader is the pool of read-only connections, for queries of one's own; schema.sql is what they can rely on.
+// Reader returns the pool of read-only connections, for custom queries. These can rely on the tables and views in schema.sql.
 func (f *Fold) Reader() *sql.DB { return f.store.Reader() }
 
-// Name is what nodes know this fold by.
+// Name returns the name that identifies this fold to the nodes.
 func (f *Fold) Name() string { return f.name }
 
-// ClientID is the MQTT client id, the same for the life of the database.
+// ClientID returns the MQTT client ID, which is fixed for the life of the database.
 func (f *Fold) ClientID() string { return f.clientID }
 
-// snapshot runs read in one read transaction, so that its queries agree with each other.
+// snapshot calls read in one read transaction, so that all of its queries see the same data.
 func (f *Fold) snapshot(ctx context.Context, read func(tx *sql.Tx) error) error {
 	tx, err := f.store.Reader().BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 	if err != nil {

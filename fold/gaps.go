@@ -42,8 +42,9 @@ func (f *Fold) backfillGapChecks(ctx context.Context) error {
 	})
 }
 
-// scanGaps checks a page of queued runs, those with a row ID above after that includes accepts, and returns their missing
-// ranges. Complete runs leave the queue. more is the value of after for the next page, or 0 on the last page.
+// scanGaps checks one page of queued runs and returns their missing ranges. The page starts after the row ID after, and
+// runs that includes rejects are skipped. Complete runs leave the queue. more is the value of after for the next page, or 0
+// on the last page.
 func (f *Fold) scanGaps(ctx context.Context, after int64, includes func(tenant, run string) bool) (list []missingRange, more int64, err error) {
 	var complete []gapCheck
 	err = f.snapshot(ctx, func(tx *sql.Tx) error {
@@ -60,7 +61,7 @@ func (f *Fold) scanGaps(ctx context.Context, after int64, includes func(tenant, 
 			}
 			ranges, err := d.findMissing(ctx, tx)
 			if err != nil {
-				return fmt.Errorf("look through run %s of tenant %s: %w", d.name, d.tenant, err)
+				return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
 			}
 			if len(ranges) == 0 {
 				complete = append(complete, d)
@@ -134,8 +135,8 @@ func (d *gapCheck) findMissing(ctx context.Context, tx *sql.Tx) (list []missingR
 		last = max(last, newest)
 	}
 	if len(segments) > 0 {
-		// The end may be on its way. Only its last event is asked for: it comes behind what waits at the broker, and shows what is
-		// missing before it.
+		// A missing tail may still be in flight, so request only its last event. That event arrives after everything queued at
+		// the broker, and its prevlsn then reveals whether earlier events are really missing.
 		live := segments[len(segments)-1]
 		var end int64
 		if err := tx.QueryRowContext(ctx, "SELECT coalesce(heads_lsn, 0) FROM branch WHERE id = ?", live.branch).Scan(&end); err != nil {
@@ -149,7 +150,7 @@ func (d *gapCheck) findMissing(ctx context.Context, tx *sql.Tx) (list []missingR
 			add(live.branch, live.ulid, end, end)
 		}
 	}
-	// Branches that nobody can place: their beginning is missing.
+	// An unplaced branch is missing its first events.
 	rows, err := tx.QueryContext(ctx, `SELECT b.id, b.ulid, (SELECT r.prevlsn FROM record r WHERE r.branch = b.id AND r.shown = 1 ORDER BY r.lsn LIMIT 1)
 		FROM unplaced u JOIN branch b ON b.id = u.branch WHERE u.run = ?`, d.run)
 	if err != nil {

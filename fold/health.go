@@ -16,13 +16,13 @@ const heartbeatTimeout = time.Minute
 
 // healthState is the state of a Subscriber that Health reports.
 type healthState struct {
-	lastHeartbeat atomic.Pointer[time.Time] // nil: Run was not called
+	lastHeartbeat atomic.Pointer[time.Time] // nil until Run is called
 
 	mu      sync.Mutex
 	up      bool  // subscribed
 	lastErr error // why the last session ended
 	since   time.Time
-	next    time.Time // when the next one begins
+	next    time.Time // when the next session starts
 }
 
 func (c *healthState) heartbeat() {
@@ -47,15 +47,16 @@ func (c *healthState) disconnected(err error, progress bool, delay time.Duration
 	c.up, c.lastErr, c.next = false, err, now.Add(delay)
 }
 
-// Health says in one line why nothing can arrive, "" if it can, and fails when Run itself does not go on. A broker that is
-// away is trouble and no failure.
+// Health reports the state of the subscriber. trouble is a one-line reason why no events can arrive, or empty while the
+// subscriber is subscribed. err is non-nil if Run has not been called or has stalled. An unreachable broker is reported as
+// trouble, not as an error.
 func (s *Subscriber) Health() (trouble string, err error) {
 	at := s.health.lastHeartbeat.Load()
 	if at == nil {
-		return "", errors.New("the fold did not subscribe yet")
+		return "", errors.New("the fold has not started yet")
 	}
 	if age := time.Since(*at); age > heartbeatTimeout {
-		return "", fmt.Errorf("the fold did nothing for %s", age.Round(time.Second))
+		return "", fmt.Errorf("the fold has been stalled for %s", age.Round(time.Second))
 	}
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
@@ -65,12 +66,12 @@ func (s *Subscriber) Health() (trouble string, err error) {
 	case s.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}
-	reason, _, _ := strings.Cut(s.health.lastErr.Error(), "\n") // a panic has its stack behind it
-	return fmt.Sprintf("not subscribed since %s: %s; next try %s", s.health.since.UTC().Format(time.RFC3339), reason, s.health.next.UTC().Format(time.RFC3339)), nil
+	reason, _, _ := strings.Cut(s.health.lastErr.Error(), "\n") // omit the stack trace of a panic
+	return fmt.Sprintf("not subscribed since %s: %s; next attempt at %s", s.health.since.UTC().Format(time.RFC3339), reason, s.health.next.UTC().Format(time.RFC3339)), nil
 }
 
-// Check fails when the path no longer leads to the database that was opened: what is written goes nowhere then.
+// Check returns an error if the path no longer refers to the database file that was opened. Further writes would be lost.
 func (f *Fold) Check() error { return f.store.Check() }
 
-// Health fails when the database cannot be read or its writer hangs.
+// Health returns an error if the database cannot be read or its writer has stalled.
 func (f *Fold) Health(ctx context.Context) error { return f.store.Health(ctx) }

@@ -38,7 +38,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 	testkit.Eventually(t, "an idle subscriber records a heartbeat", func() bool { return s.health.lastHeartbeat.Load() != before })
 	b.Down()
 	expect("not subscribed", func(degraded string) bool {
-		return strings.HasPrefix(degraded, "not subscribed since 20") && strings.Contains(degraded, "; next try 20") && !strings.Contains(degraded, "\n")
+		return strings.HasPrefix(degraded, "not subscribed since 20") && strings.Contains(degraded, "; next attempt at 20") && !strings.Contains(degraded, "\n")
 	})
 	if err := b.Up(); err != nil {
 		t.Fatal(err)
@@ -58,16 +58,16 @@ func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 			t.Errorf("%q, %v", degraded, err)
 		}
 		for range 3 {
-			<-time.After(30 * time.Second) // of the bubble
+			<-time.After(30 * time.Second) // synctest's fake time
 			s.health.heartbeat()
 			s.health.disconnected(mqtt.ErrUnreachable, false, 30*time.Second)
 		}
-		want := "not subscribed since 2000-01-01T00:00:30Z: broker unreachable; next try 2000-01-01T00:02:00Z"
+		want := "not subscribed since 2000-01-01T00:00:30Z: broker unreachable; next attempt at 2000-01-01T00:02:00Z"
 		if degraded, err := s.Health(); err != nil || degraded != want {
 			t.Errorf("%q, %v", degraded, err)
 		}
 		s.health.connected()
-		<-time.After(heartbeatTimeout) // of the bubble
+		<-time.After(heartbeatTimeout) // synctest's fake time
 		if degraded, err := s.Health(); err != nil || degraded != "" {
 			t.Errorf("%q, %v", degraded, err)
 		}
@@ -75,8 +75,8 @@ func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 		if degraded, _ := s.Health(); !strings.HasPrefix(degraded, "not subscribed since 2000-01-01T00:02:30Z: later") {
 			t.Errorf("%q", degraded)
 		}
-		<-time.After(time.Second) // of the bubble
-		if _, err := s.Health(); err == nil || err.Error() != "the fold did nothing for 1m1s" {
+		<-time.After(time.Second) // synctest's fake time
+		if _, err := s.Health(); err == nil || err.Error() != "the fold has been stalled for 1m1s" {
 			t.Errorf("%v", err)
 		}
 	})

@@ -9,14 +9,14 @@ import (
 	"postrider/internal/record"
 )
 
-// history is what a node did: it knows the truth, and what of it was sent.
+// history simulates a node. It records the true history of each run and which events were sent.
 type history struct {
 	t      *rapid.T
 	node   string
 	epoch  int64
 	serial int
-	all    []*historyBranch    // every branch that ever was, also of lives that a restore undid
-	runs   map[string]runState // this life's
+	all    []*historyBranch    // every branch ever opened, including those that a restore discarded
+	runs   map[string]runState // the runs of the current epoch
 	backup map[string]runState
 }
 
@@ -97,8 +97,8 @@ func (h *history) restore() {
 	}
 }
 
-// sent is what was sent of everything: the live lineages whole, of what was undone a part, and a parent's kept prefix
-// with each child.
+// sent returns the events that the node sent: all of each live lineage, and a random prefix of each undone branch. If a
+// branch has sent events, its parent's events up to the fork are included.
 func (h *history) sent() (list []record.Record) {
 	upto := map[*historyBranch]int64{}
 	for _, r := range h.runs {
@@ -122,14 +122,14 @@ func (h *history) sent() (list []record.Record) {
 	return list
 }
 
-// runState is a run as a backup holds it.
+// runState is the state of a run as saved in a backup.
 type runState struct {
 	live *historyBranch
 	head checkpoint
 	gens int64
 }
 
-// lineage is the segments of a run, root first, with where each is cut.
+// lineage returns the branches of a run's lineage, root first, and the LSN at which each is cut off.
 func (r runState) lineage() (lines []*historyBranch, cuts []int64) {
 	cut := r.head.lsn
 	for l := r.live; l != nil; l = l.parent {

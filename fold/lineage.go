@@ -5,15 +5,15 @@ import (
 	"database/sql"
 )
 
-// segment is the part (lo, hi] of a branch.
+// segment is the LSN range (lo, hi] of a branch.
 type segment struct {
 	branch int64
 	ulid   string
 	lo, hi int64
 }
 
-// lineage walks view lineage for one run's live branch, root first: SQLite cannot look for one run in a recursive view
-// without making it for all. The property test holds the two together.
+// lineage returns the segments of one run's live lineage, root first. It repeats the query of the lineage view, because
+// SQLite would evaluate that recursive view for all runs before selecting one. TestOrderNeverMatters checks that the two agree.
 func lineage(ctx context.Context, tx *sql.Tx, run int64) ([]segment, error) {
 	rows, err := tx.QueryContext(ctx, `WITH RECURSIVE chain (depth, branch, ulid, lo, hi) AS (
 			SELECT 0, b.id, b.ulid, b.fork_lsn, 9223372036854775807 FROM live v JOIN branch b ON b.id = v.branch WHERE v.run = ?

@@ -11,7 +11,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// Also when something arrives in each of them.
+// The log is throttled even if every session receives a message.
 func TestSessionEndLogsAreThrottled(t *testing.T) {
 	t.Parallel()
 	b, f, log := startBroker(t), openNew(t, Options{}), &testkit.Log{}

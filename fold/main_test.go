@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// openAt opens or makes the fold database at path; the caller closes it.
+// openAt opens or creates the fold database at path; the caller closes it.
 func openAt(t testing.TB, path string, o Options) *Fold {
 	t.Helper()
 	o.Store.Create = true
@@ -77,7 +77,7 @@ func verify(t testing.TB, f *Fold) *Verification {
 	return v
 }
 
-// show gives a run as "branch last LSN: branch.lsn branch.lsn …", branches by their last character.
+// show formats a run as "branch lastLSN: branch.lsn branch.lsn …", abbreviating each branch to its last character.
 func show(t testing.TB, f *Fold, run string) string {
 	t.Helper()
 	s, err := f.Show(context.Background(), "acme", run, "")
@@ -98,10 +98,10 @@ func (s *Shown) short() string {
 
 func short(ulid string) string { return ulid[max(len(ulid)-1, 0):] }
 
-// ulid makes a branch's name from one letter, so that letters order as branches do.
+// ulid returns a branch ULID that ends in letter, so that branches sort in the order of their letters.
 func ulid(letter string) string { return "01" + strings.Repeat("0", 23) + letter }
 
-// ev is an event of run r1 on branch letter, first generation and epoch unless changed.
+// ev returns an event of run r1 on branch letter. Its generation and epoch are 1 unless change modifies them.
 func ev(letter string, lsn, prev int64, change ...func(*record.Record)) record.Record {
 	r := record.Record{
 		Node: "n1", Key: record.BranchKey{Tenant: "acme", Run: "r1", Branch: ulid(letter)}, LSN: lsn, PrevLSN: prev,
@@ -125,7 +125,7 @@ func data(s string) func(*record.Record) { return func(r *record.Record) { r.Dat
 
 func run(name string) func(*record.Record) { return func(r *record.Record) { r.Key.Run = name } }
 
-// opened is the first record of a branch that forks from parent at LSN fork, whose last event is prev.
+// opened returns the branch.opened event of a branch that forks from parent at LSN fork. prev is the last event before it.
 func opened(letter, parent string, fork, prev int64, change ...func(*record.Record)) record.Record {
 	r := ev(letter, fork+1, prev, change...)
 	o := record.BranchOpened{Parent: ulid(parent), ForkStep: fork, ForkLSN: fork, Reason: "rewind"}
@@ -137,7 +137,7 @@ func mark(r record.Record, reason string) record.Record {
 	return r.Mark(record.Dead{Attempts: 3, Reason: reason})
 }
 
-// metric is the value of a counter or gauge.
+// metric returns the value of a counter or gauge.
 func metric(t testing.TB, reg prometheus.Gatherer, name string) float64 {
 	t.Helper()
 	families, err := reg.Gather()
@@ -156,7 +156,7 @@ func metric(t testing.TB, reg prometheus.Gatherer, name string) float64 {
 
 var errDiskFull = fmt.Errorf("no space left")
 
-// failOn makes statements that contain text fail while on.
+// failOn returns store options that make every statement containing text fail while on returns true.
 func failOn(text string, on func() bool) sqlite.Options {
 	return sqlite.Options{BeforeStatement: func(query string) error {
 		if on() && strings.Contains(query, text) {

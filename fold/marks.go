@@ -16,7 +16,8 @@ const maxFailedResends = 5
 
 const retryMarks = "INSERT INTO vain (branch, lsn, times) SELECT branch, lsn, 0 FROM record INDEXED BY record_mark WHERE mark = 1 AND shown = 1"
 
-// RetryMarks has all events asked for again in whose place there are marks. It is called before a Subscriber runs.
+// RetryMarks schedules a resend request for every event for which only a mark is stored, and returns the number of such
+// events. Call it before running a Subscriber.
 func (f *Fold) RetryMarks(ctx context.Context) (n int64, err error) {
 	err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		n, _, err = tx.Exec(ctx, retryMarks+" ON CONFLICT DO UPDATE SET times = 0")
@@ -56,8 +57,8 @@ func (f *Fold) failedResends(ctx context.Context, branch, lsn int64) (times int,
 	return times, err
 }
 
-// listMarkRetries classifies the requested events. Open ones have a mark that can still be replaced. Finished ones have
-// arrived or never will, because the node removed them or a rewind undid them.
+// listMarkRetries classifies the scheduled retries of marks. A retry is open while the mark can still be replaced. It is
+// finished once the event has arrived, or if it never will because the node deleted it or a rewind undid it.
 func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingRange, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT r.tenant, b.id, n.name, r.name, b.ulid, v.lsn, v.lsn, r.id,
 			e.mark AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND v.lsn BETWEEN o.lo AND o.hi)
@@ -79,7 +80,7 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 		if err != nil {
 			return nil, nil, err
 		}
-		// No lineage at all: the events of a restore are still arriving.
+		// A run has no lineage while the events of a restore are still arriving, so the retry stays open.
 		if wanted && (len(segments) == 0 || slices.ContainsFunc(segments, func(p segment) bool { return p.branch == m.branch && m.To <= p.hi })) {
 			open = append(open, m)
 		} else {

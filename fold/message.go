@@ -7,17 +7,17 @@ import (
 	"postrider/internal/record"
 )
 
-// Arrived is one message: an event, what a node says of its events, or what could not be read.
+// Arrived is one received message: an event, a node's control message, or a message that could not be parsed.
 type Arrived struct {
-	Record  record.Record   // as record.ParseCloudEvent gives it; of Kind Event
-	control *controlMessage // instead of a Record
-	// Err says why there is no record. Then Topic and Payload are kept, the latter cut.
+	Record  record.Record   // the event, as returned by record.ParseCloudEvent; Kind must be record.Event
+	control *controlMessage // set instead of Record for a control message
+	// Err is the reason why the message is malformed. If it is set, Apply stores Topic and the start of Payload.
 	Err     error
 	Topic   string
 	Payload []byte
 }
 
-// Arrive reads one message.
+// Arrive parses one MQTT message for Fold.Apply. It reports a malformed message in Arrived.Err.
 func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 	a := Arrived{Topic: topic, Payload: payload}
 	where, err := topics.Parse(topic)
@@ -60,7 +60,7 @@ func parseControl(where record.Topic, payload []byte) (t *controlMessage, err er
 		h, err := record.ParseHeads(payload)
 		for _, b := range h.Runs {
 			if err == nil && record.Partition(where.Tenant, b.Run) != where.Part {
-				err = fmt.Errorf("heads: run %s is not of part %d", b.Run, where.Part)
+				err = fmt.Errorf("heads: run %s is not in partition %d", b.Run, where.Part)
 			}
 		}
 		t.heads = &h
@@ -79,7 +79,7 @@ func parseControl(where record.Topic, payload []byte) (t *controlMessage, err er
 	return t, nil
 }
 
-// validateEvent rejects errors that the codec cannot detect. opened is set only for a branch.opened event.
+// validateEvent performs the checks that the codec does not. opened is set only for a branch.opened event.
 func validateEvent(r *record.Record) (opened record.BranchOpened, err error) {
 	if r.Kind != record.Event {
 		return opened, errors.New("not an event")

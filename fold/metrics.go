@@ -12,11 +12,11 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: "postrider_fold_" + name, Help: help})
 	}
 	m := &metrics{
-		records:    counter("records_total", "Records stored under keys that were new."),
-		duplicates: counter("duplicates_total", "Redeliveries that changed nothing."),
-		conflicts:  counter("conflicts_total", "Records that came with other content under a key that was taken."),
-		malformed:  counter("malformed_total", "Messages on events topics that were no event of theirs."),
-		connected:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_fold_connected", Help: "1 while the fold is subscribed at the broker."}),
+		records:    counter("records_total", "Records stored under a new key."),
+		duplicates: counter("duplicates_total", "Redelivered records that were already stored."),
+		conflicts:  counter("conflicts_total", "Records whose key was already stored with different content."),
+		malformed:  counter("malformed_total", "Messages that were not a valid event or control message for their topic."),
+		connected:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_fold_connected", Help: "1 while the fold is subscribed at the broker, otherwise 0."}),
 	}
 	if reg == nil {
 		return m, nil

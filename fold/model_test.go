@@ -20,7 +20,7 @@ type modelBranch struct {
 	known      bool
 	parent     string
 	fork       int64
-	opening    string // order of the opening that counts
+	opening    string // sort key of the winning branch.opened event
 	keys       map[int64][]record.Record
 }
 
@@ -28,7 +28,7 @@ func (b *modelBranch) rank(o *modelBranch) int {
 	return cmp.Or(cmp.Compare(b.epoch, o.epoch), cmp.Compare(b.gen, o.gen), cmp.Compare(b.ulid, o.ulid))
 }
 
-// shown is what stands first under a key.
+// shown returns the version that is shown among those stored under one key.
 func shown(list []record.Record) record.Record {
 	return slices.MinFunc(list, func(a, b record.Record) int {
 		ha, hb := record.ContentHash(&a), record.ContentHash(&b)
@@ -89,7 +89,7 @@ func checkModel(t *rapid.T, f *Fold, delivered []record.Record) {
 				}
 			}
 		}
-		var want []string // branch and LSN of what is shown
+		var want []string // branch and LSN of each shown event
 		if live != nil {
 			var events []record.Record
 			cut := int64(1 << 62)
@@ -154,7 +154,7 @@ func checkModel(t *rapid.T, f *Fold, delivered []record.Record) {
 	if fmt.Sprint(v) != fmt.Sprint(want) {
 		t.Fatalf("verify says\n%+v, the model\n%+v", v, want)
 	}
-	// The views that people read say the same as Verify, which counts in cheaper ways.
+	// The views must agree with Verify, which computes its counts with cheaper queries.
 	var inParked, inAbandoned int64
 	err := f.store.Reader().QueryRow("SELECT (SELECT count(*) FROM parked), (SELECT count(*) FROM abandoned)").Scan(&inParked, &inAbandoned)
 	if err != nil || inParked != v.Parked || inAbandoned != v.Abandoned {

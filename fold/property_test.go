@@ -12,9 +12,9 @@ import (
 	"postrider/internal/record"
 )
 
-// TestOrderNeverMatters: any permutation with duplicates, in batches of any size, with a reopening in between, comes to
-// the same as single delivery in order, byte for byte; and that is the history's truth. On the way it is what a small
-// model says.
+// TestOrderNeverMatters delivers a history in any order, with duplicates, in batches of any size, and reopens the database
+// in between. The result must equal a single in-order delivery byte for byte, and must match the true history. The
+// intermediate states must match a simple model.
 func TestOrderNeverMatters(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -51,7 +51,7 @@ func TestOrderNeverMatters(t *testing.T) {
 			i += n
 			if i < len(shuffled) && rapid.IntRange(0, 9).Draw(t, "look") == 0 {
 				checkModel(t, f.Fold, shuffled[:i])
-				f.dump(t) // holds the branches to what verify says
+				f.dump(t) // checks Branches against Verify
 				f.checkGapQueue(t)
 				f.reopen(t)
 			}
@@ -112,7 +112,7 @@ func (f *rapidFold) apply(t *rapid.T, list []record.Record) {
 	}
 }
 
-// dump also has every Show and the Verification.
+// dump returns the database dump, followed by the Show output of every run and the Verification.
 func (f *rapidFold) dump(t *rapid.T) string {
 	var b strings.Builder
 	var records, parked, abandoned int64
@@ -120,7 +120,7 @@ func (f *rapidFold) dump(t *rapid.T) string {
 		for _, run := range []string{"r1", "r2"} {
 			s, err := f.Show(context.Background(), "acme", run, node)
 			if err != nil {
-				continue // nothing of it has arrived
+				continue // no event of this run has arrived
 			}
 			b.Write(s.AppendJSON(nil))
 			all, err := f.Branches(context.Background(), "acme", run, node)
@@ -194,7 +194,7 @@ func verifyRapid(t *rapid.T, f *Fold) Verification {
 	return *v
 }
 
-// checkTruth: what is shown is the history's own live lineage; a run that a restore has undone is not.
+// checkTruth verifies that the fold shows the history's live lineages, and shows nothing of a run that a restore discarded.
 func (f *rapidFold) checkTruth(t *rapid.T, h *history) {
 	for _, name := range []string{"r1", "r2"} {
 		s, err := f.Show(context.Background(), "acme", name, h.node)

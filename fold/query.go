@@ -17,29 +17,29 @@ import (
 )
 
 var (
-	// ErrNotFound: nothing of the run has arrived.
-	ErrNotFound = errors.New("not found: nothing of this run has arrived")
-	// ErrOtherName: the database belongs to a fold of another name.
-	ErrOtherName = errors.New("this fold's name is")
+	// ErrNotFound means that the fold has received nothing about the run.
+	ErrNotFound = errors.New("not found: the fold has received no events for this run")
+	// ErrOtherName means that the database belongs to a fold with a different name. Open appends the names to its text.
+	ErrOtherName = errors.New("the database belongs to fold")
 )
 
-// AmbiguousError: several nodes have a run of that name.
+// AmbiguousError is returned when no node was specified and several nodes have a run with the given name.
 type AmbiguousError struct {
 	Tenant, Run string
-	Nodes       []string // ascending
+	Nodes       []string // sorted by name; at most 100
 }
 
 func (e *AmbiguousError) Error() string {
-	return fmt.Sprintf("run %s of tenant %s is on several nodes: %s", e.Run, e.Tenant, strings.Join(e.Nodes, ", "))
+	return fmt.Sprintf("run %s of tenant %s exists on several nodes: %s", e.Run, e.Tenant, strings.Join(e.Nodes, ", "))
 }
 
-// Shown is a run as far as it is known without a gap: its live lineage, in order.
+// Shown is the history of a run: the events of its live lineage, in order, up to the first gap.
 type Shown struct {
 	Tenant, Node, Run string
-	Branch            string // the live one; "": a restore left the run without any, or none is known yet
-	LSN               int64  // of the last record; 0: none
+	Branch            string // the live branch; empty if none is known yet, or if a restore discarded all of them
+	LSN               int64  // LSN of the last record; 0 if there are no records
 	Records           []ShownRecord
-	Holes             [][2]int64 // first and last LSN of what the node no longer had when it was asked; not in the JSON
+	Holes             [][2]int64 // first and last LSN of each range the node had deleted when it was requested; not in the JSON
 }
 
 // ShownRecord is one event of a lineage.
@@ -47,10 +47,10 @@ type ShownRecord struct {
 	Branch string
 	LSN    int64
 	Type   string
-	Data   []byte // the agent's bytes
+	Data   []byte // JSON, exactly as the agent wrote it
 }
 
-// AppendJSON appends {"branch","lsn","type","data"} with data byte for byte.
+// AppendJSON appends {"branch","lsn","type","data"} to dst. The data is copied byte for byte.
 func (r *ShownRecord) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"branch":`...), r.Branch)
 	dst = strconv.AppendInt(append(dst, `,"lsn":`...), r.LSN, 10)
@@ -58,8 +58,8 @@ func (r *ShownRecord) AppendJSON(dst []byte) []byte {
 	return append(append(append(dst, `,"data":`...), r.Data...), '}')
 }
 
-// AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]}. It is not MarshalJSON because encoding/json
-// would rewrite the data.
+// AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]} to dst. Shown does not implement MarshalJSON,
+// because encoding/json would reformat the event data.
 func (s *Shown) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"tenant":`...), s.Tenant)
 	dst = appendString(append(dst, `,"node":`...), s.Node)
@@ -76,14 +76,14 @@ func (s *Shown) AppendJSON(dst []byte) []byte {
 	return append(dst, "]}"...)
 }
 
-// WriteJSON writes AppendJSON's form and a newline.
+// WriteJSON writes the output of AppendJSON to w, followed by a newline.
 func (s *Shown) WriteJSON(w io.Writer) error {
 	_, err := w.Write(append(s.AppendJSON(nil), '\n'))
 	return err
 }
 
-// appendString appends a JSON string without the HTML escapes of json.Marshal, and with escapes for the control characters
-// that it leaves as they are, DEL and U+0080 to U+009F, and those that turn the direction of writing: a terminal obeys them.
+// appendString appends s as a JSON string. Unlike json.Marshal, it does not escape HTML. It does escape DEL, U+0080 to
+// U+009F and the bidirectional control characters, because a terminal would interpret them.
 func appendString(dst []byte, s string) []byte {
 	b := bytes.NewBuffer(nil)
 	enc := json.NewEncoder(b)
@@ -101,8 +101,8 @@ func appendString(dst []byte, s string) []byte {
 	return dst
 }
 
-// Show reads a run's live lineage up to its first gap. node may be "" when only one node has a run of that name; else
-// the error is an *AmbiguousError. ErrNotFound when nothing of the run has arrived.
+// Show returns a run's live lineage up to its first gap. If node is empty and several nodes have a run with that name, the
+// error wraps an *AmbiguousError. If the fold has received nothing about the run, the error wraps ErrNotFound.
 func (f *Fold) Show(ctx context.Context, tenant, run, node string) (*Shown, error) {
 	s := &Shown{Tenant: tenant, Run: run}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
@@ -122,7 +122,7 @@ func (f *Fold) Show(ctx context.Context, tenant, run, node string) (*Shown, erro
 	return s, nil
 }
 
-// readLineage fills in what is shown of a run, and gives all of its live lineage, root first.
+// readLineage fills s with the run's events up to the first gap. It returns all segments of the live lineage, root first.
 func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, run int64) ([]segment, error) {
 	segments, err := lineage(ctx, tx, run)
 	if err != nil || len(segments) == 0 {
@@ -137,7 +137,7 @@ func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, run int64) ([]segme
 	return segments, nil
 }
 
-// RunNames lists the names, each once, of a tenant's runs that begin with prefix.
+// RunNames returns up to limit distinct names of a tenant's runs that start with prefix, in ascending order.
 func (f *Fold) RunNames(ctx context.Context, tenant, prefix string, limit int) (names []string, err error) {
 	rows, err := f.store.Reader().QueryContext(ctx, "SELECT DISTINCT name FROM run WHERE tenant = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?",
 		tenant, prefix, prefix+"\U0010ffff", limit)
@@ -182,7 +182,7 @@ func findRun(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, 
 	return 0, &AmbiguousError{Tenant: s.Tenant, Run: s.Run, Nodes: nodes}
 }
 
-// readSegment adds the records of segments[i]; more is false at a gap.
+// readSegment appends the events of segments[i] to s. more is false if it stopped at a gap.
 func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment, i int) (more bool, err error) {
 	p := segments[i]
 	rows, err := tx.QueryContext(ctx, `SELECT lsn, prevlsn, type, data FROM record
@@ -209,7 +209,7 @@ func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment,
 	return true, rows.Err()
 }
 
-// readHoles adds the holes of the next segment, and merges those that touch.
+// readHoles appends the holes of segment p to s, and merges adjacent or overlapping holes. Call it in lineage order.
 func (s *Shown) readHoles(ctx context.Context, tx *sql.Tx, p segment) error {
 	rows, err := tx.QueryContext(ctx, "SELECT max(lo, ?2 + 1) AS a, min(hi, ?3) AS z FROM hole WHERE branch = ?1 AND a <= z ORDER BY lo", p.branch, p.lo, p.hi)
 	if err != nil {
@@ -230,13 +230,13 @@ func (s *Shown) readHoles(ctx context.Context, tx *sql.Tx, p segment) error {
 	return rows.Err()
 }
 
-// Held is the greatest LSN that is stored of a branch; 0: none.
+// Held returns the greatest stored LSN of a branch, or 0 if none of its events are stored.
 func (f *Fold) Held(ctx context.Context, node string, key record.BranchKey) (lsn int64, err error) {
 	err = f.store.Reader().QueryRowContext(ctx, `SELECT coalesce(max(r.lsn), 0) FROM record r WHERE r.shown = 1 AND r.branch =
 		(SELECT b.id FROM branch b JOIN run u ON u.id = b.run JOIN node n ON n.id = u.node
 		 WHERE n.name = ? AND u.tenant = ? AND u.name = ? AND b.ulid = ?)`, node, key.Tenant, key.Run, key.Branch).Scan(&lsn)
 	if err != nil {
-		return 0, fmt.Errorf("read what is held of %s: %w", key.Branch, err)
+		return 0, fmt.Errorf("read last stored LSN of branch %s: %w", key.Branch, err)
 	}
 	return lsn, nil
 }

@@ -12,7 +12,7 @@ import (
 	"postrider/internal/record"
 )
 
-// Types come from whoever publishes on the topic; data stays the agent's bytes.
+// Event types are escaped, because any publisher on the topic can choose them. The agent's data stays unchanged.
 func TestShownJSONHasNoRawControlCharacters(t *testing.T) {
 	t.Parallel()
 	s := Shown{Tenant: "t", Records: []ShownRecord{{Type: "a\x7f\u0080\u009f\u202e\u00a0é\x1b<", Data: []byte("\"\u009b\"")}}}

@@ -32,9 +32,9 @@ const (
 type requestState struct {
 	attempts     int
 	notBefore    time.Time // earliest time of the next request
-	nodeConnects int       // presence.connects of its node; a reconnect resets the backoff
+	nodeConnects int       // presence.connects of the event's node; a reconnect resets the backoff
 	lastScan     int       // the last scan that found the event missing
-	from         int64     // where its range began then
+	from         int64     // start of the missing range in that scan
 }
 
 type eventKey struct{ branch, lsn int64 }
@@ -54,7 +54,7 @@ type requester struct {
 func (s *Subscriber) runRequester(ctx context.Context, conn *mqtt.Subscriber) {
 	defer func() {
 		if p := recover(); p != nil {
-			s.log.Error("what is missing is not asked for until the next session", "err", fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
+			s.log.Error("resend requests stopped until the next session", "err", fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
 		}
 	}()
 	r := &requester{s: s, conn: conn, pending: map[eventKey]*requestState{}}
@@ -71,13 +71,14 @@ func (s *Subscriber) runRequester(ctx context.Context, conn *mqtt.Subscriber) {
 			return
 		}
 		err := r.requestMissing(ctx)
-		// A broker that has left gaps has likely dropped the ends of runs too. TestGapTriggersAHeadsRequest.
+		// Request heads after a repair, because a broker that left gaps has probably dropped the last events of some runs too.
+		// See TestGapTriggersAHeadsRequest.
 		if err == nil && (time.Since(heads) >= s.o.AskEvery || r.hasNewTenants() || r.repaired && len(r.pending) == 0) {
 			heads, r.repaired = time.Now(), false
 			err = r.requestHeads(ctx)
 		}
 		if err != nil && ctx.Err() == nil && conn.Err() == nil && throttle.Allow("request") {
-			s.log.Warn("what is missing cannot be asked for", "err", err)
+			s.log.Warn("cannot request missing events; will retry", "err", err)
 		}
 	}
 }
@@ -184,7 +185,7 @@ func (r *requester) requestMissing(ctx context.Context) error {
 		after = more
 	}
 	for key, state := range r.pending {
-		if state.lastScan != r.scan { // it came
+		if state.lastScan != r.scan { // the event is no longer missing
 			delete(r.pending, key)
 			r.repaired = r.repaired || state.attempts > 0
 		}
@@ -203,7 +204,7 @@ func (r *requester) due(m missingRange) bool {
 		return false
 	}
 	state.lastScan = r.scan
-	if state.from != m.From { // an answer is coming in
+	if state.from != m.From { // the range changed, so a reply is still arriving
 		state.from, state.notBefore = m.From, now.Add(r.s.o.AskEvery)
 	}
 	if now.Before(state.notBefore) || known && !node.Online {

@@ -8,7 +8,7 @@ import (
 	"postrider/internal/record"
 )
 
-// permutations calls yield with every order of list, in place.
+// permutations permutes list in place, and calls yield for every permutation.
 func permutations[T any](list []T, yield func()) {
 	var place func(n int)
 	place = func(n int) {
@@ -25,15 +25,15 @@ func permutations[T any](list []T, yield func()) {
 	place(0)
 }
 
-// TestRewindInEveryOrder: whether the abandoned records arrive, and when, and whether a branch's records come before its
-// branch.opened: what is shown is the live lineage, and nothing is missing. Each order is a node of its own.
+// TestRewindInEveryOrder checks that the fold shows the complete live lineage regardless of whether and when the abandoned
+// records arrive, and of whether a branch's records arrive before its branch.opened. Each order uses a separate node name.
 func TestRewindInEveryOrder(t *testing.T) {
 	t.Parallel()
 	gen2, gen3, restored := gen(2, 1), gen(3, 1), gen(3, 2)
 	for _, c := range []struct {
 		name      string
 		live      []record.Record
-		abandoned []record.Record // all of them, or none
+		abandoned []record.Record // either all of these arrive, or none
 		show      string
 	}{
 		{

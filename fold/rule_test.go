@@ -15,7 +15,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// counts is what Verify must say, but for runs, records and duplicates.
+// counts is the expected result of Verify, without runs, records and duplicates.
 type counts struct{ gaps, parked, conflicts, holes, abandoned int64 }
 
 func countsOf(v *Verification) counts {
@@ -27,15 +27,15 @@ func conflicting(r record.Record) record.Record {
 	return r
 }
 
-// TestRule has each sentence of the fold rule. Every case is applied in one batch and backwards one by one, and must
-// come to the same.
+// TestRule covers each clause of the fold rule. Every case is applied once as a single batch and once in reverse order, one
+// record at a time. Both must give the same result.
 func TestRule(t *testing.T) {
 	t.Parallel()
 	started := ev("A", 1, 0)
 	for _, c := range []struct {
 		name string
 		in   []record.Record
-		show string // "": depends on hashes, and so do the counts but conflicts
+		show string // empty if the output depends on hashes; then so do all counts except conflicts
 		want counts
 	}{
 		{"a run in order", []record.Record{started, ev("A", 2, 1), ev("A", 3, 2)}, "A 3: A.1 A.2 A.3", counts{}},
@@ -201,7 +201,7 @@ func TestRedeliveryChangesNothingButItsCounter(t *testing.T) {
 	}
 }
 
-// White space around the data and a later recordedtime do not make another record.
+// A record that differs only in whitespace around its data or in its recordedtime is a duplicate.
 func TestContentIsWhatTheHashCovers(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
@@ -226,7 +226,7 @@ func TestShownContentDoesNotDependOnOrder(t *testing.T) {
 	for _, c := range []struct {
 		in   []record.Record
 		want record.Record
-		res  Result // of all but the first
+		res  Result // result for all records after the first
 	}{
 		{[]record.Record{a, b}, least(a, b), Result{Conflicts: 1}},
 		{[]record.Record{b, a}, least(a, b), Result{Conflicts: 1}},
@@ -265,7 +265,7 @@ func TestConflictIsReported(t *testing.T) {
 		t.Fatalf("reported too early: %s", lines.String())
 	}
 	apply(t, f, conflicting(ev("A", 2, 1)))
-	apply(t, f, conflicting(ev("A", 2, 1))) // a redelivery of what is known
+	apply(t, f, conflicting(ev("A", 2, 1))) // redeliver the stored conflict
 	v := verify(t, f)
 	want := Finding{What: "conflict", Tenant: "acme", Node: "n1", Run: "r1", Branch: ulid("A"), LSN: 2, Contents: 2}
 	if v.OK() || v.Conflicts != 1 || len(v.Findings) != 1 || v.Findings[0] != want {
@@ -320,7 +320,7 @@ func TestHoleSatisfiesWhatPointsIntoIt(t *testing.T) {
 		show   string
 		want   counts
 	}{
-		{"A", 2, 7, "B 1: A.1", counts{gaps: 2, parked: 3, holes: 1}}, // 8 is not in it
+		{"A", 2, 7, "B 1: A.1", counts{gaps: 2, parked: 3, holes: 1}}, // the hole does not cover LSN 8
 		{"A", 8, 8, "B 9: A.1 A.9", counts{gaps: 1, parked: 2, holes: 2}},
 		{"B", 12, 12, "B 9: A.1 A.9", counts{gaps: 1, parked: 2, holes: 3}}, // LSN 12 of the lineage is on A
 		{"A", 10, 20, "B 14: A.1 A.9 B.13 B.14", counts{holes: 4}},
@@ -335,7 +335,7 @@ func TestHoleSatisfiesWhatPointsIntoIt(t *testing.T) {
 	}
 }
 
-// What heads will say, once they are taken in: the schema is laid for it.
+// The test sets the heads columns directly, to check how the views use them.
 func TestHeadsKeepALowerEpochAndRevealALostTail(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
@@ -355,7 +355,7 @@ func TestHeadsKeepALowerEpochAndRevealALostTail(t *testing.T) {
 	if got, v := show(t, f, "r1"), verify(t, f); got != "A 2: A.1 A.2" || !v.OK() {
 		t.Errorf("kept: %q %+v", got, v)
 	}
-	// What is kept ranks below every branch of the epoch that kept it, whatever its generation.
+	// A branch kept by heads ranks below every branch of the epoch that kept it, regardless of its generation.
 	apply(t, f, ev("C", 1, 0, run("r3"), gen(9, 1)), ev("B", 1, 0, run("r3"), gen(2, 2)))
 	if err := f.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, "UPDATE branch SET kept_epoch = 2 WHERE ulid = ?", ulid("C"))
@@ -374,7 +374,7 @@ func TestHeadsKeepALowerEpochAndRevealALostTail(t *testing.T) {
 	}
 }
 
-// Isolation: the same run and branch names of another tenant or node are other runs.
+// The same run and branch names under a different tenant or node belong to different runs.
 func TestTenantsAndNodesAreIsolated(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})

@@ -1,44 +1,67 @@
--- The whole current schema of a fold's database.
+-- The complete current schema of a fold database.
 --
--- What arrived is stored under (BranchKey, LSN), and everything else is derived from that by the views at the end, so
--- that the order of arrival cannot matter. The few derived columns (branch.epoch, gen, known, parent; node.epoch) are
--- maxima, minima or facts that only ever become true: they too are the same after any order.
+-- Nodes publish events, and the broker may deliver them twice, late or out of order. The fold stores each event under its
+-- key, (BranchKey, LSN). A BranchKey names a branch, which is one line of a run's history. The LSN is the event's position
+-- in that branch. The views at the end of this file derive each run's history from the stored events, so the order of
+-- arrival cannot affect the result. The few derived columns (branch.epoch, gen, known and parent, and node.epoch) do not
+-- depend on the order either: each is a maximum, a minimum or a fact that never changes once it is set.
 --
--- Times are INTEGER microseconds since 1970, UTC, in columns named *_us. Data is kept as the bytes that came, in a BLOB
--- column that stands last. Records are a rowid heap in order of arrival: a clustered key would dirty a page per branch.
+-- The fold rule:
+--
+--  1. An event with the same key, content hash and prevlsn as a stored event is a duplicate and is ignored.
+--  2. Any other event under an existing key is stored as another version, and exactly one version is shown (table record).
+--     A mark is a placeholder that a node sends for an event it could not deliver. A real event is shown in preference to
+--     a mark. Otherwise the smallest (content hash, prevlsn) wins. Two real events under one key are a conflict
+--     (view conflict).
+--  3. A branch is known once the fold knows where it starts: from its event with LSN 1 (a root branch), its
+--     postrider.branch.opened event, a heads message or a hole (table branch).
+--  4. Restoring a node from a backup raises its epoch. A branch of a lower epoch than the node's cannot be live, unless a
+--     heads message of the node's current epoch lists it. Among the other known branches of a run, the one with the greatest
+--     (epoch, gen, ulid) is the live branch (view live).
+--  5. The lineage of a run is its live branch, then the parent up to the fork LSN, and so on to the root (view lineage).
+--     Events outside the lineage were undone by a rewind or a restore (view abandoned).
+--  6. The lineage is shown in LSN order for as long as each event's prevlsn is the LSN of the event before it, or points
+--     into a hole: a range that the node has deleted. Any other prevlsn is a gap (view gap). LSNs alone do not reveal gaps,
+--     because commands and raw messages use LSNs too and are not sent to the fold.
+--  7. Events after the first gap are stored but not shown until the gap is filled (view parked).
+--
+-- Times are INTEGER microseconds since 1970, UTC, in columns named *_us. Event data is stored byte for byte, in a BLOB
+-- that is the last column. Table record is a rowid heap in order of arrival, because with a clustered key each commit would
+-- dirty one page per branch.
 
--- One row: the identity of this database.
+-- The identity and clocks of this database. The table has exactly one row.
 CREATE TABLE meta (
   id          INTEGER PRIMARY KEY CHECK (id = 1),
-  name        TEXT    NOT NULL,                       -- what nodes know this fold by
-  client_id   TEXT    NOT NULL,                       -- fixed: the broker's kept session belongs to it
-  boot        TEXT    NOT NULL,                       -- machine boot that clock_us and up_us belong to; '': none yet
-  clock_us    INTEGER NOT NULL,                       -- last recorded time; within one boot it never goes back
-  up_us       INTEGER NOT NULL,                       -- how long that boot had lasted then, time asleep included
-  wall_us     INTEGER NOT NULL,                       -- what the wall clock said then
-  steady_us   INTEGER NOT NULL,                       -- time at the machine's pace, whatever is done to the wall clock; began as clock_us
-  skip_us     INTEGER NOT NULL DEFAULT 0,             -- steady time that no process saw pass, beyond a day at a time
-  commit_seq  INTEGER NOT NULL,                       -- set by every transaction; tells whether an unknown COMMIT is in
-  writer      TEXT    NOT NULL DEFAULT '',            -- whose transaction that was
-  doubted     INTEGER NOT NULL DEFAULT 0 CHECK (doubted IN (0, 1)), -- 0: runs from before schema 3 are not in table doubt yet
-  duplicates  INTEGER NOT NULL DEFAULT 0              -- redeliveries so far: the only thing here that is not idempotent
+  name        TEXT    NOT NULL,                       -- identifies this fold to the nodes
+  client_id   TEXT    NOT NULL,                       -- MQTT client ID; fixed, because it identifies the persistent session
+  boot        TEXT    NOT NULL,                       -- ID of the machine boot that clock_us and up_us refer to; '': none yet
+  clock_us    INTEGER NOT NULL,                       -- time of the last transaction; never decreases within one boot
+  up_us       INTEGER NOT NULL,                       -- machine uptime at the last transaction, including suspend
+  wall_us     INTEGER NOT NULL,                       -- wall clock at the last transaction
+  steady_us   INTEGER NOT NULL,                       -- steady time: starts at clock_us, ignores wall clock adjustments
+  skip_us     INTEGER NOT NULL DEFAULT 0,             -- total time by which pauses between transactions exceeded one day
+  commit_seq  INTEGER NOT NULL,                       -- set by every transaction; shows whether a failed COMMIT took effect
+  writer      TEXT    NOT NULL DEFAULT '',            -- ID of the store that committed the last transaction
+  doubted     INTEGER NOT NULL DEFAULT 0 CHECK (doubted IN (0, 1)), -- 1 once runs from before schema 3 are queued in doubt
+  duplicates  INTEGER NOT NULL DEFAULT 0              -- number of redeliveries; the only value that a duplicate event changes
 ) STRICT;
 
--- One row per process that wrote before meta.writer: its last transaction.
+-- The last transaction of each process that wrote before the current meta.writer.
 CREATE TABLE writer (
-  id          TEXT PRIMARY KEY,                       -- random per opened store
+  id          TEXT PRIMARY KEY,                       -- random; generated each time the store is opened
   commit_seq  INTEGER NOT NULL,
   at_us       INTEGER NOT NULL
 ) STRICT, WITHOUT ROWID;
 
--- A sender and its epoch.
+-- The nodes that send events.
 CREATE TABLE node (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   name        TEXT    NOT NULL UNIQUE,
-  epoch       INTEGER NOT NULL DEFAULT 0              -- greatest seen, on a record, in birth or heads
+  epoch       INTEGER NOT NULL DEFAULT 0              -- greatest epoch seen in an event, the node state or a heads message
 ) STRICT;
 
--- How far it is known what a node has shipped: heads were taken in up to (epoch, ship sequence).
+-- The fold's position in each node's heads, per tenant and partition. A heads message reports how far the node has shipped
+-- each branch. The fold has applied all heads up to (epoch, seq), where seq is the node's ship sequence number.
 CREATE TABLE cursor (
   tenant      TEXT    NOT NULL,
   part        INTEGER NOT NULL,
@@ -48,41 +71,43 @@ CREATE TABLE cursor (
   PRIMARY KEY (tenant, part, node)
 ) STRICT, WITHOUT ROWID;
 
+-- The runs that the fold has seen. Runs with the same name on different nodes are different runs.
 CREATE TABLE run (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   tenant      TEXT    NOT NULL,
   name        TEXT    NOT NULL,
   node        INTEGER NOT NULL REFERENCES node (id),
-  UNIQUE (tenant, name, node)                         -- by name first: a person often knows no node
+  UNIQUE (tenant, name, node)                         -- node comes last, because users often look up a run without it
 ) STRICT;
 
--- A line of history of a run. A row exists as soon as a record or a child speaks of the branch; it counts only once it is
--- known, because before that nobody can say where in the run it belongs.
+-- The branches of each run. A row is created as soon as any message refers to the branch, even if only as a parent. A branch
+-- can become live only once it is known, because until then its position in the run is undetermined.
 CREATE TABLE branch (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   run         INTEGER NOT NULL REFERENCES run (id),
   ulid        TEXT    NOT NULL,
-  epoch       INTEGER NOT NULL DEFAULT 0,             -- 0 with gen 0: only a child has spoken of it
-  gen         INTEGER NOT NULL DEFAULT 0,
-  known       INTEGER NOT NULL DEFAULT 0 CHECK (known IN (0, 1)), -- by its root record, branch.opened, heads or a hole
-  parent      INTEGER REFERENCES branch (id),         -- NULL: root, or not known
-  fork_step   INTEGER,                                -- NULL: root, or not known; heads and holes do not say it
-  fork_lsn    INTEGER NOT NULL DEFAULT 0,             -- 0: root, or not known
-  opened_lsn  INTEGER,                                -- the branch.opened that parent and fork are from: of several the
-  opened_hash BLOB,                                   --   smallest (LSN, content hash); NULL: none came
-  kept_epoch  INTEGER,                                -- greatest epoch whose heads list it: a restore did not abandon it
-  heads_seq   INTEGER,                                -- ship sequence of those heads
-  heads_live  INTEGER CHECK (heads_live IN (0, 1)),
-  heads_lsn   INTEGER,                                -- the last event that was shipped, as those heads say
-  requeue_seq INTEGER NOT NULL DEFAULT 0,             -- the last shipment of an event in the place of its mark, as they say; 0: none
+  epoch       INTEGER NOT NULL DEFAULT 0,             -- epoch and gen are both 0 if the branch was only named as a parent
+  gen         INTEGER NOT NULL DEFAULT 0,             -- generation: 1 for a run's first branch, higher for each later one
+  known       INTEGER NOT NULL DEFAULT 0 CHECK (known IN (0, 1)), -- set by LSN 1, branch.opened, heads or a hole
+  parent      INTEGER REFERENCES branch (id),         -- NULL for a root or unknown branch
+  fork_step   INTEGER,                                -- NULL until branch.opened arrives; heads and holes do not carry it
+  fork_lsn    INTEGER NOT NULL DEFAULT 0,             -- last LSN inherited from the parent; 0 for a root or unknown branch
+  opened_lsn  INTEGER,                                -- LSN and content hash of the branch.opened event that set the parent
+  opened_hash BLOB,                                   --   and fork; the smallest pair wins; NULL if none has arrived
+  kept_epoch  INTEGER,                                -- greatest epoch whose heads list the branch, so it survived a restore
+  heads_seq   INTEGER,                                -- ship sequence number of that heads message
+  heads_live  INTEGER CHECK (heads_live IN (0, 1)),   -- whether that message reports the branch as live
+  heads_lsn   INTEGER,                                -- LSN of the last shipped event, according to that message
+  requeue_seq INTEGER NOT NULL DEFAULT 0,             -- ship sequence number of the last requeued event, from heads; 0: none
   UNIQUE (run, ulid),
   CHECK ((opened_lsn IS NULL) = (opened_hash IS NULL))
 ) STRICT;
 CREATE INDEX branch_rank ON branch (run, epoch, gen, ulid) WHERE known = 1;
 CREATE INDEX branch_unknown ON branch (run) WHERE known = 0;
 
--- Every event that came. Of several under one (branch, LSN) exactly one is shown: a record before a mark, then the
--- smallest (content hash, prevlsn). The others stay beside it; a record beside a record is a conflict.
+-- Every distinct event that has arrived. Of the versions under one (branch, lsn), exactly one has shown = 1: a real event
+-- in preference to a mark, then the smallest (content hash, prevlsn). The other versions are kept with shown = 0. Two real
+-- events under one key are a conflict. shown only selects the version: the event may still be parked or abandoned.
 CREATE TABLE record (
   id          INTEGER PRIMARY KEY,
   branch      INTEGER NOT NULL REFERENCES branch (id),
@@ -92,10 +117,10 @@ CREATE TABLE record (
   mark        INTEGER NOT NULL CHECK (mark IN (0, 1)),
   step        INTEGER NOT NULL,
   occurred_us INTEGER NOT NULL,
-  recorded_us INTEGER NOT NULL,                       -- by the node
-  arrived_us  INTEGER NOT NULL,                       -- here
+  recorded_us INTEGER NOT NULL,                       -- when the node committed the event
+  arrived_us  INTEGER NOT NULL,                       -- when the fold stored the event
   type        TEXT    NOT NULL,
-  subject     TEXT    NOT NULL,                       -- these four: '' is absent
+  subject     TEXT    NOT NULL,                       -- '' if absent, as are correlation, causation and trace
   correlation TEXT    NOT NULL,
   causation   TEXT    NOT NULL,
   trace       TEXT    NOT NULL,
@@ -105,7 +130,7 @@ CREATE UNIQUE INDEX record_key ON record (branch, lsn) WHERE shown = 1;
 CREATE INDEX record_beside ON record (branch, lsn) WHERE shown = 0;
 CREATE INDEX record_mark ON record (branch, lsn) WHERE mark = 1 AND shown = 1;
 
--- LSNs that will never come: retention removed them at the node.
+-- Ranges of LSNs, lo to hi inclusive, that will never arrive because retention deleted them at the node.
 CREATE TABLE hole (
   branch      INTEGER NOT NULL REFERENCES branch (id),
   lo          INTEGER NOT NULL CHECK (lo > 0),
@@ -114,15 +139,15 @@ CREATE TABLE hole (
   PRIMARY KEY (branch, lo, hi)
 ) STRICT, WITHOUT ROWID;
 
--- Runs of which something may be missing. What is missing is derived, but not for all runs every minute.
+-- The queue of runs to check for gaps. Gaps are derived, and the queue avoids deriving them for every run on every scan.
 CREATE TABLE doubt (
   run         INTEGER PRIMARY KEY REFERENCES run (id),
-  times       INTEGER NOT NULL                        -- that something gave rise to it: a look clears what came before it
+  times       INTEGER NOT NULL                        -- how often the run was queued; a scan deletes the row only if unchanged
 ) STRICT;
 
--- Events that were asked for and did not come, although the rest of the answer did: the broker acknowledges them and does not
--- deliver them. After some times the node is asked for a mark. An event whose mark is here is asked for while it has a row
--- with fewer times.
+-- Failed resends per event. A resend has failed if the end of the node's reply arrived but the requested event did not: the
+-- broker acknowledged the event and then dropped it. After maxFailedResends failures, the fold requests a mark instead. An
+-- event for which a mark is stored is requested again while it has a row here with times below that limit.
 CREATE TABLE vain (
   branch      INTEGER NOT NULL REFERENCES branch (id),
   lsn         INTEGER NOT NULL,
@@ -130,18 +155,19 @@ CREATE TABLE vain (
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;
 
--- What came on an events topic and is no event of it. The newest are kept, the payload's beginning only; id counts all.
+-- Messages that are not a valid event or control message for their topic. Only the newest rows are kept, each with the
+-- start of its payload. The greatest id is the total number of malformed messages.
 CREATE TABLE malformed (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   topic       TEXT    NOT NULL,
   reason      TEXT    NOT NULL,
   at_us       INTEGER NOT NULL,
-  size        INTEGER NOT NULL,                       -- of the whole payload, in bytes
+  size        INTEGER NOT NULL,                       -- size of the full payload in bytes
   payload     BLOB    NOT NULL
 ) STRICT;
 
--- The live branch of each run; NULL: none. A lower epoch than the greatest seen of the node counts only if heads of that
--- epoch kept the branch: what a restore lost has not happened.
+-- The live branch of each run, or NULL if it has none. A branch of a lower epoch than its node's qualifies only if heads of
+-- the node's current epoch list it. Otherwise a restore has discarded the branch, and its events no longer count.
 CREATE VIEW live AS
 SELECT r.id AS run,
        (SELECT b.id FROM branch b
@@ -149,16 +175,17 @@ SELECT r.id AS run,
         ORDER BY b.epoch DESC, b.gen DESC, b.ulid DESC LIMIT 1) AS branch
 FROM run r JOIN node n ON n.id = r.node;
 
--- Branches that would be live if only they were known: their branch.opened (or root) is missing. That is a loss like any
--- other, so their first record stands after a gap and all of them are parked.
+-- Branches that would be live if they were known: their branch.opened event (or LSN 1 of a root) is missing. This is
+-- treated like any other loss. The first stored event of such a branch follows a gap, and all of its events are parked.
 CREATE VIEW unplaced AS
 SELECT b.run, b.id AS branch
 FROM branch b JOIN run r ON r.id = b.run JOIN node n ON n.id = r.node JOIN live v ON v.run = b.run
 LEFT JOIN branch l ON l.id = v.branch
 WHERE b.known = 0 AND b.epoch = n.epoch AND (l.id IS NULL OR (b.epoch, b.gen, b.ulid) > (l.epoch, l.gen, l.ulid));
 
--- The pieces (lo, hi] of the branches that make up a head's history: itself, then its parents, cut at the forks. Heads
--- are the live branches and the unplaced ones. A parent that is not of an earlier generation ends the chain: no cycles.
+-- The segments (lo, hi] that make up the history of each head: the head itself, then each ancestor cut off at the fork. A
+-- head here is a live or unplaced branch. The chain stops before a parent whose gen is not lower than its child's, which
+-- rules out cycles.
 CREATE VIEW lineage AS
 WITH RECURSIVE chain (run, head, branch, lo, hi) AS (
   SELECT h.run, b.id, b.id, b.fork_lsn, 9223372036854775807
@@ -169,7 +196,8 @@ WITH RECURSIVE chain (run, head, branch, lo, hi) AS (
 )
 SELECT run, head, branch, lo, hi FROM chain;
 
--- The events of each head's history, each with the LSN of the one before it (0: none, -1: nobody can know).
+-- The events in the history of each head. Column before is the LSN of the preceding stored event. For the first event it
+-- is 0, or -1 if the head is unplaced, so that no prevlsn can match it.
 CREATE VIEW line AS
 SELECT c.run, c.head, r.branch, r.lsn, r.prevlsn,
        lag(r.lsn, 1, h.known - 1) OVER (PARTITION BY c.head ORDER BY r.lsn) AS before
@@ -177,8 +205,9 @@ FROM lineage c
 JOIN branch h ON h.id = c.head
 JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi;
 
--- Where history is missing: after is the last event before the gap (0: none), missing an event that must have been, next
--- the first one after it (NULL: the node has shipped it, and nothing later has come either).
+-- The gaps in the history of each head. Column after is the last event before the gap (0 if none), missing is the LSN of an
+-- event that must exist, and next is the first event after the gap. The second SELECT finds a missing tail: heads report
+-- that the node shipped an event, but neither that event nor a later one has arrived. In that case next is NULL.
 CREATE VIEW gap AS
 SELECT l.run, l.head, l.branch, max(l.before, 0) AS after, l.prevlsn AS missing, l.lsn AS next
 FROM line l
@@ -191,21 +220,21 @@ FROM live v JOIN branch b ON b.id = v.branch
 WHERE b.heads_lsn > last AND b.heads_lsn > b.fork_lsn
   AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND b.heads_lsn BETWEEN o.lo AND o.hi);
 
--- Events of a head's history after its first gap: stored, not shown.
+-- The events that follow the first gap in the history of a head. They are stored but not shown.
 CREATE VIEW parked AS
 SELECT c.run, c.head, r.branch, r.lsn
 FROM (SELECT head, min(next) AS next FROM gap GROUP BY head) g
 JOIN lineage c ON c.head = g.head
 JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi AND r.lsn >= g.next;
 
--- Events off the live lineage: a rewind or a restore has undone them.
+-- The events outside every lineage. A rewind or a restore has undone them.
 CREATE VIEW abandoned AS
 SELECT b.run, r.branch, r.lsn
 FROM record r JOIN branch b ON b.id = r.branch
 WHERE r.shown = 1
   AND NOT EXISTS (SELECT 1 FROM lineage c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi);
 
--- Keys under which records of different content came.
+-- The keys under which different real events have arrived. Column contents is the number of versions, not counting marks.
 CREATE VIEW conflict AS
 SELECT b.run, r.branch, r.lsn, count(*) + 1 AS contents
 FROM record r JOIN branch b ON b.id = r.branch

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// maxMalformed is how many malformed messages are kept; the counter goes on.
+	// maxMalformed is how many malformed messages are kept. Older ones are deleted but still counted.
 	maxMalformed = 1000
 	// maxMalformedPayload is how much of each payload is kept, in bytes.
 	maxMalformedPayload = 1024
-	// maxCached bounds the memory for branch rows, about 400 bytes each.
+	// maxCached limits the number of cached branch rows, which take about 400 bytes each.
 	maxCached = 50_000
-	// maxConflictLines bounds the Error lines of one batch; the last one says how many there were.
+	// maxConflictLines limits how many conflicts are logged per batch. Each line includes the total for the batch.
 	maxConflictLines = 10
 )
 
@@ -24,41 +24,42 @@ type branchName struct {
 	key  record.BranchKey
 }
 
-// branchRow is what a record needs to know of its branch: that nothing of it is news.
+// branchRow caches a branch, so that a record with no higher epoch or generation can be stored without updating the branch.
 type branchRow struct {
 	id, epoch, gen int64
 	run            int64
-	last           int64 // LSN of an event of it that is held, mostly the newest
+	last           int64 // LSN of a stored event on the branch, usually the newest
 }
 
-// Result of one batch. The sum of its numbers is the length of the batch.
+// Result counts the messages of one batch by outcome. The counts add up to the length of the batch.
 type Result struct {
-	Stored     int // under keys that were new
-	Duplicates int // that were already there, byte for byte
-	Conflicts  int // with other content than what was there; both are kept
-	Marks      int // kept beside a record or another mark, or records that came in place of a mark; no conflict
-	Malformed  int // set aside
-	Told       int // no events: what nodes said of theirs
+	Stored     int // events and marks stored under a new key
+	Duplicates int // events and marks that were already stored with the same content
+	Conflicts  int // events whose key holds an event with different content; both are kept
+	Marks      int // marks added under an existing key, and events that replaced a mark; these are not conflicts
+	Malformed  int // invalid messages, stored in the malformed table
+	Told       int // control messages from nodes
 }
 
-// conflict is one line for the log, written only once it is committed.
+// conflict identifies a conflict to log after the batch has committed.
 type conflict struct {
 	at  branchName
 	lsn int64
 }
 
-// batch is one run of Apply's unit: a unit may run twice, so all of it starts anew each time.
+// batch is the state of one execution of Apply's write unit. A unit may run more than once, so each execution starts with a
+// new batch.
 type batch struct {
 	f         *Fold
 	result    Result
 	branches  map[branchName]*branchRow
 	conflicts []conflict
-	topic     string // of the first malformed message
+	topic     string // topic of the first malformed message
 	reason    error
 }
 
-// Apply stores a batch in one transaction: nil only after its fsync. An error means that nothing of the batch is
-// stored, or that nobody can know (sqlite.ErrCommitUnknown): apply it again.
+// Apply stores a batch of messages in one transaction, and returns a nil error only after the commit is synced to disk. After
+// an error, either nothing was stored or the outcome is unknown (sqlite.ErrCommitUnknown). In both cases, apply the batch again.
 func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	if len(arrived) == 0 {
 		return Result{}, nil
@@ -80,11 +81,11 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	}
 	f.mu.Unlock()
 	if b.result.Malformed > 0 && f.throttle.Allow("malformed") {
-		f.log.Warn("messages were set aside: no events of their topic", "malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
+		f.log.Warn("skipped malformed messages", "malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
 	}
 	f.metrics.count(b.result)
 	for i, c := range b.conflicts[:min(len(b.conflicts), maxConflictLines)] {
-		f.log.Error("one record came with two contents; both are kept, the smaller hash is shown", "node", c.at.node,
+		f.log.Error("conflicting content for one record; keeping both versions and showing the smaller hash", "node", c.at.node,
 			"tenant", c.at.key.Tenant, "run", c.at.key.Run, "branch", c.at.key.Branch, "lsn", c.lsn, "conflict", i+1, "of", len(b.conflicts))
 	}
 	return b.result, nil
@@ -97,7 +98,7 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 		err := a.Err
 		if err == nil && a.control != nil {
 			if err := applyControl(ctx, tx, a.control); err != nil {
-				return fmt.Errorf("take in what came on %s: %w", a.Topic, err)
+				return fmt.Errorf("apply control message on %s: %w", a.Topic, err)
 			}
 			b.result.Told++
 			continue
@@ -107,7 +108,7 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 		}
 		if err != nil {
 			if err := b.storeMalformed(ctx, tx, a, err); err != nil {
-				return fmt.Errorf("set aside a message on %s: %w", a.Topic, err)
+				return fmt.Errorf("store malformed message on %s: %w", a.Topic, err)
 			}
 			continue
 		}
@@ -162,7 +163,8 @@ func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *bra
 	return queueGapCheck(ctx, tx, branch.run)
 }
 
-// branch finds or makes the row of a record's branch and raises its epoch and gen, and the node's epoch, to the record's.
+// branch finds or creates the row of a record's branch. It raises the branch's epoch and generation, and the node's epoch,
+// to the record's values.
 func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record) (*branchRow, error) {
 	name := branchName{r.Node, r.Key}
 	row := b.branches[name]

@@ -92,7 +92,7 @@ func TestBatchIsAllOrNothing(t *testing.T) {
 	if after := dump(t, f); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
-	// Nothing of it may have stayed in memory either: the rows of branch B and of epoch 9 are not there.
+	// The failed batch must not remain in the cache either, because the rows for branch B and epoch 9 were rolled back.
 	broken = false
 	if res, err := f.Apply(t.Context(), batch); err != nil || res != (Result{Stored: 2, Duplicates: 1, Malformed: 1}) {
 		t.Errorf("again: %+v, %v", res, err)

@@ -17,25 +17,25 @@ import (
 
 const (
 	maxBatch      = 1024
-	maxBatchBytes = 8 << 20 // of payloads: a batch of the largest records must not take all memory
+	maxBatchBytes = 8 << 20 // total payload size; limits memory use when records are large
 )
 
-// SubscriberOptions of NewSubscriber. Only Broker is required.
+// SubscriberOptions configures NewSubscriber. Only Broker is required.
 type SubscriberOptions struct {
-	Broker     mqtt.Options // client id "": the fold's own
+	Broker     mqtt.Options // an empty client ID selects Fold.ClientID
 	Topics     record.Topics
-	Partitions []int        // nil: all
-	Tenant     string       // "": all
-	Logger     *slog.Logger // nil: the fold's
-	// The pause between sessions is random between 0 and a limit that doubles from MinBackoff to MaxBackoff and starts anew
-	// after progress. 0: 0.2 s and 30 s.
+	Partitions []int        // nil selects all partitions
+	Tenant     string       // empty selects all tenants
+	Logger     *slog.Logger // nil uses the fold's logger
+	// The delay before reconnecting is random, between 0 and a limit. The limit doubles from MinBackoff to MaxBackoff, and
+	// resets after a session that stored a batch. The defaults are 200ms and 30s.
 	MinBackoff, MaxBackoff time.Duration
-	// AskEvery is how often the nodes are asked what they have shipped, and the first pause before a missing event is asked for
-	// again; 0: a minute. It is looked for sixty times as often.
+	// AskEvery is the interval at which the fold requests heads from the nodes. It is also the initial delay before a request
+	// for a missing event is repeated. The fold scans for gaps every AskEvery/60. The default is one minute.
 	AskEvery time.Duration
 }
 
-// Subscriber carries events from a broker into a Fold.
+// Subscriber receives events from a broker, stores them in a Fold and requests missing events from their nodes.
 type Subscriber struct {
 	fold    *Fold
 	o       SubscriberOptions
@@ -47,7 +47,7 @@ type Subscriber struct {
 	presence presenceTable
 }
 
-// NewSubscriber checks and stores; Run does the work.
+// NewSubscriber validates the options and returns a Subscriber for f. It does not connect; Run does.
 func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	if o.Tenant != "" {
 		if err := record.CheckName(o.Tenant); err != nil {
@@ -91,8 +91,8 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	}, nil
 }
 
-// Announce has a broker that does not know this fold keep a session for it, and returns: what is published before the first
-// subscription reaches nobody. Run must not be running.
+// Announce subscribes and then disconnects, so that the broker creates a persistent session for this fold. The broker does
+// not queue events that are published before the first subscription. Announce must not be called while Run is running.
 func (s *Subscriber) Announce(ctx context.Context) error {
 	conn, err := mqtt.Subscribe(ctx, s.o.Broker, s.sub)
 	if err != nil {
@@ -102,8 +102,8 @@ func (s *Subscriber) Announce(ctx context.Context) error {
 	return nil
 }
 
-// Run keeps one session at a time until ctx ends, whatever goes wrong in it, and returns nil then. It must run only once
-// at a time.
+// Run receives events until ctx is done, and then returns nil. It keeps one session open at a time and reconnects after any
+// error or panic. Run must not be called concurrently.
 func (s *Subscriber) Run(ctx context.Context) error {
 	var throttle retry.Throttle
 	for failures := 0; ; failures++ {
@@ -117,12 +117,12 @@ func (s *Subscriber) Run(ctx context.Context) error {
 		}
 		delay := s.backoff.Delay(failures)
 		s.health.disconnected(err, progress, delay)
-		level := slog.LevelWarn // brokers come back
+		level := slog.LevelWarn // a broker outage usually needs no operator
 		if f := (*internalError)(nil); errors.As(err, &f) {
 			level = slog.LevelError
 		}
 		if throttle.Allow(level.String()) {
-			s.log.Log(ctx, level, "session ended; a new one follows", "err", err, "next_in", delay.Round(time.Millisecond))
+			s.log.Log(ctx, level, "session ended; will reconnect", "err", err, "next_in", delay.Round(time.Millisecond))
 		}
 		if !retry.Sleep(ctx, delay) {
 			return nil
@@ -147,18 +147,18 @@ func (s *Subscriber) recoverSession(ctx context.Context) (progress bool, err err
 	return progress, err
 }
 
-// session takes in what comes on one connection. It acknowledges nothing that is not committed: an error leaves all of
-// the batch to be delivered again on the next connection.
+// session receives and stores messages on one connection. It acknowledges a message only after its commit, so after an
+// error the broker redelivers the whole batch on the next connection.
 func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	conn, err := mqtt.Subscribe(ctx, s.o.Broker, s.sub)
 	if err != nil {
-		// The broker may have lost its session and made an empty one meanwhile. Events are not retained: nothing comes again
-		// because of a subscription.
+		// The broker may have lost the session and created an empty one for this failed attempt, so subscribe again next time.
+		// That causes no redelivery, because events are not retained.
 		s.sub.Resume = false
 		return err
 	}
 	defer conn.Close()
-	// Without the SUBACK nobody knows what the session has, and the next connection subscribes again.
+	// Without a SUBACK the session's filters are unknown, so the next connection must subscribe again.
 	defer func() { s.sub.Resume = conn.Confirmed() }()
 	s.fold.metrics.connected.Set(1)
 	defer s.fold.metrics.connected.Set(0)
@@ -209,7 +209,7 @@ type receiveBatch struct {
 }
 
 func (b *receiveBatch) start(m mqtt.Message) {
-	clear(b.arrived) // lets go of the payloads
+	clear(b.arrived) // release the payloads
 	clear(b.acks)
 	b.arrived, b.acks, b.bytes = b.arrived[:0], b.acks[:0], 0
 	b.add(m)
@@ -221,7 +221,7 @@ func (b *receiveBatch) add(m mqtt.Message) {
 	b.bytes += len(m.Payload)
 }
 
-// fill takes what has come meanwhile and waits for nothing: the commit of one batch is the time in which the next comes.
+// fill adds the messages that have already arrived, without waiting for more. The next batch accumulates while this one commits.
 func (b *receiveBatch) fill(c <-chan mqtt.Message) {
 	for len(b.arrived) < maxBatch && b.bytes < maxBatchBytes {
 		select {

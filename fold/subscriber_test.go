@@ -29,7 +29,7 @@ func startBroker(t testing.TB) *devbroker.Broker {
 	return b
 }
 
-// subscribe runs a subscriber until stop, or the end of the test. It returns once the broker has its session.
+// subscribe runs a subscriber until stop is called or the test ends. It returns once the broker has created the session.
 func subscribe(t testing.TB, f *Fold, o SubscriberOptions) (stop func()) {
 	t.Helper()
 	stop = startSubscriber(t, f, o)
@@ -47,7 +47,7 @@ func startSubscriber(t testing.TB, f *Fold, o SubscriberOptions) (stop func()) {
 	return runSubscriber(t, s)
 }
 
-// runSubscriber runs s until stop, or until the test ends.
+// runSubscriber runs s until stop is called or the test ends.
 func runSubscriber(t testing.TB, s *Subscriber) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -108,7 +108,7 @@ func publishRecords(t testing.TB, b *devbroker.Broker, records ...record.Record)
 	publish(t, b, record.Topics{}.Of(&records[0]), payloads...)
 }
 
-// events are n events in order.
+// events returns n consecutive events.
 func events(n int64) (list []record.Record) {
 	for lsn := int64(1); lsn <= n; lsn++ {
 		list = append(list, ev("A", lsn, lsn-1))
@@ -116,13 +116,14 @@ func events(n int64) (list []record.Record) {
 	return list
 }
 
-// awaitRecords waits for all of n: the broker may let new messages overtake those that it sends again.
+// awaitRecords waits until n records are stored. Waiting for the last one is not enough, because new messages may overtake
+// redeliveries at the broker.
 func awaitRecords(t testing.TB, f *Fold, n int64) {
 	t.Helper()
 	testkit.Eventually(t, fmt.Sprintf("%d records are held", n), func() bool { return countRecords(t, f) >= n })
 }
 
-// clientOptions has timeouts that a busy machine does not reach.
+// clientOptions returns options with timeouts that are long enough for a busy machine.
 func clientOptions(url, clientID string) mqtt.Options {
 	const long = testkit.Timeout
 	return mqtt.Options{Broker: url, ClientID: clientID, ConnectTimeout: long, KeepAlive: long, PingTimeout: long, WriteTimeout: long}
@@ -196,7 +197,7 @@ func TestSubscriberReceivesWhatWasPublishedWhileItWasAway(t *testing.T) {
 	}
 }
 
-// The broker has lost its sessions. It makes an empty one of the CONNECT, and says on the next connection that it has kept it.
+// A broker that has lost its sessions creates an empty one on CONNECT, and reports it as present on the next connection.
 func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 	t.Parallel()
 	for name, gone := range map[string]func(packet mqtttest.Packet, up bool) bool{
@@ -222,7 +223,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 			testkit.Eventually(t, "the connection ends", cut.Load)
 			counted := 1
 			if name == "before the SUBSCRIBE" {
-				counted = 2 // one of them did not pass
+				counted = 2 // the first SUBSCRIBE was cut off
 			}
 			proxy.Await("a SUBSCRIBE that passes", func(c mqtttest.Counts) bool { return c.Subscribes >= subscribes+counted })
 			testkit.Eventually(t, "the fold is connected", func() bool { return connected(f) })
@@ -268,7 +269,7 @@ func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
 	}
 }
 
-// A fold that dies between its commit and its PUBACKs gets all of it again, and counts it once.
+// If a fold dies between its commit and its PUBACKs, the broker redelivers the batch and the fold counts it once.
 func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
@@ -318,7 +319,7 @@ func TestSubscriberSurvivesABrokerThatGoesAndComes(t *testing.T) {
 	}
 }
 
-// The connection is cut inside packets of both directions: what was not acknowledged comes again, and counts once.
+// The connection is cut mid-packet in both directions. Unacknowledged events are redelivered and counted once.
 func TestCutsInsidePackets(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
@@ -339,7 +340,7 @@ func TestCutsInsidePackets(t *testing.T) {
 	}
 }
 
-// A broker that gives the next message only for the PUBACK of the one before: a batch must not wait for company.
+// The broker sends each message only after the PUBACK for the previous one, so a batch must not wait for more messages.
 func TestReceiveWindowOfOne(t *testing.T) {
 	t.Parallel()
 	fake := mqtttest.NewFake(t)
@@ -395,7 +396,7 @@ func TestSubscriberTakesItsPartitionsAndTenantOnly(t *testing.T) {
 	}
 	publishRecords(t, b, ev("B", 1, 0, run(other)))
 	publishRecords(t, b, ev("C", 1, 0, func(r *record.Record) { r.Key.Tenant = "other" }))
-	publishRecords(t, b, ev("A", 1, 0)) // the last one: what comes before it would be here
+	publishRecords(t, b, ev("A", 1, 0)) // published last, so any earlier delivery arrives before it
 	awaitRecords(t, f, 1)
 	if v := verify(t, f); v.Runs != 1 {
 		t.Errorf("%+v", v)

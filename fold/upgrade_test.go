@@ -12,7 +12,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A fold's database of schema 1 goes on with what it counted.
+// A fold database of schema 1 keeps its records and counts when it is upgraded.
 func TestFoldGoesOnWithAnUpgradedDatabase(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "fold.db")

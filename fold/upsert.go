@@ -29,8 +29,8 @@ func upsertBranch(ctx context.Context, tx *sqlite.Tx, run int64, ulid string, ep
 	return id, err
 }
 
-// linkBranchFromHead sets a branch's parent and fork point from a control message, unless its branch.opened event has
-// already set the same values.
+// linkBranchFromHead makes a branch known and sets its parent and fork point from a control message, unless its
+// branch.opened event has already set them.
 func linkBranchFromHead(ctx context.Context, tx *sqlite.Tx, run int64, h record.Head) (id int64, err error) {
 	var parent any
 	if h.Parent != "" {

@@ -6,29 +6,29 @@ import (
 	"fmt"
 )
 
-// Verification says whether anything is missing or contradicts itself. As JSON it is what `fold verify -o json` prints.
-// Records = shown + parked + abandoned.
+// Verification is the result of Verify. Its JSON form is the output of `postrider fold verify -o json`.
+// Records is the sum of the shown, parked and abandoned events.
 type Verification struct {
 	Runs       int64 `json:"runs"`
-	Records    int64 `json:"records"`    // keys that are held
-	Duplicates int64 `json:"duplicates"` // redeliveries that changed nothing
+	Records    int64 `json:"records"`    // distinct stored keys
+	Duplicates int64 `json:"duplicates"` // redeliveries of records that were already stored
 	Gaps       int64 `json:"gaps"`
-	Parked     int64 `json:"parked"` // held, but not shown because of a gap before them
+	Parked     int64 `json:"parked"` // events that are stored but not shown, because they follow a gap
 	Conflicts  int64 `json:"conflicts"`
-	Holes      int64 `json:"holes"`     // ranges that retention removed at the node
-	Abandoned  int64 `json:"abandoned"` // undone by a rewind or a restore
-	Marks      int64 `json:"marks"`     // of the records: those that say that the event itself will not come
-	Malformed  int64 `json:"malformed"` // messages that were no event; they are no fault of a run
+	Holes      int64 `json:"holes"`     // LSN ranges that retention deleted at the node
+	Abandoned  int64 `json:"abandoned"` // events undone by a rewind or a restore
+	Marks      int64 `json:"marks"`     // keys for which only a mark is stored; included in Records
+	Malformed  int64 `json:"malformed"` // invalid messages; they belong to no run and do not affect OK
 
-	// Findings has the first maxFindings gaps and as many conflicts, in the order of tenant, run, node.
+	// Findings lists up to 1,000 gaps, followed by up to 1,000 conflicts. Each group is sorted by tenant, run and node.
 	Findings []Finding `json:"-"`
 }
 
-// OK says that nothing is missing and nothing contradicts itself.
+// OK reports whether there are no gaps, parked events or conflicts.
 func (v *Verification) OK() bool { return v.Gaps == 0 && v.Parked == 0 && v.Conflicts == 0 }
 
 func (v *Verification) gaps(ctx context.Context, tx *sql.Tx) error {
-	// View parked, but for the gaps that are at hand here: to find them is most of the work.
+	// This repeats the parked view over the materialized gaps, so that the expensive search for gaps runs only once.
 	rows, err := tx.QueryContext(ctx, `WITH g AS MATERIALIZED (SELECT run, head, branch, after, missing, next FROM gap),
 			parked AS (SELECT count(*) AS n
 				FROM (SELECT head, min(next) AS next FROM g GROUP BY head) f
@@ -69,21 +69,21 @@ func (v *Verification) conflicts(ctx context.Context, tx *sql.Tx) error {
 	return rows.Err()
 }
 
-// Finding is one thing that is wrong with a run.
+// Finding is one gap or conflict in a run.
 type Finding struct {
 	What              string // "gap" or "conflict"
 	Tenant, Node, Run string
-	Branch            string // where the record after the gap is, or the conflict
-	After             int64  // gap: the last event before it; 0: none
-	Missing           int64  // gap: LSN of an event that is missing
-	LSN               int64  // gap: the first event after it, 0: none has come; conflict: the LSN
-	Contents          int64  // conflict: how many
+	Branch            string // the branch of the conflict, or of the first event after the gap
+	After             int64  // gap: LSN of the last event before the gap, or 0 if there is none
+	Missing           int64  // gap: LSN of a missing event
+	LSN               int64  // gap: LSN of the first event after the gap, or 0 if none has arrived; conflict: its LSN
+	Contents          int64  // conflict: the number of versions
 }
 
-// maxFindings bounds each list of Verification.Findings.
+// maxFindings limits the gaps and the conflicts in Verification.Findings, each separately, and Comparison.Differences.
 const maxFindings = 1000
 
-// Verify goes through everything that is stored. It takes one to three seconds for a million records: BenchmarkVerify.
+// Verify checks all stored events for gaps and conflicts. It takes one to three seconds per million records (BenchmarkVerify).
 func (f *Fold) Verify(ctx context.Context) (*Verification, error) {
 	v := &Verification{}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
