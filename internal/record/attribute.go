@@ -1,6 +1,6 @@
 package record
 
-// attr numbers the attributes that ParseCloudEvent knows.
+// attr enumerates the attributes that ParseCloudEvent recognizes.
 type attr int
 
 const (
@@ -27,7 +27,7 @@ const (
 	aHops
 	aExpirytime
 	aDataBase64
-	aData // not in envelope.text
+	aData // not stored in envelope.text
 	numAttrs
 )
 

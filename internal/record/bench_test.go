@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// benchRecord is a full event with 300 bytes of data.
+// benchRecord returns an event with all attributes and 300 bytes of data.
 func benchRecord() Record {
 	r := full()
 	r.Data = []byte(`{"reading":{"line":"line-1","temperature":21.75,"tags":["a","b"]},"note":"`)
@@ -24,7 +24,7 @@ func BenchmarkAppendCloudEvent(b *testing.B) {
 	}
 }
 
-// The two readings of the same bytes; encoding/json's alone is what a decoder on top of it would start from.
+// The benchmark parses the same bytes with this package and with encoding/json, the baseline for any decoder built on it.
 func BenchmarkParseCloudEvent(b *testing.B) {
 	r := benchRecord()
 	in := r.AppendCloudEvent(nil)

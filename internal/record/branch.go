@@ -1,15 +1,15 @@
 package record
 
-// Branch is one line of history of a run as its node has it, for a comparison with what arrived elsewhere.
+// Branch describes a branch as its node stores it. It is used to compare a node's history with a fold.
 type Branch struct {
-	Key        BranchKey // Key.Branch "": the run was removed, and Gen is its last one; a later run may have its name
+	Key        BranchKey // Key.Branch is empty for a removed run, whose name may be reused; Gen is then its last generation
 	Gen, Epoch int64
-	Parent     string // "": a run's first branch
-	ForkLSN    int64  // 0 on a run's first branch
+	Parent     string // empty for a run's first branch
+	ForkLSN    int64  // 0 for a run's first branch
 	HeadLSN    int64
-	Shipped    int64 // records up to this LSN have their PUBACK, or will never have one
+	Shipped    int64 // records up to this LSN were acknowledged by the broker, or never will be
 	Exportable int64 // records after this LSN are withheld
-	Gone       int64 // records up to this LSN were removed after they were shipped
+	Gone       int64 // records up to this LSN were deleted after they were shipped
 	Live       bool
-	Cut        bool // retention may have removed records after HeadLSN that were withheld; some had arrived, if their PUBACK had not
+	Cut        bool // retention may have deleted withheld records after HeadLSN; a fold may have some whose PUBACK was lost
 }

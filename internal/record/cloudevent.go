@@ -9,11 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// AppendCloudEvent appends an event or a command as structured CloudEvents 1.0 JSON. Data stands in it byte for byte, as
-// null where there is none. Of a record's fields ToNode does not travel: the topic says it. What goes in by Check comes
-// out of ParseCloudEvent the same. Messages have no such form: their data is published as it is.
+// AppendCloudEvent appends an event or a command to dst as structured CloudEvents 1.0 JSON. Data is copied byte for byte,
+// without surrounding whitespace; empty data is written as null. ToNode is not encoded, because the topic carries it.
+// ParseCloudEvent restores any record that passes Check. Raw messages have no envelope: their data is published as it is.
 //
-// It allocates nothing but what dst lacks, and always writes JSON as long as the data is JSON.
+// AppendCloudEvent allocates only to grow dst. Its output is valid JSON whenever Data is.
 func (r *Record) AppendCloudEvent(dst []byte) []byte {
 	dst = append(dst, `{"specversion":"1.0","id":"`...)
 	dst = strconv.AppendInt(dst, r.LSN, 10)
@@ -61,11 +61,12 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 	return append(append(dst, data...), '}')
 }
 
-// ParseCloudEvent reads what AppendCloudEvent writes. Attributes may stand in any order; those it does not know are
-// ignored, an attribute that is null is absent, one that is there twice is refused, and so is every form of a number or a
-// time but the one that is written. An event is what has no toagent. Errors name the attribute.
+// ParseCloudEvent parses the output of AppendCloudEvent. Attributes may appear in any order. Unknown attributes are ignored,
+// and a null attribute counts as absent. Duplicate attributes are rejected, as are numbers and times in any format other
+// than the one AppendCloudEvent writes. The record is a command if it has toagent, and an event otherwise. Errors name the
+// attribute.
 //
-// Data of the result is the part of b that holds it: b must not be changed while the record is in use.
+// The result's Data is a subslice of b, so b must not be modified while the record is in use.
 func ParseCloudEvent(b []byte) (Record, error) {
 	var e envelope
 	if err := e.scan(b); err != nil {
@@ -78,11 +79,11 @@ func ParseCloudEvent(b []byte) (Record, error) {
 	return r, nil
 }
 
-// envelope is a CloudEvent's top level. A nil text is an absent attribute.
+// envelope holds the top-level attributes of a CloudEvent. A nil entry in text means that the attribute is absent.
 type envelope struct {
 	text [aData][]byte
 	data []byte
-	err  error // the first one of what the methods below record found
+	err  error // the first error passed to fail
 }
 
 func (e *envelope) scan(b []byte) error {
@@ -112,7 +113,7 @@ func (e *envelope) scan(b []byte) error {
 		a, known := attrOf(name)
 		_, duplicate := others[string(name)]
 		if duplicate || known && seen&(1<<a) != 0 {
-			return fmt.Errorf("attribute %.40q is there twice", name)
+			return fmt.Errorf("attribute %.40q appears twice", name)
 		}
 		switch {
 		case !known:
@@ -150,12 +151,12 @@ func (e *envelope) scan(b []byte) error {
 		i = skipSpace(b, i+1)
 	}
 	if i = skipSpace(b, i+1); i != len(b) {
-		return fmt.Errorf("goes on after its object: %w", unexpected(b, i))
+		return fmt.Errorf("trailing data after the JSON object: %w", unexpected(b, i))
 	}
 	return nil
 }
 
-// record makes the record of an envelope that scan has passed.
+// record converts a successfully scanned envelope to a Record.
 func (e *envelope) record() (Record, error) {
 	if v := e.required(aSpecversion); e.err == nil && string(v) != "1.0" {
 		e.fail(aSpecversion, v, "is not 1.0")
@@ -164,7 +165,7 @@ func (e *envelope) record() (Record, error) {
 		e.fail(aDatacontenttype, v, "is not application/json")
 	}
 	if e.text[aDataBase64] != nil {
-		e.fail(aDataBase64, nil, "is not for JSON data")
+		e.fail(aDataBase64, nil, "is not allowed with JSON data")
 	}
 	r := Record{
 		Kind:        Event,
@@ -187,15 +188,15 @@ func (e *envelope) record() (Record, error) {
 	if r.Node, r.Key, ok = splitSource(source); !ok {
 		e.fail(aSource, e.text[aSource], "is not /<node>/<tenant>/<run>/<branch>")
 	}
-	// 20 digits hold every id, so the sequence must be the id after zeros.
+	// Every id fits in 20 digits, so sequence must be the id padded with leading zeros.
 	id, seq := e.text[aID], e.required(aSequence)
 	if len(seq) != 20 || !bytes.HasSuffix(seq, id) || len(bytes.TrimLeft(seq[:20-len(id)], "0")) != 0 {
 		e.fail(aSequence, seq, "is not the id in 20 digits")
 	}
 	if v := e.required(aPartitionkey); e.err == nil {
-		// <tenant>/<run> is what stands in the source between the node and the branch.
+		// The partition key, <tenant>/<run>, is the part of the source between the node and the branch.
 		if key := source[2+len(r.Node) : len(source)-1-len(r.Key.Branch)]; string(v) != key {
-			e.fail(aPartitionkey, v, "is not the tenant and run of the source")
+			e.fail(aPartitionkey, v, "does not match the tenant and run in source")
 		}
 	}
 	if e.data == nil {
@@ -209,13 +210,13 @@ func (e *envelope) record() (Record, error) {
 		r.Hops = e.number(aHops)
 		if e.text[aExpirytime] != nil {
 			if r.Expires = e.time(aExpirytime); r.Expires == 0 {
-				e.fail(aExpirytime, e.text[aExpirytime], "would mean never")
+				e.fail(aExpirytime, e.text[aExpirytime], "is reserved to mean no expiry")
 			}
 		}
 	} else {
 		for _, a := range [...]attr{aTorun, aInputid, aHops, aExpirytime} {
 			if e.text[a] != nil {
-				e.fail(a, nil, "is there without toagent")
+				e.fail(a, nil, "requires toagent")
 			}
 		}
 	}

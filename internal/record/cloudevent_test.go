@@ -67,7 +67,7 @@ func TestDataIsCutToItsFirstAndLastByte(t *testing.T) {
 	if !bytes.Equal(a.AppendCloudEvent(nil), b.AppendCloudEvent(nil)) || ContentHash(&a) != ContentHash(&b) {
 		t.Error("absent data is not null")
 	}
-	// Around it on the wire, too.
+	// Whitespace around the data on the wire is ignored too.
 	wire := strings.Replace(string(b.AppendCloudEvent(nil)), `"data":null`, "\"data\" :\n {\"n\": 1 }\t", 1)
 	if r, err := ParseCloudEvent([]byte(wire)); err != nil || string(r.Data) != `{"n": 1 }` {
 		t.Errorf("%q, %v", r.Data, err)
@@ -83,26 +83,26 @@ func TestParseCloudEventRefuses(t *testing.T) {
 		{"nothing", "", "", "", "not a JSON object"},
 		{"an array", "[]", "", "", "not a JSON object"},
 		{"an empty object", "{}", "", "", "specversion is missing"},
-		{"no end", event[:len(event)-1], "", "", "ends in the middle"},
-		{"more after it", event + "x", "", "", "goes on after its object"},
+		{"no end", event[:len(event)-1], "", "", "unexpected end of JSON"},
+		{"more after it", event + "x", "", "", "trailing data after the JSON object"},
 		{"a byte order mark", "\ufeff" + event, "", "", "not a JSON object"},
 		{"not UTF-8 in data", event, `"s":"`, "\"s\":\"\xff", "not UTF-8"},
 		{"not UTF-8 in an unknown attribute", event, `"step":"2"`, "\"step\":\"2\",\"x\":\"\xc3\"", "not UTF-8"},
 		{"a comma at the end", event[:len(event)-1] + ",}", "", "", "attribute name: "},
 		{"no comma", event, `"step":"2",`, `"step":"2" `, "unexpected '\"'"},
 		{"no colon", event, `"step":`, `"step" `, `after attribute "step"`},
-		{"twice", event, `"step":"2"`, `"step":"2","step":"2"`, `attribute "step" is there twice`},
-		{"twice, once null", event, `"step":"2"`, `"step":null,"step":"2"`, `attribute "step" is there twice`},
-		{"twice, once escaped", event, `"step":"2"`, `"step":"2","\u0073tep":"2"`, `attribute "step" is there twice`},
-		{"data twice", event, `"data":`, `"data":1,"data":`, `attribute "data" is there twice`},
-		{"unknown twice", event, `"step":`, `"x":1,"x":2,"step":`, `attribute "x" is there twice`},
+		{"twice", event, `"step":"2"`, `"step":"2","step":"2"`, `attribute "step" appears twice`},
+		{"twice, once null", event, `"step":"2"`, `"step":null,"step":"2"`, `attribute "step" appears twice`},
+		{"twice, once escaped", event, `"step":"2"`, `"step":"2","\u0073tep":"2"`, `attribute "step" appears twice`},
+		{"data twice", event, `"data":`, `"data":1,"data":`, `attribute "data" appears twice`},
+		{"unknown twice", event, `"step":`, `"x":1,"x":2,"step":`, `attribute "x" appears twice`},
 		{"unknown is no JSON", event, `"step":`, `"x":01,"step":`, "x: unexpected"},
 		{"a control character", event, `"step":"2"`, "\"step\":\"2\t\"", "step: unexpected"},
 		{"data is no JSON", event, `"n": 9`, `"n": 09`, "data: unexpected"},
 		{"data too deep", com, `{"eur":12.50}`, strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001), "data: nests deeper than 10000"},
 		{"specversion", event, `"specversion":"1.0"`, `"specversion":"0.3"`, `specversion "0.3" is not 1.0`},
 		{"datacontenttype", event, `application/json`, `text/plain`, `datacontenttype "text/plain" is not application/json`},
-		{"data_base64", event, `"data":`, `"data_base64":"YQ==","data":`, "data_base64 is not for JSON data"},
+		{"data_base64", event, `"data":`, `"data_base64":"YQ==","data":`, "data_base64 is not allowed with JSON data"},
 		{"no data", event, `"data":`, `"dat":`, "data is missing"},
 		{"id missing", event, `"id":"3",`, ``, "id is missing"},
 		{"id null", event, `"id":"3"`, `"id":null`, "id is missing"},
@@ -132,8 +132,8 @@ func TestParseCloudEventRefuses(t *testing.T) {
 		{"partitionkey of another run", event, `"partitionkey":"default/order-9"`, `"partitionkey":"default/order-8"`, "partitionkey"},
 		{"type missing", event, `"type":`, `"typ":`, "type is missing"},
 		{"type empty", event, `"type":"counted"`, `"type":""`, "type is empty"},
-		{"type half a surrogate", event, `"type":"counted"`, `"type":"\udc00"`, "type: has half a surrogate pair"},
-		{"type of two first halves", event, `"type":"counted"`, `"type":"\ud800\ud800"`, "type: has half a surrogate pair"},
+		{"type half a surrogate", event, `"type":"counted"`, `"type":"\udc00"`, "type: contains an unpaired surrogate"},
+		{"type of two first halves", event, `"type":"counted"`, `"type":"\ud800\ud800"`, "type: contains an unpaired surrogate"},
 		{"type with a bad escape", event, `"type":"counted"`, `"type":"\x"`, "type: unexpected"},
 		{"type with a short escape", event, `"type":"counted"`, `"type":"\u12"`, "type: unexpected"},
 		{"subject empty", event, `"subject":"line-1 <\"7\">"`, `"subject":""`, "subject is empty"},
@@ -149,12 +149,12 @@ func TestParseCloudEventRefuses(t *testing.T) {
 		{"a leap second", event, `T03:04:05.000006`, `T03:04:60.000006`, "time "},
 		{"recordedtime missing", event, `"recordedtime":`, `"r":`, "recordedtime is missing"},
 		{"prevlsn missing", event, `"prevlsn":`, `"p":`, "prevlsn is missing"},
-		{"prevlsn not before", event, `"prevlsn":"2"`, `"prevlsn":"3"`, "prevlsn 3 is not in 0 to 2"},
+		{"prevlsn not before", event, `"prevlsn":"2"`, `"prevlsn":"3"`, "prevlsn 3 must be between 0 and 2"},
 		{"branchgen zero", event, `"branchgen":"1"`, `"branchgen":"0"`, "branchgen 0 is not a positive number"},
 		{"nodeepoch", event, `"nodeepoch":"1767225600"`, `"nodeepoch":"1e9"`, "nodeepoch"},
 		{"step", event, `"step":"2"`, `"step":"two"`, "step"},
-		{"torun of an event", event, `"step":`, `"torun":"a","step":`, "torun is there without toagent"},
-		{"expirytime of an event", event, `"step":`, `"expirytime":"a","step":`, "expirytime is there without toagent"},
+		{"torun of an event", event, `"step":`, `"torun":"a","step":`, "torun requires toagent"},
+		{"expirytime of an event", event, `"step":`, `"expirytime":"a","step":`, "expirytime requires toagent"},
 		{"toagent", com, `"toagent":"billing"`, `"toagent":"billing@hq"`, "toagent"},
 		{"toagent empty", com, `"toagent":"billing"`, `"toagent":""`, "toagent is empty"},
 		{"torun missing", com, `"torun":`, `"t":`, "torun is missing"},
@@ -204,7 +204,7 @@ func TestParseCloudEventTakesAnyOrderAndEscape(t *testing.T) {
 	}
 	attributes["subject"] = []byte(`"\u006cine\u002d1 \u003c\"7\"\u003E \/\b\f\n\r\t\\\ud83d\uDE00"`)
 	want.Subject += " /\b\f\n\r\t\\\U0001f600"
-	for range 20 { // a map's order is another each time
+	for range 20 { // map iteration gives a different attribute order each time
 		b := []byte("{")
 		for k, v := range attributes {
 			if len(b) > 1 {
@@ -219,7 +219,7 @@ func TestParseCloudEventTakesAnyOrderAndEscape(t *testing.T) {
 	}
 }
 
-// The data of a result can be appended to without writing into the rest of the packet.
+// Appending to the parsed data must not overwrite the rest of the packet.
 func TestDataEndsWhereItsPacketGoesOn(t *testing.T) {
 	t.Parallel()
 	r := sample()
@@ -255,7 +255,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// Every record, however broken, becomes JSON: what is written is never worse than what can be reported.
+// Even an invalid record is encoded as valid JSON, so that the receiver can report what is wrong with it.
 func TestAppendCloudEventAlwaysWritesJSON(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -282,34 +282,34 @@ func TestAppendCloudEventAlwaysWritesJSON(t *testing.T) {
 func TestCheckNamesWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*Record){
-		"kind 3":              func(r *Record) { r.Kind = Message },
-		"kind 0":              func(r *Record) { r.Kind = 0 },
-		"type is empty":       func(r *Record) { r.Type = "" },
-		"type \"\\xff\"":      func(r *Record) { r.Type = "\xff" },
-		"subject \"\\xff\"":   func(r *Record) { r.Subject = "\xff" },
-		"inputid \"\\xff\"":   func(r *Record) { r.InputID = "\xff" },
-		"inputid is empty":    func(r *Record) { r.InputID = "" },
-		"time is not":         func(r *Record) { r.Occurred = math.MaxInt64 },
-		"recordedtime is not": func(r *Record) { r.Recorded = minTime - 1 },
-		"expirytime is not":   func(r *Record) { r.Expires = maxTime + 1 },
-		"data is not UTF-8":   func(r *Record) { r.Data = []byte("\"\xff\"") },
-		"data has no value":   func(r *Record) { r.Data = nil },
-		"data: unexpected":    func(r *Record) { r.Data = []byte("{]") },
-		"data goes on":        func(r *Record) { r.Data = []byte("1 ") },
-		"source: node":        func(r *Record) { r.Node = "a/b" },
-		"source: tenant":      func(r *Record) { r.Key.Tenant = NodeRun },
-		"source: run":         func(r *Record) { r.Key.Run = "" },
-		"source: branch":      func(r *Record) { r.Key.Branch = "8" + ulid1[1:] },
-		"id 0":                func(r *Record) { r.LSN = 0 },
-		"prevlsn 4":           func(r *Record) { r.PrevLSN = 4 },
-		"prevlsn -1":          func(r *Record) { r.PrevLSN = -1 },
-		"branchgen 0":         func(r *Record) { r.Gen = 0 },
-		"nodeepoch -1":        func(r *Record) { r.Epoch = -1 },
-		"step -1":             func(r *Record) { r.Step = -1 },
-		"hops -1":             func(r *Record) { r.Hops = -1 },
-		"toagent":             func(r *Record) { r.ToAgent = "a b" },
-		"torun":               func(r *Record) { r.ToRun = NodeRun },
-		"an event has":        func(r *Record) { r.Kind = Event },
+		"kind 3":                      func(r *Record) { r.Kind = Message },
+		"kind 0":                      func(r *Record) { r.Kind = 0 },
+		"type is empty":               func(r *Record) { r.Type = "" },
+		"type \"\\xff\"":              func(r *Record) { r.Type = "\xff" },
+		"subject \"\\xff\"":           func(r *Record) { r.Subject = "\xff" },
+		"inputid \"\\xff\"":           func(r *Record) { r.InputID = "\xff" },
+		"inputid is empty":            func(r *Record) { r.InputID = "" },
+		"time must be within":         func(r *Record) { r.Occurred = math.MaxInt64 },
+		"recordedtime must be within": func(r *Record) { r.Recorded = minTime - 1 },
+		"expirytime must be within":   func(r *Record) { r.Expires = maxTime + 1 },
+		"data is not UTF-8":           func(r *Record) { r.Data = []byte("\"\xff\"") },
+		"data must start with":        func(r *Record) { r.Data = nil },
+		"data: unexpected":            func(r *Record) { r.Data = []byte("{]") },
+		"data has trailing bytes":     func(r *Record) { r.Data = []byte("1 ") },
+		"source: node":                func(r *Record) { r.Node = "a/b" },
+		"source: tenant":              func(r *Record) { r.Key.Tenant = NodeRun },
+		"source: run":                 func(r *Record) { r.Key.Run = "" },
+		"source: branch":              func(r *Record) { r.Key.Branch = "8" + ulid1[1:] },
+		"id 0":                        func(r *Record) { r.LSN = 0 },
+		"prevlsn 4":                   func(r *Record) { r.PrevLSN = 4 },
+		"prevlsn -1":                  func(r *Record) { r.PrevLSN = -1 },
+		"branchgen 0":                 func(r *Record) { r.Gen = 0 },
+		"nodeepoch -1":                func(r *Record) { r.Epoch = -1 },
+		"step -1":                     func(r *Record) { r.Step = -1 },
+		"hops -1":                     func(r *Record) { r.Hops = -1 },
+		"toagent":                     func(r *Record) { r.ToAgent = "a b" },
+		"torun":                       func(r *Record) { r.ToRun = NodeRun },
+		"an event must not have":      func(r *Record) { r.Kind = Event },
 	} {
 		r := command()
 		if err := r.Check(); err != nil {
@@ -388,7 +388,7 @@ func drawRecord(t *rapid.T) Record {
 	return r
 }
 
-// drawJSON draws a value as an agent may write it, with its own spacing, escapes, number forms and repeated names.
+// drawJSON draws a JSON value as an agent might write it, with arbitrary spacing, escapes, number formats and duplicate keys.
 func drawJSON(t *rapid.T, depth int) string {
 	space := rapid.SampledFrom([]string{"", "", " ", "\n\t", "\r\n  "})
 	str := rapid.Custom(func(t *rapid.T) string {

@@ -6,21 +6,21 @@ import (
 	"fmt"
 )
 
-// Control messages are JSON at QoS 1. Their decoders check every name and number; fields they do not know are ignored,
-// because more may follow.
+// Control messages are JSON. Their parsers validate every name and number, and ignore unknown fields so that later versions
+// can add more.
 
-// Birth says that a node is there; as the last will, with Online false, that it is not. Retained.
+// Birth is the retained message that announces a node as online. With Online false, it is the node's MQTT will.
 type Birth struct {
 	Node     string   `json:"node"`
-	Instance string   `json:"instance"` // random, kept beside the database: tells a copy of it apart
+	Instance string   `json:"instance"` // random ID stored next to the database; distinguishes the database from a copy
 	Epoch    int64    `json:"epoch"`
-	ShipSeq  int64    `json:"ship_seq"` // sequence of the last shipment
+	ShipSeq  int64    `json:"ship_seq"` // sequence number of the last shipment
 	Online   bool     `json:"online"`
 	Tenants  []string `json:"tenants"`
-	Public   []string `json:"public"` // agents that take inputs from anybody
+	Public   []string `json:"public"` // agents that accept inputs from any publisher
 }
 
-// Append appends the message.
+// Append appends the message to dst as JSON.
 func (m *Birth) Append(dst []byte) []byte {
 	dst = appendField(dst, `{"node":`, m.Node)
 	dst = appendField(dst, `,"instance":`, m.Instance)
@@ -32,7 +32,7 @@ func (m *Birth) Append(dst []byte) []byte {
 	return append(dst, '}')
 }
 
-// ParseBirth reads a birth or a will.
+// ParseBirth parses and validates a birth message or a will.
 func ParseBirth(b []byte) (Birth, error) {
 	var m Birth
 	c := unmarshal("birth", b, &m)
@@ -49,33 +49,35 @@ func ParseBirth(b []byte) (Birth, error) {
 	return m, c.err
 }
 
-// Cursor is how far a consumer has seen the shipments of a node.
+// Cursor is a consumer's position in the shipments of one node.
 type Cursor struct {
 	Node  string `json:"node"`
 	Epoch int64  `json:"epoch"`
 	Seq   int64  `json:"seq"`
 }
 
-// Range is a stretch of LSNs of a branch, both ends in it, that a fold asks for.
+// Range is an inclusive range of LSNs on one branch that a fold asks a node to resend.
 type Range struct {
 	Node   string `json:"node"`
 	Run    string `json:"run"`
 	Branch string `json:"branch"`
 	From   int64  `json:"from"`
 	To     int64  `json:"to"`
-	Mark   bool   `json:"mark"` // they were sent several times in vain: marks will do
+	Mark   bool   `json:"mark"` // send marks instead of the events, because several resends have failed
 }
 
-// Sync is a fold's question to all nodes of a tenant, about one part of its runs; the topic says which. With Ranges it asks for
-// these to be sent again. Without, it asks for the heads of what was shipped after its cursors: a node that is not among them
-// answers from the beginning, so null asks for everything.
+// Sync is a sync request, which a fold sends to all nodes of a tenant. The topic names the tenant and the partition.
+//
+// A request with Ranges asks the nodes to resend those events. A request without Ranges asks for the heads of all branches
+// shipped after the cursors in After. A node that has no cursor in After replies from the beginning, so a nil After (JSON
+// null) requests everything.
 type Sync struct {
 	Fold   string   `json:"fold"`
 	After  []Cursor `json:"after"`
 	Ranges []Range  `json:"ranges"`
 }
 
-// Append appends the message.
+// Append appends the message to dst as JSON.
 func (m *Sync) Append(dst []byte) []byte {
 	dst = appendField(dst, `{"fold":`, m.Fold)
 	if m.After == nil {
@@ -98,7 +100,7 @@ func (m *Sync) Append(dst []byte) []byte {
 	return append(dst, '}')
 }
 
-// ParseSync reads a fold's question.
+// ParseSync parses and validates a sync request.
 func ParseSync(b []byte) (Sync, error) {
 	var m Sync
 	c := unmarshal("sync", b, &m)
@@ -117,32 +119,32 @@ func ParseSync(b []byte) (Sync, error) {
 	return m, c.err
 }
 
-// Head is one branch as its node has shipped it.
+// Head describes one branch and how far its node has shipped it.
 type Head struct {
 	Run      string `json:"run"`
 	Branch   string `json:"branch"`
 	Gen      int64  `json:"gen"`
 	Epoch    int64  `json:"epoch"`
-	Parent   string `json:"parent"`   // "": a run's first branch
-	ForkLSN  int64  `json:"fork_lsn"` // 0 on a run's first branch
+	Parent   string `json:"parent"`   // empty for a run's first branch
+	ForkLSN  int64  `json:"fork_lsn"` // 0 for a run's first branch
 	Live     bool   `json:"live"`
-	EventLSN int64  `json:"event_lsn"` // of the last event shipped; 0: none
-	// RequeueSeq is the last shipment of an event in the place of its mark; 0: none.
+	EventLSN int64  `json:"event_lsn"` // LSN of the last shipped event; 0 if none
+	// RequeueSeq is the sequence number of the last shipment in which a requeued event replaced its mark; 0 if none.
 	RequeueSeq int64 `json:"requeue_seq"`
 }
 
-// Heads is a node's answer to a sync, or a part of it that stands for itself: every branch that was shipped last between the
-// shipments After and Seq. All folds get it; whose cursor is not before After has now seen all up to Seq. The topic says the
-// tenant and the part.
+// Heads is a node's reply to a sync request, or a self-contained part of that reply. It lists every branch whose latest
+// shipment has a sequence number in (After, Seq]. All folds receive it. A fold whose cursor is at or past After can advance
+// the cursor to Seq. The topic names the tenant and the partition.
 type Heads struct {
 	Node  string `json:"node"`
 	Epoch int64  `json:"epoch"`
-	After int64  `json:"after"` // not in it; 0: from the beginning
-	Seq   int64  `json:"seq"`   // in it
+	After int64  `json:"after"` // exclusive; 0 means from the beginning
+	Seq   int64  `json:"seq"`   // inclusive
 	Runs  []Head `json:"runs"`
 }
 
-// Append appends the message.
+// Append appends the message to dst as JSON.
 func (m *Heads) Append(dst []byte) []byte {
 	dst = appendField(dst, `{"node":`, m.Node)
 	dst = appendNumber(dst, `,"epoch":`, m.Epoch)
@@ -162,7 +164,7 @@ func (m *Heads) Append(dst []byte) []byte {
 	return append(dst, '}')
 }
 
-// ParseHeads reads a node's heads.
+// ParseHeads parses and validates a heads message.
 func ParseHeads(b []byte) (Heads, error) {
 	var m Heads
 	c := unmarshal("heads", b, &m)
@@ -179,19 +181,19 @@ func ParseHeads(b []byte) (Heads, error) {
 	return m, c.err
 }
 
-// Hole says that the records From to To of a branch, both in it, will never come: retention removed them. It comes on a
-// resend topic, which says the tenant, node and run.
+// Hole reports that a branch's records From to To, inclusive, will never arrive because retention deleted them. It is sent on
+// a resend topic, which names the tenant, node and run.
 type Hole struct {
 	Branch  string `json:"branch"`
 	Gen     int64  `json:"gen"`
 	Epoch   int64  `json:"epoch"`
-	Parent  string `json:"parent"`   // "": a run's first branch
-	ForkLSN int64  `json:"fork_lsn"` // 0 on a run's first branch
+	Parent  string `json:"parent"`   // empty for a run's first branch
+	ForkLSN int64  `json:"fork_lsn"` // 0 for a run's first branch
 	From    int64  `json:"from"`
 	To      int64  `json:"to"`
 }
 
-// Append appends the message.
+// Append appends the message to dst as JSON.
 func (m *Hole) Append(dst []byte) []byte {
 	dst = appendField(dst, `{"hole":{"branch":`, m.Branch)
 	dst = appendNumber(dst, `,"gen":`, m.Gen)
@@ -202,7 +204,7 @@ func (m *Hole) Append(dst []byte) []byte {
 	return append(appendNumber(dst, `,"to":`, m.To), `}}`...)
 }
 
-// ParseHole reads a hole.
+// ParseHole parses and validates a hole message.
 func ParseHole(b []byte) (Hole, error) {
 	var w struct {
 		Hole *Hole `json:"hole"`
@@ -221,22 +223,22 @@ func ParseHole(b []byte) (Hole, error) {
 	return m, c.err
 }
 
-// Answered says that of the records From to To of a branch, which a fold has asked for, all that can be sent were sent before
-// it on this resend topic: what is missing still was lost on the way.
+// Answered ends a node's reply to a resend request for a branch's records From to To. The node has already published every
+// record that it can resend, on the same resend topic. A record that is still missing was therefore lost in transit.
 type Answered struct {
 	Branch string `json:"branch"`
 	From   int64  `json:"from"`
 	To     int64  `json:"to"`
 }
 
-// Append appends the message.
+// Append appends the message to dst as JSON.
 func (m *Answered) Append(dst []byte) []byte {
 	dst = appendField(dst, `{"answered":{"branch":`, m.Branch)
 	dst = appendNumber(dst, `,"from":`, m.From)
 	return append(appendNumber(dst, `,"to":`, m.To), `}}`...)
 }
 
-// ParseAnswered reads the end of an answer.
+// ParseAnswered parses and validates the message that ends a resend reply.
 func ParseAnswered(b []byte) (Answered, error) {
 	var w struct {
 		Answered Answered `json:"answered"`
@@ -247,8 +249,11 @@ func ParseAnswered(b []byte) (Answered, error) {
 	return w.Answered, c.err
 }
 
-// IsHole and IsAnswered tell apart what comes on a resend topic, by its first name; the rest are events.
-func IsHole(b []byte) bool     { return hasFirstKey(b, `"hole"`) }
+// IsHole reports whether a payload on a resend topic is a Hole, judging by its first JSON key.
+func IsHole(b []byte) bool { return hasFirstKey(b, `"hole"`) }
+
+// IsAnswered reports whether a payload on a resend topic is an Answered, judging by its first JSON key. A payload that is
+// neither a Hole nor an Answered is an event.
 func IsAnswered(b []byte) bool { return hasFirstKey(b, `"answered"`) }
 
 func hasFirstKey(b []byte, name string) bool {
@@ -259,7 +264,7 @@ func hasFirstKey(b []byte, name string) bool {
 	return bytes.HasPrefix(b[skipSpace(b, i+1):], []byte(name))
 }
 
-// Outcome is what became of a command at its receiver.
+// Outcome is the result of delivering a command to the receiving node.
 type Outcome string
 
 // The outcomes of a receipt.
@@ -270,14 +275,14 @@ const (
 	DeadInput Outcome = "dead"
 )
 
-// Receipt tells a sender what became of its commands.
+// Receipt reports the outcomes of commands to the node that sent them.
 type Receipt struct {
 	From  string        `json:"from"`  // the receiving node
-	Epoch int64         `json:"epoch"` // its life: a later one may have forgotten them
+	Epoch int64         `json:"epoch"` // the receiver's epoch; after a restore to a later epoch, it may have lost the commands
 	Items []ReceiptItem `json:"items"`
 }
 
-// ReceiptItem is the outcome of some commands of one branch. Each range is its first and its last LSN.
+// ReceiptItem is the shared outcome of some commands from one branch. Each range holds a first and a last LSN, inclusive.
 type ReceiptItem struct {
 	Tenant  string     `json:"tenant"`
 	Run     string     `json:"run"`
@@ -286,7 +291,7 @@ type ReceiptItem struct {
 	Outcome Outcome    `json:"outcome"`
 }
 
-// Append appends the message.
+// Append appends the message to dst as JSON.
 func (m *Receipt) Append(dst []byte) []byte {
 	dst = appendField(dst, `{"from":`, m.From)
 	dst = appendNumber(dst, `,"epoch":`, m.Epoch)
@@ -302,9 +307,9 @@ func (m *Receipt) Append(dst []byte) []byte {
 	return append(dst, '}')
 }
 
-// ParseReceipt reads a receipt.
+// ParseReceipt parses and validates a receipt.
 func ParseReceipt(b []byte) (Receipt, error) {
-	// A slice a range, because a JSON array that is too short or too long fits a Go array without an error.
+	// Decode each range into a slice, because encoding/json silently accepts a JSON array of the wrong length for a Go array.
 	var w struct {
 		From  string `json:"from"`
 		Epoch int64  `json:"epoch"`
@@ -324,12 +329,12 @@ func ParseReceipt(b []byte) (Receipt, error) {
 		switch it.Outcome {
 		case Stored, Duplicate, Conflict, DeadInput:
 		default:
-			c.fail("items.outcome", fmt.Errorf("%.40q is not known", it.Outcome))
+			c.fail("items.outcome", fmt.Errorf("%.40q is not a known outcome", it.Outcome))
 		}
 		item := it.ReceiptItem
 		for _, g := range it.Ranges {
 			if len(g) != 2 {
-				c.fail("items.ranges", fmt.Errorf("has a range of %d numbers", len(g)))
+				c.fail("items.ranges", fmt.Errorf("must have 2 numbers per range, got %d", len(g)))
 				break
 			}
 			c.lsnRange("items.ranges", g[0], g[1])
@@ -340,7 +345,7 @@ func ParseReceipt(b []byte) (Receipt, error) {
 	return m, c.err
 }
 
-// checker keeps the first thing that is wrong with a control message.
+// checker validates the fields of a control message and keeps the first error.
 type checker struct {
 	what string
 	err  error
@@ -379,7 +384,7 @@ func (c *checker) atLeast(field string, n, least int64) {
 
 func (c *checker) lsnRange(field string, from, to int64) {
 	if from < 1 || to < from {
-		c.fail(field, fmt.Errorf("%d to %d is no range of LSNs", from, to))
+		c.fail(field, fmt.Errorf("%d to %d is not a valid LSN range", from, to))
 	}
 }
 

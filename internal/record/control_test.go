@@ -20,7 +20,7 @@ func TestControlDecodersIgnoreWhatMayFollow(t *testing.T) {
 	}
 }
 
-// Lists are [] and not null, for readers in languages that tell them apart.
+// Empty lists are encoded as [] and not as null, because consumers in some languages treat the two differently.
 func TestControlListsAreNeverNull(t *testing.T) {
 	t.Parallel()
 	for want, got := range map[string][]byte{
@@ -56,8 +56,8 @@ func TestControlDecodersRefuse(t *testing.T) {
 		{"sync-ranges.json", `"node":"edge-1","run"`, `"node":"","run"`, "ranges.node"},
 		{"sync-ranges.json", `"order-9"`, `"~other"`, "ranges.run"},
 		{"sync-ranges.json", ulid1, "X", "ranges.branch"},
-		{"sync-ranges.json", `"from":2`, `"from":0`, "ranges 0 to 5 is no range"},
-		{"sync-ranges.json", `"from":2`, `"from":6`, "ranges 6 to 5 is no range"},
+		{"sync-ranges.json", `"from":2`, `"from":0`, "ranges 0 to 5 is not a valid LSN range"},
+		{"sync-ranges.json", `"from":2`, `"from":6`, "ranges 6 to 5 is not a valid LSN range"},
 		{"heads.json", `"node":"edge-1"`, `"node":null`, "node is empty"},
 		{"heads.json", `"epoch":1767225600`, `"epoch":-1`, "epoch"},
 		{"heads.json", `"seq":812`, `"seq":-1`, "seq"},
@@ -72,19 +72,19 @@ func TestControlDecodersRefuse(t *testing.T) {
 		{"heads.json", `"fork_lsn":0`, `"fork_lsn":1`, "runs.fork_lsn is 1 without a parent"},
 		{"heads.json", `"event_lsn":5`, `"event_lsn":-5`, "runs.event_lsn"},
 		{"hole.json", `"hole"`, `"whole"`, "hole is missing"},
-		{"hole.json", `"from":3`, `"from":0`, "hole 0 to 9 is no range"},
+		{"hole.json", `"from":3`, `"from":0`, "hole 0 to 9 is not a valid LSN range"},
 		{"hole.json", `"from":3`, `"from":2`, "hole.from 2 is not after the fork"},
 		{"hole.json", ulid2, "", "hole.branch"},
-		{"answered.json", `"from":3`, `"from":10`, "answered 10 to 9 is no range"},
+		{"answered.json", `"from":3`, `"from":10`, "answered 10 to 9 is not a valid LSN range"},
 		{"answered.json", ulid2, "", "parse answered: branch"},
 		{"receipt.json", `"hq"`, `""`, "from is empty"},
 		{"receipt.json", `"default"`, `""`, "items.tenant"},
 		{"receipt.json", `"order-9"`, `""`, "items.run"},
 		{"receipt.json", ulid1, "", "items.branch"},
-		{"receipt.json", `"stored"`, `"kept"`, `items.outcome "kept" is not known`},
-		{"receipt.json", `[4,4]`, `[4]`, "items.ranges has a range of 1 numbers"},
-		{"receipt.json", `[4,4]`, `[4,4,4]`, "items.ranges has a range of 3 numbers"},
-		{"receipt.json", `[4,4]`, `[4,3]`, "items.ranges 4 to 3 is no range"},
+		{"receipt.json", `"stored"`, `"kept"`, `items.outcome "kept" is not a known outcome`},
+		{"receipt.json", `[4,4]`, `[4]`, "items.ranges must have 2 numbers per range, got 1"},
+		{"receipt.json", `[4,4]`, `[4,4,4]`, "items.ranges must have 2 numbers per range, got 3"},
+		{"receipt.json", `[4,4]`, `[4,3]`, "items.ranges 4 to 3 is not a valid LSN range"},
 	} {
 		in := string(all[c.file].bytes)
 		if !strings.Contains(in, c.old) {
@@ -154,11 +154,11 @@ func TestRuntimeEventDataRoundTrips(t *testing.T) {
 	}
 }
 
-// What the hand-written encoders write is what encoding/json would, but for its HTML escapes.
+// The custom encoders produce the same output as encoding/json, except that they do not escape HTML.
 func TestControlMessagesAreTheirStructs(t *testing.T) {
 	t.Parallel()
 	for name, c := range controls() {
-		if name == "hole.json" || name == "answered.json" { // wrapped
+		if name == "hole.json" || name == "answered.json" { // these are wrapped in an outer object
 			continue
 		}
 		if want, err := json.Marshal(c.message); err != nil || string(want) != string(c.bytes) {

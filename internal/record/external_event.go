@@ -11,11 +11,11 @@ import (
 // externalEvent is the top level of a JSON object from any publisher. Attributes that inputs do not use may have any
 // value.
 type externalEvent struct {
-	present uint32        // attributes that are there and not null
-	seen    uint32        // that are there
-	text    [aData][]byte // of those that must be strings
+	present uint32        // bit set of the attributes that appear and are not null
+	seen    uint32        // bit set of the attributes that appear, including null ones
+	text    [aData][]byte // values of the attributes that must be strings
 	data    []byte
-	err     error // the first thing that no CloudEvent may have
+	err     error // the first violation of the CloudEvents format
 }
 
 func (e *externalEvent) has(a attr) bool { return e.present&(1<<a) != 0 }
@@ -26,7 +26,7 @@ func (e *externalEvent) fail(format string, args ...any) {
 	}
 }
 
-// scan reads an object; its error says why b is none.
+// scan reads the attributes of the JSON object in b. It returns an error only if b is not a JSON object.
 func (e *externalEvent) scan(b []byte) error {
 	i := skipSpace(b, 0)
 	if i >= len(b) || b[i] != '{' {
@@ -67,14 +67,14 @@ func (e *externalEvent) scan(b []byte) error {
 		i = skipSpace(b, i+1)
 	}
 	if i = skipSpace(b, i+1); i < len(b) {
-		return fmt.Errorf("goes on after its object: %w", unexpected(b, i))
+		return fmt.Errorf("trailing data after the JSON object: %w", unexpected(b, i))
 	}
 	return nil
 }
 
 func (e *externalEvent) setAttribute(a attr, value []byte) {
 	if e.seen&(1<<a) != 0 {
-		e.fail("attribute %s is there twice", attrNames[a])
+		e.fail("attribute %s appears twice", attrNames[a])
 		return
 	}
 	e.seen |= 1 << a
@@ -96,10 +96,10 @@ func (e *externalEvent) setAttribute(a attr, value []byte) {
 	}
 }
 
-// check finds what is wrong with a CloudEvent beyond its structure.
+// check validates the encoding and attribute values of a scanned CloudEvent, and records the first problem in e.err.
 func (e *externalEvent) check(b []byte) {
 	if !utf8.Valid(b) {
-		e.err = errors.New("not UTF-8") // first of all: texts of errors quote attributes
+		e.err = errors.New("not UTF-8") // replaces any earlier error, whose text might quote the invalid bytes
 		return
 	}
 	if v := e.text[aSpecversion]; string(v) != "1.0" {
@@ -111,7 +111,7 @@ func (e *externalEvent) check(b []byte) {
 		}
 	}
 	if e.has(aDataBase64) && e.data != nil {
-		e.fail("data and data_base64 are both there")
+		e.fail("data and data_base64 are mutually exclusive")
 	}
 }
 
@@ -121,7 +121,7 @@ func (e *externalEvent) isFromNode() bool {
 	return ok && CheckBranch(key.Branch) == nil
 }
 
-// name is an attribute that names an agent or a run; "": it is absent.
+// name returns the validated value of an attribute that names an agent or a run, or "" if the attribute is absent.
 func (e *externalEvent) name(a attr) (string, error) {
 	if e.err != nil || !e.has(a) {
 		return "", e.err
@@ -152,13 +152,13 @@ func (e *externalEvent) inputData() ([]byte, error) {
 	if declared || typ == "" {
 		end, err := skipValue(data, 0)
 		if err == nil && (skipSpace(data, end) != len(data) || !utf8.Valid(data)) {
-			err = errors.New("not one value in UTF-8")
+			err = errors.New("not a single JSON value in UTF-8")
 		}
 		if err == nil {
 			return trimSpace(data), nil
 		}
 		if declared {
-			return nil, fmt.Errorf("data_base64 is not the JSON that datacontenttype says: %w", err)
+			return nil, fmt.Errorf("data_base64 is not valid JSON, although datacontenttype declares JSON: %w", err)
 		}
 	}
 	out := []byte{'{'}

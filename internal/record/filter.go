@@ -24,7 +24,7 @@ func checkFilter(s string) error {
 		if level == "#" && !more || level == "+" || !strings.ContainsAny(level, "+#") {
 			continue
 		}
-		return fmt.Errorf("%.80q: + stands for a whole level, # for all that are left", s)
+		return fmt.Errorf("%.80q: + and # must each occupy a whole level, and # must be last", s)
 	}
 	return nil
 }
@@ -42,7 +42,7 @@ func filtersOverlap(a, b string) bool {
 		case !moreX && !moreY:
 			return true
 		case !moreX:
-			return restY == "#" // it also stands for no level
+			return restY == "#" // # also matches zero levels
 		case !moreY:
 			return restX == "#"
 		}

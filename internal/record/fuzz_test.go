@@ -24,7 +24,7 @@ func addGolden(f *testing.F) {
 	}
 }
 
-// What is accepted is JSON in UTF-8, a valid record, and the same record again after it is written.
+// Any accepted input must be JSON in UTF-8 and a valid record, and must survive encoding and parsing again.
 func FuzzParseCloudEvent(f *testing.F) {
 	addGolden(f)
 	f.Add([]byte(`{"\u0069d":"1","id":null,"data":"\ud800"}`))
@@ -48,7 +48,7 @@ func FuzzParseCloudEvent(f *testing.F) {
 		var envelope struct {
 			Data json.RawMessage `json:"data"`
 		}
-		// encoding/json takes names in any case, the last one wins; only compare where that cannot differ.
+		// encoding/json matches keys case-insensitively and keeps the last match, so compare only if there is a single match.
 		if bytes.Count(bytes.ToLower(in), []byte("data\"")) == 1 {
 			if err := json.Unmarshal(in, &envelope); err == nil && !bytes.Equal(envelope.Data, r.Data) {
 				t.Fatalf("data is %q, encoding/json has %q", r.Data, envelope.Data)
@@ -62,7 +62,7 @@ func FuzzParseCloudEvent(f *testing.F) {
 	})
 }
 
-// The scanner accepts what encoding/json accepts.
+// The scanner accepts the same inputs as encoding/json.
 func FuzzSkipValue(f *testing.F) {
 	addGolden(f)
 	for _, s := range []string{`-0.1e+2`, `01`, `"\u12G4"`, `[1,]`, `{"a":1,}`, `[[],{}]`, "\t1 ", `tru`, `"` + "\x1f" + `"`, `1.`, `-`, `{"a"}`, `{,}`, `[`, ``, `"\u12`, `"\`, `"a`, `1e`, `1e+`, `{"a"`, `{"a":1`, `{"a":1,`, `{"a" 1}`, `[1 2]`, `"\"\\\/\b\f\n\r\t\uaBcD"`} {
@@ -75,7 +75,7 @@ func FuzzSkipValue(f *testing.F) {
 	})
 }
 
-// What a control decoder accepts it can write, and reads back the same.
+// Any control message that parses must survive encoding and parsing again.
 func FuzzParseControl(f *testing.F) {
 	addGolden(f)
 	f.Add((&BranchOpened{Parent: ulid1, ForkLSN: 1, Reason: "rewind"}).AppendData(nil))

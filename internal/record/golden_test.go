@@ -21,7 +21,7 @@ const (
 	when  = 1767323045000006 // 2026-01-02T03:04:05.000006Z
 )
 
-// sample is an event with nothing optional.
+// sample returns an event without optional attributes.
 func sample() Record {
 	return Record{
 		Node: "edge-1", Key: BranchKey{Tenant: "default", Run: "order-9", Branch: ulid1}, LSN: 3, PrevLSN: 2, Gen: 1,
@@ -58,7 +58,7 @@ func runtimeEvent(typ string, data []byte) Record {
 	return r
 }
 
-// events are the golden files that are CloudEvents.
+// events returns the records of the CloudEvents golden files, by file name.
 func events() map[string]Record {
 	plain, rich, com := sample(), full(), command()
 	noExpiry := command()
@@ -73,7 +73,7 @@ func events() map[string]Record {
 	}
 }
 
-// controls are the other golden files: the message, and how it is read back.
+// controls returns the control messages of the other golden files and their parsers, by file name.
 func controls() map[string]control {
 	return map[string]control{
 		"birth.json":      controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme", "default"}, Public: []string{"billing"}}, ParseBirth),
@@ -99,7 +99,7 @@ func controls() map[string]control {
 type control struct {
 	message any // a pointer
 	bytes   []byte
-	parse   func([]byte) (any, error) // gives a pointer too
+	parse   func([]byte) (any, error) // also returns a pointer
 }
 
 func controlCase[T any, P interface {
@@ -144,7 +144,7 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-// The golden files have no newline at their end: they are the bytes on the wire.
+// The golden files have no trailing newline, because they hold the exact bytes on the wire.
 func TestWireIsGolden(t *testing.T) {
 	named := map[string]bool{}
 	for name, r := range events() {
@@ -175,7 +175,7 @@ func TestWireIsGolden(t *testing.T) {
 	}
 }
 
-// The official SDK is the independent reader: what it makes of our bytes is what everybody else will.
+// The official CloudEvents SDK serves as an independent parser, to show how other consumers will read these bytes.
 func TestCloudEventsSDKReadsTheWire(t *testing.T) {
 	t.Parallel()
 	for name, r := range events() {

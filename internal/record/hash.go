@@ -6,10 +6,14 @@ import (
 	"strconv"
 )
 
-// ContentHash is what two records with the same (BranchKey, LSN) are compared by: SHA-256 over type, subject (absent is
-// empty), occurred in decimal microseconds, destination, and data between its first and its last byte, each preceded by
-// its length as 8 bytes big-endian. The destination of an event is empty, of a command it is toagent NUL torun NUL
-// inputid, of a message its topic. A message's data counts whole.
+// ContentHash returns the hash used to compare two records with the same (BranchKey, LSN). It is the SHA-256 of these fields,
+// each preceded by its length as 8 big-endian bytes:
+//
+//  1. The type.
+//  2. The subject, empty if absent.
+//  3. Occurred, as decimal microseconds.
+//  4. The destination: empty for an event, toagent NUL torun NUL inputid for a command, and the topic for a message.
+//  5. The data without surrounding whitespace, or null if it is empty. A message's data is hashed unchanged.
 func ContentHash(r *Record) [32]byte {
 	var buf [1024]byte
 	b := appendSized(buf[:0], r.Type)
@@ -30,7 +34,7 @@ func ContentHash(r *Record) [32]byte {
 		b = appendSized(b, "")
 	}
 	if len(data) == 0 && r.Kind != Message {
-		data = null // as it travels
+		data = null // the wire form of absent data
 	}
 	return sha256.Sum256(appendSized(b, data))
 }

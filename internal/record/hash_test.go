@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// The hashes were computed apart from this code, with Python's hashlib. Stored hashes are compared with them for as long
-// as a store lives.
+// The expected hashes were computed independently with Python's hashlib. They must never change, because hashes are stored
+// and compared for the life of a database.
 func TestContentHashIsFixed(t *testing.T) {
 	t.Parallel()
 	event := sample()

@@ -12,41 +12,41 @@ import (
 	"unicode/utf8"
 )
 
-// Inbound is an input on its way in from a broker; with a Fault, what could not become one and is a dead letter.
+// Inbound is an input received from a broker. If Fault is set, the message was invalid and is stored as a dead letter.
 type Inbound struct {
-	Tenant, Agent string // "" only with a Fault
-	Run           string // "": a new one
-	ID            string // input id; "": the sender gave none, and a redelivery is another input
-	Type, Source  string // a CloudEvents source, or mqtt:<topic>
-	Data          []byte // JSON as it came; with a Fault the payload
+	Tenant, Agent string // may be empty only if Fault is set
+	Run           string // empty starts a new run
+	ID            string // input ID; empty if the sender gave none, in which case a redelivery counts as a new input
+	Type, Source  string // Source is a CloudEvents source, or mqtt:<topic>
+	Data          []byte // the original JSON bytes; if Fault is set, the MQTT payload
 
 	Correlation, Causation, Trace string
-	Hops                          int64 // hand-overs so far
-	Expires                       int64 // wall-clock microseconds since 1970; 0: never
+	Hops                          int64 // number of hand-overs so far
+	Expires                       int64 // wall-clock microseconds since 1970; 0 means never
 
-	// From is the sender's key where another Postrider node sent this, with LSN; then ID may begin with pr:.
+	// FromNode, From and LSN identify the command if another Postrider node sent it. Only then may ID start with "pr:".
 	FromNode string
 	From     BranchKey
-	LSN      int64 // 0: no record of a node
+	LSN      int64 // 0 if the sender is not a node
 
-	Fault string // why it is a dead letter; "": it is none
+	Fault string // why the message is a dead letter; empty for a valid input
 }
 
-// TypeRaw is the type of an input that was no CloudEvent, and of what could not become an input.
+// TypeRaw is the type of an input that was not a CloudEvent, and of an invalid message.
 const TypeRaw = "mqtt.message"
 
-// Limits of one input, in bytes. They are the executor's: what passes here is stored.
+// Size limits of one input, in bytes. They match the executor's limits, so that it can store every input accepted here.
 const (
-	MaxInput     = 8 << 20 // of data
+	MaxInput     = 8 << 20 // size of the data
 	maxInputID   = 512
 	maxInputType = 255
-	maxAttribute = 1024 // other attributes that go along, such as the source
+	maxAttribute = 1024 // other attributes stored with the input, such as the source
 )
 
 // maxOversizePrefix is how many bytes a dead letter keeps of a payload larger than MaxInput.
 const maxOversizePrefix = 64 << 10
 
-// inputPrefix starts the ids that nodes make, and no other.
+// inputPrefix is reserved for the input IDs that nodes generate.
 const inputPrefix = "pr:"
 
 // inboundMessage is an MQTT message with the cached result of parsing it.
@@ -55,13 +55,13 @@ type inboundMessage struct {
 	payload  []byte
 	retained bool
 	parsed   bool
-	event    *externalEvent // nil: it is no CloudEvent
+	event    *externalEvent // nil if the payload is not a CloudEvent
 	parseErr error          // why event is nil
 }
 
 // deadLetter converts an invalid message. to is its destination, as far as that is known.
 func (m *inboundMessage) deadLetter(to Inbound, err error) Inbound {
-	// A topic that CheckText refuses is only seen here, for people.
+	// The topic is kept only for display, so replace the characters that CheckText would reject.
 	topic := strings.Map(func(c rune) rune {
 		if isControl(c) || isNonCharacter(c) {
 			return utf8.RuneError
@@ -70,7 +70,7 @@ func (m *inboundMessage) deadLetter(to Inbound, err error) Inbound {
 	}, strings.ToValidUTF8(m.topic, "\ufffd"))
 	f := Inbound{Tenant: to.Tenant, Agent: to.Agent, Run: to.Run, Type: TypeRaw, Source: "mqtt:" + topic, Data: m.payload, Fault: err.Error()}
 	if n := len(m.payload); n > MaxInput {
-		f.Data = slices.Clone(m.payload[:maxOversizePrefix]) // not the array behind it
+		f.Data = slices.Clone(m.payload[:maxOversizePrefix]) // copy, so that the full payload can be freed
 		f.Fault += fmt.Sprintf(" (the first %d of %d bytes are kept)", maxOversizePrefix, n)
 	}
 	return f
@@ -84,7 +84,7 @@ func (m *inboundMessage) ruleInput(r Rule) Inbound {
 			err = CheckName(run)
 		}
 		if err != nil {
-			return m.deadLetter(to, fmt.Errorf("run %s of the topic %w", r.Run, err))
+			return m.deadLetter(to, fmt.Errorf("run name %s from the topic %w", r.Run, err))
 		}
 		to.Run = run
 	}
@@ -104,7 +104,7 @@ func (m *inboundMessage) addressedInput(to Inbound) Inbound {
 	return m.eventInput(to)
 }
 
-// eventInput converts a CloudEvent that no node sent.
+// eventInput converts a CloudEvent from a publisher other than a node.
 func (m *inboundMessage) eventInput(to Inbound) Inbound {
 	e, i := m.event, to
 	if e.err != nil {
@@ -114,7 +114,7 @@ func (m *inboundMessage) eventInput(to Inbound) Inbound {
 	switch {
 	case e.has(aInputid):
 	case strings.Contains(i.Source, " "):
-		return m.deadLetter(to, fmt.Errorf("source %.40q has a space, and is no URI reference", i.Source))
+		return m.deadLetter(to, fmt.Errorf("source %.40q contains a space, so it is not a valid URI reference", i.Source))
 	default:
 		i.ID = i.Source + " " + string(e.text[aID])
 	}
@@ -127,7 +127,7 @@ func (m *inboundMessage) eventInput(to Inbound) Inbound {
 		return m.deadLetter(to, err)
 	}
 	if strings.HasPrefix(i.ID, inputPrefix) {
-		return m.deadLetter(to, fmt.Errorf("input id %.40q starts with %s, which is kept for nodes", i.ID, inputPrefix))
+		return m.deadLetter(to, fmt.Errorf("input ID %.40q starts with %s, which is reserved for nodes", i.ID, inputPrefix))
 	}
 	for _, a := range [...]struct {
 		name string
@@ -147,7 +147,7 @@ func (m *inboundMessage) eventInput(to Inbound) Inbound {
 			return m.deadLetter(to, fmt.Errorf("expirytime %.40q is not a time such as 2006-01-02T15:04:05Z", e.text[aExpirytime]))
 		}
 		if i.Expires = at.UnixMicro(); i.Expires == 0 {
-			i.Expires = 1 // 0 is never
+			i.Expires = 1 // 0 would mean no expiry
 		}
 	}
 	if i.Run == "" {
@@ -167,7 +167,7 @@ func checkInput(typ, id string, data []byte) error {
 		return fmt.Errorf("type %w", err)
 	}
 	if err := checkAttribute(id, 1, maxInputID); err != nil {
-		return fmt.Errorf("input id %w", err)
+		return fmt.Errorf("input ID %w", err)
 	}
 	if len(data) > MaxInput {
 		return fmt.Errorf("data has %d bytes; at most %d are allowed", len(data), MaxInput)
@@ -197,8 +197,9 @@ func (m *inboundMessage) rawInput(to Inbound) Inbound {
 	end, err := skipValue(m.payload, 0)
 	switch {
 	case text && errors.Is(err, errTooDeep), text && err == nil && skipSpace(m.payload, end) == len(m.payload) && depth(m.payload) == maxDepth:
-		// Whether something this deep would have been a CloudEvent is not known. Around other payloads there is one level more.
-		return m.deadLetter(to, fmt.Errorf("payload nests deeper than %d, or the data of a CloudEvent deeper than %d", maxDepth-1, maxDepth))
+		// A payload that is too deep to scan may or may not be a CloudEvent, so the error gives both limits. The limit for a raw
+		// payload is one lower, because it is wrapped in an object.
+		return m.deadLetter(to, fmt.Errorf("payload nests deeper than %d levels (%d for the data of a CloudEvent)", maxDepth-1, maxDepth))
 	case text && err == nil && skipSpace(m.payload, end) == len(m.payload):
 		data = append(append(data, `,"json":`...), m.payload...)
 	case text:
@@ -207,12 +208,12 @@ func (m *inboundMessage) rawInput(to Inbound) Inbound {
 		data = append(base64.StdEncoding.AppendEncode(append(data, `,"base64":"`...), m.payload), '"')
 	}
 	if i.Data = fmt.Appendf(data, `,"retained":%t}`, m.retained); len(i.Data) > MaxInput {
-		return m.deadLetter(to, fmt.Errorf("payload becomes data of %d bytes; at most %d are allowed", len(i.Data), MaxInput))
+		return m.deadLetter(to, fmt.Errorf("payload has %d bytes when wrapped as JSON; at most %d are allowed", len(i.Data), MaxInput))
 	}
 	return i
 }
 
-// isEvent says whether the payload is a CloudEvent by its structure. One that is broken beyond that has an err.
+// isEvent reports whether the payload has the structure of a CloudEvent. Any other defect is recorded in m.event.err.
 func (m *inboundMessage) isEvent() bool {
 	if m.parsed {
 		return m.event != nil

@@ -59,13 +59,13 @@ func TestInboundFromNodes(t *testing.T) {
 	if got := decodeOne(t, in, nodeInbox, string(r.AppendCloudEvent(nil))); !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
-	// The run that carries what was handed over is a sender as any other.
+	// The reserved run for handed-over inputs is a valid sender like any other.
 	r.Key.Run = NodeRun
 	if got := decodeOne(t, in, nodeInbox, string(r.AppendCloudEvent(nil))); got.Fault != "" || got.From.Run != NodeRun {
 		t.Errorf("%+v", got)
 	}
-	// Only on a node's inbox, where only nodes may send, is a node believed to be one.
-	if got := decodeOne(t, in, agentInbox, strings.Replace(string(r.AppendCloudEvent(nil)), `"billing"`, `"counter"`, 1)); !strings.Contains(got.Fault, "kept for nodes") {
+	// A message is trusted to come from a node only on the node inbox, where only nodes may publish.
+	if got := decodeOne(t, in, agentInbox, strings.Replace(string(r.AppendCloudEvent(nil)), `"billing"`, `"counter"`, 1)); !strings.Contains(got.Fault, "reserved for nodes") {
 		t.Errorf("%+v", got)
 	}
 	for name, spoil := range map[string]func(*Record){
@@ -77,7 +77,7 @@ func TestInboundFromNodes(t *testing.T) {
 	} {
 		bad := r
 		spoil(&bad)
-		// What is truly a node's has a sender that waits for a receipt.
+		// A command that really comes from a node keeps its sender, which is waiting for a receipt.
 		sent := bad.Kind == Command && bad.Key == r.Key
 		if got := decodeOne(t, in, nodeInbox, string(bad.AppendCloudEvent(nil))); got.Fault == "" || got.ID != "" || (got.LSN == r.LSN && got.From == r.Key && got.FromNode == r.Node) != sent {
 			t.Errorf("%s: %+v", name, got)
@@ -127,7 +127,7 @@ func TestInboundCloudEvents(t *testing.T) {
 	}
 }
 
-// An event that several agents get is an input of each, in a run of its own: a run has one agent.
+// An event delivered to several agents gets a separate run for each, because a run belongs to one agent.
 func TestDerivedRunNamesDifferByAgent(t *testing.T) {
 	t.Parallel()
 	list := newIngress(t, "a=x", "a=y").Decode("a", []byte(event(``)), false)
@@ -136,7 +136,7 @@ func TestDerivedRunNamesDifferByAgent(t *testing.T) {
 	}
 }
 
-// The id of a CloudEvent without inputid is its source and its id, and no two pairs make one.
+// Without inputid, the input ID consists of the source and the id. Different pairs must never give the same ID.
 func TestInputIDTellsPairsApart(t *testing.T) {
 	t.Parallel()
 	in := newIngress(t)
@@ -163,38 +163,38 @@ func TestInboundFaults(t *testing.T) {
 		{"raw at a node", nodeInbox, `{"n":1}`, "not a CloudEvent: specversion is missing"},
 		{"text at a node", nodeInbox, `hello`, "not a CloudEvent: not a JSON object"},
 		{"nothing at a node", nodeInbox, ``, "not a CloudEvent"},
-		{"half an object", nodeInbox, `{"specversion":"1.0"`, "ends in the middle"},
-		{"more than an object", nodeInbox, event(`,"toagent":"a","torun":"r"`) + "x", "goes on after its object"},
+		{"half an object", nodeInbox, `{"specversion":"1.0"`, "unexpected end of JSON"},
+		{"more than an object", nodeInbox, event(`,"toagent":"a","torun":"r"`) + "x", "trailing data after the JSON object"},
 		{"no agent", nodeInbox, event(`,"torun":"r"`), "toagent is missing"},
 		{"no agent's name", nodeInbox, event(`,"toagent":"a b"`), "toagent"},
 		{"the node's own run", nodeInbox, event(`,"toagent":"a","torun":"~node"`), "torun"},
 		{"a node's form, broken", nodeInbox, `{"specversion":"1.0","id":"7","source":"/n/acme/r/` + ulid1 + `","type":"t","toagent":"a","torun":"r"}`, "parse cloudevent"},
 		{"a tenant's name", "postrider/v1/a b/nodes/edge-1/inbox", event(``), "tenant"},
 		{"no tenant", "postrider/v1//agents/counter/inbox", event(``), "tenant"},
-		{"another agent", agentInbox, event(`,"toagent":"other"`), "not the topic's"},
-		{"kept id", agentInbox, event(`,"inputid":"pr:x"`), "kept for nodes"},
-		{"kept id by source", agentInbox, `{"specversion":"1.0","id":"7","source":"pr:x","type":"t"}`, "kept for nodes"},
-		{"source with a space", agentInbox, `{"specversion":"1.0","id":"7","source":"a b","type":"t"}`, "has a space"},
+		{"another agent", agentInbox, event(`,"toagent":"other"`), "does not match the topic's agent"},
+		{"kept id", agentInbox, event(`,"inputid":"pr:x"`), "reserved for nodes"},
+		{"kept id by source", agentInbox, `{"specversion":"1.0","id":"7","source":"pr:x","type":"t"}`, "reserved for nodes"},
+		{"source with a space", agentInbox, `{"specversion":"1.0","id":"7","source":"a b","type":"t"}`, "contains a space"},
 		{"version", agentInbox, `{"specversion":"0.3","id":"7","source":"a","type":"t"}`, "is not 1.0"},
 		{"number as id", agentInbox, `{"specversion":"1.0","id":7,"source":"a","type":"t"}`, "id: not a string"},
 		{"empty id", agentInbox, `{"specversion":"1.0","id":"","source":"a","type":"t"}`, "id is empty"},
 		{"empty input id", agentInbox, event(`,"inputid":""`), "inputid is empty"},
 		{"number as input id", agentInbox, event(`,"inputid":7`), "inputid: not a string"},
-		{"long id", agentInbox, event(`,"inputid":"` + strings.Repeat("x", 513) + `"`), "input id has 513 bytes"},
-		{"huge id", agentInbox, event(`,"inputid":"` + strings.Repeat("x", 1<<20) + `"`), "input id has 1048576 bytes"},
+		{"long id", agentInbox, event(`,"inputid":"` + strings.Repeat("x", 513) + `"`), "input ID has 513 bytes"},
+		{"huge id", agentInbox, event(`,"inputid":"` + strings.Repeat("x", 1<<20) + `"`), "input ID has 1048576 bytes"},
 		{"NUL in an id", agentInbox, event(`,"inputid":"\u0000"`), "control character"},
-		{"half a surrogate in an id", agentInbox, event(`,"inputid":"\ud800"`), "half a surrogate"},
-		{"half a surrogate in a name", agentInbox, event(`,"\ud800":1`), "half a surrogate"},
+		{"half a surrogate in an id", agentInbox, event(`,"inputid":"\ud800"`), "unpaired surrogate"},
+		{"half a surrogate in a name", agentInbox, event(`,"\ud800":1`), "unpaired surrogate"},
 		{"long type", agentInbox, `{"specversion":"1.0","id":"7","source":"a","type":"` + strings.Repeat("x", 256) + `"}`, "type has 256 bytes"},
 		{"long source", agentInbox, `{"specversion":"1.0","id":"7","source":"` + strings.Repeat("x", 1025) + `","type":"t","inputid":"x"}`, "source has 1025 bytes"},
-		{"twice", agentInbox, event(`,"id":"8"`), "id is there twice"},
+		{"twice", agentInbox, event(`,"id":"8"`), "id appears twice"},
 		{"not UTF-8", agentInbox, event(",\"data\":\"\xff\""), "not UTF-8"},
-		{"both", agentInbox, event(`,"data":1,"data_base64":""`), "both there"},
+		{"both", agentInbox, event(`,"data":1,"data_base64":""`), "mutually exclusive"},
 		{"broken base64", agentInbox, event(`,"data_base64":"A"`), "data_base64"},
-		{"base64 that is no JSON", agentInbox, event(`,"datacontenttype":"application/json","data_base64":"AP/+"`), "not the JSON"},
+		{"base64 that is no JSON", agentInbox, event(`,"datacontenttype":"application/json","data_base64":"AP/+"`), "not valid JSON"},
 		{"time", agentInbox, event(`,"expirytime":"tomorrow"`), "expirytime"},
 		{"long trace", agentInbox, event(`,"traceparent":"` + strings.Repeat("x", 513) + `"`), "traceparent has 513 bytes"},
-		{"level that is no name", "plant/press 3/temp", `1`, "run {1} of the topic"},
+		{"level that is no name", "plant/press 3/temp", `1`, "run name {1} from the topic"},
 		{"empty level", "plant//temp", `1`, "is empty"},
 		{"long level", "plant/" + strings.Repeat("x", 65) + "/temp", `1`, "longer than 64"},
 		{"topic that is not UTF-8", "plant/\xff/temp", `1`, "character other than"},
@@ -266,7 +266,7 @@ func TestRawPayloadsSurvive(t *testing.T) {
 	}
 }
 
-// What is too much is refused whole, and not kept whole.
+// An oversized message is rejected as a whole, and its dead letter keeps only the start of the payload.
 func TestTooMuchIsRefused(t *testing.T) {
 	t.Parallel()
 	in := newIngress(t, "plant/+/temp=thermostat/{1}")
@@ -345,7 +345,7 @@ func TestRulesAreChecked(t *testing.T) {
 	}
 }
 
-// What the official SDK writes arrives as what was put in.
+// Events written by the official SDK are decoded to the values they were created with.
 func TestInboundReadsTheOfficialSDK(t *testing.T) {
 	t.Parallel()
 	in := newIngress(t)
@@ -357,7 +357,7 @@ func TestInboundReadsTheOfficialSDK(t *testing.T) {
 		e.SetType("com.example.hot")
 		e.SetExtension("torun", "run-1")
 		e.SetExtension("correlationid", "c-9")
-		e.SetExtension("hops", 3) // a number, and another's
+		e.SetExtension("hops", 3) // a third-party attribute with the same name, and a number instead of a string
 		if err := e.SetData(contentType, data); err != nil {
 			t.Fatal(err)
 		}
@@ -387,7 +387,7 @@ func TestInboundReadsTheOfficialSDK(t *testing.T) {
 	}
 }
 
-// Whatever comes becomes inputs within all limits, or faults.
+// Any message must decode to inputs that are within all limits, or to faults.
 func FuzzInbound(f *testing.F) {
 	for _, r := range []Record{command(), sample(), full()} {
 		f.Add(nodeInbox, r.AppendCloudEvent(nil))

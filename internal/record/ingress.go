@@ -7,37 +7,48 @@ import (
 	"strings"
 )
 
-// Ingress says which topics of a broker are inputs, and for whom. Check comes before its other methods.
+// Ingress maps the MQTT messages that a node receives to inputs for its agents. Call Check before any other method.
 //
-// On the node's own inbox come CloudEvents with toagent: commands of other nodes, and what anybody else sends in that form.
-// On the inbox of a public agent, whose topic names tenant and agent, and on other people's topics by a Rule, which names
-// agent and run, comes anything: a CloudEvent is known by its structure, a JSON object with specversion, id, source and
-// type, none of them null; all else is raw.
+// Messages arrive in three ways:
 //
-//	            agent      run                                              input id
-//	node inbox  toagent    torun, else made of the input id                 inputid, else "<source> <id>"
-//	public      the topic  the same for a CloudEvent; raw: a new one        the same; raw: none
-//	rule        the rule   the rule; without one as public, but for torun   the same; raw: none
+//   - The node inbox accepts only CloudEvents that have toagent: commands from other nodes, and events in the same form from
+//     any other publisher.
+//   - The inbox of a public agent accepts any payload. Its topic names the tenant and the agent.
+//   - A Rule accepts any payload on third-party topics. The rule names the agent and, optionally, the run.
 //
-// An id counts within its run. So a run that nobody named is made of the agent and the id, and a CloudEvent that comes twice
-// comes to one run and counts once. A source is a URI reference and has no space: the pair (source, id) is told apart from
-// every other.
+// A payload is a CloudEvent if it is a JSON object whose specversion, id, source and type are present and not null. Any other
+// payload is raw. The agent and the run are chosen as follows:
 //
-// Data of a CloudEvent is handed on byte for byte, null when it is absent. data_base64 is decoded when it holds JSON and
-// datacontenttype says so or is absent, else it becomes {"datacontenttype":"…","base64":"…"}. A raw payload becomes
-// {"topic":"…","json":…,"retained":false} with the payload's bytes, or "text" of what is UTF-8 and no JSON, or "base64" of
-// the rest; it has no id, so what the broker sends again is another input. Whatever breaks a rule is a Fault, whole.
+//	              agent        run of a CloudEvent      run of a raw payload
+//	node inbox    toagent      torun, else derived      (dead letter)
+//	public agent  from topic   torun, else derived      a new run
+//	rule          Rule.Agent   Rule.Run, else derived   Rule.Run, else a new run
+//
+// The input ID of a CloudEvent is its inputid attribute, or else "<source> <id>". A source is a URI reference and contains no
+// space, so different (source, id) pairs give different IDs. Input IDs are deduplicated within a run. A derived run name is
+// therefore a hash of the agent and the input ID, so that a redelivered CloudEvent reaches the same run and counts once. A
+// raw payload has no input ID, so a redelivery counts as a new input.
+//
+// The data of a CloudEvent is passed on byte for byte, or as null if it is absent. data_base64 is decoded if it holds JSON
+// and datacontenttype is a JSON type or absent. If datacontenttype is a JSON type but the content is not JSON, the message is
+// invalid. In all other cases the data becomes {"datacontenttype":"…","base64":"…"}.
+//
+// A raw payload that is JSON becomes {"topic":"…","json":…,"retained":false}, with its bytes unchanged. Other UTF-8 text
+// uses the key "text" instead of "json", and binary data uses "base64".
+//
+// An invalid message is never partly accepted. It becomes an Inbound with Fault set.
 type Ingress struct {
 	Topics Topics
 	Node   string
-	Public []string // agents
-	Rules  []Rule   // of the tenant DefaultTenant
+	Public []string // names of the public agents
+	Rules  []Rule   // their inputs belong to DefaultTenant
 }
 
-// DefaultTenant owns what is not said to be somebody else's.
+// DefaultTenant is the tenant used when none is specified.
 const DefaultTenant = "default"
 
-// Check says what is wrong with the configuration: names, filters, what is there twice, and filters that take in Postrider's own topics.
+// Check validates the configuration. It rejects invalid names and filters, duplicate entries, and filters that match
+// Postrider's own topics.
 func (in *Ingress) Check() error {
 	if err := CheckName(in.Node); err != nil {
 		return fmt.Errorf("node %w", err)
@@ -59,14 +70,14 @@ func (in *Ingress) Check() error {
 			return fmt.Errorf("subscription to %.80q for %s is given twice", r.Filter, r.Agent)
 		}
 		if r.Filter == root || strings.HasPrefix(r.Filter, root+"/") || filtersOverlap(r.Filter, root+"/v1/+/+/+/#") {
-			return fmt.Errorf("subscription to %.80q takes in topics under %s, which are Postrider's own", r.Filter, root)
+			return fmt.Errorf("subscription to %.80q matches topics under %s, which are reserved for Postrider", r.Filter, root)
 		}
 	}
 	return nil
 }
 
-// Filters is what to subscribe to, each once: the node's inbox and those of the public agents for every tenant, and the
-// rules'.
+// Filters returns the topic filters to subscribe to, without duplicates: the node inbox and the inboxes of the public agents
+// for every tenant, and the filters of the rules.
 func (in *Ingress) Filters() []string {
 	filters := []string{in.Topics.NodeInboxFilter("", in.Node)}
 	for _, agent := range in.Public {
@@ -80,11 +91,12 @@ func (in *Ingress) Filters() []string {
 	return filters
 }
 
-// Decode makes inputs of a message, one for each inbox or rule that matches its topic, so possibly none. It never fails: what is
-// wrong with a message is its Fault. Data may be part of payload, which must not be changed while the inputs are in use.
+// Decode converts a message to inputs, one for each inbox or rule that matches its topic. The result may be empty. Decode
+// never fails: an invalid message yields an Inbound with Fault set. Data may be a subslice of payload, so payload must not be
+// modified while the inputs are in use.
 func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound {
 	m := inboundMessage{topic: topic, payload: payload, retained: retained}
-	if strings.ContainsAny(topic, "+#") { // no topic, and would match as a filter does
+	if strings.ContainsAny(topic, "+#") { // not a valid topic; filterMatches would treat these as wildcards
 		return nil
 	}
 	if filterMatches(in.Topics.NodeInboxFilter("", in.Node), topic) {
@@ -124,7 +136,7 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		}
 		if err := checkInput(r.Type, r.InputID, r.Data); err != nil {
 			dead := m.deadLetter(to, err)
-			dead.FromNode, dead.From, dead.LSN = r.Node, r.Key, r.LSN // who waits for a receipt
+			dead.FromNode, dead.From, dead.LSN = r.Node, r.Key, r.LSN // the sender is waiting for a receipt
 			return dead
 		}
 		return Inbound{
@@ -154,7 +166,7 @@ func (in *Ingress) fromAgentInbox(m *inboundMessage) Inbound {
 	}
 	agent, err := m.event.name(aToagent)
 	if err == nil && agent != "" && agent != p.Agent {
-		err = fmt.Errorf("toagent %q is not the topic's, %s", agent, p.Agent)
+		err = fmt.Errorf("toagent %q does not match the topic's agent %s", agent, p.Agent)
 	}
 	if err != nil {
 		return m.deadLetter(to, err)

@@ -8,24 +8,24 @@ import (
 	"unicode/utf8"
 )
 
-// maxDepth is how deep the arrays and objects of a value may nest: what encoding/json allows for a value that stands
-// alone. Data is held to it by itself, not with the envelope around it, or data that was accepted at the door could not
-// travel. TestDataSurvives.
+// maxDepth is the maximum nesting depth of arrays and objects, the same as in encoding/json. The limit applies to a record's
+// data alone, not counting the envelope. Otherwise data that was accepted at the limit could not be parsed once it was
+// wrapped. See TestDataSurvives.
 const maxDepth = 10_000
 
 var (
-	errTruncated = errors.New("ends in the middle")
+	errTruncated = errors.New("unexpected end of JSON")
 	errTooDeep   = fmt.Errorf("nests deeper than %d", maxDepth)
 )
 
-// IsJSON is encoding/json's Valid, several times as fast. UTF-8 is the caller's to check.
+// IsJSON reports whether b is valid JSON. It is equivalent to json.Valid but several times faster. It does not validate UTF-8.
 func IsJSON(b []byte) bool {
 	end, err := skipValue(b, 0)
 	return err == nil && skipSpace(b, end) == len(b)
 }
 
-// skipValue returns the index after the JSON value that starts at b[i]. It accepts exactly what encoding/json's Valid
-// accepts; UTF-8 is the caller's to check. FuzzSkipValue.
+// skipValue returns the index after the JSON value that starts at b[i]. It accepts exactly the values that json.Valid
+// accepts (see FuzzSkipValue). It does not validate UTF-8.
 func skipValue(b []byte, i int) (int, error) {
 	var buf [64]byte
 	open := buf[:0] // the closing byte of each array and object that is open
@@ -40,7 +40,7 @@ func skipValue(b []byte, i int) (int, error) {
 			if len(open) == maxDepth {
 				return 0, errTooDeep
 			}
-			open = append(open, c+2) // in ASCII, } and ] follow { and [ by two
+			open = append(open, c+2) // in ASCII, '}' is '{'+2 and ']' is '['+2
 			i = skipSpace(b, i+1)
 			if i < len(b) && b[i] == c+2 {
 				open = open[:len(open)-1]
@@ -214,7 +214,7 @@ func unexpected(b []byte, i int) error {
 	return fmt.Errorf("unexpected %q at byte %d", b[i], i)
 }
 
-// trimSpace cuts what JSON calls whitespace around a value: data is what is between its first and its last byte.
+// trimSpace removes leading and trailing JSON whitespace, which is not part of a record's data.
 func trimSpace(b []byte) []byte {
 	for len(b) > 0 && isSpace(b[0]) {
 		b = b[1:]
@@ -225,8 +225,8 @@ func trimSpace(b []byte) []byte {
 	return b
 }
 
-// unescape resolves the escapes of a string's inside, which skipString has passed. Half a surrogate pair is an error: it
-// is no text, and a replacement character in its place would make two different strings one.
+// unescape decodes the escapes in the contents of a string that skipString has accepted. An unpaired surrogate is an error,
+// because replacing it with U+FFFD would make different strings equal.
 func unescape(b []byte) ([]byte, error) {
 	out := make([]byte, 0, len(b))
 	for i := 0; i < len(b); i++ {
@@ -255,7 +255,7 @@ func unescape(b []byte) ([]byte, error) {
 					low, _ = hex4(b, i+3)
 				}
 				if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-					return nil, errors.New("has half a surrogate pair")
+					return nil, errors.New("contains an unpaired surrogate")
 				}
 				i += 6
 			}
@@ -288,8 +288,8 @@ func hex4(b []byte, i int) (rune, bool) {
 	return r, true
 }
 
-// appendText appends the inside of a JSON string. Only what JSON demands is escaped; what is not UTF-8 becomes U+FFFD, so
-// that the result is JSON whatever s is.
+// appendText appends s as the contents of a JSON string, without the quotes. It escapes only the characters that JSON
+// requires. Invalid UTF-8 becomes U+FFFD, so the result is valid for any s.
 func appendText(dst []byte, s string) []byte {
 	const digits = "0123456789abcdef"
 	start := 0
@@ -327,18 +327,18 @@ func appendText(dst []byte, s string) []byte {
 	return append(dst, s[start:]...)
 }
 
-// appendField appends a name as it stands in the code, with its comma and colon, and s as a JSON string.
+// appendField appends name verbatim, followed by s as a JSON string. name must include its own quotes, comma and colon.
 func appendField(dst []byte, name, s string) []byte {
 	dst = append(append(dst, name...), '"')
 	return append(appendText(dst, s), '"')
 }
 
-// appendNumber is appendField for a number.
+// appendNumber is like appendField but appends a number.
 func appendNumber(dst []byte, name string, n int64) []byte {
 	return strconv.AppendInt(append(dst, name...), n, 10)
 }
 
-// parseDecimal reads a number without sign and leading zeros.
+// parseDecimal parses a decimal number that has no sign and no leading zeros.
 func parseDecimal(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 19 || b[0] == '0' && len(b) > 1 {
 		return 0, false
@@ -353,7 +353,7 @@ func parseDecimal(b []byte) (int64, bool) {
 	return int64(n), n <= 1<<63-1
 }
 
-// depth is how deep the arrays and objects of a value nest, which skipValue has passed.
+// depth returns the nesting depth of a JSON value that skipValue has accepted.
 func depth(b []byte) (deepest int) {
 	open, inString := 0, false
 	for i := 0; i < len(b); i++ {
@@ -400,7 +400,7 @@ func appendOptional(dst []byte, name, s string) []byte {
 	return appendField(dst, name, s)
 }
 
-// stringAt gives the text of the string at b[i], never nil, and the index after it.
+// stringAt returns the unescaped text of the string at b[i], and the index after it. On success, text is never nil.
 func stringAt(b []byte, i int) (text []byte, end int, err error) {
 	if i < len(b) && b[i] != '"' {
 		return nil, 0, fmt.Errorf("not a string: %w", unexpected(b, i))

@@ -7,17 +7,18 @@ import (
 	"unicode/utf8"
 )
 
-// NodeRun is the reserved run that carries a tenant's handed-over inputs. No name can be equal to it.
+// NodeRun is the reserved run that carries a tenant's handed-over inputs. CheckName rejects it, so no other run has this name.
 const NodeRun = "~node"
 
-// maxTopic is what the two length bytes of an MQTT string can say.
+// maxTopic is the maximum length of an MQTT string, whose length prefix has two bytes.
 const maxTopic = 65535
 
-// maxRoot leaves room below maxTopic for the longest topic under a root: six names and the words between them.
+// maxRoot limits the topic root, so that the longest topic under it (six names and the fixed levels) fits in maxTopic.
 const maxRoot = 1024
 
-// CheckName says what is wrong with the name of a tenant, run, agent, node or fold: 1 to 64 of A-Z, a-z, 0-9, _ and -.
-// Names stand in topics, in sources and between slashes, unescaped.
+// CheckName validates the name of a tenant, run, agent, node or fold. A name has 1 to 64 characters from A-Z, a-z, 0-9, _
+// and -, so it can appear unescaped between slashes in topics and sources. The error text is meant to follow a noun, as in
+// "agent %w".
 func CheckName(s string) error {
 	if s == "" {
 		return errors.New("is empty")
@@ -35,7 +36,7 @@ func CheckName(s string) error {
 	return nil
 }
 
-// CheckRun is CheckName for the run of a record: NodeRun is allowed too.
+// CheckRun validates the run name of a record. It is like CheckName but also accepts NodeRun.
 func CheckRun(s string) error {
 	if s == NodeRun {
 		return nil
@@ -43,28 +44,28 @@ func CheckRun(s string) error {
 	return CheckName(s)
 }
 
-// CheckBranch says what is wrong with a branch: 26 characters of Crockford's base 32 in upper case, not above 128 bits.
-// One form only, because branches are compared as text.
+// CheckBranch validates a branch ULID: 26 uppercase characters of Crockford's base 32 that encode at most 128 bits. Only this
+// canonical form is accepted, because branches are compared as text.
 func CheckBranch(s string) error {
 	if len(s) != 26 {
 		return fmt.Errorf("%.30q is not a ULID: it has %d characters, not 26", s, len(s))
 	}
 	if s[0] > '7' {
-		return fmt.Errorf("%q is not a ULID: it is above 128 bits", s)
+		return fmt.Errorf("%q is not a ULID: it exceeds 128 bits", s)
 	}
 	for i := range len(s) {
 		switch c := s[i]; {
 		case '0' <= c && c <= '9', 'A' <= c && c <= 'Z' && c != 'I' && c != 'L' && c != 'O' && c != 'U':
 		default:
-			return fmt.Errorf("%q is not a ULID: character %d is not of 0-9 and A-Z without I, L, O and U", s, i+1)
+			return fmt.Errorf("%q is not a ULID: character %d must be 0-9 or A-Z except I, L, O and U", s, i+1)
 		}
 	}
 	return nil
 }
 
-// CheckText says what is wrong with a string that becomes a CloudEvents attribute (type, subject, input id, correlation):
-// CloudEvents allows no control characters and no noncharacters. The codec carries them all the same, so that a record
-// once committed can always travel; this check belongs before the commit.
+// CheckText validates a string that becomes a CloudEvents attribute, such as a type, subject, input ID or correlation ID.
+// CloudEvents forbids control characters and Unicode noncharacters. The codec still accepts them, so that a committed record
+// can always be shipped. Call CheckText before the commit.
 func CheckText(s string) error {
 	if !utf8.ValidString(s) {
 		return fmt.Errorf("%.40q is not UTF-8", s)
@@ -80,8 +81,8 @@ func CheckText(s string) error {
 	return nil
 }
 
-// CheckRoot says what is wrong with the root of all topics: 1 to 1024 bytes of CheckText's characters, no wildcard, no
-// empty level, not starting with $.
+// CheckRoot validates the topic root. A root has 1 to 1024 bytes and passes CheckText. It has no wildcard and no empty level,
+// and does not start with $.
 func CheckRoot(s string) error {
 	if s == "" {
 		return errors.New("is empty")
@@ -98,8 +99,8 @@ func CheckRoot(s string) error {
 	return nil
 }
 
-// checkTopicText holds for every topic that is published to. A broker may cut the connection over any of these, and the
-// record would be poison.
+// checkTopicText performs the checks that every published topic must pass. A broker may close the connection if a topic
+// fails them, which would make the record a poison record.
 func checkTopicText(s string) error {
 	if err := CheckText(s); err != nil {
 		return err

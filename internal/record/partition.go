@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// Partitions is how many parts the runs of a tenant are spread over; consumers scale out by them.
+// Partitions is the number of partitions that a tenant's runs are spread over. Consumers scale out by partition.
 const Partitions = 16
 
-// Partition is the part of a run: FNV-1a 32 over tenant, a zero byte, run; mod 16. It is in every topic of the run, so it
-// can never change.
+// Partition returns the partition of a run: the 32-bit FNV-1a hash of the tenant, a zero byte and the run, modulo 16. The
+// partition appears in the run's topics, so this function must never change.
 func Partition(tenant, run string) int {
 	const offset, prime = 2166136261, 16777619
 	h := uint32(offset)
@@ -28,7 +28,7 @@ func Partition(tenant, run string) int {
 // CheckPartitions validates a selection of partitions. Nil selects all of them; an empty list is an error.
 func CheckPartitions(partitions []int) error {
 	if partitions != nil && len(partitions) == 0 {
-		return errors.New("no partition")
+		return errors.New("no partitions selected")
 	}
 	for _, p := range partitions {
 		if p < 0 || p >= Partitions {
@@ -38,7 +38,7 @@ func CheckPartitions(partitions []int) error {
 	return nil
 }
 
-// ParsePartitions reads a list such as "0-3,7" into ascending numbers without repetition.
+// ParsePartitions parses a list such as "0-3,7" and returns the partitions in ascending order, without duplicates.
 func ParsePartitions(s string) ([]int, error) {
 	var has [Partitions]bool
 	for item := range strings.SplitSeq(s, ",") {
@@ -53,7 +53,7 @@ func ParsePartitions(s string) ([]int, error) {
 			return nil, fmt.Errorf("partitions %.40q: %w", s, err)
 		}
 		if lo > hi {
-			return nil, fmt.Errorf("partitions %.40q: %q goes down", s, item)
+			return nil, fmt.Errorf("partitions %.40q: range %q must be ascending", s, item)
 		}
 		for p := lo; p <= hi; p++ {
 			has[p] = true

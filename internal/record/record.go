@@ -1,6 +1,9 @@
-// Package record is what travels: the records of an outbox, their identity (BranchKey, LSN), their form on the wire as
-// structured CloudEvents 1.0 JSON, and the topics they travel on. It is pure: no I/O, no clock. Data is carried as the
-// bytes that came; the envelope is written around it.
+// Package record defines Postrider's wire formats: the records of an outbox and their identity (BranchKey, LSN), their
+// encoding as structured CloudEvents 1.0 JSON, the control messages, and the MQTT topics. It also decodes inbound MQTT
+// messages into inputs.
+//
+// The package does no I/O and reads no clock. It never re-encodes a record's data: the envelope is written around the
+// original bytes.
 package record
 
 import (
@@ -9,32 +12,33 @@ import (
 	"unicode/utf8"
 )
 
-// Kind is what a record is for.
+// Kind distinguishes events, commands and raw messages.
 type Kind int64
 
+// The kinds of record.
 const (
-	Event   Kind = 1 // a fact on the run's topic; what the fold counts
-	Command Kind = 2 // an input for an agent of another node
-	Message Kind = 3 // raw MQTT for devices and other software; carries no key
+	Event   Kind = 1 // a fact, published on the run's topic and counted by the fold
+	Command Kind = 2 // an input for an agent on another node
+	Message Kind = 3 // a raw MQTT message for devices and other software; published without its key
 )
 
-// BranchKey names one line of history of a run. Branch is a ULID, never reused, in no database.
+// BranchKey identifies a branch, which is one line of a run's history. Branch is a ULID that no database ever reuses.
 type BranchKey struct{ Tenant, Run, Branch string }
 
 // Record is one row of the outbox. Its identity is (Key, LSN).
 type Record struct {
-	Node    string // of the sender
+	Node    string // the sending node
 	Key     BranchKey
-	LSN     int64 // dense and ascending within the branch
+	LSN     int64 // position in the branch; consecutive and ascending
 	PrevLSN int64 // LSN of the previous event of the lineage; 0 only for the run's first event
-	Gen     int64 // 1, 2, … per run: which of the run's branches
-	Epoch   int64 // life of the sender's database
+	Gen     int64 // generation of the branch within its run: 1, 2, …
+	Epoch   int64 // epoch of the sender's database; a restore raises it
 	Step    int64
 
 	Kind    Kind
-	Type    string // of events and commands
+	Type    string // events and commands only
 	Subject string
-	Data    []byte // JSON as it came; for messages the payload
+	Data    []byte // the original JSON bytes, or the payload of a message
 
 	Occurred, Recorded              int64 // microseconds since 1970, UTC
 	Correlation, Causation, Trace   string
@@ -42,21 +46,21 @@ type Record struct {
 	Hops                            int64
 	Topic                           string // messages only
 	Retain                          bool
-	Expires                         int64 // microseconds since 1970; 0: never
+	Expires                         int64 // microseconds since 1970; 0 means never
 }
 
-// Source is the record's CloudEvents source, /<node>/<tenant>/<run>/<branch>. With the LSN as CloudEvents id it is the
-// record's identity.
+// Source returns the record's CloudEvents source, /<node>/<tenant>/<run>/<branch>. The source and the CloudEvents id, which
+// is the LSN, together identify the record.
 func (r *Record) Source() string {
 	return "/" + r.Node + "/" + r.Key.Tenant + "/" + r.Key.Run + "/" + r.Key.Branch
 }
 
-// IsMark says that the record is not the one that was committed at its LSN but stands in its place, because that one is
-// dead or was never delivered.
+// IsMark reports whether r is a mark: a placeholder for the event committed at the same LSN, which was dead-lettered or could
+// not be delivered.
 func (r *Record) IsMark() bool { return r.Kind == Event && r.Type == TypeRecordDead }
 
-// Check says what keeps an event or a command from the wire, naming the attribute. What passes survives
-// AppendCloudEvent and ParseCloudEvent unchanged, but for ToNode.
+// Check returns an error that names the attribute if r is not a valid event or command. A valid record is unchanged by
+// AppendCloudEvent followed by ParseCloudEvent, except for ToNode.
 func (r *Record) Check() error {
 	if r.Kind != Event && r.Kind != Command {
 		return fmt.Errorf("kind %d is neither event nor command", r.Kind)
@@ -74,26 +78,26 @@ func (r *Record) Check() error {
 		us   int64
 	}{{"time", r.Occurred}, {"recordedtime", r.Recorded}, {"expirytime", r.Expires}} {
 		if f.us < minTime || f.us > maxTime {
-			return fmt.Errorf("%s is not in the years 0 to 9999", f.name)
+			return fmt.Errorf("%s must be within the years 0 to 9999", f.name)
 		}
 	}
 	if !utf8.Valid(r.Data) {
 		return errors.New("data is not UTF-8")
 	}
 	if len(r.Data) == 0 || isSpace(r.Data[0]) {
-		return errors.New("data has no value at its first byte")
+		return errors.New("data must start with a JSON value")
 	}
 	end, err := skipValue(r.Data, 0)
 	if err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
 	if end != len(r.Data) {
-		return errors.New("data goes on after its value")
+		return errors.New("data has trailing bytes after the JSON value")
 	}
 	return r.checkFields()
 }
 
-// checkFields is the part of Check that the form of the wire does not already ensure.
+// checkFields performs the part of Check that parsing the envelope does not already guarantee.
 func (r *Record) checkFields() error {
 	if err := CheckName(r.Node); err != nil {
 		return fmt.Errorf("source: node %w", err)
@@ -111,7 +115,7 @@ func (r *Record) checkFields() error {
 	case r.LSN < 1:
 		return fmt.Errorf("id %d is not a positive number", r.LSN)
 	case r.PrevLSN < 0 || r.PrevLSN >= r.LSN:
-		return fmt.Errorf("prevlsn %d is not in 0 to %d, before its own LSN", r.PrevLSN, r.LSN-1)
+		return fmt.Errorf("prevlsn %d must be between 0 and %d, below the record's LSN", r.PrevLSN, r.LSN-1)
 	case r.Gen < 1:
 		return fmt.Errorf("branchgen %d is not a positive number", r.Gen)
 	case r.Epoch < 0:
@@ -123,7 +127,7 @@ func (r *Record) checkFields() error {
 	}
 	if r.Kind != Command {
 		if r.ToAgent != "" || r.ToRun != "" || r.InputID != "" || r.Hops != 0 || r.Expires != 0 {
-			return errors.New("an event has attributes of a command")
+			return errors.New("an event must not have command attributes")
 		}
 		return nil
 	}

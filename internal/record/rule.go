@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// Rule makes inputs of what comes on other people's topics.
+// Rule turns the messages on third-party topics into inputs for an agent.
 type Rule struct {
-	Filter string // of MQTT
+	Filter string // MQTT topic filter
 	Agent  string
-	Run    string // "": as Ingress says; {n} stands for level n of the topic, counted from 0
+	Run    string // run name, in which {n} expands to level n of the topic, counted from 0; if empty, see Ingress
 }
 
 func (r *Rule) check() error {
@@ -24,11 +24,11 @@ func (r *Rule) check() error {
 	}
 	levels := strings.Split(r.Filter, "/")
 	if n := len(levels) - 1; levels[n] == "#" {
-		levels = levels[:n] // it may stand for no level at all
+		levels = levels[:n] // # may match zero levels
 	}
 	for i := range levels {
 		if levels[i] == "+" {
-			levels[i] = "x" // what any name may have
+			levels[i] = "x" // a placeholder that is valid in any name
 		}
 	}
 	run, err := expandTemplate(r.Run, levels)
@@ -41,7 +41,7 @@ func (r *Rule) check() error {
 	return nil
 }
 
-// ParseRule reads FILTER=AGENT[/RUN]. The last = counts: filters may have some.
+// ParseRule parses and validates FILTER=AGENT[/RUN]. It splits at the last =, because a filter may contain that character.
 func ParseRule(s string) (Rule, error) {
 	i := strings.LastIndexByte(s, '=')
 	if i < 0 {
@@ -71,10 +71,10 @@ func expandTemplate(run string, levels []string) (string, error) {
 		number, after, found := strings.Cut(after, "}")
 		n, ok := parseDecimal([]byte(number))
 		if !found || !ok {
-			return "", fmt.Errorf("%.80q: in braces stands the number of a level", run)
+			return "", fmt.Errorf("%.80q: braces must contain the number of a topic level, such as {1}", run)
 		}
 		if n >= int64(len(levels)) {
-			return "", fmt.Errorf("%.80q: every topic of the filter has levels 0 to %d, not {%s}", run, len(levels)-1, number)
+			return "", fmt.Errorf("%.80q: the filter guarantees only levels 0 to %d, not {%s}", run, len(levels)-1, number)
 		}
 		b.WriteString(levels[n])
 		rest = after

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// ReservedPrefix starts the types of the runtime's own events. Agents may not use it.
+// ReservedPrefix is the type prefix of the runtime's own events. Agents may not use it.
 const ReservedPrefix = "postrider."
 
 // The types of the runtime's own events. They never expire and are never dead-lettered.
@@ -22,16 +22,16 @@ const (
 	TypeNodeRestored = "postrider.node.restored"
 )
 
-// BranchOpened is the data of postrider.branch.opened, the first record of every branch that is not its run's first.
+// BranchOpened is the data of postrider.branch.opened, which is the first record of every branch except a run's first.
 type BranchOpened struct {
-	Parent   string `json:"parent"` // the branch that holds the checkpoint forked from
+	Parent   string `json:"parent"` // the branch that holds the checkpoint at which the new branch forks
 	ForkStep int64  `json:"fork_step"`
-	ForkLSN  int64  `json:"fork_lsn"` // the last LSN of the parent that is kept
+	ForkLSN  int64  `json:"fork_lsn"` // the last LSN of the parent that stays in the lineage
 	Reason   string `json:"reason"`   // such as rewind or restore
 }
 
-// AppendData appends the event's data. Equal values give equal bytes, so that the event can be made again from the branch
-// row without a conflict.
+// AppendData appends the event's data to dst as JSON. The encoding is deterministic, so the event can be rebuilt from the
+// branch row without causing a conflict.
 func (o *BranchOpened) AppendData(dst []byte) []byte {
 	dst = appendField(dst, `{"parent":`, o.Parent)
 	dst = appendNumber(dst, `,"fork_step":`, o.ForkStep)
@@ -39,7 +39,7 @@ func (o *BranchOpened) AppendData(dst []byte) []byte {
 	return append(appendField(dst, `,"reason":`, o.Reason), '}')
 }
 
-// ParseBranchOpened reads the data of postrider.branch.opened. More fields may follow.
+// ParseBranchOpened parses and validates the data of postrider.branch.opened. It ignores unknown fields.
 func ParseBranchOpened(data []byte) (BranchOpened, error) {
 	var o BranchOpened
 	if err := json.Unmarshal(data, &o); err != nil {
@@ -56,17 +56,17 @@ func ParseBranchOpened(data []byte) (BranchOpened, error) {
 
 // NodeRestored is the data of postrider.node.restored, which follows branch.opened in every run of a restored database.
 type NodeRestored struct {
-	Epoch       int64 `json:"epoch"`        // that starts with the restore
-	BackupEpoch int64 `json:"backup_epoch"` // of the backup
+	Epoch       int64 `json:"epoch"`        // the epoch that the restore starts
+	BackupEpoch int64 `json:"backup_epoch"` // the epoch of the backup
 }
 
-// AppendData appends the event's data.
+// AppendData appends the event's data to dst as JSON.
 func (n *NodeRestored) AppendData(dst []byte) []byte {
 	dst = appendNumber(dst, `{"epoch":`, n.Epoch)
 	return append(appendNumber(dst, `,"backup_epoch":`, n.BackupEpoch), '}')
 }
 
-// ParseNodeRestored reads the data of postrider.node.restored. More fields may follow.
+// ParseNodeRestored parses and validates the data of postrider.node.restored. It ignores unknown fields.
 func ParseNodeRestored(data []byte) (NodeRestored, error) {
 	var n NodeRestored
 	if err := json.Unmarshal(data, &n); err != nil {
@@ -78,22 +78,23 @@ func ParseNodeRestored(data []byte) (NodeRestored, error) {
 	return n, nil
 }
 
-// Dead is the data of a mark: why the record in whose place it stands is not there.
+// Dead is the data of a mark. It explains why the original event was not delivered.
 type Dead struct {
-	Type       string `json:"type"` // of the record
+	Type       string `json:"type"` // type of the original event
 	Attempts   int64  `json:"attempts"`
 	Reason     string `json:"reason"` // such as poison, or Undelivered
 	FirstError string `json:"first_error"`
 	LastError  string `json:"last_error"`
 }
 
-// Undelivered is the reason of a mark for one fold: the broker takes the record and does not deliver it.
+// Undelivered is the Reason of a mark that is sent to a single fold, because the broker acknowledges the event but does not
+// deliver it to that fold.
 const Undelivered = "acknowledged but not delivered"
 
-// maxMarkText bounds each text of a mark in bytes: a mark must pass where its record, perhaps for its size, did not.
+// maxMarkText limits each string in a mark, in bytes. A mark must be deliverable even if its event was rejected for its size.
 const maxMarkText = 256
 
-// AppendData appends the mark's data. Each text is cut to 256 bytes.
+// AppendData appends the mark's data to dst as JSON. Each string is truncated to 256 bytes.
 func (d *Dead) AppendData(dst []byte) []byte {
 	dst = appendField(dst, `{"type":`, truncateMarkText(d.Type))
 	dst = appendNumber(dst, `,"attempts":`, d.Attempts)
@@ -102,7 +103,7 @@ func (d *Dead) AppendData(dst []byte) []byte {
 	return append(appendField(dst, `,"last_error":`, truncateMarkText(d.LastError)), '}')
 }
 
-// truncateMarkText shortens s to maxMarkText bytes at a character's start.
+// truncateMarkText shortens s to at most maxMarkText bytes without splitting a character.
 func truncateMarkText(s string) string {
 	if len(s) <= maxMarkText {
 		return s
@@ -114,7 +115,7 @@ func truncateMarkText(s string) string {
 	return s[:n]
 }
 
-// ParseDead reads the data of a mark. More fields may follow.
+// ParseDead parses the data of a mark. It ignores unknown fields.
 func ParseDead(data []byte) (Dead, error) {
 	var d Dead
 	if err := json.Unmarshal(data, &d); err != nil {
@@ -123,8 +124,8 @@ func ParseDead(data []byte) (Dead, error) {
 	return d, nil
 }
 
-// Mark makes the mark that stands in the place of event r: with its key, LSN, place in the lineage and times, and nothing
-// that the agent gave. d.Type is filled in.
+// Mark returns the mark for event r. The mark has the same key, LSN, position in the lineage and times. Of the agent's
+// content it keeps only the type, which Mark stores in d.Type.
 func (r *Record) Mark(d Dead) Record {
 	d.Type = r.Type
 	return Record{
@@ -134,5 +135,5 @@ func (r *Record) Mark(d Dead) Record {
 	}
 }
 
-// IsReserved says that only the runtime may give an event this type.
+// IsReserved reports whether an event type is reserved for the runtime.
 func IsReserved(typ string) bool { return strings.HasPrefix(typ, ReservedPrefix) }

@@ -2,14 +2,14 @@ package record
 
 import "time"
 
-// The first and the last microsecond that the wire's time has a form for: the years 0 to 9999.
+// minTime and maxTime are the first and last microsecond that the wire format can represent: the years 0 to 9999.
 var (
 	minTime = time.Date(0, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()
 	maxTime = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro() - 1
 )
 
-// AppendTime appends microseconds since 1970 as RFC 3339 in UTC with six decimals, the one form of times on the wire. A time
-// outside of the years 0 to 9999 has no such form and becomes the first or the last that has one.
+// AppendTime appends us, in microseconds since 1970, as RFC 3339 in UTC with six decimals. All times on the wire use this
+// format. A time outside the years 0 to 9999 is clamped to that range.
 func AppendTime(dst []byte, us int64) []byte {
 	t := time.UnixMicro(min(max(us, minTime), maxTime)).UTC()
 	year, month, day := t.Date()
@@ -34,7 +34,7 @@ func appendDigits(dst []byte, n int64, width int) []byte {
 	return dst
 }
 
-// parseTime reads exactly what AppendTime writes.
+// parseTime parses a time in exactly the format that AppendTime writes.
 func parseTime(b []byte) (int64, bool) {
 	const form = "0000-00-00T00:00:00.000000Z"
 	if len(b) != len(form) {

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// DefaultRoot is the root of all topics where none is given.
+// DefaultRoot is the topic root used when none is configured.
 const DefaultRoot = "postrider"
 
-// Topics names all topics under one root. The zero value stands for DefaultRoot. Arguments are names that CheckName has
-// passed; where a filter takes a tenant, "" means every tenant.
+// Topics builds and parses the MQTT topics under one root. The zero value uses DefaultRoot. Name arguments must have passed
+// CheckName. In the methods that return filters, an empty tenant matches every tenant.
 type Topics struct{ Root string }
 
 func (t Topics) base() string {
@@ -21,43 +21,43 @@ func (t Topics) base() string {
 	return t.Root + "/v1/"
 }
 
-// Events is where all events of a run go, because MQTT keeps order per topic only.
+// Events returns the topic for a run's events. They all share one topic, because MQTT guarantees order only within a topic.
 func (t Topics) Events(tenant, node, run string) string {
 	return t.base() + tenant + "/events/" + strconv.Itoa(Partition(tenant, run)) + "/" + node + "/" + run
 }
 
-// NodeInbox is where other nodes send commands for the agents of node.
+// NodeInbox returns the topic on which other nodes send commands to the agents of node.
 func (t Topics) NodeInbox(tenant, node string) string {
 	return t.base() + tenant + "/nodes/" + node + "/inbox"
 }
 
-// AgentInbox is where anybody sends inputs for a public agent.
+// AgentInbox returns the topic on which any publisher can send inputs to a public agent.
 func (t Topics) AgentInbox(tenant, agent string) string {
 	return t.base() + tenant + "/agents/" + agent + "/inbox"
 }
 
-// NodeState holds the retained birth of node, after its last will the death.
+// NodeState returns the topic that holds the retained birth message or will of node.
 func (t Topics) NodeState(node string) string { return t.base() + "nodes/" + node + "/state" }
 
-// Receipts is where receivers say what became of the commands of sender.
+// Receipts returns the topic on which the node named sender receives the receipts for its commands.
 func (t Topics) Receipts(sender string) string { return t.base() + "nodes/" + sender + "/receipts" }
 
-// Sync is where a fold asks the nodes of a tenant.
+// Sync returns the topic on which folds send sync requests to the nodes of a tenant.
 func (t Topics) Sync(tenant string, part int) string {
 	return t.base() + tenant + "/sync/" + strconv.Itoa(part)
 }
 
-// Heads is where the nodes of a tenant answer a sync.
+// Heads returns the topic on which the nodes of a tenant reply with their heads.
 func (t Topics) Heads(tenant string, part int) string {
 	return t.base() + tenant + "/heads/" + strconv.Itoa(part)
 }
 
-// Resend is where a fold gets what it asked to have sent again of a run.
+// Resend returns the topic on which a node resends a run's events to the fold that requested them.
 func (t Topics) Resend(tenant, fold, node, run string) string {
 	return t.base() + tenant + "/resend/" + fold + "/" + strconv.Itoa(Partition(tenant, run)) + "/" + node + "/" + run
 }
 
-// Of is the topic that a record is published to.
+// Of returns the topic that r is published to.
 func (t Topics) Of(r *Record) string {
 	switch r.Kind {
 	case Command:
@@ -69,37 +69,40 @@ func (t Topics) Of(r *Record) string {
 	}
 }
 
-// EventsFilters subscribes to the events of parts.
+// EventsFilters returns the filters for the events of the given partitions.
 func (t Topics) EventsFilters(tenant string, parts []int) []string {
 	return t.partFilters(tenant, "/events/", "/#", parts)
 }
 
-// HeadsFilters subscribes to the heads of parts.
+// HeadsFilters returns the filters for the heads of the given partitions.
 func (t Topics) HeadsFilters(tenant string, parts []int) []string {
 	return t.partFilters(tenant, "/heads/", "", parts)
 }
 
-// ResendFilters subscribes to what is sent again to fold of parts. They do not end in #: nats-server takes 63 filters of a
-// session at QoS 1 and counts such a one twice, which with the events of all parts makes 64. make test-nats.
+// ResendFilters returns the filters for a fold's resend topics in the given partitions.
+//
+// The filters end in /+/+ instead of /#. nats-server allows 63 QoS 1 filters per session and counts a filter that ends in #
+// twice. With the events filters of all partitions, # here would bring the total to 64. "make test-nats" covers this.
 func (t Topics) ResendFilters(tenant, fold string, parts []int) []string {
 	return t.partFilters(tenant, "/resend/"+fold+"/", "/+/+", parts)
 }
 
-// SyncFilter subscribes to what folds ask of a tenant's nodes.
+// SyncFilter returns the filter for the sync requests sent to a tenant's nodes.
 func (t Topics) SyncFilter(tenant string) string { return t.base() + orAny(tenant) + "/sync/+" }
 
-// NodeInboxFilter subscribes to the commands for node.
+// NodeInboxFilter returns the filter for the commands sent to node.
 func (t Topics) NodeInboxFilter(tenant, node string) string { return t.NodeInbox(orAny(tenant), node) }
 
-// AgentInboxFilter subscribes to the inputs for a public agent.
+// AgentInboxFilter returns the filter for the inputs sent to a public agent.
 func (t Topics) AgentInboxFilter(tenant, agent string) string {
 	return t.AgentInbox(orAny(tenant), agent)
 }
 
-// NodeStateFilter subscribes to the births and deaths of all nodes.
+// NodeStateFilter returns the filter for the birth messages and wills of all nodes.
 func (t Topics) NodeStateFilter() string { return t.NodeState("+") }
 
-// partFilters gives one filter a part: a subscription that takes in more than it needs would break the scaling out.
+// partFilters returns one filter per partition. A wider filter would deliver other consumers' partitions too, which would
+// defeat scaling out.
 func (t Topics) partFilters(tenant, before, after string, parts []int) []string {
 	filters := make([]string, 0, len(parts))
 	for _, p := range parts {
@@ -115,8 +118,8 @@ func orAny(tenant string) string {
 	return tenant
 }
 
-// CheckTopic says what is wrong with the topic of a raw message: UTF-8 without control characters and noncharacters, no
-// wildcard, 1 to 65535 bytes, not starting with $, and not the root nor under it.
+// CheckTopic validates the topic of a raw message. The topic must be 1 to 65535 bytes of UTF-8 without control characters,
+// noncharacters or wildcards. It must not start with $, and must not be the root or a topic under the root.
 func (t Topics) CheckTopic(s string) error {
 	if s == "" {
 		return errors.New("is empty")
@@ -129,12 +132,12 @@ func (t Topics) CheckTopic(s string) error {
 	}
 	root := strings.TrimSuffix(t.base(), "/v1/")
 	if rest, ok := strings.CutPrefix(s, root); ok && (rest == "" || rest[0] == '/') {
-		return fmt.Errorf("%.40q is under %s, which is Postrider's own", s, root)
+		return fmt.Errorf("%.40q is under %s, which is reserved for Postrider", s, root)
 	}
 	return nil
 }
 
-// TopicKind is what a topic is for.
+// TopicKind identifies the purpose of a topic.
 type TopicKind int
 
 // The kinds of topic under a root.
@@ -149,21 +152,21 @@ const (
 	ResendTopic
 )
 
-// Topic is a topic taken apart. Fields that its kind has not are zero.
+// Topic is a parsed topic. Fields that do not apply to its Kind are zero.
 type Topic struct {
 	Kind                           TopicKind
 	Tenant, Node, Run, Agent, Fold string
 	Part                           int
 }
 
-// Parse takes apart a topic that a message came on. It refuses names that CheckName refuses and a part that is not the
-// run's own, so that nothing reaches a consumer of the wrong partition.
+// Parse parses the topic of a received message. It rejects invalid names. It also rejects a partition that does not match the
+// run, so that a consumer never accepts a run from another partition.
 func (t Topics) Parse(s string) (Topic, error) {
 	rest, ok := strings.CutPrefix(s, t.base())
 	if !ok {
 		return Topic{}, fmt.Errorf("topic %.80q is not under %s", s, t.base())
 	}
-	// One more than the longest, so that a longer topic matches nothing.
+	// The buffer holds one level more than the longest valid topic, so that a longer topic matches no case below.
 	var buf [7]string
 	l := buf[:0]
 	for more := true; more && len(l) < cap(l); {
@@ -175,7 +178,7 @@ func (t Topics) Parse(s string) (Topic, error) {
 	var p Topic
 	var part string
 	switch {
-	// First, and safe for a tenant named nodes: a part is a number, never state or receipts.
+	// These two cases come first. They are safe for a tenant named "nodes", because a partition is never "state" or "receipts".
 	case len(l) == 3 && l[0] == "nodes" && l[2] == "state":
 		p = Topic{Kind: NodeStateTopic, Node: l[1]}
 	case len(l) == 3 && l[0] == "nodes" && l[2] == "receipts":
@@ -193,7 +196,7 @@ func (t Topics) Parse(s string) (Topic, error) {
 	case len(l) == 6 && l[1] == "resend":
 		p, part = Topic{Kind: ResendTopic, Tenant: l[0], Fold: l[2], Node: l[4], Run: l[5]}, l[3]
 	default:
-		return Topic{}, fmt.Errorf("topic %.80q is none of Postrider's", s)
+		return Topic{}, fmt.Errorf("topic %.80q is not a Postrider topic", s)
 	}
 	if err := p.check(part); err != nil {
 		return Topic{}, fmt.Errorf("topic %.80q: %w", s, err)
@@ -226,7 +229,7 @@ func (p *Topic) check(part string) error {
 	}
 	if hasPartition {
 		if n, err := parsePartition(part); err != nil || strconv.Itoa(n) != part {
-			return fmt.Errorf("part %.20q is not in 0-%d", part, Partitions-1)
+			return fmt.Errorf("partition %.20q is not in 0-%d", part, Partitions-1)
 		}
 	}
 	if hasRun {
@@ -234,14 +237,14 @@ func (p *Topic) check(part string) error {
 			return fmt.Errorf("run %w", err)
 		}
 		if own := strconv.Itoa(Partition(p.Tenant, p.Run)); part != own {
-			return fmt.Errorf("part %.20q is not the run's own, %s", part, own)
+			return fmt.Errorf("partition %.20q does not match the run's partition %s", part, own)
 		}
 	}
 	return nil
 }
 
-// Carries says why r may not have come on topic p: brokers grant rights by topic, so what a record says of itself must
-// agree with where it came.
+// Carries returns an error if r does not belong on topic p. Brokers grant permissions by topic, so the identity that a record
+// claims must match the topic it arrived on.
 func (p *Topic) Carries(r *Record) error {
 	ok := r.Key.Tenant == p.Tenant
 	switch p.Kind {
@@ -253,7 +256,7 @@ func (p *Topic) Carries(r *Record) error {
 		ok = false
 	}
 	if !ok {
-		return fmt.Errorf("%s LSN %d does not belong on the topic it came on, of tenant %q node %q run %q",
+		return fmt.Errorf("%s LSN %d does not belong on this topic (tenant %q, node %q, run %q)",
 			r.Source(), r.LSN, p.Tenant, p.Node, p.Run)
 	}
 	return nil

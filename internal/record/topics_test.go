@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A part is in the topics of every run there is, and in what consumers subscribe to: these numbers can never change.
+// These values must never change, because partitions appear in the topics of existing runs and in consumers' subscriptions.
 func TestPartitionsAreFixed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -104,16 +104,16 @@ func TestParseTopicRefuses(t *testing.T) {
 		"":                                     "is not under postrider/v1/",
 		"postrider/v2/acme/events/4/n/a":       "is not under",
 		"other/v1/acme/events/4/n/a":           "is not under",
-		"postrider/v1/":                        "is none of Postrider's",
-		"postrider/v1/acme":                    "is none of Postrider's",
-		"postrider/v1/acme/events/4/n":         "is none of Postrider's",
-		"postrider/v1/acme/events/4/n/a/b":     "is none of Postrider's",
-		"postrider/v1/acme/resend/f/4/n/a/b":   "is none of Postrider's",
-		"postrider/v1/acme/resend/f/4/n/a/b/c": "is none of Postrider's",
-		"postrider/v1/acme/event/4/n/a":        "is none of Postrider's",
-		"postrider/v1/acme/events/5/n/a":       "part \"5\" is not the run's own, 4",
-		"postrider/v1/acme/events/04/n/a":      "part \"04\" is not the run's own, 4",
-		"postrider/v1/acme/resend/f/5/n/a":     "part \"5\" is not the run's own, 4",
+		"postrider/v1/":                        "is not a Postrider topic",
+		"postrider/v1/acme":                    "is not a Postrider topic",
+		"postrider/v1/acme/events/4/n":         "is not a Postrider topic",
+		"postrider/v1/acme/events/4/n/a/b":     "is not a Postrider topic",
+		"postrider/v1/acme/resend/f/4/n/a/b":   "is not a Postrider topic",
+		"postrider/v1/acme/resend/f/4/n/a/b/c": "is not a Postrider topic",
+		"postrider/v1/acme/event/4/n/a":        "is not a Postrider topic",
+		"postrider/v1/acme/events/5/n/a":       "partition \"5\" does not match the run's partition 4",
+		"postrider/v1/acme/events/04/n/a":      "partition \"04\" does not match the run's partition 4",
+		"postrider/v1/acme/resend/f/5/n/a":     "partition \"5\" does not match the run's partition 4",
 		"postrider/v1//events/4/n/a":           "tenant is empty",
 		"postrider/v1/acme/events/4//a":        "node is empty",
 		"postrider/v1/acme/events/4/n/":        "run is empty",
@@ -122,9 +122,9 @@ func TestParseTopicRefuses(t *testing.T) {
 		"postrider/v1/acme/agents/a b/inbox":   "agent \"a b\"",
 		"postrider/v1/acme/nodes/~node/inbox":  "node \"~node\"",
 		"postrider/v1/nodes/~node/state":       "node \"~node\"",
-		"postrider/v1/acme/sync/16":            "part \"16\" is not in 0-15",
-		"postrider/v1/acme/heads/03":           "part \"03\" is not in 0-15",
-		"postrider/v1/acme/heads/-1":           "part \"-1\" is not in 0-15",
+		"postrider/v1/acme/sync/16":            "partition \"16\" is not in 0-15",
+		"postrider/v1/acme/heads/03":           "partition \"03\" is not in 0-15",
+		"postrider/v1/acme/heads/-1":           "partition \"-1\" is not in 0-15",
 	} {
 		got, err := Topics{}.Parse(topic)
 		if err == nil || !strings.Contains(err.Error(), want) || got != (Topic{}) {
@@ -176,7 +176,7 @@ func TestParsePartitions(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "a number is missing", "1,,2": "a number is missing", "-3": "a number is missing", "3-": "a number is missing",
 		"16": "16 is not in 0-15", "0-99999999999999999999": "is not in 0-15", "a": `"a" is not a number`, "+1": `"+1" is not a number`,
-		"5-3": `"5-3" goes down`, "1-2-3": `"2-3" is not a number`,
+		"5-3": `range "5-3" must be ascending`, "1-2-3": `"2-3" is not a number`,
 	} {
 		if got, err := ParsePartitions(in); err == nil || !strings.Contains(err.Error(), want) || got != nil {
 			t.Errorf("%q: %v, error %v, want %s", in, got, err, want)
@@ -191,7 +191,7 @@ func TestChecks(t *testing.T) {
 		what  string
 		check func(string) error
 		in    string
-		want  string // "": passes
+		want  string // empty if the value is valid
 	}{
 		{"name", CheckName, "A-z_0", ""},
 		{"name", CheckName, strings.Repeat("a", 64), ""},
@@ -203,7 +203,7 @@ func TestChecks(t *testing.T) {
 		{"run", CheckRun, "~nodes", "other than"},
 		{"branch", CheckBranch, ulid1, ""},
 		{"branch", CheckBranch, "7ZZZZZZZZZZZZZZZZZZZZZZZZZ", ""},
-		{"branch", CheckBranch, "80000000000000000000000000", "above 128 bits"},
+		{"branch", CheckBranch, "80000000000000000000000000", "exceeds 128 bits"},
 		{"branch", CheckBranch, "0000000000000000000000000U", "character 26"},
 		{"branch", CheckBranch, "0I000000000000000000000000", "character 2 "},
 		{"branch", CheckBranch, "00L00000000000000000000000", "character 3 "},
@@ -233,9 +233,9 @@ func TestChecks(t *testing.T) {
 		{"topic", topic, strings.Repeat("a", 65535), ""},
 		{"topic", topic, strings.Repeat("a", 65536), "longer"},
 		{"topic", topic, "", "empty"},
-		{"topic", topic, "site/a", "Postrider's own"},
-		{"topic", topic, "site/a/", "Postrider's own"},
-		{"topic", topic, "site/a/x", "Postrider's own"},
+		{"topic", topic, "site/a", "reserved for Postrider"},
+		{"topic", topic, "site/a/", "reserved for Postrider"},
+		{"topic", topic, "site/a/x", "reserved for Postrider"},
 		{"topic", topic, "$SYS/x", "starts with $"},
 		{"topic", topic, "a/+", "wildcard"},
 		{"topic", topic, "a#", "wildcard"},
@@ -248,7 +248,7 @@ func TestChecks(t *testing.T) {
 		{"topic", topic, "a\U0001ffff", "U+1FFFF"},
 		{"topic", topic, "a\ufdd0", "U+FDD0"},
 		{"topic", topic, "a\xff", "not UTF-8"},
-		{"zero topic", Topics{}.CheckTopic, "postrider", "Postrider's own"},
+		{"zero topic", Topics{}.CheckTopic, "postrider", "reserved for Postrider"},
 	} {
 		err := c.check(c.in)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -260,7 +260,7 @@ func TestChecks(t *testing.T) {
 	}
 }
 
-// The longest topic of the longest root fits MQTT's two length bytes.
+// The longest topic under the longest root fits in MQTT's two-byte length prefix.
 func TestEveryTopicFits(t *testing.T) {
 	t.Parallel()
 	n := strings.Repeat("n", 64)
