@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Takes events from a broker until it is ended. Needs paho-mqtt 1.6 or 2: apt-get install python3-paho-mqtt
+"""Stores events from a broker until it is stopped. Requires paho-mqtt 1.6 or 2: apt-get install python3-paho-mqtt
 
-    consumer.py DB CLIENT_ID HOST:PORT [FILTER ...]      all events, or those of the filters
+    consumer.py DB CLIENT_ID HOST:PORT [FILTER ...]      subscribes to the given topic filters, by default to all events
 """
 import sys
 import paho.mqtt.client as mqtt
@@ -21,10 +21,10 @@ def subscribed(client, userdata, mid, codes, *_):
 
 path, client_id, address, *filters = sys.argv[1:] if len(sys.argv) > 3 else sys.exit(__doc__)
 db, (host, _, port) = connect(path), address.rpartition(":")
-api = [mqtt.CallbackAPIVersion.VERSION2] if hasattr(mqtt, "CallbackAPIVersion") else []  # what 2 asks for
-client = mqtt.Client(*api, client_id=client_id, clean_session=False)  # the broker keeps what comes while we are away
+api = [mqtt.CallbackAPIVersion.VERSION2] if hasattr(mqtt, "CallbackAPIVersion") else []  # required by paho 2
+client = mqtt.Client(*api, client_id=client_id, clean_session=False)  # the broker queues events while we are offline
 client.on_connect, client.on_subscribe = connected, subscribed
-# paho sends the PUBACK when on_message has returned. When it raises, paho sends none, and loop_forever raises too.
+# paho sends the PUBACK after on_message returns. If on_message raises, no PUBACK is sent and loop_forever raises too.
 client.on_message = lambda client, userdata, message: fold(db, message.topic, message.payload)
 client.connect_async(host, int(port))
 client.loop_forever(retry_first_connection=True)

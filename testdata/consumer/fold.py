@@ -1,19 +1,19 @@
 #!/usr/bin/env python3
-"""The fold rule of fold/README.md: keeps every event of Postrider's nodes once, in SQLite, and derives the rest.
+"""Implements the fold rule in docs/consuming.md: stores each Postrider event once in SQLite and derives each run's history.
 
-    fold.py DB /NODE/TENANT/RUN      shows a run from the database of consumer.py, as `postrider fold show RUN -o json` does
+    fold.py DB /NODE/TENANT/RUN      prints a run from consumer.py's database, like `postrider fold show RUN -o json`
 """
 import hashlib, json, re, sqlite3, sys
 from datetime import datetime, timedelta
 
 SCHEMA = """PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
--- Each content that came, once. The key is (source, lsn): of two rows under one key one is a mark, or it is a conflict.
+-- Every distinct version of an event. Two rows with the same key (source, lsn) are a conflict, unless one is a mark.
 CREATE TABLE IF NOT EXISTS record (source TEXT, lsn INTEGER, mark INTEGER, hash TEXT, prevlsn INTEGER, epoch INTEGER,
   gen INTEGER, type TEXT, data TEXT, PRIMARY KEY (source, lsn, mark, hash, prevlsn));
--- What counts, one row a key: a record before a mark, then the smaller hash.
+-- The version that counts for each key: a real event in preference to a mark, then the smaller hash.
 CREATE VIEW IF NOT EXISTS event AS SELECT * FROM (
   SELECT *, row_number() OVER (PARTITION BY source, lsn ORDER BY mark, hash, prevlsn) AS place FROM record) WHERE place = 1;
--- What is no event. It is acknowledged like the rest, since the next delivery would be no better.
+-- Malformed messages. They are acknowledged like the others, because a redelivery would fail in the same way.
 CREATE TABLE IF NOT EXISTS odd (topic TEXT, payload BLOB, PRIMARY KEY (topic, payload))"""
 SPACE, VALUE = re.compile(r"[ \t\r\n]*").match, json.JSONDecoder(parse_int=str, parse_float=str).raw_decode
 
@@ -25,8 +25,8 @@ def connect(path):
 
 
 def attributes(text):
-    """The envelope, with data as it is written: json.loads and json.dumps would make 1.0 of 1.00."""
-    json.loads(text, parse_int=str, parse_float=str)  # raises unless all of it is JSON
+    """Parses the envelope but keeps data as raw text, because json.loads and json.dumps would turn 1.00 into 1.0."""
+    json.loads(text, parse_int=str, parse_float=str)  # raises unless the whole text is valid JSON
     found, at = {}, SPACE(text, 0).end()
     while text[at] != "}":
         name, at = VALUE(text, SPACE(text, at + 1).end())
@@ -37,7 +37,7 @@ def attributes(text):
 
 
 def fold(db, topic, payload):
-    """Stores one message, once. When this returns it is on the disk; when this raises, it is not."""
+    """Stores one message unless it is a duplicate. It is on disk when this returns; if this raises, do not acknowledge it."""
     try:
         e, (tenant, kind, _, node, run) = attributes(payload.decode()), topic.split("/")[-5:]
         lsn, prevlsn, epoch, gen = (int(e[name]) for name in ("id", "prevlsn", "nodeepoch", "branchgen"))
@@ -51,7 +51,7 @@ def fold(db, topic, payload):
         row = e["source"], lsn, e["type"] == "postrider.record.dead", hashed, prevlsn, epoch, gen, e["type"], e["data"]
         with db:  # one transaction
             new = db.execute("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", row).rowcount
-    except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:  # none of SQLite's
+    except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:  # not sqlite3.Error
         with db:
             db.execute("INSERT INTO odd VALUES (?, ?) ON CONFLICT DO NOTHING", (topic, payload))
         return print(f"set aside: {topic}: {why!r}", file=sys.stderr)
@@ -61,7 +61,7 @@ def fold(db, topic, payload):
 
 
 def lineage(db, run):
-    """The live branch, "" if there is none, and (source, lsn, type, data) of its events up to the first gap."""
+    """Returns the live branch ("" if there is none) and (source, lsn, type, data) for each event up to the first gap."""
     def select(columns, where, *values):
         return db.execute(f"SELECT {columns} FROM {where}", values).fetchall()
 
@@ -69,14 +69,14 @@ def lineage(db, run):
     (newest,), = select("max(epoch)", "record WHERE source GLOB ?", node)
     branches = {source: rest for source, *rest in
                 select("source, max(epoch), max(gen), min(lsn)", "record WHERE source GLOB ? GROUP BY source", all_of_it)}
-    # Of several openings of a branch the smallest (lsn, hash) counts: it comes last.
+    # If a branch has several branch.opened events, the smallest (lsn, hash) wins. It sorts last and overwrites the others.
     opened = {source: json.loads(data) for source, data in select(
         "source, data", "record WHERE source GLOB ? AND type = 'postrider.branch.opened' ORDER BY lsn DESC, hash DESC", all_of_it)}
     known = [(epoch, gen, source) for source, (epoch, gen, first) in branches.items() if first == 1 or source in opened]
-    known = [branch for branch in known if branch[0] == newest]  # a restore abandons what it does not go on with
+    known = [branch for branch in known if branch[0] == newest]  # after a restore, only the new epoch's branches can be live
     live = source = max(known)[2] if known else ""
 
-    pieces, end = [], 1 << 62  # the part (start, end] of each branch, the root's first
+    pieces, end = [], 1 << 62  # the LSN range (start, end] of each branch in the lineage, root first
     while source:
         fork = opened.get(source, {"fork_lsn": 0})
         pieces.insert(0, (source, fork["fork_lsn"], end))
@@ -88,14 +88,14 @@ def lineage(db, run):
         for lsn, prevlsn, kind, data in select(
                 "lsn, prevlsn, type, data", "event WHERE source = ? AND lsn > ? AND lsn <= ? ORDER BY lsn", *piece):
             if prevlsn != last:
-                return live, shown  # a gap: what follows it waits
+                return live, shown  # a gap: later events are parked
             shown.append((piece[0], lsn, kind, data))
             last = lsn
     return live, shown
 
 
 def show(db, run):
-    """One line of JSON, with the data of each event as it came."""
+    """Returns the run as one line of JSON, with the data of each event copied byte for byte."""
     def text(s: str) -> str:
         return json.dumps(s, ensure_ascii=False)
 
