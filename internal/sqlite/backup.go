@@ -16,42 +16,46 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// ErrExists: there is a file of that name, and it stays as it is.
-var ErrExists = errors.New("the file exists")
+// ErrExists means that the backup's destination already exists. The existing file is not modified.
+var ErrExists = errors.New("file already exists")
 
-// ErrSideFile: a file of that name would be taken for a part of the database beside it.
-var ErrSideFile = errors.New("the name belongs to a database")
+// ErrSideFile means that a file name is reserved for one of an existing database's side files, such as its WAL.
+var ErrSideFile = errors.New("reserved file name")
 
 // checkNotSideFile fails with ErrSideFile if path is an existing file's name plus a suffix that SQLite or Postrider uses.
 func checkNotSideFile(path string) error {
 	for _, suffix := range []string{"-wal", "-shm", "-journal", ".epoch", ".node", ".relay", ".fold", workDirSuffix} {
 		if db, ok := strings.CutSuffix(path, suffix); ok {
 			if fi, err := os.Stat(db); err == nil && fi.Mode().IsRegular() {
-				return fmt.Errorf("%w: %s would be taken for a part of %s", ErrSideFile, path, db)
+				return fmt.Errorf("%w: %s would be mistaken for a file that belongs to the database %s", ErrSideFile, path, db)
 			}
 		}
 	}
 	return nil
 }
 
-// BackupInfo is what a backup of a node's database holds.
+// BackupInfo describes a backup of a node's database.
 type BackupInfo struct {
 	Node      string `json:"node"`
 	Epoch     int64  `json:"epoch"`
-	CommitSeq int64  `json:"commit_seq"` // meta.commit_seq: transactions so far
+	CommitSeq int64  `json:"commit_seq"` // meta.commit_seq: the number of transactions committed before the backup
 	Bytes     int64  `json:"bytes"`
 }
 
 // fileOps are the operations that publish a backup. TestBackupIsOnDiskBeforeItsName replaces them.
 type fileOps struct {
-	sync func(path string) error // of a file, or of the names in a folder
+	sync func(path string) error // fsyncs a file or a directory
 	link func(from, to string) error
 }
 
-// Backup copies the node's database at path, as it is at one moment, to the new file to, while others write to it; the WAL
-// grows by what they write meanwhile. The file gets its name when all of it is checked and on the disk: it is whole or not
-// there. It needs nothing beside it, and can be read where nothing can be written. progress, if there is one, is told now
-// and then how many bytes of about how many there are. ErrExists, ErrSideFile, and the errors of Open.
+// Backup writes a consistent snapshot of the node database at path to the new file named by to. Other processes may write
+// to the database during the backup; the WAL grows by the amount that they write.
+//
+// The backup gets its final name only after it has been fsynced and verified, so it is either complete or absent. It is a
+// single self-contained file that can be read from read-only media.
+//
+// If progress is not nil, Backup calls it every second with the number of bytes written and the estimated total.
+// Backup can fail with ErrExists, ErrSideFile, ErrFull or any error of a read-only Open.
 func Backup(ctx context.Context, path, to string, progress func(done, total int64)) (BackupInfo, error) {
 	return backup(ctx, path, to, progress, fileOps{syncFile, os.Link})
 }
@@ -79,7 +83,7 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	}
 	defer f.Close()
 	part := f.Name()
-	defer func() { _ = os.Remove(part) }() // it has its name by then, if all went well
+	defer func() { _ = os.Remove(part) }() // on success, the file has its final name by then
 	stop := s.reportProgress(ctx, part, progress)
 	err = copyDatabase(ctx, s.path, part)
 	stop()
@@ -92,7 +96,7 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	if err == nil {
 		err = publishFile(part, to, d)
 	}
-	if errors.Is(err, fs.ErrExist) { // somebody was faster
+	if errors.Is(err, fs.ErrExist) { // another process created the destination in the meantime
 		return BackupInfo{}, fmt.Errorf("%w: %s", ErrExists, to)
 	}
 	if err == nil {
@@ -106,8 +110,8 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	return c, nil
 }
 
-// createPartialFile creates the hidden file, mode 0600, that will become the backup name in dir. The file is locked while
-// it is open. Unlocked partial files were left by a killed process, and are removed.
+// createPartialFile creates a hidden file with mode 0600 in dir, to which the backup called name is written. The file is
+// locked while it is open. Unlocked partial files for the same name were left by a killed process, and are removed.
 func createPartialFile(dir, name string) (*os.File, error) {
 	const suffix = ".partial"
 	list, err := os.ReadDir(dir)
@@ -132,11 +136,11 @@ func createPartialFile(dir, name string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // not everywhere; only who looks for leftovers asks
+	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // may be unsupported; only the cleanup above checks it
 	return f, nil
 }
 
-// publishFile gives part the name to, unless that name exists.
+// publishFile makes the file part available under its final name. It never replaces an existing file.
 func publishFile(part, to string, d fileOps) error {
 	err := d.link(part, to)
 	if err == nil || errors.Is(err, fs.ErrExist) {
@@ -145,7 +149,7 @@ func publishFile(part, to string, d fileOps) error {
 	if _, exists := os.Lstat(to); !errors.Is(exists, fs.ErrNotExist) {
 		return err
 	}
-	return os.Rename(part, to) // a file system without links, such as a stick's
+	return os.Rename(part, to) // the file system has no hard links, as on many USB drives
 }
 
 // reportProgress passes the size of part to progress every second until stop is called.
@@ -172,8 +176,8 @@ func (s *Store) reportProgress(ctx context.Context, part string, progress func(d
 	return func() { cancel(); <-done }
 }
 
-// copyDatabase writes what a database holds at one moment to a file that is new or empty. The copy is no WAL database:
-// opening that would need files beside it.
+// copyDatabase writes a consistent snapshot of a database to a new or empty file. The copy is not in WAL mode, because
+// opening a WAL-mode database requires creating files next to it.
 func copyDatabase(ctx context.Context, from, to string) error {
 	db := openPool(dsn(from, "ro", "&_busy_timeout=5000"), 1)
 	defer db.Close()
@@ -200,7 +204,7 @@ func verifyCopy(ctx context.Context, path string, schema Schema) (BackupInfo, er
 		return BackupInfo{}, err
 	}
 	if result != "ok" {
-		return BackupInfo{}, fmt.Errorf("%w: damaged: %s", ErrForeign, result)
+		return BackupInfo{}, fmt.Errorf("%w: integrity check failed: %s", ErrForeign, result)
 	}
 	var c BackupInfo
 	err = db.QueryRowContext(ctx, `SELECT node, epoch, commit_seq, (SELECT page_size FROM pragma_page_size) * (SELECT page_count FROM pragma_page_count)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// otherFiles lists a folder, without the files that a database has beside it.
+// otherFiles lists a directory, excluding the test database and its side files.
 func otherFiles(t *testing.T, dir string) (list []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -32,11 +32,11 @@ func mustOpenNode(t *testing.T, path string) *Store {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = s.Close() }) // again, perhaps
+	t.Cleanup(func() { _ = s.Close() }) // the test may already have closed it
 	return s
 }
 
-// writeAudit writes that something was done, as an example of a commit.
+// writeAudit commits an audit row, as a sample write.
 func writeAudit(t *testing.T, s *Store, action string) {
 	t.Helper()
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
@@ -48,7 +48,7 @@ func writeAudit(t *testing.T, s *Store, action string) {
 	}
 }
 
-// actions lists what was done, as a database that nobody has open tells it.
+// actions returns the audit actions in a database that no process has open.
 func actions(t *testing.T, path string) string {
 	t.Helper()
 	db := openPool(dsn(path, "ro", "&immutable=1"), 1)
@@ -60,11 +60,12 @@ func actions(t *testing.T, path string) string {
 	return list
 }
 
-// A file with the name of the backup is all of it, on the disk: its content is synced before the name is given, and the name after.
+// A file with the backup's name is always complete and durable: the contents are fsynced before the file gets that name,
+// and the directory is fsynced afterwards.
 func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
-	writeAudit(t, mustOpenNode(t, path), "a") // and the node goes on
+	writeAudit(t, mustOpenNode(t, path), "a") // the database stays open
 	dir := t.TempDir()
 	to := filepath.Join(dir, "b")
 	var done []string
@@ -115,11 +116,11 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 	if _, err := Backup(t.Context(), path, to, nil); !errors.Is(err, ErrExists) {
 		t.Errorf("a second one of that name: %v", err)
 	}
-	d.link = func(from, to string) error { return os.Link(from, filepath.Join(dir, "b")) } // somebody was faster
+	d.link = func(from, to string) error { return os.Link(from, filepath.Join(dir, "b")) } // another process created the file first
 	if _, err := backup(t.Context(), path, filepath.Join(dir, "c"), nil, d); !errors.Is(err, ErrExists) {
 		t.Errorf("the name is taken meanwhile: %v", err)
 	}
-	failAt = "link" // as where there are no links
+	failAt = "link" // simulate a file system without hard links
 	d.link = func(string, string) error { return errors.ErrUnsupported }
 	if _, err := backup(t.Context(), path, filepath.Join(dir, "d"), nil, d); err != nil || actions(t, filepath.Join(dir, "d")) != "a" {
 		t.Errorf("without links: %v", err)
@@ -132,7 +133,7 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 	}
 }
 
-// Each transaction writes two rows; no copy has one without the other, and none lacks what was there when it began.
+// Each transaction writes two rows. Every backup has both rows or neither, and has all rows committed before it started.
 func TestBackupIsOneMomentOfABusyNode(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
@@ -195,7 +196,7 @@ func TestBackupThatIsInterruptedLeavesNothing(t *testing.T) {
 	if left := otherFiles(t, dir); left != nil {
 		t.Errorf("left behind: %q", left)
 	}
-	// What killed processes left goes with the next backup of that name; one that is at work is left alone.
+	// The next backup with the same name removes partial files left by killed processes, but not those of a running backup.
 	busy, err := createPartialFile(dir, "b")
 	if err != nil {
 		t.Fatal(err)

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// BenchmarkWrite commits units of the size of a step (1 KiB of state replaced, a checkpoint of it, two records of 300 B,
-// one of 1,000 branches), one at a time and from 64 submitters. The two are compared in one run, and a unit's own cost
-// without the disk is their lower bound.
+// BenchmarkWrite commits units the size of a step: each replaces 1 KiB of state, and writes a checkpoint and two 300-byte
+// records on one of 1,000 branches. It compares one submitter with 64 concurrent submitters in the same run. The cost of a
+// unit without disk I/O is the lower bound for both.
 func BenchmarkWrite(b *testing.B) {
 	for _, c := range []struct {
 		name       string

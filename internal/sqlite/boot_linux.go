@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootID names this boot of the machine; "" when it cannot be known.
+// bootID returns the ID of the machine's current boot, or "" if it is unavailable.
 func bootID() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -17,5 +17,5 @@ func bootID() string {
 	return strings.TrimSpace(string(b))
 }
 
-// uptime is how long this boot has lasted, time asleep included.
+// uptime returns the time since boot, including time spent suspended.
 func uptime() time.Duration { return gettime(unix.CLOCK_BOOTTIME) }

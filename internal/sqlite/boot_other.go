@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootID names this boot of the machine, as macOS does; "" when it cannot be known.
+// bootID returns the ID of the machine's current boot on macOS, or "" if it is unavailable.
 func bootID() string {
 	id, err := unix.Sysctl("kern.bootsessionuuid")
 	if err != nil {
@@ -17,5 +17,5 @@ func bootID() string {
 	return id
 }
 
-// uptime is how long this boot has lasted, on macOS with the time asleep.
+// uptime returns the time since boot. On macOS it includes time spent suspended.
 func uptime() time.Duration { return gettime(unix.CLOCK_MONOTONIC) }

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Clocks are what a store takes its times from. Zero fields stand for the machine's own clocks; tests have others.
+// Clocks holds a store's time sources. Zero fields default to the system's clocks and boot ID; tests set their own.
 type Clocks struct {
-	Wall   func() time.Time     // may be set to anything at any time
-	Uptime func() time.Duration // how long this boot of the machine has lasted, time asleep included; never goes back
-	Boot   string               // names the boot that Uptime belongs to
+	Wall   func() time.Time     // wall clock, which may jump in either direction at any time
+	Uptime func() time.Duration // time since boot, including time spent suspended; never decreases
+	Boot   string               // ID of the boot that Uptime is measured from
 }
 
 func (c Clocks) withDefaults() Clocks {
@@ -27,14 +27,14 @@ func (c Clocks) withDefaults() Clocks {
 	if c.Boot == "" {
 		c.Boot = bootID()
 	}
-	if c.Boot == "" { // unknown: then a process knows of no other's uptime
+	if c.Boot == "" { // without a boot ID, uptimes from different processes cannot be compared
 		c.Boot = "process " + rand.Text()
 	}
 	return c
 }
 
-// read reads both clocks, in microseconds, as of one moment: if the process stood still between the two, it would seem
-// that the wall clock was set.
+// read returns the wall clock and the uptime at the same instant, in microseconds. It retries if the process was paused
+// between the two readings, because the pause would look like a wall clock adjustment.
 func (c Clocks) read() (wall, up int64) {
 	for range 10 {
 		before := c.Uptime()
@@ -51,28 +51,28 @@ func (c Clocks) read() (wall, up int64) {
 func gettime(clock int32) time.Duration {
 	var t unix.Timespec
 	if unix.ClockGettime(clock, &t) != nil {
-		return 0 // no such clock: then time passes by the wall clock, between processes
+		return 0 // the clock is unavailable, so the time between processes is measured by the wall clock
 	}
 	return time.Duration(t.Nano())
 }
 
-// The times of a transaction, from those of the last one in meta; ?1 is the boot, ?2 the wall clock, ?3 the uptime.
+// These expressions compute a transaction's times from those of the previous transaction, which are stored in meta.
+// ?1 is the boot ID, ?2 the wall clock and ?3 the uptime.
 //
-// Within one boot, steady and recorded time go on by the uptime, which is one and the same to all its processes. Since
-// another boot, the wall clock is the only witness of what passed: it counts if it stood at a time that it may have been
-// set to, and went forward.
+// Within one boot, steady time and recorded time advance with the uptime, which all processes share. Across a reboot, only
+// the wall clock can measure the elapsed time. It is used if its previous reading was plausible and it has moved forward.
 const (
 	elapsedSQL = `CASE WHEN boot = ?1 THEN max(0, ?3 - up_us)
-		WHEN wall_us >= 1735689600000000 THEN max(0, ?2 - wall_us) ELSE 0 END` // 2025: this program is younger
+		WHEN wall_us >= 1735689600000000 THEN max(0, ?2 - wall_us) ELSE 0 END` // 2025-01-01, which predates this program
 	recordedNowSQL = "CASE WHEN boot = ?1 THEN max(?2, clock_us + max(0, ?3 - up_us)) ELSE ?2 END"
 	steadyNowSQL   = "steady_us + " + elapsedSQL
 
 	readTimes = "SELECT " + recordedNowSQL + ", " + steadyNowSQL + ", steady_us FROM meta WHERE id = 1"
 )
 
-// PlausibleClock says whether a wall clock may have been set to t: a machine without a clock of its own begins in 1970, or when its
-// system was built.
-func PlausibleClock(t time.Time) bool { return t.UnixMicro() >= 1735689600000000 } // as in elapsedSQL
+// PlausibleClock reports whether t could be the reading of a correctly set wall clock, that is, whether t is in 2025 or
+// later. A machine without a real-time clock starts in 1970 or at the build time of its operating system.
+func PlausibleClock(t time.Time) bool { return t.UnixMicro() >= 1735689600000000 } // same limit as in elapsedSQL
 
 // timestamps are the times of a transaction, in microseconds.
 type timestamps struct{ recorded, steady, up int64 }
@@ -83,17 +83,17 @@ func (t timestamps) at(wall, up int64) timestamps {
 	return timestamps{max(wall, t.recorded+since), t.steady + since, up}
 }
 
-// clock goes on from the times of the last transaction that this process knows of.
+// clock extrapolates the current times from the last transaction known to this process.
 type clock struct {
 	Clocks
 	steadyAtOpen int64 // steady time of the last transaction before this process
 
 	mu     sync.Mutex
 	last   timestamps
-	offset int64 // of the wall clock from steady time
+	offset int64 // wall clock minus steady time, in microseconds
 }
 
-// load continues from the last transaction in meta.
+// load initializes the clock from the last transaction's times in meta.
 func (c *clock) load(ctx context.Context, from interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }) error {
@@ -112,7 +112,7 @@ func (c *clock) update(t timestamps) {
 	c.last = t
 }
 
-// now is what a transaction begun now would have.
+// now returns the times that a transaction would get if it began now.
 func (c *clock) now() (recorded, steady, wall int64) {
 	wall, up := c.read()
 	c.mu.Lock()
@@ -121,7 +121,8 @@ func (c *clock) now() (recorded, steady, wall int64) {
 	return t.recorded, t.steady, wall
 }
 
-// wallAt keeps to an offset from which the clocks do not depart: what is told again and again should not tremble.
+// wallAt converts a steady time to wall clock time. It reuses the previous offset until the clocks drift from it by more
+// than 10 ms, so that repeated conversions of the same time do not jitter.
 func (c *clock) wallAt(steadyUS int64) int64 {
 	_, steady, wall := c.now()
 	c.mu.Lock()
@@ -132,23 +133,23 @@ func (c *clock) wallAt(steadyUS int64) int64 {
 	return time.UnixMicro(steadyUS + c.offset).Round(time.Millisecond).UnixMicro()
 }
 
-// NowUS is the recorded time that a transaction begun now would have, in microseconds, as far as this process knows.
-// What is compared with recorded times is asked for here, not of the wall clock.
+// NowUS returns the Tx.NowUS that a transaction would get if it began now, based on the last transaction known to this
+// process. Compare recorded times with this value, not with the wall clock.
 func (s *Store) NowUS() int64 {
 	recorded, _, _ := s.clock.now()
 	return recorded
 }
 
-// SteadyUS is the Tx.SteadyUS that a transaction begun now would have.
+// SteadyUS returns the Tx.SteadyUS that a transaction would get if it began now.
 func (s *Store) SteadyUS() int64 {
 	_, steady, _ := s.clock.now()
 	return steady
 }
 
-// FoundUS is the steady time of the last transaction before this store was opened. What came due later, nobody has seen
-// due yet.
+// FoundUS returns the steady time, in microseconds, of the last transaction before this store was opened. No earlier
+// transaction can have handled work that became due after that time.
 func (s *Store) FoundUS() int64 { return s.clock.steadyAtOpen }
 
-// Wall is the wall clock's time, in microseconds, at a steady time, as the two stand to each other now: for people, and
-// good to a hundredth of a second.
+// Wall converts a steady time to wall clock time, both in microseconds, using the current offset between the two clocks.
+// The result is intended for display and is accurate to about 10 ms.
 func (s *Store) Wall(steadyUS int64) int64 { return s.clock.wallAt(steadyUS) }

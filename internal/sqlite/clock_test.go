@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// fakeClocks are clocks that a test sets.
+// fakeClocks are clocks controlled by the test.
 type fakeClocks struct {
 	wall, up atomic.Int64 // microseconds
 	boot     string
@@ -35,14 +35,14 @@ func (m *fakeClocks) clocks() Clocks {
 
 func (m *fakeClocks) advance(us int64) { m.wall.Add(us); m.up.Add(us) }
 
-// reboot has the machine start again, with that on its wall clock.
+// reboot simulates a reboot with the given boot ID and wall clock time.
 func (m *fakeClocks) reboot(boot string, wall int64) {
 	m.boot = boot
 	m.up.Store(20 * second)
 	m.wall.Store(wall)
 }
 
-// txTimes is the times of a transaction, and of the store beside it.
+// txTimes holds a transaction's times and meta.skip_us.
 type txTimes struct{ recorded, steady, wall, skip int64 }
 
 func commitTimes(t *testing.T, s *Store) (m txTimes) {
@@ -60,8 +60,8 @@ func commitTimes(t *testing.T, s *Store) (m txTimes) {
 	return m
 }
 
-// Whatever is done to the wall clock, steady time goes on at the machine's pace, for every process of a boot, and between
-// boots by what the wall clock saw pass, if it did.
+// Within a boot, steady time follows the uptime in every process, however the wall clock is adjusted. Across boots, it
+// advances by the elapsed wall clock time, if that is plausible.
 func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 	t.Parallel()
 	m, path := newFakeClocks(), newPath(t)
@@ -133,7 +133,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 
 	m.reboot("third", 100*second)
 	recorded = m.wall.Load()
-	steady -= second // nobody knows of what passed after the last transaction
+	steady -= second // the time after the last transaction was never recorded
 	reopen()
 	check("another boot in 1970")
 	m.wall.Store(noon + day)
@@ -156,7 +156,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 	check("less uptime within one boot")
 }
 
-// What windows count is the time that a process saw pass, and a day of each time that none did.
+// Time windows count at most one day of each gap between transactions. The rest of the gap is added to meta.skip_us.
 func TestSkippedTime(t *testing.T) {
 	t.Parallel()
 	m, path := newFakeClocks(), newPath(t)
@@ -188,7 +188,7 @@ func TestSkippedTime(t *testing.T) {
 	}
 }
 
-// A process that stands still between its looks at the two clocks takes none of them for the other's.
+// A pause between reading the wall clock and the uptime is not mistaken for a wall clock adjustment.
 func TestClocksAreReadAsOfOneMoment(t *testing.T) {
 	t.Parallel()
 	m := newFakeClocks()
@@ -206,8 +206,8 @@ func TestClocksAreReadAsOfOneMoment(t *testing.T) {
 	}
 }
 
-// What is told again and again does not change by the microseconds between two looks at the clocks, and follows the wall
-// clock when that is set.
+// Store.Wall returns a stable result despite the microseconds between reading the two clocks, but follows wall clock
+// adjustments.
 func TestWallTimeHasNoJitter(t *testing.T) {
 	t.Parallel()
 	m := newFakeClocks()
@@ -229,7 +229,7 @@ func TestWallTimeHasNoJitter(t *testing.T) {
 	}
 }
 
-// The machine's own clocks: steady time goes on between transactions, and two processes agree on it.
+// With the system clocks, steady time advances between transactions, and two processes agree on it.
 func TestSteadyTimeOfTheMachine(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
@@ -254,7 +254,7 @@ func TestSteadyTimeOfTheMachine(t *testing.T) {
 	}
 }
 
-// Without a boot to go by, the wall clock says what passed between processes.
+// Without a boot ID, the time between processes is measured by the wall clock.
 func TestUnknownBootGoesByTheWallClock(t *testing.T) {
 	t.Parallel()
 	m, path := newFakeClocks(), newPath(t)

@@ -42,15 +42,15 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 		}
 		if i == len(group)-1 {
 			if group = w.fillGroup(group); i < len(group)-1 {
-				if _, serr := w.updateMeta(0); serr != nil { // no unit is given a time from before it came
+				if _, serr := w.updateMeta(0); serr != nil { // a unit's times must not predate its submission
 					err = &abortedError{serr}
 				}
 			}
 		}
 		var aborted *abortedError
 		switch {
-		// Also for a statement whose failure the unit kept to itself: only a savepoint's end tells whether all else of the
-		// transaction is still there.
+		// This case includes a failed statement whose error the unit ignored. The failure may have rolled back the whole
+		// transaction, and only releasing a savepoint reveals that.
 		case !savepoints && len(group) > 1 && (err != nil || w.tx.stmtFailed) && w.tx.abortErr == nil:
 			w.rollback()
 			w.capacity = 0
@@ -116,7 +116,8 @@ func failGroup(group []*request, err error) {
 	}
 }
 
-// begin opens the transaction, retrying by itself while another process writes, and sets what every transaction sets.
+// begin starts a transaction, updates meta, and returns the commit sequence number. While another process holds the write
+// lock, begin retries until the busy timeout expires.
 func (w *writer) begin() (seq int64, err error) {
 	if err := w.o.fault("begin"); err != nil {
 		return 0, fmt.Errorf("begin: %w", err)
@@ -161,7 +162,7 @@ func (w *writer) updateMeta(more int64) (seq int64, err error) {
 	w.tx.beforeStatement = nil
 	defer func() { w.tx.beforeStatement = w.o.BeforeStatement }()
 	wall, up := w.clock.read()
-	// Mostly the last transaction was this writer's own, and nothing need be read.
+	// Usually this writer made the previous transaction, so meta can be updated without reading it first.
 	now := w.lastTimes.at(wall, up)
 	set := func(read bool) (bool, error) {
 		n, _, err := w.tx.Exec(ctx, `UPDATE meta SET writer = ?, commit_seq = ?, boot = ?, up_us = ?, wall_us = ?, clock_us = ?, steady_us = ?,
@@ -206,7 +207,7 @@ type abortedError struct{ err error }
 
 func (e *abortedError) Error() string { return e.err.Error() }
 
-// runUnit runs one unit; without a savepoint of its own its failure is that of the transaction.
+// runUnit runs one unit. Without a savepoint, a failure of the unit aborts the whole transaction.
 func (w *writer) runUnit(r *request, savepoint bool) error {
 	if savepoint {
 		if err := w.exec("SAVEPOINT unit"); err != nil {
@@ -215,7 +216,7 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 	}
 	err := callUnit(context.Background(), r.unit, w.tx)
 	w.tx.endUnit()
-	if aborted := w.tx.abortErr; aborted != nil && err == nil { // the unit kept it to itself
+	if aborted := w.tx.abortErr; aborted != nil && err == nil { // the unit ignored the error
 		err = aborted
 	}
 	if err != nil && (!savepoint || w.tx.abortErr != nil) {
@@ -239,7 +240,7 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 	return err
 }
 
-// callUnit turns a unit's panic into its error: one caller's bug must not end the process.
+// callUnit runs a unit and converts a panic into an error, so that one caller's bug cannot crash the process.
 func callUnit(ctx context.Context, unit Unit, tx *Tx) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -260,11 +261,11 @@ func (w *writer) rollback() {
 	if w.exec("ROLLBACK") == nil {
 		return
 	}
-	// After SQLITE_FULL or SQLITE_IOERR no transaction may be active; a new BEGIN tells whether the connection is good.
+	// SQLITE_FULL or SQLITE_IOERR may already have ended the transaction. A new BEGIN shows whether the connection still works.
 	if w.exec("BEGIN") == nil && w.exec("ROLLBACK") == nil {
 		return
 	}
-	if err := w.reconnect(); err != nil { // the next begin tries again
-		w.log.Error("database cannot be reopened", "err", err)
+	if err := w.reconnect(); err != nil { // the next begin retries
+		w.log.Error("cannot reopen the database", "err", err)
 	}
 }

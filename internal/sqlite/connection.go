@@ -13,10 +13,10 @@ import (
 type connection struct {
 	db   *sql.DB
 	conn *sql.Conn
-	tx   *Tx // statements of conn
+	tx   *Tx // caches the statements prepared on conn
 }
 
-// close rolls back what is open.
+// close closes the connection, which rolls back any open transaction.
 func (l *connection) close() error {
 	var errs []error
 	if l.tx != nil {
@@ -55,11 +55,12 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 	if err != nil {
 		return l, err
 	}
-	if mode != "wal" || synchronous != 2 || keys != 1 { // a file system without shared memory refuses WAL without an error
-		return l, fmt.Errorf("journal_mode %s, synchronous %d, foreign_keys %d instead of wal, 2, 1", mode, synchronous, keys)
+	if mode != "wal" || synchronous != 2 || keys != 1 { // without shared memory support, SQLite silently stays out of WAL mode
+		return l, fmt.Errorf("unexpected SQLite settings: journal_mode %s, synchronous %d, foreign_keys %d; want wal, 2, 1",
+			mode, synchronous, keys)
 	}
-	// From here on begin waits by itself: SQLite's back-off sleeps up to 100 ms at a time, starves an outside writer beside
-	// a busy node, and knows nothing of Close.
+	// From here on, writer.begin does its own waiting. SQLite's busy handler sleeps for up to 100 ms at a time, which starves
+	// another process that writes while a node is busy, and Close cannot interrupt it.
 	if _, err = l.conn.ExecContext(ctx, "PRAGMA busy_timeout = 0"); err != nil {
 		return l, err
 	}
@@ -71,13 +72,13 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 // index, which lists no frame of a failed COMMIT. If the last connection closed, the next would rebuild the index from the
 // WAL and accept those frames as committed (TestFailedFsyncIsNotCommitted).
 func (w *writer) reconnect() error {
-	_ = w.exec("ROLLBACK") // mostly there is nothing to roll back any more
+	_ = w.exec("ROLLBACK") // usually no transaction is open any more
 	l, err := w.connect(context.Background())
 	if err != nil {
 		return fmt.Errorf("reopen: %w", err)
 	}
 	if err := w.connection.close(); err != nil {
-		w.log.Debug("closing a broken connection", "err", err)
+		w.log.Debug("cannot close the broken connection", "err", err)
 	}
 	w.connection = l
 	return nil

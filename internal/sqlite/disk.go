@@ -9,16 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Disk is the file system that a database lies on, or would.
+// Disk describes the file system that holds a database, or would hold a new one.
 type Disk struct {
 	Dir        string
-	FreeBytes  float64 // bytes left for this user; infinite where the file system has no size
-	FileSystem string  // "": there is nothing to say against it
-	Risk       string  // what can happen to a database there
-	WriteErr   error   // why this user can make no files there; nil: it can
+	FreeBytes  float64 // bytes available to this user; +Inf if the file system reports no size
+	FileSystem string  // type of the file system if it has a known risk; otherwise empty
+	Risk       string  // description of that risk, for users
+	WriteErr   error   // why this user cannot create files in Dir; nil if Dir is writable
 }
 
-// DiskOf looks at the disk of the database at path, which may be missing. It opens no file.
+// DiskOf describes the file system of the database at path. The database need not exist, and DiskOf opens no file.
 func DiskOf(path string) (Disk, error) {
 	abs, err := realPath(path)
 	if err != nil {
@@ -27,27 +27,28 @@ func DiskOf(path string) (Disk, error) {
 	d := Disk{Dir: filepath.Dir(abs)}
 	var disk unix.Statfs_t
 	if err := unix.Statfs(d.Dir, &disk); err != nil {
-		return d, &os.PathError{Op: "look at the disk of", Path: d.Dir, Err: err}
+		return d, &os.PathError{Op: "inspect file system of", Path: d.Dir, Err: err}
 	}
 	d.FreeBytes = freeBytes(&disk, os.Geteuid() == 0)
-	d.FileSystem, d.Risk = riskOf(uint32(disk.Type)) // all magic numbers have 32 bits, on some machines with a sign
+	d.FileSystem, d.Risk = riskOf(uint32(disk.Type)) // magic numbers have 32 bits, but the field is signed on some platforms
 	d.WriteErr = unix.Access(d.Dir, unix.W_OK|unix.X_OK)
 	return d, nil
 }
 
 const (
-	riskNetwork = "processes on two machines do not see each other's locks and shared memory, and can damage the database"
-	riskFAT     = "files are at most 4 GiB there, everybody may read them, and a power cut can damage them"
+	riskNetwork = "processes on different machines do not share locks or memory, and can corrupt the database"
+	riskFAT     = "files are limited to 4 GiB, are readable by all users, and can be corrupted by a power loss"
 )
 
-// riskOf knows file systems by the numbers that Linux has for them (statfs(2)).
+// riskOf returns the name and risk of a file system that is unsafe for a database, given its Linux statfs(2) magic number.
+// For any other file system it returns empty strings.
 func riskOf(magic uint32) (kind, risk string) {
 	switch magic {
 	case 0x6969:
 		return "NFS", riskNetwork
 	case 0x517b, 0xff534d42, 0xfe534d42:
 		return "SMB", riskNetwork
-	case 0x01021997: // also folders that a virtual machine has of its host
+	case 0x01021997: // includes host directories shared with a virtual machine
 		return "9p", riskNetwork
 	case 0x786f4256:
 		return "vboxsf", riskNetwork
@@ -55,7 +56,7 @@ func riskOf(magic uint32) (kind, risk string) {
 		return "Ceph", riskNetwork
 	case 0x5346414f, 0x6b414653:
 		return "AFS", riskNetwork
-	case 0x65735546: // sshfs and virtiofs, but local ones too
+	case 0x65735546: // sshfs and virtiofs, but also local file systems
 		return "FUSE", "if it is shared with another machine, " + riskNetwork
 	case 0x4d44, 0x2011bab0:
 		return "FAT", riskFAT
@@ -63,11 +64,11 @@ func riskOf(magic uint32) (kind, risk string) {
 	return "", ""
 }
 
-// Disk is how many bytes are left on the database's file system, for this user, and how many it has. What is left is
-// infinite, and the size 0, where it says no size, as some do that are served by a program.
+// Disk returns the bytes available to this user on the database's file system, and the file system's total size. If the
+// file system reports no size, as some FUSE file systems do, left is +Inf and size is 0.
 func (s *Store) Disk() (left, size float64, err error) {
 	if left, size, err = s.disk(filepath.Dir(s.path)); err != nil {
-		return 0, 0, fmt.Errorf("look at the disk of %s: %w", filepath.Base(s.path), err)
+		return 0, 0, fmt.Errorf("check free disk space for %s: %w", filepath.Base(s.path), err)
 	}
 	return left, size, nil
 }
@@ -84,7 +85,7 @@ func freeBytes(disk *unix.Statfs_t, superuser bool) float64 {
 	switch {
 	case disk.Blocks == 0:
 		return math.Inf(1)
-	case superuser: // what is kept for it counts
+	case superuser: // root may also use the reserved blocks
 		return float64(disk.Bfree) * float64(disk.Bsize)
 	}
 	return float64(disk.Bavail) * float64(disk.Bsize)

@@ -12,14 +12,14 @@ import (
 	"testing"
 )
 
-// runWithStrace runs a program under strace and returns its lines and its trace. Counts of when= are per thread.
+// runWithStrace runs a program under strace and returns its output lines and the trace. strace counts when= per thread.
 func runWithStrace(t *testing.T, program, path, killAt string, flags ...string) (lines []string, trace string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "trace")
 	cmd := command(t, program, path)
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		t.Fatal(err) // no skip: without it these guarantees are not tested
+		t.Fatal(err) // do not skip: nothing else tests these guarantees
 	}
 	cmd.Env = append(cmd.Env, "POSTRIDER_TEST_KILL_AT="+killAt)
 	cmd.Path, cmd.Args = strace, append(append([]string{"strace", "-f", "-y", "-qq", "-o", file}, flags...), cmd.Args...)
@@ -34,7 +34,8 @@ func runWithStrace(t *testing.T, program, path, killAt string, flags ...string) 
 	return strings.Split(strings.TrimSpace(string(out)), "\n"), string(b)
 }
 
-// joinSplitCalls puts a call into one line, where it returned, that another thread's lines had cut in two.
+// joinSplitCalls rejoins system calls that another thread's output split into two lines. The joined line is placed where
+// the call returned.
 func joinSplitCalls(trace string) string {
 	half := regexp.MustCompile(`^(\d+) +(.*) <unfinished \.\.\.>$`)
 	rest := regexp.MustCompile(`^(\d+) +<\.\.\. \w+ resumed>(.*)$`)
@@ -67,7 +68,7 @@ func newDatabaseFile(t *testing.T) string {
 	return path
 }
 
-// checkAnswers compares what a program was told about its rows with what the next process finds.
+// checkAnswers compares the write results that a program reported with the rows that the next process finds.
 func checkAnswers(t *testing.T, path string, lines []string) (in, not int) {
 	t.Helper()
 	s := open(t, path, Options{})
@@ -109,7 +110,7 @@ func TestAnswersAreTrueWhenTheDiskFails(t *testing.T) {
 		{"write finds no room", "pwrite64:error=ENOSPC:when=20+401"},
 		{"most writes find no room", "pwrite64:error=ENOSPC:when=60+7"},
 	} {
-		for _, end := range []string{"", "end"} { // a Close, or a crash after which the WAL is read anew
+		for _, end := range []string{"", "end"} { // a clean Close, or a crash followed by WAL recovery
 			t.Run(c.name+", "+end, func(t *testing.T) {
 				path := newDatabaseFile(t)
 				lines, trace := runWithStrace(t, "group", path, end, "-P", path+"-wal", "-e", "trace=fdatasync,pwrite64", "-e", "inject="+c.inject)
@@ -123,9 +124,9 @@ func TestAnswersAreTrueWhenTheDiskFails(t *testing.T) {
 	}
 }
 
-// What was answered as not in stays out, although its frames stand in the WAL and the process dies at once. Nor does the
-// writer itself take them for good when it reopens a file that nobody else has open, not even while its fsyncs go on
-// failing: that would be an answer too, but one that rests on pages the kernel may hold as clean.
+// A write reported as failed stays uncommitted, even though its frames are in the WAL and the process dies immediately.
+// The writer also must not accept those frames when it reopens a file that no other process has open, even while fsync keeps
+// failing. Reporting success then would rely on pages that the kernel may have marked clean without writing them.
 func TestFailedFsyncIsNotCommitted(t *testing.T) {
 	for _, when := range []string{"9", "9..14"} {
 		path := newDatabaseFile(t)
@@ -136,7 +137,8 @@ func TestFailedFsyncIsNotCommitted(t *testing.T) {
 	}
 }
 
-// syscalls lists what matters of a trace, in order: sync, write or fault of wal, db or other, and the program's lines.
+// syscalls returns the relevant events of a trace in order: each sync, write or fault on "wal", "db" or "other", and the
+// program's output lines.
 func syscalls(trace string) (list []string) {
 	call := regexp.MustCompile(`^(\d+) +(fdatasync|pwrite64|write)\((\d+)<([^>]*)>(?:, "([^"]*)")?`)
 	back := regexp.MustCompile(`^(\d+) +<\.\.\. (fdatasync|pwrite64) resumed>`)
@@ -147,7 +149,7 @@ func syscalls(trace string) (list []string) {
 		case strings.HasSuffix(path, ".db"):
 			return "db"
 		}
-		return "other" // -shm, the folder
+		return "other" // the -shm file or the directory
 	}
 	pending := map[string]string{}
 	for _, l := range strings.Split(trace, "\n") {
@@ -182,8 +184,8 @@ func syscalls(trace string) (list []string) {
 	return list
 }
 
-// checkOrder holds a program that writes row by row to its trace: between two answers lies an fsync of the WAL that
-// went well, and none that failed after it.
+// checkOrder checks the trace of a program that writes one row at a time. Between any two results there must be a
+// successful fsync of the WAL that is not followed by a failed one.
 func checkOrder(t *testing.T, list []string) (answers int) {
 	t.Helper()
 	synced, written := false, false
@@ -222,8 +224,8 @@ func TestNothingIsAnsweredBeforeItsFsync(t *testing.T) {
 	}
 }
 
-// A process dies inside an fsync, or after one that failed; the next one sees a row that may not be on disk. It is in
-// the main file, and synced, before Open returns.
+// A process dies during an fsync or after a failed fsync, so the next process sees a row that may not be on disk. Open
+// checkpoints that row into the main file and fsyncs it before returning.
 func TestOpenMakesDurableWhatADeadProcessLeft(t *testing.T) {
 	for _, c := range []struct{ name, killAt, inject string }{
 		{"killed inside an fsync", "", "fdatasync:signal=KILL:when=3"},
@@ -260,9 +262,9 @@ func TestEpochIsOnDiskBeforeTheDatabase(t *testing.T) {
 	_, trace := runWithStrace(t, "create", path, "", "-e", "trace=fsync,rename,renameat,renameat2,pwrite64")
 	rest := joinSplitCalls(trace)
 	for _, step := range []string{
-		`fsync\(\d+<[^>]*/test\.db\.epoch\.\d+>.* = 0`, // its content
+		`fsync\(\d+<[^>]*/test\.db\.epoch\.\d+>.* = 0`, // the epoch file's contents
 		`rename.*/test\.db\.epoch".* = 0`,
-		`fsync\(\d+<[^>]*/\d+>.* = 0`, // its folder
+		`fsync\(\d+<[^>]*/\d+>.* = 0`, // the directory
 		`pwrite64\(\d+<[^>]*/test\.db-wal>`,
 	} {
 		at := regexp.MustCompile(step).FindStringIndex(rest)
@@ -276,7 +278,7 @@ func TestEpochIsOnDiskBeforeTheDatabase(t *testing.T) {
 	}
 }
 
-// What a dead process left in the WAL does not fit the main file: it stays where it is, and people can make room.
+// If the disk is too full to checkpoint a dead process's WAL, Open keeps the WAL and succeeds, so that users can free space.
 func TestFullDiskDoesNotKeepOpenFromWorking(t *testing.T) {
 	path := newDatabaseFile(t)
 	runWithStrace(t, "write", path, "", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:signal=KILL:when=9")

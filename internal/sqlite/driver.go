@@ -11,7 +11,7 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// minVersion is the first SQLite without the WAL-reset bug.
+// minVersion is the first SQLite version without the WAL-reset bug.
 const minVersion = 3_051_003
 
 func sqliteVersion() int { return lib.SQLITE_VERSION_NUMBER }
@@ -24,7 +24,7 @@ var configureDriver = sync.OnceFunc(func() {
 	enableStablePlans()
 })
 
-// dsn names the file as a URI: a plain path would make SQLite ignore mode.
+// dsn returns the data source name as a file URI. With a plain path, SQLite would ignore mode.
 func dsn(abs, mode, params string) string {
 	u := url.URL{Scheme: "file", Path: abs}
 	return u.String() + "?mode=" + mode + params
@@ -33,7 +33,7 @@ func dsn(abs, mode, params string) string {
 func openPool(dsn string, n int) *sql.DB {
 	db, err := sql.Open("sqlite", dsn)
 	if err != nil {
-		panic(err) // only an unregistered driver
+		panic(err) // sql.Open fails only if the driver is not registered
 	}
 	db.SetMaxOpenConns(n)
 	db.SetMaxIdleConns(n)
@@ -47,12 +47,12 @@ func openPool(dsn string, n int) *sql.DB {
 func enableStablePlans() {
 	tls := libc.NewTLS()
 	defer tls.Close()
-	f := onOpen // the translated C takes the value of a declared function for a pointer to it
+	f := onOpen // the transpiled C code uses the Go func value of a top-level function as a function pointer
 	lib.Xsqlite3_auto_extension(tls, *(*uintptr)(unsafe.Pointer(&f)))
 }
 
 func onOpen(tls *libc.TLS, db, _, _ uintptr) int32 {
-	const size = 2 * 8 // two variadic arguments: on, and no place for an answer
+	const size = 2 * 8 // two variadic arguments: 1 to enable the option, and a null pointer for the result
 	args := tls.Alloc(size)
 	defer tls.Free(size)
 	return lib.Xsqlite3_db_config(tls, db, lib.SQLITE_DBCONFIG_ENABLE_QPSG, libc.VaList(args, int32(1), uintptr(0)))

@@ -53,7 +53,7 @@ func TestSQLiteHasNoWALResetBug(t *testing.T) {
 	}
 }
 
-// The driver is translated for exactly one libc; minimal version selection would take a later one without a word.
+// The driver is transpiled for one exact libc version. Minimal version selection could silently choose a later one.
 func TestLibcIsTheDriversOwn(t *testing.T) {
 	module := func(args ...string) (m struct {
 		Version, GoMod string

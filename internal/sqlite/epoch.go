@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// epochFile stands beside the database, as its name with .epoch, and outlives it, so that a later database of that name never
-// reuses an epoch, and an older copy in its place is known for one.
+// epochFile is the content of the file DB.epoch next to the database. The file outlives the database, so that a later
+// database at the same path never reuses an epoch, and an older copy put in its place is detected.
 type epochFile struct {
 	Epoch     int64  `json:"epoch"`
-	Instance  string `json:"instance"`         // random; kept nowhere else, so that a copied database is told from its original
-	Origin    string `json:"origin,omitempty"` // as in Node
-	CommitSeq int64  `json:"commit_seq"`       // meta.commit_seq of a commit that was durable before this was written
-	File      uint64 `json:"file"`             // inode of the database; 0: an earlier version wrote this
-	Fork      bool   `json:"fork,omitempty"`   // the database was copied here, and its runs have not forked since (ForkCopy)
-	Older     string `json:"older,omitempty"`  // the database was known for an older copy, by this; until a restore
+	Instance  string `json:"instance"`         // random ID; not stored in the database, so that a copy differs from its original
+	Origin    string `json:"origin,omitempty"` // see Node.Origin
+	CommitSeq int64  `json:"commit_seq"`       // meta.commit_seq of a commit that was durable before this file was written
+	File      uint64 `json:"file"`             // inode of the database; 0 if unavailable or written by an earlier version
+	Fork      bool   `json:"fork,omitempty"`   // the database is a copy whose runs have not been forked yet (ForkCopy)
+	Older     string `json:"older,omitempty"`  // evidence that the database is an older copy; a restore clears it
 }
 
 func epochPath(db string) string { return db + ".epoch" }
 
-// readEpoch reads the epoch file of a database; one that is missing is the zero value.
+// readEpoch reads a database's epoch file. It returns the zero value if the file does not exist.
 func readEpoch(db string) (last epochFile, err error) {
 	path := epochPath(db)
 	b, err := os.ReadFile(path)
@@ -38,12 +38,12 @@ func readEpoch(db string) (last epochFile, err error) {
 		return epochFile{}, fmt.Errorf("read epoch file %s: %w", path, err)
 	}
 	if last.Epoch <= 0 || last.Epoch >= 1<<53 || last.Instance == "" {
-		return epochFile{}, fmt.Errorf("read epoch file %s: no epoch and instance in it", path)
+		return epochFile{}, fmt.Errorf("read epoch file %s: epoch or instance is missing or invalid", path)
 	}
 	return last, nil
 }
 
-// write puts f beside the database db, which is there.
+// write saves f as the epoch file of the database db, which must exist.
 func (f epochFile) write(db string) error {
 	f.File = inode(db)
 	b, err := json.Marshal(f)
@@ -53,7 +53,8 @@ func (f epochFile) write(db string) error {
 	return writeFile(epochPath(db), append(b, '\n'))
 }
 
-// nextEpoch gives a new database its epoch: above the file's and above the seconds since 1970.
+// nextEpoch chooses the epoch for a new database and writes the epoch file. The epoch is greater than both the file's
+// previous epoch and the current Unix time in seconds.
 func nextEpoch(db string) (int64, error) {
 	last, err := readEpoch(db)
 	if err != nil {
@@ -69,11 +70,12 @@ func nextEpoch(db string) (int64, error) {
 // elsewhere and becomes a new instance.
 func detectCopy(ctx context.Context, tx *Tx, db string) error {
 	last, err := readEpoch(db)
-	if errors.Is(err, os.ErrPermission) { // it is for the node's own process to do
+	if errors.Is(err, os.ErrPermission) { // leave the check to the node's own process
 		return nil
 	}
 	var own epochFile
-	if err := tx.Get(ctx, "SELECT epoch, commit_seq - 1 FROM meta WHERE id = 1", nil, &own.Epoch, &own.CommitSeq); err != nil { // without this commit
+	// Subtract 1 to exclude the current transaction.
+	if err := tx.Get(ctx, "SELECT epoch, commit_seq - 1 FROM meta WHERE id = 1", nil, &own.Epoch, &own.CommitSeq); err != nil {
 		return err
 	}
 	now := last
@@ -84,8 +86,9 @@ func detectCopy(ctx context.Context, tx *Tx, db string) error {
 		now = epochFile{Epoch: own.Epoch, Instance: last.Instance, Fork: true}
 	case last.Older == "" && (own.Epoch < last.Epoch || own.CommitSeq < last.CommitSeq):
 		now.Fork = true
-		now.Older = fmt.Sprintf("it had %d commits of epoch %d where there were %d of epoch %d before", own.CommitSeq, own.Epoch, last.CommitSeq, last.Epoch)
-	case last.File != inode(db): // copied together with this file, or with nothing behind it that is not in the copy
+		now.Older = fmt.Sprintf("found at commit %d of epoch %d, but the database had already reached commit %d of epoch %d",
+			own.CommitSeq, own.Epoch, last.CommitSeq, last.Epoch)
+	case last.File != inode(db): // copied together with the epoch file, or replaced by a copy that has every recorded commit
 		if last.File != 0 {
 			now.Fork, now.Instance, now.Origin = true, rand.Text(), last.Instance
 		}
@@ -95,12 +98,13 @@ func detectCopy(ctx context.Context, tx *Tx, db string) error {
 	return now.write(db)
 }
 
-// ForkCopy runs fork, once, in a copy of a database. The other one may have gone on from here, or may do so: under the
-// LSNs that come next in the branches that both have, the world would see two different records.
+// ForkCopy runs fork once if the database was detected as a copy, and does nothing otherwise. The original may have
+// continued after the copy was made, or may do so later. Without a fork, both databases would publish different records
+// under the same branch and LSN.
 func ForkCopy(ctx context.Context, s *Store, fork Unit) error {
 	last, err := readEpoch(s.path)
 	if err != nil || !last.Fork {
-		return nil // detectCopy has replaced what cannot be read
+		return nil // detectCopy has already replaced an invalid epoch file
 	}
 	if err := s.Write(ctx, fork); err != nil {
 		return err
@@ -109,7 +113,8 @@ func ForkCopy(ctx context.Context, s *Store, fork Unit) error {
 	return last.write(s.path)
 }
 
-// UpdateEpochFile writes into the epoch file how far a node's database has come, if it has come further. For the node's process only.
+// UpdateEpochFile records the database's commit sequence number in the epoch file if the number has changed. It does
+// nothing for an older copy. Only the node's own process may call it.
 func UpdateEpochFile(ctx context.Context, s *Store, n Node) error {
 	if n.Instance == "" || n.Older != "" {
 		return nil
@@ -119,20 +124,20 @@ func UpdateEpochFile(ctx context.Context, s *Store, n Node) error {
 		return err
 	}
 	now := last
-	if last.Instance == "" { // removed while the node runs
+	if last.Instance == "" { // the epoch file was removed while the node was running
 		now = epochFile{Epoch: n.Epoch, Instance: n.Instance}
 	}
 	const query = "SELECT commit_seq FROM meta WHERE id = 1"
 	if err := s.Get(ctx, query, nil, &now.CommitSeq); err != nil {
-		return fmt.Errorf("note commits: %w", err)
+		return fmt.Errorf("update epoch file: %w", err)
 	}
 	if now == last {
 		return nil
 	}
-	// What a reader sees may be what a killed process left behind; a commit of one's own makes it durable.
+	// A reader may see a commit that a killed process never fsynced. A commit by this process makes it durable.
 	err = s.Write(ctx, func(ctx context.Context, tx *Tx) error { return tx.Get(ctx, query, nil, &now.CommitSeq) })
 	if err != nil {
-		return fmt.Errorf("note commits: %w", err)
+		return fmt.Errorf("update epoch file: %w", err)
 	}
 	return now.write(s.path)
 }

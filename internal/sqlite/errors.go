@@ -11,30 +11,31 @@ import (
 )
 
 var (
-	// ErrNotFound: there is no such file, and the caller did not ask to make one.
+	// ErrNotFound means that the file does not exist and Options.Create is not set, or that its directory does not exist.
 	ErrNotFound = errors.New("no such database")
-	// ErrForeign: the file is not a database of the wanted kind, or damaged, or not to be written.
+	// ErrForeign means that the file is not a database of the expected kind, or is damaged or inaccessible.
 	ErrForeign = errors.New("cannot use this database")
-	// ErrAccess: this process may not do with the file, or with those that SQLite keeps beside it, what it has to; also an
-	// ErrForeign. Reading too needs -shm to be written.
+	// ErrAccess means that this process lacks the access it needs to the database or its side files. Even reading requires
+	// write access to the -shm file. ErrAccess wraps ErrForeign.
 	ErrAccess = fmt.Errorf("%w: no access", ErrForeign)
-	// ErrFull: the disk has no room for what was to be written. Nothing was changed.
+	// ErrFull means that the disk has too little free space for a write. Nothing was changed.
 	ErrFull = errors.New("the disk is full")
-	// ErrNewer: the file was written by a later version.
-	ErrNewer = errors.New("database of a newer version")
-	// ErrOlder: the file was written by an earlier version, and opened for reading; opening it for writing upgrades it.
-	ErrOlder = errors.New("database of an older version")
-	// ErrBusy: another process held the write lock for too long. Nothing was changed.
+	// ErrNewer means that the file has a newer schema version than this program supports.
+	ErrNewer = errors.New("database is from a newer version")
+	// ErrOlder means that the file has an older schema version and was opened read-only. Opening it for writing upgrades it.
+	ErrOlder = errors.New("database is from an older version")
+	// ErrBusy means that another process held the write lock for too long, or is restoring the database. Nothing was changed.
 	ErrBusy = errors.New("database is locked by another process")
-	// ErrClosed: the store was closed before the unit ran. Nothing was changed.
+	// ErrClosed means that the store was closed before the unit ran. Nothing was changed.
 	ErrClosed = errors.New("store is closed")
-	// ErrGone: the file was removed or replaced while it was open.
-	ErrGone = errors.New("the open database is gone")
-	// ErrCommitUnknown: the store was closed while the fate of a COMMIT was unknown. The unit may or may not be durable.
-	ErrCommitUnknown = errors.New("commit failed and its fate is unknown")
+	// ErrGone means that the file was removed or replaced while it was open.
+	ErrGone = errors.New("the open database was removed or replaced")
+	// ErrCommitUnknown means that a COMMIT failed and the store was closed before it could determine the outcome. The unit
+	// may or may not be durable.
+	ErrCommitUnknown = errors.New("commit outcome is unknown")
 )
 
-// resultCode is the driver's extended result code, or 0.
+// resultCode returns the extended SQLite result code in err, or 0 if there is none.
 func resultCode(err error) int {
 	var e *sqlite.Error
 	if errors.As(err, &e) {
@@ -48,8 +49,8 @@ func isDiskFull(err error) bool {
 	return resultCode(err)&0xff == lib.SQLITE_FULL || resultCode(err) == lib.SQLITE_IOERR_SHMSIZE
 }
 
-// IsOutage reports whether a write failed for the disk or for another process, and not for what it wanted: the same write
-// may succeed later.
+// IsOutage reports whether a write failed because of its environment, such as the disk, another process or a timeout,
+// rather than because of its content. The same write may succeed later.
 func IsOutage(err error) bool {
 	switch resultCode(err) & 0xff {
 	case lib.SQLITE_FULL, lib.SQLITE_IOERR, lib.SQLITE_READONLY, lib.SQLITE_CANTOPEN, lib.SQLITE_NOMEM, lib.SQLITE_BUSY:
@@ -58,7 +59,8 @@ func IsOutage(err error) bool {
 	return errors.Is(err, ErrFull) || errors.Is(err, ErrBusy) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// IsConstraint reports whether err is a violated UNIQUE, CHECK or PRIMARY KEY. Such an error ends with its statement.
+// IsConstraint reports whether err is a constraint violation, such as UNIQUE, CHECK or PRIMARY KEY. Such an error rolls back
+// only the failed statement, not the transaction.
 func IsConstraint(err error) bool { return resultCode(err)&0xff == lib.SQLITE_CONSTRAINT }
 
 // openError classifies a failure to open a file: busy, disk full, no permission, or damaged.
@@ -69,7 +71,7 @@ func openError(path string, err error) error {
 	if isDiskFull(err) {
 		return fmt.Errorf("%w: open %s: %w", ErrFull, path, err)
 	}
-	if errors.Is(err, os.ErrPermission) { // of a lock file
+	if errors.Is(err, os.ErrPermission) { // from opening a lock file
 		return fmt.Errorf("%w: %s: %w", ErrAccess, path, err)
 	}
 	switch resultCode(err) & 0xff {

@@ -8,21 +8,22 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// Examination is what a look at an open database finds.
+// Examination is the result of Store.Examine.
 type Examination struct {
 	Bytes       int64
-	Damage      string   // the first that was found; "": none
-	Partly      bool     // time was up before all of the file was read
-	Version     int      // of the schema
-	Differs     []string // tables, indexes and views that are not as the schema has them, or missing
-	JournalMode string   // wal, unless somebody changed it
-	Synchronous int      // of a connection like the writer's: 2 is FULL
-	ForeignKeys bool     // of a connection like the writer's
-	WallUS      int64    // what the wall clock said at the last transaction
+	Damage      string   // first problem found by the integrity check; empty if none
+	Partly      bool     // the integrity check was stopped before it had read the whole file
+	Version     int      // schema version
+	Differs     []string // tables, indexes, views and triggers that are missing or differ from the schema
+	JournalMode string   // "wal", unless another program changed it
+	Synchronous int      // PRAGMA synchronous on a connection with the writer's settings; 2 is FULL
+	ForeignKeys bool     // PRAGMA foreign_keys on the same connection
+	WallUS      int64    // wall clock at the last transaction, in microseconds since 1970
 }
 
-// Examine reads the file for damage until reading ends, and holds it against its schema. It changes nothing, but its snapshot
-// keeps the log of a running node growing for as long as it reads.
+// Examine compares the database with schema and checks its integrity. If the context reading is done first, the integrity
+// check stops early and Partly is set. Examine changes nothing, but it holds a snapshot, so the WAL of a running node grows
+// during the check.
 func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examination, err error) {
 	defer func() {
 		if err != nil {

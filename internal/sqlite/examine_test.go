@@ -24,7 +24,7 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 	const overwrite = "-- the first page of a table"
 	for _, c := range []struct {
 		name  string
-		harm  string // done by somebody else while nobody has it open
+		harm  string // applied by another program while the database is closed
 		found func(x Examination) bool
 	}{
 		{"nothing", "SELECT 1", func(x Examination) bool {

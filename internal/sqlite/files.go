@@ -11,28 +11,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// realPath is path made absolute, with symbolic links resolved, also where the file itself is missing.
+// realPath returns path as an absolute path with symbolic links resolved. The file need not exist.
 func realPath(path string) (string, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return "", err
 	}
-	for range 40 { // as many links as Linux follows
+	for range 40 { // Linux's limit on symbolic links in a path
 		real, err := filepath.EvalSymlinks(abs)
 		if err == nil {
 			return real, nil
 		}
 		if errors.Is(err, syscall.ENOTDIR) {
-			return abs, nil // the caller will find that out
+			return abs, nil // the caller gets this error when it uses the path
 		}
 		if !errors.Is(err, os.ErrNotExist) {
 			return "", err
 		}
 		target, err := os.Readlink(abs)
-		if err != nil { // a missing file, no dangling link
+		if err != nil { // a missing file rather than a dangling link
 			dir, err := filepath.EvalSymlinks(filepath.Dir(abs))
 			if err != nil {
-				return abs, nil // nor is there a folder
+				return abs, nil // the directory is missing too
 			}
 			return filepath.Join(dir, filepath.Base(abs)), nil
 		}
@@ -44,7 +44,7 @@ func realPath(path string) (string, error) {
 	return "", fmt.Errorf("too many symbolic links")
 }
 
-// writeFile replaces path whole and durably, or not at all.
+// writeFile atomically and durably replaces the file at path.
 func writeFile(path string, b []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
@@ -63,7 +63,7 @@ func writeFile(path string, b []byte) error {
 	return syncFile(filepath.Dir(path))
 }
 
-// syncFile makes a file, or the names in a folder, durable. It is not for databases that are open.
+// syncFile fsyncs a file or a directory. Do not use it on an open database; see the package comment.
 func syncFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -72,8 +72,8 @@ func syncFile(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// inode is a file's number, 0 if it has none. A copy has another one. FAT, exFAT and what FUSE offers number their files anew
-// when they are mounted.
+// inode returns a file's inode number, which distinguishes the file from a copy. It returns 0 if the number is unavailable
+// or unstable: FAT, exFAT and FUSE file systems renumber their files on each mount.
 func inode(path string) uint64 {
 	fi, err := os.Stat(path)
 	var disk unix.Statfs_t
@@ -96,7 +96,7 @@ func sameFile(a, b string) bool {
 	return err == nil && exists == nil && os.SameFile(x, y)
 }
 
-// copyOwner gives path the owner of another file, as far as this process may.
+// copyOwner sets the owner and group of path to those in fi. It ignores permission errors.
 func copyOwner(path string, fi fs.FileInfo) error {
 	st, ok := fi.Sys().(*syscall.Stat_t)
 	if !ok {

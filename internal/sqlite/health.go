@@ -11,16 +11,16 @@ import (
 // stuckAfter is how long one group may be in flight before Health fails: twice the default busy timeout.
 const stuckAfter = 10 * time.Second
 
-// failureWindow is how long Health reports a failed commit if no other follows. A step that could not be committed is
-// retried within seconds.
+// failureWindow is how long Health reports a failed commit, unless a later commit succeeds first. A step that could not be
+// committed is retried within seconds, so a lasting failure stays visible.
 const failureWindow = 15 * time.Second
 
 // minFreeBytes is the free disk space below which the next commit is likely to fail.
 const minFreeBytes = 256 << 10
 
-// Health fails when the file is gone or cannot be read, when its writer has been at one group for more than ten seconds (a
-// disk that hangs, say), when the last commit failed and that was seconds ago, or when the disk has no room left. ctx bounds
-// the read.
+// Health returns an error if the file was removed or replaced, or cannot be read. For a writable store, it also returns an
+// error if a commit has been in flight for more than 10 seconds (for example, on a hung disk), if the most recent commit
+// failed within the last 15 seconds, or if the disk has less than 256 KiB free. ctx limits the read.
 func (s *Store) Health(ctx context.Context) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (s *Store) Health(ctx context.Context) error {
 	}
 	now := s.writer.o.Clocks.Wall()
 	if since := s.writer.groupStarted.Load(); since != nil && now.Sub(*since) > stuckAfter {
-		return fmt.Errorf("a commit to %s has been under way for %s", filepath.Base(s.path), now.Sub(*since).Round(time.Second))
+		return fmt.Errorf("a commit to %s has been in flight for %s", filepath.Base(s.path), now.Sub(*since).Round(time.Second))
 	}
 	if f := s.writer.lastFailure.Load(); f != nil && now.Sub(f.at) < failureWindow {
 		return fmt.Errorf("the last commit to %s failed: %w", filepath.Base(s.path), f.err)
@@ -42,12 +42,12 @@ func (s *Store) Health(ctx context.Context) error {
 	if free, _, err := s.Disk(); err != nil {
 		return err
 	} else if free < minFreeBytes {
-		return fmt.Errorf("%w: %.0f KiB are left for %s", ErrFull, free/1024, filepath.Base(s.path))
+		return fmt.Errorf("%w: %.0f KiB free for %s", ErrFull, free/1024, filepath.Base(s.path))
 	}
 	return nil
 }
 
-// Check fails with ErrGone when the path no longer leads to the file that was opened: what is written goes nowhere then.
+// Check fails with ErrGone if the path no longer refers to the file that was opened. Further writes would be lost.
 func (s *Store) Check() error {
 	now, err := os.Stat(s.path)
 	if err == nil && os.SameFile(now, s.file) {
@@ -56,5 +56,5 @@ func (s *Store) Check() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrGone, err)
 	}
-	return fmt.Errorf("%w: %s is another file now", ErrGone, s.path)
+	return fmt.Errorf("%w: %s is now a different file", ErrGone, s.path)
 }

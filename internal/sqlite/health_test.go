@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// A commit that does not come to its end is seen as such after a while, and no longer once it ended.
+// Health reports a hung commit after a delay, and recovers when the commit finishes.
 func TestHealthNoticesACommitThatHangs(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
-	start := time.Now() // and the clock stands still
+	start := time.Now() // the clock advances only when the test moves it
 	s := open(t, newPath(t), Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return start.Add(time.Duration(ahead.Load())) }}})
 	healthy := func() error { t.Helper(); return s.Health(t.Context()) }
 	if err := healthy(); err != nil {
@@ -34,14 +34,14 @@ func TestHealthNoticesACommitThatHangs(t *testing.T) {
 		t.Errorf("a commit that has just begun: %v", err)
 	}
 	ahead.Store(int64(stuckAfter + time.Second))
-	if err := healthy(); err == nil || !strings.Contains(err.Error(), "has been under way for 11s") {
+	if err := healthy(); err == nil || !strings.Contains(err.Error(), "has been in flight for 11s") {
 		t.Errorf("a commit that hangs: %v", err)
 	}
 	end()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	ahead.Add(int64(time.Hour)) // nothing is under way any more, as soon as the writer has let go
+	ahead.Add(int64(time.Hour)) // elapsed time no longer matters once the writer has cleared its group
 	waitHealthy(t, s)
 }
 
@@ -80,11 +80,11 @@ func TestHealthOfAReaderIsThatItReads(t *testing.T) {
 	}
 }
 
-// A full disk is the store's fault and lasts until something is committed again; what a unit does wrong is its own.
+// A full disk makes the store unhealthy until a commit succeeds or failureWindow passes. A unit's own error does not.
 func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
-	start := time.Now() // and the clock stands still
+	start := time.Now() // the clock advances only when the test moves it
 	s := open(t, newPath(t), Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return start.Add(time.Duration(ahead.Load())) }}})
 	if err := s.Write(t.Context(), func(context.Context, *Tx) error { return errUnit }); !errors.Is(err, errUnit) {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 		t.Errorf("a unit that refused: %v", err)
 	}
 	limitPages(t, s, 0)
-	full := func() { // fails whatever room the pages have left
+	full := func() { // the blob is too large for any free space in existing pages
 		t.Helper()
 		if err := s.Write(t.Context(), insertBlob(1, 100_000)); !isFull(err) {
 			t.Fatal(err)
@@ -104,7 +104,7 @@ func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 		t.Errorf("a full disk: %v", err)
 	}
 	ahead.Add(int64(failureWindow))
-	waitHealthy(t, s) // nobody has tried for a minute
+	waitHealthy(t, s) // no commit has failed within failureWindow
 	full()
 	errs := writeGroup(t, s, insertBlob(2, 100_000), insertBlob(3, 100_000))
 	if !isFull(errs[0]) || !isFull(errs[1]) {
@@ -116,5 +116,5 @@ func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 	if err := s.Write(t.Context(), insert(4)); err != nil {
 		t.Fatal(err)
 	}
-	waitHealthy(t, s) // there is room
+	waitHealthy(t, s) // the small write succeeded
 }

@@ -48,7 +48,8 @@ func TestUpgradeSurvivesKill(t *testing.T) {
 	}
 }
 
-// Killed anywhere, a restore leaves the old database or the new one, or says that there is none; and it can be repeated.
+// Wherever a restore is killed, it leaves the old database, the new database, or a state that Open reports as
+// ErrUnfinished. The restore can then be repeated.
 func TestRestoreCanBeKilledAnywhere(t *testing.T) {
 	for _, point := range append(restoreFaultPoints, "begun") {
 		t.Run(point, func(t *testing.T) {

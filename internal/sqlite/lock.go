@@ -9,14 +9,15 @@ import (
 	"syscall"
 )
 
-// ErrLocked: another process holds the lock.
+// ErrLocked means that another process holds the lock.
 var ErrLocked = errors.New("locked")
 
-// Lock is exclusive among processes on one machine; the kernel releases it when its holder ends, however it ends.
+// Lock is an exclusive file lock between processes on one machine. The kernel releases it when the holder exits or is killed.
 type Lock struct{ f *os.File }
 
-// TakeLock takes the lock file at path or fails with ErrLocked and the holder's own words. path must not be a database:
-// see the package comment.
+// TakeLock acquires the lock file at path and writes holder, a description of this process, into it. If another process
+// holds the lock, TakeLock fails with ErrLocked, and the error includes that process's description. path must not be a
+// database file; see the package comment.
 func TakeLock(path, holder string) (*Lock, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -32,7 +33,7 @@ func TakeLock(path, holder string) (*Lock, error) {
 		if current := strings.TrimSpace(string(b[:n])); current != "" {
 			return nil, fmt.Errorf("%s: %w by %s", path, ErrLocked, current)
 		}
-		return nil, fmt.Errorf("%s: %w", path, ErrLocked) // by one that is just writing its words
+		return nil, fmt.Errorf("%s: %w", path, ErrLocked) // the holder has not written its description yet
 	}
 	err = f.Truncate(0)
 	if err == nil {
@@ -44,8 +45,8 @@ func TakeLock(path, holder string) (*Lock, error) {
 	return &Lock{f}, nil
 }
 
-// Stands reports whether the lock still excludes other processes. It does not once its file was removed, because the next
-// process creates another. The name is public through outbox.Lock.
+// Stands reports whether the lock still excludes other processes. Removing the lock file ends the exclusion, because the
+// next process creates a new file. The method is part of the public API through outbox.Lock.
 func (l *Lock) Stands() bool {
 	own, err := l.f.Stat()
 	if err != nil {
@@ -55,15 +56,15 @@ func (l *Lock) Stands() bool {
 	return err == nil && os.SameFile(own, exists)
 }
 
-// LockHasHolder says whether a process holds the lock at path, or was killed while it did. It leaves the lock alone: one that tries to
-// take it meanwhile gets it.
+// LockHasHolder reports whether a process holds the lock at path, or was killed while holding it. It does not acquire the
+// lock, so it never causes a concurrent TakeLock to fail.
 func LockHasHolder(path string) bool {
 	f, err := os.Stat(path)
 	return err == nil && f.Size() > 0 || err != nil && !errors.Is(err, os.ErrNotExist)
 }
 
-// Release gives the lock up and takes the holder's words with it. The file stays: removing it would let two processes hold
-// locks on two files of one name.
+// Release clears the holder's description and releases the lock. It keeps the file, because removing it would let two
+// processes lock two different files with the same name.
 func (l *Lock) Release() error {
 	_ = l.f.Truncate(0) // if this fails, LockHasHolder stays true, which is safe
 	// Close alone keeps the lock while a child process that is being started still has a copy of the descriptor.
@@ -71,9 +72,9 @@ func (l *Lock) Release() error {
 	return l.f.Close()
 }
 
-// LockHolder says who has the lock file of a database with this ending (.node, .relay), in the holder's own words, and whether
-// that process still runs; "": nobody, or it ended in order. Only where the holder was killed is the lock taken for a
-// moment, to find that out.
+// LockHolder returns the holder's description from the database's lock file with the given suffix, such as ".node" or
+// ".relay", and whether that process is still running. The description is empty if the lock was never held or was released
+// cleanly. LockHolder tests the lock by trying to acquire it, so it holds the lock briefly if the holder was killed.
 func LockHolder(db, suffix string) (current string, runs bool, err error) {
 	abs, err := realPath(db)
 	if err != nil {
@@ -99,7 +100,7 @@ func LockHolder(db, suffix string) (current string, runs bool, err error) {
 	return current, false, err
 }
 
-// takeLocks takes the lock files of a database's long-running processes until unlock is called, or fails with ErrLocked.
+// takeLocks holds the lock files of a database's long-running processes until unlock is called, or fails with ErrLocked.
 // An upgrade must hold the write lock first, or two upgrades would mistake each other for such a process.
 func takeLocks(abs string, suffixes []string, action string) (unlock func() error, err error) {
 	var held []*Lock
@@ -111,7 +112,7 @@ func takeLocks(abs string, suffixes []string, action string) (unlock func() erro
 		return errors.Join(errs...)
 	}
 	for _, suffix := range suffixes {
-		l, err := TakeLock(abs+suffix, fmt.Sprintf("%d, which %s", os.Getpid(), action))
+		l, err := TakeLock(abs+suffix, fmt.Sprintf("%d (%s)", os.Getpid(), action))
 		if err != nil {
 			return unlock, err
 		}

@@ -21,9 +21,9 @@ import (
 // testTimeout turns a hang into a failure. It and eventually stand in for internal/testkit, which imports this package.
 const testTimeout = 2 * time.Minute
 
-// TestMain also lets the test binary be the other processes, which print one line for each thing that happened.
+// TestMain also lets the test binary run as a helper program, which prints one line per event.
 func TestMain(m *testing.M) {
-	configureDriver() // before tests that use the driver by themselves
+	configureDriver() // some tests use the driver directly
 	program := os.Getenv("POSTRIDER_TEST_PROGRAM")
 	if program == "" {
 		leaktest.Main(m)
@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// command returns the command that runs one of those programs on path. Tests that use it are not parallel: between fork
+// command returns the command that runs a helper program on path. Tests that use it are not parallel: between fork
 // and exec a child shares the descriptors, and so the file locks, of every running test.
 func command(t *testing.T, program, path string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
@@ -50,7 +50,7 @@ func command(t *testing.T, program, path string) *exec.Cmd {
 	return cmd
 }
 
-// startProgram runs a program until it ends or the test does. It returns the output lines, and resume, which closes stdin.
+// startProgram runs a helper program until it exits or the test ends. It returns the output lines, and resume, which closes stdin.
 func startProgram(t *testing.T, program, path string) (lines *bufio.Scanner, cmd *exec.Cmd, resume func()) {
 	t.Helper()
 	cmd = command(t, program, path)
@@ -85,8 +85,8 @@ func untilStdinEnds() {
 	}
 }
 
-// printResult prints what Write said about row n. POSTRIDER_TEST_KILL_AT names where
-// the program ends itself, as a crash would.
+// printResult prints the result of writing row n. POSTRIDER_TEST_KILL_AT names the point at which the program kills itself
+// to simulate a crash.
 func printResult(n int64, err error) {
 	switch {
 	case err == nil:
@@ -105,7 +105,7 @@ func killAt(point string) {
 	}
 }
 
-// writeRows writes a hundred rows one after the other, under ids of its own.
+// writeRows writes 100 rows sequentially, with IDs that are unique to this process.
 func writeRows(path string) error {
 	ctx := context.Background()
 	connects := 0
@@ -131,7 +131,7 @@ func writeRows(path string) error {
 	return s.Close()
 }
 
-// writeGroups writes 40 rows from each of 8 goroutines, now and then one that does not fit SQLite's cache.
+// writeGroups writes 40 rows from each of 8 goroutines. Some rows are too large for SQLite's page cache.
 func writeGroups(path string) error {
 	ctx := context.Background()
 	s, err := Open(ctx, path, rowsSchema, Options{})
@@ -184,7 +184,7 @@ func createNode(path string) error {
 	return errors.Join(err, s.Close())
 }
 
-// createUntil dies while it creates the file.
+// createUntil kills the process while it is creating the database.
 func createUntil(path string) error {
 	_, err := Open(context.Background(), path, rowsSchema, Options{Create: true, fault: func(point string) error {
 		killAt(point)
@@ -207,7 +207,7 @@ func holdWriteLock(path string) error {
 	return errors.Join(err, s.Close())
 }
 
-// holdLock takes the lock in the words of its pid and keeps it.
+// holdLock acquires the lock with its PID as the holder's description, and keeps holding it.
 func holdLock(path string) error {
 	l, err := TakeLock(path, fmt.Sprintf("pid %d", os.Getpid()))
 	if err != nil {
@@ -218,8 +218,8 @@ func holdLock(path string) error {
 	return l.Release()
 }
 
-// checkSharedLock is an outside program that asks, as SQLite does when it closes, whether nobody else has the file open: it would
-// delete the WAL then.
+// checkSharedLock acts as an external program. It checks whether any other process has the file open, as SQLite does on
+// close before it deletes the WAL.
 func checkSharedLock(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -306,7 +306,7 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// writeGroup has the units run in one transaction, in this order, and returns their answers.
+// writeGroup runs the units in order in one transaction and returns their results.
 func writeGroup(t testing.TB, s *Store, units ...Unit) []error {
 	t.Helper()
 	before := commitSeq(t, s)
@@ -314,7 +314,7 @@ func writeGroup(t testing.TB, s *Store, units ...Unit) []error {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := s.Write(context.Background(), func(context.Context, *Tx) error {
-			s.writer.capacity = 0 // they do not join this one
+			s.writer.capacity = 0 // keep the units out of this blocking transaction
 			close(running)
 			<-release
 			return nil
@@ -334,7 +334,7 @@ func writeGroup(t testing.TB, s *Store, units ...Unit) []error {
 	return errs
 }
 
-// barrier commits nothing but what every transaction sets.
+// barrier commits an empty unit, so the transaction only updates meta.
 func barrier(t *testing.T, s *Store) error {
 	t.Helper()
 	return s.Write(t.Context(), func(context.Context, *Tx) error { return nil })

@@ -13,7 +13,7 @@ import (
 var (
 	descBytes = prometheus.NewDesc("postrider_store_bytes", "Size of the database, without its write-ahead log.", nil, nil)
 	descWAL   = prometheus.NewDesc("postrider_store_wal_bytes", "Size of the database's write-ahead log.", nil, nil)
-	descFree  = prometheus.NewDesc("postrider_store_free_bytes", "Space left on the database's file system.", nil, nil)
+	descFree  = prometheus.NewDesc("postrider_store_free_bytes", "Free space on the database's file system.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -23,7 +23,7 @@ func (s *Store) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descFree
 }
 
-// Collect implements prometheus.Collector: the figures are looked up at each scrape, and no file is opened for them.
+// Collect implements prometheus.Collector. It measures the sizes on each scrape, without opening the files directly.
 func (s *Store) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

@@ -9,15 +9,16 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 3          // of schema.sql
+	nodeVersion = 3          // version of schema.sql
 )
 
+// nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
 var nodeUpgrades = map[int]Fill{
-	// Agents were not forgotten when they left, so all of them may be hosted. Timers by the wall clock go on at the
-	// machine's pace: nobody noted which they were.
+	// Version 1 did not record which agents were still hosted, so all agents are marked as hosted. It also did not record
+	// which timers were set by the wall clock, so all timers follow steady time.
 	1: mergeFills(FillClocks, Fill{"agent.hosted": "1", "seen.outcome": "iif(outcome = 'handed-over', outcome, NULL)"}),
-	// Where in the log a branch was shipped last is not looked up, which may take long: consumers have no cursor yet, and any
-	// place in it will do.
+	// Finding each branch's last entry in ship_log could take a long time. Consumers have no cursor yet, so any position in
+	// the log is valid.
 	2: {"branch.ship_seq": "iif(shipped > fork_lsn, min(id, (SELECT max(seq) FROM ship_log)), 0)"},
 }
 
@@ -25,10 +26,10 @@ var nodeUpgrades = map[int]Fill{
 type Node struct {
 	Name     string // fixed for the life of the file
 	Epoch    int64
-	ClientID string // of the publishing relay
-	Instance string // random, kept beside the file only: tells a copy of it apart; "": it cannot be read
-	Origin   string // Instance of the database that this one was copied from, its epoch file with it; "": none is known
-	Older    string // what shows that the file is an older copy of the database; "": nothing does
+	ClientID string // MQTT client ID of the publishing relay
+	Instance string // random ID from the epoch file that distinguishes copies; empty if that file is unreadable
+	Origin   string // Instance of the original, if the database was copied together with its epoch file; otherwise empty
+	Older    string // evidence that the file is an older copy of the database; empty if there is none
 }
 
 // nodeSQL is a copy of the repository's schema.sql, because go:embed cannot reach a parent directory. Edit the original
@@ -38,7 +39,7 @@ type Node struct {
 //go:embed node.sql
 var nodeSQL string
 
-// NodeSchema describes the node database at path. A new file gets node as its name.
+// NodeSchema returns the schema of the node database at path. A newly created database stores node as the node's name.
 func NodeSchema(node, path string) Schema {
 	at := func(do func(ctx context.Context, tx *Tx, path string) error) func(context.Context, *Tx) error {
 		return func(ctx context.Context, tx *Tx) error {
@@ -69,7 +70,7 @@ func ReadNode(ctx context.Context, s *Store) (Node, error) {
 	if err != nil {
 		return Node{}, fmt.Errorf("read node of %s: %w", s.path, err)
 	}
-	if sidecar, err := readEpoch(s.path); err == nil { // perhaps this is another user's process
+	if sidecar, err := readEpoch(s.path); err == nil { // another user's process may not be allowed to read the epoch file
 		n.Instance, n.Origin, n.Older = sidecar.Instance, sidecar.Origin, sidecar.Older
 	}
 	return n, nil

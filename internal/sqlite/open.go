@@ -16,14 +16,19 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// Open opens the file at path and refuses, untouched, what is not of the wanted kind: ErrNotFound, ErrForeign,
-// ErrNewer. A file of an older version is upgraded, unless it is opened for reading (ErrOlder), or a process of that
-// version runs on it (ErrLocked). While a restore replaces the file it is ErrBusy. Its first act is a commit, so that whatever
-// a process killed inside its fsync left behind is durable before anybody acts on it. Close ends the writer's goroutine.
+// Open opens the database at path. The caller must call Close, which stops the writer's goroutine.
+//
+// Open fails without modifying the file if the file is missing (ErrNotFound), is not a database of this schema (ErrForeign),
+// or has a newer schema version (ErrNewer). It upgrades a file with an older schema version, unless o.ReadOnly is set
+// (ErrOlder) or a process of the older version is using the file (ErrLocked). It fails with ErrBusy while a restore is
+// replacing the file, and with ErrUnfinished if an interrupted restore left no database at path.
+//
+// A writable store commits a transaction before Open returns. A process that was killed during an fsync can leave rows
+// that are readable but not yet durable, and this commit makes them durable before any caller acts on them.
 func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, error) {
 	o = o.withDefaults()
 	if n := sqliteVersion(); n < minVersion {
-		return nil, fmt.Errorf("open %s: SQLite %d has the WAL-reset bug; at least %d is needed", path, n, minVersion)
+		return nil, fmt.Errorf("open %s: SQLite %d has the WAL-reset bug; version %d or later is required", path, n, minVersion)
 	}
 	configureDriver()
 	abs, err := realPath(path)
@@ -43,7 +48,7 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 	case found == fileOutdated:
 		err := upgrade(ctx, abs, schema, o)
 		if errors.Is(err, ErrLocked) {
-			return nil, fmt.Errorf("%s is in use by a process of an older version, and cannot be upgraded: %w", path, err)
+			return nil, fmt.Errorf("cannot upgrade %s while a process of an older version is using it: %w", path, err)
 		}
 		if err != nil {
 			return nil, openError(path, err)
@@ -56,7 +61,7 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 		if err := create(ctx, abs, schema, o); err != nil {
 			return nil, openError(path, err)
 		}
-		// Another process may have filled it first, and with something else.
+		// Another process may have initialized the file first, possibly with a different schema.
 		if _, err := probe(ctx, path, abs, schema); err != nil {
 			return nil, err
 		}
@@ -104,18 +109,19 @@ type fileState int
 
 const (
 	fileMissing  fileState = iota
-	fileEmpty              // also: a process died between making the file and filling it
-	fileOutdated           // filled by an earlier version
-	fileCurrent            // with what is wanted
+	fileEmpty              // no schema yet, for example because a process died while creating the file
+	fileOutdated           // has an older version of the schema
+	fileCurrent            // has the current version of the schema
 )
 
-// probe says what the file holds, through SQLite, read-only, and refuses what is neither empty nor of the wanted kind.
+// probe classifies the file through a read-only SQLite connection. It returns an error if the file is neither empty nor a
+// usable database of the given schema.
 func probe(ctx context.Context, path, abs string, schema Schema) (fileState, error) {
 	fi, err := os.Stat(abs)
 	switch {
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		if fi, err := os.Stat(filepath.Dir(abs)); err != nil || !fi.IsDir() {
-			return 0, fmt.Errorf("%w: %s: there is no folder %s", ErrNotFound, path, filepath.Dir(abs))
+			return 0, fmt.Errorf("%w: %s: directory %s does not exist", ErrNotFound, path, filepath.Dir(abs))
 		}
 		return fileMissing, nil
 	case err != nil:
@@ -124,11 +130,11 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 		return 0, fmt.Errorf("%w: %s is not a regular file", ErrForeign, path)
 	case fi.Size() == 0:
 		return fileEmpty, nil
-	case fi.Size() < 512: // SQLite takes a file of one byte for an empty one, and would overwrite it
+	case fi.Size() < 512: // SQLite treats a one-byte file as empty and would overwrite it
 		return 0, fmt.Errorf("%w: %s is not a database", ErrForeign, path)
 	}
-	// First without locks and WAL, because even a read-only connection leaves -wal and -shm beside somebody else's file
-	// in WAL mode. This read may be out of date, so it only refuses.
+	// Read the header without locks or the WAL first, because even a read-only connection leaves -wal and -shm files next
+	// to another program's WAL-mode database. This read may be stale, so it is used only to reject a file.
 	id, version, tables, err := readHeader(ctx, abs, "&immutable=1")
 	if err == nil || resultCode(err)&0xff == lib.SQLITE_NOTADB {
 		if err := checkHeader(path, schema, id, version, tables, err); err != nil {
@@ -167,16 +173,16 @@ func checkHeader(path string, schema Schema, id int32, version, tables int, err 
 	case id != schema.AppID:
 		return fmt.Errorf("%w: %s is not a %s database", ErrForeign, path, schema.Name)
 	case version > schema.Version:
-		return fmt.Errorf("%w: %s has schema %d, this program knows up to %d", ErrNewer, path, version, schema.Version)
+		return fmt.Errorf("%w: %s has schema %d, but this program supports up to %d", ErrNewer, path, version, schema.Version)
 	case version < schema.Version && schema.upgradesFrom(version) == nil:
 		return fmt.Errorf("%w: %s has schema %d, which this program cannot upgrade", ErrForeign, path, version)
 	}
 	return nil
 }
 
-// create makes the file's content; a second process that came first wins.
+// create initializes the database. If another process initializes it first, that process's database is kept.
 func create(ctx context.Context, abs string, schema Schema, o Options) error {
-	// Two that switch one file to WAL at once may both be told to go away, busy_timeout or not.
+	// When two processes switch a file to WAL mode at the same time, both can get SQLITE_BUSY despite busy_timeout.
 	for deadline := time.Now().Add(o.BusyTimeout); ; {
 		err := initialize(ctx, abs, schema, o)
 		if resultCode(err)&0xff != lib.SQLITE_BUSY || time.Now().After(deadline) {

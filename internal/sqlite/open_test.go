@@ -71,7 +71,7 @@ func TestOpenRefusesUntouched(t *testing.T) {
 		{"foreign in WAL mode", withSQL("PRAGMA journal_mode = WAL", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
 		{"foreign with an id", withSQL("PRAGMA application_id = 7", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
 		{"foreign with a version only", withSQL("PRAGMA user_version = 3"), ErrForeign, "is not a rows database"},
-		{"newer", withSQL(ours, "PRAGMA user_version = 4", "CREATE TABLE later (x)"), ErrNewer, "has schema 4, this program knows up to 3"},
+		{"newer", withSQL(ours, "PRAGMA user_version = 4", "CREATE TABLE later (x)"), ErrNewer, "has schema 4, but this program supports up to 3"},
 		{"newer in WAL mode", withSQL(ours, "PRAGMA user_version = 4", "PRAGMA journal_mode = WAL"), ErrNewer, "has schema 4"},
 		{"older", withSQL(ours, "PRAGMA user_version = 2", "CREATE TABLE earlier (x)"), ErrForeign, "has schema 2, which"},
 	} {
@@ -92,7 +92,7 @@ func TestOpenRefusesUntouched(t *testing.T) {
 	}
 }
 
-// snapshot is the folder's names, kinds and contents.
+// snapshot returns the names, types and contents of the files in a directory.
 func snapshot(t *testing.T, dir string) string {
 	t.Helper()
 	var b strings.Builder
@@ -185,7 +185,7 @@ func TestOpenTakesAnyFileName(t *testing.T) {
 	}
 }
 
-// Locks are named after the file: it must not have two names.
+// Lock files are named after the database, so all paths to it must resolve to one name.
 func TestSymbolicLinksLeadToOneName(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -218,7 +218,7 @@ func TestSymbolicLinksLeadToOneName(t *testing.T) {
 		}
 	}
 	entries, err := os.ReadDir(filepath.Join(dir, "data"))
-	if err != nil || len(entries) != 2 { // the file and its epoch
+	if err != nil || len(entries) != 2 { // the database and its epoch file
 		t.Errorf("in the folder: %v, %v", entries, err)
 	}
 	if _, err := Open(t.Context(), filepath.Join(dir, "loop.db"), rowsSchema, Options{Create: true}); err == nil {
@@ -330,7 +330,7 @@ func TestConnectionsAreAsTheyMustBe(t *testing.T) {
 			}
 		}
 	}
-	// A reader's pool has a bound, which a wait for a connection shows.
+	// The read pool is limited, so a request for one more connection has to wait.
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if _, err := s.Reader().Conn(ctx); !errors.Is(err, context.DeadlineExceeded) {
@@ -395,7 +395,7 @@ func TestCloseLeavesOneFile(t *testing.T) {
 	if err := s.Write(t.Context(), insert(1)); err != nil {
 		t.Error(err)
 	}
-	if !hasRow(t, s, 1) { // a reader has been there
+	if !hasRow(t, s, 1) { // also opens a read connection
 		t.Error("the row is missing")
 	}
 	if err := s.Close(); err != nil {
@@ -406,8 +406,8 @@ func TestCloseLeavesOneFile(t *testing.T) {
 	}
 }
 
-// Something in this process opens and closes the file. An outside program of before SQLite 3.51 looks at nothing but
-// these locks to see whether it is the last one, which deletes the WAL.
+// The locks survive when other code in this process opens and closes the file. An external program that uses SQLite before
+// 3.51 relies only on these locks to decide whether it has the last connection and may delete the WAL.
 func TestStrayCloseKeepsTheLocks(t *testing.T) {
 	s := newStore(t, Options{})
 	if _, err := os.ReadFile(s.Path()); err != nil {
@@ -480,7 +480,7 @@ func TestDamagedFileCannotBeUsed(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := readBytes(t, path)
-	for i := 100; i < len(b); i++ { // all but the header
+	for i := 100; i < len(b); i++ { // everything except the header
 		b[i] = 0xa5
 	}
 	if err := os.WriteFile(path, b, 0o600); err != nil {

@@ -9,7 +9,7 @@ import (
 const (
 	minIdle     = 5 * time.Millisecond
 	maxPriority = 10 * time.Millisecond
-	writeGap    = 500 * time.Microsecond // from an input's commit to its claim, and from that to its step
+	writeGap    = 500 * time.Microsecond // expected gap between the commits of an input, its claim and its step
 )
 
 // writePriority gives foreground writes priority over bulk work. Goroutines have no priorities: beside a relay that uses
@@ -20,7 +20,7 @@ const (
 type writePriority struct {
 	mu        sync.Mutex
 	writing   int
-	lastWrite time.Time // when the last write was answered
+	lastWrite time.Time // when the last write returned
 	until     time.Time
 }
 
@@ -52,8 +52,8 @@ func (w *writePriority) remaining() time.Duration {
 	return min(writeGap-time.Since(w.lastWrite), time.Until(w.until))
 }
 
-// GiveWay yields the processor to this process's writes for at most 10 ms. Bulk work calls it between pieces of less than
-// a millisecond. No write ever waits for the caller.
+// GiveWay yields the processor to this process's foreground writes for at most 10 ms. Bulk work should call it between
+// chunks that take less than a millisecond each. No write ever waits for the caller.
 func (s *Store) GiveWay() {
 	runtime.Gosched()
 	for d := s.priority.remaining(); d > 0; d = s.priority.remaining() {

@@ -11,26 +11,26 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// recoverWAL makes durable what an earlier process left in the WAL. If that process was killed during an fsync, the first
-// commit would be enough. After a failed fsync it is not: the kernel marks those pages clean, no later fsync writes them,
-// and a power cut loses them and everything appended after them. So the WAL is checkpointed and truncated. A power cut
-// during that checkpoint is not covered.
+// recoverWAL makes the frames that an earlier process left in the WAL durable. If that process was killed during an fsync,
+// the first commit would be enough. After a failed fsync it is not: the kernel marks those pages clean, no later fsync writes
+// them, and a power loss destroys them and everything appended after them. So the WAL is checkpointed and truncated. A power
+// loss during that checkpoint is not covered.
 //
 // Only the first process to open a file accepts such frames. Later processes use the live WAL index, in which every frame
-// was fsynced or already checkpointed by the first. A WAL that is in use is therefore no error, and delays a short command
-// beside a busy node only briefly.
+// was fsynced or already checkpointed by the first. A WAL that is in use is therefore not an error. recoverWAL waits only
+// 100 ms for it, so that a busy node does not delay short commands.
 func (w *writer) recoverWAL(ctx context.Context) error {
 	for deadline := time.Now().Add(100 * time.Millisecond); ; {
 		err := w.checkpoint(ctx)
 		if resultCode(err)&0xff == lib.SQLITE_FULL {
-			w.log.Warn("the disk is too full to empty the WAL", "err", err)
-			return nil // else nobody could open the file to make room
+			w.log.Warn("cannot checkpoint the WAL: the disk is full", "err", err)
+			return nil // otherwise the database could not be opened to free space
 		}
 		if !errors.Is(err, errWALInUse) {
 			return err
 		}
 		if time.Now().After(deadline) {
-			w.log.Debug("the WAL is in use by another process and stays")
+			w.log.Debug("skipping the start-up checkpoint: another process is using the WAL")
 			return nil
 		}
 		if !retry.Sleep(ctx, time.Millisecond) {
@@ -52,17 +52,17 @@ func definitelyNotCommitted(err error) bool {
 // resolveCommit determines whether transaction seq was committed, after its COMMIT failed with cause. It retries until it
 // knows or the store is closed. No write returns meanwhile.
 func (w *writer) resolveCommit(seq int64, cause error) (committed bool, err error) {
-	w.log.Error("fate of a commit is unknown; nothing is answered until it is", "err", cause)
+	w.log.Error("commit outcome is unknown; writes are blocked until it is resolved", "err", cause)
 	var throttle retry.Throttle
-	throttle.Allow("unknown") // counts the line above
+	throttle.Allow("unknown") // count the log line above against the throttle
 	id, backoff := w.id, retry.Backoff{Min: time.Millisecond, Max: 2 * time.Second}
 	for failures := 0; ; failures++ {
 		if committed, err = w.tryResolveCommit(id, seq); err == nil {
-			w.log.Info("fate of the commit is known", "committed", committed)
+			w.log.Info("commit outcome resolved", "committed", committed)
 			return committed, nil
 		}
 		if throttle.Allow("unknown") {
-			w.log.Error("fate of a commit is still unknown", "err", err)
+			w.log.Error("commit outcome is still unknown", "err", err)
 		}
 		if !w.sleep(backoff.Limit(failures)) {
 			return false, ErrCommitUnknown

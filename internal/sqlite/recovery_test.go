@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// faults fails the named points, each so many times, from now on.
+// faults injects a configurable number of failures at each named point.
 type faults struct {
 	mu   sync.Mutex
 	left map[string]int
@@ -113,7 +113,7 @@ func TestRefusedUnitOfAFailedCommitKeepsItsAnswer(t *testing.T) {
 	s := newStore(t, Options{fault: f.at})
 	commits := 0
 	f.when("committed", func() {
-		if commits++; commits == 1 { // after the holder's, before the group's
+		if commits++; commits == 1 { // after the blocking transaction's commit, before the group's
 			f.set("committed", 1)
 		}
 	})
@@ -181,8 +181,8 @@ func TestCloseWhileACommitIsUnknownSaysSo(t *testing.T) {
 	})
 }
 
-// A COMMIT that is in although it failed may stand on pages that the kernel holds as clean: its answer waits until they
-// are in the main file, which a reader of the WAL delays.
+// A COMMIT that took effect despite an error may depend on unwritten pages that the kernel has marked clean. Write returns
+// only after those pages are checkpointed, which has to wait for readers of the WAL.
 func TestUnknownCommitThatSucceededWaitsForReaders(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -218,7 +218,7 @@ func TestUnknownCommitThatSucceededWaitsForReaders(t *testing.T) {
 	})
 }
 
-// While the fate of a COMMIT is unknown another process commits, and the common commit_seq passes the number in doubt.
+// While a COMMIT's outcome is unknown, another process commits and advances the shared commit_seq past the number in doubt.
 func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
 	t.Parallel()
 	f := newFaults()
@@ -241,7 +241,7 @@ func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
 	}
 }
 
-// A COMMIT that is in is found to be, also when another process has put its own name into meta since.
+// A COMMIT that took effect is recognized even if another process has since replaced the writer ID in meta.
 func TestUnknownCommitIsFoundBehindAnotherProcesses(t *testing.T) {
 	t.Parallel()
 	f := newFaults()
@@ -289,7 +289,7 @@ func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
 	if n := count(); n != 1 {
 		t.Errorf("%d writers, want the last one before the new one alone", n)
 	}
-	if err := barrier(t, s); err != nil { // not dead after all
+	if err := barrier(t, s); err != nil { // the old writer is still alive
 		t.Error(err)
 	}
 	if err := barrier(t, other); err != nil {

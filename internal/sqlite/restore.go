@@ -18,43 +18,48 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// ErrUnfinished: a restore was killed at the moment when neither the old nor the new database had the name.
-var ErrUnfinished = errors.New("a restore did not come to its end")
+// ErrUnfinished means that a restore was killed after it renamed the old database and before it moved the new database
+// into place.
+var ErrUnfinished = errors.New("a restore was interrupted")
 
-// ErrOtherNode: the database is not that of the node which was meant.
+// ErrOtherNode means that the database belongs to a different node than expected. Its text continues "FILE is ".
 var ErrOtherNode = errors.New("the database of another node")
 
-// ErrBackup: what is wrong is so with the file to restore from, not with the database that it is to replace.
+// ErrBackup marks an error that occurred while reading or copying the backup, as opposed to an error with the database
+// being replaced.
 var ErrBackup = errors.New("read the backup")
 
-// RestoreOptions of Restore; the zero value works.
+// RestoreOptions configures Restore. The zero value is valid.
 type RestoreOptions struct {
 	Logger *slog.Logger
-	// LookUpEpoch asks others which epoch of the node they have seen; nil: nobody is asked.
+	// LookUpEpoch returns the node's epoch as known to an external source, such as the broker. It may be nil.
 	LookUpEpoch func(ctx context.Context, node string) (epoch int64, err error)
 
-	fault func(point string) error // as in Options
+	fault func(point string) error // see Options.fault
 }
 
-// Restored says what Restore did.
+// Restored is the result of Restore.
 type Restored struct {
 	Node        string
-	Epoch       int64  // that begins
-	BackupEpoch int64  // of the backup
-	OldPath     string // where the database is that was there before; "": there was none, or it lives on
+	Epoch       int64  // the new epoch
+	BackupEpoch int64  // the epoch stored in the backup
+	OldPath     string // new path of the replaced database; empty if there was none or the restore was in place
 }
 
-// Renew is a restore's part of the transaction that begins epoch; was is that of the backup.
+// Renew updates the restored data in the transaction that starts the new epoch. backupEpoch is the epoch stored in the backup.
 type Renew func(ctx context.Context, tx *Tx, epoch, backupEpoch int64) error
 
-// Restore makes the node's database at path from the backup file, or, where both are the same file, begins a new life of
-// it in place. The new epoch is above that of the backup, of the epoch file, of the database that is replaced, above what
-// LookUpEpoch says and the seconds since 1970. Neither node nor relay runs meanwhile: ErrLocked; nor has any other process the old
-// database open: ErrBusy. ErrNotFound, ErrForeign and ErrNewer are about file, which is only read, unless it is the database
-// itself. ErrOtherNode and ErrSideFile are about path.
+// Restore creates the node database at path from the backup in file, and starts a new epoch. If file and path are the same
+// file, it starts the new epoch in place; otherwise it only reads the backup. The new epoch is greater than the current Unix
+// time in seconds and than the epochs from the backup, the epoch file, the replaced database and o.LookUpEpoch.
 //
-// The new database is made in a folder beside the old one, path.restoring, and then takes its name. Whatever kills the
-// restore, it can be repeated; until then the old database is as it was, but for one moment (ErrUnfinished).
+// Restore builds the new database in the directory path.restoring, renames the old database to path.before-EPOCH, and moves
+// the new database into place. An interrupted restore can always be repeated. It leaves either the old or the new database
+// at path, unless it is killed between the two renames; Open then fails with ErrUnfinished.
+//
+// Restore fails with ErrLocked if a node or relay is running on the database, and with ErrBusy if another process has the
+// database to be replaced open. A missing backup or directory is ErrNotFound. An unusable backup is ErrBackup, which wraps
+// a cause such as ErrForeign or ErrNewer. ErrOtherNode, ErrSideFile, and ErrForeign without ErrBackup refer to path.
 func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptions) (Restored, error) {
 	if o.fault == nil {
 		o.fault = func(string) error { return nil }
@@ -87,7 +92,7 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 	if r.node, err = nodeName(ctx, from); err != nil {
 		return Restored{}, fmt.Errorf("%w: %w", ErrBackup, openError(file, err))
 	}
-	if o.LookUpEpoch != nil { // before the work, which may take long
+	if o.LookUpEpoch != nil { // fail early, because copying may take a long time
 		if r.knownEpoch, err = o.LookUpEpoch(ctx, r.node); err != nil {
 			return Restored{}, err
 		}
@@ -110,20 +115,20 @@ type restore struct {
 	schema     Schema
 	path, abs  string
 	renew      Renew
-	node       string // of the backup
-	knownEpoch int64  // epoch, from LookUpEpoch
+	node       string // node name stored in the backup
+	knownEpoch int64  // result of LookUpEpoch
 }
 
 // lock keeps nodes and relays from starting until unlock is called.
 func (r *restore) lock() (unlock func() error, err error) {
-	unlock, err = takeLocks(r.abs, r.schema.Locks, "restores the database")
+	unlock, err = takeLocks(r.abs, r.schema.Locks, "restoring the database")
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s is in use: %w", r.path, err), unlock())
 	}
 	return unlock, nil
 }
 
-// inPlace needs no second file: one transaction is whole by itself.
+// inPlace starts a new epoch in the existing database. That is a single atomic transaction, so no second file is needed.
 func (r *restore) inPlace(ctx context.Context) (out Restored, err error) {
 	unlock, err := r.lock()
 	if err != nil {
@@ -131,7 +136,7 @@ func (r *restore) inPlace(ctx context.Context) (out Restored, err error) {
 	}
 	defer func() { err = errors.Join(err, unlock()) }()
 	schema := r.schema
-	schema.Locks = nil // they are held here, and an upgrade would take them for an old node's
+	schema.Locks = nil // this process holds the locks, and an upgrade would mistake it for a node of an older version
 	s, err := Open(ctx, r.path, schema, Options{Logger: r.Logger})
 	if err != nil {
 		return Restored{}, err
@@ -145,9 +150,9 @@ func (r *restore) inPlace(ctx context.Context) (out Restored, err error) {
 
 func (r *restore) replace(ctx context.Context, from string) (out Restored, err error) {
 	if fi, err := os.Stat(filepath.Dir(r.abs)); err != nil || !fi.IsDir() {
-		return Restored{}, fmt.Errorf("%w: %s: there is no folder %s", ErrNotFound, r.path, filepath.Dir(r.abs))
+		return Restored{}, fmt.Errorf("%w: %s: directory %s does not exist", ErrNotFound, r.path, filepath.Dir(r.abs))
 	}
-	if _, _, err := r.readTargetEpoch(ctx); err != nil { // before there are locks beside a file that is no database of ours
+	if _, _, err := r.readTargetEpoch(ctx); err != nil { // check first, to avoid creating lock files next to an unrelated file
 		return Restored{}, err
 	}
 	unlock, err := r.lock()
@@ -170,7 +175,7 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 		out.OldPath, err = r.swap(ctx, next, fmt.Sprintf("%s.before-%d", r.abs, out.Epoch), readable)
 	}
 	if err == nil {
-		err = errors.Join(r.fault("replaced"), sidecar.write(r.abs)) // else the next process to open it does that
+		err = errors.Join(r.fault("replaced"), sidecar.write(r.abs)) // after a crash here, detectCopy writes the epoch file
 	}
 	if err != nil {
 		return Restored{}, errors.Join(err, cleanup())
@@ -178,7 +183,7 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 	return out, cleanup()
 }
 
-// prepare makes the new database at next, all of it, from the backup.
+// prepare builds the complete new database at next from the backup.
 func (r *restore) prepare(ctx context.Context, from, next string, old int64) (out Restored, sidecar epochFile, err error) {
 	fail := func(action string, err error) (Restored, epochFile, error) {
 		return Restored{}, epochFile{}, fmt.Errorf("%s: %w", action, err)
@@ -197,11 +202,11 @@ func (r *restore) prepare(ctx context.Context, from, next string, old int64) (ou
 		return fail("restore", err)
 	}
 	out, sidecar, err = r.beginEpoch(ctx, s, old)
-	if err = errors.Join(err, s.Close()); err != nil { // which folds the WAL into the file
+	if err = errors.Join(err, s.Close()); err != nil { // closing checkpoints the WAL into the main file
 		return fail("restore", err)
 	}
 	if fi, err := os.Stat(next + "-wal"); err == nil && fi.Size() > 0 {
-		return fail("restore", errors.New("the WAL of the new database could not be emptied"))
+		return fail("restore", errors.New("cannot checkpoint the WAL of the new database"))
 	}
 	return out, sidecar, errors.Join(syncFile(next), r.fault("prepared"))
 }
@@ -228,7 +233,7 @@ func (r *restore) beginEpoch(ctx context.Context, s *Store, old int64) (out Rest
 	return out, sidecar, err
 }
 
-// readTargetEpoch returns the epoch of the database to be replaced, if it exists and is readable. It refuses another
+// readTargetEpoch returns the epoch of the database to be replaced, if it exists and is readable. It rejects another
 // program's or node's database, and a file that never was a database. A damaged database is recognized by its epoch file.
 func (r *restore) readTargetEpoch(ctx context.Context) (epoch int64, readable bool, err error) {
 	found, err := probe(ctx, r.path, r.abs, r.schema)
@@ -247,18 +252,20 @@ func (r *restore) readTargetEpoch(ctx context.Context) (epoch int64, readable bo
 	defer db.Close()
 	var node string
 	if err := db.QueryRowContext(ctx, "SELECT node, epoch FROM meta WHERE id = 1").Scan(&node, &epoch); err != nil {
-		r.Logger.Warn("the old database cannot be read, and is kept as it is", "component", "store", "err", err)
+		r.Logger.Warn("cannot read the old database; keeping it unmodified", "component", "store", "err", err)
 		return 0, false, nil
 	}
 	if node != r.node {
-		return 0, false, fmt.Errorf("%s is %w: %s, and the backup is of %s", r.path, ErrOtherNode, node, r.node)
+		return 0, false, fmt.Errorf("%s is %w: %s, but the backup is from node %s", r.path, ErrOtherNode, node, r.node)
 	}
 	return epoch, true, nil
 }
 
-// swap gives next the name of the old database, which gets the name kept; "": there was none. The old one is left without
-// a WAL: under the old name, SQLite would play that into the new one. Whoever has it open is in the way of that: ErrBusy. Of one
-// that cannot be read the WAL goes with it: SQLite would play it in, or throw it away.
+// swap renames the old database to kept and moves next into its place. It returns kept, or "" if there was no old database.
+//
+// No WAL may remain under the original name, because SQLite would apply it to the new database. A readable old database is
+// therefore checkpointed and taken out of WAL mode first, which fails with ErrBusy if another process has it open. An
+// unreadable database is not opened, because SQLite would apply or discard its WAL; the WAL is renamed along with it.
 func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (string, error) {
 	fail := func(err error) (string, error) { return "", fmt.Errorf("replace %s: %w", r.path, err) }
 	fi, err := os.Stat(r.abs)
@@ -289,7 +296,7 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 			continue
 		}
 		for _, m := range slices.Backward(moves[:i]) {
-			_ = os.Rename(m[1], m[0]) // some were not there
+			_ = os.Rename(m[1], m[0]) // some of the files may not exist
 		}
 		return fail(err)
 	}
@@ -302,14 +309,14 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 	return kept, nil
 }
 
-// workDirSuffix names the directory in which a restore builds the new database. A running restore holds a lock in it,
-// which keeps others from opening the old database: their writes would be lost, and their WAL would be mistaken for the
-// new database's.
+// workDirSuffix names the directory in which a restore builds the new database. A running restore holds a lock in it, which
+// prevents other processes from opening the old database: their writes would be lost, and their WAL would be mistaken for
+// the new database's.
 const workDirSuffix = ".restoring"
 
-// createWorkDir creates and locks the work directory. It replaces any that a killed restore left.
+// createWorkDir creates and locks the work directory. It replaces any work directory left by a killed restore.
 func (r *restore) createWorkDir() (cleanup func() error, err error) {
-	dir, prefix := filepath.Dir(r.abs), "."+filepath.Base(r.abs)+workDirSuffix+"." // its lock comes before its name
+	dir, prefix := filepath.Dir(r.abs), "."+filepath.Base(r.abs)+workDirSuffix+"." // locked under a temporary name, then renamed
 	list, err := os.ReadDir(dir)
 	for _, entry := range list {
 		if err == nil && strings.HasPrefix(entry.Name(), prefix) {
@@ -342,7 +349,7 @@ func checkNoRestore(path, abs string) error {
 	}
 	defer f.Close()
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
-		return fmt.Errorf("open %s: %w, which restores it", path, ErrBusy)
+		return fmt.Errorf("open %s: %w: a restore is in progress", path, ErrBusy)
 	}
 	if _, err := os.Stat(abs); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", path, ErrUnfinished)

@@ -22,7 +22,7 @@ func runRestore(t *testing.T, file, path string, o RestoreOptions) (Restored, er
 	return Restore(t.Context(), file, path, auditRestore, o)
 }
 
-// restoreUntil restores the backup beside path and dies on the way.
+// restoreUntil restores the backup next to path, and kills the process during the restore.
 func restoreUntil(path string) error {
 	from := path + "-backup"
 	if os.Getenv("POSTRIDER_TEST_KILL_AT") == "begun" {
@@ -32,7 +32,7 @@ func restoreUntil(path string) error {
 	return err
 }
 
-// newNodeWithBackup makes a database that did a and b, was saved, and did c since.
+// newNodeWithBackup creates a database with audit actions a and b, backs it up, and then adds action c.
 func newNodeWithBackup(t *testing.T) (path, saved string) {
 	t.Helper()
 	path = newPath(t)
@@ -91,7 +91,7 @@ func TestRestoreBeginsANewEpoch(t *testing.T) {
 	if got := actions(t, saved); got != "a b" {
 		t.Errorf("the backup has %q", got)
 	}
-	second, err := runRestore(t, path, path, RestoreOptions{}) // of itself
+	second, err := runRestore(t, path, path, RestoreOptions{}) // in place
 	if err != nil || second.Epoch <= out.Epoch || second.BackupEpoch != out.Epoch || second.OldPath != "" {
 		t.Errorf("in place: %+v, %v", second, err)
 	}
@@ -102,7 +102,7 @@ func TestRestoreBeginsANewEpoch(t *testing.T) {
 	if _, err := os.Stat(path + workDirSuffix); err == nil {
 		t.Error("left behind: the folder")
 	}
-	fresh := filepath.Join(t.TempDir(), "fresh.db") // where there was nothing
+	fresh := filepath.Join(t.TempDir(), "fresh.db") // no database to replace
 	if third, err := runRestore(t, saved, fresh, RestoreOptions{}); err != nil || third.OldPath != "" {
 		t.Errorf("%+v, %v", third, err)
 	}
@@ -149,7 +149,7 @@ func TestEpochOfARestoreIsAboveAllThatIsKnown(t *testing.T) {
 	}
 }
 
-// restoreFaultPoints are all places where a restore can be told to fail or to die.
+// restoreFaultPoints are the points at which tests make a restore fail or kill it.
 var restoreFaultPoints = []string{"copied", "prepared", "move 0", "move 1", "move 3", "replaced"}
 
 func TestRestoreThatFailsLeavesTheOldDatabase(t *testing.T) {
@@ -223,7 +223,7 @@ func TestRestoreRefuses(t *testing.T) {
 	wantActions(t, path, "a b c")
 }
 
-// What was written to the old database while a restore is about to replace it would be lost.
+// Open fails during a restore, because writes to the old database would be lost.
 func TestNobodyOpensWhatARestoreReplaces(t *testing.T) {
 	t.Parallel()
 	path, saved := newNodeWithBackup(t)
@@ -238,7 +238,7 @@ func TestNobodyOpensWhatARestoreReplaces(t *testing.T) {
 	}
 	wantActions(t, path, "a b renewed")
 
-	s := mustOpenNode(t, path) // and whoever had it open before is in the way
+	s := mustOpenNode(t, path) // a store that is already open blocks the restore
 	if _, err := s.Reader().ExecContext(t.Context(), "SELECT 1 FROM meta"); err != nil {
 		t.Fatal(err)
 	}
@@ -268,7 +268,7 @@ func TestDamagedDatabaseIsReplacedAndKept(t *testing.T) {
 	}
 }
 
-// replaceBy puts a copy of a file in the place of a database, as people do.
+// replaceBy overwrites a database with a copy of file, as a user might do by hand.
 func replaceBy(t *testing.T, path, file string) {
 	t.Helper()
 	b := readBytes(t, file)
@@ -284,7 +284,7 @@ func TestOlderCopyIsRecognised(t *testing.T) {
 		t.Fatal("not recognised")
 	}
 	s := mustOpenNode(t, path)
-	for range 10 { // it becomes longer than the other ever was
+	for range 10 { // the copy overtakes the original in commits
 		writeAudit(t, s, "x")
 	}
 	closeNode(t, s)
@@ -299,7 +299,7 @@ func TestOlderCopyIsRecognised(t *testing.T) {
 	}
 }
 
-// A healthy node is never taken for an older copy.
+// A node's own database is never mistaken for an older copy.
 func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
 	t.Parallel()
 	path, _ := newNodeWithBackup(t)
@@ -309,14 +309,14 @@ func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
 	if err := UpdateEpochFile(t.Context(), s, first); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Close(); err != nil { // without a last note
+	if err := s.Close(); err != nil { // without a final epoch file update
 		t.Fatal(err)
 	}
 	if n := nodeOf(t, path); n != first {
 		t.Errorf("%+v, was %+v", n, first)
 	}
 	s = mustOpenNode(t, path)
-	if err := os.Remove(epochPath(path)); err != nil { // while it runs
+	if err := os.Remove(epochPath(path)); err != nil { // while the store is open
 		t.Fatal(err)
 	}
 	if err := errors.Join(UpdateEpochFile(t.Context(), s, first), s.Close()); err != nil {
@@ -333,13 +333,13 @@ func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
 	}
 }
 
-// What a killed node left in its WAL is part of the database that is kept.
+// The replaced database keeps the commits that a killed node left in its WAL.
 func TestRestoreKeepsTheOldWAL(t *testing.T) {
 	t.Parallel()
 	path, saved := newNodeWithBackup(t)
 	s := mustOpenNode(t, path)
 	writeAudit(t, s, "late")
-	left := newPath(t) // as the node would leave it if it was killed now
+	left := newPath(t) // the files as the node would leave them if it were killed now
 	replaceBy(t, left, path)
 	replaceBy(t, left+"-wal", path+"-wal")
 	out, err := runRestore(t, saved, left, RestoreOptions{})

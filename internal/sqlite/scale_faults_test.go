@@ -4,7 +4,7 @@ package sqlite
 
 import "testing"
 
-// These tests run at full size what the default suite runs with fewer cases.
+// These tests are the full-size versions of tests that the default suite runs with fewer cases.
 
 func TestUpgradeFailsWithoutAChangeFull(t *testing.T) {
 	testUpgradeFailsWithoutAChange(t, 1)

@@ -8,21 +8,22 @@ import (
 	"strings"
 )
 
-// Schema is one kind of database file.
+// Schema describes one kind of database file.
 type Schema struct {
 	Name  string // for error messages
 	AppID int32  // PRAGMA application_id
 	Text  string // CREATE statements
-	// Version is PRAGMA user_version of Text.
+	// Version is the version of Text. It is stored as PRAGMA user_version.
 	Version int
-	// Upgrades are the steps from older versions, each to the next one, by the number of the older.
+	// Upgrades maps each older version to the step that upgrades it to the next version. A file can be upgraded only if
+	// every step from its version on has an entry, which may be empty.
 	Upgrades map[int]Fill
-	// Locks are the endings of the lock files beside the database that processes hold which run on it for long. An upgrade
-	// waits for none of them: they would go on in the words of the old version.
+	// Locks lists the suffixes of the lock files that long-running processes hold next to the database. An upgrade fails
+	// with ErrLocked if any of them is held, because that process would keep using the old schema.
 	Locks []string
-	// Init fills a new file in the transaction that makes it; nil: nothing to fill.
+	// Init inserts the initial rows in the transaction that creates the schema. It may be nil.
 	Init func(ctx context.Context, tx *Tx) error
-	// Begin is part of the first transaction of every store that is opened for writing; nil: nothing.
+	// Begin runs in the first transaction of every store that is opened for writing. It may be nil.
 	Begin func(ctx context.Context, tx *Tx) error
 }
 

@@ -1,14 +1,22 @@
-// Package sqlite opens Postrider's database files and owns their one writer. It is the only importer of the driver.
+// Package sqlite opens Postrider's database files and runs the single writer of each. No other package imports the SQLite
+// driver.
 //
-// All writes of a process go through one goroutine that takes what is waiting, runs each unit on its own (in a savepoint
-// where one failed), commits once (synchronous=FULL) and only then answers each: nothing is answered that a power cut could
-// undo. Readers are read-only connections of bounded lifetime. Every schema opened here has the tables meta (id = 1, boot,
-// clock_us, up_us, wall_us, steady_us, skip_us, commit_seq, writer), which the writer sets in every transaction, and
-// writer (id, commit_seq, at_us).
+// All writes of a process go through one goroutine, which uses group commit. It collects the queued write units, runs them
+// in one transaction, commits with synchronous=FULL, and only then returns each unit's result. A power loss therefore
+// cannot undo a write that was reported as successful. If a unit fails, the group is rerun with one savepoint per unit, so
+// that the other units still commit. Reads use a pool of read-only connections with a limited lifetime.
 //
-// While a file is open here, nothing else in the process may open it: closing any other descriptor drops the POSIX locks
-// that SQLite holds, and the next outside program may then delete the live WAL. On Linux the main file's locks belong to
-// its descriptor and survive that (TestStrayCloseKeepsTheLocks); those of -shm never do.
+// Every schema must define two tables for the writer:
+//
+//	meta (id = 1, boot, clock_us, up_us, wall_us, steady_us, skip_us, commit_seq, writer)
+//	writer (id, commit_seq, at_us)
+//
+// The writer updates meta in every transaction.
+//
+// While a Store has a file open, no other code in the process may open that file directly. Closing any other descriptor
+// for it releases SQLite's POSIX locks, and another program may then delete the live WAL. On Linux, the locks on the main
+// file are open file description locks and survive such a close (TestStrayCloseKeepsTheLocks). The locks on the -shm file
+// never survive it.
 package sqlite
 
 import (
@@ -23,23 +31,24 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Options of Open; the zero value opens an existing file for reading and writing.
+// Options configures Open. The zero value opens an existing file for reading and writing.
 type Options struct {
-	Create   bool // make the file when it is missing or empty
-	ReadOnly bool // no writer: Write fails, and the file is not changed
-	MaxGroup int  // units per commit; 0: 128
+	Create   bool // create the database if the file is missing or empty
+	ReadOnly bool // start no writer: Write fails, and the file is not modified
+	MaxGroup int  // maximum number of units per commit; 0 means 128
 	Logger   *slog.Logger
-	Metrics  prometheus.Registerer // nil: none
-	// BusyTimeout is how long a unit waits for another process's transaction; 0: 5 s.
+	Metrics  prometheus.Registerer // nil disables metrics
+	// BusyTimeout is how long a write waits for another process's transaction. Zero means 5 seconds.
 	BusyTimeout time.Duration
-	// BeforeStatement runs before each statement of a unit; its error becomes the statement's. Fault tests only.
+	// BeforeStatement runs before each statement of a unit. If it returns an error, the statement fails with that error.
+	// It is intended for fault injection in tests.
 	BeforeStatement func(query string) error
 
-	// Clocks, and what Disk says of a folder's file system, are for tests.
+	// Clocks and Disk let tests replace the system clocks and the free and total bytes reported for a directory.
 	Clocks Clocks
 	Disk   func(dir string) (left, size float64, err error)
 
-	fault func(point string) error // nil: none; points are named where they are called
+	fault func(point string) error // optional fault injection hook; each call site names its point
 }
 
 func (o Options) withDefaults() Options {
@@ -65,9 +74,9 @@ func (o Options) withDefaults() Options {
 // Store is one open database file.
 type Store struct {
 	path     string
-	file     os.FileInfo // of the file that was opened
+	file     os.FileInfo // identity of the opened file, for Check
 	read     *sql.DB
-	stmts    sync.Map // query text → *sql.Stmt of read
+	stmts    sync.Map // query text → *sql.Stmt prepared on the read pool
 	clock    *clock
 	writer   *writer // nil when read-only
 	wal      walSizeCache
@@ -87,18 +96,20 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Path is the file's absolute path, symbolic links resolved: one file has one name, also for the locks named after it.
+// Path returns the file's absolute path with symbolic links resolved. Lock files are named after this path, so all links
+// to a database share the same locks.
 func (s *Store) Path() string { return s.path }
 
-// Boot names the machine's present boot. Where it is unknown, no other process has the same.
+// Boot returns the machine's current boot ID. If the system provides none, Boot returns a random ID that no other process
+// shares.
 func (s *Store) Boot() string { return s.clock.Boot }
 
-// Reader is the pool of read-only connections. A query holds a snapshot until its rows are closed, and the WAL grows
-// meanwhile: read soon, under a context with a deadline.
+// Reader returns the pool of read-only connections. A query holds a snapshot until its rows are closed, and the WAL grows
+// during that time. Read the rows promptly, and use a context with a deadline.
 func (s *Store) Reader() *sql.DB { return s.read }
 
-// Query is Reader's QueryContext for what is asked all the time: the statement is prepared once and kept, so query must
-// come from a small fixed set.
+// Query runs a frequently used query on the read pool. The statement is prepared once and cached, so query must come from
+// a small fixed set.
 func (s *Store) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
 	st, err := s.prepared(ctx, query)
 	if err != nil {
@@ -107,7 +118,8 @@ func (s *Store) Query(ctx context.Context, query string, args ...any) (*sql.Rows
 	return st.QueryContext(ctx, args...)
 }
 
-// Get scans the first row of a query, kept like Query's, into dest; sql.ErrNoRows when there is none.
+// Get scans the first row of a query into dest. It returns sql.ErrNoRows if there is no row. Like Query, it caches the
+// statement.
 func (s *Store) Get(ctx context.Context, query string, args []any, dest ...any) error {
 	st, err := s.prepared(ctx, query)
 	if err != nil {
@@ -116,7 +128,7 @@ func (s *Store) Get(ctx context.Context, query string, args []any, dest ...any) 
 	return st.QueryRowContext(ctx, args...).Scan(dest...)
 }
 
-// Queries lists what Query and Get were asked, for tests of query plans.
+// Queries returns the statements that Query and Get have cached, so that tests can check their query plans.
 func (s *Store) Queries() (all []string) {
 	for query := range s.stmts.Range {
 		all = append(all, query.(string))

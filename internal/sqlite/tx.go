@@ -11,22 +11,24 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// Tx is a unit's view of the write transaction. It is good only inside the unit. Its statements ignore that a context
-// ends: a cancelled one would take the neighbours' with it.
+// Tx is a unit's view of the write transaction. It is valid only while the unit runs. Its methods ignore context
+// cancellation, because interrupting a statement would also roll back the other units in the transaction.
 type Tx struct {
-	// NowUS is the recorded time of everything in this unit, in microseconds; within one boot it never goes back.
+	// NowUS is the recorded time, which timestamps everything that this unit writes, in microseconds since 1970. It follows
+	// the wall clock, but never decreases within one boot.
 	NowUS int64
-	// SteadyUS is what everything scheduled is compared with: microseconds that go on at the machine's pace, whatever is
-	// done to the wall clock, also while no process runs. WallUS is what the wall clock says, for times that people give.
+	// SteadyUS is the steady time in microseconds, which all scheduling uses. It advances with the machine's uptime, even
+	// while no process is running, and ignores wall clock adjustments. WallUS is the wall clock in microseconds since 1970,
+	// for comparison with times that users specify.
 	SteadyUS, WallUS int64
 
 	conn            *sql.Conn
-	stmts           map[string]*sql.Stmt // of Query and Get
+	stmts           map[string]*sql.Stmt // statements cached by Query and Get
 	execs           map[string]driver.Stmt
 	args            []driver.NamedValue
 	beforeStatement func(query string) error
-	rows            []*sql.Rows // given out in this unit
-	abortErr        error       // ended the whole transaction
+	rows            []*sql.Rows // returned by Query during the current unit
+	abortErr        error       // the error that aborted the whole transaction
 	stmtFailed      bool        // a statement failed in this transaction
 }
 
@@ -66,8 +68,8 @@ func (tx *Tx) recordError(err error) error {
 	return err
 }
 
-// Exec runs one statement and returns how many rows it changed and the last rowid it inserted. Statements are prepared
-// once and kept: query must come from a small fixed set.
+// Exec runs one statement and returns the number of rows changed and the last inserted rowid. Statements are prepared once
+// and cached, so query must come from a small fixed set.
 func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (changed, lastID int64, err error) {
 	if err := tx.checkStatement(query); err != nil {
 		return 0, 0, err
@@ -108,7 +110,8 @@ func (tx *Tx) exec(ctx context.Context, query string, args []any) (res driver.Re
 	return res, err
 }
 
-// Query runs one query; the caller closes the rows before its next statement. What it leaves open ends with the unit.
+// Query runs a query. The caller must close the rows before running another statement. Rows that are still open when the
+// unit returns are closed automatically.
 func (tx *Tx) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
 	ctx = uncancelled(ctx)
 	st, err := tx.stmt(ctx, query) //nolint:sqlclosecheck // cached until the connection closes
@@ -119,7 +122,7 @@ func (tx *Tx) Query(ctx context.Context, query string, args ...any) (*sql.Rows, 
 	if err != nil {
 		return nil, tx.recordError(err)
 	}
-	if len(tx.rows) >= 16 && len(tx.rows) == cap(tx.rows) { // a unit may query often
+	if len(tx.rows) >= 16 && len(tx.rows) == cap(tx.rows) { // a unit may run many queries, so drop the closed rows
 		tx.rows = slices.DeleteFunc(tx.rows, func(r *sql.Rows) bool {
 			_, err := r.Columns()
 			return err != nil // closed
@@ -129,7 +132,7 @@ func (tx *Tx) Query(ctx context.Context, query string, args ...any) (*sql.Rows, 
 	return rows, nil
 }
 
-// Get scans the first row of a query into dest; sql.ErrNoRows when there is none.
+// Get scans the first row of a query into dest. It returns sql.ErrNoRows if there is no row.
 func (tx *Tx) Get(ctx context.Context, query string, args []any, dest ...any) error {
 	ctx = uncancelled(ctx)
 	st, err := tx.stmt(ctx, query) //nolint:sqlclosecheck // cached until the connection closes
@@ -139,17 +142,17 @@ func (tx *Tx) Get(ctx context.Context, query string, args []any, dest ...any) er
 	return tx.recordError(st.QueryRowContext(ctx, args...).Scan(dest...))
 }
 
-// endUnit closes what the unit left open: open rows hold a snapshot and keep the connection from closing.
+// endUnit closes any rows that the unit left open. Open rows hold a snapshot and prevent the connection from closing.
 func (tx *Tx) endUnit() {
 	for i, rows := range tx.rows {
-		_ = rows.Close() // its error is the statement's, which the unit could have seen
+		_ = rows.Close() // any error belongs to the statement, and the unit could have checked it
 		tx.rows[i] = nil
 	}
 	tx.rows = tx.rows[:0]
 }
 
-// close closes the statements. database/sql does not, for those of one pinned connection, and SQLite keeps a connection
-// with its locks and files for as long as one is left.
+// close closes the cached statements. database/sql does not close statements prepared on a pinned connection, and SQLite
+// keeps a connection's locks and files open while any statement remains.
 func (tx *Tx) close() error {
 	tx.endUnit()
 	var errs []error

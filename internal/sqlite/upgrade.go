@@ -11,12 +11,16 @@ import (
 	"strings"
 )
 
-// Fill says what a column holds in the rows that a table had before an upgrade: "table.column" → an SQL expression over
-// the old row, with :wall and :up for the clocks of the moment, in microseconds. Other columns keep what they hold, and
-// new ones get their default.
+// Fill specifies the column values of existing rows after an upgrade. It maps "table.column" to an SQL expression over the
+// old row. In the expression, :wall and :up stand for the current wall clock and uptime, in microseconds. Columns that are
+// not listed keep their values, or get their default if they are new.
+//
+// An upgrade across several versions merges their Fills and applies them once, to the rows of the oldest version. If
+// several steps set the same column, the last one wins.
 type Fill map[string]string
 
-// FillClocks begins steady time in a file that had none: with recorded time.
+// FillClocks initializes the clock columns in a file that predates steady time. Steady time starts at the later of the last
+// recorded time and the wall clock.
 var FillClocks = Fill{"meta.up_us": ":up", "meta.wall_us": ":wall", "meta.steady_us": "max(clock_us, :wall)"}
 
 // covers reports whether f sets a column of table.
@@ -48,17 +52,17 @@ func (s Schema) upgradesFrom(version int) (list []Fill) {
 }
 
 // upgrade brings an older file to the schema's version in one transaction, or leaves it unchanged. If another process
-// upgrades the file first, that upgrade stands.
+// upgrades the file first, this call changes nothing.
 //
 // A table is rebuilt with its rows if its definition differs from the schema text in more than comments and white space,
-// or if a Fill sets one of its columns. Indexes, triggers and views become those of the text. Tables that the text does
-// not define are kept. ErrLocked means that a process, necessarily of an older version, is running on the file.
+// or if a Fill sets one of its columns. Indexes, triggers and views are dropped and created to match the text. Tables that
+// the text does not define are kept. ErrLocked means that a process, necessarily of an older version, is using the file.
 func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	want, err := expectedObjects(ctx, schema.Text)
 	if err != nil {
 		return err
 	}
-	// A table that is made anew is dropped in its old form; with foreign keys on, that would delete what refers to it.
+	// Rebuilding a table drops the old table. With foreign keys on, that would delete the rows that reference it.
 	db := openPool(dsn(abs, "rw", fmt.Sprintf("&_busy_timeout=%d&_journal_mode=WAL&_synchronous=FULL&_foreign_keys=off&_dqs=0", o.BusyTimeout.Milliseconds())), 1)
 	defer db.Close()
 	conn, err := db.Conn(ctx)
@@ -67,7 +71,7 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	}
 	defer conn.Close()
 	up := upgrader{conn: conn, fault: o.fault}
-	// The old way to rename leaves what speaks of the table alone, so that it comes to mean the new one.
+	// In legacy mode, renaming a table does not rewrite references to it, so they resolve to the rebuilt table.
 	up.exec(ctx, "PRAGMA legacy_alter_table = ON")
 	up.exec(ctx, "BEGIN IMMEDIATE")
 	if up.err != nil {
@@ -77,7 +81,7 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	err = conn.QueryRowContext(ctx, "PRAGMA user_version").Scan(&from)
 	unlock := func() error { return nil }
 	if err == nil && from < schema.Version {
-		unlock, err = takeLocks(abs, schema.Locks, "upgrades the database")
+		unlock, err = takeLocks(abs, schema.Locks, "upgrading the database")
 	}
 	if err == nil && from < schema.Version {
 		wall, uptime := o.Clocks.read()
@@ -92,8 +96,9 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 		up.exec(ctx, fmt.Sprintf("PRAGMA user_version = %d", schema.Version))
 		err = cmp.Or(err, up.err)
 	}
-	// Before the commit, and not after: who waits for it to open the file takes its own lock next. One of the older version
-	// that begins here has to wait for it too, as if it had begun earlier.
+	// Release the locks before the commit, because a process that is waiting for the commit in order to open the file
+	// acquires its own lock right afterwards. A process of the older version that starts now must also wait for the commit,
+	// just as if it had started earlier.
 	if err = errors.Join(err, unlock()); err != nil {
 		_, rerr := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
 		return errors.Join(err, rerr)
@@ -152,7 +157,7 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 	if existing, err = readObjects(ctx, u.conn); err != nil {
 		return err
 	}
-	for _, o := range want { // the indexes of a table went with its old form
+	for _, o := range want { // includes the indexes that were dropped along with a rebuilt table
 		if !slices.ContainsFunc(existing, o.equal) {
 			u.exec(ctx, o.sql)
 		}
@@ -165,7 +170,7 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
-	return cmp.Or(err, fmt.Errorf("upgrade: a row of %s refers to one that is missing", table))
+	return cmp.Or(err, fmt.Errorf("upgrade: foreign key violation in table %s", table))
 }
 
 // rebuildTable recreates a table and copies its rows. It keeps the AUTOINCREMENT counter, so that no ID is reused.

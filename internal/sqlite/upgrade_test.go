@@ -34,10 +34,10 @@ func schemas(path string) map[string]Schema {
 	}
 }
 
-// oldFiles caches the contents of the files that oldFile has made.
+// oldFiles caches the contents of the files that oldFile has created.
 var oldFiles sync.Map
 
-// oldFile makes a file of an old version, empty but for meta or with rows in all its tables.
+// oldFile creates a database with an old schema version. If rows is false, only meta is populated.
 func oldFile(t *testing.T, path, kind string, version int, rows bool) {
 	t.Helper()
 	name := fmt.Sprintf("%s-%d", kind, version)
@@ -56,7 +56,7 @@ func oldFile(t *testing.T, path, kind string, version int, rows bool) {
 	oldFiles.Store(key, readBytes(t, path))
 }
 
-// dumpDatabase is the text of a file's schema and the rows of its tables, by table and column, as an outside program sees them.
+// dumpDatabase returns a file's schema text and its values, keyed by "table.column", as an external program reads them.
 func dumpDatabase(t *testing.T, path string) (text string, rows map[string]string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", dsn(path, "ro", ""))
@@ -159,11 +159,11 @@ func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
 	}
 }
 
-// Steady time begins with recorded time, also in a boot that recorded a time ahead of the clock; and what the clock says
-// of the time since the last transaction has passed.
+// Steady time starts at the later of the last recorded time and the wall clock. This holds even within a boot whose recorded
+// time is ahead of the wall clock. Wall clock time since the last transaction counts as elapsed.
 func TestUpgradeBeginsSteadyTime(t *testing.T) {
 	t.Parallel()
-	const last, boot = 1796058084173101, "25f12657-4222-46a0-87a5-e3619ce5e96b" // of the old file
+	const last, boot = 1796058084173101, "25f12657-4222-46a0-87a5-e3619ce5e96b" // values in the old file
 	for _, c := range []struct {
 		what                     string
 		boot                     string
@@ -219,7 +219,7 @@ func upgradeSteps(t *testing.T, kind string) (n int) {
 	return n
 }
 
-// An upgrade that does not come to its end has not begun.
+// A failed upgrade leaves the file unchanged.
 func TestUpgradeFailsWithoutAChange(t *testing.T) {
 	t.Parallel()
 	testUpgradeFailsWithoutAChange(t, 25)
@@ -258,7 +258,7 @@ func testUpgradeFailsWithoutAChange(t *testing.T, stride int) {
 	}
 }
 
-// upgradeUntil dies before a statement of the upgrade: POSTRIDER_TEST_KILL_AT counts them from 0.
+// upgradeUntil kills the process before the upgrade statement whose zero-based index is POSTRIDER_TEST_KILL_AT.
 func upgradeUntil(path string) error {
 	n := 0
 	_, err := Open(context.Background(), path, schemas(path)[os.Getenv("POSTRIDER_TEST_KIND")], Options{fault: func(point string) error {
@@ -303,7 +303,7 @@ func TestProcessesUpgradeAtOnce(t *testing.T) {
 	}
 }
 
-// A reader changes nothing, not even the version.
+// A read-only Open does not upgrade or otherwise modify the file.
 func TestReaderRefusesAnOlderFileUntouched(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
@@ -332,7 +332,7 @@ func TestReaderRefusesAnOlderFileUntouched(t *testing.T) {
 	}
 }
 
-// What the text does not know and has rows stays; indexes and views are the text's.
+// An upgrade keeps tables that the schema does not define, but drops such indexes and views.
 func TestUpgradeKeepsForeignTables(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
@@ -351,7 +351,7 @@ func TestUpgradeKeepsForeignTables(t *testing.T) {
 	}
 }
 
-// An upgrade waits for a transaction of another process, and says so when that takes too long.
+// An upgrade waits for another process's transaction, and fails with ErrBusy after the busy timeout.
 func TestUpgradeWaitsForItsTurn(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
@@ -384,7 +384,7 @@ func TestUpgradeWaitsForItsTurn(t *testing.T) {
 	}
 }
 
-// A process of an older version that runs on the file would go on writing as if nothing had changed: it has to end first.
+// A running process of an older version would keep writing with the old schema, so it must stop before the upgrade.
 func TestUpgradeIsRefusedWhileAnOlderProcessRuns(t *testing.T) {
 	t.Parallel()
 	for kind, suffixes := range map[string][]string{"node": {".node", ".relay"}, "fold": {".fold"}} {
@@ -428,7 +428,7 @@ func TestUpgradeIsRefusedWhileAnOlderProcessRuns(t *testing.T) {
 			if running, err = TakeLock(path+suffix, "me"); err != nil {
 				t.Fatalf("after the upgrade: %v", err)
 			}
-			second, err := Open(t.Context(), path, schemas(path)[kind], Options{}) // nothing is to be upgraded: locks mean nothing
+			second, err := Open(t.Context(), path, schemas(path)[kind], Options{}) // without an upgrade, Open ignores the locks
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -439,7 +439,7 @@ func TestUpgradeIsRefusedWhileAnOlderProcessRuns(t *testing.T) {
 	}
 }
 
-// Nor does one begin while the file is being made anew. When the upgrade is in, the locks are free.
+// No node or relay can start during an upgrade. The locks are released just before the upgrade commits.
 func TestUpgradeKeepsProcessesOut(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
@@ -450,7 +450,7 @@ func TestUpgradeKeepsProcessesOut(t *testing.T) {
 		if point != "upgrade" {
 			return nil
 		}
-		if n++; n <= 2 { // before it has the write lock
+		if n++; n <= 2 { // the upgrade does not hold the write lock yet
 			return nil
 		}
 		for _, suffix := range []string{".node", ".relay"} {
@@ -478,7 +478,7 @@ func TestUpgradeKeepsProcessesOut(t *testing.T) {
 	}
 }
 
-// Another process may be quicker, also one of a later version: what it made of the file is left alone.
+// If another process, possibly of a later version, upgrades the file first, its result is left unchanged.
 func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 	t.Parallel()
 	for _, newer := range []bool{false, true} {
@@ -498,7 +498,7 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 			if newer {
 				withSQL(fmt.Sprintf("PRAGMA user_version = %d", nodeVersion+1))(t, path)
 			}
-			lock, err := TakeLock(path+".node", "one of the new version") // which may run beside this one
+			lock, err := TakeLock(path+".node", "one of the new version") // an up-to-date node must not block Open
 			if err == nil {
 				t.Cleanup(func() { _ = lock.Release() })
 			}
@@ -524,7 +524,8 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 	}
 }
 
-// Files are upgraded by their number alone: with other tables under the same number they would be opened, and fail later.
+// Only the version number triggers an upgrade. If the schema changed without a new version, existing files would open
+// successfully and fail later.
 func TestChangedSchemaHasANewVersion(t *testing.T) {
 	t.Parallel()
 	known := map[string]uint32{"node 3": 0xc3f7c6fe, "fold 3": 0x36e17bff}

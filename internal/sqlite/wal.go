@@ -13,7 +13,8 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// walLimit is above the 1,000 pages at which SQLite starts its own checkpoint, and a large transaction.
+// walLimit is the WAL size in bytes above which the writer truncates the WAL. It leaves room for the 1,000 pages at which
+// SQLite starts its own checkpoint, plus a large transaction.
 const walLimit = 6 << 20
 
 // walCheckInterval is how often the writer checks the size of the WAL. Checking on every commit would slow fsync down:
@@ -24,15 +25,15 @@ var truncateBackoff = retry.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.
 
 // truncateWAL empties a WAL that has outgrown walLimit. SQLite's automatic checkpoint never waits, so with constantly
 // overlapping readers the WAL would never restart. This checkpoint blocks writers for up to 50 ms until the current
-// readers finish; new readers do not need the WAL meanwhile. It backs off while a long reader is in the way. It runs after
-// the group's writes have returned.
+// readers finish; new readers do not need the WAL meanwhile. It backs off while a long-running reader blocks it. It runs
+// after the group's writes have returned.
 func (w *writer) truncateWAL() {
 	now := time.Now()
 	if w.conn == nil || now.Before(w.nextWALCheck) {
 		return
 	}
 	w.nextWALCheck = now.Add(walCheckInterval)
-	fi, err := os.Stat(w.path + "-wal") // opens nothing, so drops no locks
+	fi, err := os.Stat(w.path + "-wal") // stat opens no descriptor, so it releases no locks
 	if err != nil || fi.Size() <= walLimit {
 		return
 	}
@@ -45,7 +46,7 @@ func (w *writer) truncateWAL() {
 	} else {
 		w.nextWALCheck = time.Now().Add(truncateBackoff.Limit(w.truncateFailures))
 		w.truncateFailures++
-		w.log.Debug("the WAL stays long", "bytes", fi.Size(), "err", err)
+		w.log.Debug("cannot truncate the WAL; will retry", "bytes", fi.Size(), "err", err)
 	}
 }
 
@@ -73,8 +74,8 @@ type walSizeCache struct {
 }
 
 // WAL returns the size of the write-ahead log in bytes. It measures at most once a second, because a stat slows the next
-// fsync. If the log has at least long bytes, a writable store first tries to truncate it without waiting. The writer does
-// that only after a commit, and there may be none while inputs are refused because of the log's size
+// fsync. If the log is at least long bytes, a writable store first tries to truncate it without waiting. The writer truncates
+// only after a commit, and there may be no commits while inputs are rejected because of the log's size
 // (TestStalledReaderBoundsTheWAL).
 func (s *Store) WAL(ctx context.Context, long int64) int64 {
 	w := &s.wal
@@ -100,7 +101,7 @@ func (s *Store) WAL(ctx context.Context, long int64) int64 {
 func (s *Store) tryTruncateWAL(ctx context.Context) bool {
 	db := openPool(dsn(s.path, "rw", durableParams), 1)
 	defer db.Close()
-	for _, mode := range []string{"PASSIVE", "TRUNCATE"} { // the first copies without holding writers up
+	for _, mode := range []string{"PASSIVE", "TRUNCATE"} { // PASSIVE copies the frames without blocking writers
 		var busy, inLog, done int
 		if err := db.QueryRowContext(ctx, "PRAGMA wal_checkpoint("+mode+")").Scan(&busy, &inLog, &done); err != nil || busy != 0 || done < inLog {
 			return false

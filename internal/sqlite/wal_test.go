@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// forceWALCheck is a unit after which truncateWAL looks at the WAL whatever it decided before by the clock. A unit runs on the goroutine
-// that owns these fields.
+// forceWALCheck wraps a unit so that truncateWAL checks the WAL after it, regardless of the check interval and backoff.
+// Units run on the writer's goroutine, so they may set its fields.
 func forceWALCheck(s *Store, unit Unit) Unit {
 	return func(ctx context.Context, tx *Tx) error {
 		s.writer.nextWALCheck = time.Time{}
@@ -32,7 +32,7 @@ func walSize(t *testing.T, s *Store) int64 {
 // the token.
 type overlappingReaders struct {
 	s     *Store
-	token chan struct{} // holds it
+	token chan struct{} // contains the token while it is free
 	held  []*sql.Rows
 }
 
@@ -48,7 +48,7 @@ func (r *overlappingReaders) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		<-time.After(200 * time.Microsecond) // how long a read takes
+		<-time.After(200 * time.Microsecond) // duration of a read
 	}
 }
 
@@ -68,10 +68,10 @@ func (r *overlappingReaders) rotate() error {
 	return rows.Close()
 }
 
-// Some reader always holds a snapshot, though none for long. They stand still during each COMMIT and what SQLite's own
-// checkpoint tries as a part of it, so that it always meets snapshots from before: by itself SQLite never starts such a
-// WAL over. Between two commits they take turns. The clock has no say: after each commit truncateWAL has a
-// try, and 80 tries in a row would have to fail for the WAL to outgrow the bound.
+// At all times some reader holds a short-lived snapshot. The readers pause during each COMMIT, so SQLite's automatic
+// checkpoint always meets older snapshots and never restarts the WAL. They rotate between commits. The test does not depend
+// on timing: truncateWAL runs after every commit, and 80 consecutive attempts would have to fail for the WAL to exceed the
+// bound.
 func TestWALStaysBoundedBesideReaders(t *testing.T) {
 	testWALStaysBoundedBesideReaders(t, 250)
 }
@@ -124,13 +124,13 @@ func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
 		largest = max(largest, size)
 	}
 	t.Logf("largest WAL %d KiB, emptied %d times in %d tries", largest>>10, emptied, f.hit("checkpoint")-before)
-	if largest > 2*walLimit { // 64 KiB a commit without truncateWAL
+	if largest > 2*walLimit { // without truncateWAL, the WAL grows by 64 KiB per commit
 		t.Errorf("the WAL grew to %d KiB", largest>>10)
 	}
 }
 
-// Each try beside a long reader holds the writers up for 50 ms, so tries become rare until one succeeds. Truncation follows
-// the answer; what it did is looked at in the next unit, which also says whether the next try is due.
+// While a long-running reader is active, each truncation attempt blocks writers for 50 ms, so attempts back off until one
+// succeeds. Truncation runs after Write returns. The next unit therefore checks its result and sets whether another is due.
 func TestWALTruncationBacksOffBesideALongReader(t *testing.T) {
 	t.Parallel()
 	f := newFaults()

@@ -13,20 +13,25 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Unit is one all-or-nothing piece of a write transaction. It may run more than once and must keep nothing in memory
-// before Write returned nil. It must not call Write: it runs on the goroutine that would answer.
+// Unit is a write unit: an atomic part of a write transaction. A unit may run more than once, so the caller must not act on
+// its results or cache them until Write returns nil. A unit must not call Write, because it runs on the writer's goroutine
+// and would deadlock.
 type Unit func(ctx context.Context, tx *Tx) error
 
-// Write runs unit in a transaction with whatever else is waiting and returns once its fate is known: nil only after the
-// COMMIT that holds it was fsynced; the unit's own error if it refused. With any error but ErrCommitUnknown nothing was changed.
-// ctx bounds the wait for a place, not the commit.
+// Write runs unit in a transaction, together with any other queued units, and waits for the outcome. It returns nil only
+// after the commit has been fsynced. If the unit returns an error, Write returns that error. After any error other than
+// ErrCommitUnknown, the unit has changed nothing.
+//
+// ctx limits only the time that the unit waits in the queue. Once the writer has dequeued the unit, Write waits for the
+// commit.
 func (s *Store) Write(ctx context.Context, unit Unit) error {
 	s.priority.enter()
 	defer s.priority.leave()
 	return s.write(ctx, unit)
 }
 
-// WriteBulk is Write for background work. It is as durable, but it yields to other writes and has no priority itself.
+// WriteBulk is like Write, but for background work. It is equally durable. It first yields to foreground writes, and other
+// bulk work does not yield to it.
 func (s *Store) WriteBulk(ctx context.Context, unit Unit) error {
 	s.GiveWay()
 	return s.write(ctx, unit)
@@ -34,7 +39,7 @@ func (s *Store) WriteBulk(ctx context.Context, unit Unit) error {
 
 func (s *Store) write(ctx context.Context, unit Unit) error {
 	if s.writer == nil {
-		return fmt.Errorf("write %s: opened for reading", s.path)
+		return fmt.Errorf("write %s: database is open read-only", s.path)
 	}
 	err := s.writer.submit(ctx, unit)
 	if isDiskFull(err) {
@@ -52,13 +57,13 @@ const (
 type request struct {
 	unit  Unit
 	state atomic.Int32
-	done  chan error // buffered: the writer never waits for its caller
+	done  chan error // buffered, so that the writer never waits for the caller
 }
 
-// writer is the goroutine that owns the one writing connection.
+// writer holds the state of the goroutine that owns the store's write connection.
 type writer struct {
 	path     string
-	id       string // in meta.writer
+	id       string // random; stored in meta.writer
 	o        Options
 	log      *slog.Logger
 	queue    chan *request
@@ -68,12 +73,12 @@ type writer struct {
 	closeErr error // read only after done is closed
 
 	clock     *clock
-	seq       int64      // of its last transaction, committed or not
-	lastTimes timestamps // of that transaction
+	seq       int64      // sequence number of this writer's last transaction, committed or not
+	lastTimes timestamps // times of that transaction
 	connection
-	capacity         int // free places in the current group
+	capacity         int // number of units that may still join the current group
 	nextWALCheck     time.Time
-	truncateFailures int // consecutive
+	truncateFailures int // consecutive failed attempts to truncate the WAL
 
 	groupStarted atomic.Pointer[time.Time]     // nil while no group is in flight
 	lastFailure  atomic.Pointer[commitFailure] // caused by the store, not by a unit; nil after a successful commit
@@ -98,11 +103,12 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 		path: path, id: rand.Text(), o: o, log: o.Logger.With("component", "store"), clock: clock,
 		queue: make(chan *request, 4096), quit: make(chan struct{}), done: make(chan struct{}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "postrider_commit_duration_seconds", Help: "Time of a group's transaction, BEGIN to COMMIT.",
+			Name: "postrider_commit_duration_seconds", Help: "Duration of write transactions, from BEGIN to the end of COMMIT.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
 		}),
 		units: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "postrider_commit_units", Help: "Units in a group.", Buckets: prometheus.ExponentialBuckets(1, 2, 8),
+			Name: "postrider_commit_units", Help: "Number of write units per transaction.",
+			Buckets: prometheus.ExponentialBuckets(1, 2, 8),
 		}),
 	}
 	l, err := w.connect(ctx)
@@ -129,7 +135,7 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 
 // cleanup unregisters the metrics and closes the connection.
 func (w *writer) cleanup() error {
-	for _, c := range w.registered { // not another store's, which Unregister could not tell from its own
+	for _, c := range w.registered { // only its own: Unregister would also remove another store's identical collectors
 		w.o.Metrics.Unregister(c)
 	}
 	return w.connection.close()
@@ -163,12 +169,12 @@ func (w *writer) submit(ctx context.Context, unit Unit) error {
 		select {
 		case err := <-r.done:
 			return err
-		default: // it came in after the writer looked for the last time
+		default: // the writer stopped without running the request
 			return ErrClosed
 		}
 	}
 	select {
-	case err := <-r.done: // taken: only the COMMIT can tell
+	case err := <-r.done: // the writer has dequeued the request, so the commit decides the result
 		return err
 	case <-w.done:
 		select {
@@ -187,8 +193,8 @@ func (w *writer) close() error {
 }
 
 func (w *writer) loop() {
-	defer close(w.done)                         // answers what still waits
-	defer func() { w.closeErr = w.cleanup() }() // also when a unit called runtime.Goexit
+	defer close(w.done)                         // makes the remaining requests return ErrClosed
+	defer func() { w.closeErr = w.cleanup() }() // runs even if a unit calls runtime.Goexit
 	for {
 		select {
 		case <-w.quit:
@@ -204,7 +210,7 @@ func (w *writer) loop() {
 	}
 }
 
-// addToGroup adds r to the group, unless its caller has given up.
+// addToGroup adds r to the group, unless its caller has cancelled it.
 func (w *writer) addToGroup(group []*request, r *request) []*request {
 	if !r.state.CompareAndSwap(requestQueued, requestTaken) {
 		return group

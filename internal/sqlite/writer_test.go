@@ -19,7 +19,7 @@ import (
 
 var errUnit = errors.New("the unit's own")
 
-// insertNext inserts a row with the next id.
+// insertNext inserts a row with the next ID.
 func insertNext(ctx context.Context, tx *Tx) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO row (data) VALUES ('x')")
 	return err
@@ -49,7 +49,7 @@ func is(target error) func(error) bool {
 	return func(err error) bool { return errors.Is(err, target) }
 }
 
-// limitPages lets the file grow by so many pages from now on.
+// limitPages limits further growth of the file to the given number of pages.
 func limitPages(t *testing.T, s *Store, pages int64) {
 	t.Helper()
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
@@ -87,10 +87,10 @@ func TestFailingUnitNeverFailsItsNeighbours(t *testing.T) {
 			t.Errorf("row %d is there: %v", id, !want)
 		}
 	}
-	if n := commitSeq(t, s) - before; n != 2 { // one holds the group together
+	if n := commitSeq(t, s) - before; n != 2 { // writeGroup's blocking transaction, and the group
 		t.Errorf("%d commits, want 2", n)
 	}
-	// Alone, a unit has no savepoint.
+	// A unit that runs alone has no savepoint.
 	wantAnswers(t, []error{
 		s.Write(t.Context(), insert(1)),
 		s.Write(t.Context(), func(ctx context.Context, tx *Tx) error { _ = insert(5)(ctx, tx); panic("a bug") }),
@@ -114,7 +114,7 @@ func TestWritesShareACommit(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if n := commitSeq(t, s) - before; n != 3 { // the holder, 64, 36
+	if n := commitSeq(t, s) - before; n != 3 { // the blocking transaction, 64 units, 36 units
 		t.Errorf("%d commits for 100 units, want 3", n)
 	}
 }
@@ -200,7 +200,7 @@ func TestCancelledWriteInFlightWaitsForItsResult(t *testing.T) {
 			taken <- s.Write(ctx, func(inner context.Context, tx *Tx) error {
 				close(running)
 				<-release
-				// Not even a unit that uses the wrong context takes the transaction with it.
+				// Even a unit that passes the cancelled context does not abort the transaction.
 				return errors.Join(inner.Err(), insert(1)(ctx, tx))
 			})
 		}()
@@ -328,7 +328,7 @@ func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
 	limitPages(t, s, 3)
 	before := commitSeq(t, s)
 	errs := writeGroup(t, s, insert(1), insertBlob(2, 100_000), insert(3),
-		func(ctx context.Context, tx *Tx) error { // goes on after the error, and keeps it to itself
+		func(ctx context.Context, tx *Tx) error { // ignores the error and continues
 			_ = insertBlob(4, 100_000)(ctx, tx)
 			_ = insert(5)(ctx, tx)
 			return nil
@@ -339,7 +339,7 @@ func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
 			t.Errorf("row %d is there: %v", id, !want)
 		}
 	}
-	if n := commitSeq(t, s) - before; n != 4 { // the holder and each of three by itself
+	if n := commitSeq(t, s) - before; n != 4 { // the blocking transaction, and three units separately
 		t.Errorf("%d commits, want 4", n)
 	}
 	if err := s.Write(t.Context(), insert(7)); err != nil {
@@ -347,7 +347,8 @@ func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
 	}
 }
 
-// A's rows made B a duplicate and left C no room; then A's transaction went down, and A changed its mind.
+// The first unit's row makes the second a duplicate and leaves no space for the third, which aborts the transaction. On the
+// retry the first unit fails, so the other two must succeed.
 func TestUnitsOfALostTransactionAreRetried(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
@@ -368,12 +369,12 @@ func TestUnitsOfALostTransactionAreRetried(t *testing.T) {
 	}
 }
 
-// Whatever ends the transaction under a unit, the neighbours run again.
+// If one unit aborts the transaction for any reason, the other units are rerun.
 func TestTransactionLostInOneUnitSparesTheOthers(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
 	lose := func(ctx context.Context, tx *Tx) error {
-		_, _, _ = tx.Exec(ctx, "INSERT OR ROLLBACK INTO row (id) VALUES (1)") // which is there; the unit keeps that to itself
+		_, _, _ = tx.Exec(ctx, "INSERT OR ROLLBACK INTO row (id) VALUES (1)") // the row exists; the unit ignores the error
 		return nil
 	}
 	errs := writeGroup(t, s, insert(1), lose, insert(2),
@@ -418,7 +419,7 @@ func TestRowsLeftOpenEndWithTheirUnit(t *testing.T) {
 	if err := s.Write(t.Context(), leak); err == nil || !strings.Contains(err.Error(), "in the middle") {
 		t.Error(err)
 	}
-	// A snapshot left behind would fail this with BUSY_SNAPSHOT, as soon as another writer came in between.
+	// A leaked snapshot would fail the next write with BUSY_SNAPSHOT once another writer has committed.
 	other := open(t, s.Path(), Options{})
 	if err := other.Write(t.Context(), insert(20)); err != nil {
 		t.Error(err)
@@ -637,8 +638,8 @@ func TestMetricsLastAsLongAsTheStore(t *testing.T) {
 	})
 }
 
-// What comes while a group runs shares its commit, as far as there are places, and is given no time from before it came. When it
-// fails, those before it do not.
+// A unit that arrives while a group is running joins that group if there is capacity. Its times never predate its
+// submission, and its failure does not affect the earlier units.
 func TestLateUnitsJoinTheGroup(t *testing.T) {
 	t.Parallel()
 	refusal := errors.New("no")
