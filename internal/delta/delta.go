@@ -1,6 +1,6 @@
-// Package delta keeps a state as what differs from an earlier one. It finds what stayed wherever it stands now, so that a
-// state which changes at both ends, as {"n":5,"log":[…]} does, costs what is new in it. It looks at bytes alone: what comes
-// back is what went in, or an error.
+// Package delta encodes a state as its difference from an earlier state, called the base. It finds unchanged byte ranges
+// even if they have moved. A state that changes at both ends, such as {"n":5,"log":[…]}, therefore needs space only for its
+// new bytes. States are opaque bytes: decoding returns exactly the bytes that were encoded, or an error.
 package delta
 
 import (
@@ -14,36 +14,37 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Codec says how a state is stored.
+// Codec identifies the encoding of a stored state.
 type Codec int64
 
 const (
-	Unchanged  Codec = iota // as the earlier one: in no bytes
-	Full                    // in its own bytes
-	Splice                  // by a splice on the earlier one
-	Compressed              // the same, as zstd; without an earlier one, on an empty state
+	Unchanged  Codec = iota // same as the base; no bytes are stored
+	Full                    // the state's bytes, verbatim
+	Splice                  // a splice against the base
+	Compressed              // a zstd-compressed splice, against the empty state if there is no base
 )
 
 const (
-	// MaxSize is the longest state, in bytes. Nothing longer is put together, whatever the stored bytes say.
+	// MaxSize is the maximum size of a state, in bytes. Decoding rejects a splice that would produce a larger state.
 	MaxSize = 16 << 20
 	// SmallSize is the size below which states are stored in full and splices uncompressed. SQLite writes a page anyway.
 	SmallSize = 4 << 10
 )
 
-// ErrCorrupt: a state was stored in other bytes than these, or on another one.
+// ErrCorrupt means that the stored bytes are damaged or were applied to the wrong base.
 var ErrCorrupt = errors.New("stored state is corrupt")
 
-// Stored is a state as it is stored.
+// Stored is an encoded state.
 type Stored struct {
 	Codec  Codec
 	Bytes  []byte
-	OnBase bool // the earlier state is needed to read it
-	Size   int  // of Bytes unpacked: what it costs to read
+	OnBase bool // decoding requires the base
+	Size   int  // approximate uncompressed size of Bytes, as a measure of the cost of decoding
 }
 
-// Encode chooses the shortest of the ways to store next that are worth their time. A nil base is none. The result may share
-// memory with next.
+// Encode encodes next against base, which is nil if there is no base. It stores a state smaller than SmallSize in full.
+// For a larger state, it uses a splice if that saves more than a quarter of the size, or else compression without the base
+// if that saves more than an eighth. Smaller savings are not worth the decoding time. The result may share memory with next.
 func Encode(base, next []byte) Stored {
 	if len(next) < SmallSize {
 		return Stored{Full, next, false, len(next)}
@@ -62,25 +63,25 @@ func Encode(base, next []byte) Stored {
 	return Stored{Full, next, false, len(next)}
 }
 
-// zstd's coders are made on first use and serve any number of goroutines. Entropy coding of what has no repetition takes a
-// quarter off Base64.
+// The zstd encoder and decoder are created on first use and are safe for concurrent use. The encoder applies entropy coding
+// even to data without repetitions, which shrinks Base64 by a quarter.
 var (
 	encoder = sync.OnceValue(func() *zstd.Encoder {
 		return must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true), zstd.WithLowerEncoderMem(true)))
 	})
 	decoder = sync.OnceValue(func() *zstd.Decoder {
-		return must(zstd.NewReader(nil, zstd.WithDecoderMaxMemory(MaxSize+SmallSize))) // the longest splice inserts all
+		return must(zstd.NewReader(nil, zstd.WithDecoderMaxMemory(MaxSize+SmallSize))) // the largest splice inserts a whole state
 	})
 )
 
 func must[T any](v T, err error) T {
 	if err != nil {
-		panic(err) // only wrong options fail
+		panic(err) // only invalid options cause an error
 	}
 	return v
 }
 
-// compress returns a short splice as it is.
+// compress compresses a splice. It returns a splice smaller than SmallSize unchanged.
 func compress(splice []byte) []byte {
 	if len(splice) < SmallSize {
 		return splice
@@ -88,24 +89,24 @@ func compress(splice []byte) []byte {
 	return encoder().EncodeAll(splice, nil)
 }
 
-// State is a state in the making. It is kept in pieces, so that many splices, one on the other, cost their own bytes and
-// not the state's each time. The zero value is the empty state.
+// State is a state that is being decoded. It is held as a list of pieces, so that applying a chain of splices does not copy
+// the whole state for each splice. The zero value is the empty state.
 type State struct {
 	pieces []piece
-	sum    uint32 // of the bytes that it should have
+	sum    uint32 // expected checksum of the assembled state
 }
 
 type piece struct {
 	bytes []byte
-	end   int // in the state
+	end   int // offset in the state at which the piece ends
 }
 
 // maxJoinedPiece is the size up to which adjacent pieces are joined. Whatever the splices contain, a state has at most one
 // piece per maxJoinedPiece/2 bytes.
 const maxJoinedPiece = 256
 
-// Apply makes the state that comes next, of which it may keep parts of stored, and returns Stored.Size. After an error,
-// which is ErrCorrupt, the state is of no use.
+// Apply replaces s with the next state, decoded from stored, and returns the uncompressed size of stored. s may retain
+// references to stored. Every error wraps ErrCorrupt and leaves s unusable.
 func (s *State) Apply(codec Codec, stored []byte) (size int, err error) {
 	switch codec {
 	case Unchanged:
@@ -122,14 +123,15 @@ func (s *State) Apply(codec Codec, stored []byte) (size int, err error) {
 		stored = splice
 	case Splice:
 	default:
-		return 0, fmt.Errorf("%w: codec %d is unknown", ErrCorrupt, codec)
+		return 0, fmt.Errorf("%w: unknown codec %d", ErrCorrupt, codec)
 	}
 	next, err := s.splice(stored)
 	*s = next
 	return len(stored), err
 }
 
-// Bytes puts the state together. ErrCorrupt when it is not the one that was stored: a splice was applied to another.
+// Bytes assembles and returns the state. It fails with ErrCorrupt if the checksum does not match, for example because a
+// splice was applied to the wrong base.
 func (s *State) Bytes() ([]byte, error) {
 	var b []byte
 	if len(s.pieces) == 1 {
@@ -141,12 +143,12 @@ func (s *State) Bytes() ([]byte, error) {
 		}
 	}
 	if checksum(b) != s.sum {
-		return nil, fmt.Errorf("%w: checksum", ErrCorrupt)
+		return nil, fmt.Errorf("%w: checksum mismatch", ErrCorrupt)
 	}
 	return b, nil
 }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli) // processors have an instruction for it
+var castagnoli = crc32.MakeTable(crc32.Castagnoli) // CRC-32C is hardware-accelerated
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
@@ -167,10 +169,10 @@ func (s *State) add(b []byte) {
 		last.bytes, last.end = append(last.bytes, b...), end
 		return
 	}
-	s.pieces = append(s.pieces, piece{slices.Clip(b), end}) // what is joined to it goes elsewhere
+	s.pieces = append(s.pieces, piece{slices.Clip(b), end}) // clipped, so that a later append cannot overwrite b's array
 }
 
-// copy adds a range of another state.
+// copy appends n bytes of another state, starting at offset at.
 func (s *State) copy(from *State, at, n int) {
 	i := sort.Search(len(from.pieces), func(i int) bool { return from.pieces[i].end > at })
 	for ; n > 0; i++ {

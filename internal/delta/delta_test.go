@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// noise is text that nothing can shorten by more than a quarter.
+// noise returns random text that cannot be compressed by more than a quarter.
 func noise(r *rand.Rand, n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -46,7 +46,7 @@ func decode(t interface{ Fatalf(string, ...any) }, chain ...Stored) []byte {
 	return b
 }
 
-// Whatever a state becomes, along a chain of any codecs, each one comes back byte for byte.
+// Every state in a chain of arbitrary edits and codecs is decoded byte for byte.
 func TestStatesComeBack(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -98,7 +98,7 @@ func TestWhatIsNewIsStored(t *testing.T) {
 	log := func(n int, parts ...[]byte) []byte {
 		return fmt.Appendf(nil, `{"n":%d,"log":["%s"],"at":"%d"}`, n, bytes.Join(parts, nil), n*n)
 	}
-	var rows, changed strings.Builder // a field in each row
+	var rows, changed strings.Builder // one field changes in each row
 	for i := range 2_000 {
 		id := noise(r, 60)
 		fmt.Fprintf(&rows, `{"id":"%s","seen":%d},`, id, i)
@@ -138,7 +138,7 @@ func TestWhatIsNewIsStored(t *testing.T) {
 	}
 }
 
-// A splice on another state than its own is found out, also where it fits.
+// Applying a splice to the wrong base is detected, even if all its ranges are within bounds.
 func TestOtherBaseIsNoticed(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
@@ -158,7 +158,7 @@ func TestOtherBaseIsNoticed(t *testing.T) {
 	}
 }
 
-// Stored bytes that would make a longer state than there may be are refused before it is made.
+// A splice that would exceed MaxSize is rejected before the state is assembled.
 func TestNothingLongerThanMaxIsMade(t *testing.T) {
 	t.Parallel()
 	double := []byte{0, 0, 0, 0, 0} // checksum; insert nothing
@@ -194,7 +194,8 @@ func TestNothingLongerThanMaxIsMade(t *testing.T) {
 	}
 }
 
-// FuzzApply: stored bytes make a state or an error, and never one that is too long, or takes much more memory than it has bytes.
+// FuzzApply checks that arbitrary stored bytes produce a state or an error. The state never exceeds MaxSize, and never uses
+// much more memory than its length.
 func FuzzApply(f *testing.F) {
 	r := rand.New(rand.NewPCG(1, 2))
 	base := noise(r, 6_000)
@@ -208,7 +209,7 @@ func FuzzApply(f *testing.F) {
 		if _, err := s.Apply(Full, base); err != nil {
 			t.Fatal(err)
 		}
-		for range 3 { // also on what it made itself
+		for range 3 { // also apply the bytes to their own result
 			if _, err := s.Apply(Codec(codec), stored); err != nil {
 				if !errors.Is(err, ErrCorrupt) {
 					t.Fatalf("error %v", err)

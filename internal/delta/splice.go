@@ -6,13 +6,13 @@ import (
 	"math/bits"
 )
 
-// A splice makes one state out of another. It begins with the checksum of what it makes, in 4 bytes, little-endian. Then
-// come any number of
+// A splice transforms a base state into a new state. It starts with the CRC-32C of the new state (4 bytes, little-endian).
+// Insert and copy instructions follow in alternation, starting with an insert:
 //
-//	uvarint length, as many bytes to insert
-//	uvarint length, varint distance from the end of the last copied range: a range of the earlier state
+//	insert: uvarint length, followed by that many literal bytes
+//	copy:   uvarint length, varint offset in the base relative to the end of the previous copy (initially 0)
 //
-// and it ends after either.
+// The splice may end after either instruction.
 
 // blockSize is the shortest match, in bytes, that is worth a copy.
 const blockSize = 16
@@ -20,7 +20,7 @@ const blockSize = 16
 // maxTableEntries bounds the hash table of base offsets, so that it fits in the processor's cache.
 const maxTableEntries = 1 << 16
 
-// diff returns the splice that makes next out of base.
+// diff returns the splice that transforms base into next.
 func diff(base, next []byte) []byte {
 	s := splicer{base: base, next: next, out: binary.LittleEndian.AppendUint32(nil, checksum(next))}
 	head := commonPrefix(base, next)
@@ -37,8 +37,8 @@ func diff(base, next []byte) []byte {
 type splicer struct {
 	base, next []byte
 	out        []byte
-	at         int // next is made up to here
-	from       int // end of the last copied range
+	at         int // offset in next up to which out is complete
+	from       int // offset in base at which the last copied range ends
 }
 
 func (s *splicer) insert(to int) {
@@ -47,7 +47,8 @@ func (s *splicer) insert(to int) {
 	s.at = to
 }
 
-// copy has next[at:at+n] come from base[from:from+n], and inserts what stands before.
+// copy emits an insert for the bytes of next that are still missing before at, and then a copy of base[from:from+n] for
+// next[at:at+n].
 func (s *splicer) copy(from, at, n int) {
 	if n == 0 {
 		return
@@ -70,15 +71,17 @@ func (s *splicer) match(begin, stop, end int) {
 		stride *= 2
 	}
 	shift := 64 - bits.Len(uint((stop-begin)/stride))
-	table := make([]int32, 1<<(64-shift))                                            // in base, plus 1
-	for i := begin + (stop-begin-blockSize)/stride*stride; i >= begin; i -= stride { // of several alike, the first is kept: most follows it
+	// Each entry is an offset in base plus 1, so that 0 means empty. The table is filled backwards, so that the first of
+	// several identical blocks wins: it has the most bytes after it to match.
+	table := make([]int32, 1<<(64-shift))
+	for i := begin + (stop-begin-blockSize)/stride*stride; i >= begin; i -= stride {
 		table[hash(s.base, i)>>shift] = int32(i + 1)
 	}
 	for at := s.at; at+blockSize <= end; {
 		from := at + s.from - s.at
 		if from+blockSize > stop || !sameBlock(s.base, from, s.next, at) {
 			if from = int(table[hash(s.next, at)>>shift]) - 1; from < 0 || !sameBlock(s.base, from, s.next, at) {
-				at += 1 + (at-s.at)>>12*2 // faster through much that is new; odd, so that it meets the stride
+				at += 1 + (at-s.at)>>12*2 // skip faster through long new data; an odd step still reaches sampled offsets
 				continue
 			}
 		}
@@ -128,7 +131,7 @@ func commonSuffix(a, b []byte) int {
 	return n
 }
 
-// splice returns what a splice makes out of a state.
+// splice returns the state that results from applying the splice by to s.
 func (s *State) splice(by []byte) (next State, err error) {
 	if len(by) < 4 {
 		return State{}, ErrCorrupt
