@@ -1,4 +1,5 @@
-// Package secret reads files that hold a secret. No error quotes what a file has.
+// Package secret reads files that contain a secret, such as a password or a private key. Errors never include the file's
+// contents.
 package secret
 
 import (
@@ -9,8 +10,9 @@ import (
 	"runtime"
 )
 
-// Read returns what a file has, at most limit bytes of it. The file must not be readable by everybody, nor writable by
-// anybody but its owner; its group may read it, since that is how containers are given secrets.
+// Read returns the first limit bytes of a file, or the whole file if it is shorter. It rejects a file that is world-readable
+// or is writable by anyone but its owner. The file may be group-readable, because containers commonly receive secrets that
+// way.
 func Read(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -22,12 +24,13 @@ func Read(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if mode := fi.Mode().Perm(); runtime.GOOS != "windows" && mode&0o026 != 0 {
-		return nil, fmt.Errorf("%s has mode %04o: its secret is everybody's to read, or others' to write", path, mode)
+		return nil, fmt.Errorf("%s has mode %04o: a secret must not be world-readable, world-writable or group-writable", path, mode)
 	}
 	return io.ReadAll(io.LimitReader(f, limit))
 }
 
-// ReadLine is Read of a file with one line, without its end.
+// ReadLine is like Read for a file that contains one line. It removes the line ending, for which it reads up to two bytes
+// beyond limit.
 func ReadLine(path string, limit int64) ([]byte, error) {
 	b, err := Read(path, limit+int64(len("\r\n")))
 	return bytes.TrimSuffix(bytes.TrimSuffix(b, []byte("\n")), []byte("\r")), err
