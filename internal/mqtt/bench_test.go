@@ -9,7 +9,8 @@ import (
 	"postrider/internal/mqtt"
 )
 
-// Ours against stock paho, on the same broker, by turns: only the ratio says something about the code.
+// BenchmarkPublishWindow1024 alternates between this client and stock paho on the same broker. The absolute rates depend on
+// the machine; only the ratio measures the code.
 func BenchmarkPublishWindow1024(b *testing.B) {
 	const window, round = 1024, 20_000
 	broker := startBroker(b)

@@ -11,8 +11,9 @@ import (
 // Client publishes on one connection with a clean session. Its methods may be called from any goroutine.
 type Client struct{ *session }
 
-// Dial connects and waits for the CONNACK, at most Options.ConnectTimeout; ctx ends the wait earlier. The errors wrap
-// ErrUnreachable, ErrTimeout, ErrPeerClosed or a *RefusedError, or are the cause of ctx.
+// Dial connects and waits for the CONNACK, until Options.ConnectTimeout elapses or ctx is done. Invalid options return the
+// same errors as Options.Check. Connection errors wrap ErrUnreachable, ErrTimeout, ErrPeerClosed, a *RefusedError or the
+// cause of ctx.
 func Dial(ctx context.Context, o Options) (*Client, error) {
 	s, err := dial(ctx, o, true, nil, func(*session, paho.Message) {})
 	if err != nil {
@@ -21,26 +22,27 @@ func Dial(ctx context.Context, o Options) (*Client, error) {
 	return &Client{s}, nil
 }
 
-// Delivery is one message under way.
+// Delivery tracks the outcome of one published message.
 type Delivery interface {
-	// Done is closed when the message was acknowledged or never will be.
+	// Done returns a channel that is closed when the message has been acknowledged or has failed.
 	Done() <-chan struct{}
-	// Error is nil only after the PUBACK on the connection that sent the message, ErrInFlight before Done. Otherwise it
-	// wraps ErrNoPacketID, or what Client.Err says; whether the broker has the message is then unknown.
+	// Error returns ErrInFlight before Done is closed, and nil only if the PUBACK arrived on the connection that sent the
+	// message. Otherwise it wraps ErrNoPacketID or the error from Client.Err. After a connection error the broker may or
+	// may not have the message.
 	Error() error
 }
 
-// Publish sends a message at QoS 1 and does not wait for its PUBACK. It waits while 256 KiB are not yet written to the
-// network, and never longer than the connection lasts, plus WriteTimeout when it breaks in the middle of the call.
+// Publish sends a message at QoS 1 without waiting for its PUBACK. It blocks while more than 256 KiB are waiting to be
+// written to the network. If the connection breaks during the call, Publish returns within WriteTimeout.
 //
-// The payload is not copied: it belongs to the connection until the Delivery is done. How many messages are in flight is
-// the caller's to limit; the 65,536th fails with ErrNoPacketID. Topics are not checked but for their length.
+// The payload is not copied and must not be modified until the Delivery is done. The caller must limit the number of
+// messages in flight; the 65,536th fails with ErrNoPacketID. Only the length of the topic is validated.
 func (c *Client) Publish(topic string, retain bool, payload []byte) Delivery {
 	if topic == "" || len(topic) > maxString {
-		return failedDelivery{fmt.Errorf("publish: a topic has 1 to %d bytes, not %d", maxString, len(topic))}
+		return failedDelivery{fmt.Errorf("publish: topic must be 1 to %d bytes, got %d", maxString, len(topic))}
 	}
 	if len(topic)+len(payload) > maxPacket {
-		return failedDelivery{fmt.Errorf("publish: %d bytes are more than a packet holds", len(payload))}
+		return failedDelivery{fmt.Errorf("publish: payload of %d bytes exceeds the maximum MQTT packet size", len(payload))}
 	}
 	if err := c.conn.admit(); err != nil {
 		if reason := c.Err(); reason != nil {
@@ -55,7 +57,7 @@ func (c *Client) Publish(topic string, retain bool, payload []byte) Delivery {
 	return d
 }
 
-const maxPacket = 268_435_455 - 4 // the largest remaining length, less topic length and packet id
+const maxPacket = 268_435_455 - 4 // MQTT's largest remaining length, minus the topic length field and the packet ID
 
 type delivery struct {
 	s     *session
@@ -74,10 +76,10 @@ func (d *delivery) Error() error {
 	switch {
 	case err == nil:
 		return nil
-	case err.Error() == "no message IDs available": // paho has no value for it. TestTooManyInFlight.
+	case err.Error() == "no message IDs available": // paho has no sentinel for this error (TestTooManyInFlight)
 		return fmt.Errorf("publish: %w", ErrNoPacketID)
 	}
-	// Tokens fail before paho tells why, if it was paho who gave up.
+	// When paho itself drops the connection, it fails the tokens before it reports the reason. Wait for the reason.
 	reason := time.NewTimer(pahoStopTimeout)
 	defer reason.Stop()
 	select {

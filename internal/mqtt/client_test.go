@@ -100,7 +100,7 @@ func TestTooManyInFlight(t *testing.T) {
 func TestDialTellsRefusalsApart(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
-	for _, code := range []int{1, 2, 3, 4, 5, 7, 0x87} { // the last two are no codes of MQTT 3.1.1; paho takes them for success
+	for _, code := range []int{1, 2, 3, 4, 5, 7, 0x87} { // MQTT 3.1.1 does not define the last two; paho treats them as success
 		tried := 0
 		f.OnConnect(func(int) int { tried++; return code })
 		_, err := tryDial(t, mqtt.Options{Broker: f.URL(), ClientID: "c"})
@@ -108,7 +108,7 @@ func TestDialTellsRefusalsApart(t *testing.T) {
 		if !errors.As(err, &refused) || int(refused.Code) != code {
 			t.Errorf("CONNACK code %d: %v", code, err)
 		}
-		if tried != 1 { // a broker may lock a client out that tries a wrong password twice
+		if tried != 1 { // a broker may lock out a client that sends a wrong password twice
 			t.Errorf("CONNACK code %d: tried %d times", code, tried)
 		}
 	}
@@ -121,7 +121,7 @@ func TestDialTellsRefusalsApart(t *testing.T) {
 func TestDialNoticesAPeerThatHangsUp(t *testing.T) {
 	t.Parallel()
 	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr())
-	p.SetTarget(mqtttest.Port(t)) // accepts, and hangs up since it reaches nobody
+	p.SetTarget(mqtttest.Port(t)) // the proxy accepts, then disconnects because its target is unreachable
 	_, err := tryDial(t, mqtt.Options{Broker: p.URL(), ClientID: "c"})
 	wantErr(t, err, mqtt.ErrPeerClosed)
 }
@@ -149,10 +149,10 @@ func TestNonsenseFromTheBrokerEndsTheConnection(t *testing.T) {
 	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })
 	c := dial(t, mqtt.Options{Broker: f.URL()})
 	d := c.Publish("t", false, nil)
-	f.Send(1, 0x00, 0x00) // no such packet
+	f.Send(1, 0x00, 0x00) // invalid packet type
 	awaitLost(t, c.Lost())
 	err := outcome(t, d)
-	if err == nil || errors.Is(err, mqtt.ErrPeerClosed) || errors.Is(err, mqtt.ErrTimeout) || !strings.Contains(err.Error(), "broken MQTT stream") {
+	if err == nil || errors.Is(err, mqtt.ErrPeerClosed) || errors.Is(err, mqtt.ErrTimeout) || !strings.Contains(err.Error(), "MQTT protocol error") {
 		t.Fatalf("error %v", err)
 	}
 }

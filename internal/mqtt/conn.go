@@ -11,39 +11,39 @@ import (
 const (
 	readBuffer  = 64 << 10
 	writeChunk  = 16 << 10  // one write(2), one TLS record
-	writeBuffer = 256 << 10 // Publish waits while more than this is not written yet
-	spareBuffer = 1 << 20   // a buffer that one huge message has grown beyond this is not kept
-	minLinkRate = 7 << 10   // bytes per second, below 64 kbit/s; extends the ping timeout for the data in flight
+	writeBuffer = 256 << 10 // Publish blocks while more bytes than this are unwritten
+	spareBuffer = 1 << 20   // a buffer that a large message has grown beyond this size is not reused
+	minLinkRate = 7 << 10   // bytes per second, just under 64 kbit/s; extends the ping timeout for the data in flight
 
 	lingerInFlight = 4                // writes are coalesced once this many messages are in flight
 	lingerDelay    = time.Millisecond // how long a partial chunk then waits for more data
 )
 
-// conn is the connection that paho reads and writes. It buffers reads and joins writes, since paho does three reads and a
-// write per packet, and it owns what paho gets wrong about time:
+// conn is the connection that paho reads and writes. It buffers reads and coalesces writes, because paho makes three reads
+// and one write per packet. It also takes over the timeouts that paho handles badly:
 //
-//   - Write never blocks, so no goroutine of paho ever waits for the network: admit holds the publisher back instead, and
-//     the flusher notices the stall. (In paho a blocked write blocks the ping that should notice it.)
-//   - Pings are sent and timed here. paho waits a fixed time for the answer; behind a full window on a slow link, or
-//     while the consumer does not take messages, that kills a healthy connection.
+//   - Write never blocks, so no paho goroutine waits to write to the network. Instead, admit blocks the publisher and the
+//     flusher detects a stall. (In paho, a blocked write also blocks the ping that should detect it.)
+//   - conn sends pings and times them. paho waits a fixed time for the response, which kills a healthy connection when the
+//     ping is queued behind a full window on a slow link, or when the consumer is not reading messages.
 //
-// The first reason for the end wins, and is passed to onFailure before any token of paho fails.
+// The first error that ends the connection is the one reported. It is passed to onFailure before any paho token fails.
 type conn struct {
 	*transport
 	o         Options
 	onFailure func(error)
 	in        *bufio.Reader
-	done      chan struct{}  // closed at the end
-	tasks     sync.WaitGroup // flusher, pinger
+	done      chan struct{}  // closed when the connection ends
+	tasks     sync.WaitGroup // the flusher, the pinger and the wait for a SUBACK
 
 	mu          sync.Mutex
-	hasData     *sync.Cond // the flusher waits for something to write
-	hasCapacity *sync.Cond // admit waits for the flusher
-	buf         []byte     // not yet handed to the flusher
+	hasData     *sync.Cond // the flusher waits here for data to write
+	hasCapacity *sync.Cond // admit waits here for the flusher
+	buf         []byte     // data not yet passed to the flusher
 	spare       []byte
 	queued      int  // bytes not yet written, in buf or held by the flusher
-	admitted    int  // messages that admit let pass and paho has not written yet
-	draining    bool // close after the last byte
+	admitted    int  // messages that passed admit but that paho has not written yet
+	draining    bool // close after the last queued byte is written
 	err         error
 	lastSend    time.Time // when paho or the pinger last wrote
 	lastFlush   time.Time // when the flusher last wrote
@@ -51,8 +51,8 @@ type conn struct {
 
 	started      time.Time
 	lastRead     atomic.Int64  // time of the last network read, in nanoseconds since started
-	readingSince atomic.Int64  // when paho began to wait for the network, likewise; 0: it is not waiting
-	connack      atomic.Int32  // return code + 1 of the CONNACK
+	readingSince atomic.Int64  // start of paho's blocked network read, in the same unit; 0 if paho is not reading
+	connack      atomic.Int32  // the CONNACK return code plus 1; 0 before the CONNACK
 	scanner      packetScanner // used by the reader only
 }
 
@@ -76,7 +76,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// networkReader is the network below the read buffer.
+// networkReader reads from the network to fill the read buffer. It records read times and counts PUBACKs.
 type networkReader struct{ c *conn }
 
 func (s networkReader) Read(p []byte) (int, error) {
@@ -93,7 +93,7 @@ func (s networkReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write takes one packet. It fails only on a connection that has ended.
+// Write queues one whole packet. It fails only after the connection has ended.
 func (c *conn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,7 +101,7 @@ func (c *conn) Write(p []byte) (int, error) {
 		return 0, c.err
 	}
 	if c.draining {
-		return len(p), nil // nothing follows a DISCONNECT
+		return len(p), nil // no packet may follow a DISCONNECT
 	}
 	start := len(c.buf)
 	c.buf = append(c.buf, p...)
@@ -153,7 +153,8 @@ func (c *conn) flush() {
 		for len(c.buf) == 0 && c.err == nil && !c.draining {
 			c.hasData.Wait()
 		}
-		// With several messages in flight more are likely to follow, and a write(2) for every few messages costs a tenth of a relay's rate.
+		// With several messages in flight, more are likely to follow, so wait briefly for them. A write(2) for every few
+		// messages costs a tenth of the relay's throughput.
 		if len(c.inFlight.sizes) >= lingerInFlight && len(c.buf) < writeChunk && c.err == nil && !c.draining {
 			limit := time.AfterFunc(lingerDelay, func() { c.mu.Lock(); c.hasData.Signal(); c.mu.Unlock() })
 			c.hasData.Wait()
@@ -164,7 +165,7 @@ func (c *conn) flush() {
 		}
 		if len(c.buf) == 0 { // drained
 			c.mu.Unlock()
-			c.closeWrite() // the peer closes now, and paho's reader sees it; shutdown bounds the wait
+			c.closeWrite() // the peer then closes its side, which ends paho's reader; shutdown limits the wait
 			c.mu.Lock()
 			return
 		}
@@ -194,9 +195,9 @@ func (c *conn) flush() {
 	}
 }
 
-// shutdown sends a DISCONNECT after all that was written, says that nothing follows, and lets the broker hang up. (To
-// close first would reset the connection when something unread has come, and the broker would lose the last packets.)
-// ctx bounds it.
+// shutdown sends a DISCONNECT after all queued data, closes the write side, and waits until the broker closes the
+// connection or ctx is done. Closing first would reset the connection if unread data had arrived, and the broker would lose
+// the last packets.
 func (c *conn) shutdown(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { c.end(ErrClosed, false) })()
 	c.mu.Lock()
@@ -215,14 +216,14 @@ func (c *conn) shutdown(ctx context.Context) {
 	c.tasks.Wait()
 }
 
-// abort cuts without sending what is still queued, in the kernel neither.
+// abort closes the connection and discards unsent data, including data in the kernel's send buffer.
 func (c *conn) abort() {
 	_ = c.tcp.SetLinger(0)
 	c.end(ErrClosed, false)
 	c.tasks.Wait()
 }
 
-// Close is for paho, which calls it when it gives the connection up; its reason comes to session.
+// Close is called by paho when it drops the connection. paho reports its reason to session separately.
 func (c *conn) Close() error {
 	c.end(ErrClosed, false)
 	return nil
@@ -230,8 +231,9 @@ func (c *conn) Close() error {
 
 func (c *conn) SetWriteDeadline(time.Time) error { return nil }
 
-// end closes the connection and returns the first reason that it was given. The reason is set before the socket closes, so
-// that paho's reader sees it instead of a closed-socket error.
+// end closes the connection and returns the reason from the first call. If report is set, the first call also passes the
+// reason to onFailure. The reason is set before the socket closes, so that paho's reader sees it instead of a closed-socket
+// error.
 func (c *conn) end(reason error, report bool) error {
 	c.mu.Lock()
 	first := c.err == nil

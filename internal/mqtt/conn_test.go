@@ -170,7 +170,8 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// paho must not see the text of a closed socket: it takes it for a Disconnect of its own, and stays connected for ever.
+// paho must not see the text of net.ErrClosed. It would assume that its own Disconnect caused the error, and consider itself
+// connected forever.
 func TestPahoSeesEveryEnd(t *testing.T) {
 	t.Parallel()
 	c, _, _ := tcpPair(t)

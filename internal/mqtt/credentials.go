@@ -15,10 +15,10 @@ import (
 	"postrider/internal/secret"
 )
 
-// ErrCredentials: a file with this client's credentials, or with the authorities it trusts, cannot be used as it is now.
-var ErrCredentials = errors.New("credentials cannot be used")
+// ErrCredentials means that the password, client certificate, key or CA certificate file is currently unusable.
+var ErrCredentials = errors.New("cannot load credentials")
 
-// maxKey bounds the file of a key, which may have certificates beside it.
+// maxKey is the most bytes read from a key file, which may also contain certificates.
 const maxKey = 1 << 20
 
 // loadCredentials reads the files named in o. It runs for every connection, so a new password or a renewed certificate
@@ -30,8 +30,8 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		}
 		if fi, err := os.Stat(path); err != nil {
 			return err
-		} else if !fi.Mode().IsRegular() { // a pipe could be read for one connection, and block the next
-			return fmt.Errorf("%s is no regular file; it is read for every connection", path)
+		} else if !fi.Mode().IsRegular() { // a pipe could serve one connection and then block the next
+			return fmt.Errorf("%s is not a regular file; it must be readable again for every connection", path)
 		}
 	}
 	if o.PasswordFile != "" {
@@ -40,9 +40,9 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		case err != nil:
 			return err
 		case len(password) == 0:
-			return fmt.Errorf("%s is empty, and should have a password", o.PasswordFile)
+			return fmt.Errorf("password file %s is empty", o.PasswordFile)
 		case bytes.ContainsAny(password, "\r\n"):
-			return fmt.Errorf("%s has more than one line, and should have a password only", o.PasswordFile)
+			return fmt.Errorf("password file %s has more than one line", o.PasswordFile)
 		}
 		o.Password = string(password)
 	}
@@ -51,7 +51,7 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		return nil
 	}
 	if !encrypted(u) {
-		return fmt.Errorf("certificates are for tls:// and wss://; %s:// is not encrypted", u.Scheme)
+		return fmt.Errorf("certificates require tls:// or wss://; %s:// is not encrypted", u.Scheme)
 	}
 	if o.CAFile != "" {
 		pem, err := os.ReadFile(o.CAFile)
@@ -60,7 +60,7 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		}
 		o.tls.RootCAs = x509.NewCertPool()
 		if !o.tls.RootCAs.AppendCertsFromPEM(pem) {
-			return fmt.Errorf("%s has no certificate in PEM form", o.CAFile)
+			return fmt.Errorf("%s contains no certificate in PEM format", o.CAFile)
 		}
 	}
 	if o.CertFile != "" {
@@ -83,23 +83,23 @@ func (o *Options) loadCredentials(u *url.URL) error {
 
 func encrypted(u *url.URL) bool { return u.Scheme == "tls" || u.Scheme == "wss" }
 
-// handshakeError says what a person can do about a TLS handshake that failed.
+// handshakeError describes a failed TLS handshake and, where possible, its likely cause.
 func handshakeError(err error) error {
 	var invalid x509.CertificateInvalidError
 	if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 		now, validity := time.Now(), "was valid until "+invalid.Cert.NotAfter.UTC().Format(time.RFC3339)
 		if now.Before(invalid.Cert.NotBefore) {
-			validity = "is valid from " + invalid.Cert.NotBefore.UTC().Format(time.RFC3339)
+			validity = "is not valid before " + invalid.Cert.NotBefore.UTC().Format(time.RFC3339)
 		}
-		return fmt.Errorf("TLS handshake: the broker's certificate of %.80q %s; this machine's clock says %s",
+		return fmt.Errorf("TLS handshake: broker certificate %.80q %s; the local time is %s",
 			invalid.Cert.Subject, validity, now.UTC().Format(time.RFC3339))
 	}
 	reason := ""
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		reason = "nothing here vouches for the broker's certificate; the file of its authority is missing, or another: "
+		reason = "broker certificate is not trusted (missing or wrong CA certificate): "
 	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		reason = "does this port speak TLS, and accept this client's certificate? "
+		reason = "the port may not use TLS, or the broker may have rejected the client certificate: "
 	}
 	return fmt.Errorf("TLS handshake: %s%w", reason, err)
 }

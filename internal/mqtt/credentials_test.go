@@ -16,7 +16,7 @@ import (
 	"postrider/internal/mqtttest"
 )
 
-// serverTLS is what a broker of that name needs.
+// serverTLS returns the TLS configuration for a broker with the given host name.
 func serverTLS(t testing.TB, ca *mqtttest.CA, host string) *tls.Config {
 	t.Helper()
 	return serverTLSBetween(t, ca, host, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
@@ -39,7 +39,7 @@ func write(t testing.TB, path, text string) string {
 	return path
 }
 
-// The password is read for each connection: one that was changed is taken by the next.
+// A changed password is used by the next connection.
 func TestPasswordIsReadForEveryConnection(t *testing.T) {
 	t.Parallel()
 	broker := mqtttest.NewFake(t)
@@ -81,12 +81,12 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 	}{
 		{mqtt.Options{PasswordFile: filepath.Join(dir, "none")}, "no such file"},
 		{mqtt.Options{PasswordFile: open}, "mode 0644"},
-		{mqtt.Options{PasswordFile: pipe}, "no regular file"},
+		{mqtt.Options{PasswordFile: pipe}, "not a regular file"},
 		{mqtt.Options{PasswordFile: write(t, filepath.Join(dir, "empty"), "\n")}, "is empty"},
 		{mqtt.Options{PasswordFile: write(t, filepath.Join(dir, "two"), "s3cret\ns3cret\n")}, "more than one line"},
 		{mqtt.Options{PasswordFile: write(t, filepath.Join(dir, "long"), strings.Repeat("s3cret", 20_000))}, "longer than"},
 		{mqtt.Options{CAFile: filepath.Join(dir, "none")}, "no such file"},
-		{mqtt.Options{CAFile: open}, "no certificate in PEM form"},
+		{mqtt.Options{CAFile: open}, "no certificate in PEM format"},
 		{mqtt.Options{CertFile: cert, KeyFile: filepath.Join(dir, "none")}, "no such file"},
 		{mqtt.Options{CertFile: filepath.Join(dir, "none"), KeyFile: key}, "no such file"},
 		{mqtt.Options{CertFile: cert, KeyFile: other}, "private key does not match"},
@@ -116,7 +116,7 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 	}
 }
 
-// What is wrong with a certificate is said in words that help, and is an outage whatever it is.
+// Each certificate problem produces an error that explains it and that counts as an outage.
 func TestWhyTLSFails(t *testing.T) {
 	t.Parallel()
 	b, ca := startBroker(t), mqtttest.NewCA(t)
@@ -125,18 +125,18 @@ func TestWhyTLSFails(t *testing.T) {
 	client.ClientAuth, client.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
 	for _, c := range []struct {
 		name   string
-		server *tls.Config // nil: none
+		server *tls.Config // nil for a broker without TLS
 		ca     string
 		want   string
 		is     error
 	}{
-		{"not yet valid, as with a clock that says 1970", serverTLSBetween(t, ca, "127.0.0.1", now.Add(time.Hour), now.Add(2*time.Hour)), ca.File, "this machine's clock says 2", mqtt.ErrUnreachable},
+		{"not yet valid, as with a clock reset to 1970", serverTLSBetween(t, ca, "127.0.0.1", now.Add(time.Hour), now.Add(2*time.Hour)), ca.File, "the local time is 2", mqtt.ErrUnreachable},
 		{"expired", serverTLSBetween(t, ca, "127.0.0.1", now.Add(-2*time.Hour), now.Add(-time.Hour)), ca.File, "was valid until", mqtt.ErrUnreachable},
-		{"another host's", serverTLS(t, ca, "broker.example.org"), ca.File, "127.0.0.1", mqtt.ErrUnreachable},
-		{"nobody vouches for it", serverTLS(t, ca, "127.0.0.1"), "", "nothing here vouches", mqtt.ErrUnreachable},
-		{"another authority's", serverTLS(t, ca, "127.0.0.1"), mqtttest.NewCA(t).File, "nothing here vouches", mqtt.ErrUnreachable},
-		{"no TLS there", nil, ca.File, "does this port speak TLS", mqtt.ErrUnreachable},
-		{"a client certificate is wanted", client, ca.File, "it wants another certificate", mqtt.ErrPeerClosed},
+		{"wrong host name", serverTLS(t, ca, "broker.example.org"), ca.File, "127.0.0.1", mqtt.ErrUnreachable},
+		{"no CA certificate", serverTLS(t, ca, "127.0.0.1"), "", "broker certificate is not trusted", mqtt.ErrUnreachable},
+		{"wrong CA certificate", serverTLS(t, ca, "127.0.0.1"), mqtttest.NewCA(t).File, "broker certificate is not trusted", mqtt.ErrUnreachable},
+		{"port without TLS", nil, ca.File, "the port may not use TLS", mqtt.ErrUnreachable},
+		{"client certificate required", client, ca.File, "the client certificate is missing or was rejected", mqtt.ErrPeerClosed},
 	} {
 		for _, scheme := range []string{"tls", "wss"} {
 			addr := b.Addr()
@@ -145,7 +145,7 @@ func TestWhyTLSFails(t *testing.T) {
 			}
 			_, err := tryDial(t, mqtt.Options{Broker: scheme + "://" + addr, CAFile: c.ca, ClientID: "c"})
 			if scheme == "wss" && c.is == mqtt.ErrPeerClosed {
-				continue // there is no websocket behind it
+				continue // the TLS proxy has no websocket server behind it
 			}
 			if !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s, %s: %v, want %q", c.name, scheme, err, c.want)
@@ -153,12 +153,12 @@ func TestWhyTLSFails(t *testing.T) {
 		}
 	}
 	_, err := tryDial(t, mqtt.Options{Broker: mqtttest.TLS(t, serverTLS(t, ca, "127.0.0.1"), b.Addr()), ClientID: "c"})
-	if !errors.Is(err, mqtt.ErrPeerClosed) || !strings.Contains(err.Error(), "perhaps this port speaks TLS") {
-		t.Errorf("without TLS where there is: %v", err)
+	if !errors.Is(err, mqtt.ErrPeerClosed) || !strings.Contains(err.Error(), "perhaps this port requires TLS") {
+		t.Errorf("plain TCP to a TLS port: %v", err)
 	}
 }
 
-// A certificate that was renewed is shown on the next connection.
+// A renewed client certificate is presented on the next connection.
 func TestCertificateIsReadForEveryConnection(t *testing.T) {
 	t.Parallel()
 	b, ca := startBroker(t), mqtttest.NewCA(t)

@@ -1,9 +1,10 @@
-// Package mqtt is the tuned MQTT 3.1.1 client of the relay and of the fold, and the only importer of paho.
+// Package mqtt is the MQTT 3.1.1 client that the relay and the fold use. It is the only package that imports paho.
 //
-// One value is one connection: it never reconnects, stores nothing and re-sends nothing; who needs a new connection
-// dials again (the caller's supervisor is the only reconnector, the outbox the only queue). So a [Delivery] without an
-// error means that the PUBACK came on this very connection, and nothing else: TestDeliveryNeedsPuback.
+// Each Client or Subscriber is a single connection. It never reconnects, stores messages or resends them: the caller's
+// supervisor dials again when it needs a new connection, and the outbox is the only queue. A [Delivery] therefore succeeds
+// only if its PUBACK arrived on the connection that sent the message (TestDeliveryNeedsPuback).
 //
-// A [Client] publishes with a clean session. A [Subscriber] receives with a kept session and acknowledges when its
-// consumer says so. They never share a client id: packet ids of the two directions would collide in the broker.
+// A [Client] publishes with a clean session. A [Subscriber] receives with a persistent session and acknowledges a message
+// only when its consumer calls Ack. The two must not share a client ID, because the packet IDs of the two directions would
+// collide in the broker.
 package mqtt

@@ -11,33 +11,36 @@ import (
 	"github.com/gorilla/websocket"
 )
 
-// What ended a connection, or kept it from opening. The relay's rules rest on the first two: only a peer that hung up
-// can have been driven away by a record (poison); everything else is an outage.
+// Errors that end a connection or prevent it from opening. The relay depends on the difference between the first two: only
+// a connection that the broker closed can be blamed on a poison record. Every other failure is an outage.
 var (
-	// ErrPeerClosed: the broker closed or reset a connection that had been open.
+	// ErrPeerClosed means that the broker closed or reset an open connection.
 	ErrPeerClosed = errors.New("broker closed the connection")
-	// ErrTimeout: this side gave up waiting: no connection, no CONNACK, no SUBACK, no answer to a ping, no progress of a write.
-	ErrTimeout = errors.New("broker does not answer in time")
-	// ErrUnreachable: no network connection could be opened (refused, no route, unknown name, failed TLS or websocket handshake).
+	// ErrTimeout means that the client timed out waiting for the connection, a CONNACK, a SUBACK, a ping response, or a
+	// write to make progress.
+	ErrTimeout = errors.New("broker timed out")
+	// ErrUnreachable means that no network connection could be opened: it was refused, there is no route, the host name is
+	// unknown, or the TLS or websocket handshake failed.
 	ErrUnreachable = errors.New("broker unreachable")
-	// ErrProtocol: what came from the other side is no MQTT.
-	ErrProtocol = errors.New("broken MQTT stream")
-	// ErrClosed: this side called Close or Kill.
-	ErrClosed = errors.New("connection closed by this side")
-	// ErrNoPacketID: 65,535 messages are in flight, the most the protocol can number. The connection is healthy.
-	ErrNoPacketID = errors.New("65535 messages in flight, no packet id is free")
-	// ErrInFlight is a Delivery's error until it is done.
+	// ErrProtocol means that the peer sent data that is not valid MQTT.
+	ErrProtocol = errors.New("MQTT protocol error")
+	// ErrClosed means that Close or Kill was called.
+	ErrClosed = errors.New("connection closed by the client")
+	// ErrNoPacketID means that 65,535 messages are in flight, which uses every packet ID. The connection is still healthy.
+	ErrNoPacketID = errors.New("no free packet ID: 65535 messages are in flight")
+	// ErrInFlight is returned by Delivery.Error until the delivery is done.
 	ErrInFlight = errors.New("not acknowledged yet")
 )
 
-// RefusedError is a CONNACK that refuses.
+// RefusedError means that the broker refused the connection in its CONNACK.
 type RefusedError struct {
-	Code byte // the CONNACK return code, 1 to 5 by the standard; some brokers send others
+	Code byte // CONNACK return code; the standard defines 1 to 5, but some brokers send others
 }
 
+// Error describes the return code.
 func (e *RefusedError) Error() string {
 	reason, ok := map[byte]string{
-		1: "unacceptable protocol version", 2: "client id rejected", 3: "server unavailable",
+		1: "unacceptable protocol version", 2: "client ID rejected", 3: "server unavailable",
 		4: "bad user name or password", 5: "not authorized",
 	}[e.Code]
 	if !ok {
@@ -46,25 +49,26 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("broker refused the connection: %s (CONNACK code %d)", reason, e.Code)
 }
 
-// SubscribeError is a SUBACK that does not grant QoS 1 for a filter.
+// SubscribeError means that the broker refused a filter in its SUBACK, or did not grant the requested QoS 1.
 type SubscribeError struct {
 	Filter string
-	Code   byte // 0x80: refused; 0: granted QoS 0 only, which would lose messages silently
+	Code   byte // 0x80 if refused; 0 if only QoS 0 was granted, which would lose messages silently
 }
 
+// Error names the filter and describes the return code.
 func (e *SubscribeError) Error() string {
 	if e.Code == 0 {
-		return fmt.Sprintf("broker grants %q only QoS 0", e.Filter)
+		return fmt.Sprintf("broker granted only QoS 0 for the subscription to %q", e.Filter)
 	}
-	return fmt.Sprintf("broker refuses the subscription to %q (SUBACK code 0x%02x)", e.Filter, e.Code)
+	return fmt.Sprintf("broker refused the subscription to %q (SUBACK code 0x%02x)", e.Filter, e.Code)
 }
 
-// classify adds to an error of an open connection who ended it. The text of a locally closed socket is never passed on:
-// paho swallows errors with that text and would not notice that the connection is gone.
+// classify maps an I/O error on an open connection to ErrPeerClosed, ErrTimeout or ErrClosed where one applies. The result
+// never contains the text of net.ErrClosed, because paho ignores such errors and would not notice the lost connection.
 func classify(op string, err error) error {
 	var closed *websocket.CloseError
 	var timeout net.Error
-	var alert *net.OpError // of TLS: a client's certificate is refused after the handshake
+	var alert *net.OpError // a TLS alert; a client certificate may be rejected after the handshake
 	switch {
 	case errors.Is(err, ErrTimeout), errors.Is(err, ErrClosed), errors.Is(err, ErrPeerClosed):
 		return err

@@ -11,12 +11,12 @@ func (c *conn) startKeepAlive() {
 	go c.keepAlive()
 }
 
-// keepAlive sends pings and ends a connection on which nothing moves. It returns at the end of the connection.
+// keepAlive sends pings and ends the connection if a ping times out. It returns when the connection ends.
 func (c *conn) keepAlive() {
 	defer c.tasks.Done()
 	tick := time.NewTicker(max(min(c.o.KeepAlive, c.o.PingTimeout)/4, time.Millisecond))
 	defer tick.Stop()
-	var pingSent, confirmed time.Time // when a ping went out that nothing has answered; when TCP last confirmed bytes
+	var pingSent, confirmed time.Time // when the unanswered ping was sent; when the peer last acknowledged bytes in TCP
 	queue := -1
 	for {
 		select {
@@ -26,7 +26,7 @@ func (c *conn) keepAlive() {
 		}
 		now, received := time.Now(), c.started.Add(time.Duration(c.lastRead.Load()))
 		if received.After(pingSent) {
-			pingSent = time.Time{} // whatever came, the broker lives
+			pingSent = time.Time{} // any received data shows that the broker is alive
 		}
 		c.mu.Lock()
 		sent, lastProgress, queued, inFlight := c.lastSend, c.lastFlush, c.queued, c.inFlight.bytes
@@ -36,7 +36,8 @@ func (c *conn) keepAlive() {
 			confirmed = now
 		}
 		queue = q
-		// While paho does not read, the consumer is slow: the answer may lie unread, and the broker still wants pings.
+		// If paho is not reading, the consumer is slow. The ping response may be waiting unread, and the broker still
+		// expects pings, so keep sending them.
 		reading := c.readingSince.Load()
 		if idle := now.Sub(sent) >= c.o.KeepAlive; idle && reading == 0 || pingSent.IsZero() && (idle || now.Sub(received) >= c.o.KeepAlive) {
 			if pingSent.IsZero() {
@@ -52,7 +53,7 @@ func (c *conn) keepAlive() {
 		}
 		silence := now.Sub(latest(pingSent, lastProgress, confirmed, c.started.Add(time.Duration(reading))))
 		if limit := c.o.PingTimeout + time.Duration(inFlight)*time.Second/minLinkRate; silence >= limit {
-			c.end(fmt.Errorf("%w: no answer to a ping for %s", ErrTimeout, limit), true)
+			c.end(fmt.Errorf("%w: no ping response for %s", ErrTimeout, limit), true)
 			return
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// Every test leaves nothing running: not after a loss, a failed Dial, a Close or a Kill.
+// TestMain checks that no goroutine is left after a lost connection, a failed Dial, a Close or a Kill.
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
 func startBroker(t testing.TB) *devbroker.Broker {
@@ -83,7 +83,7 @@ func publishAll(t testing.TB, c *mqtt.Client, topic string, from, to int) {
 	}
 }
 
-// receive takes the next message, which must come.
+// receive returns the next message, and fails the test if none arrives.
 func receive(t testing.TB, s *mqtt.Subscriber) mqtt.Message {
 	t.Helper()
 	select {

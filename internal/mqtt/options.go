@@ -12,26 +12,26 @@ import (
 	"time"
 )
 
-// Options of one connection. Broker and ClientID are required; the zero value of the rest works.
+// Options configures one connection. Broker and ClientID are required. The other fields may be left zero.
 type Options struct {
-	Broker   string // as ParseBroker takes it
-	ClientID string // unique in the broker: a second connection with the same id cuts the first
-	Username string // this and the password win over what the Broker address holds
+	Broker   string // address in a form that ParseBroker accepts
+	ClientID string // must be unique on the broker: a second connection with the same ID disconnects the first
+	Username string // Username and Password override credentials in the Broker address
 	Password string
 
-	// Files, read anew for every connection: a new password or a renewed certificate needs no restart.
-	PasswordFile string // with the password, or token, in one line; not everybody may read it
-	CAFile       string // who vouches for the broker, in PEM form; "": those that the system trusts
-	CertFile     string // a certificate of this client's own, in PEM form
-	KeyFile      string // and its key, which not everybody may read
+	// These files are read for every connection, so a new password or a renewed certificate needs no restart.
+	PasswordFile string // password or token on one line; must not be world-readable
+	CAFile       string // CA certificate for the broker, in PEM format; default is the system's CA certificates
+	CertFile     string // client certificate in PEM format
+	KeyFile      string // private key for CertFile; must not be world-readable
 
 	tls   *tls.Config // built from the files
 	hooks *testHooks  // nil outside this package's tests
 
-	ConnectTimeout time.Duration // dial, handshakes and CONNACK together, then as much for a SUBACK; default 3 s
-	KeepAlive      time.Duration // a ping after this long without a word from either side; default 5 s; the broker is told whole seconds
-	PingTimeout    time.Duration // an idle broker has this long to answer it; default 2 s
-	WriteTimeout   time.Duration // a write may be this long without any progress; default 2 s, never 0
+	ConnectTimeout time.Duration // limit for dial, handshakes and CONNACK together, and again for a SUBACK; default 3 s
+	KeepAlive      time.Duration // ping when either direction is idle this long; default 5 s; the CONNECT rounds it up to seconds
+	PingTimeout    time.Duration // how long an otherwise idle broker has to respond to a ping; default 2 s
+	WriteTimeout   time.Duration // how long a write may make no progress; default 2 s; cannot be disabled
 
 	Will *Will
 }
@@ -42,7 +42,7 @@ type testHooks struct {
 	closeTimeout time.Duration
 }
 
-// Will is what the broker publishes, at QoS 1, when the connection ends without a DISCONNECT.
+// Will is the message that the broker publishes, at QoS 1, when the connection ends without a DISCONNECT.
 type Will struct {
 	Topic   string
 	Payload []byte
@@ -57,14 +57,14 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Check says what would keep every connection from opening, as far as this side can tell: a wrong address, a file that is
-// missing (os.ErrNotExist), a key of another certificate.
+// Check reports problems that would make every connection fail, as far as they can be detected without connecting.
+// Examples are an invalid address, a missing file (os.ErrNotExist), and a key that does not match the certificate.
 func (o Options) Check() error {
 	_, err := o.prepare()
 	return err
 }
 
-// prepare checks what paho does not and returns the address without its credentials.
+// prepare validates the options that paho does not, loads the credentials, and returns the address without user information.
 func (o *Options) prepare() (*url.URL, error) {
 	u, err := ParseBroker(o.Broker)
 	if err != nil {
@@ -81,36 +81,36 @@ func (o *Options) prepare() (*url.URL, error) {
 	if o.Password != "" && o.Username == "" {
 		return nil, errors.New("a broker password needs a user name")
 	}
-	for what, s := range map[string]string{"client id": o.ClientID, "user name": o.Username, "password": o.Password} {
+	for what, s := range map[string]string{"client ID": o.ClientID, "user name": o.Username, "password": o.Password} {
 		if len(s) > maxString {
 			return nil, fmt.Errorf("the %s is longer than %d bytes", what, maxString)
 		}
 	}
 	if o.Will != nil && (o.Will.Topic == "" || len(o.Will.Topic) > maxString || len(o.Will.Payload) > maxString) {
-		return nil, fmt.Errorf("the will needs a topic, and topic and payload of at most %d bytes", maxString)
+		return nil, fmt.Errorf("the will requires a topic, and its topic and payload must each be at most %d bytes", maxString)
 	}
 	return u, nil
 }
 
-// Schemes, what they are spoken over, and their usual ports.
+// schemes maps each accepted URL scheme to its canonical scheme and default port.
 var schemes = map[string]struct{ scheme, port string }{
 	"tcp": {"tcp", "1883"}, "mqtt": {"tcp", "1883"},
 	"tls": {"tls", "8883"}, "mqtts": {"tls", "8883"},
 	"ws": {"ws", "80"}, "wss": {"wss", "443"},
 }
 
-// ParseBroker reads a broker address: host, host:port, or a URL with the scheme tcp, mqtt, tls, mqtts, ws or wss. The
-// result always has a port and one of the schemes tcp, tls, ws, wss. Errors are one line and never hold a password.
+// ParseBroker parses a broker address: host, host:port, or a URL with the scheme tcp, mqtt, tls, mqtts, ws or wss. The
+// result always has a port and one of the schemes tcp, tls, ws or wss. Errors are one line and never contain a password.
 func ParseBroker(s string) (*url.URL, error) {
 	s = strings.TrimSpace(s)
 	if s == "" {
 		return nil, errors.New("broker address is empty")
 	}
-	shown := s // what an error may repeat
+	shown := s // the part of the address that is safe to show in an error
 	if i := strings.LastIndexByte(s, '@'); i >= 0 {
 		shown = "…" + s[i:]
 	}
-	shown, _, _ = strings.Cut(shown, "?") // a query may hold a token
+	shown, _, _ = strings.Cut(shown, "?") // the query may contain a token
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("broker address %q: %s", shown, fmt.Sprintf(format, args...))
 	}
@@ -125,28 +125,28 @@ func ParseBroker(s string) (*url.URL, error) {
 	}
 	known, ok := schemes[strings.ToLower(scheme)]
 	if !ok {
-		return nil, bad("unknown scheme, use tcp, mqtt, tls, mqtts, ws or wss")
+		return nil, bad("unknown scheme; use tcp, mqtt, tls, mqtts, ws or wss")
 	}
 	u, err := url.Parse(known.scheme + "://" + rest)
 	if err != nil {
-		// url.Error repeats the whole address, and its cause may hold a part of a password.
-		return nil, bad("cannot be read as host:port or URL (a password's special characters are written %%XX, IPv6 as [::1]:1883)")
+		// Omit err: url.Error repeats the whole address, and its cause may contain part of a password.
+		return nil, bad("must be host:port or a URL (percent-encode special characters in a password; write IPv6 as [::1]:1883)")
 	}
 	host, port := u.Hostname(), u.Port()
 	switch {
 	case host == "":
-		return nil, bad("has no host")
+		return nil, bad("host is missing")
 	case strings.Contains(host, ":") && !strings.HasPrefix(u.Host, "["):
-		return nil, bad("an IPv6 address is written in brackets, as [::1]:1883")
+		return nil, bad("an IPv6 address must be in brackets, as in [::1]:1883")
 	case port == "":
 		port = known.port
 	default:
 		if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
-			return nil, bad("the port is not between 1 and 65535")
+			return nil, bad("port must be between 1 and 65535")
 		}
 	}
 	if isWebsocket := known.scheme == "ws" || known.scheme == "wss"; !isWebsocket && (strings.Trim(u.Path, "/") != "" || u.RawQuery != "") || u.Fragment != "" {
-		return nil, bad("something follows the port")
+		return nil, bad("unexpected path, query or fragment")
 	}
 	u.Host = net.JoinHostPort(host, port)
 	if known.scheme == "tcp" || known.scheme == "tls" {

@@ -15,9 +15,10 @@ const (
 	packetDisconnect = 14
 )
 
-// setKeepAlive writes the interval into a CONNECT. paho is told none, which keeps it from sending pings of its own.
+// setKeepAlive writes the keepalive interval into a CONNECT packet, rounded up to whole seconds. paho is configured without
+// a keepalive so that it sends no pings of its own.
 func setKeepAlive(connect []byte, interval time.Duration) {
-	_, n := binary.Uvarint(connect[1:]) // the same encoding
+	_, n := binary.Uvarint(connect[1:]) // MQTT encodes the remaining length as a uvarint
 	at := 1 + n
 	at += 2 + int(binary.BigEndian.Uint16(connect[at:])) + 2 // protocol name, level, flags
 	binary.BigEndian.PutUint16(connect[at:], uint16(min((interval+time.Second-1)/time.Second, 65535)))
@@ -25,13 +26,13 @@ func setKeepAlive(connect []byte, interval time.Duration) {
 
 // packetScanner finds the packet boundaries in a byte stream.
 type packetScanner struct {
-	kind   byte // of the current packet; 0: at the boundary
-	shift  uint // 0 … 28 within the length, then bodyState
+	kind   byte // type of the current packet; 0 between packets
+	shift  uint // bit offset while reading the remaining length, then bodyState
 	length int
 	at     int
 }
 
-// scan counts the PUBACKs that end in p, and keeps the code of a CONNACK.
+// scan returns the number of PUBACKs that end in p. If it sees a CONNACK, it stores the return code plus 1 in connack.
 func (f *packetScanner) scan(p []byte, connack *atomic.Int32) (pubacks int) {
 	for len(p) > 0 {
 		switch {

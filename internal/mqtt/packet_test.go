@@ -13,7 +13,7 @@ import (
 func TestTheConnectPacketCarriesOurKeepAlive(t *testing.T) {
 	t.Parallel()
 	for interval, want := range map[time.Duration]uint16{1: 1, time.Second: 1, 1500 * time.Millisecond: 2, 5 * time.Second: 5, 1000 * time.Hour: 65535} {
-		for _, id := range []string{"c", string(make([]byte, 300))} { // with a length of one and of two bytes
+		for _, id := range []string{"c", string(make([]byte, 300))} { // remaining lengths of one and two bytes
 			p := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
 			p.ProtocolName, p.ProtocolVersion, p.ClientIdentifier, p.CleanSession = "MQTT", 4, id, true
 			var b bytes.Buffer
@@ -44,9 +44,9 @@ func TestFramesAreFoundHoweverTheStreamIsCut(t *testing.T) {
 			stream, want = append(stream, puback...), want+1
 		case 1:
 			stream = append(stream, 0xd0, 0) // PINGRESP, an empty packet
-		case 2: // a PUBLISH that looks like PUBACKs
+		case 2: // a PUBLISH whose body looks like PUBACKs
 			stream = append(append(stream, packetPublish<<4, 8), append(puback, puback...)...)
-		case 3: // one with a length of two bytes
+		case 3: // a PUBLISH with a two-byte remaining length
 			stream = append(append(stream, packetPublish<<4, 0x80, 0x02), bytes.Repeat(puback, 64)...)
 		}
 	}

@@ -11,17 +11,21 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 )
 
-// ErrNotDelivered: the broker took a message and did not hand it to the subscriber of its topic: most give no other sign that a
-// topic is forbidden.
-var ErrNotDelivered = errors.New("broker does not pass on what is published")
+// ErrNotDelivered means that the broker acknowledged a message but did not deliver it to a subscriber of its topic. Most
+// brokers give no other sign that access to a topic is denied.
+var ErrNotDelivered = errors.New("broker acknowledged a message but did not deliver it")
 
-// probe begins the messages by which Retained finds out that nothing is retained. They are not retained themselves; all others
-// who subscribe to the topic get them too.
+// probe is the prefix of the messages that Retained publishes to detect that nothing is retained. Probes are not retained,
+// but every other subscriber of the topic also receives them.
 const probe = `{"probe":`
 
-// Retained reads what a broker retains on a topic; nil: nothing. That takes a connection of its own, and no time-out tells
-// that there is nothing: messages of one topic keep their order, so what is retained comes before what is published
-// after the subscription. Options.Will is left out. Errors are those of Dial, ErrNotDelivered, and *SubscribeError.
+// Retained returns the payload of the retained message on a topic, or nil if there is none. It opens its own connection and
+// ignores Options.Will.
+//
+// Retained does not rely on a timeout to conclude that nothing is retained. It subscribes and then publishes a probe.
+// Messages on one topic stay in order, so a retained message arrives before the probe.
+//
+// It returns the errors of Dial, ErrNotDelivered, or a *SubscribeError.
 func Retained(ctx context.Context, o Options, topic string) (payload []byte, err error) {
 	o.Will = nil
 	received := make(chan []byte, 16)
@@ -36,10 +40,10 @@ func Retained(ctx context.Context, o Options, topic string) (payload []byte, err
 	}
 	defer s.Close()
 	timeout := o.withDefaults().ConnectTimeout
-	limit, cancel := context.WithTimeoutCause(ctx, 3*timeout, ErrTimeout) // for SUBACK, PUBACK and the message
+	limit, cancel := context.WithTimeoutCause(ctx, 3*timeout, ErrTimeout) // for the SUBACK, the PUBACK and the probe's arrival
 	defer cancel()
 	fail := func(err error) ([]byte, error) { return nil, fmt.Errorf("read %s at %s: %w", topic, s.host, err) }
-	token := s.paho.Subscribe(topic, 0, nil).(*paho.SubscribeToken) // at QoS 0 the broker needs no packet ids
+	token := s.paho.Subscribe(topic, 0, nil).(*paho.SubscribeToken) // at QoS 0 the broker uses no packet IDs
 	ownProbe := []byte(probe + `"` + rand.Text() + `"}`)
 	var sent Delivery
 	granted, acked, echoTimeout := token.Done(), (<-chan struct{})(nil), (<-chan time.Time)(nil)
@@ -67,13 +71,13 @@ func Retained(ctx context.Context, o Options, topic string) (payload []byte, err
 			case bytes.Equal(m, ownProbe):
 				return payload, nil
 			case !bytes.HasPrefix(m, []byte(probe)):
-				payload = m // the newest counts; somebody may publish at this very moment
+				payload = m // keep the newest, because another client may be publishing right now
 			}
 		case <-echoTimeout:
 			if len(received) == 0 {
 				return fail(ErrNotDelivered)
 			}
-			echoTimeout = time.After(timeout) // it was this side that was slow
+			echoTimeout = time.After(timeout) // messages are waiting unread, so the delay was local
 		case <-s.lost:
 			return fail(s.Err())
 		case <-limit.Done():

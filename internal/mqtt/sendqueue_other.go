@@ -2,5 +2,5 @@
 
 package mqtt
 
-// sendQueue is unknown on this system, so only writes and reads show progress.
+// sendQueue returns -1 because the send queue size is unknown on this system. Only writes and reads show progress.
 func (tcpSocket) sendQueue() int { return -1 }

@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	closeTimeout    = 300 * time.Millisecond // for the DISCONNECT and the broker's hanging up
-	pahoStopTimeout = 200 * time.Millisecond // for paho's goroutines after the socket is closed
-	maxString       = 65535                  // bytes; paho cuts a longer one off and publishes on the wrong topic
+	closeTimeout    = 300 * time.Millisecond // to send the DISCONNECT and for the broker to close the connection
+	pahoStopTimeout = 200 * time.Millisecond // for paho's goroutines to exit after the socket is closed
+	maxString       = 65535                  // bytes; paho truncates a longer string and would publish on the wrong topic
 )
 
-// session is one connection and the one paho client that lives on it. The order of its end: conn ends with a reason; lost
-// closes; paho notices, stops its goroutines and fails the tokens; its handler closes stopped.
+// session is one connection and the paho client that uses it. It ends in this order: conn ends with a reason; lost is
+// closed; paho notices, stops its goroutines and fails its tokens; paho's connection-lost handler closes stopped.
 type session struct {
 	host    string // host:port
 	paho    paho.Client
 	conn    *conn
-	present bool          // the broker had kept the session
-	stopped chan struct{} // paho has stopped
+	present bool          // the broker had a stored session for this client
+	stopped chan struct{} // closed when paho has stopped
 	closing sync.Once
 
 	mu   sync.Mutex
@@ -35,8 +35,9 @@ type session struct {
 	lost chan struct{}
 }
 
-// dial connects and waits for the CONNACK. deliver is paho's only handler: messages that the broker had queued come right
-// after the CONNACK, before anything could be registered. connecting, if there is one, is called before the CONNECT.
+// dial connects and waits for the CONNACK. deliver is paho's only message handler, because messages that the broker had
+// queued arrive right after the CONNACK, before another handler could be registered. connecting, if not nil, is called
+// before the CONNECT is sent.
 func dial(ctx context.Context, o Options, clean bool, connecting func(context.Context) error, deliver func(*session, paho.Message)) (*session, error) {
 	u, err := o.prepare()
 	if err != nil {
@@ -53,7 +54,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	deliver func(*session, paho.Message)) (*session, error) {
 	ctx, cancel := context.WithTimeout(parent, o.ConnectTimeout)
 	defer cancel()
-	// explain prefers the caller's own cause, then the time limit, to what the broken connection says of it.
+	// explain returns the caller's cancellation cause or the timeout, if either applies, instead of the resulting I/O error.
 	explain := func(err error) error {
 		switch {
 		case parent.Err() != nil:
@@ -85,12 +86,12 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	select {
 	case <-token.Done():
 	case <-ctx.Done():
-		s.conn.abort() // wakes paho out of its wait for the CONNACK
+		s.conn.abort() // ends paho's wait for the CONNACK
 		<-token.Done()
 	}
 	err = token.Error()
 	if code := byte(max(s.conn.connack.Load()-1, 0)); code != packets.Accepted {
-		if err == nil { // paho takes a code that it does not know for success
+		if err == nil { // paho treats an unknown return code as success
 			s.Kill()
 		}
 		err = &RefusedError{Code: code}
@@ -100,10 +101,11 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	switch {
 	case err != nil:
 		s.conn.abort()
-		if errors.Is(err, ErrPeerClosed) && s.conn.lastRead.Load() == 0 { // often without a reason: a reset may come before it
-			hint := "this port speaks TLS (tls://)"
+		// A broker that closes without sending anything often gives no reason: the reset may arrive before a TLS alert.
+		if errors.Is(err, ErrPeerClosed) && s.conn.lastRead.Load() == 0 {
+			hint := "this port requires TLS (tls://)"
 			if encrypted(u) {
-				hint = "it wants another certificate of this client"
+				hint = "the client certificate is missing or was rejected"
 			}
 			err = fmt.Errorf("%w; perhaps %s", err, hint)
 		}
@@ -122,18 +124,18 @@ func (s *session) pahoOptions(u *url.URL, o Options, clean bool, deliver func(*s
 	p := paho.NewClientOptions()
 	p.Servers = []*url.URL{u}
 	p.SetClientID(o.ClientID).SetUsername(o.Username).SetPassword(o.Password)
-	p.SetProtocolVersion(4) // else paho tries 3.1 after any failure: two timeouts, a wrong password sent twice
+	p.SetProtocolVersion(4) // otherwise paho retries with 3.1 after any failure, doubling timeouts and failed logins
 	p.SetCleanSession(clean)
-	// With reconnects or a store, a token completes without an error although no PUBACK came. TestDeliveryNeedsPuback.
+	// With reconnects or a store, a token can succeed although no PUBACK arrived (TestDeliveryNeedsPuback).
 	p.SetAutoReconnect(false).SetConnectRetry(false).SetResumeSubs(false).SetStore(noStore{})
-	p.SetOrderMatters(true)                   // else every message gets a goroutine, and a fifth comes out of order
+	p.SetOrderMatters(true)                   // otherwise each message gets a goroutine, and a fifth of them arrive out of order
 	p.SetAutoAckDisabled(true)                // the consumer acknowledges, after its commit
 	p.SetKeepAlive(0)                         // conn sends the pings
-	p.SetWriteTimeout(o.WriteTimeout)         // bounds Publish when the connection breaks under it: 30 s without
-	p.SetConnectTimeout(2 * o.ConnectTimeout) // our context comes first
+	p.SetWriteTimeout(o.WriteTimeout)         // limits Publish if the connection breaks during the call; the default is 30 s
+	p.SetConnectTimeout(2 * o.ConnectTimeout) // longer than the context's timeout, so that the context expires first
 	p.SetCustomOpenConnectionFn(func(*url.URL, paho.ClientOptions) (net.Conn, error) { return s.conn, nil })
 	p.SetConnectionLostHandler(func(_ paho.Client, reason error) { // runs after paho has stopped and failed its tokens
-		s.fail(fmt.Errorf("%w: %w", ErrProtocol, reason)) // no-op when conn knew the reason
+		s.fail(fmt.Errorf("%w: %w", ErrProtocol, reason)) // no-op if conn has already reported a reason
 		close(s.stopped)
 	})
 	p.SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) { deliver(s, m) })
@@ -153,19 +155,20 @@ func (s *session) fail(reason error) {
 	}
 }
 
-// Lost is closed when the connection is gone, for whatever reason. Deliveries not yet done fail within moments of it.
+// Lost returns a channel that is closed when the connection ends for any reason. Deliveries in flight fail shortly after.
 func (s *session) Lost() <-chan struct{} { return s.lost }
 
-// Err says why, after Lost; nil before. It wraps ErrPeerClosed, ErrTimeout or ErrClosed, or none of them when the network
-// failed or the stream was not MQTT.
+// Err returns nil until Lost is closed, and then the reason that the connection ended. The error wraps ErrPeerClosed,
+// ErrTimeout, ErrClosed or ErrProtocol, or is another network error or a *SubscribeError.
 func (s *session) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
-// Close sends what was published or acknowledged and a DISCONNECT, which withholds the will, and waits for the broker to
-// hang up: 500 ms at most. It does not wait for PUBACKs. Closing again, or after Lost, is fine.
+// Close sends all queued messages and acknowledgements, then a DISCONNECT, which stops the broker from publishing the will.
+// It waits for the broker to close the connection, but not for PUBACKs, and returns within 500 ms. It is safe to call Close
+// more than once, or after the connection is lost.
 func (s *session) Close() {
 	s.closing.Do(func() {
 		s.fail(ErrClosed)
@@ -180,14 +183,14 @@ func (s *session) Close() {
 	s.waitForPaho()
 }
 
-// Kill cuts the connection at once; what is not sent yet never will be. The broker publishes the will.
+// Kill closes the connection immediately and discards unsent data. The broker publishes the will.
 func (s *session) Kill() {
 	s.fail(ErrClosed)
 	s.conn.abort()
 	s.waitForPaho()
 }
 
-// waitForPaho waits until paho has no goroutine left. The time limit only guards against a paho that does not stop.
+// waitForPaho waits until paho's goroutines have exited. The timeout only guards against paho failing to stop.
 func (s *session) waitForPaho() {
 	limit := time.NewTimer(pahoStopTimeout)
 	defer limit.Stop()
@@ -197,7 +200,7 @@ func (s *session) waitForPaho() {
 	}
 }
 
-// noStore keeps nothing, so that paho never sends anything again behind our back.
+// noStore is a paho store that keeps nothing, so that paho never resends a packet on its own.
 type noStore struct{}
 
 func (noStore) Open()                             {}

@@ -10,57 +10,63 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 )
 
-// Subscription says what a Subscriber receives.
+// Subscription configures a Subscriber.
 type Subscription struct {
+	// Filters are the topic filters to subscribe to at QoS 1. At least one is required.
 	Filters []string
-	// QoS0Filters are more filters, of what is worth nothing later: at QoS 0, so that the broker does not keep it while no
-	// connection is up, and what else waits in the session keeps its room. They are subscribed on every connection, Resume or
-	// not: what is retained there comes each time. Nobody waits for the broker's answer, and a refusal is no error.
+	// QoS0Filters are additional filters for messages that are useless if delivered late. They use QoS 0, so the broker does
+	// not queue their messages while the client is offline, which leaves the session's capacity to the other messages. They
+	// are subscribed on every connection, regardless of Resume, so their retained messages arrive each time. Subscribe does
+	// not wait for their SUBACK, and a refusal is not an error.
 	QoS0Filters []string
-	// Resume: the broker's session, if it still has one, was made with exactly these filters. Then nothing is subscribed
-	// again, which would make the broker send all retained messages again. Without it, Subscribe always subscribes: the
-	// safe choice on the first connection of a process, whose filters may have changed since the session was made.
-	// Filters that were dropped stay in the broker's session until Unsubscribe.
+	// Resume asserts that the broker's session, if it still exists, was created with exactly these filters. Subscribe then
+	// does not subscribe again, which would make the broker resend all retained messages. Without Resume, Subscribe always
+	// subscribes. That is the safe choice for a process's first connection, because the filters may have changed since the
+	// session was created. Filters that are no longer listed stay in the broker's session until Unsubscribe removes them.
 	Resume bool
-	// BeforeConnect is called when the network is open, before the CONNECT, and an error of it ends Subscribe; nil: nothing. A
-	// broker that has no session makes an empty one of a CONNECT and says on the next connection that it has one. So Resume
-	// is to be forgotten here, also by who keeps it on disk, until the Subscriber is Confirmed. Only a *RefusedError leaves
-	// it as it was. An outage in which no connection comes about never gets here.
+	// BeforeConnect, if not nil, is called after the network connection opens and before the CONNECT is sent. If it returns
+	// an error, Subscribe fails. It is not called if the network connection cannot be opened.
+	//
+	// A broker that has no session creates an empty one on CONNECT, and reports it as present on the next connection. The
+	// caller must therefore clear its Resume flag here, including any copy on disk, until Subscriber.Confirmed reports true.
+	// The previous value remains valid only if Subscribe fails with a *RefusedError.
 	BeforeConnect func(ctx context.Context) error
-	// Buffer is how many messages wait between network and consumer before the network is held back; default 1024.
+	// Buffer is the number of messages that can wait for the consumer before reading from the network pauses; default 1024.
 	Buffer int
 }
 
-// Message is one message received.
+// Message is a received message.
 type Message struct {
 	Topic     string
-	Payload   []byte // the consumer's to keep
-	Retained  bool   // an old message, sent because of a new subscription
-	Duplicate bool   // the broker has sent it before, to this session
-	// Ack acknowledges. Until then the broker keeps the message and sends it again on the next connection. It does not
-	// block, may be called from any goroutine and more than once; after Lost it does nothing. Acknowledge in the order of
-	// arrival, after the commit.
+	Payload   []byte // the consumer may keep it
+	Retained  bool   // a retained message, sent because of a new subscription
+	Duplicate bool   // the broker has already sent this message to this session
+	// Ack acknowledges the message. Until then the broker keeps the message and resends it on the next connection. Ack does
+	// not block and may be called from any goroutine, more than once. It does nothing after the connection is lost.
+	// Acknowledge messages in arrival order, after committing them.
 	Ack func()
 }
 
-// Subscriber receives on one connection with a kept session: what comes while no connection is up waits in the broker
-// (as far as the broker goes: many drop what is too much).
+// Subscriber receives messages on one connection with a persistent session. The broker queues messages that arrive while
+// the subscriber is offline, up to its own limits; many brokers drop the excess.
 type Subscriber struct {
 	*session
 	c         chan Message
-	full      chan struct{} // closed when the buffer has been full once
+	full      chan struct{} // closed the first time the buffer is full
 	once      sync.Once
 	confirmed atomic.Bool
 }
 
-// Subscribe connects and subscribes at QoS 1, with Options.ConnectTimeout for each of the two. Errors are those of Dial, and
-// *SubscribeError. Messages that the broker had kept may fill the buffer before it has confirmed the subscription:
-// then Subscribe returns, and a refusal that comes later ends the connection, with Err saying so.
+// Subscribe connects and subscribes at QoS 1, allowing Options.ConnectTimeout for each of the two steps. It returns the
+// errors of Dial or a *SubscribeError.
 //
-// The client id names the kept session. It must not be that of a Client.
+// Messages that the broker had queued may fill the buffer before the SUBACK arrives. In that case Subscribe returns early.
+// If the broker then refuses the subscription, the connection ends and Err reports the refusal.
+//
+// The client ID identifies the persistent session. No Client may use the same ID.
 func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, error) {
 	if o.ClientID == "" || len(sub.Filters) == 0 {
-		return nil, errors.New("a subscriber needs a client id and a filter")
+		return nil, errors.New("a subscriber requires a client ID and at least one filter")
 	}
 	size := sub.Buffer
 	if size <= 0 {
@@ -94,7 +100,7 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	defer cancel()
 	select {
 	case err = <-granted:
-	case <-s.full: // what comes before the SUBACK must be consumed first
+	case <-s.full: // the messages ahead of the SUBACK must be consumed first
 		return s, nil
 	case <-limit.Done():
 		err = context.Cause(limit)
@@ -106,8 +112,9 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	return s, nil
 }
 
-// Unsubscribe drops filters from the broker's session and returns after the UNSUBACK. Until then C must be consumed: the
-// UNSUBACK comes behind the messages. The end of the connection or of ctx ends the wait; the filters may be dropped or not.
+// Unsubscribe removes filters from the broker's session and waits for the UNSUBACK. The caller must keep reading from C
+// meanwhile, because the UNSUBACK arrives after any queued messages. If the connection ends or ctx is done first,
+// Unsubscribe returns an error, and the filters may or may not have been removed.
 func (s *Subscriber) Unsubscribe(ctx context.Context, filters ...string) error {
 	if len(filters) == 0 {
 		return nil
@@ -138,8 +145,8 @@ func qos(level byte, filters []string) map[string]byte {
 	return levels
 }
 
-// PublishQoS0 publishes at QoS 0, once, and nobody knows whether it arrives. Messages with a packet id must not be published on a kept
-// session: brokers take them for the acknowledgements of others.
+// PublishQoS0 publishes a message once at QoS 0, with no confirmation that it arrives. A persistent session must not
+// publish messages that have a packet ID, because brokers mistake them for acknowledgements of other messages.
 func (s *Subscriber) PublishQoS0(topic string, payload []byte) error {
 	if err := s.conn.admit(); err != nil {
 		return fmt.Errorf("publish: %w", err)
@@ -148,7 +155,7 @@ func (s *Subscriber) PublishQoS0(topic string, payload []byte) error {
 	return nil
 }
 
-// awaitSuback waits for the SUBACK and ends the connection if it does not grant everything.
+// awaitSuback waits for the SUBACK and ends the connection unless every filter is granted at QoS 1.
 func (s *session) awaitSuback(token *paho.SubscribeToken) error {
 	select {
 	case <-token.Done():
@@ -172,18 +179,20 @@ func (s *session) awaitSuback(token *paho.SubscribeToken) error {
 	return nil
 }
 
-// C carries the messages in the order of arrival. It is never closed: select on Lost as well. Messages still in it after
-// Lost may be used, but their acknowledgement comes too late, and they come again.
+// C returns the channel that delivers messages in arrival order. It is never closed, so select on Lost as well. Messages
+// left in it after the connection is lost may be processed, but can no longer be acknowledged, so the broker resends them.
 func (s *Subscriber) C() <-chan Message { return s.c }
 
-// SessionPresent reports whether the broker had kept the session. If not, what was published meanwhile is lost here.
+// SessionPresent reports whether the broker had a stored session. If not, this subscriber has missed any messages that
+// were published while it was offline.
 func (s *Subscriber) SessionPresent() bool { return s.present }
 
-// Confirmed reports whether the broker's session is known to have all filters: the SUBACK has come, or Resume found them.
-// Only then may the next Subscription say Resume; not after a Subscribe that failed meanwhile, see BeforeConnect.
+// Confirmed reports whether the broker's session is known to have all the filters, because the SUBACK arrived or the
+// session was resumed. Only then may the next Subscription set Resume, and not if another Subscribe has failed since; see
+// Subscription.BeforeConnect.
 func (s *Subscriber) Confirmed() bool { return s.confirmed.Load() }
 
-// deliver runs on paho's goroutine: it only sends.
+// deliver passes a message to the consumer. It runs on paho's goroutine, so it only sends on the channel.
 func (s *Subscriber) deliver(session *session, m paho.Message) {
 	msg := Message{Topic: m.Topic(), Payload: m.Payload(), Retained: m.Retained(), Duplicate: m.Duplicate(), Ack: func() {}}
 	if m.Qos() == 1 {
@@ -201,8 +210,8 @@ func (s *Subscriber) deliver(session *session, m paho.Message) {
 	}
 }
 
-// acknowledge writes the PUBACK itself: paho's Ack waits for two of its goroutines. Only once: the broker gives the packet
-// id to another message, which a second PUBACK would acknowledge.
+// acknowledge returns a function that writes the PUBACK directly, because paho's Ack waits for two of paho's goroutines.
+// The function sends the PUBACK only once: the broker reuses the packet ID, so a second would acknowledge another message.
 func acknowledge(c *conn, id uint16) func() {
 	var acked atomic.Bool
 	return func() {

@@ -20,7 +20,7 @@ func TestKeptSessionGetsWhatArrivedWhileOffline(t *testing.T) {
 		t.Fatal("a session before the first connection")
 	}
 	s.Close()
-	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 3000) // more than a buffer
+	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 3000) // more than the buffer holds
 	s = subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	if !s.SessionPresent() {
 		t.Fatal("the session was not kept")
@@ -44,7 +44,7 @@ func TestUnacknowledgedMessagesComeAgain(t *testing.T) {
 	for n := range 10 {
 		if m := receive(t, s); n < 4 {
 			m.Ack()
-			m.Ack() // is one PUBACK
+			m.Ack() // sends no second PUBACK
 		}
 	}
 	p.Await("4 PUBACKs", func(n mqtttest.Counts) bool { return n.ClientPubacks == 4 })
@@ -110,8 +110,8 @@ func TestSubscribesAgainOnlyWhenTheSessionIsGoneOrMayHaveChanged(t *testing.T) {
 	receive(t, s)
 }
 
-// Whoever keeps it in mind that the session has the filters is told before the broker may make an empty one, and not while
-// there is no broker.
+// BeforeConnect lets the caller clear its Resume flag before the broker can create an empty session. It is not called while
+// the broker is unreachable.
 func TestBeforeConnectRunsFirst(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
@@ -228,8 +228,8 @@ func TestPublishQoS0NeedsNoPacketID(t *testing.T) {
 	}
 }
 
-// What was queued comes before the SUBACK. If it is more than the buffer holds, nobody could take it before Subscribe has
-// returned, and Subscribe would wait for a SUBACK behind it.
+// Queued messages arrive before the SUBACK, and the caller cannot consume them until Subscribe returns. If they exceed the
+// buffer, a Subscribe that waited for the SUBACK would never receive it.
 func TestSubscribeReturnsWhenTheBacklogFillsTheBuffer(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
@@ -286,14 +286,14 @@ func TestRetainedMessagesAreMarked(t *testing.T) {
 	}
 }
 
-// A filter that is dropped brings nothing more, also when the broker has given its packet id to a waiting message.
+// A removed filter delivers no more messages, even if the UNSUBSCRIBE has the same packet ID as an unacknowledged message.
 func TestUnsubscribe(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Filters: []string{"t/#", "u/#"}})
 	c := dial(t, mqtt.Options{Broker: b.URL()})
 	publishAll(t, c, "t/1", 0, 100)
-	var waiting []mqtt.Message // packet ids 1 to 100
+	var waiting []mqtt.Message // packet IDs 1 to 100
 	for range 100 {
 		waiting = append(waiting, receive(t, s))
 	}
@@ -312,7 +312,7 @@ func TestUnsubscribe(t *testing.T) {
 		t.Errorf("got a message on %s", m.Topic)
 	}
 	s.Close()
-	// The session itself has dropped it.
+	// The filter is also gone from the persistent session.
 	publishAll(t, c, "u/1", 111, 112)
 	publishAll(t, c, "t/1", 112, 113)
 	s = subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Resume: true})
@@ -323,8 +323,8 @@ func TestUnsubscribe(t *testing.T) {
 	}
 }
 
-// Only what is sure may be resumed: here the connection ends before the SUBACK, while Subscribe has returned for the sake
-// of what fills the buffer.
+// Only a confirmed subscription may be resumed. Here Subscribe returns early because the buffer is full, and the connection
+// ends before the SUBACK arrives.
 func TestSubscriptionIsConfirmed(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// transport is an open network connection before MQTT: TCP, and TLS or a websocket over it.
+// transport is the open network connection that carries MQTT: TCP, optionally with TLS, a websocket, or both.
 type transport struct {
-	net.Conn   // what MQTT is spoken through
+	net.Conn   // the top layer, which carries the MQTT packets
 	tcp        *stallConn
 	closeWrite func() // tells the peer that nothing more will be written
 }
@@ -55,7 +55,7 @@ type socket interface {
 	CloseWrite() error
 	SetLinger(seconds int) error
 	// sendQueue returns how many written bytes the peer has not acknowledged at the TCP level, or -1 if unknown. A falling
-	// value is progress that neither a write nor a read shows.
+	// value shows progress that reads and writes do not.
 	sendQueue() int
 }
 
@@ -72,7 +72,7 @@ type stallConn struct {
 func (c *stallConn) Write(p []byte) (int, error) {
 	lastProgress, queue, done := time.Now(), -1, 0
 	for {
-		// In slices: a deadline ends a write without saying what the kernel has sent meanwhile.
+		// Write with several short deadlines, because a blocked write does not report what the kernel sends meanwhile.
 		if err := c.socket.SetWriteDeadline(time.Now().Add(c.timeout / 4)); err != nil {
 			return done, err
 		}
@@ -92,6 +92,6 @@ func (c *stallConn) Write(p []byte) (int, error) {
 	}
 }
 
-// Write owns the write deadline: TLS, the websocket and paho all set one of their own, or take it away.
+// SetWriteDeadline does nothing, because Write manages the deadline. TLS, the websocket and paho would all set or clear it.
 func (c *stallConn) SetWriteDeadline(time.Time) error { return nil }
 func (c *stallConn) SetDeadline(t time.Time) error    { return c.SetReadDeadline(t) }

@@ -35,7 +35,7 @@ func (s *stream) Read(p []byte) (n int, err error) {
 }
 
 func (s *stream) Write(p []byte) (int, error) {
-	// in two messages: MQTT packets and websocket messages have nothing to do with each other
+	// Split the data over two messages, because MQTT packets need not align with websocket messages.
 	if err := s.WriteMessage(websocket.BinaryMessage, p[:len(p)/2]); err != nil {
 		return 0, err
 	}

@@ -24,7 +24,7 @@ func openWebsocket(ctx context.Context, u *url.URL, o Options) (*transport, erro
 			if tcp, err = dialTCP(ctx, addr, o); err != nil {
 				return nil, err
 			}
-			opened := tcp // the handshake looks at the context's deadline only, not at its end
+			opened := tcp // the handshake honors the context's deadline but not its cancellation
 			stopWatching = context.AfterFunc(ctx, func() { opened.Close() })
 			return tcp, nil
 		},
@@ -47,10 +47,10 @@ func openWebsocket(ctx context.Context, u *url.URL, o Options) (*transport, erro
 	}}, nil
 }
 
-// wsConn makes a byte stream of a websocket's binary messages.
+// wsConn presents a websocket's binary messages as a byte stream.
 type wsConn struct {
 	*websocket.Conn
-	mu sync.Mutex // one writer at a time is all a websocket allows
+	mu sync.Mutex // a websocket allows only one writer at a time
 	r  io.Reader
 }
 
@@ -71,7 +71,7 @@ func (c *wsConn) Read(p []byte) (int, error) {
 				return 0, err
 			}
 			if kind != websocket.BinaryMessage {
-				return 0, fmt.Errorf("%w: a text frame on the websocket", ErrProtocol)
+				return 0, fmt.Errorf("%w: unexpected text frame on the websocket", ErrProtocol)
 			}
 			c.r = r
 		}
