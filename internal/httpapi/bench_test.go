@@ -18,15 +18,16 @@ import (
 
 const (
 	benchRounds  = 5
-	benchInputs  = 8192 // of a round, over all clients
+	benchInputs  = 8192 // per round, across all clients
 	benchClients = 64
 	dataSize     = 300
 )
 
-// BenchmarkInputs compares inputs that come over HTTP with the same ones handed to executor.Submit, what the writer alone
-// can do: both from as many clients at once, each for its own run, waiting for an answer before the next input, on one
-// store, with an id each. The clients of HTTP are in the same process, on loopback, and cost as much as the server. The two
-// take turns, and ratio is the median of the rounds' ratios, so that a disk with moods meets both.
+// BenchmarkInputs compares submitting inputs over HTTP with calling executor.Submit directly, which is the most that the
+// writer can sustain. Both use one store and the same number of concurrent clients. Each client has its own run, gives each
+// input an ID, and waits for the response before sending the next input. The HTTP clients run in the same process over
+// loopback and cost as much as the server. The two variants alternate, and ratio is the median of the per-round ratios, so
+// that changes in disk speed affect both.
 func BenchmarkInputs(b *testing.B) {
 	node := newNode(b)
 	addr := serveInputs(b, Inputs{Node: node, Token: token(b, "0123456789abcdef")}, nil)
@@ -89,7 +90,7 @@ func BenchmarkInputs(b *testing.B) {
 	var httpTime, bareTime time.Duration
 	var ratios []float64
 	b.ReportAllocs()
-	for b.Loop() { // an iteration is all rounds, whatever -benchtime says
+	for b.Loop() { // one iteration runs all rounds, regardless of -benchtime
 		for range benchRounds {
 			h := round(overHTTP)
 			s := round(bare)

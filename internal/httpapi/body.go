@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// maxBody is the most data that an input may have. TestLargestInput.
+// maxBody is the maximum size of an input's data in bytes. It must match the executor's limit (TestLargestInput).
 const maxBody = 8 << 20
 
 // readBody reads the request body. The client may be slow, but may not stall.
@@ -26,15 +26,15 @@ func (i *inputAPI) readBody(w http.ResponseWriter, r *http.Request) (b []byte, p
 	case errors.As(err, &large):
 		return nil, tooLarge()
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, newProblem(http.StatusRequestTimeout, "the body did not come in time")
+		return nil, newProblem(http.StatusRequestTimeout, "timed out reading the request body")
 	case err != nil:
-		return nil, badField("data", "the body ends too early, or is no HTTP")
+		return nil, badField("data", "the request body is truncated or malformed")
 	}
 	return b, nil
 }
 
 func tooLarge() *problem {
-	p := newProblem(http.StatusRequestEntityTooLarge, "data: an input has at most %d bytes", maxBody)
+	p := newProblem(http.StatusRequestEntityTooLarge, "data: must be at most %d bytes", maxBody)
 	p.Field = "data"
 	return p
 }

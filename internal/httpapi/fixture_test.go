@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// storeNode is a node's store, without an executor unless a test runs one.
+// storeNode is a Node backed by a store. It has no executor unless the test runs one.
 type storeNode struct{ *sqlite.Store }
 
 func (i storeNode) Submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
@@ -37,7 +37,7 @@ func (i storeNode) FindInput(ctx context.Context, tenant, run, id string) (query
 	return query.FindInput(ctx, i.Store, tenant, run, id)
 }
 
-// newNode is an open node database that knows the agent "a".
+// newNode returns a storeNode on a new database that hosts the agent "a".
 func newNode(t testing.TB) storeNode {
 	t.Helper()
 	s := testkit.NewStore(t, sqlite.Options{})
@@ -124,11 +124,11 @@ func serveMonitoring(t *testing.T, metrics prometheus.Gatherer, checks ...Check)
 	}
 }
 
-// request is one that is answered with 202, and what a case changes of it.
+// request describes a test request. By default it is a JSON POST to run1; each field that is set overrides a default.
 type request struct {
 	method, path, body string
 	chunked            bool
-	header             http.Header // added; an empty value removes
+	header             http.Header // replaces headers of the same name; a name without values removes the header
 }
 
 func (r request) send(t testing.TB, addr string) (code int, body string, header http.Header) {
@@ -228,7 +228,7 @@ func readStatuses(t *testing.T, c net.Conn) (list []string) {
 	}
 }
 
-// pipeListener is a listener for a bubble, in which short time limits do not depend on the machine.
+// pipeListener is an in-memory listener for a synctest bubble, where short timeouts do not depend on the machine's speed.
 type pipeListener struct {
 	addr   net.Addr
 	conns  chan net.Conn
@@ -266,7 +266,7 @@ func (p *pipeListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// serveInputsInBubble is serveInputs without sockets. post begins a request; rest is its last header and what follows.
+// serveInputsInBubble is serveInputs without sockets. post starts a request; rest holds its last header and any body.
 func serveInputsInBubble(t *testing.T, in Inputs, change func(*Server)) (post func(rest string) net.Conn) {
 	var pipes *pipeListener
 	serveInputs(t, in, func(s *Server) {

@@ -13,25 +13,25 @@ import (
 	"postrider/internal/retry"
 )
 
-// Node is what the inputs API asks of a node.
+// Node is the part of a node that the inputs API uses.
 type Node interface {
-	// Submit stores an input and returns once it is durable; its step begins soon. Errors: those of executor.Submit.
+	// Submit stores an input and returns once it is durable. The step runs asynchronously. Errors are as for executor.Submit.
 	Submit(ctx context.Context, in executor.Input) (executor.Submitted, error)
-	// FindInput errors: those of query.FindInput.
+	// FindInput looks up an input by its ID. Errors are as for query.FindInput.
 	FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error)
 }
 
-// Inputs is what a server of a node's inputs needs.
+// Inputs configures the inputs API.
 type Inputs struct {
 	Node  Node
-	Token *Token // that clients have to show; nil: none, which takes a loopback address
+	Token *Token // bearer token that clients must send; may be nil only on a loopback address
 }
 
 // inputAPI handles every path under /v1/.
 type inputAPI struct {
 	Inputs
 	limits
-	host string // that was given to listen on
+	host string // the host that was passed to Listen
 	log  *slog.Logger
 
 	activeRequests, bufferedBytes atomic.Int64  // limited by maxRequests and maxBuffered
@@ -51,14 +51,14 @@ func (i *inputAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if p.Status >= 500 && r.Context().Err() == nil {
 		i.warn(p)
 	}
-	i.log.Debug("request refused", "code", p.Status, "field", p.Field)
+	i.log.Debug("request rejected", "code", p.Status, "field", p.Field)
 	p.write(w)
 }
 
-// warn logs at most once a minute that requests are rejected.
+// warn logs that requests are being rejected, at most once a minute.
 func (i *inputAPI) warn(p *problem) {
 	if i.throttle.Allow("rejected") {
-		i.log.Warn("inputs are not taken", "code", p.Status, "reason", cmp.Or(p.reason, reasonOther))
+		i.log.Warn("rejecting inputs", "code", p.Status, "reason", cmp.Or(p.reason, reasonOther))
 	}
 }
 
@@ -69,15 +69,15 @@ func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *problem {
 	}
 	if !i.Token.allows(r.Header) {
 		w.Header().Set("WWW-Authenticate", `Bearer realm="postrider"`)
-		return newProblem(http.StatusUnauthorized, "Authorization: Bearer TOKEN is missing, or has another token")
+		return newProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN")
 	}
 	t, ok := parsePath(r.URL.EscapedPath())
 	if !ok {
-		return newProblem(http.StatusNotFound, "there is no such path")
+		return newProblem(http.StatusNotFound, "no such path")
 	}
 	if i.activeRequests.Add(1) > i.maxRequests {
 		i.activeRequests.Add(-1)
-		return unavailable(reasonFlood, time.Second, "more than %d requests are being answered", i.maxRequests)
+		return unavailable(reasonFlood, time.Second, "more than %d requests are in flight", i.maxRequests)
 	}
 	defer i.activeRequests.Add(-1)
 	switch {
@@ -90,5 +90,5 @@ func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *problem {
 	default:
 		w.Header().Set("Allow", "GET, HEAD")
 	}
-	return newProblem(http.StatusMethodNotAllowed, "there is only %s", w.Header().Get("Allow"))
+	return newProblem(http.StatusMethodNotAllowed, "allowed methods: %s", w.Header().Get("Allow"))
 }

@@ -20,7 +20,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// TestEveryAnswer has each way to be refused, on a real store, with the field that is to blame. Nothing refused is stored.
+// TestEveryAnswer checks the status and field of each kind of rejection, on a real store. No rejected input is stored.
 func TestEveryAnswer(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -44,7 +44,7 @@ func TestEveryAnswer(t *testing.T) {
 		r      request
 		code   int
 		field  string
-		detail string // part of it
+		detail string // substring of the detail
 	}{
 		{"tenant", request{path: "/v1/tenants/a%20b/agents/a/runs/r/inputs", body: `1`}, 400, "tenant", "has a character other than"},
 		{"no tenant", request{path: "/v1/tenants//agents/a/runs/r/inputs", body: `1`}, 400, "tenant", "is empty"},
@@ -59,8 +59,8 @@ func TestEveryAnswer(t *testing.T) {
 		{"control character in the id", request{body: `1`, header: headers("Idempotency-Key", "a\u0085b")}, 400, "Idempotency-Key", "control character"},
 		{"empty id", request{body: `1`, header: headers("Idempotency-Key", "")}, 400, "Idempotency-Key", "is empty"},
 		{"quoted empty id", request{body: `1`, header: headers("Idempotency-Key", `""`)}, 400, "Idempotency-Key", "is empty"},
-		{"open quote", request{body: `1`, header: headers("Idempotency-Key", `"a`)}, 400, "Idempotency-Key", "does not end"},
-		{"backslash at the end", request{body: `1`, header: headers("Idempotency-Key", `"a\`)}, 400, "Idempotency-Key", "does not end"},
+		{"open quote", request{body: `1`, header: headers("Idempotency-Key", `"a`)}, 400, "Idempotency-Key", "is unterminated"},
+		{"backslash at the end", request{body: `1`, header: headers("Idempotency-Key", `"a\`)}, 400, "Idempotency-Key", "is unterminated"},
 		{"wrong escape", request{body: `1`, header: headers("Idempotency-Key", `"a\n"`)}, 400, "Idempotency-Key", "backslash"},
 		{"parameters of the id", request{body: `1`, header: headers("Idempotency-Key", `"a";b=1`)}, 400, "Idempotency-Key", "follows"},
 		{"two ids", request{body: `1`, header: headers("Idempotency-Key", "a", "Idempotency-Key", "b")}, 400, "Idempotency-Key", "more than once"},
@@ -76,9 +76,9 @@ func TestEveryAnswer(t *testing.T) {
 		{"number for a time", request{path: run1 + "?at=1796058084173", body: `1`}, 400, "at", "looks like the milliseconds from 1970 to 2026-"},
 		{"early year", request{path: run1 + "?at=1969-01-31T12:00:00Z", body: `1`}, 400, "at", "1970 to 9999"},
 		{"late year by its zone", request{path: run1 + "?at=9999-12-31T23:59:59-01:00", body: `1`}, 400, "at", "1970 to 9999"},
-		{"in and at", request{path: run1 + "?in=5m&at=2030-01-31T12:00:00Z", body: `1`}, 400, "at", "exclude each other"},
-		{"unknown parameter", request{path: run1 + "?typ=x", body: `1`}, 400, "typ", "no parameter"},
-		{"unknown parameter with markup", request{path: run1 + "?%3Cscript%3E=x", body: `1`}, 400, "<script>", "no parameter"},
+		{"in and at", request{path: run1 + "?in=5m&at=2030-01-31T12:00:00Z", body: `1`}, 400, "at", "mutually exclusive"},
+		{"unknown parameter", request{path: run1 + "?typ=x", body: `1`}, 400, "typ", "unknown parameter"},
+		{"unknown parameter with markup", request{path: run1 + "?%3Cscript%3E=x", body: `1`}, 400, "<script>", "unknown parameter"},
 		{"semicolon", request{path: run1 + "?in=5m;type=x", body: `1`}, 400, "", "query is malformed"},
 		{"broken escape in the query", request{path: run1 + "?type=%zz", body: `1`}, 400, "", "query is malformed"},
 		{"no data", request{}, 400, "data", "is not JSON"},
@@ -87,7 +87,7 @@ func TestEveryAnswer(t *testing.T) {
 		{"byte order mark", request{body: "\ufeff1"}, 400, "data", "is not JSON"},
 		{"no UTF-8", request{body: "\"\xff\""}, 400, "data", "is not UTF-8"},
 		{"too deep", request{body: strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001)}, 400, "data", "is not JSON"},
-		{"parameters of one input", request{method: "GET", path: run1 + "/taken?data=1"}, 400, "", "no parameters"},
+		{"parameters of one input", request{method: "GET", path: run1 + "/taken?data=1"}, 400, "", "no query parameters"},
 
 		{"unknown agent", request{path: "/v1/tenants/default/agents/nobody/runs/r/inputs", body: `1`}, 404, "", "nobody"},
 		{"unknown agent, new run", request{path: "/v1/tenants/default/agents/nobody/inputs", body: `1`}, 404, "", "nobody"},
@@ -163,7 +163,7 @@ func TestEveryAnswer(t *testing.T) {
 	}
 }
 
-// TestAccepted has the forms of a request that is taken, and what is stored of it.
+// TestAccepted checks each form of valid request and the values that are stored for it.
 func TestAccepted(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -172,7 +172,7 @@ func TestAccepted(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    request
-		want string // type, id, trace
+		want string // type, ID, trace
 	}{
 		{"plain", request{header: headers("Idempotency-Key", "1")}, "message 1 "},
 		{"all", request{path: run1 + "?type=order%20placed&in=1h", header: headers("Idempotency-Key", "2", "Traceparent", trace)}, "order placed 2 " + trace},
@@ -204,7 +204,7 @@ func TestAccepted(t *testing.T) {
 		}
 	}
 
-	// Without a run and an id, both are made; with the time in a zone of its own, it is due then.
+	// A missing run name and ID are both generated, and the due time honors its UTC offset.
 	code, body, header := request{path: "/v1/tenants/t-1/agents/a/inputs?at=2031-01-31T12:00:00.5%2B01:00", body: "1"}.send(t, addr)
 	var out executor.Submitted
 	if err := json.Unmarshal([]byte(body), &out); err != nil || code != 202 || out.Tenant != "t-1" || len(out.Run) != 26 || len(out.ID) != 26 {
@@ -219,7 +219,7 @@ func TestAccepted(t *testing.T) {
 	}
 }
 
-// An input for another node is addressed as an agent's commands are.
+// An input for another node is addressed as NAME@NODE, like an agent's commands.
 func TestInputForAnotherNode(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -239,7 +239,7 @@ func TestInputForAnotherNode(t *testing.T) {
 	}
 }
 
-// What JSON parsers tend to change is kept to the byte.
+// JSON that parsers tend to normalize is stored byte for byte.
 func TestBytesAreKept(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -257,7 +257,7 @@ func TestBytesAreKept(t *testing.T) {
 	}
 }
 
-// Of many who send one input at once, one stores it, and the others learn that it is there.
+// When many clients send the same input concurrently, one request stores it and the others are reported as duplicates.
 func TestOneIDCountsOnce(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -271,7 +271,7 @@ func TestOneIDCountsOnce(t *testing.T) {
 			<-begin
 			key := "order 17"
 			if i%2 == 0 {
-				key = `"order 17"` // the same
+				key = `"order 17"` // the same ID, quoted
 			}
 			code, body, header := request{body: `{"n":1}`, header: headers("Idempotency-Key", key)}.send(t, addr)
 			answers <- fmt.Sprint(code, " ", header.Get("Location"), " ", body)
@@ -327,7 +327,7 @@ func TestTraceparent(t *testing.T) {
 	}
 }
 
-// TestRawRequests has what no client library sends.
+// TestRawRequests checks requests that no client library would send.
 func TestRawRequests(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -368,7 +368,7 @@ func TestRawRequests(t *testing.T) {
 	}
 }
 
-// Who asks before sending is told to go on only once the rest of the request is right.
+// The server sends 100 Continue only if the request headers are valid.
 func TestExpectContinue(t *testing.T) {
 	t.Parallel()
 	addr := serveInputs(t, Inputs{Node: newNode(t)}, nil)
@@ -398,7 +398,7 @@ func TestExpectContinue(t *testing.T) {
 	}
 }
 
-// Relays and folds have no inputs.
+// A relay or fold process does not serve the inputs API.
 func TestNoInputsWithoutANode(t *testing.T) {
 	t.Parallel()
 	if code, _, _ := serveMonitoring(t, prometheus.NewRegistry())("POST", run1); code != 404 {
@@ -406,7 +406,7 @@ func TestNoInputsWithoutANode(t *testing.T) {
 	}
 }
 
-// Logs have neither tokens nor payloads nor, as they usually are, ids.
+// Logs never contain tokens or payloads, and contain input IDs only at debug level.
 func TestLogsOmitSecrets(t *testing.T) {
 	t.Parallel()
 	for _, level := range []slog.Level{slog.LevelInfo, slog.LevelDebug} {

@@ -7,7 +7,7 @@ type limits struct {
 	headerTimeout   time.Duration // to read a whole request that has no body
 	writeTimeout    time.Duration // to produce a response, and for the client to read it
 	maxRequests     int64         // requests in flight
-	maxBuffered     int64         // body bytes in memory, over all requests
+	maxBuffered     int64         // body bytes in memory, across all requests
 	bodyIdleTimeout time.Duration // between two reads of a body
 	bodyTimeout     time.Duration // to read a whole body
 	storeTimeout    time.Duration // to wait for a transaction, or to look up an input

@@ -19,7 +19,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// The API and the executor draw the line at the same byte.
+// The API and the executor have exactly the same size limit.
 func TestLargestInput(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -45,14 +45,14 @@ func TestLargestInput(t *testing.T) {
 	}
 }
 
-// What the node is at fault for can be tried again, with the same key.
+// A temporary failure of the node returns 503 with Retry-After. An internal error returns 500.
 func TestTryLater(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		err    error
 		code   int
 		retry  string
-		reason string // in the log
+		reason string // expected in the log
 	}{
 		{fmt.Errorf("%w: x", executor.ErrRefused), 503, "30", "limit"},
 		{fmt.Errorf("write: %w: x", sqlite.ErrFull), 503, "60", "full"}, {sqlite.ErrBusy, 503, "1", "busy"}, {sqlite.ErrClosed, 503, "5", "other"},
@@ -73,13 +73,13 @@ func TestTryLater(t *testing.T) {
 	}
 }
 
-// A disk without room refuses, and keeps nothing of what it refused: the same input is taken once there is room.
+// On a full disk the input is rejected and nothing is stored. The same input is accepted once space is available.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)
 	r := request{body: `"` + strings.Repeat("x", 1<<20) + `"`, header: headers("Idempotency-Key", "i")}
-	execSQL(t, node.Store, "PRAGMA max_page_count = 1") // SQLite makes it what there is
+	execSQL(t, node.Store, "PRAGMA max_page_count = 1") // SQLite raises the limit to the current page count
 	if code, body, header := r.send(t, addr); code != 503 || header.Get("Retry-After") != "60" || !strings.Contains(body, "disk is full") {
 		t.Errorf("%d %v %s", code, header, body)
 	}
@@ -92,7 +92,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// A flood is sent away before it costs memory, and what is in flight goes on.
+// Excess requests are rejected before they use memory, and requests in flight continue.
 func TestFlood(t *testing.T) {
 	t.Parallel()
 	inFlight, release := make(chan struct{}), make(chan struct{})
@@ -145,15 +145,15 @@ func TestFlood(t *testing.T) {
 			t.Errorf("in flight: %d", code)
 		}
 	}
-	go post(100) // all of it was given back
+	go post(100) // the whole byte budget was released
 	taken()
 	if code := <-codes; code != 202 {
 		t.Errorf("after: %d", code)
 	}
 }
 
-// A body may take longer than a request without one. A client that stops in the middle is cut, and one that never does
-// too, in the end; neither has stored anything.
+// A request with a body may take longer than one without. A client that stalls mid-body times out, and so eventually does a
+// client that never stops sending. Neither stores an input.
 func TestSlowBody(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, slowBody)
@@ -207,7 +207,7 @@ func slowBody(t *testing.T) {
 	}
 }
 
-// The deadline of a body must not end the request while its input is being stored.
+// The body's read deadline must not end the request while its input is being stored.
 func TestSlowCommit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, slowCommit)
@@ -231,7 +231,7 @@ func slowCommit(t *testing.T) {
 	}
 }
 
-// A commit that hangs is not waited for without end, and what was refused meanwhile is not stored later.
+// A request times out behind a commit that hangs, and its input is not stored afterwards.
 func TestStoreThatHangs(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -250,7 +250,7 @@ func TestStoreThatHangs(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	execSQL(t, node.Store, "UPDATE meta SET rewinds = rewinds") // behind it
+	execSQL(t, node.Store, "UPDATE meta SET rewinds = rewinds") // queues behind the rejected write
 	if n := queryString(t, node.Store, "SELECT count(*) FROM inbox"); n != "0" {
 		t.Errorf("%s inputs", n)
 	}

@@ -5,24 +5,25 @@ import (
 	"strings"
 )
 
-// target is what a path names: the inputs of a run, of a new run, or one input.
+// target is the resource that a URL path identifies: the inputs of a named run, the inputs of a new run, or a single input.
 type target struct {
 	tenant, agent string
-	run           string // "" of a new one
+	run           string // "" for a new run
 	id            string
 	hasID         bool
 }
 
-// path is the one name of an input.
+// path returns the canonical URL path of an input.
 func (t target) path() string {
 	id := url.PathEscape(t.id)
-	if id == "." || id == ".." { // a client would resolve them
+	if id == "." || id == ".." { // clients would resolve these as dot segments
 		id = strings.ReplaceAll(id, ".", "%2E")
 	}
 	return "/v1/tenants/" + url.PathEscape(t.tenant) + "/agents/" + url.PathEscape(t.agent) + "/runs/" + url.PathEscape(t.run) + "/inputs/" + id
 }
 
-// parsePath takes a path apart before it is unescaped: an id may have slashes, percent signs and dots.
+// parsePath parses an escaped URL path. It splits the path before unescaping, because an ID may contain slashes, percent
+// signs and dots.
 func parsePath(escaped string) (t target, ok bool) {
 	s := strings.Split(escaped, "/")
 	for i := range s {

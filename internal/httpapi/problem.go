@@ -14,38 +14,38 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// problem is an answer that says what is wrong, as RFC 9457 has it. The type is always about:blank: status and field are
-// for programs, detail is for people.
+// problem is an error response in the format of RFC 9457. Type is always about:blank. Programs should use Status and Field;
+// Detail is for people.
 type problem struct {
 	Type   string `json:"type"`
-	Title  string `json:"title"` // of the status
+	Title  string `json:"title"` // the standard text for Status
 	Status int    `json:"status"`
 	Detail string `json:"detail,omitempty"`
-	Field  string `json:"field,omitempty"` // what of the request is wrong, in the words of README.md
+	Field  string `json:"field,omitempty"` // the invalid part of the request, as named in docs/http.md
 
-	retryAfter time.Duration // when a retry may succeed; 0 if it cannot
-	reason     string        // of a 503, for the log; "": other
+	retryAfter time.Duration // value of the Retry-After header; 0 omits the header
+	reason     string        // cause of a 503, for the log; "" is logged as reasonOther
 }
 
 func newProblem(status int, format string, args ...any) *problem {
 	return &problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...)}
 }
 
-// badField is a 400 about one field.
+// badField returns a 400 for one invalid field.
 func badField(field, format string, args ...any) *problem {
 	p := newProblem(http.StatusBadRequest, field+": "+format, args...)
 	p.Field = field
 	return p
 }
 
-// The reasons why inputs are not taken.
+// Reasons for rejecting inputs, as they appear in the log.
 const (
-	reasonFull  = "full"  // the disk
-	reasonLimit = "limit" // of the node: free disk, pending records
-	reasonDisk  = "disk"  // its faults
-	reasonBusy  = "busy"  // the database
-	reasonFlood = "flood" // too many requests, or bytes, in flight
-	reasonOther = "other" // the node is stopping, or has a fault
+	reasonFull  = "full"  // the disk is full
+	reasonLimit = "limit" // the node has reached a limit, such as free disk space or pending records
+	reasonDisk  = "disk"  // a disk error
+	reasonBusy  = "busy"  // the database is locked or slow
+	reasonFlood = "flood" // too many requests or body bytes are in flight
+	reasonOther = "other" // the node is stopping, or an internal error
 )
 
 // unavailable returns a 503. Nothing was stored, unless the detail says otherwise.
@@ -55,14 +55,14 @@ func unavailable(reason string, after time.Duration, format string, args ...any)
 	return p
 }
 
-// problemOf says what an error of the node is to a client.
+// problemOf converts an error from the node to a response for the client.
 func problemOf(err error) *problem {
 	var field *executor.FieldError
 	switch {
 	case errors.As(err, &field):
 		name := field.Field
 		if name == "id" {
-			name = keyHeader // it came as that
+			name = keyHeader // the client sent the ID in this header
 		}
 		return badField(name, "%s", field.Err)
 	case errors.Is(err, executor.ErrInvalid):
@@ -78,15 +78,15 @@ func problemOf(err error) *problem {
 	case errors.Is(err, sqlite.ErrBusy):
 		return unavailable(reasonBusy, time.Second, "%s", sqlite.ErrBusy)
 	case errors.Is(err, sqlite.ErrCommitUnknown):
-		return unavailable(reasonOther, 5*time.Second, "the node ends, and whether the input is stored is not known: under its id it can be sent again")
+		return unavailable(reasonOther, 5*time.Second, "the node is stopping and the input may have been stored; retry with the same Idempotency-Key")
 	case errors.Is(err, sqlite.ErrClosed), errors.Is(err, context.Canceled):
-		return unavailable(reasonOther, 5*time.Second, "the node ends")
+		return unavailable(reasonOther, 5*time.Second, "the node is stopping")
 	case errors.Is(err, context.DeadlineExceeded):
-		return unavailable(reasonBusy, 5*time.Second, "the database does not get to it")
+		return unavailable(reasonBusy, 5*time.Second, "timed out waiting for the database")
 	case sqlite.IsOutage(err):
-		return unavailable(reasonDisk, 10*time.Second, "the disk does not take it")
+		return unavailable(reasonDisk, 10*time.Second, "the database is unavailable because of a disk error")
 	}
-	reason, _, _ := strings.Cut(err.Error(), "\n") // a stack may follow
+	reason, _, _ := strings.Cut(err.Error(), "\n") // omit any stack trace
 	return newProblem(http.StatusInternalServerError, "%s", reason)
 }
 
@@ -100,17 +100,18 @@ func (p *problem) write(w http.ResponseWriter) {
 // responseTimeout limits how long a client may take to read a response, from when the response is ready.
 const responseTimeout = 20 * time.Second
 
-// writeJSON answers. It escapes what HTML has a meaning for, and text that is not UTF-8 becomes U+FFFD.
+// writeJSON writes v as the response. It escapes HTML special characters and replaces invalid UTF-8 with U+FFFD.
 func writeJSON(w http.ResponseWriter, status int, contentType string, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // structs of strings and numbers
+		panic(err) // unreachable: v contains only strings and numbers
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout)) // the server's began with the request
+	// Reset the write deadline, because the server's deadline started with the request.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout))
 	h := w.Header()
 	h.Set("Content-Type", contentType)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // who asked may be gone
+	_, _ = w.Write(append(b, '\n')) // the client may have disconnected
 }

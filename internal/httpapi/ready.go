@@ -8,23 +8,24 @@ import (
 	"time"
 )
 
-// Check is one thing that a process is for.
+// Check is a readiness check for one function of a process.
 type Check struct {
 	Name string
-	// Run says what is in the way of it, "" for nothing, and fails when it does not go on at all. One that does not return
-	// when ctx ended (a disk hangs) counts as failing, and is not asked again before it has.
+	// Run returns an error if the function is not working at all. Otherwise it returns the reason that the function is
+	// degraded, or "" if it is healthy. A check that does not return after ctx is done (for example, because a disk hangs)
+	// counts as failing, and is not called again until it has returned.
 	Run func(ctx context.Context) (degraded string, err error)
 }
 
 const (
 	statusOK       = "ok"
-	statusDegraded = "degraded" // what cannot be done now is done later, and nothing is lost
+	statusDegraded = "degraded" // some work is delayed, but nothing is lost
 	statusFailing  = "failing"
 )
 
 // readiness is the body of /readyz.
 type readiness struct {
-	Status string        `json:"status"` // the worst of the checks
+	Status string        `json:"status"` // the worst status among the checks
 	Checks []checkResult `json:"checks"`
 }
 
@@ -34,7 +35,7 @@ type checkResult struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-// checkTimeout limits one check, because probes give up after a few seconds.
+// checkTimeout limits one check, because readiness probes time out after a few seconds.
 const checkTimeout = 2 * time.Second
 
 // checker runs one check. Concurrent requests share a single call.
@@ -48,7 +49,7 @@ type checker struct {
 
 type checkCall struct {
 	done   chan struct{}
-	result checkResult // after done
+	result checkResult // valid after done is closed
 }
 
 // start returns the call in flight, or starts one. The call continues if the client disconnects.
@@ -94,7 +95,7 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 		case <-calls[i].done:
 			a.Checks[i] = calls[i].result
 		default:
-			a.Checks[i] = checkResult{q.Name, statusFailing, "does not answer"}
+			a.Checks[i] = checkResult{q.Name, statusFailing, "check timed out"}
 		}
 	}
 	code := http.StatusOK
@@ -112,7 +113,7 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 	w.WriteHeader(code)
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
-	_ = enc.Encode(a) // who asked may be gone
+	_ = enc.Encode(a) // the client may have disconnected
 }
 
 func (c *Check) run(ctx context.Context) checkResult {

@@ -47,7 +47,7 @@ func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
 	})
 }
 
-// What was true at the start says nothing: each answer asks anew.
+// Results are not cached: every request runs the checks again.
 func TestReadinessIsAskedEachTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -69,7 +69,8 @@ func TestReadinessIsAskedEachTime(t *testing.T) {
 	})
 }
 
-// A check that heeds nothing counts as failing, is not asked again meanwhile, and holds up neither the others nor the end.
+// A check that ignores its context counts as failing and is not called again until it returns. It blocks neither the other
+// checks nor shutdown.
 func TestCheckThatHangsIsFailing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -86,7 +87,7 @@ func TestCheckThatHangsIsFailing(t *testing.T) {
 			if err := json.Unmarshal([]byte(body), &got); err != nil {
 				t.Fatal(err)
 			}
-			want := []checkResult{{"fine", "ok", ""}, {"hangs", "failing", "does not answer"}, {"fine too", "ok", ""}}
+			want := []checkResult{{"fine", "ok", ""}, {"hangs", "failing", "check timed out"}, {"fine too", "ok", ""}}
 			if code != 503 || !slices.Equal(got.Checks, want) {
 				t.Errorf("%d %s", code, body)
 			}

@@ -1,13 +1,13 @@
-// Package httpapi is what a running process is asked and told over HTTP.
+// Package httpapi serves the HTTP endpoints of a running process: metrics, health checks and the inputs API.
 //
-// Of every process, operators and their tools read /metrics for Prometheus, /livez (the process answers) and /readyz (it
-// does its work, as JSON). Readiness comes from checks that are made when somebody asks, so that it tells of progress and
-// not of a start that went well. These are open to everybody who reaches the address: no secrets, no payloads.
+// Every process serves /metrics (for Prometheus), /livez (the process responds) and /readyz (the process is doing its work,
+// with details in JSON). The readiness checks run on each request, so they reflect current progress and not just a
+// successful start-up. These endpoints need no authentication and expose no secrets or payloads.
 //
-// A node takes inputs under /v1/, as README.md beside this file has it. A 202 is durable, the same input under the same id
-// counts once, its JSON is kept byte for byte, and a client that is slow, silent, or one of too many costs no memory that is
-// not bounded. On a loopback address it is open to the programs of this machine, but not to the pages in its browsers; on
-// any other it takes a token. It reveals no payload.
+// A node also accepts inputs under /v1/, as described in docs/http.md. A 202 response means that the input is durable. An
+// input that is repeated with the same ID counts once, and its JSON is stored byte for byte. Memory use is bounded, however
+// slow or numerous the clients are. On a loopback address the API is open to local programs, but not to web pages in a local
+// browser. On any other address it requires a token. It never returns a payload.
 package httpapi
 
 import (
@@ -28,15 +28,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// Server is a listener that answers once Run is called. Who connects before waits.
+// Server is an HTTP server with a bound listener. Clients that connect before Run is called wait until then.
 type Server struct {
 	listener net.Listener
-	host     string // that was asked for
+	host     string // the host that was passed to Listen
 	log      *slog.Logger
 	limits   limits
 }
 
-// Listen takes addr (host:port; an empty host is 127.0.0.1). A nil log is quiet.
+// Listen binds addr (host:port; an empty host means 127.0.0.1). A nil log disables logging.
 func Listen(addr string, log *slog.Logger) (*Server, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -47,44 +47,44 @@ func Listen(addr string, log *slog.Logger) (*Server, error) {
 		return nil, fmt.Errorf("listen for HTTP on %q: %w", addr, err)
 	}
 	if host == "" {
-		host = "127.0.0.1" // nobody means to open it to the network by leaving something out
+		host = "127.0.0.1" // omitting the host must not expose the server to the network
 	}
 	l, err := net.Listen("tcp", net.JoinHostPort(host, port))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("listen for HTTP: %s is taken by another program: %w", net.JoinHostPort(host, port), syscall.EADDRINUSE)
+		return nil, fmt.Errorf("listen for HTTP: %s is in use by another program: %w", net.JoinHostPort(host, port), syscall.EADDRINUSE)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen for HTTP: %w", err)
 	}
 	s := &Server{listener: l, host: host, log: log, limits: defaultLimits}
 	if !s.loopback() {
-		log.Warn("metrics and health are open to the network", "addr", s.Addr())
+		log.Warn("metrics and health endpoints are open to the network", "addr", s.Addr())
 	}
 	return s, nil
 }
 
-// loopback goes by the address that was bound: a name is what somebody's resolver makes of it.
+// loopback reports whether the bound address is a loopback address. It ignores the host name, which may resolve to anything.
 func (s *Server) loopback() bool {
 	addr, err := netip.ParseAddrPort(s.Addr())
 	return err == nil && addr.Addr().Unmap().IsLoopback()
 }
 
-// Addr is host:port.
+// Addr returns the bound host:port.
 func (s *Server) Addr() string { return s.listener.Addr().String() }
 
-// Close ends a server that never ran.
+// Close closes the listener of a server on which Run was never called.
 func (s *Server) Close() error { return s.listener.Close() }
 
-// Run answers until ctx ends, and then returns nil. It returns soon: whoever is still being answered is cut after a second.
-// Without in, it takes no inputs.
+// Run serves requests until ctx is done, and then returns nil. Requests that are still in flight a second later are aborted.
+// If in is nil, the inputs API is disabled. Run fails if in has no token and the address is not a loopback address.
 func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Inputs, checks ...Check) error {
 	if in != nil && in.Token == nil && !s.loopback() {
-		return fmt.Errorf("take inputs on %s, which is open to the network: a token is missing", s.Addr())
+		return fmt.Errorf("accept inputs on %s: the address is open to the network, so a token is required", s.Addr())
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{
 		ErrorLog:            slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
-		ErrorHandling:       promhttp.ContinueOnError, // a database that cannot be read must not hide why
+		ErrorHandling:       promhttp.ContinueOnError, // if the database is unreadable, the other metrics may show why
 		MaxRequestsInFlight: 4,
 		Timeout:             10 * time.Second,
 	}))
@@ -100,7 +100,7 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 	if in != nil {
 		api := newInputAPI(*in, s.host, s.limits, s.log)
 		handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if strings.HasPrefix(r.URL.EscapedPath(), "/v1/") { // the mux would send ids with dots and slashes elsewhere
+			if strings.HasPrefix(r.URL.EscapedPath(), "/v1/") { // the mux would redirect IDs that contain dots and slashes
 				api.ServeHTTP(w, r)
 				return
 			}
@@ -111,10 +111,10 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 		Handler:           handler,
 		ReadHeaderTimeout: s.limits.headerTimeout,
 		ReadTimeout:       s.limits.headerTimeout, // covers an unexpected body; readBody extends it for inputs
-		WriteTimeout:      s.limits.writeTimeout,  // from the end of the headers; writeJSON begins anew
+		WriteTimeout:      s.limits.writeTimeout,  // starts after the headers are read; writeJSON resets it
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,
-		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // mostly what strangers send
+		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // mostly caused by bad clients
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
 	failed := make(chan error, 1)
@@ -127,13 +127,13 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	if err := server.Shutdown(last); err != nil {
-		_ = server.Close() // cuts them; there is nobody to tell
+		_ = server.Close() // closes the remaining connections; an error is of no use during shutdown
 	}
 	checksDone := make(chan struct{})
 	go func() { running.Wait(); close(checksDone) }()
 	select {
 	case <-checksDone:
-	case <-last.Done(): // a check that heeds nothing is left to itself; the process ends
+	case <-last.Done(): // abandon checks that ignore their context; the process is exiting
 	}
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve HTTP on %s: %w", s.Addr(), err)

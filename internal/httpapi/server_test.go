@@ -22,7 +22,7 @@ func (b failingCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.NewInvalidMetric(b.desc, errors.New("cannot be read"))
 }
 
-// A collector that fails must not take the others along: they may say why.
+// A failing collector must not suppress the other metrics, which may explain the failure.
 func TestMetricsGoOnBesideAFailingCollector(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
@@ -67,8 +67,8 @@ func TestListenErrors(t *testing.T) {
 	if !strings.HasPrefix(s.Addr(), "127.0.0.1:") {
 		t.Errorf("an empty host opens %s", s.Addr())
 	}
-	if _, err := Listen(s.Addr(), nil); !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), s.Addr()+" is taken by another program") {
-		t.Errorf("taken: %v", err)
+	if _, err := Listen(s.Addr(), nil); !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), s.Addr()+" is in use by another program") {
+		t.Errorf("address in use: %v", err)
 	}
 	if _, err := Listen("nothing", nil); err == nil {
 		t.Error("no port")

@@ -39,7 +39,7 @@ type inputStatus struct {
 
 func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *problem {
 	if r.URL.RawQuery != "" {
-		return newProblem(http.StatusBadRequest, "there are no parameters")
+		return newProblem(http.StatusBadRequest, "this endpoint accepts no query parameters")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// Every id that may be stored can be asked for, by its Location or by any escaping of it.
+// Every valid ID can be looked up, both at its Location and with every byte percent-encoded.
 func TestAnyIDHasAPath(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -25,7 +25,7 @@ func TestAnyIDHasAPath(t *testing.T) {
 	for _, id := range []string{"a/b", "a%2Fb", "%", "a%", "../x", "..", ".", "//", "a?b#c", `"q"`, ` a `, "ü 日本 😀", "a+b&c=d;e", "<script>", "inputs"} {
 		key := `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(id) + `"`
 		code, body, header := request{body: `1`, header: headers("Idempotency-Key", key)}.send(t, addr)
-		if at := header.Get("Location"); code != 202 || strings.HasSuffix(at, "/.") || strings.HasSuffix(at, "/..") { // clients resolve dots
+		if at := header.Get("Location"); code != 202 || strings.HasSuffix(at, "/.") || strings.HasSuffix(at, "/..") { // clients resolve dot segments
 			t.Errorf("%q: %d at %s: %s", id, code, at, body)
 			continue
 		}
@@ -43,8 +43,7 @@ func TestAnyIDHasAPath(t *testing.T) {
 	}
 }
 
-// What an agent wrote on its stderr, or its state, may be in the reason of a failure. Who reaches the address without a token
-// is not told.
+// A failure reason may quote an agent's stderr or state, so the API omits it unless a token is configured.
 func TestFailureReasonsRequireToken(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -80,7 +79,7 @@ func TestFailureReasonsRequireToken(t *testing.T) {
 	}
 }
 
-// An input tells where it stands, from its arrival to the step that consumed it, and not what it says.
+// The status follows an input from its arrival to the step that consumed it, and never includes its data.
 func TestInputStatus(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)

@@ -27,15 +27,15 @@ func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *pr
 		return tooLarge()
 	}
 	if size < 0 {
-		size = maxBody // chunked: only the end tells
+		size = maxBody // the size of a chunked body is unknown, so reserve the maximum
 	}
 	if i.bufferedBytes.Add(size) > i.maxBuffered {
 		i.bufferedBytes.Add(-size)
-		return unavailable(reasonFlood, time.Second, "more than %d bytes are being taken in", i.maxBuffered)
+		return unavailable(reasonFlood, time.Second, "more than %d bytes of request bodies are in flight", i.maxBuffered)
 	}
 	defer i.bufferedBytes.Add(-size)
 	if in.Data, p = i.readBody(w, r); p != nil {
-		w.Header().Set("Connection", "close") // what comes next is the rest of a body
+		w.Header().Set("Connection", "close") // the rest of the body is unread, so the connection cannot be reused
 		return p
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
@@ -69,8 +69,8 @@ func checkContentType(h http.Header) *problem {
 
 const keyHeader = "Idempotency-Key"
 
-// inputID is what Idempotency-Key says: the id as it is, or in quotes, with \ before quotes and backslashes within. "": none
-// was given.
+// inputID returns the ID in the Idempotency-Key header, or "" if the header is absent. The value is either the bare ID or a
+// quoted string in which quotes and backslashes are escaped with a backslash.
 func inputID(h http.Header) (string, *problem) {
 	keys := h.Values(keyHeader)
 	if len(keys) == 0 {
@@ -85,7 +85,7 @@ func inputID(h http.Header) (string, *problem) {
 		for {
 			n := strings.IndexAny(inside, `"\`)
 			if n < 0 || inside[n] == '\\' && (n+1 == len(inside) || inside[n+1] != '"' && inside[n+1] != '\\') {
-				return "", badField(keyHeader, "the quoted string does not end, or has a backslash before something else than a quote or a backslash")
+				return "", badField(keyHeader, "the quoted string is unterminated, or a backslash is not followed by a quote or a backslash")
 			}
 			id += inside[:n]
 			if inside[n] == '"' {
@@ -96,11 +96,11 @@ func inputID(h http.Header) (string, *problem) {
 			inside = inside[n+2:]
 		}
 		if inside != "" {
-			return "", badField(keyHeader, "something follows the quoted string")
+			return "", badField(keyHeader, "unexpected text follows the quoted string")
 		}
 	}
 	if id == "" {
-		return "", badField(keyHeader, "is empty; left out, it stands for a new one")
+		return "", badField(keyHeader, "is empty; omit the header to generate an ID")
 	}
 	return id, nil
 }
@@ -113,7 +113,7 @@ func parseQuery(query string, in *executor.Input) *problem {
 	}
 	for name, v := range values {
 		if name != "type" && name != "in" && name != "at" {
-			return badField(truncate(name), "is no parameter; there are type, in and at")
+			return badField(truncate(name), "unknown parameter; use type, in or at")
 		}
 		if len(v) > 1 {
 			return badField(name, "is given more than once")
@@ -127,19 +127,19 @@ func parseQuery(query string, in *executor.Input) *problem {
 			return badField("in", "is not a duration such as 5m")
 		}
 		if in.In < 0 {
-			return badField("in", "is negative")
+			return badField("in", "must not be negative")
 		}
 	}
 	if values.Has("at") {
 		given, plus := values.Get("at"), ""
 		if strings.Contains(given, " ") {
-			plus = " (a + is %2B in a query)"
+			plus = " (write + as %2B in a query)"
 		}
 		if in.AtUS, err = executor.ParseTime(given); err != nil {
 			return badField("at", "%s%s", err, plus)
 		}
 		if values.Has("in") {
-			return badField("at", "in and at exclude each other")
+			return badField("at", "in and at are mutually exclusive")
 		}
 	}
 	return nil
@@ -153,8 +153,8 @@ func truncate(s string) string {
 	return s
 }
 
-// traceparent is the W3C trace context of a request; "" if it has none, or one that is to be ignored: more than one,
-// malformed, all zeros. A later version than 00 is read, and carried on, as 00.
+// traceparent returns the request's W3C trace context. It returns "" if the header is absent, repeated or malformed, or if
+// its trace ID or parent ID is all zeros. A version later than 00 is parsed and propagated as version 00.
 func traceparent(h http.Header) string {
 	given := h.Values("Traceparent")
 	if len(given) != 1 || len(given[0]) < 55 {

@@ -12,31 +12,32 @@ import (
 
 const (
 	minToken = 16
-	maxToken = 4096 // well below what a header may have
+	maxToken = 4096 // well below the header size limit
 )
 
-// Token is the secret that a client of the inputs API shows. It keeps a hash only, so that nothing can print the secret.
+// Token is the bearer token that clients of the inputs API must send. It stores only a hash, so it cannot print the secret.
 type Token struct{ sum [sha256.Size]byte }
 
-// ReadToken reads a token from a file: 16 to 4096 printable ASCII characters without spaces, and nothing else but one line
-// end behind them, in a file as secret.Read wants it.
+// ReadToken reads a token from a file. The file must contain 16 to 4096 printable ASCII characters without spaces,
+// optionally followed by one line ending, and must have the permissions that secret.Read requires.
 func ReadToken(path string) (*Token, error) {
 	b, err := secret.ReadLine(path, maxToken+1)
 	if err != nil {
 		return nil, err
 	}
 	if len(b) < minToken || len(b) > maxToken {
-		return nil, fmt.Errorf("%s: a token has %d to %d characters", path, minToken, maxToken)
+		return nil, fmt.Errorf("%s: token must be %d to %d characters long", path, minToken, maxToken)
 	}
 	for _, c := range b {
 		if c <= ' ' || c > '~' {
-			return nil, fmt.Errorf("%s: a token is one line of printable ASCII without spaces", path)
+			return nil, fmt.Errorf("%s: token must be one line of printable ASCII without spaces", path)
 		}
 	}
 	return &Token{sha256.Sum256(b)}, nil
 }
 
-// allows compares hashes, of equal length, in constant time: how long it takes tells nothing of the token.
+// allows reports whether the headers contain the token. A nil Token allows every request. It compares fixed-length hashes in
+// constant time, so timing reveals nothing about the token.
 func (t *Token) allows(h http.Header) bool {
 	if t == nil {
 		return true

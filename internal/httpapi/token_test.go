@@ -39,7 +39,7 @@ func TestReadToken(t *testing.T) {
 	for _, c := range []struct {
 		text string
 		mode os.FileMode
-		want string // of the error; "": none
+		want string // substring of the error; "" for no error
 	}{
 		{good, 0o600, ""}, {good + "\n", 0o400, ""}, {good + "\r\n", 0o640, ""}, {"~!" + good, 0o440, ""}, {strings.Repeat("x", 4096) + "\r\n", 0o600, ""},
 		{good, 0o644, "mode 0644"}, {good, 0o604, "mode 0604"}, {good, 0o620, "mode 0620"}, {good, 0o602, "mode 0602"},
@@ -63,7 +63,7 @@ func TestReadToken(t *testing.T) {
 	}
 }
 
-// Without the token nothing is done, whatever else is right or wrong with a request; metrics and health need none.
+// A request without the token gets 401, whether or not it is otherwise valid. The metrics and health endpoints need no token.
 func TestTokenIsDemanded(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
@@ -98,7 +98,7 @@ func TestTokenIsDemanded(t *testing.T) {
 	}
 }
 
-// Whatever the command line let through: an address that others reach takes a token.
+// Run requires a token on a non-loopback address, even if the caller's own validation allowed the address.
 func TestOpenAddressTakesAToken(t *testing.T) {
 	t.Parallel()
 	s, err := Listen("0.0.0.0:0", nil)
@@ -108,7 +108,7 @@ func TestOpenAddressTakesAToken(t *testing.T) {
 	defer s.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
-	if err := s.Run(ctx, prometheus.NewRegistry(), &Inputs{Node: newNode(t)}); err == nil || !strings.Contains(err.Error(), "a token is missing") {
+	if err := s.Run(ctx, prometheus.NewRegistry(), &Inputs{Node: newNode(t)}); err == nil || !strings.Contains(err.Error(), "a token is required") {
 		t.Fatalf("Run: %v", err)
 	}
 	cancel()
