@@ -1,13 +1,20 @@
-// Package devbroker is an MQTT broker in the process, for `postrider dev` and for tests: mochi behind a listener of our
-// own, since mochi's races and panics while clients come and go.
+// Package devbroker is an in-process MQTT broker for `postrider dev` and for tests. It runs mochi behind its own listener,
+// because mochi's listener has data races and panics when clients connect and disconnect concurrently.
 //
-// What mochi's defaults lose, it keeps: up to 65,535 messages (there are no more packet ids) wait for each kept session,
-// at QoS 1, in memory, and come in their order when the session comes back; see sessions.go. What remains: everything is
-// gone when the process ends; message 65,536 for an offline session is dropped after its PUBACK (Dropped counts, a Warn
-// line says so); messages published while a session is just coming back may overtake the older ones that it still has to
-// get; a will may be sorted before messages that were queued earlier; a client that publishes and receives on one kept
-// session loses messages. There is no $SYS, and what MQTT 5 does by time (delayed wills, expiry of sessions) does not
-// happen. MQTT promises no more to a developer machine, and the fold copes with all of it.
+// Unlike mochi with its defaults, it queues up to 65,535 QoS 1 messages (one per packet ID) in memory for each persistent
+// session, and delivers them in order when the client reconnects; see sessions.go.
+//
+// These limitations remain:
+//
+//   - All state is lost when the process exits.
+//   - Once an offline session has 65,535 queued messages, further messages are acknowledged and then dropped. Dropped counts
+//     them, and the broker logs a warning.
+//   - Messages published while a client is reconnecting may overtake older messages that are still queued for it.
+//   - A will may be delivered before messages that were queued earlier.
+//   - A client that both publishes and receives on one persistent session loses messages.
+//   - There are no $SYS topics, and MQTT 5's timed features (will delay, session expiry) have no effect.
+//
+// This is enough for a development machine, and the fold tolerates all of it.
 package devbroker
 
 import (
@@ -24,7 +31,7 @@ import (
 	"postrider/internal/freeport"
 )
 
-// Broker is a running broker. It accepts everybody: there is no authentication.
+// Broker is a running broker. It has no authentication and accepts every client.
 type Broker struct {
 	server      *mochi.Server
 	releasePort func() // ends the reservation of an automatic port
@@ -33,8 +40,8 @@ type Broker struct {
 	close       sync.Once
 }
 
-// Start listens on addr (host:port; an empty host is 127.0.0.1) and serves until Close. An empty addr chooses a loopback port
-// and keeps it reserved while the broker is down. A nil log is quiet.
+// Start listens on addr (host:port; an empty host means 127.0.0.1) and serves until Close. An empty addr chooses a free
+// loopback port, which on Linux stays reserved while the broker is down. A nil log disables logging.
 func Start(addr string, log *slog.Logger) (*Broker, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -52,26 +59,26 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 		return nil, fmt.Errorf("broker address %q: %w", addr, err)
 	}
 	if host == "" {
-		host = "127.0.0.1" // nobody means to open an unprotected broker to the network by leaving something out
+		host = "127.0.0.1" // omitting the host must not expose an unauthenticated broker to the network
 	}
 	limits := mochi.NewDefaultServerCapabilities()
 	limits.MaximumInflight = math.MaxUint16
 	limits.ReceiveMaximum = math.MaxUint16
-	limits.MaximumClientWritesPending = math.MaxUint16 + 1 // what is in flight fits, so a slow reader loses nothing
-	limits.MaximumMessageExpiryInterval = 0                // never; the default drops what is older than a day
+	limits.MaximumClientWritesPending = math.MaxUint16 + 1 // holds every message in flight, so a slow reader loses none
+	limits.MaximumMessageExpiryInterval = 0                // no expiry; the default drops messages older than a day
 	server := mochi.New(&mochi.Options{
 		Capabilities:             limits,
 		ClientNetReadBufferSize:  16 << 10,
 		ClientNetWriteBufferSize: 16 << 10,
-		Logger:                   slog.New(slog.DiscardHandler), // it logs payloads
+		Logger:                   slog.New(slog.DiscardHandler), // mochi would log payloads
 	})
 	b := &Broker{server: server, releasePort: releasePort, sessions: &sessions{server: server, log: log}}
 	if err := server.AddHook(b.sessions, nil); err != nil {
 		releasePort()
 		return nil, fmt.Errorf("start broker: %w", err)
 	}
-	// server.Serve is not called: its listeners race, and its event loop stops the world every second for $SYS and sorts
-	// all that waits in all sessions.
+	// server.Serve is not called. Its listeners have data races, and every second its event loop stops the world to collect
+	// $SYS statistics and sorts the queued messages of every session.
 	b.listener = newListener(net.JoinHostPort(host, port), func(c net.Conn) { _ = server.EstablishConnection("gate", c) })
 	if err := b.Up(); err != nil {
 		b.Close()
@@ -79,28 +86,28 @@ func Start(addr string, log *slog.Logger) (*Broker, error) {
 	}
 	log.Info("broker listening", "addr", b.Addr())
 	if ip := net.ParseIP(host); host != "localhost" && !ip.IsLoopback() {
-		log.Warn("broker is open to the network and asks nobody for a password", "addr", b.Addr())
+		log.Warn("broker is open to the network without authentication", "addr", b.Addr())
 	}
 	return b, nil
 }
 
-// Addr is host:port, also while down.
+// Addr returns the broker's host:port, even while the broker is down.
 func (b *Broker) Addr() string { return b.listener.address() }
 
-// URL is the address as clients take it.
+// URL returns the broker's address as a tcp:// URL for clients.
 func (b *Broker) URL() string { return "tcp://" + b.Addr() }
 
-// Dropped counts the messages that were acknowledged to their sender and dropped for a receiver.
+// Dropped returns the number of messages that were acknowledged to the publisher but dropped for a subscriber.
 func (b *Broker) Dropped() int64 { return b.sessions.droppedTotal() }
 
-// Down refuses new connections and cuts all there are. Kept sessions stay. It returns when nothing is served any more.
+// Down stops listening, closes all connections, and waits for their handlers to return. Persistent sessions are kept.
 func (b *Broker) Down() { b.listener.down(false) }
 
 // Up listens on the same port again.
 func (b *Broker) Up() error {
 	err := b.listener.up()
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("broker: %s is taken by another program: %w", b.Addr(), err)
+		return fmt.Errorf("broker: %s is in use by another program: %w", b.Addr(), err)
 	}
 	if err != nil {
 		return fmt.Errorf("broker: %w", err)
@@ -108,10 +115,10 @@ func (b *Broker) Up() error {
 	return nil
 }
 
-// Close ends the broker and forgets its sessions. Closing again is fine.
+// Close stops the broker and discards its sessions. It is safe to call more than once.
 func (b *Broker) Close() {
 	b.close.Do(func() {
-		b.listener.down(true) // mochi's own way panics when clients come meanwhile, and hangs on one that does not read
+		b.listener.down(true) // mochi's own shutdown panics if clients connect meanwhile, and hangs on a client that does not read
 		_ = b.server.Close()
 		b.releasePort()
 	})

@@ -57,7 +57,7 @@ func subscribe(t testing.TB, broker, id string) *mqtt.Subscriber {
 	return s
 }
 
-// publish sends the numbers from … to-1 and waits for all PUBACKs.
+// publish sends the numbers in [from, to) and waits for all PUBACKs.
 func publish(t testing.TB, c *mqtt.Client, from, to int) {
 	t.Helper()
 	if err := publishTo("t/1", c, from, to); err != nil {
@@ -95,7 +95,7 @@ func receive(t testing.TB, s *mqtt.Subscriber) mqtt.Message {
 	return mqtt.Message{}
 }
 
-// expect takes the numbers from … to-1 in order.
+// expect receives the numbers in [from, to) and checks their order.
 func expect(t testing.TB, s *mqtt.Subscriber, from, to int) {
 	t.Helper()
 	for n := from; n < to; n++ {
@@ -107,8 +107,8 @@ func expect(t testing.TB, s *mqtt.Subscriber, from, to int) {
 	}
 }
 
-// drainAndClose takes the rest of the messages without acknowledging them, and closes when the broker has read the PUBACKs of those
-// before: Close waits for that only a moment.
+// drainAndClose receives the remaining messages without acknowledging them, and closes s once the broker has read the
+// earlier PUBACKs. Close alone waits only briefly for that.
 func drainAndClose(t testing.TB, s *mqtt.Subscriber, rest int) {
 	t.Helper()
 	for range rest {
@@ -120,7 +120,7 @@ func drainAndClose(t testing.TB, s *mqtt.Subscriber, rest int) {
 	s.Close()
 }
 
-// By default mochi lost 21,808 of 30,000 and sent the rest in random order.
+// With its defaults, mochi loses 21,808 of 30,000 messages and sends the rest in random order.
 func TestOfflineSessionGetsEverythingInOrder(t *testing.T) {
 	t.Parallel()
 	b := start(t)
@@ -137,7 +137,7 @@ func TestOfflineSessionGetsEverythingInOrder(t *testing.T) {
 	}
 }
 
-// Its packet id is that of a waiting message, and mochi would refuse it.
+// The SUBSCRIBE has the same packet ID as a queued message, so unmodified mochi would refuse it.
 func TestASessionWithWaitingMessagesMaySubscribe(t *testing.T) {
 	t.Parallel()
 	b := start(t)
@@ -180,7 +180,7 @@ func TestNothingIsLostWhileASessionComesBack(t *testing.T) {
 				running = false
 			}
 		}
-		if s.Kill(); running { // by turns: gone, and taken over while it is there
+		if s.Kill(); running { // alternate between reconnecting after a disconnect and taking over a live connection
 			subscribe(t, b.URL(), "s")
 			s = subscribe(t, b.URL(), "s")
 		}
@@ -292,13 +292,13 @@ func TestGoingDownWhileClientsComeAndGo(t *testing.T) {
 		if err := b.Up(); err != nil {
 			t.Fatal(err)
 		}
-		func() { // somebody was served
+		func() { // check that the broker serves clients again
 			c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "witness"})
 			defer c.Close()
 			publish(t, c, 0, 20)
 		}()
 	}
-	b.Close() // while they still dial
+	b.Close() // while the clients are still dialing
 	stop()
 	clients.Wait()
 	b.Close()
@@ -341,7 +341,7 @@ func TestAPortThatIsTakenIsAClearError(t *testing.T) {
 	}
 	defer l.Close()
 	_, err = devbroker.Start(l.Addr().String(), nil)
-	if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), l.Addr().String()+" is taken by another program") {
+	if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), l.Addr().String()+" is in use by another program") {
 		t.Fatalf("%v", err)
 	}
 	if _, err := devbroker.Start("nonsense", nil); err == nil {

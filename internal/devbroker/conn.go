@@ -10,26 +10,26 @@ import (
 var writeTimeout = 30 * time.Second
 
 const (
-	closeTimeout = time.Second // for what is still to be written when mochi closes a connection
+	closeTimeout = time.Second // to flush queued data after mochi closes a connection
 	writeChunk   = 64 << 10
-	maxQueue     = 256 << 20 // bytes; more wait in mochi, and with them whoever publishes to this client
+	maxQueue     = 256 << 20 // bytes; beyond this Write blocks mochi, and with it every publisher to this client
 )
 
-// conn is one client's connection. Its Write does not wait for the network: mochi holds a lock while it writes, which
-// everybody who publishes to this client needs as well, so that one slow reader would stop all publishers.
+// conn is one client's connection. Its Write queues data instead of waiting for the network. mochi writes while holding a
+// lock that every publisher to this client also needs, so one slow reader would otherwise block all those publishers.
 type conn struct {
 	net.Conn
-	flushed chan struct{} // closed when nothing will be written any more
+	flushed chan struct{} // closed when flush has returned
 	ended   chan struct{} // closed when mochi is done with the connection
 
 	mu         sync.Mutex
 	change     *sync.Cond
 	queue      []byte
 	closing    bool        // close when the queue is empty
-	closeTimer *time.Timer // or when this has run out
+	closeTimer *time.Timer // closes the connection if the queue does not drain in time
 	err        error
 
-	// What the hooks keep for it, on its own goroutine only.
+	// State of the sessions hooks, used only on the connection's own goroutine.
 	unlock      func() // releases the lock that a hook holds
 	subscribeID uint16 // packet ID of the SUBSCRIBE being processed
 }
@@ -72,7 +72,7 @@ func (c *conn) flush() {
 			if c.closeTimer != nil {
 				c.closeTimer.Stop()
 			}
-			c.queue = nil // mochi keeps the connection with the session
+			c.queue = nil // free the buffer, because mochi's stored session still refers to this conn
 			return
 		}
 		writing := c.queue
@@ -106,7 +106,7 @@ func write(c net.Conn, p []byte) error {
 	return nil
 }
 
-// Close ends reading now, and writing when all is written.
+// Close ends reads immediately, and closes the connection when the queue is flushed or closeTimeout has elapsed.
 func (c *conn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +131,8 @@ func (c *conn) abort() {
 	c.Conn.Close()
 }
 
-// mochi's deadline, one and a half keepalives from the last packet, is meant for reads. Once closed, reads stay ended.
+// SetDeadline sets only the read deadline, because mochi's deadline (1.5 keepalive intervals after the last packet) is meant
+// for reads. It fails after Close, so that reads stay ended.
 func (c *conn) SetDeadline(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 
 // listener replaces mochi's listener. It accepts and closes connections itself, and mochi only serves them.
 type listener struct {
-	establish func(net.Conn) // serves a connection to its end
+	establish func(net.Conn) // serves a connection until it ends
 
 	mu     sync.Mutex
 	addr   string
@@ -53,13 +53,13 @@ func (ln *listener) accept(l net.Listener) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // out of file descriptors, say
-			<-time.After(50 * time.Millisecond) // then Accept tells whether the listener is closed
+		if err != nil { // for example, out of file descriptors
+			<-time.After(50 * time.Millisecond) // the next Accept reports whether the listener was closed meanwhile
 			continue
 		}
 		client := newConn(c)
 		ln.mu.Lock()
-		if ln.l != l { // down since a moment
+		if ln.l != l { // down was called during Accept
 			ln.mu.Unlock()
 			c.Close()
 			return
@@ -82,7 +82,7 @@ func (ln *listener) serve(c *conn) {
 	ln.mu.Unlock()
 }
 
-// down returns when the last connection is served. After down(true), up fails.
+// down closes the listener and all connections, and waits for their goroutines. After down(true), up fails.
 func (ln *listener) down(forever bool) {
 	ln.mu.Lock()
 	ln.closed = ln.closed || forever

@@ -22,11 +22,11 @@ func TestWhatOnePacketIDSpaceCannotHoldIsDroppedAndCounted(t *testing.T) {
 	t.Cleanup(b.Close)
 	subscribe(t, b.URL(), "s").Close()
 	c := dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"})
-	if err := publishTo("nobody", c, 0, 1000); err != nil { // the 16 bits that mochi sorts by run over in the middle
+	if err := publishTo("nobody", c, 0, 1000); err != nil { // makes mochi's 16-bit sort key wrap around in the middle of the queue
 		t.Fatal(err)
 	}
 	publish(t, c, 0, 65_535+7)
-	testkit.Eventually(t, "7 are dropped", func() bool { return b.Dropped() == 7 }) // moments after the last PUBACK
+	testkit.Eventually(t, "7 are dropped", func() bool { return b.Dropped() == 7 }) // counted shortly after the last PUBACK
 	began := time.Now()
 	s := subscribe(t, b.URL(), "s")
 	t.Logf("the session was back after %s", time.Since(began))

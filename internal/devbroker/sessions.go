@@ -15,31 +15,32 @@ import (
 	"postrider/internal/retry"
 )
 
-// sessions repairs how mochi keeps and hands over sessions. Six things go wrong in v2.7.9:
+// sessions is a mochi hook that works around six defects in the session handling of mochi v2.7.9:
 //
-//  1. What waits for an offline session is sent in random order within a second: it is sorted by uint16(Created), and
-//     Created is in seconds. Here Created is a counter, and renumbered from 0 when the session comes back, so that 16
-//     bits tell all of it apart.
-//  2. A message published between the copying of a session's queue and its new connection is lost. Here publishing waits
-//     for the hand-over.
-//  3. In the same window a message may be sent before the CONNACK, which clients refuse.
-//  4. When a connection takes a session over, the old one's will may come after the new one's first messages ("offline"
-//     after "online"), and the end of a clean old one removes the new one from the list. Here the old one ends first.
-//  5. The packet ids of a client and those that the broker gives to what it sends are looked up in one map. A SUBSCRIBE
-//     is refused (0x91) when a waiting message has its id. Here it is hidden from the look-up. An UNSUBSCRIBE is answered
-//     then and not done. Here it is done. (A client that publishes with a session that also receives still loses messages:
-//     a PUBLISH ends the delivery with the same id.)
-//  6. A SUBSCRIBE with a wildcard reads the retained topics without the lock under which publishes and wills change them.
-//     Here they wait for the SUBSCRIBE (TestSubscribeWhileRetainedMessagesChange).
+//  1. Messages that were queued for an offline session within the same second are sent in random order, because mochi sorts
+//     them by uint16(Created) and Created is in seconds. The hook uses Created as a counter, and renumbers the messages from
+//     0 when the client reconnects so that 16 bits are enough to order them.
+//  2. A message is lost if it is published after mochi copies a session's queue and before it registers the new connection.
+//     The hook blocks publishing until the takeover is complete.
+//  3. In the same window a message may be sent before the CONNACK, which clients reject.
+//  4. When a connection takes over a session, the old connection's will may be published after the new connection's first
+//     messages ("offline" after "online"). If the old connection had a clean session, its end also removes the new one from
+//     the client list. The hook ends the old connection first.
+//  5. mochi looks up the client's packet IDs and its own in the same map. It refuses a SUBSCRIBE (0x91) that has the ID of a
+//     queued message, so the hook hides the ID from the lookup. It acknowledges such an UNSUBSCRIBE without applying it, so
+//     the hook applies it. A client that publishes and receives on one session still loses messages, because its PUBLISH
+//     ends the delivery that has the same ID.
+//  6. A SUBSCRIBE with a wildcard reads the retained topics without the lock that publishes and wills hold to change them.
+//     The hook makes them wait for the SUBSCRIBE (TestSubscribeWhileRetainedMessagesChange).
 type sessions struct {
 	mochi.HookBase
 	server   *mochi.Server
 	log      *slog.Logger
 	counter  atomic.Int64
-	routing  sync.RWMutex // read: a message or will is being published; write: a session is taken over or subscribes
+	routing  sync.RWMutex // read-locked to publish a message or will; write-locked to take over a session or subscribe
 	warnMu   sync.Mutex
 	throttle retry.Throttle
-	dropped  int64 // at the last warning
+	dropped  int64 // droppedTotal at the last warning
 }
 
 func (h *sessions) ID() string { return "sessions" }
@@ -54,14 +55,15 @@ func (h *sessions) Provides(b byte) bool {
 func (h *sessions) OnConnectAuthenticate(*mochi.Client, packets.Packet) bool { return true }
 func (h *sessions) OnACLCheck(*mochi.Client, string, bool) bool              { return true }
 
-// OnSessionEstablish runs before mochi looks for a session with this client id.
+// OnSessionEstablish runs before mochi looks for a session with this client ID. It ends the previous connection, blocks
+// publishing, and moves the queued messages to the new connection.
 func (h *sessions) OnSessionEstablish(cl *mochi.Client, pk packets.Packet) {
 	var old *mochi.Client
 	for {
 		old, _ = h.server.Clients.Get(cl.ID)
 		if old != nil {
 			c := old.Net.Conn.(*conn)
-			c.abort() // not old.Stop: that may pass for a DISCONNECT, which withholds the will
+			c.abort() // old.Stop could be treated as a DISCONNECT, which would suppress the will
 			<-c.ended
 		}
 		h.routing.Lock()
@@ -69,7 +71,7 @@ func (h *sessions) OnSessionEstablish(cl *mochi.Client, pk packets.Packet) {
 			old = now
 			break
 		}
-		h.routing.Unlock() // another connection with this id was faster
+		h.routing.Unlock() // another connection with this ID took over first
 	}
 	cl.Net.Conn.(*conn).hold(h.routing.Unlock)
 	if old != nil && !old.Properties.Clean && !pk.Connect.Clean {
@@ -87,7 +89,7 @@ func moveInflight(from, to *mochi.Inflight) {
 		created int64
 		id      uint16
 	}
-	var all []waiting // not the packets themselves, as GetAll does: they are large
+	var all []waiting // packets are large, so collect only their keys instead of using GetAll
 	for id := range uint16(math.MaxUint16) {
 		if pk, ok := from.Get(id + 1); ok {
 			all = append(all, waiting{pk.Created, id + 1})
@@ -103,7 +105,7 @@ func moveInflight(from, to *mochi.Inflight) {
 	}
 }
 
-// OnPacketSent ends the hand-over: with the CONNACK sent, the new connection is in the list.
+// OnPacketSent completes a takeover. Once the CONNACK is sent, the new connection is in the client list.
 func (h *sessions) OnPacketSent(cl *mochi.Client, pk packets.Packet, _ []byte) {
 	if pk.FixedHeader.Type == packets.Connack {
 		cl.Net.Conn.(*conn).release()
@@ -133,7 +135,7 @@ func (h *sessions) OnWill(cl *mochi.Client, will mochi.Will) (mochi.Will, error)
 	return will, nil
 }
 
-// OnSubscribe and OnPacketEncode run before and after the look-up of the packet id.
+// OnSubscribe hides the packet ID before mochi looks it up. OnPacketEncode restores it in the SUBACK.
 func (h *sessions) OnSubscribe(cl *mochi.Client, pk packets.Packet) packets.Packet {
 	h.routing.Lock()
 	cl.Net.Conn.(*conn).hold(h.routing.Unlock)
@@ -141,7 +143,8 @@ func (h *sessions) OnSubscribe(cl *mochi.Client, pk packets.Packet) packets.Pack
 	return pk
 }
 
-// OnUnsubscribe runs after the look-up of the packet id, and before mochi acts on what it found.
+// OnUnsubscribe runs after mochi looks up the packet ID and before it acts on the result. If a queued message has the same
+// ID, mochi will skip the unsubscription, so OnUnsubscribe performs it.
 func (h *sessions) OnUnsubscribe(cl *mochi.Client, pk packets.Packet) packets.Packet {
 	if _, taken := cl.State.Inflight.Get(pk.PacketID); !taken {
 		return pk
@@ -165,12 +168,12 @@ func (h *sessions) droppedTotal() int64 {
 	return atomic.LoadInt64(&h.server.Info.InflightDropped) + atomic.LoadInt64(&h.server.Info.MessagesDropped)
 }
 
-// warn says once a minute how much was dropped.
+// warn logs the number of newly dropped messages, at most once a minute.
 func (h *sessions) warn() {
 	h.warnMu.Lock()
 	defer h.warnMu.Unlock()
 	if dropped := h.droppedTotal(); dropped != h.dropped && h.throttle.Allow("dropped") {
-		h.log.Warn("broker dropped acknowledged messages, a receiver has too many waiting", "messages", dropped-h.dropped)
+		h.log.Warn("broker dropped acknowledged messages because a subscriber's queue is full", "messages", dropped-h.dropped)
 		h.dropped = dropped
 	}
 }
