@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// Fake is a scripted broker for exact faults. By itself it accepts every client, acknowledges every PUBLISH and delivers
-// nothing, but to a connection what that published itself on a topic that it subscribed to. Change the script with its methods;
-// they may be called at any time.
+// Fake is a scripted broker for injecting specific faults. By default it accepts every client and acknowledges every
+// PUBLISH. It delivers a message only back to the connection that published it, and only if that connection subscribed to
+// the exact topic. Its methods change this behaviour and may be called at any time.
 type Fake struct {
 	server
 
@@ -26,9 +26,9 @@ type Fake struct {
 	live        map[int]*fakeConn
 }
 
-// FakePublish is one PUBLISH that a Fake has seen.
+// FakePublish is a PUBLISH packet that a Fake received.
 type FakePublish struct {
-	Conn    int // number of the connection, from 1
+	Conn    int // connection number, starting at 1
 	Topic   string
 	Payload string
 	Dup     bool
@@ -36,19 +36,18 @@ type FakePublish struct {
 	ID      uint16
 }
 
-// Response is what a Fake does about a PUBLISH.
+// Response is how a Fake responds to a PUBLISH.
 type Response int
 
-// Ack acknowledges it, Ignore does nothing, Close hangs up, AckAndDiscard acknowledges it and hands it to nobody, as brokers do with
-// what is forbidden.
+// Responses to a PUBLISH.
 const (
-	Ack Response = iota
-	Ignore
-	Close
-	AckAndDiscard
+	Ack           Response = iota // acknowledge the message
+	Ignore                        // do nothing
+	Close                         // close the connection
+	AckAndDiscard                 // acknowledge the message but do not deliver it, as brokers do when access is denied
 )
 
-// NoConnack as the code of a CONNACK: say nothing.
+// NoConnack, when returned by the OnConnect function, makes the Fake send no CONNACK.
 const NoConnack = -1
 
 type fakeConn struct {
@@ -63,7 +62,7 @@ func (c *fakeConn) send(b ...byte) {
 	_, _ = c.Write(b)
 }
 
-// NewFake listens on 127.0.0.1.
+// NewFake starts a Fake that listens on 127.0.0.1.
 func NewFake(t testing.TB) *Fake {
 	f := &Fake{suback: 1, live: map[int]*fakeConn{}}
 	f.start(t, f.serveConn)
@@ -77,22 +76,23 @@ func NewMemoryFake(t testing.TB) *Fake {
 	return f
 }
 
-// Serve answers a client on c in the background.
+// Serve serves the client on c in the background.
 func (f *Fake) Serve(c net.Conn) { f.set(func() { f.addPeer(c) }) }
 
-// OnConnect decides the CONNACK code of each connection, numbered from 1; nil: 0, accepted.
+// OnConnect sets the function that returns the CONNACK code for each connection, numbered from 1. If it is nil, the code is
+// 0 (accepted).
 func (f *Fake) OnConnect(code func(conn int) int) { f.set(func() { f.connack = code }) }
 
-// OnLogin decides who is let in; nil: everybody. Who is not gets the code 4.
+// OnLogin sets the function that checks credentials. A rejected client gets CONNACK code 4. If ok is nil, all are accepted.
 func (f *Fake) OnLogin(ok func(user, password string) bool) { f.set(func() { f.login = ok }) }
 
-// OnPublish decides about each PUBLISH; nil: Ack. decide must not call the Fake.
+// OnPublish sets the function that chooses the response to each PUBLISH; nil means Ack. decide must not call the Fake.
 func (f *Fake) OnPublish(decide func(FakePublish) Response) { f.set(func() { f.publish = decide }) }
 
-// Suback sets the code that a SUBACK has for every filter; 0x80 refuses.
+// Suback sets the SUBACK return code for every filter. The code 0x80 refuses the subscription.
 func (f *Fake) Suback(code byte) { f.set(func() { f.suback = code }) }
 
-// IgnorePings lets pings go unanswered.
+// IgnorePings sets whether pings go unanswered.
 func (f *Fake) IgnorePings(ignorePings bool) { f.set(func() { f.ignorePings = ignorePings }) }
 
 // Send sends raw bytes to the connection with that number, if it is open.
@@ -105,21 +105,21 @@ func (f *Fake) Send(conn int, raw ...byte) {
 	}
 }
 
-// Published is what was seen so far, in the order of arrival.
+// Published returns the PUBLISH packets received so far, in arrival order.
 func (f *Fake) Published() []FakePublish {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]FakePublish(nil), f.published...)
 }
 
-// Acked is the packet ids of the PUBACKs that came from clients, in their order.
+// Acked returns the packet IDs of the PUBACKs received from clients, in arrival order.
 func (f *Fake) Acked() []uint16 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]uint16(nil), f.acked...)
 }
 
-// Await waits until ok about all that was published, and fails the test when that takes too long.
+// Await waits until ok returns true for the packets published so far. It fails the test after testkit.Timeout.
 func (f *Fake) Await(what string, ok func([]FakePublish) bool) {
 	f.t.Helper()
 	f.await(what, func() bool { return ok(f.published) })
@@ -170,7 +170,7 @@ func (f *Fake) handlePacket(c *fakeConn, n int, packet Packet) bool {
 			c.send(Puback<<4, 2, hi, lo)
 		}
 		if answer == Ack && slices.Contains(c.topics, seen.Topic) {
-			n := 2 + len(seen.Topic) + len(seen.Payload) // less than 16 KiB
+			n := 2 + len(seen.Topic) + len(seen.Payload) // must be under 16 KiB to fit in two length bytes
 			head := []byte{Publish << 4, byte(n&127 | 128), byte(n >> 7), byte(len(seen.Topic) >> 8), byte(len(seen.Topic))}
 			c.send(append(head, seen.Topic+seen.Payload...)...)
 		}

@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// raw is a client that writes packets by hand.
+// raw is a client that writes raw packets.
 type raw struct {
 	t testing.TB
 	net.Conn
@@ -122,14 +122,14 @@ func TestProxyCutsAndRefuses(t *testing.T) {
 		t.Fatalf("dial: %v", err)
 	}
 	c.publish(1)
-	c.expect(mqtttest.Puback, 1) // an open connection stays
+	c.expect(mqtttest.Puback, 1) // an existing connection stays open
 	p.Cut()
 	c.expectEnd()
 	p.Refuse(false)
 	connect(t, p.Addr()).expect(mqtttest.Connack, 0)
 }
 
-// expectEndOr allows one packet of a kind before the end.
+// expectEndOr expects the connection to close, allowing one packet of the given type first.
 func (r *raw) expectEndOr(kind byte) {
 	r.t.Helper()
 	_ = r.SetReadDeadline(time.Now().Add(testkit.Timeout))
@@ -165,7 +165,7 @@ func TestProxyStallsAndDelays(t *testing.T) {
 	}
 
 	p.Stall(true)
-	p.Cut() // also while it stalls
+	p.Cut() // works during a stall too
 	c.expectEnd()
 }
 
@@ -179,7 +179,7 @@ func TestProxyTellsTheBrokerThatTheClientHasFinished(t *testing.T) {
 	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	c.expect(mqtttest.Puback, 1) // what was under way still arrives
+	c.expect(mqtttest.Puback, 1) // the response in flight still arrives
 	c.expectEnd()
 	p.Await("no connection is open", func(n mqtttest.Counts) bool { return n.Open == 0 })
 }

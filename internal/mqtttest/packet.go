@@ -25,29 +25,32 @@ const (
 type Packet struct {
 	Type  byte
 	Flags byte
-	Raw   []byte // all of it, as it came
+	Raw   []byte // the whole packet as received
 	body  []byte
 }
 
-// Dup, QoS and Retain are the flags of a PUBLISH.
+// Dup reports whether a PUBLISH has the DUP flag set.
 func (p Packet) Dup() bool { return p.Flags&8 != 0 }
 
+// QoS returns the QoS level of a PUBLISH.
 func (p Packet) QoS() byte { return p.Flags >> 1 & 3 }
 
+// Retain reports whether a PUBLISH has the RETAIN flag set.
 func (p Packet) Retain() bool { return p.Flags&1 != 0 }
 
-// Topic and Payload are those of a PUBLISH.
+// Topic returns the topic of a PUBLISH.
 func (p Packet) Topic() string {
 	topic, _, _ := p.publish()
 	return topic
 }
 
+// Payload returns the payload of a PUBLISH.
 func (p Packet) Payload() []byte {
 	_, _, payload := p.publish()
 	return payload
 }
 
-// ID is the packet id; 0 where there is none.
+// ID returns the packet ID, or 0 if the packet has none.
 func (p Packet) ID() uint16 {
 	switch {
 	case p.Type == Publish:
@@ -59,7 +62,7 @@ func (p Packet) ID() uint16 {
 	return 0
 }
 
-// Login is user name and password of a CONNECT; "" where there is none.
+// Login returns the user name and password of a CONNECT. Each is "" if absent.
 func (p Packet) Login() (user, password string) {
 	if p.Type != Connect || len(p.body) < 10 {
 		return "", ""
@@ -72,9 +75,9 @@ func (p Packet) Login() (user, password string) {
 		}
 		return s
 	}
-	next() // the client id
+	next() // skip the client ID
 	if flags&4 != 0 {
-		_, _ = next(), next() // the will
+		_, _ = next(), next() // skip the will topic and payload
 	}
 	if flags&0x80 != 0 {
 		user = next()
@@ -118,7 +121,7 @@ func ReadPacket(r *bufio.Reader) (Packet, error) {
 			break
 		}
 		if shift == 21 {
-			return Packet{}, fmt.Errorf("mqtttest: packet length of more than 4 bytes")
+			return Packet{}, fmt.Errorf("mqtttest: remaining length field is longer than 4 bytes")
 		}
 	}
 	head := len(raw)

@@ -9,15 +9,16 @@ import (
 	"time"
 )
 
-// Proxy is a TCP proxy before a broker that understands MQTT packets (no TLS, no websocket).
+// Proxy is a TCP proxy in front of a broker. It parses MQTT packets in order to count them and inject faults. It does not
+// support TLS or websockets.
 type Proxy struct {
 	server
 
 	// guarded by server.mu
 	counts    Counts
 	target    string
-	drop      int // PUBACKs still to be dropped; -1: all
-	cutAt     int // counts.Publishes at which to cut; 0: never
+	drop      int // number of PUBACKs still to drop; -1 for all
+	cutAt     int // value of counts.Publishes at which to close the connection; 0 for never
 	stalled   bool
 	delay     time.Duration
 	rate      int
@@ -25,55 +26,54 @@ type Proxy struct {
 	onPacket  func(packet Packet, up bool) Action
 }
 
-// Counts is what a Proxy has seen since it was made.
+// Counts holds the numbers of connections and packets that a Proxy has seen since it was created.
 type Counts struct {
-	Connections    int // accepted
+	Connections    int // connections accepted
 	Connects       int // CONNECT packets
 	Publishes      int // PUBLISH packets from clients
-	Pubacks        int // PUBACK packets from the broker, dropped ones included
+	Pubacks        int // PUBACK packets from the broker, including dropped ones
 	DroppedPubacks int
-	Delivered      int // PUBLISH packets from the broker, Redelivered ones included
-	Redelivered    int // those with the DUP flag
+	Delivered      int // PUBLISH packets from the broker, including redeliveries
+	Redelivered    int // PUBLISH packets from the broker with the DUP flag
 	ClientPubacks  int // PUBACK packets from clients
-	Subscribes     int // SUBSCRIBE packets at QoS 1: what is kept
-	Subacks        int // of any QoS
+	Subscribes     int // SUBSCRIBE packets at QoS 1, whose messages the broker queues for offline clients
+	Subacks        int // SUBACK packets for any QoS
 	Unsubscribes   int
 	Pings          int // PINGREQ packets from clients
-	Pongs          int // PINGRESP packets from the broker: it has read what came before the ping
+	Pongs          int // PINGRESP packets from the broker; each shows that it has read everything before the ping
 	Disconnects    int
 	Open           int // connections open now
 }
 
-// Action is what to do with a packet.
+// Action is what a Proxy does with a packet.
 type Action int
 
-// Pass forwards it, Drop swallows it, CutBefore cuts the connection instead of forwarding it, CutAfter after that, CutInside
-// after its first half. AckAndDrop drops a PUBLISH and acknowledges it in the place of who should have got it. Split forwards
-// it in two halves, with a pause between them.
+// Actions on a packet.
 const (
-	Pass Action = iota
-	Drop
-	CutBefore
-	CutAfter
-	CutInside
-	AckAndDrop
-	Split
+	Pass       Action = iota // forward the packet
+	Drop                     // discard the packet
+	CutBefore                // close the connection without forwarding the packet
+	CutAfter                 // forward the packet, then close the connection
+	CutInside                // forward the first half of the packet, then close the connection
+	AckAndDrop               // discard a PUBLISH and acknowledge it on behalf of its recipient
+	Split                    // forward the packet in two halves, with a delay between them
 )
 
 // splitDelay keeps TCP from joining the halves again.
 const splitDelay = 2 * time.Millisecond
 
-// NewProxy listens on 127.0.0.1 for clients of the broker at target (host:port).
+// NewProxy starts a Proxy on 127.0.0.1 that forwards to the broker at target (host:port).
 func NewProxy(t testing.TB, target string) *Proxy {
 	p := &Proxy{target: target}
 	p.start(t, p.serveConn)
 	return p
 }
 
-// DropPubacks drops the next n PUBACKs on their way to clients; all from now on if n < 0, none if 0.
+// DropPubacks drops the next n PUBACKs from the broker to clients. If n is negative it drops all of them, and 0 drops none.
 func (p *Proxy) DropPubacks(n int) { p.set(func() { p.drop = max(n, -1) }) }
 
-// CutAfterPublishes cuts all connections when n more PUBLISH packets of clients were forwarded; never if 0.
+// CutAfterPublishes forwards n more PUBLISH packets from clients and then closes the connection that sent the last one. If
+// n is 0, no connection is closed.
 func (p *Proxy) CutAfterPublishes(n int) {
 	p.set(func() {
 		if p.cutAt = 0; n > 0 {
@@ -82,42 +82,44 @@ func (p *Proxy) CutAfterPublishes(n int) {
 	})
 }
 
-// Stall stops reading and forwarding, in both directions and on new connections too, which are still accepted.
+// Stall stops or resumes reading and forwarding in both directions. New connections are still accepted, and stall too.
 func (p *Proxy) Stall(stall bool) { p.set(func() { p.stalled = stall }) }
 
-// Delay forwards every packet that much later than it came, in both directions.
+// Delay delays every packet by d, in both directions.
 func (p *Proxy) Delay(d time.Duration) { p.set(func() { p.delay = d }) }
 
-// Throttle limits what each connection forwards from its client to the broker, in bytes per second; 0: no limit.
+// Throttle limits each connection's client-to-broker traffic to rate bytes per second. A rate of 0 means no limit.
 func (p *Proxy) Throttle(rate int) { p.set(func() { p.rate = rate }) }
 
-// OnPublish asks decide about every PUBLISH of a client, one at a time; nil: all pass. decide must not call the Proxy.
+// OnPublish sets the function that chooses the action for each PUBLISH from a client; nil means Pass. Calls to decide are
+// serialized, and decide must not call the Proxy.
 func (p *Proxy) OnPublish(decide func(Packet) Action) { p.set(func() { p.onPublish = decide }) }
 
-// OnPacket asks decide about every packet, up to the broker and down to clients, one at a time; nil: all pass. What else is
-// set goes first. decide must not call the Proxy.
+// OnPacket sets the function that chooses the action for each packet in either direction; nil means Pass. up is true for
+// packets from a client to the broker. decide is called only for packets that the other settings let pass. Calls are
+// serialized, and decide must not call the Proxy.
 func (p *Proxy) OnPacket(decide func(packet Packet, up bool) Action) {
 	p.set(func() { p.onPacket = decide })
 }
 
-// Target is the broker's host:port.
+// Target returns the broker's host:port.
 func (p *Proxy) Target() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.target
 }
 
-// SetTarget lets new connections lead to another broker.
+// SetTarget sets the host:port of the broker that new connections are forwarded to.
 func (p *Proxy) SetTarget(addr string) { p.set(func() { p.target = addr }) }
 
-// Counts is what was seen so far.
+// Counts returns the current counts.
 func (p *Proxy) Counts() Counts {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.counts
 }
 
-// Await waits until ok, and fails the test when that takes too long.
+// Await waits until ok returns true for the current counts. It fails the test after testkit.Timeout.
 func (p *Proxy) Await(what string, ok func(Counts) bool) {
 	p.t.Helper()
 	p.await(what, func() bool { return ok(p.counts) })
@@ -134,14 +136,14 @@ func (p *Proxy) serveConn(client *peer) {
 	directions.Go(func() { p.forward(client, client, broker, true) })
 	directions.Go(func() { p.forward(client, broker, client.Conn, false) })
 	ended := make(chan struct{})
-	p.tasks.Go(func() { // both ends go together
+	p.tasks.Go(func() { // close both sides together
 		select {
 		case <-client.done:
 		case <-ended:
 		}
 		client.end()
 		broker.Close()
-		p.set(func() {}) // wakes who waits out a stall
+		p.set(func() {}) // wake goroutines in waitWhileStalled
 	})
 	directions.Wait()
 	close(ended)
@@ -167,8 +169,8 @@ func (t delayedPacket) write(to io.Writer) error {
 	return err
 }
 
-// forward reads packets from one side and hands them to a writer for the other, which waits out the delay. When the side
-// has no more to say, the other is told so; any other end is the end of the whole connection.
+// forward reads packets from one side and queues them for a goroutine that writes them to the other side after the delay.
+// On EOF it closes the write half of the other side. Any other error closes the whole connection.
 func (p *Proxy) forward(client *peer, from, to net.Conn, up bool) {
 	queue, written := make(chan delayedPacket, 4096), make(chan struct{})
 	p.tasks.Go(func() {
@@ -231,7 +233,7 @@ func (p *Proxy) forwardPacket(client *peer, r *bufio.Reader, from io.Writer, que
 		return net.ErrClosed
 	}
 	if action == CutAfter || action == CutInside {
-		return net.ErrClosed // forward cuts when this packet is written
+		return net.ErrClosed // forward closes the connection after this packet is written
 	}
 	return nil
 }
@@ -302,7 +304,7 @@ func (p *Proxy) classify(packet Packet, up bool) (action Action, delay time.Dura
 	return action, delay
 }
 
-// throttledReader reads no faster than the rate, a twentieth of a second's worth at a time.
+// throttledReader limits client-to-broker reads to the proxy's rate. Each read returns at most 50 ms worth of data.
 type throttledReader struct {
 	io.Reader
 	p      *Proxy

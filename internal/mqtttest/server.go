@@ -1,6 +1,8 @@
-// Package mqtttest has the faults that an MQTT client must survive, for tests: a Proxy that spoils the connection to any
-// broker, a scripted Fake broker, a Silent one, and TLS before any, with a CA for certificates. Each belongs to a
-// test and is gone, with all its goroutines, when the test ends; each may be changed while connections are open.
+// Package mqtttest simulates the faults that an MQTT client must survive. It provides a [Proxy] that disrupts connections to
+// any broker, a scripted [Fake] broker, a [Silent] broker, and a [TLS] proxy with a [CA] that issues certificates.
+//
+// Each server belongs to a test and stops, with all its goroutines, when the test ends. A Proxy or Fake may be reconfigured
+// while connections are open.
 package mqtttest
 
 import (
@@ -16,7 +18,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// server accepts connections on 127.0.0.1 and waits for all it has started.
+// server accepts connections on 127.0.0.1, and waits for all its goroutines when the test ends.
 type server struct {
 	t     testing.TB
 	serve func(*peer)
@@ -24,7 +26,7 @@ type server struct {
 	mu     sync.Mutex
 	change *sync.Cond
 	addr   string
-	l      net.Listener // nil: refuses
+	l      net.Listener // nil while connections are refused
 	peers  map[*peer]struct{}
 	ended  bool
 	tasks  sync.WaitGroup
@@ -65,7 +67,7 @@ func (s *server) init(t testing.TB, serve func(*peer)) {
 	})
 }
 
-// set changes what mu guards and wakes everybody who waits for it.
+// set calls change with mu held, and wakes all waiters.
 func (s *server) set(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +103,7 @@ func (s *server) accept(l net.Listener) {
 			return
 		}
 		s.mu.Lock()
-		if s.l != l { // refusing since a moment
+		if s.l != l { // Refuse was called during Accept
 			s.mu.Unlock()
 			c.Close()
 			return
@@ -122,17 +124,17 @@ func (s *server) addPeer(c net.Conn) {
 	})
 }
 
-// Addr is host:port.
+// Addr returns the server's host:port.
 func (s *server) Addr() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.addr
 }
 
-// URL is the address as clients take it.
+// URL returns the server's address as a tcp:// URL for clients.
 func (s *server) URL() string { return "tcp://" + s.Addr() }
 
-// Refuse closes the port (connection refused) or opens it again. Open connections stay.
+// Refuse closes the port, so that new connections are refused, or reopens it. Existing connections stay open.
 func (s *server) Refuse(refuse bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,12 +144,12 @@ func (s *server) Refuse(refuse bool) {
 		s.l = nil
 	case !refuse && s.l == nil && !s.ended:
 		if err := s.listen(); err != nil {
-			s.t.Errorf("mqtttest: open %s again: %v", s.addr, err)
+			s.t.Errorf("mqtttest: reopen %s: %v", s.addr, err)
 		}
 	}
 }
 
-// Cut cuts all connections now.
+// Cut closes all connections immediately.
 func (s *server) Cut() {
 	s.set(func() {
 		for p := range s.peers {
@@ -156,7 +158,7 @@ func (s *server) Cut() {
 	})
 }
 
-// await waits for a condition over what mu guards.
+// await waits until ok, which is called with mu held, returns true. It fails the test after testkit.Timeout.
 func (s *server) await(what string, ok func() bool) {
 	s.t.Helper()
 	timedOut := false
@@ -169,11 +171,11 @@ func (s *server) await(what string, ok func() bool) {
 	failed := !ok()
 	s.mu.Unlock()
 	if failed {
-		s.t.Fatalf("after %s still not: %s", testkit.Timeout, what)
+		s.t.Fatalf("timed out after %s waiting for: %s", testkit.Timeout, what)
 	}
 }
 
-// Silent is a broker that accepts connections and never says a word. It returns its host:port.
+// Silent starts a broker that accepts connections but never responds, and returns its host:port.
 func Silent(t testing.TB) string {
 	var s server
 	s.start(t, func(p *peer) { _, _ = io.Copy(io.Discard, p) })

@@ -18,9 +18,9 @@ import (
 	"time"
 )
 
-// CA issues certificates. Its own is in File.
+// CA is a certificate authority for tests.
 type CA struct {
-	File string
+	File string // path of the CA certificate, in PEM format
 
 	t      testing.TB
 	cert   *x509.Certificate
@@ -28,7 +28,7 @@ type CA struct {
 	serial int64
 }
 
-// NewCA makes one that nobody trusts yet.
+// NewCA creates a CA with a new self-signed certificate.
 func NewCA(t testing.TB) *CA {
 	t.Helper()
 	a := &CA{t: t, File: filepath.Join(t.TempDir(), "ca.pem")}
@@ -39,7 +39,8 @@ func NewCA(t testing.TB) *CA {
 	return a
 }
 
-// Issue makes the certificate of a host, or of a client, and returns the files with it and with its key.
+// Issue creates a certificate for a host or client that is valid between from and to. It returns the paths of the
+// certificate and key files.
 func (a *CA) Issue(name string, from, to time.Time) (certFile, keyFile string) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -51,7 +52,7 @@ func (a *CA) Issue(name string, from, to time.Time) (certFile, keyFile string) {
 	if ip := net.ParseIP(name); ip != nil {
 		c.DNSNames, c.IPAddresses = nil, []net.IP{ip}
 	}
-	if a.cert == nil { // its own
+	if a.cert == nil { // the first certificate is the CA's own
 		c.IsCA, c.BasicConstraintsValid, c.KeyUsage = true, true, x509.KeyUsageCertSign
 		a.cert, a.key = c, key
 	}
@@ -73,7 +74,7 @@ func (a *CA) Issue(name string, from, to time.Time) (certFile, keyFile string) {
 	return certFile, keyFile
 }
 
-// Pool has the authority as the only one that is trusted.
+// Pool returns a certificate pool that contains only the CA certificate.
 func (a *CA) Pool() *x509.CertPool {
 	b, err := os.ReadFile(a.File)
 	pool := x509.NewCertPool()
@@ -83,14 +84,15 @@ func (a *CA) Pool() *x509.CertPool {
 	return pool
 }
 
-// TLS listens on 127.0.0.1 before the broker at host:port, and passes on what is inside. It ends with the test.
+// TLS starts a TLS-terminating proxy on 127.0.0.1 in front of the broker at host:port, and returns the proxy's address. The
+// proxy stops when the test ends.
 func TLS(t testing.TB, config *tls.Config, broker string) (addr string) {
 	var s server
 	s.start(t, func(p *peer) { Bridge(tls.Server(p, config), broker) })
 	return s.Addr()
 }
 
-// Bridge passes on between c and a broker until one of them hangs up.
+// Bridge copies data between c and the broker at host:port until either side disconnects.
 func Bridge(c io.ReadWriteCloser, broker string) {
 	defer c.Close()
 	b, err := net.Dial("tcp", broker)
