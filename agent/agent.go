@@ -1,7 +1,10 @@
-// Package agent is the contract between Postrider and the code that decides steps: what an agent is given, what it may
-// ask for, and how it says that it cannot. It knows no store, no broker and no process; every kind of hosting (Go code,
-// child processes) meets the executor here. An agent performs nothing: a step returns intents, and the executor commits
-// all of them or none.
+// Package agent defines the contract between Postrider and the code that decides steps.
+//
+// An [Agent] receives a [Step], which holds the run's state and the next input. It returns [Effects] or an error. An agent
+// does not carry out its effects: the executor commits all of them in one transaction, or none of them.
+//
+// The contract is the same for Go agents and for child processes, and it does not depend on the database or the broker.
+// [DecodeEffects] and [DecodeReply] parse its JSON form, which docs/agents.md describes.
 package agent
 
 import (
@@ -12,31 +15,36 @@ import (
 	"time"
 )
 
-// Agent decides steps. Step is called from several goroutines at once, never twice at once for one run. It must return
-// soon after ctx ends; its result is then ignored. The same step may be asked again after a crash, a timeout or an
-// error: Step.ID stays the same then and is the idempotency key for whatever the agent calls.
+// Agent decides the steps of its runs.
+//
+// Step is called concurrently for different runs, but never concurrently for the same run. It must return soon after ctx
+// is done; effects returned after that are discarded.
+//
+// A step may be retried after a crash, a timeout or an error. [Step.ID] is the same on every attempt, so use it as the
+// idempotency key for calls to other systems.
 type Agent interface {
 	Step(ctx context.Context, s Step) (Effects, error)
 }
 
-// Func lets a function be an Agent.
+// Func adapts an ordinary function to the Agent interface.
 type Func func(ctx context.Context, s Step) (Effects, error)
 
 // Step implements Agent.
 func (f Func) Step(ctx context.Context, s Step) (Effects, error) { return f(ctx, s) }
 
-// Step is what one decision is made of.
+// Step is the request for one step of a run.
 type Step struct {
 	Tenant, Run, Branch, Agent string
-	Number                     int64           // the step to decide, from 1, along the lineage
-	Attempt                    int64           // from 1
-	Now, Deadline              time.Time       // UTC; Deadline is hard
-	State                      json.RawMessage // as the last step left it, byte for byte; null before the first
-	Input                      *Input          // nil for a step after next: continue
-	LastError                  string          // why the previous attempt failed, or ""
+	Number                     int64           // position of this step in the run's lineage, starting at 1
+	Attempt                    int64           // starts at 1 and grows with each failed attempt
+	Now, Deadline              time.Time       // start and deadline of this attempt, in UTC; heartbeats do not extend Deadline
+	State                      json.RawMessage // state after the previous step, byte for byte; JSON null before the first step
+	Input                      *Input          // nil if the previous step returned Continue
+	LastError                  string          // error of the previous attempt; empty on the first
 }
 
-// ID names this decision: the same on every attempt, never the same for another input.
+// ID returns the step's idempotency key, in the form tenant/run/branch/number/input-ID. The last part is "-" if the step
+// has no input. The ID is the same on every attempt and is never reused for a different input.
 func (s Step) ID() string {
 	in := "-"
 	if s.Input != nil {
@@ -45,75 +53,81 @@ func (s Step) ID() string {
 	return s.Tenant + "/" + s.Run + "/" + s.Branch + "/" + strconv.FormatInt(s.Number, 10) + "/" + in
 }
 
-// Input is one message from the inbox.
+// Input is the inbox message that a step consumes.
 type Input struct {
 	ID, Type string
-	Data     json.RawMessage // the sender's bytes
-	At       time.Time       // when it was stored, UTC
-	Source   string          // a CloudEvents source, or cli, go, http, mqtt:<topic>, timer
+	Data     json.RawMessage // the sender's JSON, byte for byte
+	At       time.Time       // time at which the input was stored, in UTC
+	Source   string          // a CloudEvents source, or one of cli, go, http, mqtt:<topic> and timer
 }
 
-// Next is what a run does after a step.
+// Next specifies what a run does after a step.
 type Next string
 
+// Values of Next.
 const (
-	Wait     Next = "wait"     // for the next input (default)
-	Continue Next = "continue" // another step at once, without input
-	Done     Next = "done"     // the run is over and accepts no input
-	Fail     Next = "fail"     // the same, as a failure
+	Wait     Next = "wait"     // wait for the next input (the default)
+	Continue Next = "continue" // take another step immediately, without an input
+	Done     Next = "done"     // end the run successfully; it accepts no more inputs
+	Fail     Next = "fail"     // end the run as failed; it accepts no more inputs
 )
 
-// Effects is what a step returns: intents only. The zero value is legal and consumes the input.
+// Effects is the result of a step: the changes that the executor should commit. The zero value is valid and only consumes
+// the input.
 type Effects struct {
-	State    json.RawMessage // nil: unchanged
+	State    json.RawMessage // new state of the run; nil leaves it unchanged
 	Events   []Event
 	Commands []Command
 	Messages []Message
-	Cancel   []string // ids of own pending commands
-	Next     Next     // "": Wait
+	Cancel   []string // Command.ID values of this run's commands to cancel, if they are still pending on this node
+	Next     Next     // empty means Wait
 }
 
-// Event is a fact on the run's own topic.
+// Event is a fact that is published as a CloudEvent on the run's events topic.
 type Event struct {
-	Type    string          // required
-	Data    json.RawMessage // nil: null
-	Subject string
+	Type    string          // required; must not start with "postrider."
+	Data    json.RawMessage // nil means JSON null
+	Subject string          // optional CloudEvents subject
 }
 
-// Command is an input for an agent: this one and this run when both are empty.
+// Command sends an input to an agent. If Agent and Run are both empty, the input goes to the sending run. A command with
+// In or At is a timer.
 type Command struct {
-	Agent     string // NAME, or NAME@NODE
-	Run       string
+	Agent     string          // NAME or NAME@NODE; empty means the sending agent
+	Run       string          // may be empty only for the sending agent on this node, and then means the sending run
 	Type      string          // required
-	ID        string          // the sender's name for it, unique within its run; "" gets one
-	Data      json.RawMessage // nil: null
-	In        time.Duration   // due after; at most one of In and At
-	At        time.Time       // due at; zero: now
-	ExpiresIn time.Duration   // 0: never
+	ID        string          // for deduplication and Cancel; unique within the sending run; generated if empty
+	Data      json.RawMessage // nil means JSON null
+	In        time.Duration   // delay until the command is due; set at most one of In and At
+	At        time.Time       // wall-clock time at which the command is due; if In is also zero, it is due now
+	ExpiresIn time.Duration   // counted from the end of the step, not from the due time; 0 means never
 }
 
-// Message is a raw MQTT message at QoS 1.
+// Message is a raw MQTT message, published at QoS 1. It may be delivered more than once.
 type Message struct {
 	Topic     string
 	Payload   []byte
 	Retain    bool
-	ExpiresIn time.Duration // 0: never
+	ExpiresIn time.Duration // counted from the end of the step; 0 means never
 }
 
-// Code says what an Error means for the input.
+// Code tells the executor how to handle a step that returned an Error.
 type Code string
 
+// Values of Code.
 const (
-	Retryable Code = "retryable" // try again after a growing pause; the default for every error
-	Terminal  Code = "terminal"  // dead letter at once
-	Busy      Code = "busy"      // try again after RetryAfter; never counts as an attempt
+	Retryable Code = "retryable" // retry with exponential backoff; the default for all errors
+	Terminal  Code = "terminal"  // make the input a dead letter without retrying; a step without input pauses its run
+	Busy      Code = "busy"      // retry after RetryAfter, without counting a failed attempt
 )
 
-// Error is an agent's own verdict on a step. Any other error counts as Retryable.
+// Error is a failure that the agent reports, with a Code that selects how it is handled. Errors of any other type are
+// treated as Retryable.
 type Error struct {
 	Code       Code
 	Message    string
-	RetryAfter time.Duration // Busy only; 0 lets the executor choose
+	RetryAfter time.Duration // only for Busy; clamped to between 10 ms and 24 hours; 0 lets the executor choose
 }
 
+// Error returns the code and the message.
 func (e *Error) Error() string { return fmt.Sprintf("agent says %s: %s", e.Code, e.Message) }

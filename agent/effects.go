@@ -16,13 +16,17 @@ import (
 	"unicode/utf8"
 )
 
-// maxItems bounds a list before it is decoded: 32 MiB of "{}," would become gigabytes of Go values. What a step may
-// really ask for is far less, and the executor's to decide.
+// maxItems limits the length of a list during decoding, because 32 MiB of "{}," would become gigabytes of Go values. The
+// executor enforces the real limits of a step, which are much lower.
 const maxItems = 10_000
 
-// DecodeEffects reads the JSON object that answers a step. It is strict, because a misspelt field would be an intent
-// silently lost: unknown and repeated fields, wrong types and trailing bytes are errors that name the field's path.
-// State and Data keep the sender's bytes, and share memory with b. Names, sizes and counts are the executor's to check.
+// DecodeEffects parses the JSON object that an agent returns for a step.
+//
+// Parsing is strict, because ignoring a misspelled field would silently lose an effect. Unknown fields, duplicate fields
+// and wrong types are errors that name the field's path. Trailing data is an error too.
+//
+// The State and Data fields keep the sender's bytes and share memory with b. The executor, not DecodeEffects, validates
+// names, sizes and counts.
 func DecodeEffects(b []byte) (Effects, error) {
 	var e Effects
 	if _, err := document(b, e.fields()); err != nil {
@@ -31,8 +35,8 @@ func DecodeEffects(b []byte) (Effects, error) {
 	return e, nil
 }
 
-// Reply is one line that an agent in another process wrote: a log line when Log is set, else about the step ID, and
-// then a heartbeat, its Error, or its Effects.
+// Reply is one line of output from an agent that runs in another process. If Log is set, the line is a log message.
+// Otherwise it refers to the step named by ID and carries a heartbeat, an Error or the step's Effects.
 type Reply struct {
 	ID        string
 	Log       *string
@@ -41,8 +45,8 @@ type Reply struct {
 	Effects   Effects
 }
 
-// DecodeReply reads one line, as strictly as DecodeEffects. With an error it still fills in ID if the line has one,
-// wherever it stands: that fault belongs to that step, every other one to nobody.
+// DecodeReply parses one line as strictly as DecodeEffects. On error it still sets ID if the line has one, even after the
+// invalid field, so that the caller can attribute the error to that step. An error without an ID belongs to no step.
 func DecodeReply(b []byte) (Reply, error) {
 	var r Reply
 	f := r.Effects.fields()
@@ -69,15 +73,15 @@ func DecodeReply(b []byte) (Reply, error) {
 func (r *Reply) check(seen map[string]bool) error {
 	switch {
 	case seen["log"] && len(seen) > 1:
-		return errors.New("log: stands alone")
+		return errors.New("log: must be the only field")
 	case seen["log"]:
 		return nil
 	case r.ID == "":
 		return errors.New("id: missing")
 	case seen["heartbeat"] && (!r.Heartbeat || len(seen) > 2):
-		return errors.New("heartbeat: is true and stands alone with its id")
+		return errors.New("heartbeat: must be true, with no other field except id")
 	case seen["error"] && len(seen) > 2:
-		return errors.New("error: stands alone with its id")
+		return errors.New("error: allows no other field except id")
 	}
 	return nil
 }
@@ -124,7 +128,7 @@ func decodeCommand(path string, raw json.RawMessage) (c Command, err error) {
 		"expires_in": duration(&c.ExpiresIn, 1),
 	})
 	if err == nil && seen["in"] && seen["at"] {
-		err = fmt.Errorf("%s: in and at exclude each other", path)
+		err = fmt.Errorf("%s: in and at are mutually exclusive", path)
 	}
 	return c, err
 }
@@ -175,13 +179,12 @@ func decodeError(path string, raw json.RawMessage) (*Error, error) {
 		return nil, fmt.Errorf("%s.code: want retryable, terminal or busy, not %s", path, quote(code))
 	}
 	if seen["retry_after"] && e.Code != Busy {
-		return nil, fmt.Errorf("%s.retry_after: only with busy", path)
+		return nil, fmt.Errorf("%s.retry_after: allowed only with code busy", path)
 	}
 	return &e, nil
 }
 
-// A field reads the value found at path into the variable it was made for. The value is valid JSON without white space
-// around it.
+// A field decodes the value at path into its target variable. raw is valid JSON without surrounding white space.
 type field func(path string, raw json.RawMessage) error
 
 type fields map[string]field
@@ -223,7 +226,8 @@ func duration(to *time.Duration, least time.Duration) field {
 	}
 }
 
-// rfc3339 is the grammar; time.Parse alone takes also one-digit hours, a comma, and offsets of a day and more.
+// rfc3339 enforces the RFC 3339 grammar. time.Parse alone also accepts one-digit hours, a decimal comma, and offsets of 24
+// hours or more.
 var rfc3339 = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$`)
 
 func timestamp(to *time.Time) field {
@@ -242,7 +246,8 @@ func timestamp(to *time.Time) field {
 	}
 }
 
-// ParseTime reads a time as agents and senders give it: RFC 3339, in a year from 1970 to 9999, UTC.
+// ParseTime parses an RFC 3339 time from an agent or a sender and returns it in UTC. The year, in UTC, must be between 1970
+// and 9999.
 func ParseTime(s string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339, s)
 	if err != nil || !rfc3339.MatchString(s) {
@@ -255,7 +260,7 @@ func ParseTime(s string) (time.Time, error) {
 	return t, nil
 }
 
-// unixTimeHint says what a number in the place of a time probably is; "" where it can be anything.
+// unixTimeHint returns an error suffix if s looks like a Unix time, with its likely unit and date. Otherwise it returns "".
 func unixTimeHint(s string) string {
 	n, err := strconv.ParseFloat(s, 64)
 	if err != nil {
@@ -263,7 +268,7 @@ func unixTimeHint(s string) string {
 	}
 	for _, unit := range []string{"seconds", "milliseconds", "microseconds", "nanoseconds"} {
 		if n >= 946684800 && n < 4102444800 { // from 2000 to 2100
-			return fmt.Sprintf(", which looks like the %s from 1970 to %s", unit, time.Unix(int64(n), 0).UTC().Format(time.RFC3339))
+			return fmt.Sprintf(", which looks like Unix time in %s (%s)", unit, time.Unix(int64(n), 0).UTC().Format(time.RFC3339))
 		}
 		n /= 1000
 	}
@@ -279,7 +284,7 @@ func missingUnitHint(s string) string {
 
 func list[T any](to *[]T, one func(path string, raw json.RawMessage) (T, error)) field {
 	return func(path string, raw json.RawMessage) error {
-		if string(raw) == "null" { // how many writers say that a list is empty
+		if string(raw) == "null" { // many JSON encoders write null for an empty list
 			return nil
 		}
 		if raw[0] != '[' {
@@ -299,7 +304,7 @@ func list[T any](to *[]T, one func(path string, raw json.RawMessage) (T, error))
 	}
 }
 
-// document reads a whole input that has to be one object.
+// document decodes b, which must be exactly one JSON object.
 func document(b []byte, f fields) (seen map[string]bool, err error) {
 	if !utf8.Valid(b) {
 		return nil, errors.New("not UTF-8")
@@ -310,7 +315,8 @@ func document(b []byte, f fields) (seen map[string]bool, err error) {
 	return object("", bytes.TrimSpace(b), f)
 }
 
-// object reads every member even after a fault, so that DecodeReply learns the id, and returns the first fault.
+// object decodes the members of an object and returns the first error. It continues after an error, so that DecodeReply
+// still finds the ID.
 func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, err error) {
 	if raw[0] != '{' {
 		return nil, wrongType(path, "an object", raw)
@@ -320,7 +326,7 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 		end := endOfString(part, 0) + 1
 		key, kerr := unquote(part[:end])
 		if kerr != nil {
-			return nil, kerr // cannot be: part is valid JSON
+			return nil, kerr // unreachable, because part is valid JSON
 		}
 		at := join(path, key)
 		set, known := f[key]
@@ -329,7 +335,7 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 		case !known:
 			fault = fmt.Errorf("%s: unknown field", at)
 		case seen[key]:
-			fault = fmt.Errorf("%s: given twice", at)
+			fault = fmt.Errorf("%s: duplicate field", at)
 		default:
 			seen[key] = true
 			colon := end + bytes.IndexByte(part[end:], ':')
@@ -342,7 +348,8 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 	return seen, err
 }
 
-// elements yields what stands between the commas of an array or object, trimmed. It relies on raw being valid JSON.
+// elements yields the elements of an array or the members of an object, without surrounding white space. raw must be valid
+// JSON.
 func elements(raw json.RawMessage) iter.Seq[json.RawMessage] {
 	return func(yield func(json.RawMessage) bool) {
 		start, depth := 1, 0
@@ -365,7 +372,7 @@ func elements(raw json.RawMessage) iter.Seq[json.RawMessage] {
 	}
 }
 
-// endOfString returns the place of the quote that closes the one at i.
+// endOfString returns the index of the closing quote of the string that opens at index i.
 func endOfString(raw json.RawMessage, i int) int {
 	for {
 		i += 1 + bytes.IndexByte(raw[i+1:], '"')
@@ -375,7 +382,7 @@ func endOfString(raw json.RawMessage, i int) int {
 	}
 }
 
-// unquote reads a valid JSON string. Most have no escapes.
+// unquote decodes a valid JSON string. It has a fast path, because most strings contain no escapes.
 func unquote(raw []byte) (s string, err error) {
 	if bytes.IndexByte(raw, '\\') < 0 {
 		return string(raw[1 : len(raw)-1]), nil
@@ -384,7 +391,8 @@ func unquote(raw []byte) (s string, err error) {
 	return s, err
 }
 
-// decodeString refuses lone surrogates, which UTF-8 cannot hold: encoding/json would replace them in silence.
+// decodeString decodes a JSON string. It rejects lone surrogates, which UTF-8 cannot represent and which encoding/json
+// would silently replace.
 func decodeString(path string, raw json.RawMessage) (s string, err error) {
 	if raw[0] != '"' {
 		return "", wrongType(path, "a string", raw)
@@ -450,7 +458,7 @@ func join(path, key string) string {
 
 const maxQuote = 64
 
-// quote makes an agent's text fit for an error message.
+// quote truncates and quotes an agent's text for an error message.
 func quote(s string) string {
 	if len(s) > maxQuote {
 		return strconv.Quote(s[:maxQuote]) + "…"

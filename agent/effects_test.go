@@ -62,7 +62,7 @@ func TestNullStateIsAValueAndAbsentStateIsNone(t *testing.T) {
 	}
 }
 
-// fragileValues are values that do not survive a trip through any, float64 or a re-encoding.
+// fragileValues are JSON values that can change when they are decoded into any or float64, or encoded again.
 var fragileValues = []string{
 	`9007199254740993`, `0.10`, `-0.0`, `1E400`, `0e0`, `"\ud800"`, `"\u00e9"`, `"é"`, `"<&>\u2028"`, "\"\u2028\"", `"\/"`,
 	`{"a":1,"a":2}`, `{"b":1, "a" : 2}`, "{\n\t\"a\": [ 1,\r\n2 ]\n}", `[[],{},"]}\"",{"x":[{"y":"\\"}]}]`, `""`, `null`, `true`, `[ ]`,
@@ -100,10 +100,10 @@ func TestDecodeEffectsRefuses(t *testing.T) {
 		{`{"":1}`, `"": unknown field`},
 		{`{"a.b\n":1}`, `"a.b\n": unknown field`},
 		{`{"id":"x"}`, "id: unknown field"},
-		{`{"state":1,"state":1}`, "state: given twice"},
-		{`{"state":1,"st\u0061te":1}`, "state: given twice"},
+		{`{"state":1,"state":1}`, "state: duplicate field"},
+		{`{"state":1,"st\u0061te":1}`, "state: duplicate field"},
 		{`{"events":[{},{},{"type":"x","foo":1}]}`, "effects: events[2].foo: unknown field"},
-		{`{"events":[{"type":"x","type":"x"}]}`, "events[0].type: given twice"},
+		{`{"events":[{"type":"x","type":"x"}]}`, "events[0].type: duplicate field"},
 		{`{"events":{}}`, "events: want an array, not an object"},
 		{`{"events":[1]}`, "events[0]: want an object, not a number"},
 		{`{"events":[{"type":1}]}`, "events[0].type: want a string, not a number"},
@@ -115,7 +115,7 @@ func TestDecodeEffectsRefuses(t *testing.T) {
 		{`{"commands":[{"in":"-1s"}]}`, "commands[0].in: -1s is too short"},
 		{`{"commands":[{"expires_in":"0s"}]}`, "commands[0].expires_in: 0s is too short"},
 		{`{"commands":[{"expires_in":"99999999h"}]}`, "commands[0].expires_in: want a duration"},
-		{`{"commands":[{"in":"0s","at":"2026-01-01T00:00:00Z"}]}`, "commands[0]: in and at exclude each other"},
+		{`{"commands":[{"in":"0s","at":"2026-01-01T00:00:00Z"}]}`, "commands[0]: in and at are mutually exclusive"},
 		{`{"commands":[{"at":"2026-01-01"}]}`, "commands[0].at: want RFC 3339"},
 		{`{"commands":[{"at":"2026-01-01T0:00:00Z"}]}`, "commands[0].at: want RFC 3339"},
 		{`{"commands":[{"at":"2026-01-01T00:00:00,5Z"}]}`, "commands[0].at: want RFC 3339"},
@@ -124,11 +124,11 @@ func TestDecodeEffectsRefuses(t *testing.T) {
 		{`{"commands":[{"at":"0000-01-01T00:00:00Z"}]}`, "commands[0].at: year 0 is outside 1970 to 9999"},
 		{`{"commands":[{"at":"0001-01-01T00:00:00Z"}]}`, "commands[0].at: year 1 is outside"},
 		{`{"commands":[{"at":"1969-12-31T23:59:59Z"}]}`, "commands[0].at: year 1969 is outside"},
-		{`{"commands":[{"at":1764520000}]}`, `commands[0].at: want a string such as "2026-01-31T12:00:00Z", not the number 1764520000, which looks like the seconds from 1970 to 2025-11-30T16:26:40Z`},
-		{`{"commands":[{"at":1764520000000}]}`, "commands[0].at: want a string such as \"2026-01-31T12:00:00Z\", not the number 1764520000000, which looks like the milliseconds from 1970 to 2025"},
+		{`{"commands":[{"at":1764520000}]}`, `commands[0].at: want a string such as "2026-01-31T12:00:00Z", not the number 1764520000, which looks like Unix time in seconds (2025-11-30T16:26:40Z)`},
+		{`{"commands":[{"at":1764520000000}]}`, "commands[0].at: want a string such as \"2026-01-31T12:00:00Z\", not the number 1764520000000, which looks like Unix time in milliseconds (2025"},
 		{`{"commands":[{"at":-1.5e300}]}`, `commands[0].at: want a string such as "2026-01-31T12:00:00Z", not the number -1.5e300`},
-		{`{"commands":[{"at":"1764520000000"}]}`, `commands[0].at: want RFC 3339 such as 2026-01-31T12:00:00Z, not "1764520000000", which looks like the milliseconds from 1970 to 2025-11-30T16:26:40Z`},
-		{`{"commands":[{"at":"1764520000000000000"}]}`, `which looks like the nanoseconds from 1970 to 2025`},
+		{`{"commands":[{"at":"1764520000000"}]}`, `commands[0].at: want RFC 3339 such as 2026-01-31T12:00:00Z, not "1764520000000", which looks like Unix time in milliseconds (2025-11-30T16:26:40Z)`},
+		{`{"commands":[{"at":"1764520000000000000"}]}`, `which looks like Unix time in nanoseconds (2025`},
 		{`{"commands":[{"at":"12"}]}`, `commands[0].at: want RFC 3339 such as 2026-01-31T12:00:00Z, not "12"`},
 		{`{"commands":[{"at":null}]}`, `commands[0].at: want a string, not null`},
 		{`{"commands":[{"in":"1764520000000"}]}`, `commands[0].in: want a duration such as 90s or 5m, not "1764520000000", a number without a unit`},
@@ -183,16 +183,16 @@ func TestAFaultyReplyKeepsItsID(t *testing.T) {
 	for _, c := range []struct{ in, id, want string }{
 		{`{"foo":1,"id":"a"}`, "a", "foo: unknown field"},
 		{`{"events":[{"bar":1}],"next":7,"id":"a"}`, "a", "events[0].bar: unknown field"},
-		{`{"id":"a","id":"b"}`, "a", "id: given twice"},
-		{`{"id":"a","log":"x"}`, "a", "log: stands alone"},
-		{`{"log":"x","events":[]}`, "", "log: stands alone"},
-		{`{"id":"a","heartbeat":false}`, "a", "heartbeat: is true"},
-		{`{"id":"a","heartbeat":true,"state":1}`, "a", "heartbeat: is true and stands alone"},
-		{`{"id":"a","error":{"code":"busy"},"state":1}`, "a", "error: stands alone"},
+		{`{"id":"a","id":"b"}`, "a", "id: duplicate field"},
+		{`{"id":"a","log":"x"}`, "a", "log: must be the only field"},
+		{`{"log":"x","events":[]}`, "", "log: must be the only field"},
+		{`{"id":"a","heartbeat":false}`, "a", "heartbeat: must be true"},
+		{`{"id":"a","heartbeat":true,"state":1}`, "a", "heartbeat: must be true, with no other field"},
+		{`{"id":"a","error":{"code":"busy"},"state":1}`, "a", "error: allows no other field"},
 		{`{"id":"a","error":{"code":"fatal"}}`, "a", `error.code: want retryable, terminal or busy, not "fatal"`},
 		{`{"id":"a","error":{}}`, "a", `error.code: want`},
 		{`{"id":"a","error":"no"}`, "a", `error: want an object, not a string`},
-		{`{"id":"a","error":{"code":"retryable","retry_after":"3s"}}`, "a", "error.retry_after: only with busy"},
+		{`{"id":"a","error":{"code":"retryable","retry_after":"3s"}}`, "a", "error.retry_after: allowed only with code busy"},
 		{`{"id":"a","error":{"code":"busy","retry_after":"-3s"}}`, "a", "error.retry_after: -3s is too short"},
 		{`{"state":1}`, "", "id: missing"},
 		{`{"id":""}`, "", "id: missing"},
@@ -226,8 +226,8 @@ func TestStepIDIsTheSameOnEveryAttempt(t *testing.T) {
 	}
 }
 
-// FuzzDecode compares with encoding/json, the lenient reader: what is accepted must be an object to it too, with the same
-// bytes for state and data and no field but the known ones.
+// FuzzDecode compares the decoder with the more lenient encoding/json. Any accepted input must also be an object for
+// encoding/json, with the same bytes for state and data and no unknown fields.
 func FuzzDecode(f *testing.F) {
 	for _, v := range fragileValues {
 		f.Add([]byte(`{"state":` + v + `,"events":[{"type":"e","data":` + v + `}]}`))
