@@ -15,10 +15,10 @@ type call struct {
 	id        string
 	result    chan result
 	heartbeat chan struct{}
-	staleID   atomic.Pointer[string] // the id of a reply that was for another step
+	staleID   atomic.Pointer[string] // ID of the last reply that was for another step
 }
 
-// result ends a call. With a fault the process cannot be used again.
+// result is the outcome of a call. err fails only the step; fault also means that the process cannot be reused.
 type result struct {
 	effects agent.Effects
 	err     error
@@ -27,7 +27,7 @@ type result struct {
 
 // errRetired marks a process failure that no step caused: the process exited or misbehaved between steps, or exited with
 // status 0 as the next step arrived (an agent may serve one step and exit). The step gets a new process.
-var errRetired = errors.New("process used up")
+var errRetired = errors.New("process retired")
 
 // invoke sends one step to the process and waits for its result. After a fault the process has been killed.
 func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout time.Duration) result {
@@ -44,7 +44,7 @@ func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout t
 		return result{fault: fault}
 	}
 
-	// In a goroutine, because a child may write more than a pipe holds before it reads, or never read at all.
+	// Write in a goroutine, because the child may fill its output pipe before it reads, or may never read.
 	wrote := make(chan struct{})
 	go func() { _, _ = p.stdin.Write(frame); close(wrote) }()
 	a := p.await(ctx, c, wrote, timeout)
@@ -56,7 +56,8 @@ func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout t
 	return a
 }
 
-// await waits until the step is answered and its request is written: a rest of it would run into the next one.
+// await waits until the reply has arrived and the request is fully written. An unwritten remainder would corrupt the next
+// request.
 func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, timeout time.Duration) result {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
@@ -73,13 +74,13 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 		case <-c.heartbeat:
 			timer.Reset(timeout)
 		case <-timer.C:
-			err := fmt.Errorf("the process was silent for %v (log lines do not count)", timeout)
+			err := fmt.Errorf("no reply or heartbeat for %v (log lines do not count)", timeout)
 			if other := c.staleID.Load(); other != nil {
-				err = fmt.Errorf("%w, but for a reply with the id %s, which is not this step's", err, quote([]byte(*other)))
+				err = fmt.Errorf("%w; a reply with ID %s did not match this step", err, quote([]byte(*other)))
 			}
 			return result{fault: err}
 		case <-ctx.Done():
-			return result{fault: fmt.Errorf("stopped before its reply: %w", context.Cause(ctx))}
+			return result{fault: fmt.Errorf("wait for reply: %w", context.Cause(ctx))}
 		case <-p.done:
 			select {
 			case a := <-c.result:
@@ -99,17 +100,18 @@ func (p *process) exitFault() error {
 	if p.served && p.success && len(p.partialLine) == 0 {
 		return errRetired
 	}
-	err := fmt.Errorf("the process ended before its reply: %s", p.status)
+	err := fmt.Errorf("process exited before replying: %s", p.status)
 	if p.lastStderr != "" {
-		err = fmt.Errorf("%w, last on stderr %s", err, quote([]byte(p.lastStderr)))
+		err = fmt.Errorf("%w; last stderr line %s", err, quote([]byte(p.lastStderr)))
 	}
 	if len(p.partialLine) > 0 {
-		err = fmt.Errorf("%w, on stdout a line without end %s", err, quote(p.partialLine))
+		err = fmt.Errorf("%w; stdout line without a newline %s", err, quote(p.partialLine))
 	}
 	return err
 }
 
-// deliver completes the call in flight. Without a call, it stores the fault, which then costs no step an attempt.
+// deliver completes the call in flight. If there is none, it stores the fault, so that the next step replaces the process.
+// If the process has served a step before, that does not count as a failed attempt.
 func (p *process) deliver(a result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -24,22 +24,22 @@ func isSimpleCommand(command string) bool {
 	return plainWords.MatchString(command) && !slices.Contains(shellBuiltins, first)
 }
 
-// ErrNoProgram: the command of an exec agent names a program that is not there, or is none.
+// ErrNoProgram means that the program in an exec agent's command does not exist or cannot be executed.
 var ErrNoProgram = errors.New("no such program")
 
-// find returns an ErrNoProgram if the program of a simple command cannot be run. It searches as the shell will. Problems
-// that only the shell can detect fail the first step instead.
+// find returns an ErrNoProgram if the program of a simple command cannot be run. It searches PATH as the shell will.
+// Problems that only the shell can detect fail the first step instead.
 func find(command string) error {
 	program, _, _ := strings.Cut(command, " ")
-	if !isSimpleCommand(command) || os.Getenv("PATH") == "" { // the shell has a path of its own then
+	if !isSimpleCommand(command) || os.Getenv("PATH") == "" { // without PATH, the shell uses its own default
 		return nil
 	}
 	_, err := exec.LookPath(program)
 	switch {
-	case err == nil, errors.Is(err, exec.ErrDot): // which the shell accepts
+	case err == nil, errors.Is(err, exec.ErrDot): // the shell accepts a program found through a relative PATH entry
 		return nil
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, os.ErrNotExist):
-		return &noProgramError{fmt.Sprintf("command %s is not found", program)}
+		return &noProgramError{fmt.Sprintf("command %s not found", program)}
 	case errors.Is(err, os.ErrPermission):
 		return &noProgramError{fmt.Sprintf("command %s is not executable", program)}
 	}

@@ -8,8 +8,8 @@ import (
 	"postrider/agent"
 )
 
-// counter is go:counter, the smallest useful agent and the one to copy. It counts its inputs. All it remembers is in the
-// state it is given and returns, so one value serves every run at once, and a step that is asked again answers the same.
+// counter is the built-in agent go:counter, which counts its inputs. Use it as a template for other Go agents. It keeps
+// all its data in the run's state, so one value can serve all runs concurrently and a retried step gives the same result.
 type counter struct{}
 
 func (counter) Step(_ context.Context, s agent.Step) (agent.Effects, error) {
@@ -18,7 +18,7 @@ func (counter) Step(_ context.Context, s agent.Step) (agent.Effects, error) {
 	}
 	// Before the first step the state is null, which leaves N at 0.
 	if err := json.Unmarshal(s.State, &state); err != nil {
-		return agent.Effects{}, fmt.Errorf("read own state: %w", err)
+		return agent.Effects{}, fmt.Errorf("decode state: %w", err)
 	}
 	n := fmt.Appendf(nil, `{"n":%d}`, state.N+1)
 	return agent.Effects{

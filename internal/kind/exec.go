@@ -13,40 +13,41 @@ import (
 	"postrider/agent"
 )
 
-// maxFrame bounds one line in either direction, without its line feed.
+// maxFrame is the maximum size in bytes of one request or reply line, excluding the line feed.
 const maxFrame = 32 << 20
 
-// ExecOptions may be left zero.
+// ExecOptions configures an Exec. The zero value works.
 type ExecOptions struct {
-	Procs       int           // processes at most, each with one step at a time; 0: one per core
-	StepTimeout time.Duration // how long a process may be silent in a step; 0: 60 s
-	CloseGrace  time.Duration // at Close, from the end of stdin to TERM; 0: 5 s
-	KillGrace   time.Duration // from TERM to KILL; 0: 2 s
-	Logger      *slog.Logger  // gets stderr and log lines; nil: nobody does
+	Procs       int           // maximum number of processes, each running one step at a time; 0: one per core
+	StepTimeout time.Duration // maximum time without a reply or heartbeat during a step; 0: 60 s
+	CloseGrace  time.Duration // time between closing stdin and SIGTERM in Close; 0: 5 s
+	KillGrace   time.Duration // time between SIGTERM and SIGKILL; 0: 2 s
+	Logger      *slog.Logger  // receives the agent's stderr and log lines; nil: they are discarded
 }
 
-// Exec is the kind exec: an agent as child processes, run by sh -c, spoken to in JSON lines on stdin and stdout.
+// Exec hosts an agent of kind exec. It runs the agent's command with sh -c and exchanges JSON lines with the child
+// processes over stdin and stdout.
 //
-// A process is started on first use and kept. It is in its own process group, and it is given up, the whole group with
-// it, after anything that leaves in doubt what its next line would mean: silence, a cancelled step, a line that is no
-// reply. Step returns only when that group is gone, so an attempt never overlaps the one before it.
+// Processes start on demand and are reused. Each has its own process group. Exec kills the whole group whenever the next
+// line of output could be misinterpreted: after a timeout, a cancelled step or a protocol error. Step returns only after
+// the group has exited, so an attempt never overlaps the previous one.
 type Exec struct {
 	name, command string
 	o             ExecOptions
 	log           *slog.Logger
 	stale         atomic.Int64
-	slots         chan struct{} // one token for each step in flight, hence for each process in use
+	slots         chan struct{} // holds one token per step in flight, and so per process in use
 	closing       chan struct{}
 	closed        sync.Once
 
 	mu   sync.Mutex
-	live map[*process]struct{} // every process not yet seen to be gone
-	idle []*process            // the last one used is the next one used: the rest need not exist
+	live map[*process]struct{} // all processes that are not yet known to have exited
+	idle []*process            // a stack: the most recently used process is reused first
 }
 
 var errClosed = errors.New("the agent is shut down")
 
-// NewExec stores what it is given. Processes start when steps need them.
+// NewExec returns an Exec that runs command for the named agent. It starts no process until a step needs one.
 func NewExec(name, command string, o ExecOptions) *Exec {
 	if o.Procs <= 0 {
 		o.Procs = runtime.NumCPU()
@@ -74,11 +75,12 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 	}
 }
 
-// Stale counts replies that were dropped because their step was not the one in flight.
+// Stale returns the number of replies that were dropped because their ID did not match the step in flight.
 func (e *Exec) Stale() int64 { return e.stale.Load() }
 
-// Step implements agent.Agent. ctx carries the deadline; Step.Deadline is only passed on. The agent's own failure is an
-// *agent.Error; every other error names agent and step, and the offending line where there is one.
+// Step implements agent.Agent. The deadline is enforced through ctx; s.Deadline is only passed to the process. A failure
+// that the agent reports is returned as an *agent.Error. Any other error names the agent and the step, and quotes the
+// offending line if there is one.
 func (e *Exec) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	eff, err := e.step(ctx, s)
 	if _, fromAgent := errors.AsType[*agent.Error](err); err == nil || fromAgent {
@@ -90,7 +92,7 @@ func (e *Exec) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	frame := appendFrame(make([]byte, 0, len(s.State)+1024), s)
 	if len(frame)-1 > maxFrame {
-		return agent.Effects{}, fmt.Errorf("the request has %d bytes, more than %d", len(frame)-1, maxFrame)
+		return agent.Effects{}, fmt.Errorf("request has %d bytes; at most %d are allowed", len(frame)-1, maxFrame)
 	}
 	select {
 	case e.slots <- struct{}{}:
@@ -130,7 +132,7 @@ func (e *Exec) acquire() (*process, error) {
 		e.idle = e.idle[:n-1]
 		return p, nil
 	}
-	// Under the lock, so that Close sees either no process or all of it.
+	// Start under the lock, so that Close cannot miss a process that is still starting.
 	p, err := startProcess(e.command, e.o.KillGrace, e.log, &e.stale)
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", quote([]byte(e.command)), err)
@@ -149,8 +151,9 @@ func (e *Exec) release(p *process, keep bool) {
 	}
 }
 
-// Close ends stdin of every process, then sends TERM, then KILL, with the graces of the options between; the end of ctx
-// cuts the graces short. It returns when no process, goroutine or step is left. A step in flight may still answer in time.
+// Close shuts down all processes. It closes their stdin, sends SIGTERM after CloseGrace, and sends SIGKILL after KillGrace.
+// Once ctx is done, it stops waiting for the grace periods. A step in flight still succeeds if its process replies in time.
+// Close returns when all processes, goroutines and steps have finished.
 func (e *Exec) Close(ctx context.Context) error {
 	e.closed.Do(func() {
 		e.mu.Lock()
@@ -168,8 +171,8 @@ func (e *Exec) Close(ctx context.Context) error {
 	return nil
 }
 
-// Slots is how many steps it takes at once.
+// Slots returns the maximum number of concurrent steps.
 func (e *Exec) Slots() int { return e.o.Procs }
 
-// Kind is exec.
+// Kind returns "exec".
 func (e *Exec) Kind() string { return "exec" }

@@ -11,7 +11,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// The agent neither reads nor minds its stdin: only the kernel can tell it that the node is dead.
+// The agent ignores EOF on stdin, so only the kernel's parent-death signal can stop it when the node dies.
 func TestAKilledNodeLeavesNoAgentBehind(t *testing.T) {
 	t.Parallel()
 	fifo := newLivenessFIFO(t)
@@ -36,7 +36,7 @@ func TestAKilledNodeLeavesNoAgentBehind(t *testing.T) {
 	}
 }
 
-// waitHeld reads the first line of the fifo. Before anybody opened it, it reads as ended.
+// waitHeld reads the first line from the FIFO. It polls, because reads return EOF until a writer has opened the FIFO.
 func waitHeld(t *testing.T, h livenessFIFO) string {
 	t.Helper()
 	b := make([]byte, 5)

@@ -33,7 +33,7 @@ func TestCounterCountsAcrossStepsInOneProcess(t *testing.T) {
 	}
 }
 
-// testCounter is what every counter does, whatever it is written in.
+// testCounter checks the behavior that all counter agents share, in any language.
 func testCounter(t *testing.T, a agent.Agent) {
 	t.Helper()
 	s := step("x")
@@ -104,7 +104,7 @@ func TestTheAgentsOwnErrorsArriveAsTheyAre(t *testing.T) {
 		`"error":{"code":"retryable","message":"the model did not answer"}`: {Code: agent.Retryable, Message: "the model did not answer"},
 	} {
 		h := newHost(t, odd("say", reply), ExecOptions{})
-		for range 2 { // a verdict does not cost the process
+		for range 2 { // an error reported by the agent keeps the process
 			_, err := h.step("x")
 			got, ok := errors.AsType[*agent.Error](err)
 			if !ok || *got != want || err.Error() != want.Error() {
@@ -124,7 +124,7 @@ func TestInvalidEffectsFailTheStepAndKeepTheProcess(t *testing.T) {
 		h.fails("x", `invalid effects: events[0].foo: unknown field in the line "{\"id\":\"t/r/b/1/x\",`)
 	}
 	if _, err := h.step("x"); errors.As(err, new(*agent.Error)) {
-		t.Error("not the agent's verdict")
+		t.Error("invalid effects were reported as an *agent.Error")
 	}
 	if n := h.log.Count("agent process started"); n != 1 {
 		t.Errorf("%d processes", n)
@@ -135,13 +135,13 @@ func TestASilentProcessIsKilledAndTheNextStepGetsAFreshOne(t *testing.T) {
 	t.Parallel()
 	fifo := newLivenessFIFO(t)
 	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.gateOnLog("in hand", 1)
-	h.fails("x", "the process was silent for 20ms")
+	h.gateOnLog("in flight", 1)
+	h.fails("x", "no reply or heartbeat for 20ms")
 	fifo.waitAllExited()
-	h.gateOnLog("in hand", 2)
-	h.fails("y", "the process was silent for 20ms")
+	h.gateOnLog("in flight", 2)
+	h.fails("y", "no reply or heartbeat for 20ms")
 	fifo.waitAllExited()
-	if n := h.log.Count("in hand"); n != 2 {
+	if n := h.log.Count("in flight"); n != 2 {
 		t.Errorf("%d processes had a step in flight", n)
 	}
 }
@@ -149,8 +149,8 @@ func TestASilentProcessIsKilledAndTheNextStepGetsAFreshOne(t *testing.T) {
 func TestARetryAfterSilenceSucceeds(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("flaky"), ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.gateOnLog("in hand", 1)
-	h.fails("x", "silent")
+	h.gateOnLog("in flight", 1)
+	h.fails("x", "no reply or heartbeat")
 	h.o.StepTimeout = testkit.Timeout
 	s := step("x")
 	s.Attempt = 2
@@ -165,20 +165,20 @@ func TestAProcessThatNeverReadsIsSilent(t *testing.T) {
 	s := step("x")
 	s.State = json.RawMessage(`"` + strings.Repeat("s", 1<<20) + `"`) // more than a pipe holds
 	_, err := h.Step(t.Context(), s)
-	checkError(t, err, "silent for 20ms")
+	checkError(t, err, "no reply or heartbeat for 20ms")
 }
 
 func TestAStoppedProcessIsKilled(t *testing.T) {
 	t.Parallel()
 	fifo := newLivenessFIFO(t)
 	h := newHost(t, "HOLD="+fifo.path+" "+odd("stopped"), ExecOptions{StepTimeout: 20 * time.Millisecond, KillGrace: 50 * time.Millisecond})
-	h.gateOnLog("in hand", 1)
-	h.fails("x", "silent")
+	h.gateOnLog("in flight", 1)
+	h.fails("x", "no reply or heartbeat")
 	fifo.waitAllExited()
 }
 
-// The agent is stopped until its time is over, goes on then, does not mind TERM, and answers. Its helper, in the same
-// group, is told by the TERM when that is.
+// The agent stops itself with SIGSTOP and ignores SIGTERM. After the timeout, a helper in the same process group receives
+// the SIGTERM and resumes the agent, which then replies late.
 func TestALateAnswerOfAStoppedProcessChangesNothing(t *testing.T) {
 	t.Parallel()
 	said := filepath.Join(t.TempDir(), "said")
@@ -188,12 +188,12 @@ func TestALateAnswerOfAStoppedProcessChangesNothing(t *testing.T) {
 		`echo "trap is set" >&2; kill -STOP $$; echo '{"id":"t/r/b/1/x","state":"late"}' && echo said >` + said
 	h := newHost(t, command, ExecOptions{StepTimeout: 20 * time.Millisecond})
 	h.gateOnLog("trap is set", 2)
-	h.fails("x", "the process was silent for 20ms")
+	h.fails("x", "no reply or heartbeat for 20ms")
 	if _, err := os.Stat(said); err != nil {
 		t.Errorf("the agent gave no late answer: %v", err)
 	}
 	h.o.StepTimeout = testkit.Timeout
-	eff, err := h.step("x") // the same id: the next attempt
+	eff, err := h.step("x") // the next attempt, with the same ID
 	if err != nil || string(eff.State) != `"fresh"` {
 		t.Errorf("state %s, error %v", eff.State, err)
 	}
@@ -208,7 +208,7 @@ func TestHeartbeatsKeepAStepAlive(t *testing.T) {
 		wantErr        string
 	}{
 		{"until the reply", `{"id":"x"}`, time.Hour, 14 * time.Second, "<nil>"},
-		{"until they stop", `{"log":"busy"}`, time.Hour, 15 * time.Second, "silent for 2s"},
+		{"until they stop", `{"log":"busy"}`, time.Hour, 15 * time.Second, "no reply or heartbeat for 2s"},
 		{"until the deadline", `{"id":"x"}`, 5 * time.Second, 5 * time.Second, "deadline exceeded"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -256,7 +256,7 @@ func TestHeartbeatsDoNotMoveTheDeadline(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
-	checkError(t, err, "agent a, step t/r/b/1/x: stopped before its reply")
+	checkError(t, err, "agent a, step t/r/b/1/x: wait for reply")
 	fifo.waitAllExited()
 }
 
@@ -266,7 +266,7 @@ func TestACancelledStepLosesItsProcessAndNamesTheCause(t *testing.T) {
 	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{})
 	ctx, cancel := context.WithCancelCause(t.Context())
 	h.ready = func() {
-		h.waitLog("in hand", 1)
+		h.waitLog("in flight", 1)
 		cancel(errors.New("rewound"))
 	}
 	_, err := h.Step(gatedContext{ctx, h}, step("x"))
@@ -277,7 +277,7 @@ func TestACancelledStepLosesItsProcessAndNamesTheCause(t *testing.T) {
 func TestAnythingElseOnStdoutIsAProtocolErrorThatQuotesIt(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("garbage"), ExecOptions{})
-	for range 2 { // the second has a fresh process
+	for range 2 { // the second step gets a new process
 		h.fails("x", `protocol error: not JSON: `, `in the line "Traceback (most recent \"call\" last)"`)
 	}
 	h = newHost(t, odd("banner"), ExecOptions{})
@@ -291,7 +291,7 @@ func TestAnythingElseOnStdoutIsAProtocolErrorThatQuotesIt(t *testing.T) {
 func TestALongLineIsAProtocolErrorAndNotBuffered(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("long"), ExecOptions{})
-	h.fails("x", `protocol error: a line longer than 33554432 bytes: "`+strings.Repeat("x", maxQuote)+`"…`)
+	h.fails("x", `protocol error: line longer than 33554432 bytes: "`+strings.Repeat("x", maxQuote)+`"…`)
 }
 
 func TestALineMayBeAsLongAsTheLimit(t *testing.T) {
@@ -316,12 +316,12 @@ func TestExitBeforeReplyReportsStatusAndStderr(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("crash"), ExecOptions{})
 	for range 2 {
-		h.fails("x", `ended before its reply: exit status 3`, `last on stderr "boom: it \"broke\""`)
+		h.fails("x", `exited before replying: exit status 3`, `last stderr line "boom: it \"broke\""`)
 	}
 	h = newHost(t, "nope --model m", ExecOptions{})
 	h.fails("x", `exit status 127`, "nope: not found")
 	h = newHost(t, odd("noend"), ExecOptions{})
-	h.fails("x", "exit status 0", `on stdout a line without end "{\"id\":`)
+	h.fails("x", "exit status 0", `stdout line without a newline "{\"id\":`)
 	h = newHost(t, "exec >&-; read -r line; kill -KILL $$", ExecOptions{})
 	h.fails("x", "signal: killed")
 }
@@ -333,7 +333,7 @@ func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
 	if second := h.pid("y"); second != first {
 		t.Error("the process was replaced")
 	}
-	if err := h.Close(t.Context()); err != nil { // so that all it said was read
+	if err := h.Close(t.Context()); err != nil { // ensures that all output has been read
 		t.Fatal(err)
 	}
 	if n := h.Stale(); n != 6 {
@@ -361,7 +361,7 @@ func TestAnAgentMayServeOneStepAndLeave(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("once"), ExecOptions{})
 	seen := make(map[int]bool)
-	for range 20 { // without a pause: its end races with the next request
+	for range 20 { // no delay, so that the exit races with the next request
 		seen[h.pid("x")] = true
 	}
 	if len(seen) != 20 {
@@ -405,12 +405,12 @@ func TestFloodsBlockNobody(t *testing.T) {
 	if err := h.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	// All are in the log or counted as left out: three floods of 20,000 lines, and as many lines of stderr.
+	// Every line is logged or counted as dropped: three floods, each with 20,000 log lines and one stderr line.
 	sum := h.log.Count("text=flood") + h.log.Count("text=eee")
-	if sum > 30_000 { // by far too many, however slow the machine
+	if sum > 30_000 { // far above the rate limit, even on a slow machine
 		t.Errorf("%d lines are in the log", sum)
 	}
-	for _, m := range regexp.MustCompile(`some are left out" .*lines=([0-9]+)`).FindAllStringSubmatch(h.log.String(), -1) {
+	for _, m := range regexp.MustCompile(`lines dropped" .*lines=([0-9]+)`).FindAllStringSubmatch(h.log.String(), -1) {
 		n, err := strconv.Atoi(m[1])
 		if err != nil {
 			t.Fatal(err)
@@ -422,7 +422,7 @@ func TestFloodsBlockNobody(t *testing.T) {
 	}
 }
 
-// The node's own settings are none of an agent's business.
+// The node's POSTRIDER_ variables may hold secrets, so agents must not inherit them.
 func TestAgentsDoNotGetTheNodesSettings(t *testing.T) {
 	t.Setenv("POSTRIDER_BROKER", "tcp://u:secret@broker")
 	t.Setenv("OTHER", "stays")
@@ -444,7 +444,7 @@ func TestProcessesAreBoundedAndAWaitHonoursItsContext(t *testing.T) {
 	for _, id := range []string{"x", "y"} {
 		inFlight.Go(func() { _, _ = h.Step(ctx, step(id)) })
 	}
-	h.waitLog("in hand", 2)
+	h.waitLog("in flight", 2)
 	short, stop := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer stop()
 	_, err := h.Step(short, step("z"))
@@ -461,11 +461,11 @@ func TestCloseEndsStdinAndWaits(t *testing.T) {
 	fifo := newLivenessFIFO(t)
 	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
 	h.pid("x")
-	if err := h.Close(context.Background()); err != nil { // the grandchild holds the pipes, and goes by TERM
+	if err := h.Close(context.Background()); err != nil { // the grandchild holds the pipes open until SIGTERM stops it
 		t.Error(err)
 	}
 	fifo.waitAllExited()
-	h.waitLog("agent process ended", 1)
+	h.waitLog("agent process exited", 1)
 	if _, err := h.step("y"); !errors.Is(err, errClosed) {
 		t.Error(err)
 	}
@@ -519,7 +519,7 @@ func TestCloseEndsStepsInFlightAndStepsThatWait(t *testing.T) {
 	for _, id := range []string{"x", "y"} {
 		go func() { _, err := h.step(id); errs <- err }()
 	}
-	h.waitLog("in hand", 1)
+	h.waitLog("in flight", 1)
 	_ = h.Close(context.Background())
 	for range 2 {
 		if testkit.Receive(t, "the step to end", errs) == nil {
@@ -537,8 +537,8 @@ func TestAClosedAgentStartsNoFreshProcess(t *testing.T) {
 	h.pid("x")
 	done := make(chan error, 1)
 	go func() { _, err := h.step("y"); done <- err }()
-	h.waitLog("in hand", 1)
-	_ = h.Close(context.Background()) // the process ends with status 0, as one that is used up
+	h.waitLog("in flight", 1)
+	_ = h.Close(context.Background()) // the process exits with status 0, which normally causes a new one to start
 	if err := <-done; !errors.Is(err, errClosed) {
 		t.Error(err)
 	}
@@ -552,7 +552,7 @@ func TestAStepInFlightMayAnswerWhileClosing(t *testing.T) {
 	h := newHost(t, odd("last"), ExecOptions{CloseGrace: time.Hour})
 	done := make(chan error, 1)
 	go func() { _, err := h.step("x"); done <- err }()
-	h.waitLog("in hand", 1)
+	h.waitLog("in flight", 1)
 	_ = h.Close(context.Background())
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -603,7 +603,7 @@ func TestStepsRunInParallel(t *testing.T) {
 	}
 }
 
-// A command may hold a secret; what is said of its failure is seen by more people than the node's command line.
+// A command may contain a secret, and more people can see step errors than the node's command line.
 func TestErrorsDoNotRepeatTheCommand(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, "DBPASS=hunter2 sh -c 'exit 3'", ExecOptions{})
@@ -640,7 +640,7 @@ func TestAReplyWithAWrongIDIsNamedWhenTheSilenceEnds(t *testing.T) {
 	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 20 * time.Millisecond})
 	h.gateOnLog("text=replied", 1)
 	_, err := h.step("x")
-	if err == nil || !strings.Contains(err.Error(), "silent") || !strings.Contains(err.Error(), "not this step's") {
+	if err == nil || !strings.Contains(err.Error(), "no reply or heartbeat") || !strings.Contains(err.Error(), "did not match this step") {
 		t.Errorf("error: %v", err)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"postrider/agent"
 )
 
-// appendFrame writes the request for one step, a single line. The envelope is written around state and data, because
-// json.Marshal would change their bytes (escapes, and numbers if they ever became values).
+// appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the data,
+// because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever decoded.
 func appendFrame(b []byte, s agent.Step) []byte {
 	b = appendString(append(b, `{"id":`...), s.ID())
 	b = appendString(append(b, `,"tenant":`...), s.Tenant)
@@ -38,7 +38,7 @@ func appendFrame(b []byte, s agent.Step) []byte {
 }
 
 func appendString(b []byte, s string) []byte {
-	q, _ := json.Marshal(s) // no string fails; invalid UTF-8 was refused at the door
+	q, _ := json.Marshal(s) // a string always marshals; invalid UTF-8 was rejected when the input was accepted
 	return append(b, q...)
 }
 
@@ -46,7 +46,8 @@ func appendTime(b []byte, t time.Time) []byte {
 	return t.UTC().AppendFormat(b, `"2006-01-02T15:04:05.000000Z"`)
 }
 
-// appendRaw keeps the bytes, but for CR and LF: JSON allows them only between tokens, and they would end the line.
+// appendRaw appends raw unchanged, except that it replaces CR and LF with spaces because they would end the line. This is
+// safe, because JSON allows them only between tokens.
 func appendRaw(b []byte, raw json.RawMessage) []byte {
 	if len(raw) == 0 {
 		return append(b, "null"...)

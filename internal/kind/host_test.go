@@ -42,17 +42,17 @@ type host struct {
 	t   *testing.T
 	log testkit.Log
 
-	ready func() // if set, a step does not end before it has returned
+	ready func() // if set, a step cannot finish until this function returns
 }
 
 func (h *host) step(input string) (agent.Effects, error) {
 	return h.Step(gatedContext{h.t.Context(), h}, step(input))
 }
 
-// gateOnLog lets no step end before the log has s n times.
+// gateOnLog prevents steps from finishing until the log contains s n times.
 func (h *host) gateOnLog(s string, n int) { h.ready = func() { h.waitLog(s, n) } }
 
-// pid has one step decided by an agent that answers with its process id.
+// pid runs one step on an agent that replies with its process ID, and returns that ID.
 func (h *host) pid(input string) int {
 	h.t.Helper()
 	eff, err := h.step(input)
@@ -66,7 +66,7 @@ func (h *host) pid(input string) int {
 	return pid
 }
 
-// fails has one step fail, with an error that contains every want.
+// fails runs one step and checks that it fails with an error that contains every string in want.
 func (h *host) fails(input string, want ...string) {
 	h.t.Helper()
 	eff, err := h.step(input)
@@ -76,7 +76,7 @@ func (h *host) fails(input string, want ...string) {
 	}
 }
 
-// waitLog waits until the log has s n times.
+// waitLog waits until the log contains s n times.
 func (h *host) waitLog(s string, n int) {
 	h.t.Helper()
 	testkit.Eventually(h.t, fmt.Sprintf("%q %d times in the log", s, n), func() bool { return h.log.Count(s) >= n })
@@ -93,7 +93,7 @@ func newHost(t *testing.T, command string, o ExecOptions) *host {
 	}
 	o.Logger = h.log.Logger()
 	h.Exec = NewExec("a", command, o)
-	t.Cleanup(func() { _ = h.Close(t.Context()) }) // t's context is over by then: no grace
+	t.Cleanup(func() { _ = h.Close(t.Context()) }) // the context is cancelled by then, which skips the grace periods
 	return h
 }
 
@@ -105,7 +105,7 @@ type gatedContext struct {
 }
 
 func (c gatedContext) Done() <-chan struct{} {
-	if c.h.ready != nil && len(c.h.slots) > 0 { // not where it waits for a process
+	if c.h.ready != nil && len(c.h.slots) > 0 { // do not block while the step waits for a free process
 		c.h.ready()
 	}
 	return c.Context.Done()
@@ -120,21 +120,21 @@ func checkError(t *testing.T, err error, want ...string) {
 	}
 }
 
-// livenessFIFO is a fifo that an agent and all it starts keep open.
+// livenessFIFO is a FIFO that an agent and all its descendants keep open, so EOF shows that all have exited.
 type livenessFIFO struct {
 	t    *testing.T
 	path string
 	r    *os.File
 }
 
-// waitAllExited fails unless everybody who held the fifo is dead. Somebody must have held it.
+// waitAllExited fails the test unless at least one process opened the FIFO and all such processes exit.
 func (h livenessFIFO) waitAllExited() {
 	h.t.Helper()
 	if err := h.r.SetReadDeadline(time.Now().Add(testkit.Timeout)); err != nil {
 		h.t.Fatal(err)
 	}
 	if b, err := io.ReadAll(h.r); err != nil || !strings.HasPrefix(string(b), "held\n") {
-		h.t.Errorf("read %q, %v from the fifo: somebody is left, or nobody was there", b, err)
+		h.t.Errorf("read %q, %v from the FIFO: a process is still running, or none opened it", b, err)
 	}
 }
 

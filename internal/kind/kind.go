@@ -1,5 +1,5 @@
-// Package kind hosts agents. A kind is a way to run code behind the agent.Agent interface: go (compiled in) or exec (child
-// processes that speak JSON lines). It knows nothing of stores and brokers.
+// Package kind hosts agents. A kind is a way to run code behind the agent.Agent interface: go (compiled into the binary) or
+// exec (child processes that exchange JSON lines). The package does not depend on the database or the broker.
 package kind
 
 import (
@@ -13,28 +13,29 @@ import (
 	"postrider/agent"
 )
 
-// Hosted is an agent together with what hosts it. Close ends the hosting and returns when nothing of it is left; the
-// end of ctx makes it impatient, not incomplete. Steps in hand at that time may fail, later ones do.
+// Hosted is an agent with the resources that run it. Close releases those resources and returns when all are gone.
+// Cancelling ctx shortens the grace periods but does not skip any cleanup. For an exec agent, steps in flight during Close
+// may fail, and later steps always fail.
 type Hosted interface {
 	agent.Agent
 	Close(ctx context.Context) error
 }
 
-// builtin holds the agents of kind go. To have another one compiled in, write it like counter.go and name it here.
+// builtin holds the agents of kind go. To compile in another agent, model it on counter.go and add it here.
 var builtin = map[string]func() agent.Agent{
 	"counter": func() agent.Agent { return counter{} },
 }
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// ParseSpec splits what --agent takes: NAME=KIND:SPEC.
+// ParseSpec parses a value of the --agent flag, which has the form NAME=KIND:SPEC.
 func ParseSpec(s string) (name, kind, spec string, err error) {
 	name, rest, ok := strings.Cut(s, "=")
 	if !ok {
 		return "", "", "", fmt.Errorf("agent %q: want NAME=KIND:SPEC, such as counter=exec:./counter.py", s)
 	}
 	if !validName.MatchString(name) {
-		return "", "", "", fmt.Errorf("agent %q: the name %q is not 1 to 64 of A-Z a-z 0-9 _ -", s, name)
+		return "", "", "", fmt.Errorf("agent %q: name %q must be 1 to 64 characters from A-Z a-z 0-9 _ -", s, name)
 	}
 	kind, spec, ok = strings.Cut(rest, ":")
 	if !ok || kind == "" || strings.TrimSpace(spec) == "" {
@@ -43,7 +44,8 @@ func ParseSpec(s string) (name, kind, spec string, err error) {
 	return name, kind, spec, nil
 }
 
-// New hosts the agent that ParseSpec read. Nothing runs before the first step. ErrNoProgram: nothing could.
+// New returns a host for the agent that ParseSpec parsed. No process starts before the first step. New returns an error
+// that wraps ErrNoProgram if it can tell that an exec agent's program cannot be run.
 func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 	switch kind {
 	case "exec":
@@ -55,13 +57,13 @@ func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 		if newAgent, ok := builtin[spec]; ok {
 			return goHost{newAgent()}, nil
 		}
-		return nil, fmt.Errorf("agent %s: no Go agent %q; there is %s", name, spec,
+		return nil, fmt.Errorf("agent %s: unknown Go agent %q; available: %s", name, spec,
 			strings.Join(slices.Sorted(maps.Keys(builtin)), ", "))
 	}
-	return nil, fmt.Errorf("agent %s: unknown kind %q; there are exec and go", name, kind)
+	return nil, fmt.Errorf("agent %s: unknown kind %q; must be exec or go", name, kind)
 }
 
-// goHost runs an agent in this process. It lets a panic through: the executor recovers it and logs the stack trace.
+// goHost runs an agent in this process. It does not recover from panics: the executor does, and logs the stack trace.
 type goHost struct{ agent.Agent }
 
 func (goHost) Close(context.Context) error { return nil }

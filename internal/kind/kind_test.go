@@ -20,7 +20,7 @@ func TestParseSpec(t *testing.T) {
 	for in, want := range map[string][3]string{
 		"counter=go:counter":                {"counter", "go", "counter"},
 		"a_B-9=exec:./x.py --k=v a:b":       {"a_B-9", "exec", "./x.py --k=v a:b"},
-		"a=later:x":                         {"a", "later", "x"}, // New knows the kinds
+		"a=later:x":                         {"a", "later", "x"}, // New validates the kind
 		strings.Repeat("n", 64) + "=exec:x": {strings.Repeat("n", 64), "exec", "x"},
 	} {
 		name, kind, spec, err := ParseSpec(in)
@@ -34,10 +34,10 @@ func TestParseSpec(t *testing.T) {
 		"counter=exec":                      `want NAME=KIND:SPEC`,
 		"counter=exec: ":                    `want NAME=KIND:SPEC`,
 		"counter=:x":                        `want NAME=KIND:SPEC`,
-		"=exec:x":                           `the name "" is not`,
-		"a b=exec:x":                        `the name "a b" is not`,
-		"a\n=exec:x":                        `the name "a\n" is not`,
-		strings.Repeat("n", 65) + "=exec:x": `is not 1 to 64 of`,
+		"=exec:x":                           `name "" must be`,
+		"a b=exec:x":                        `name "a b" must be`,
+		"a\n=exec:x":                        `name "a\n" must be`,
+		strings.Repeat("n", 65) + "=exec:x": `must be 1 to 64 characters`,
 	} {
 		_, _, _, err := ParseSpec(in)
 		checkError(t, err, want)
@@ -56,12 +56,12 @@ func TestNewKnowsItsKinds(t *testing.T) {
 		t.Error(err)
 	}
 	_, err = New("go", "a", "nope", ExecOptions{})
-	checkError(t, err, `agent a: no Go agent "nope"; there is counter`)
+	checkError(t, err, `agent a: unknown Go agent "nope"; available: counter`)
 	_, err = New("wasm", "a", "x", ExecOptions{})
 	checkError(t, err, `agent a: unknown kind "wasm"`)
 }
 
-// Only what surely cannot run is refused: the rest the shell resolves, and the first step says.
+// New rejects only commands that certainly cannot run. The shell resolves the rest, and the first step reports any problem.
 func TestMissingProgramIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
@@ -72,8 +72,8 @@ func TestMissingProgramIsRefused(t *testing.T) {
 	}
 	path := os.Getenv("PATH")
 	for command, want := range map[string]string{
-		"nosuch": "agent a: command nosuch is not found", "nosuch arg": "command nosuch is not found", "./nosuch": "command ./nosuch is not found",
-		"./text": "command ./text is not executable", dir: "is a directory", "tool": "command tool is not found",
+		"nosuch": "agent a: command nosuch not found", "nosuch arg": "command nosuch not found", "./nosuch": "command ./nosuch not found",
+		"./text": "command ./text is not executable", dir: "is a directory", "tool": "command tool not found",
 		"sh -c x": "", "./tool": "", dir + "/tool x": "", "exec nosuch": "", "nosuch | cat": "", "X=1 nosuch": "", "$TOOL": "", "if": "",
 	} {
 		_, err := New("exec", "a", command, ExecOptions{})
@@ -81,7 +81,8 @@ func TestMissingProgramIsRefused(t *testing.T) {
 			t.Errorf("%s: %v, want %q", command, err, want)
 		}
 	}
-	for _, path := range []string{"", dir, ".:" + path} { // the shell has a path of its own; found; found as the shell finds it
+	// An empty PATH leaves the search to the shell. The other two contain the tool, by an absolute and a relative path.
+	for _, path := range []string{"", dir, ".:" + path} {
 		t.Setenv("PATH", path)
 		if _, err := New("exec", "a", "tool", ExecOptions{}); err != nil {
 			t.Errorf("PATH=%s: %v", path, err)
@@ -98,7 +99,7 @@ func TestGoCounterCounts(t *testing.T) {
 	s := step("x")
 	s.State = []byte(`{"n":"three"}`)
 	_, err = a.Step(t.Context(), s)
-	checkError(t, err, "read own state")
+	checkError(t, err, "decode state")
 	if err := a.Close(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -25,7 +25,7 @@ func (p *process) readStderr() {
 	}
 }
 
-// logLine logs a line from the process. Lines beyond maxLogRate a second are dropped and counted, so that a noisy agent
+// logLine logs a line from the process. Lines beyond maxLogRate per second are dropped and counted, so that a noisy agent
 // cannot fill the disk.
 func (p *process) logLine(stderr bool, text string) {
 	p.logMu.Lock()
@@ -35,7 +35,7 @@ func (p *process) logLine(stderr bool, text string) {
 		p.logWindowStart, p.logLines = now, 0
 	}
 	if p.logLines++; p.logLines > maxLogRate {
-		if p.logDropped++; p.logDropped == 1 { // it may say no more for long
+		if p.logDropped++; p.logDropped == 1 { // report on a timer, because the next line may not come for a long time
 			p.logTimer = time.AfterFunc(time.Second, func() {
 				p.logMu.Lock()
 				defer p.logMu.Unlock()
@@ -56,7 +56,7 @@ func (p *process) logLine(stderr bool, text string) {
 func (p *process) reportDropped() {
 	if p.logDropped > 0 {
 		p.logTimer.Stop()
-		p.log.Warn("agent wrote too many log lines; some are left out", "lines", p.logDropped, "last", p.logLastDropped)
+		p.log.Warn("agent exceeded the log rate limit; lines dropped", "lines", p.logDropped, "last", p.logLastDropped)
 		p.logDropped = 0
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// TestMain also lets the test binary be the programs that sh is too slow or too weak for.
+// TestMain also runs the test binary as a helper program, for cases that sh is too slow or too limited for.
 func TestMain(m *testing.M) {
 	switch os.Getenv("POSTRIDER_TEST_PROGRAM") {
 	case "":
@@ -29,12 +29,13 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// program is the command that runs this test binary as one of them.
+// program returns the command that runs this test binary as the named helper program.
 func program(name string) string {
 	return fmt.Sprintf("POSTRIDER_TEST_PROGRAM=%s exec '%s'", name, os.Args[0])
 }
 
-// echo answers with the state as state, the input's data as an event, and the request line as a string in another.
+// echo is an agent that returns the state unchanged. For requests below 1 MiB it also emits the request line and the
+// input's data as events.
 func echo() {
 	r := bufio.NewReader(os.Stdin)
 	for {
@@ -62,7 +63,7 @@ func echo() {
 	}
 }
 
-// escape leaves its process group, keeps the pipes, and is seen to have done so by the log line.
+// escape leaves its process group, logs that it has done so, and keeps the pipes open.
 func escape() {
 	if _, err := syscall.Setsid(); err != nil {
 		fmt.Println(err)

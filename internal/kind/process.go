@@ -14,35 +14,35 @@ import (
 )
 
 const (
-	maxLogLine = 4 << 10 // what the logger gets of one line
-	maxLogRate = 200     // lines of one process in a second
-	maxQuote   = 200     // what an error quotes of one line
+	maxLogLine = 4 << 10 // bytes of one line that are logged
+	maxLogRate = 200     // lines logged per process and second
+	maxQuote   = 200     // bytes of one line that an error quotes
 )
 
-// process is one child with its group. Its stdout is read all the time, so that nothing an agent says between steps can
-// be taken for a reply, or block it.
+// process is one child process and its process group. Its stdout is read continuously, so that output between steps
+// neither blocks the agent nor is mistaken for a reply.
 //
 //	supervise ── start ── wait for the child ── TERM the rest ── KILL the rest ── close the pipes ── done
 //	readStdout ── line ── log | stale | heartbeat | result | fault ──► call
 //	readStderr ── line ── log
 type process struct {
-	grace  time.Duration // from TERM to KILL
+	grace  time.Duration // time between SIGTERM and SIGKILL
 	log    *slog.Logger
 	stale  *atomic.Int64
-	served bool // owned by the step in flight
+	served bool // the process has handled a step; only the step in flight accesses this field
 
 	cmd            *exec.Cmd
 	stdin          io.WriteCloser
 	stdout, stderr io.ReadCloser
-	done           chan struct{} // closed when the group is dead and nothing is left to be read
-	status         string        // after done
-	success        bool          // after done: status 0
-	lastStderr     string        // after done
-	partialLine    []byte        // after done: the start of a last line that had no end
+	done           chan struct{} // closed when the group has exited and the readers have returned
+	status         string        // exit status; this and the next three fields are valid after done is closed
+	success        bool          // the exit status was 0
+	lastStderr     string        // last non-empty line on stderr
+	partialLine    []byte        // start of a final stdout line that had no line feed
 
 	mu     sync.Mutex
-	call   *call // the step in flight until it is answered
-	exited bool  // the child is dead, its group perhaps not
+	call   *call // the step in flight, until its reply arrives
+	exited bool  // the child has exited, although other members of its group may still run
 	fault  error // a protocol error while no step was in flight
 
 	logMu          sync.Mutex
@@ -66,7 +66,7 @@ func startProcess(command string, grace time.Duration, log *slog.Logger, stale *
 	p.stdout, errOut = cmd.StdoutPipe()
 	p.stderr, errErr = cmd.StderrPipe()
 	if err := errors.Join(errIn, errOut, errErr); err != nil {
-		return nil, err // too many open files; the collector closes those there are
+		return nil, err // too many open files; the garbage collector closes the pipes that were created
 	}
 	started := make(chan error)
 	go p.supervise(started)
@@ -76,10 +76,10 @@ func startProcess(command string, grace time.Duration, log *slog.Logger, stale *
 	return p, nil
 }
 
-// supervise lives as long as anything of the process does.
+// supervise starts the child, waits for it to exit, kills the rest of its group, and then closes p.done.
 func (p *process) supervise(started chan<- error) {
-	// The kernel sends the death signal of procAttr when the thread that forked ends, not the process. Locked to this
-	// goroutine, that thread outlives the child. It costs nothing: waiting for a child occupies a thread anyway.
+	// Linux sends the parent-death signal (see procAttr) when the forking thread exits, not when the process does. Locking
+	// the thread to this goroutine makes it outlive the child. This is free, because waiting for a child blocks a thread anyway.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	err := p.cmd.Start()
@@ -95,7 +95,7 @@ func (p *process) supervise(started chan<- error) {
 	eof := make(chan struct{})
 	go func() { readers.Wait(); close(eof) }()
 
-	// Not cmd.Wait, which would close the pipes before they are read to their end.
+	// Do not use cmd.Wait, which would close the pipes before they are fully read.
 	if state, err := p.cmd.Process.Wait(); err != nil {
 		p.status = err.Error()
 	} else {
@@ -104,15 +104,15 @@ func (p *process) supervise(started chan<- error) {
 	p.mu.Lock()
 	p.exited = true
 	p.mu.Unlock()
-	// What the child left behind holds the pipes open as a rule: their end tells that it is gone, without polling. That
-	// the number of an empty group names another one by now would take a whole round of pids within microseconds.
+	// Remaining group members usually hold the pipes open, so EOF shows without polling that they have exited. Signalling an
+	// empty group is safe in practice: its ID could name another group only if PIDs wrapped around in the meantime.
 	p.signal(syscall.SIGTERM)
 	select {
 	case <-eof:
 	case <-time.After(p.grace):
 	}
 	p.signal(syscall.SIGKILL)
-	// Whoever left the group and still holds a pipe must not hold up a step or Close.
+	// A process that left the group may still hold a pipe open. It must not block a step or Close.
 	_ = p.stdin.Close()
 	_ = p.stdout.Close()
 	_ = p.stderr.Close()
@@ -120,12 +120,13 @@ func (p *process) supervise(started chan<- error) {
 	p.logMu.Lock()
 	p.reportDropped()
 	p.logMu.Unlock()
-	p.log.Info("agent process ended", "pid", p.cmd.Process.Pid, "status", p.status)
+	p.log.Info("agent process exited", "pid", p.cmd.Process.Pid, "status", p.status)
 }
 
 func (p *process) signal(sig syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, sig) }
 
-// kill returns when the group is gone. The end of ctx cuts the grace short.
+// kill sends SIGTERM to the group, and SIGKILL after the grace period or when ctx is done. It returns when the group has
+// exited.
 func (p *process) kill(ctx context.Context) {
 	select {
 	case <-p.done:
@@ -143,7 +144,8 @@ func (p *process) kill(ctx context.Context) {
 	<-p.done
 }
 
-// shutdown asks first: the end of stdin is how an agent learns that there is no more to do.
+// shutdown closes stdin, which tells the agent that there is no more work. It kills the process if it has not exited after
+// grace or when ctx is done.
 func (p *process) shutdown(ctx context.Context, grace time.Duration) {
 	_ = p.stdin.Close()
 	select {

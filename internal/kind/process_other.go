@@ -4,6 +4,6 @@ package kind
 
 import "syscall"
 
-// procAttr puts a child into its own group. Without Linux's death signal, an agent learns of a killed node by the end of
-// its stdin only.
+// procAttr puts a child into its own process group. Only Linux has a parent-death signal, so here EOF on stdin is the
+// agent's only sign that the node was killed.
 func procAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

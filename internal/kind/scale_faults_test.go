@@ -24,5 +24,5 @@ func TestFramesOfTheLimitPassAndLongerOnesDoNot(t *testing.T) {
 	}
 	s.State = append(s.State[:len(s.State)-1], `s"`...)
 	_, err = h.Step(t.Context(), s)
-	checkError(t, err, "agent a, step t/r/b/1/x: the request has 33554433 bytes, more than 33554432")
+	checkError(t, err, "agent a, step t/r/b/1/x: request has 33554433 bytes; at most 33554432 are allowed")
 }

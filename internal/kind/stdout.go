@@ -21,7 +21,7 @@ func (p *process) readStdout() {
 			err = p.handleLine(line)
 		}
 		if errors.Is(err, errProtocol) {
-			// Nothing it says can be trusted now. Reading on keeps it from blocking before it sees TERM.
+			// Further output cannot be trusted. Discard it, so that the process does not block before it handles SIGTERM.
 			p.deliver(result{fault: err})
 			_, _ = io.Copy(io.Discard, r)
 			return
@@ -68,8 +68,8 @@ func (p *process) handleLine(b []byte) error {
 	return nil
 }
 
-// readLine returns a line without its line feed, in memory of its own. Of a line longer than limit it returns the start
-// and a protocol error, and never holds more.
+// readLine returns the next line, without its line feed, in a new slice. If the line is longer than limit, readLine stops
+// buffering it and returns a protocol error that quotes its start.
 func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 	var line []byte
 	for {
@@ -77,7 +77,7 @@ func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 		part = bytes.TrimSuffix(part, []byte("\n"))
 		if len(line)+len(part) > limit {
 			line = append(line, part...)
-			return nil, fmt.Errorf("%w: a line longer than %d bytes: %s", errProtocol, limit, quote(line))
+			return nil, fmt.Errorf("%w: line longer than %d bytes: %s", errProtocol, limit, quote(line))
 		}
 		line = append(line, part...)
 		if !errors.Is(err, bufio.ErrBufferFull) {

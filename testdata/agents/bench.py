@@ -1,4 +1,4 @@
-# counter.py with the sizes of the benchmarks: 1 KiB of state, two events with 300 B of data.
+# counter.py with the payload sizes of the benchmarks: 1 KiB of state and two events with 300 B of data each.
 import sys, json
 for line in sys.stdin:
     step = json.loads(line)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Counts its inputs, like counter.py, with nothing but a POSIX shell. It relies on the order of a request's fields, and on
-# ,"tenant": being found in no JSON string: a quote inside one has a backslash before it.
+# Counts its inputs like counter.py, using only a POSIX shell. It relies on the order of the request's fields. It also relies
+# on ,"tenant": never appearing inside a JSON string, where every quote is escaped with a backslash.
 while IFS= read -r line; do
 	id=${line#'{"id":'} id=${id%%',"tenant":'*}
 	n=0
