@@ -14,7 +14,8 @@ import (
 
 var recordActions = map[string]func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error){"requeue": admin.RequeueRecords, "drop": admin.DropRecords}
 
-// adminChild is the child process of the test below: it dies between the change of its 500th letter and the audit line.
+// adminChild is the child process of the test below. It kills itself after changing the 500th dead letter and before writing
+// that audit row.
 func adminChild(path, action string) {
 	lines := 0
 	store, err := sqlite.Open(context.Background(), path, sqlite.NodeSchema("n1", path), sqlite.Options{BeforeStatement: func(query string) error {
@@ -31,8 +32,8 @@ func adminChild(path, action string) {
 	panic(fmt.Sprint("not killed: ", err))
 }
 
-// A thousand dead letters are requeued, and then dropped, by a process that is killed half-way: each is handled with its audit
-// line or not at all, and the same command again does the rest, and none twice.
+// A process is killed halfway through requeuing, and then dropping, 1,000 dead letters. Each dead letter is changed together
+// with its audit row or not at all. Repeating the command handles the rest, and none twice.
 func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)

@@ -11,7 +11,7 @@ import (
 	"postrider/executor/admin"
 )
 
-// finishAndShipRun has run r, which is over, and nobody who needs its records.
+// finishAndShipRun ends run r and ships its records, so that the run can be removed.
 func (n *node) finishAndShipRun() {
 	n.t.Helper()
 	n.send("a", "r", "in1", `{"events": [{"type": "e"}], "commands": [{"type": "t", "id": "c1", "in": "1h", "data": {}}]}`)
@@ -65,7 +65,7 @@ func TestRemovedRunIsGone(t *testing.T) {
 	if now := n.show("other").RunInfo; now != other {
 		t.Errorf("another run is %+v, was %+v", now, other)
 	}
-	if in := n.send("a", "r", "in1", "{}"); in.Duplicate { // with other content
+	if in := n.send("a", "r", "in1", "{}"); in.Duplicate { // same ID, different content
 		t.Error("the id of an input is still taken")
 	}
 	n.settle()
@@ -74,7 +74,7 @@ func TestRemovedRunIsGone(t *testing.T) {
 	}
 }
 
-// The rows of a removed run go one after the other. Until then, a new run of its name is not touched by that.
+// The rows of a removed run are deleted in batches. Those deletes must not affect a new run of the same name.
 func TestPendingDeletesSpareANewRunOfTheSameName(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)

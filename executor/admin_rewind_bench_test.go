@@ -16,8 +16,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// watchdog is an agent whose steps leave everything behind that a rewind looks at: it sets its timer anew, tells another run,
-// and orders a device.
+// watchdog is an agent whose steps create every kind of effect that a rewind examines. Each step resets its timer, sends a
+// command to another run and sends a message to a device.
 func watchdog(context.Context, agent.Step) (agent.Effects, error) {
 	return agent.Effects{
 		Events:   []agent.Event{{Type: "fed"}},
@@ -27,9 +27,10 @@ func watchdog(context.Context, agent.Step) (agent.Effects, error) {
 	}, nil
 }
 
-// BenchmarkRewind takes a run back by ten steps when it has 100, 1,000 and 10,000, once by all of these, and then a thousand times in a row, each
-// time after another step. What a rewind costs must depend on what it abandons, and on nothing else: ratio is the least of
-// the shortest run's or first rewinds' time over the others'.
+// BenchmarkRewind rewinds runs of 100, 1,000 and 10,000 steps by ten steps, and once by all their steps. It then rewinds
+// 1,000 times in a row, with one step in between. The cost of a rewind must depend only on what it abandons. The reported
+// ratio is the time for the shortest run, or for the first rewinds, divided by the time for the others; the lowest value is
+// reported.
 func BenchmarkRewind(b *testing.B) {
 	n := &node{t: b, path: filepath.Join(b.TempDir(), "node.db")}
 	n.Executor = New(testkit.OpenStore(b, n.path, "n1", sqlite.Options{}), "n1", map[string]agent.Agent{"a": agent.Func(watchdog), "idle": agent.Func(scripted)}, noBackoff)
@@ -47,7 +48,7 @@ func BenchmarkRewind(b *testing.B) {
 		slices.Sort(list)
 		return list[len(list)/2]
 	}
-	for b.Loop() { // once, whatever -benchtime says
+	for b.Loop() { // runs once, regardless of -benchtime
 		if n.value("SELECT count(*) FROM run") != "0" {
 			continue
 		}

@@ -20,7 +20,7 @@ import (
 	"postrider/outbox"
 )
 
-// inputOutcomes is what a rewind says of inputs, by the last part of their ids.
+// inputOutcomes returns the outcome that a rewind reports for each input, keyed by the last part of the input's ID.
 func inputOutcomes(out admin.Rewound) map[string]string {
 	all := map[string]string{}
 	for _, in := range out.Inputs {
@@ -29,12 +29,12 @@ func inputOutcomes(out admin.Rewound) map[string]string {
 	return all
 }
 
-// rewindFixture has every kind of input that a rewind of run r to step 1 meets.
+// rewindFixture returns a node with every kind of input that a rewind of run r to step 1 must handle.
 func rewindFixture(t *testing.T) *node {
 	t.Helper()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	n.send("a", "r", "first", `{"commands": [{"type": "t", "id": "untouched", "in": "1h"}, {"type": "t", "id": "cancelled", "in": "1h"}, {"type": "t", "id": "done", "data": {}}]}`)
-	n.settle() // step 2 consumes done
+	n.settle() // step 2 consumes the command "done"
 	n.send("b", "sender", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-peer", "data": {}}]}`)
 	n.send("b", "fickle", "1", `{"commands": [{"agent": "a", "run": "r", "type": "t", "id": "from-nobody", "data": {}}]}`)
 	n.settle()
@@ -44,12 +44,12 @@ func rewindFixture(t *testing.T) *node {
 		{"agent": "x@far", "run": "z", "type": "t", "id": "afar", "in": "1h"}]}`)
 	n.settle()
 	n.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
-	n.settle() // afar is handed over
+	n.settle() // the command "afar" is handed over
 	n.mustBe("r", "waiting", "6")
 	return n
 }
 
-// The rule of admin.inboxRewind, each row of its table, as it is said and as it is done.
+// For each row of the table at admin.inboxRewind, both the reported outcome and the resulting inbox must match.
 func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 	t.Parallel()
 	want := map[string]string{
@@ -59,7 +59,7 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		how     admin.Rewinding
-		given   []string // of those left consumed
+		given   []string // outside inputs that are redelivered instead of left consumed
 		pending string
 	}{
 		{"none", admin.Rewinding{}, nil, "done untouched cancelled"},
@@ -116,11 +116,11 @@ func TestRejectedRewindChangesNothing(t *testing.T) {
 		{admin.Rewinding{To: 1, Expect: &three}, ErrConflict, "run r is at step 6, not 3"},
 		{admin.Rewinding{To: 1, Inputs: []string{"late", "nobody"}}, ErrNotFound, `no step after 1 consumed an input "nobody"`},
 		{admin.Rewinding{To: 5, Inputs: []string{"late"}}, ErrNotFound, `no step after 5 consumed an input "late"`},
-		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/fickle/from-nobody"}}, ErrConflict, "the step that sent it is taken back"},
-		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/r/chain"}}, ErrConflict, "the step that sent it is taken back"},
+		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/fickle/from-nobody"}}, ErrConflict, "the step that sent it is abandoned"},
+		{admin.Rewinding{To: 1, Inputs: []string{"pr:n1/d/r/chain"}}, ErrConflict, "the step that sent it is abandoned"},
 		{admin.Rewinding{To: 1, Inject: &Input{Type: "t", Data: []byte("{")}}, ErrInvalid, "injected data: is not JSON"},
 		{admin.Rewinding{To: 1, Inject: &Input{Data: []byte("{}")}}, ErrInvalid, "injected type: has 0 bytes"},
-		{admin.Rewinding{Run: "over", To: 1, Inject: hint}, ErrConflict, "run over is done at step 1 and takes no input there"},
+		{admin.Rewinding{Run: "over", To: 1, Inject: hint}, ErrConflict, "run over is done at step 1 and accepts no input there"},
 		{admin.Rewinding{Run: record.NodeRun}, ErrNotFound, "has no run ~node"},
 	} {
 		c.how.Tenant, c.how.Run = "d", cmp.Or(c.how.Run, "r")
@@ -131,7 +131,7 @@ func TestRejectedRewindChangesNothing(t *testing.T) {
 	mustEqual(t, "after refusals", dump(t, n.store, false), before)
 }
 
-// Retention says what the oldest step is.
+// A rewind to a step that retention has pruned fails with an error that names the oldest step.
 func TestRewindNamesTheOldestStep(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -145,7 +145,7 @@ func TestRewindNamesTheOldestStep(t *testing.T) {
 	n.mustBe("r", "idle", "3")
 }
 
-// What is injected comes before all that waits, also before what another rewind injected, and after it nothing is lost.
+// An injected input precedes all pending inputs, including one that an earlier rewind injected. No pending input is lost.
 func TestInjectedInputComesFirst(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -168,7 +168,8 @@ func TestInjectedInputComesFirst(t *testing.T) {
 	}
 }
 
-// A run that is paused at an input goes on when that never was; one that was there before is tried anew.
+// A run that is paused at an input continues if the rewind removes that input. If the input stays, it is retried with its
+// attempts reset.
 func TestRewindPastAPoisonInput(t *testing.T) {
 	t.Parallel()
 	o := noBackoff
@@ -184,7 +185,7 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 	n.settle()
 	n.send("a", "r", "behind", "{}")
 	n.mustBe("r", "paused", "2")
-	n.rewind("r", 2) // where it waits already
+	n.rewind("r", 2) // the step at which the run is paused
 	n.mustBe("r", "ready", "2")
 	if got := n.value("SELECT attempts || COALESCE(last_error, '') FROM inbox WHERE type = 'poison'"); got != "0" {
 		t.Errorf("the input begins with attempts and error %s", got)
@@ -199,7 +200,7 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 	}
 }
 
-// A timer that a kept step set and an abandoned one consumed fires again, one that an abandoned step set never does.
+// A timer that a kept step set and an abandoned step consumed fires again. A timer that an abandoned step set never fires.
 func TestTimersAcrossARewind(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -223,13 +224,13 @@ func TestTimersAcrossARewind(t *testing.T) {
 	})
 }
 
-// Ancestry is by the reference to the parent alone: each time the machine starts anew its clock may be years behind.
+// Ancestry depends only on the parent reference, because the clock may be years behind after any reboot.
 func TestLineageIgnoresTheWallClock(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 4)
 	var parents []string
-	for i, to := range []int64{3, 3, 2, 4, 0, 1} { // a fork step twice, an ancestor's step, the head, the beginning
+	for i, to := range []int64{3, 3, 2, 4, 0, 1} { // a fork step twice, an ancestor's step, the head, the start
 		behind, booted := -time.Duration(i+1)*365*24*time.Hour, time.Now()
 		n.clocks = sqlite.Clocks{Wall: func() time.Time { return time.Now().Add(behind) }, Uptime: func() time.Duration { return time.Since(booted) }, Boot: fmt.Sprint("boot ", i)}
 		n.restart(t, singleAgent(scripted), noBackoff)
@@ -255,8 +256,8 @@ func TestLineageIgnoresTheWallClock(t *testing.T) {
 	}
 }
 
-// What went out cannot be taken back: what was acknowledged did, and of what was not, as much as a relay has on its way may
-// have, while one runs or after it was killed.
+// Sent records cannot be recalled. Acknowledged records were certainly sent. Unacknowledged records within the relay's
+// window were possibly sent, if a relay is running or was killed.
 func TestRewindListsWhatWasSent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -288,9 +289,9 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 	}
 	sent(5, 5, 4, all...)
 	n.exec("UPDATE relay_lease SET last_error = 'no broker'")
-	sent(5, 0, 4, certain...) // one without a connection
+	sent(5, 0, 4, certain...) // a relay without a connection
 	n.exec("UPDATE branch SET deliveries = 1")
-	sent(5, 5, 4, all...) // which ended with records on their way
+	sent(5, 5, 4, all...) // the connection ended with records in flight
 	n.exec("UPDATE branch SET deliveries = 0")
 	n.exec("UPDATE relay_lease SET last_error = NULL")
 	if err := lock.Release(); err != nil {

@@ -23,7 +23,7 @@ import (
 	"postrider/outbox"
 )
 
-// steps gives run r so many steps with one event each, so that step s ends at LSN s+1.
+// steps takes one step with one event for each input number in [from, to]. On a root branch, step s ends at LSN s+1.
 func (n *node) steps(run string, from, to int) {
 	n.t.Helper()
 	for i := from; i <= to; i++ {
@@ -84,7 +84,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 	if got := n.value("SELECT CAST(data AS TEXT) || prevlsn FROM outbox WHERE type = 'postrider.branch.opened'"); got != `{"parent":"`+root+`","fork_step":10,"fork_lsn":11,"reason":"rewind"}11` {
 		t.Errorf("branch.opened %s", got)
 	}
-	// Inputs from outside that abandoned steps consumed are not given again, and their ids stay used.
+	// Outside inputs that abandoned steps consumed are not redelivered, and their IDs stay in use.
 	if out := n.send("a", "r", "in15", `{"events": [{"type": "e15"}]}`); !out.Duplicate {
 		t.Error("the id of an input from outside is free again")
 	}
@@ -116,10 +116,10 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 		to     int64
 		parent string
 	}{
-		{30, b},  // the fork step itself: never the branch that has no step of its own
-		{25, b},  // of the grandparent's child
-		{20, a},  // b's own fork step
-		{5, a},   //
+		{30, b}, // the fork step itself; a branch without steps is never the parent
+		{25, b}, // an earlier step of b
+		{20, a}, // b's own fork step
+		{5, a},
 		{16, ""}, // beyond the head by now
 	} {
 		if s.parent == "" {
@@ -172,7 +172,7 @@ func TestRewindToTheBeginningToTheHeadAndToNowhere(t *testing.T) {
 	}
 }
 
-// Each rewind counts what it abandons itself, not what an earlier one did.
+// Each rewind counts only the records that it abandons, not those of earlier rewinds.
 func TestRewindOfARewindOfARewind(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -192,7 +192,7 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 	}{
 		{first, 2, 1},
 		{second, 1, 0},
-		{third, 0 + 3 + 2, 2}, // of the root 7 and 8, both shipped; of the second 9 to 11; of the third 12 and 13
+		{third, 0 + 3 + 2, 2}, // shipped: 7 and 8 of the root; withheld: 9 to 11 of gen 2, 12 and 13 of gen 3
 	} {
 		if c.out.Withheld != c.withheld || c.out.Shipped != c.shipped || c.out.Gen != int64(i+2) {
 			t.Errorf("rewind %d: %+v, want %d withheld, %d shipped", i+1, c.out, c.withheld, c.shipped)
@@ -240,12 +240,12 @@ func TestRewindOfADoneRun(t *testing.T) {
 	n.send("a", "r", "behind", `{}`)
 	n.settle()
 	n.mustBe("r", "done", "3")
-	n.rewind("r", 3) // to its end: still over
+	n.rewind("r", 3) // to its last step, so the run stays done
 	n.settle()
 	n.mustBe("r", "done", "3")
 	n.rewind("r", 2)
 	n.settle()
-	n.mustBe("r", "idle", "3") // with what waited behind
+	n.mustBe("r", "idle", "3") // step 3 consumed the input that was left pending
 	if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "behind"}) {
 		t.Errorf("steps had inputs %v", got)
 	}
@@ -280,7 +280,7 @@ func TestRewindResumesAPausedRun(t *testing.T) {
 	}
 }
 
-// What was pending at the step is pending again; what came of abandoned steps has never been.
+// Inputs that were pending at the target step are pending again. Inputs that abandoned steps created are removed.
 func TestRewindRestoresTheInbox(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
@@ -288,7 +288,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "kept", "in": "1h", "data": {}}, {"type": "t", "id": "timer", "in": "2h", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "peer-timer", "in": "1h", "data": {}}]}`)
 	n.settle()
-	// Step 2 makes more of them and cancels two; step 3 consumes the first; step 4 one of step 2's.
+	// Step 2 creates more commands and cancels two. Step 3 consumes the first command of step 1, and step 4 one of step 2.
 	n.send("a", "r", "2", `{"cancel": ["timer", "peer-timer"], "commands": [{"type": "t", "id": "gone", "in": "1h", "data": {}}, {"type": "t", "id": "used", "in": "1m", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "consumed", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "unread", "in": "1h", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {"state": 9}}]}`)
@@ -305,7 +305,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	}
 
 	out := n.rewind("r", 1)
-	if out.Restored != 3 || out.Removed != 3 { // kept, timer, peer-timer · gone, unread, the dead letter
+	if out.Restored != 3 || out.Removed != 3 { // restored: kept, timer, peer-timer; removed: gone, unread, the dead letter
 		t.Errorf("restored %d, removed %d, want 3 and 3", out.Restored, out.Removed)
 	}
 	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "0" {
@@ -316,7 +316,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 		t.Errorf("peer: %+v, want the timer pending and a time to wake", peer.RunInfo)
 	}
 	n.settle()
-	n.mustBe("r", "waiting", "2") // kept is due and comes again
+	n.mustBe("r", "waiting", "2") // the command "kept" is due and is consumed again
 	if got := n.stepInputs("r"); !slices.Equal(got, []string{"1", "pr:n1/d/r/kept"}) {
 		t.Errorf("steps had inputs %v", got)
 	}
@@ -324,7 +324,8 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 		t.Errorf("%d inputs wait, want the timer", d.Pending)
 	}
 
-	// The ids of abandoned commands can be used again, unless a step that stands consumed them; that of a kept one cannot.
+	// The ID of an abandoned command can be reused, unless a live step consumed the command. The ID of a kept command
+	// cannot.
 	n.send("a", "r", "3", `{"commands": [{"type": "t", "id": "gone", "data": {"state": "again"}}, {"agent": "b", "run": "peer", "type": "t", "id": "consumed", "data": {}},
 		{"agent": "b", "run": "peer", "type": "t", "id": "standing", "data": {}}, {"agent": "b", "run": "peer", "type": "t", "id": "unread", "data": {"state": "read"}}]}`)
 	n.settle()
@@ -335,7 +336,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	}
 }
 
-// A step that an earlier rewind of its run abandoned is no consumer any more: the command it consumed never was.
+// A step that an earlier rewind abandoned no longer counts as a consumer. Rewinding the sender then removes the command.
 func TestCommandConsumedByAnAbandonedStepOfAnotherRunIsForgotten(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
@@ -345,14 +346,15 @@ func TestCommandConsumedByAnAbandonedStepOfAnotherRunIsForgotten(t *testing.T) {
 	n.mustBe("peer", "idle", "1")
 	n.rewind("peer", 0)
 	n.settle()
-	n.mustBe("peer", "idle", "null") // from outside: not given again
+	n.mustBe("peer", "idle", "null") // the command came from another run, so it is not redelivered
 	n.rewind("r", 0)
 	n.send("a", "r", "2", send)
 	n.settle()
 	n.mustBe("peer", "idle", "1")
 }
 
-// Each abandoned step is undone once: a command whose consumer stood then keeps its id, whatever is rewound later.
+// Each abandoned step is undone only once. If a command's consumer was live at that time, the command keeps its ID through
+// later rewinds.
 func TestLaterRewindsDoNotUndoAStepAgain(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
@@ -360,7 +362,7 @@ func TestLaterRewindsDoNotUndoAStepAgain(t *testing.T) {
 	n.send("a", "r", "1", "{}")
 	n.send("a", "r", "2", send)
 	n.settle()
-	n.rewind("r", 1) // while the peer's step stands
+	n.rewind("r", 1) // while the peer's step is live
 	n.rewind("peer", 0)
 	n.rewind("r", 0)
 	n.send("a", "r", "3", send)
@@ -388,7 +390,7 @@ func TestRewindRestoresAnInputOnce(t *testing.T) {
 	n.mustBe("r", "idle", "null")
 }
 
-// The run of a restored input may have gone to sleep without it.
+// The run of a restored input may have become idle in the meantime.
 func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -406,7 +408,7 @@ func TestRewindWakesTheRunOfARestoredInput(t *testing.T) {
 	}
 }
 
-// The other run may be in flight with, wait for, or be paused at an input that the rewind removes.
+// When a rewind removes another run's input, that run may be processing it, waiting to retry it, or paused at it.
 func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
 	t.Parallel()
 	o := Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 1}
@@ -455,11 +457,12 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 		if err := testkit.Receive(t, "the agent is told", ended); !errors.Is(err, errRewound) {
 			t.Errorf("the agent is told %v", err)
 		}
-		// By the poll alone, which is what makes it half a second; how fast this machine is, is no matter of the test.
+		// Only polling detects this rewind. Check the poll interval, which keeps detection within half a second, because the
+		// elapsed time depends on the machine.
 		if n.o.Poll > 250*time.Millisecond {
 			t.Errorf("other processes' writes are looked for every %s", n.o.Poll)
 		}
-		// The input was pending at that step and still is: it is given again.
+		// The input was pending at the target step and was never consumed, so it is delivered again.
 		testkit.Eventually(t, "both runs go on", func() bool { return n.show("r").Status == "idle" && n.show("other").Status == "idle" })
 		n.mustBe("r", "idle", "3")
 		if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "slow"}) {
@@ -475,7 +478,8 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 	})
 }
 
-// A timer may be cancelled and set anew under its id, also in one step; a rewind puts back the one of its time.
+// A timer can be cancelled and set again under the same ID, even in one step. A rewind restores the timer that was set at
+// the target step.
 func TestCancelledCommandFreesItsID(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -497,7 +501,7 @@ func TestCancelledCommandFreesItsID(t *testing.T) {
 	timers("1 cancelled, 2 cancelled, 3")
 	n.rewind("r", 2)
 	timers("1 cancelled, 2")
-	n.send("a", "r", "5", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 2}]}`) // the same again
+	n.send("a", "r", "5", `{"commands": [{"type": "t", "in": "3h", "id": "k", "data": 2}]}`) // a duplicate
 	timers("1 cancelled, 2")
 	n.rewind("r", 1)
 	timers("1")
@@ -505,7 +509,7 @@ func TestCancelledCommandFreesItsID(t *testing.T) {
 	timers("1, 9 dead")
 }
 
-// A timer by the wall clock that a rewind puts back goes by the clock as it was set meanwhile.
+// A wall-clock timer that a rewind restores follows any change of the clock since it was set.
 func TestRewoundTimerFollowsTheClock(t *testing.T) {
 	t.Parallel()
 	base := time.Now()

@@ -24,11 +24,11 @@ import (
 	"postrider/internal/testkit"
 )
 
-// adminBatchSize is the number of dead letters that package admin flightles in one transaction.
+// adminBatchSize is the number of dead letters that package admin handles in one transaction.
 // TestKilledRequeueAndDropLoseAndDoubleNone checks where the transactions end.
 const adminBatchSize = 200
 
-// failByID is scripted, but fails inputs by their ids: terminal or retryable, until it is told otherwise.
+// failByID behaves like scripted, but fails each input whose ID is in the map, with the mapped code.
 type failByID map[string]agent.Code
 
 func (m failByID) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
@@ -43,7 +43,7 @@ func newFailingNode(t *testing.T, m failByID, o Options) *node {
 	return newNode(t, map[string]agent.Agent{"a": m, "b": agent.Func(scripted)}, o)
 }
 
-// row is the newest inbox row of an input.
+// row returns the newest inbox row of an input.
 func (n *node) row(run, id string) int64 {
 	n.t.Helper()
 	row, err := strconv.ParseInt(n.value("SELECT max(id) FROM inbox WHERE run_name = ? AND input_id = ?", run, id), 10, 64)
@@ -69,7 +69,7 @@ func (n *node) drop(rows ...int64) {
 	}
 }
 
-// inputs lists the ids and states of a run's inputs, all of them.
+// inputs lists the IDs and states of all inputs of a run.
 func (n *node) inputs(run string) string {
 	n.t.Helper()
 	list, more, err := query.Inputs(context.Background(), n.store, query.InputFilter{Tenant: "d", Run: run, States: query.InputStates, Limit: 100})
@@ -121,7 +121,7 @@ func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 		t.Error("a consumed input's id is taken again")
 	}
 
-	// From outside: a rewind does not give them again, and their ids stay taken.
+	// These are outside inputs, so a rewind does not redeliver them and their IDs stay in use.
 	n.rewind("r", 1)
 	n.settle()
 	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 consumed" {
@@ -129,7 +129,7 @@ func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 	}
 }
 
-// A requeued command of a step that a rewind keeps is pending again when its own step is taken back, as any other.
+// A requeued command from a kept step is pending again, like any other, when a rewind abandons the step that consumed it.
 func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
 	t.Parallel()
 	m := failByID{}
@@ -172,7 +172,7 @@ func TestRequeueResetsAttempts(t *testing.T) {
 	}
 }
 
-// What expired would do so again: an operator who wants it gets it.
+// A requeued input loses an expiry that has passed. Otherwise it would expire again immediately.
 func TestRequeuedInputDoesNotExpireAgain(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -199,10 +199,10 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 	n.settle()
 	n.send("a", "over", "end", `{"next": "done"}`)
 	n.send("a", "gone", "end", `{"next": "fail"}`)
-	// Commands that their runs cannot take: the id has other content, and the run another agent.
+	// Commands that their runs must reject: one reuses an ID for other content, and one names the wrong agent.
 	n.send("a", "r", "x1", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {}}]}`)
 	n.settle()
-	n.rewind("r2", 0) // its consumed input keeps the id
+	n.rewind("r2", 0) // the consumed input keeps its ID
 	n.send("a", "r", "x2", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {"next": "wait"}}, {"agent": "b", "run": "r2", "type": "t", "id": "d", "data": {}}]}`)
 	n.settle()
 	m["stuck"] = agent.Retryable
@@ -221,15 +221,15 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 		is   error
 		want string
 	}{
-		{n.row("over", "dead"), ErrConflict, "run over is done and takes no input"},
-		{n.row("gone", "dead"), ErrConflict, "run gone is failed and takes no input"},
+		{n.row("over", "dead"), ErrConflict, "run over is done and accepts no input"},
+		{n.row("gone", "dead"), ErrConflict, "run gone is failed and accepts no input"},
 		{n.row("over", "end"), ErrConflict, "is consumed, not dead"},
 		{n.row("r", "later"), ErrConflict, "is pending, not dead"},
 		{n.row("p", "stuck"), ErrConflict, "run p is paused at it"},
 		{n.row("r2", validate.CommandIDPrefix+"n1/d/r/c"), ErrConflict, "belongs to another input of run r2"},
-		{n.row("r2", validate.CommandIDPrefix+"n1/d/r/d"), ErrConflict, "is for agent b, and run r2 belongs to agent a"},
-		{n.row("r", ""), ErrConflict, "is malformed, and no agent can be given it: is no CloudEvent"},
-		{n.row("r", "pr:x"), ErrConflict, "is malformed, and no agent can be given it: id: "},
+		{n.row("r2", validate.CommandIDPrefix+"n1/d/r/d"), ErrConflict, "is for agent b, but run r2 belongs to agent a"},
+		{n.row("r", ""), ErrConflict, "is malformed and cannot be delivered to an agent: is no CloudEvent"},
+		{n.row("r", "pr:x"), ErrConflict, "is malformed and cannot be delivered to an agent: id: "},
 		{1 << 40, ErrNotFound, "there is no input 1099511627776"},
 	} {
 		if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dead"), c.row}}, ""); !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
@@ -249,7 +249,7 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 	}
 	mustEqual(t, "after refusals", dump(t, n.store, false), before)
 
-	// Of many, those that can be.
+	// A bulk requeue skips the dead letters that cannot be requeued.
 	clear(m)
 	list, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", All: true}, "")
 	refused := 0
@@ -267,7 +267,7 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 	}
 }
 
-// A dead letter that waits for nobody's agent goes on when somebody has it.
+// A dead letter for an unknown agent can be requeued once that agent is hosted.
 func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 	t.Parallel()
 	n := newFailingNode(t, failByID{}, noBackoff)
@@ -276,7 +276,7 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 		t.Fatalf("%v, %v", out, err)
 	}
 	row := n.row("r", "1")
-	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Rows: []int64{row}}, ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "nowhere to go") {
+	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Rows: []int64{row}}, ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "was never hosted here and has no route") {
 		t.Errorf("without the agent: %v", err)
 	}
 	n.restart(t, map[string]agent.Agent{"c": agent.Func(scripted)}, noBackoff)
@@ -288,11 +288,11 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 	}
 }
 
-// Routes in a circle end an input as a dead letter. Once one of them is mended, it is handed over, and the node that passed
-// it on before takes it.
+// A routing loop makes an input a dead letter. After a route is fixed, the requeued input is handed over, and the node that
+// forwarded it earlier accepts it.
 func TestRequeueAfterARoutingLoopIsFixed(t *testing.T) {
 	t.Parallel()
-	other := newNode(t, singleAgent(scripted), routed("b=n2")) // each is n1, and calls the other one n2
+	other := newNode(t, singleAgent(scripted), routed("b=n2")) // each node is named n1 and knows the other as n2
 	other.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops-1))
 	other.settle()
 	other.want("of the other node", other.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
@@ -300,7 +300,7 @@ func TestRequeueAfterARoutingLoopIsFixed(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops))
 	n.settle()
-	n.want("inbox", n.inbox(), []string{"x dead nowhere: was handed over 8 times; the routes of the nodes go round in a circle"})
+	n.want("inbox", n.inbox(), []string{"x dead nowhere: was handed over 8 times; the nodes' routes form a loop"})
 	n.requeue(n.row("r", "x"))
 	n.settle()
 	n.want("inbox", n.inbox(), []string{"x handed-over nowhere: to node n2"})
@@ -314,7 +314,7 @@ func TestRequeueAfterARoutingLoopIsFixed(t *testing.T) {
 	other.mustBe("r", "idle", "1")
 }
 
-// One without a run overtakes no others that are not at their run yet.
+// A requeued input without a run does not overtake earlier unassigned inputs.
 func TestRequeueDoesNotOvertakeUnassignedInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -331,7 +331,7 @@ func TestRequeueDoesNotOvertakeUnassignedInputs(t *testing.T) {
 	}
 }
 
-// Without its memory, an id may come again, and stand for another input even if that says the same.
+// After the deduplication window, an ID can be reused. It then belongs to the new input, even if the content is the same.
 func TestRequeueCountsAnIDOnce(t *testing.T) {
 	t.Parallel()
 	m := failByID{"x": agent.Terminal}
@@ -339,7 +339,7 @@ func TestRequeueCountsAnIDOnce(t *testing.T) {
 	n.send("a", "r", "x", "{}")
 	n.settle()
 	clear(m)
-	n.exec("DELETE FROM seen") // the window passed
+	n.exec("DELETE FROM seen") // simulate the end of the deduplication window
 	n.send("a", "r", "x", "{}")
 	n.settle()
 	_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{1}}, "")
@@ -352,7 +352,7 @@ func TestRequeueCountsAnIDOnce(t *testing.T) {
 	}
 }
 
-// queuedContext is a context that says when the writer has what was submitted with it.
+// queuedContext is a context that signals when the write unit submitted with it is in the writer's queue.
 type queuedContext struct {
 	context.Context
 	asked atomic.Int64
@@ -360,13 +360,13 @@ type queuedContext struct {
 }
 
 func (q *queuedContext) Done() <-chan struct{} {
-	if q.asked.Add(1) == 2 { // before it is in the queue, and when it is
+	if q.asked.Add(1) == 2 { // the first call precedes queuing, and the second follows it
 		close(q.yes)
 	}
 	return q.Context.Done()
 }
 
-// A unit runs again when a neighbour in its group fails. What it answers is of its last time.
+// A write unit runs again when another unit in its group fails. Its result must reflect only the last execution.
 func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 	t.Parallel()
 	m := failByID{"1": agent.Terminal, "2": agent.Terminal}
@@ -414,7 +414,8 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 	n.wantAudit(t, fmt.Sprintf("requeue d/r input %d 1 ", n.row("r", "1")), fmt.Sprintf("requeue d/r input %d 2 ", n.row("r", "2")))
 }
 
-// Dead letters of all tenants are handled in batches too, each of them once: by tenant, then in order of arrival.
+// A selection across all tenants is also handled in batches. Each dead letter is handled once, ordered by tenant and then by
+// arrival.
 func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -436,7 +437,7 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 	}
 }
 
-// An input that comes before the one its run waits to try again does not take over that one's attempts.
+// An input that is requeued ahead of an input awaiting a retry does not inherit that input's attempts.
 func TestRequeueAheadOfARetryingInput(t *testing.T) {
 	t.Parallel()
 	m := failByID{"1": agent.Terminal, "2": agent.Retryable}
@@ -521,7 +522,7 @@ func TestDroppedInputIsGivenUp(t *testing.T) {
 	}
 }
 
-// The step in flight with a dropped input changes nothing, and its run goes on with the next input.
+// A step in flight for a dropped input commits nothing, and its run continues with the next input.
 func TestDropFencesTheStepInFlight(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -551,7 +552,7 @@ func TestDropFencesTheStepInFlight(t *testing.T) {
 	n.mustBe("r", "idle", "1")
 }
 
-// The agent that works on a dropped input is told to stop: its run does not wait for it.
+// Dropping an input cancels the agent that is processing it, so the run does not wait for that step.
 func TestDropTellsTheAgentToStop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -613,7 +614,7 @@ func TestResumeContinuesAPausedRun(t *testing.T) {
 	if in, err := query.FindInput(t.Context(), n.store, "d", "p", "1"); err != nil || in.Attempts != 0 || in.State != query.InputPending {
 		t.Errorf("%+v, %v", in, err)
 	}
-	n.settle() // all attempts again
+	n.settle() // uses up all attempts again
 	if d := n.show("p"); d.Status != "paused" || d.Attempts != 5 {
 		t.Errorf("%+v", d.RunInfo)
 	}
@@ -632,7 +633,7 @@ func TestResumeContinuesAPausedRun(t *testing.T) {
 	n.mustBe("p", "idle", "null")
 }
 
-// Steps without input are counted anew.
+// Resume resets the count of steps without input.
 func TestResumeAfterTooManyContinues(t *testing.T) {
 	t.Parallel()
 	o := noBackoff
@@ -695,7 +696,8 @@ func TestReopenedRunTakesInputs(t *testing.T) {
 		t.Errorf("event: %s", got)
 	}
 
-	// A rewind past the end goes on; one to the step that ended it is at its end again, and can be reopened again.
+	// After a rewind to a later step, the run continues. After a rewind to the step that ended it, the run has ended again
+	// and can be reopened again.
 	n.rewind("r", 4)
 	n.settle()
 	n.mustBe("r", "idle", "4")
@@ -744,7 +746,7 @@ func TestResumeAndReopenRefuse(t *testing.T) {
 	mustEqual(t, "after refusals", dump(t, n.store, false), before)
 }
 
-// The reserved run is no run for operators.
+// Operator actions do not treat the reserved run ~node as a run.
 func TestNodeRunIsNoRun(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -786,8 +788,8 @@ func TestNodeRunIsNoRun(t *testing.T) {
 	}
 }
 
-// Operators act from another process while the node works. Whatever they hit, each input is consumed once or dropped, and
-// each run's steps follow from one another.
+// An operator acts from another process while the node runs. With any timing, each input is consumed once or dropped, and
+// each run's steps stay consistent.
 func TestOperatorsBesideARunningNode(t *testing.T) {
 	t.Parallel()
 	var tries atomic.Int64
@@ -824,11 +826,11 @@ func TestOperatorsBesideARunningNode(t *testing.T) {
 			case in.State == query.InputPaused:
 				_, err = admin.Resume(t.Context(), other, "d", in.Run, "")
 			}
-			if err != nil && !errors.Is(err, ErrConflict) { // the node was faster
+			if err != nil && !errors.Is(err, ErrConflict) { // a conflict means that the node was faster
 				t.Fatalf("input %d: %v", in.Row, err)
 			}
 		}
-		// A run whose input was dropped is ready until the node has seen that there is nothing for it.
+		// A run whose input was dropped stays ready until the node finds that it has no work.
 		return len(list) == 0 && n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0"
 	})
 	stop()

@@ -19,15 +19,15 @@ import (
 	"postrider/internal/testkit"
 )
 
-// commitStates takes steps of run r, many in one transaction. The state after each is what next makes of the one before; nil is
-// the same.
+// commitStates commits steps of run r, many per transaction. next computes each state from the previous one; nil leaves it
+// unchanged.
 func (n *node) commitStates(steps int, next func(step int64, old []byte) []byte) {
 	n.t.Helper()
 	n.send("a", "r", "", "1")
 	c := n.claimNext(n.t)
 	for steps > 0 {
 		n.write(func(ctx context.Context, tx *sqlite.Tx) (err error) {
-			for first := c.step; steps > 0 && c.step>>history.BlockBits == first>>history.BlockBits; steps-- { // the next block builds on what is committed
+			for first := c.step; steps > 0 && c.step>>history.BlockBits == first>>history.BlockBits; steps-- { // the next block needs committed bases
 				plan := &stepPlan{state: next(c.step, c.state), next: agent.Continue}
 				if steps == 1 {
 					plan.next = agent.Wait
@@ -61,8 +61,8 @@ func noise(r *rand.Rand, size int) []byte {
 	return b
 }
 
-// A state that grows by 1 KiB a step, which nothing can shorten, takes at most three times of what was added, the rest of
-// its steps' rows included.
+// A state that grows by 1 KiB of incompressible data per step needs at most three times the added bytes on disk, including
+// the steps' other rows.
 func TestStatesAreStoredAsDeltas(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -90,18 +90,18 @@ func (n *node) head() (checkpoint int64) {
 	return checkpoint
 }
 
-// Any step's state is what the agent gave, after any history of steps, rewinds and restarts, and what it takes to read it is
-// bounded. So it is for those that are kept when others are removed.
+// After any sequence of steps, rewinds and restarts, every step's state reads back as the agent returned it, at a bounded
+// cost. This also holds for the steps that remain after pruning.
 func TestStatesKeepTheirBytes(t *testing.T) {
 	t.Parallel()
 	agents := singleAgent(scripted)
 	n := newNode(t, agents, noBackoff)
 	rapid.Check(t, func(t1 *rapid.T) {
 		n.t = t1
-		n.exec("UPDATE run SET name = 'r' || id WHERE name = 'r'") // each case has a run of its own
+		n.exec("UPDATE run SET name = 'r' || id WHERE name = 'r'") // each case has its own run
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t1, "seed"), 0))
 		states := map[int64][]byte{} // by checkpoint
-		var lineage []int64          // the checkpoints of its steps, from 1
+		var lineage []int64          // checkpoints of the lineage's steps, from step 1
 		check := func(checkpoint int64, want []byte) {
 			got, bases := n.stateOf(checkpoint)
 			if !bytes.Equal(got, want) {
@@ -144,7 +144,7 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 		for checkpoint, want := range states {
 			check(checkpoint, want)
 		}
-		// Who keeps a step with its bases can read all that follow.
+		// Keeping a step and its bases keeps all later steps readable.
 		kept := lineage[r.IntN(len(lineage)):]
 		ids, err := json.Marshal(kept)
 		if err != nil {
@@ -157,8 +157,8 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 	})
 }
 
-// A long state is read after the claim. When a rewind came between, and its checkpoint may be gone, the claim is fenced;
-// else it is an error to say.
+// A large state is read after the claim. If it is missing after a rewind, the claim is fenced. Otherwise the error is
+// reported.
 func TestStateThatIsGone(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -180,7 +180,7 @@ func TestStateThatIsGone(t *testing.T) {
 	}
 }
 
-// A step is not lost for what an earlier one left behind: its state is stored on its own.
+// An unreadable base does not fail a step: the full state is stored instead.
 func TestStateWhoseBaseCannotBeRead(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -196,10 +196,10 @@ func TestStateWhoseBaseCannotBeRead(t *testing.T) {
 	}
 }
 
-// BenchmarkState measures runs by their length, with 1 KiB of noise added to the state in each step. In the one kind the
-// state grows, and ratio is what was added over what the file grew by, all rows of the steps included. In the other it is
-// the last 64 KiB; ns/op is the time to read it after any step, and ratio that of the run's first 64 steps over it: a long
-// run's steps are read about as fast as a short one's.
+// BenchmarkState measures runs of several lengths that add 1 KiB of random data to the state in each step. If the state
+// grows, ratio is the bytes added divided by the growth of the file, including all rows of the steps. If the state is a
+// window of the last 64 KiB, ns/op is the time to read it after any step, and ratio is that time for the first 64 steps
+// divided by ns/op. A long run's states should be about as fast to read as a short run's.
 func BenchmarkState(b *testing.B) {
 	const more, window = 1 << 10, 64 << 10
 	for _, steps := range []int{100, 1_000, 10_000} {

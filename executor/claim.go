@@ -145,7 +145,7 @@ func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, e
 		SELECT COALESCE(i.correlation, i.input_id), i.input_id, COALESCE(i.trace, '') FROM walk w JOIN inbox i ON i.id = w.input`,
 		[]any{checkpoint}, &c.correlation, &c.causation, &c.trace)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return cause{}, fmt.Errorf("find what a step goes back to: %w", err)
+		return cause{}, fmt.Errorf("find the cause of a step: %w", err)
 	}
 	return c, nil
 }
@@ -176,7 +176,7 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 		}
 		_, _, err = tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = 'expired before its step' WHERE id = ?", tx.NowUS, in.row)
 		if err != nil {
-			return nil, 0, fmt.Errorf("set expired input aside: %w", err)
+			return nil, 0, fmt.Errorf("dead-letter expired input: %w", err)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (e *Executor) watchClocks(ctx context.Context) error {
 		}
 		moved, err := inbox.RescheduleTimers(ctx, e.store, since)
 		if err != nil {
-			return fmt.Errorf("set timers by the wall clock: %w", err)
+			return fmt.Errorf("reschedule wall-clock timers: %w", err)
 		}
 		if e.clock.known {
 			e.log.Warn("the wall clock was set", "by", time.Duration(d)*time.Microsecond, "timers", moved)
@@ -46,7 +46,7 @@ func (e *Executor) watchClocks(ctx context.Context) error {
 	}
 	if now-e.clock.heartbeatUS >= heartbeatInterval.Microseconds() {
 		if err := e.store.Write(ctx, func(context.Context, *sqlite.Tx) error { return nil }); err != nil {
-			return fmt.Errorf("note that time passes: %w", err)
+			return fmt.Errorf("commit heartbeat: %w", err)
 		}
 		e.clock.heartbeatUS = now
 	}

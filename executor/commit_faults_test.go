@@ -16,7 +16,7 @@ import (
 
 const killInputs = 200
 
-// deliverAndStep gives a node its k-th input, on two ways in turn, and takes the step.
+// deliverAndStep delivers the k-th input, alternating between Submit and Receive, and takes the step.
 func (n *node) deliverAndStep(k int) {
 	id := fmt.Sprint("in", k)
 	if k%2 == 0 {
@@ -27,8 +27,8 @@ func (n *node) deliverAndStep(k int) {
 	n.settle()
 }
 
-// inputsChild is the child process of the test below: it gives the node all inputs again, as a sender does that does not
-// know what became of them, and dies before the k-th statement after those that are steps already.
+// inputsChild is the child process of the test below. It resends all inputs, like a sender that got no acknowledgement. It
+// kills itself before the k-th statement, counted after the inputs that were already consumed.
 func inputsChild(path string) {
 	at, err := strconv.Atoi(os.Getenv("POSTRIDER_TEST_KILL_AT"))
 	if err != nil {
@@ -67,11 +67,12 @@ func inputsChild(path string) {
 	os.Exit(0)
 }
 
-// Two hundred inputs that each add one and emit one, given again and again to a node that is killed before each statement
-// of taking an input in and of a step: the counter is 200, there are 200 records, and nothing waits.
+// Each of 200 inputs adds one to a counter and emits one event. The inputs are resent repeatedly to a node that is killed
+// before each statement of storing an input and of a step. In the end the counter is 200, there are 200 records, and no
+// input is pending.
 func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	t.Parallel()
-	// What it is killed at, in the end: all that a node does from its start to its third step.
+	// The kills must cover every statement that a node executes from start-up to its third step.
 	want := map[string]bool{}
 	whole := newNode(t, singleAgent(adder), noBackoff)
 	whole.before = func(query string) error { want[query] = true; return nil }
@@ -107,8 +108,8 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	}
 }
 
-// transactionChild is the child process of the tests below: it commits a step, or rewinds, or removes what is old, and dies before the k-th
-// statement.
+// transactionChild is the child process of the tests below. It commits a step, rewinds or applies retention, and kills
+// itself before the k-th statement.
 func transactionChild(path, role string) {
 	at, err := strconv.Atoi(os.Getenv("POSTRIDER_TEST_KILL_AT"))
 	if err != nil {
@@ -143,11 +144,11 @@ func transactionChild(path, role string) {
 	if err := store.Close(); err != nil {
 		panic(err)
 	}
-	os.Exit(0) // there are fewer statements
+	os.Exit(0) // there were fewer than k statements
 }
 
-// killAtEach has a child process do what on a copy of the node's database, once for each statement that it is killed before,
-// and hands over what is left of it.
+// killAtEach runs a child process in role what once per statement, killing it before that statement. Each child gets a copy
+// of the node's database, which is then passed to look.
 func killAtEach(t *testing.T, template *node, what string, look func(n *node, when string)) {
 	t.Helper()
 	image := template.snapshot(t)
@@ -164,8 +165,8 @@ func killAtEach(t *testing.T, template *node, what string, look func(n *node, wh
 	}
 }
 
-// A process killed before any statement of a step's transaction has not taken the step; the next one takes it, and the
-// run ends as if nothing had been.
+// A process that is killed before any statement of a step's transaction has not taken the step. The next process takes it,
+// with the same result as without the kill.
 func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	t.Parallel()
 	want := newNode(t, singleAgent(scripted), noBackoff)
@@ -195,7 +196,7 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	})
 }
 
-// The same of a rewind, by a process that is none of the node's.
+// A rewind is also atomic, when a process other than the node runs it and is killed.
 func TestKillBetweenAnyTwoStatementsOfARewindLeavesNothing(t *testing.T) {
 	t.Parallel()
 	template := rewindFixture(t)

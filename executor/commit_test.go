@@ -13,15 +13,15 @@ import (
 	"postrider/outbox"
 )
 
-// busyStep is a step with everything in it: state, events, a message, a remote and three local commands (to a new run, to
-// itself, and one that the receiver cannot take), a cancelled timer, and its end.
+// busyStep is a step with every kind of effect: state, events, a message, a remote command, a cancelled timer and three
+// local commands (to a new run, to its own run, and to a run that rejects it).
 const busyStep = `{"state": {"x": 1}, "events": [{"type": "e1"}, {"type": "e2", "data": [1]}],
 	"messages": [{"topic": "lamp/set", "text": "ON"}],
 	"commands": [{"agent": "a@n2", "run": "far", "type": "t", "id": "far"}, {"run": "new", "type": "t", "data": {}, "id": "c1"},
 		{"type": "t", "data": {}}, {"run": "over", "type": "t", "data": {}}],
 	"cancel": ["timer"]}`
 
-// prepare brings a node to where busyStep is the next step of run r.
+// prepare sets up a node so that busyStep is the next step of run r.
 func prepare(n *node) {
 	n.send("a", "over", "end", `{"next": "done"}`)
 	n.send("a", "r", "first", `{"commands": [{"type": "t", "in": "1h", "id": "timer", "data": {}}], "events": [{"type": "e0"}]}`)
@@ -51,7 +51,7 @@ func (n *node) claimNext(t tester) *claim {
 	return c
 }
 
-// plan is what the agent of a claim answers.
+// plan invokes the agent for a claim and returns the plan of its effects.
 func (n *node) plan(c *claim) *stepPlan {
 	n.t.Helper()
 	step := agent.Step{Number: c.step, Attempt: c.attempt, State: c.state}
@@ -72,14 +72,14 @@ func (n *node) plan(c *claim) *stepPlan {
 	return plan
 }
 
-// claimAndPlan claims the next step of run r and plans what its agent answers.
+// claimAndPlan claims the next step of run r and plans its effects.
 func (n *node) claimAndPlan(t tester) (*claim, *stepPlan) {
 	t.Helper()
 	c := n.claimNext(t)
 	return c, n.plan(c)
 }
 
-// pauseAtNextStep has run r paused at its next step.
+// pauseAtNextStep pauses run r at its next step.
 func (n *node) pauseAtNextStep() *claim {
 	n.t.Helper()
 	c, _ := n.claimAndPlan(n.t)
@@ -89,8 +89,8 @@ func (n *node) pauseAtNextStep() *claim {
 	return c
 }
 
-// A fault before any statement of a transaction leaves nothing of it behind, and the same transaction then goes through
-// as if the fault had not been.
+// A fault before any statement rolls back the whole transaction. Repeating the transaction then gives the same result as
+// without the fault.
 func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("fault")

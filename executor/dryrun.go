@@ -27,7 +27,7 @@ type Dry struct {
 func DryStep(ctx context.Context, a agent.Agent, name string, topics record.Topics, limit time.Duration) (_ *Dry, err error) {
 	defer recoverAsError(&err)
 	now := time.Now().UTC()
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no reply within %s", limit))
 	defer cancel()
 	c := &claim{tenant: "default", name: "doctor-" + ulid.Make().String(), agent: name, branch: ulid.Make().String(), step: 1, attempt: 1}
 	effects, err := a.Step(ctx, agent.Step{Tenant: c.tenant, Run: c.name, Branch: c.branch, Agent: name, Number: 1, Attempt: 1, Now: now, Deadline: now.Add(limit),

@@ -20,14 +20,14 @@ func TestDryStepValidatesEffects(t *testing.T) {
 			err    error
 			hangs  bool
 			said   string
-			fails  string // "": it does not
+			fails  string // expected error; "": none
 		}{
 			"effects":                      {answer: agent.Effects{State: []byte("1"), Events: []agent.Event{{Type: "e"}}, Commands: []agent.Command{{Agent: "other", Run: "r", Type: "t"}}}},
 			"refusal":                      {err: &agent.Error{Code: agent.Terminal, Message: "what is that?"}, said: "what is that?"},
 			"busy":                         {err: &agent.Error{Code: agent.Busy}, said: "busy"},
 			"failure":                      {err: errors.New("broken"), fails: "broken"},
 			"a topic that no broker takes": {answer: agent.Effects{Messages: []agent.Message{{Topic: "a/#"}}}, fails: "messages[0].topic"},
-			"silence":                      {hangs: true, fails: "no answer within 20ms"},
+			"silence":                      {hangs: true, fails: "no reply within 20ms"},
 		} {
 			limit := time.Minute
 			if c.hangs {

@@ -58,10 +58,10 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		}
 	}
 	if n := len(e.Events) + len(e.Commands) + len(e.Messages); n > maxRecords {
-		return nil, fmt.Errorf("effects: %d records; at most %d a step are allowed", n, maxRecords)
+		return nil, fmt.Errorf("effects: %d records; at most %d per step are allowed", n, maxRecords)
 	}
 	if n := len(e.Cancel); n > maxRecords {
-		return nil, fmt.Errorf("cancel: has %d ids; at most %d a step are allowed", n, maxRecords)
+		return nil, fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", n, maxRecords)
 	}
 	stamp := record.Record{Occurred: occurred, Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace}
 	for i, ev := range e.Events {
@@ -108,7 +108,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		total += len(p.local[i].Data)
 	}
 	if total > maxBytes {
-		return nil, fmt.Errorf("effects: records hold %d bytes; at most %d a step are allowed", total, maxBytes)
+		return nil, fmt.Errorf("effects: records hold %d bytes; at most %d per step are allowed", total, maxBytes)
 	}
 	return p, nil
 }
@@ -118,7 +118,7 @@ func (pl planner) event(r *record.Record) error {
 		return fmt.Errorf("type: %w", err)
 	}
 	if record.IsReserved(r.Type) {
-		return fmt.Errorf("type: %q starts with %s, which is kept for the runtime", r.Type, record.ReservedPrefix)
+		return fmt.Errorf("type: %q starts with %s, which is reserved for the runtime", r.Type, record.ReservedPrefix)
 	}
 	if len(r.Subject) > 1024 {
 		return fmt.Errorf("subject: has %d bytes; at most 1024 are allowed", len(r.Subject))
@@ -153,7 +153,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	case run == "" && name == c.agent && isLocal:
 		run = c.name
 	case run == "":
-		return fmt.Errorf("run: is missing; only a command to the same agent may leave it out")
+		return fmt.Errorf("run: is required unless the command is for the same agent on this node")
 	}
 	if err := record.CheckName(run); err != nil {
 		return fmt.Errorf("run: %w", err)
@@ -190,7 +190,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	switch {
 	case otherNode || pl.hosted(name):
 	case !routed || route.Node == pl.node:
-		return fmt.Errorf("agent: %s is not hosted here, and has no route and no node", name)
+		return fmt.Errorf("agent: %s is not hosted here and has no route or @node", name)
 	}
 	a := inbox.Arrival{Tenant: c.tenant, Run: run, Agent: name, Node: node, ID: id, ExplicitID: cmd.ID != "", Type: cmd.Type,
 		Source: "/" + pl.node + "/" + c.tenant + "/" + c.name + "/" + c.branch, Data: orNull(cmd.Data), In: cmd.In, AtUS: atUS,
@@ -213,9 +213,9 @@ func checkDue(now int64, in time.Duration, at time.Time) error {
 	case in < 0:
 		return fmt.Errorf("in: %s is negative", in)
 	case in > 0 && !at.IsZero():
-		return fmt.Errorf("at: excludes in")
+		return fmt.Errorf("at: cannot be combined with in")
 	case in > 0 && now > validate.MaxUS-in.Microseconds():
-		return fmt.Errorf("in: %s leads beyond the year %d", in, validate.MaxYear)
+		return fmt.Errorf("in: %s from now is after the year %d", in, validate.MaxYear)
 	case !at.IsZero() && (at.UTC().Year() > validate.MaxYear || at.UTC().Year() < 1970):
 		return fmt.Errorf("at: %d is not a year from 1970 to %d", at.UTC().Year(), validate.MaxYear)
 	}
@@ -228,7 +228,7 @@ func checkExpiry(now int64, in time.Duration) error {
 	case in < 0:
 		return fmt.Errorf("expires_in: %s is negative", in)
 	case now > validate.MaxUS-in.Microseconds():
-		return fmt.Errorf("expires_in: %s leads beyond the year %d", in, validate.MaxYear)
+		return fmt.Errorf("expires_in: %s from now is after the year %d", in, validate.MaxYear)
 	}
 	return nil
 }

@@ -116,7 +116,7 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	return e
 }
 
-var errStopped = errors.New("the node stops")
+var errStopped = errors.New("the node is stopping")
 
 // Run executes steps until ctx ends. It then gives steps in flight the grace period to finish, releases the rest, and
 // returns nil. An agent's failure never ends it; any error comes from the store.
@@ -174,7 +174,7 @@ func (e *Executor) Run(ctx context.Context) error {
 			now := time.Now()
 			e.lastScan.Store(&now)
 		} else if ctx.Err() == nil && e.throttle.Allow("scan") {
-			e.log.Error("database cannot be read; runs wait", "err", err)
+			e.log.Error("cannot schedule runs; will retry", "err", err)
 		}
 		timer.Reset(delay)
 	}
@@ -202,10 +202,10 @@ const stuckAfter = 10 * time.Second
 func (e *Executor) Health() error {
 	at := e.lastScan.Load()
 	if at == nil {
-		return errors.New("no run was looked for yet")
+		return errors.New("the scheduler has not scanned for runs yet")
 	}
 	if age := time.Since(*at); age > stuckAfter {
-		return fmt.Errorf("no run was looked for since %s", age.Round(time.Second))
+		return fmt.Errorf("the scheduler has not scanned for runs in %s", age.Round(time.Second))
 	}
 	return nil
 }

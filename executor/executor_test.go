@@ -41,7 +41,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 		}
 		mu.Unlock()
 		if s.Number == 1 {
-			select { // all workers are here at once
+			select { // wait until all workers are here
 			case <-together:
 			case <-time.After(testkit.Timeout):
 				t.Error("64 runs are never in flight together")
@@ -80,7 +80,7 @@ func moreRunsThanWorkersStarveNobody(t *testing.T) {
 	var mu sync.Mutex
 	var lead atomic.Int64
 	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
-		<-time.After(time.Millisecond) // of the bubble: no worker gets ahead because the machine holds up another
+		<-time.After(time.Millisecond) // simulated time, so that OS scheduling lets no worker get ahead
 		mu.Lock()
 		defer mu.Unlock()
 		steps[s.Run]++
@@ -89,7 +89,7 @@ func moreRunsThanWorkersStarveNobody(t *testing.T) {
 			least = min(least, steps[fmt.Sprint("r", r)])
 		}
 		lead.Store(max(lead.Load(), int64(steps[s.Run]-least)))
-		e := agent.Effects{Next: agent.Continue} // has always more to do
+		e := agent.Effects{Next: agent.Continue} // the run always has more work
 		if steps[s.Run] == 30 {
 			e.Next = agent.Done
 		}
@@ -118,7 +118,7 @@ func TestInputOfAnotherProcessIsFoundByThePoll(t *testing.T) {
 	})
 }
 
-// In a bubble the grace ends only when nobody has anything left to do, however slow the machine is.
+// In a synctest bubble, the grace period ends only when all goroutines are blocked, however slow the machine is.
 func TestShutdownFinishesOrReleasesStepsInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, shutdownEndsSteps)
@@ -160,7 +160,7 @@ func shutdownEndsSteps(t *testing.T) {
 	if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "stopped")); got != 1 {
 		t.Errorf("%g steps are counted as stopped", got)
 	}
-	// The next life goes on.
+	// The next process continues the work.
 	n.restart(t, singleAgent(scripted), noBackoff)
 	n.settle()
 	n.mustBe("slow", "idle", "1")
@@ -172,13 +172,13 @@ func TestNextProcessRetriesStepsInFlight(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	prepare(n)
 	c, plan := n.claimAndPlan(t)
-	n.restart(t, singleAgent(scripted), noBackoff) // without a word
+	n.restart(t, singleAgent(scripted), noBackoff) // without releasing the claim
 	n.settle()
 	n.mustBe("r", "idle", "")
 	if got := strings.Join(n.stepInputs("r")[:3], " "); got != "first busy last" {
 		t.Errorf("steps had inputs %s", got)
 	}
-	// What the dead process would still write changes nothing.
+	// A late commit from the previous process changes nothing.
 	before := dump(t, n.store, false)
 	err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		_, err := commitStep(ctx, tx, c, plan, false, 10)
@@ -210,7 +210,7 @@ func TestUnhostedRunWaitsForItsAgent(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "unhosted", "null")
 	n.mustBe("other", "idle", "1")
-	n.send("b", "r", "y", "{}") // known, so taken
+	n.send("b", "r", "y", "{}") // accepted, because the agent was hosted before
 	n.settle()
 	n.mustBe("r", "unhosted", "null")
 	n.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
@@ -218,7 +218,7 @@ func TestUnhostedRunWaitsForItsAgent(t *testing.T) {
 	n.mustBe("r", "idle", "2")
 }
 
-// An input may end outside any step while a step has it in flight: the step changes nothing, and the run goes on.
+// An input can end while its step is in flight. The step then commits nothing, and the run continues.
 func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
 	t.Parallel()
 	var n *node
@@ -237,11 +237,11 @@ func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
 	}
 }
 
-// A store that refuses a step for a while delays it and no more.
+// A temporary commit failure only delays the step.
 func TestStepIsRetriedAfterAFailedCommit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int64 // not statements are counted: one that fails in a group runs again
+		var asked atomic.Int64 // counts invocations, not statements, because a unit that fails in a group runs again
 		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			asked.Add(1)
 			return scripted(ctx, s)
@@ -289,10 +289,10 @@ func TestMetricsAreWellFormedAndTrue(t *testing.T) {
 			t.Errorf("%s: %s", p.Metric, p.Text)
 		}
 		want := `
-# HELP postrider_inbox_dead Dead letters of the inbox.
+# HELP postrider_inbox_dead Dead letters in the inbox.
 # TYPE postrider_inbox_dead gauge
 postrider_inbox_dead 1
-# HELP postrider_inbox_pending Inputs that wait, timers among them.
+# HELP postrider_inbox_pending Pending inputs, including timers.
 # TYPE postrider_inbox_pending gauge
 postrider_inbox_pending 2
 # HELP postrider_runs Runs by status.
@@ -305,7 +305,7 @@ postrider_runs{status="ready"} 0
 postrider_runs{status="running"} 0
 postrider_runs{status="unhosted"} 0
 postrider_runs{status="waiting"} 1
-# HELP postrider_steps_total Attempts at steps, by agent and outcome.
+# HELP postrider_steps_total Step attempts, by agent and outcome.
 # TYPE postrider_steps_total counter
 postrider_steps_total{agent="a",outcome="dead"} 0
 postrider_steps_total{agent="a",outcome="error"} 0
@@ -322,7 +322,7 @@ postrider_steps_total{agent="a",outcome="waiting"} 1
 	})
 }
 
-// An idle executor goes on looking; one that cannot read its database does not count as going on.
+// An idle executor keeps scanning and is healthy. An executor that cannot read its database is not.
 func TestHealthRequiresARecentScan(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -331,18 +331,18 @@ func TestHealthRequiresARecentScan(t *testing.T) {
 			t.Error("it did not start yet")
 		}
 		stop := n.start(t)
-		<-time.After(5 * time.Minute) // of the bubble
+		<-time.After(5 * time.Minute) // simulated time
 		if err := n.Health(); err != nil {
 			t.Errorf("idle: %v", err)
 		}
 		if err := n.store.Reader().Close(); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(stuckAfter - time.Second) // of the bubble
+		<-time.After(stuckAfter - time.Second) // simulated time
 		if err := n.Health(); err != nil {
 			t.Errorf("a moment without its database: %v", err)
 		}
-		<-time.After(2 * time.Second) // of the bubble
+		<-time.After(2 * time.Second) // simulated time
 		if err := n.Health(); err == nil {
 			t.Error("it cannot read its database")
 		}

@@ -96,7 +96,7 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 		return pauseRun(ctx, tx, c, c.head, c.step-1, f.public, f.reason)
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ? WHERE id = ?", tx.NowUS, f.reason, c.input.row); err != nil {
-		return fmt.Errorf("set input aside: %w", err)
+		return fmt.Errorf("dead-letter input: %w", err)
 	}
 	_, _, err = tx.Exec(ctx, "UPDATE run SET status = 'ready', wake_us = ?, claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL WHERE id = ?",
 		tx.SteadyUS, c.run)

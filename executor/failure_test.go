@@ -18,7 +18,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// failing is an agent whose first attempts fail in some way.
+// failing returns an agent that calls how to fail the first attempts of each step, up to times.
 func failing(times int64, how func(s agent.Step) error) agent.Func {
 	return func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Attempt <= times {
@@ -36,7 +36,7 @@ func TestFailedAttemptIsRetried(t *testing.T) {
 	for name, how := range map[string]func(s agent.Step) error{
 		"error":     func(agent.Step) error { return errors.New("broken") },
 		"panic":     func(agent.Step) error { panic("broken") },
-		"nil map":   func(agent.Step) error { map[string]int(nil)["broken"] = 1; return nil }, //nolint:staticcheck // it is to panic
+		"nil map":   func(agent.Step) error { map[string]int(nil)["broken"] = 1; return nil }, //nolint:staticcheck // the panic is intended
 		"retryable": func(agent.Step) error { return &agent.Error{Code: agent.Retryable, Message: "broken"} },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
 	if notifications.Load() == 0 {
 		t.Error("nobody was told of the record")
 	}
-	n.send("a", "r", "z", "{}") // nothing overtakes
+	n.send("a", "r", "z", "{}") // a new input does not overtake the paused one
 	n.settle()
 	n.mustBe("r", "paused", "null")
 }
@@ -167,7 +167,7 @@ func TestBusyAgentIsRetriedWithoutUsingAttempts(t *testing.T) {
 	}
 }
 
-// However long or short an agent says it is busy, it is asked neither all the time nor never again, and it never counts.
+// The retry delay of a busy agent has a lower and an upper bound, and a busy reply never counts as an attempt.
 func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{BackoffMin: 20 * time.Millisecond})
@@ -195,7 +195,7 @@ func TestSlowStepIsEndedAtItsDeadline(t *testing.T) {
 				t.Errorf("step from %s to %s, context until %s", s.Now, s.Deadline, d)
 			}
 			<-ctx.Done()
-			return agent.Effects{State: []byte("1")}, nil // an answer after its time
+			return agent.Effects{State: []byte("1")}, nil // a reply after the deadline
 		}), o)
 		n.send("a", "r", "x", "{}")
 		n.settle()
@@ -229,7 +229,7 @@ func TestBackoffGrowsWithinItsBounds(t *testing.T) {
 	}
 }
 
-// No number of attempts and no bounds make a pause overflow, none is longer than its cap, and none is next to nothing.
+// For any attempt and any bounds, the retry delay does not overflow, exceed its maximum or approach zero.
 func TestBackoffAtAnyAttempt(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ least, most time.Duration }{
@@ -249,7 +249,7 @@ func TestBackoffAtAnyAttempt(t *testing.T) {
 	}
 }
 
-// Attempts and the last error are the step's, whichever process makes the next attempt.
+// A step's attempts and last error carry over to the process that makes the next attempt.
 func TestAttemptsSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	var got []string
@@ -273,7 +273,7 @@ func TestAttemptsSurviveRestarts(t *testing.T) {
 	}
 }
 
-// However its agents fail, Run goes on.
+// Run continues however its agents fail.
 func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{
@@ -300,7 +300,7 @@ func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
 	testkit.Eventually(t, "a later run", func() bool { return n.show("later").Step == 1 })
 }
 
-// Without counting, such a step would be retried at once and forever.
+// If these failures did not count as attempts, the step would be retried immediately and forever.
 func TestBrokenGoAgentUsesUpItsAttempts(t *testing.T) {
 	t.Parallel()
 	for want, fail := range map[string]func() error{

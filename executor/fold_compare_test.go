@@ -11,7 +11,7 @@ import (
 	"postrider/outbox"
 )
 
-// formatComparison is a Comparison as "kind LSN detail" of each difference, and the numbers that are not 0.
+// formatComparison formats a Comparison as its non-zero counts, and "kind LSN detail" for each difference.
 func formatComparison(c *fold.Comparison) string {
 	var list []string
 	for _, n := range []struct {
@@ -28,7 +28,7 @@ func formatComparison(c *fold.Comparison) string {
 	return fmt.Sprintf("%q", list)
 }
 
-// TestCompareNamesEachDifference: what arrived is changed on its way in one thing each.
+// Each case alters one thing in the records on their way to the fold.
 func TestCompareNamesEachDifference(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)
@@ -115,7 +115,7 @@ func TestCompareNamesEachDifference(t *testing.T) {
 	}
 }
 
-// TestCompareIgnoresExpectedDifferences: what the node has yet to ship, has taken back, has given up or has removed.
+// Records that are not yet shipped, withheld by a rewind, dead or removed are not differences.
 func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)
@@ -138,7 +138,7 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	j.ship()
 	must("shipped", `["4 same" "3 withheld"]`)
 
-	// A dead letter: a mark stands in its place.
+	// A dead letter is replaced by a mark.
 	j.step("r2", 1)
 	j.exec("INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) SELECT live, 2, 'poison', 3, 0, 0 FROM run WHERE name = 'r2'")
 	j.session()
@@ -151,7 +151,7 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	j.arrived[len(j.arrived)-1].Record = dead.Mark(record.Dead{Attempts: 3, Reason: "poison"})
 	must("a dead letter", `["5 same" "1 marks" "3 withheld"]`)
 
-	// Retention has removed the first two records, an operator the other run.
+	// Retention has removed the first two records, and an operator has removed the other run.
 	j.exec("UPDATE branch SET gone_lsn = 2 WHERE gen = 1 AND run = (SELECT id FROM run WHERE name = 'r1')")
 	j.exec("DELETE FROM outbox WHERE lsn <= 2 AND branch = (SELECT id FROM branch WHERE gone_lsn = 2)")
 	must("after retention", `["3 same" "1 marks" "3 withheld" "2 removed"]`)
@@ -166,7 +166,7 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	j.ship()
 	must("and another one", `["4 same" "3 withheld" "4 removed"]`)
 
-	// What came after the backup has not happened.
+	// A restore discards everything after the backup.
 	j.takeBackup(t)
 	j.step("r1", 2)
 	j.step("r4", 0)
@@ -178,8 +178,8 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	}
 }
 
-// TestCompareAccountsForRetention: an event arrived whose PUBACK did not, and its step was taken back. Once retention has
-// removed what was withheld, the event is one that is no longer there, and not one that never was.
+// An event reached the fold, its PUBACK was lost, and a rewind abandoned its step. After retention deletes the withheld
+// record, the comparison must count the event as removed, not as one that the node never had.
 func TestCompareAccountsForRetention(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)
@@ -206,7 +206,7 @@ func TestCompareAccountsForRetention(t *testing.T) {
 	}
 }
 
-// TestHistoryOfANodeThatGoesOn: what is shipped while it is read is not missing.
+// Records that are shipped while the history is being read are not reported as missing.
 func TestHistoryOfANodeThatGoesOn(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)
@@ -229,7 +229,7 @@ func TestHistoryOfANodeThatGoesOn(t *testing.T) {
 	}
 }
 
-// hookedComparer does something once the snapshot of what is held has begun.
+// hookedComparer calls act after the snapshot of the fold's records has begun.
 type hookedComparer struct {
 	*fold.Comparer
 	act func()

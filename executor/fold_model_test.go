@@ -19,18 +19,18 @@ import (
 	"postrider/outbox"
 )
 
-// pipeline is a node, a relay's session as far as the outbox sees it, and what has reached the broker; and beside them what was
-// decided: the numbers in the agent's events, by run and step.
+// pipeline simulates a node, a relay session as the outbox sees it, and the records that reached the broker. It also tracks
+// the expected history: the numbers in the agent's events, by run and step.
 type pipeline struct {
 	*node
 	serial  int
 	decided map[string][][]int
-	backup  map[string][][]int // what was decided when the last backup was made; nil: there is none
-	saved   int                // backups
+	backup  map[string][][]int // decided at the time of the last backup; nil: no backup
+	saved   int                // number of backups
 
 	fence   int64
 	cursor  *outbox.Cursor
-	out     []outbox.Item // handed out and not acknowledged, in order
+	out     []outbox.Item // drained but not acknowledged, in order
 	arrived []fold.Arrived
 }
 
@@ -41,7 +41,7 @@ func newPipeline(t *testing.T) *pipeline {
 	return j
 }
 
-// session begins a relay's session, and forgets what was out in the one before.
+// session starts a relay session and forgets the previous session's records in flight.
 func (j *pipeline) session() {
 	j.t.Helper()
 	var err error
@@ -61,7 +61,7 @@ func (j *pipeline) drain(limit int) (n int) {
 	return len(items)
 }
 
-// arrive has records go the way over the wire. A fold sees events only.
+// arrive encodes and decodes records as on the wire. Only events reach the fold.
 func (j *pipeline) arrive(items ...outbox.Item) {
 	for _, it := range items {
 		if it.Kind == record.Event {
@@ -71,7 +71,7 @@ func (j *pipeline) arrive(items ...outbox.Item) {
 	}
 }
 
-// ack has the first n records that are out arrive, and their PUBACKs come back.
+// ack delivers the first n records in flight and acknowledges them.
 func (j *pipeline) ack(n int) {
 	j.t.Helper()
 	marks := map[int64]outbox.Shipped{}
@@ -88,7 +88,7 @@ func (j *pipeline) ack(n int) {
 	}
 }
 
-// ship has all that is pending arrive.
+// ship delivers and acknowledges all pending records.
 func (j *pipeline) ship() {
 	j.t.Helper()
 	for j.session(); j.drain(100) > 0; {
@@ -96,7 +96,7 @@ func (j *pipeline) ship() {
 	}
 }
 
-// step gives a run an input whose step has so many events, and other records, which have LSNs too: a message, a command.
+// step takes a step that emits the given number of events. others adds messages or commands, which also use LSNs.
 func (j *pipeline) step(run string, events int, others ...string) {
 	j.t.Helper()
 	var numbers []int
@@ -124,7 +124,7 @@ func (j *pipeline) rewindTo(run string, to int) {
 	j.decided[run] = j.decided[run][:to]
 }
 
-// crash ends the process and begins its next life. between has the database to itself.
+// crash stops the process and starts a new one. between runs while the database is closed.
 func (j *pipeline) crash(t *testing.T, between func() error) {
 	t.Helper()
 	if err := j.store.Close(); err != nil {
@@ -146,7 +146,7 @@ func (j *pipeline) takeBackup(t *testing.T) {
 	j.backup = maps.Clone(j.decided)
 }
 
-// restore puts the last backup in the place of the database.
+// restore replaces the database with the last backup.
 func (j *pipeline) restore(t *testing.T) {
 	t.Helper()
 	j.crash(t, func() error {
@@ -156,7 +156,7 @@ func (j *pipeline) restore(t *testing.T) {
 	j.decided = maps.Clone(j.backup)
 }
 
-// lineage is a run's live lineage as the node's own database has it, in the form in which a fold shows it.
+// lineage returns a run's live lineage from the node's database, formatted as a fold shows it.
 func (j *pipeline) lineage(run string) string {
 	j.t.Helper()
 	rows, err := j.store.Reader().Query(`WITH RECURSIVE line (branch, ulid, parent, fork, upto) AS (
@@ -179,7 +179,7 @@ func (j *pipeline) lineage(run string) string {
 	return string(s.AppendJSON(nil))
 }
 
-// openFold opens a fold on a file of its own; the caller closes it.
+// openFold opens a fold on a new file. The caller must close it.
 func (j *pipeline) openFold(t *testing.T) *fold.Fold {
 	t.Helper()
 	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Name: "f", Store: sqlite.Options{Create: true}})
@@ -208,8 +208,8 @@ func (j *pipeline) compare(f *fold.Fold) *fold.Comparison {
 	return c
 }
 
-// mustAgree: everything has been shipped and has arrived, so the fold shows each run's live lineage byte for byte as the node has it,
-// which is what was decided, and says that nothing is missing.
+// mustAgree checks, after all records have arrived, that the fold shows each run's live lineage byte for byte as the node
+// has it. The lineage must match the expected history, and the fold must report nothing missing.
 func (j *pipeline) mustAgree(f *fold.Fold) {
 	j.t.Helper()
 	for run, steps := range j.decided {
@@ -238,7 +238,7 @@ func (j *pipeline) mustAgree(f *fold.Fold) {
 	}
 }
 
-// dumpFold is all that a fold says of the runs, but for the number of duplicates.
+// dumpFold returns everything that a fold reports about the runs, except the number of duplicates.
 func (j *pipeline) dumpFold(f *fold.Fold) string {
 	j.t.Helper()
 	v, err := f.Verify(context.Background())
@@ -261,14 +261,14 @@ func (j *pipeline) dumpFold(f *fold.Fold) string {
 	return text
 }
 
-// TestNodeAndFoldAgree: whatever is decided, rewound, shipped, sent again, lost with its session and restored, and in whatever order it
-// arrives, however often: once everything has arrived the fold has what the node has.
+// After any mix of steps, rewinds, resends, lost sessions and restores, and with any order and duplication of records, the
+// fold matches the node once all records have arrived.
 func TestNodeAndFoldAgree(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t1 *rapid.T) {
 		j := newPipeline(t)
 		j.node.t = t1
-		f := j.openFold(t) // takes what arrives as time passes
+		f := j.openFold(t) // receives records as they arrive
 		defer func() {
 			if err := f.Close(); err != nil {
 				t.Error(err)

@@ -24,7 +24,7 @@ import (
 	"postrider/outbox"
 )
 
-// routed is quick with routes, each AGENT=NODE or AGENT=NODE,best-effort.
+// routed returns noBackoff with the given routes, each AGENT=NODE or AGENT=NODE,best-effort.
 func routed(routes ...string) Options {
 	o := noBackoff
 	o.Routes = map[string]Route{}
@@ -36,7 +36,7 @@ func routed(routes ...string) Options {
 	return o
 }
 
-// commands lists the pending commands, as they would go out.
+// commands lists the pending commands as they would be published.
 func (n *node) commands() (list []string) {
 	n.t.Helper()
 	for _, it := range n.pending() {
@@ -56,7 +56,7 @@ func (n *node) pending() []outbox.Item {
 	return items
 }
 
-// inbox lists all inputs: id, state, run.
+// inbox lists all inputs with their ID, their state, and whether they have a run here.
 func (n *node) inbox() (list []string) {
 	n.t.Helper()
 	rows, err := n.store.Reader().Query(`SELECT i.input_id || ' ' || COALESCE(i.outcome, iif(i.consumed_branch IS NULL, iif(i.cancelled_branch IS NULL, 'pending', 'cancelled'), 'consumed'))
@@ -82,7 +82,7 @@ func (n *node) want(what string, got, want []string) {
 	}
 }
 
-// fromNode is what comes to this node's inbox from another node.
+// fromNode returns a command that this node receives from another node.
 func fromNode(node string, branch int, lsn int64, agentName, run, id, data string, hops int64) record.Inbound {
 	return record.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "/" + node + "/d/~node/x", Data: []byte(data), Hops: hops,
 		FromNode: node, From: record.BranchKey{Tenant: "d", Run: record.NodeRun, Branch: fmt.Sprintf("%026d", branch)}, LSN: lsn}
@@ -103,7 +103,7 @@ func TestInputsGoWhereTheyBelong(t *testing.T) {
 		agents  []string // hosted now; a was hosted before
 		routes  []string
 		steps   bool // run r of agent a has a step here
-		waiting bool // or an input, and no step
+		waiting bool // run r has a pending input but no step
 		to      string
 		want    []string // commands
 		inbox   []string
@@ -147,7 +147,7 @@ func TestInputsGoWhereTheyBelong(t *testing.T) {
 	}
 }
 
-// What waits for an agent that is away goes on when it is back.
+// Inputs for an agent that is no longer hosted are processed when it is hosted again.
 func TestUnhostedRunsWaitForTheirAgent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -162,7 +162,8 @@ func TestUnhostedRunsWaitForTheirAgent(t *testing.T) {
 	n.want("commands", n.commands(), nil)
 }
 
-// An id is kept on every way: what was handed over and comes back, since its agent is here again, is handled once.
+// An input keeps its ID on every path. If it was handed over and returns because its agent is hosted here again, it is
+// processed once.
 func TestOwnHandOverComesBack(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -177,7 +178,7 @@ func TestOwnHandOverComesBack(t *testing.T) {
 	if out := n.receive(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2)); out[0] != record.Stored {
 		t.Errorf("it was %s", out[0])
 	}
-	// The same once more: by the same record, by another one, and by the sender's own copy.
+	// Duplicates: the same record, another record from that node, and the original sender's copy.
 	if out := n.receive(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2), fromNode("n2", 1, 2, "a", "r", "x", "{}", 2), fromNode("n3", 1, 1, "a", "r", "x", "{}", 0)); !slices.Equal(out,
 		[]record.Outcome{record.Duplicate, record.Duplicate, record.Duplicate}) {
 		t.Errorf("they were %s", out)
@@ -196,16 +197,16 @@ func TestHopsAreBounded(t *testing.T) {
 	n.settle()
 	n.want("commands", n.commands(), []string{"~node 1: a@n2 r seven {} hops 8"})
 	n.want("inbox", n.inbox(), []string{"seven handed-over nowhere: to node n2",
-		"eight dead nowhere: was handed over 8 times; the routes of the nodes go round in a circle", "nine dead nowhere: hops: 9 is not in 0 to 8"})
+		"eight dead nowhere: was handed over 8 times; the nodes' routes form a loop", "nine dead nowhere: hops: 9 is not in 0 to 8"})
 }
 
-// The executor takes plain routes and leaves best-effort ones to whoever has a connection.
+// The executor handles durable routes and leaves best-effort routes to the Forwarder, whose caller has a connection.
 func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", `{"n":9007199254740993}`)
 	n.send("c", "r", "y", "{}")
-	n.send("b@n3", "r", "z", "{}") // addressed: no best effort
+	n.send("b@n3", "r", "z", "{}") // an explicit node bypasses the best-effort route
 	n.send("a", "s", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "own"}]}`)
 	n.settle()
 	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1", "~node 2: b@n3 r z {} hops 1"})
@@ -227,7 +228,7 @@ func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 	}
 }
 
-// A backlog that waits for a best-effort route does not keep others from going.
+// A backlog on a best-effort route does not block other inputs.
 func TestBestEffortBacklogDoesNotBlockRouter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
@@ -251,18 +252,18 @@ func TestUndeliverableHandOverIsADeadLetter(t *testing.T) {
 	n.receive(late)
 	large := `"` + strings.Repeat("x", 99) + `"`
 	var field *FieldError
-	if _, err := n.trySend("a", "r", "large", large); !errors.As(err, &field) || field.Field != "data" || !strings.Contains(err.Error(), "at most 100 (--max-record) go to another node") {
+	if _, err := n.trySend("a", "r", "large", large); !errors.As(err, &field) || field.Field != "data" || !strings.Contains(err.Error(), "at most 100 (--max-record) can be sent to another node") {
 		t.Errorf("a large one: %v", err)
 	}
 	n.receive(mqttInput("a", "r", "large", large))
 	n.send("a", "r", "fits", `"`+strings.Repeat("x", 98)+`"`)
-	n.exec("UPDATE inbox SET data = CAST(? AS BLOB) WHERE input_id = 'fits'", large) // as if the limit had been another
+	n.exec("UPDATE inbox SET data = CAST(? AS BLOB) WHERE input_id = 'fits'", large) // as if it was stored under a higher limit
 	n.settle()
-	n.want("inbox", n.inbox(), []string{"late dead nowhere: expired before it was handed over", "large dead nowhere: invalid data: has 101 bytes; at most 100 (--max-record) go to another node",
-		"fits dead nowhere: has 101 bytes; at most 100 (--max-record) go to another node"})
+	n.want("inbox", n.inbox(), []string{"late dead nowhere: expired before it was handed over", "large dead nowhere: invalid data: has 101 bytes; at most 100 (--max-record) can be sent to another node",
+		"fits dead nowhere: has 101 bytes; at most 100 (--max-record) can be sent to another node"})
 }
 
-// A fault before any statement leaves the input in the inbox or in the outbox, never in both and never in none.
+// A fault before any statement leaves the input in exactly one of the inbox and the outbox.
 func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("fault")
@@ -316,7 +317,7 @@ func TestCommandsToNobodyAreRefused(t *testing.T) {
 	}
 	n.settle()
 	for _, run := range []string{"r-b", "r-c"} {
-		if d := n.show(run); d.Status != "paused" && d.Dead != 1 || !strings.Contains(d.LastError, "is not hosted here, and has no route and no node") {
+		if d := n.show(run); d.Status != "paused" && d.Dead != 1 || !strings.Contains(d.LastError, "is not hosted here and has no route or @node") {
 			t.Errorf("run %s is %s: %s", run, d.Status, d.LastError)
 		}
 	}
@@ -362,7 +363,7 @@ func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
 			if expect := map[bool]int{false: 1, true: 0}[shipped]; int(out.Withheld) != expect || int(s.Withheld) != expect || len(list) != expect || withheld != expect {
 				t.Errorf("withheld: %d said the rewind, %d the figures, %d the list, %d the relay's drain; want %d", out.Withheld, s.Withheld, len(list), withheld, expect)
 			}
-			// Its id can be used again by the new line.
+			// The new branch can reuse the command's ID.
 			n.send("a", "r", "three", `{"commands": [{"agent": "b@n2", "run": "far", "type": "t", "in": "1h", "id": "c"}]}`)
 			n.settle()
 			n.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL AND ended_us IS NULL")
@@ -370,7 +371,7 @@ func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
 			if all := n.commands(); all[len(all)-1] != "~node 3: b@n2 far pr:n1/d/r/c null hops 1" {
 				t.Errorf("commands: %s", all)
 			}
-			// Passed over by the relay, it is still withheld.
+			// The record stays withheld after the relay has skipped it.
 			n.ship(own, 3)
 			if again, err := box.Stats(t.Context(), ""); err != nil || again.Withheld != s.Withheld {
 				t.Errorf("after shipping %+v, %v", again, err)
@@ -382,7 +383,7 @@ func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
 	}
 }
 
-// A session that ends between the PUBACK and the retiring does not have it sent twice.
+// If the session ends after the PUBACK, the input is still marked as handed over, so it is not sent twice.
 func TestSentIsRetiredWhenTheSessionEnds(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
@@ -394,7 +395,7 @@ func TestSentIsRetiredWhenTheSessionEnds(t *testing.T) {
 	n.want("inbox", n.inbox(), []string{"x handed-over nowhere: to node n2"})
 }
 
-// What belongs to nobody any more waits, and does not keep others from going.
+// An input whose agent is neither hosted nor routed waits without blocking other inputs.
 func TestUnroutableInputsWait(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2", "c=n2"))
@@ -412,7 +413,7 @@ func TestUnroutableInputsWait(t *testing.T) {
 	}
 }
 
-// A running executor passes on what other processes send, and wakes the relay after each.
+// A running executor routes the inputs that other processes submit, and wakes the relay after each.
 func TestRunningExecutorRoutesInputs(t *testing.T) {
 	t.Parallel()
 	notified := make(chan struct{}, 1)
@@ -431,7 +432,7 @@ func TestRunningExecutorRoutesInputs(t *testing.T) {
 	n.want("commands", n.commands(), []string{"~node 1: b@n2 r x {} hops 1"})
 }
 
-// Commands are made in one place: no other code of the product sets the kind.
+// Commands are built in one place: no other non-test code sets the record kind to Command.
 func TestOnlyHandOverMakesCommands(t *testing.T) {
 	t.Parallel()
 	root := moduleRoot()
@@ -462,7 +463,7 @@ func TestOnlyHandOverMakesCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// internal/record parses what others made.
+	// internal/record only parses commands that other nodes built.
 	if made["executor/internal/inbox/handover.go"] != 1 || len(made) != 2 || made["internal/record/cloudevent.go"] != 1 {
 		t.Errorf("commands are made in %v", made)
 	}
@@ -491,8 +492,8 @@ func moduleRoot() string {
 	}
 }
 
-// An agent that comes back while its input is on its way by a best-effort route gets it: that route may do it twice, and
-// never loses.
+// If an agent is hosted here again while its input is in flight on a best-effort route, the local agent gets the input too.
+// Such a route may duplicate an input but never loses it.
 func TestBestEffortMayDuplicateButNeverLoses(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
@@ -510,7 +511,7 @@ func TestBestEffortMayDuplicateButNeverLoses(t *testing.T) {
 	n.mustBe("r", "idle", "1")
 }
 
-// replaceExecutor makes the node one with other agents, while something of its former life is still under way.
+// replaceExecutor gives the node a new executor with other agents, while work of the previous one is still in progress.
 func (n *node) replaceExecutor(t *testing.T, agents map[string]agent.Agent) {
 	t.Helper()
 	n.Executor = New(n.store, "n1", agents, noBackoff)
@@ -527,7 +528,7 @@ func (n *node) sentCommandIDs() string {
 	return n.value("SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM outbox WHERE kind = 2 ORDER BY id)")
 }
 
-// An input of a best-effort route that could not be sent is not overtaken by others of its run. Other runs go on.
+// A best-effort input that could not be sent is not overtaken by later inputs of its run. Other runs continue.
 func TestNothingOvertakesWhatCouldNotBeSent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
@@ -561,8 +562,8 @@ func TestNothingOvertakesWhatCouldNotBeSent(t *testing.T) {
 	n.want("in the end", sent, []string{"y0", "y1", "y2", "x0", "x1", "x2", "x3"})
 }
 
-// What goes to a run that is paused before its first step waits behind what it is paused at, whoever sent it; resumed,
-// all of it leaves in order.
+// If a run is paused before its first step, new inputs from any sender queue behind the paused input. After a resume, all
+// are handed over in order.
 func TestInputsComeBehindThoseThatWaitAtTheirRun(t *testing.T) {
 	t.Parallel()
 	o := routed("b=n2")
@@ -589,7 +590,7 @@ func TestInputsComeBehindThoseThatWaitAtTheirRun(t *testing.T) {
 	}
 }
 
-// An agent that is back gets what waited for it before what comes then.
+// An agent that is hosted again gets the inputs that waited for it before any new ones.
 func TestInputsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
@@ -601,7 +602,7 @@ func TestInputsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	}
 	n.restart(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "late", "{}")
-	n.send("a", "q", "now", "{}") // not behind what is due later
+	n.send("a", "q", "now", "{}") // not blocked by an input that is due later
 	if got := n.value("SELECT group_concat(name) FROM run"); got != "q" {
 		t.Errorf("runs %s have something to do before what waited is given to them", got)
 	}
@@ -620,7 +621,7 @@ func TestCommandsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "second"}]}`)
 	n.send("b", "r", "first", "{}")
-	n.exec("UPDATE inbox SET due_us = 1 WHERE input_id = 'first'") // before
+	n.exec("UPDATE inbox SET due_us = 1 WHERE input_id = 'first'") // due before the command
 	c := n.claimRun(t, "s")
 	if err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		_, err := commitStep(ctx, tx, c, n.plan(c), false, 10)
@@ -650,7 +651,7 @@ func (n *node) claimRun(t *testing.T, run string) (c *claim) {
 	return c
 }
 
-// A backlog that waits is read in scans of bounded length, which get to everything.
+// A waiting backlog is read in bounded scans that eventually reach every input.
 func TestRouterScanIsBounded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
@@ -681,7 +682,7 @@ func TestRouterScanIsBounded(t *testing.T) {
 	}
 }
 
-// One input that the database refuses to pass on is a dead letter; the others of its batch go.
+// An input whose hand-over the database rejects becomes a dead letter. The rest of its batch is handed over.
 func TestRejectedHandOverDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
@@ -693,12 +694,12 @@ func TestRejectedHandOverDoesNotBlockOthers(t *testing.T) {
 	if got := n.sentCommandIDs(); got != "1 3" {
 		t.Errorf("%s left", got)
 	}
-	if got := n.value("SELECT outcome || ' ' || reason FROM inbox WHERE input_id = 'bad'"); !strings.HasPrefix(got, "dead cannot be passed on: ") {
+	if got := n.value("SELECT outcome || ' ' || reason FROM inbox WHERE input_id = 'bad'"); !strings.HasPrefix(got, "dead cannot be routed: ") {
 		t.Errorf("it is %s", got)
 	}
 }
 
-// One id for two nodes, or here and there, is not taken for one input in silence.
+// Using one ID for two different nodes, including this one, is a conflict and not a silent duplicate.
 func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -718,7 +719,7 @@ func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 	}
 }
 
-// A command's id that was used while its agent was here is known when it has a route.
+// A command ID that was used while the agent was hosted here still deduplicates after the agent is routed elsewhere.
 func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
@@ -733,7 +734,7 @@ func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
 	}
 }
 
-// After a failure the next look begins at the front again: what failed is the first to be tried.
+// After a failure the next scan restarts from the beginning, so the failed inputs are retried first.
 func TestFailedBatchIsRetriedFirst(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))

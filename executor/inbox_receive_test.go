@@ -17,7 +17,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// mqttInput is an input of somebody who is no node.
+// mqttInput returns an input from an MQTT client that is not a node.
 func mqttInput(agentName, run, id, data string) record.Inbound {
 	return record.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "mqtt:x", Data: []byte(data)}
 }
@@ -67,7 +67,7 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 	}
 }
 
-// A record of another node may come again when its id is long forgotten.
+// A record from another node is still recognized as a duplicate after its input ID has expired.
 func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -78,7 +78,7 @@ func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
 	}
 }
 
-// An input that the database refuses all the same is a dead letter, and the others of its batch are taken.
+// A valid input that the database rejects becomes a dead letter. The rest of its batch is stored.
 func TestOneRefusedInputDoesNotHoldUpTheOthers(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -95,7 +95,7 @@ func TestOneRefusedInputDoesNotHoldUpTheOthers(t *testing.T) {
 	}
 }
 
-// Data comes to the agent as it came, or not at all.
+// The agent receives the data byte for byte, or not at all.
 func TestReceivedBytesAreKept(t *testing.T) {
 	t.Parallel()
 	var got string
@@ -118,7 +118,7 @@ func TestReceivedBytesAreKept(t *testing.T) {
 	}
 }
 
-// A batch is all or nothing, and a fault at any statement leaves nothing of it.
+// A batch is atomic: a fault at any statement stores none of it.
 func TestFaultInReceiveLeavesNothing(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("fault")
@@ -149,7 +149,7 @@ func TestFaultInReceiveLeavesNothing(t *testing.T) {
 	n.want("outcomes of the next try", strings.Fields(fmt.Sprint(n.receive(in...))), []string{"[duplicate", "duplicate", "dead", "dead]"})
 }
 
-// What expires on its way is not given to anybody.
+// An input that expired in transit is not delivered to an agent.
 func TestReceivedInputsExpire(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -160,7 +160,7 @@ func TestReceivedInputsExpire(t *testing.T) {
 	n.want("inbox", n.inbox(), []string{"late dead here: expired before its step", "soon consumed here"})
 }
 
-// Twenty at once on different ways with one id are one input.
+// Twenty concurrent inputs with the same ID, over different paths, are stored once.
 func TestOneIDAtOnceIsOneInput(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -250,7 +250,7 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 	}
 }
 
-// A pending input keeps its ID past the window, also if such IDs fill several batches and lie between expired ones.
+// A pending input keeps its ID past the window, even if such IDs fill several batches and lie between expired ones.
 func TestPendingInputsKeepTheirIDsAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -274,8 +274,8 @@ func TestPendingInputsKeepTheirIDsAfterTheWindow(t *testing.T) {
 	}
 }
 
-// From an input to its records, to a command's input and the records of that, one correlation and one traceparent go
-// through, and each names what it was made of.
+// The correlation ID and the traceparent propagate from an input to its records, to the inputs that its commands create, and
+// to their records. Each also names its direct cause.
 func TestTraceContextIsPropagated(t *testing.T) {
 	t.Parallel()
 	const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -285,7 +285,7 @@ func TestTraceContextIsPropagated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The step after next: continue fails once, with a restart before.
+	// After a restart, the step that follows next: continue fails once.
 	calls := 0
 	n.restart(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input != nil {
@@ -310,7 +310,7 @@ func TestTraceContextIsPropagated(t *testing.T) {
 	}
 }
 
-// A conflict that comes again, as a retained message does, is the dead letter that it was.
+// A conflicting input that is redelivered, as a retained message is, creates only one dead letter.
 func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -330,7 +330,7 @@ func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
 	}
 }
 
-// Ids are forgotten also while inputs cannot be passed on.
+// IDs expire even while routing inputs fails.
 func TestIDsAreForgottenBesideFailures(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -355,7 +355,7 @@ func TestIDsAreForgottenBesideFailures(t *testing.T) {
 	}
 }
 
-// An id from before schema 2, whose input nobody noted, is freed by a rewind, and kept while its input waits.
+// An ID from schema 1 has no reference to its input. It is still freed by a rewind, and kept while its input is pending.
 func TestIDsOfTheFormerSchema(t *testing.T) {
 	t.Parallel()
 	const step = `{"commands": [{"type": "t", "in": "1h", "id": "k", "data": {}}]}`

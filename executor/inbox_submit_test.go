@@ -36,7 +36,7 @@ func TestInputIDCountsOnce(t *testing.T) {
 	}
 	mustEqual(t, "after duplicates and conflicts", dump(t, n.store, false), before)
 
-	// The same id in another run is another input. Without an id, each is one.
+	// The same ID in another run is a different input. Inputs without an ID are always distinct.
 	if out := n.send("a", "r2", "x", `{}`); out.Duplicate {
 		t.Error("id x of another run is called a duplicate")
 	}
@@ -149,7 +149,7 @@ func TestInputsComeInOrderOfDueTimeThenArrival(t *testing.T) {
 	}
 }
 
-// An id counts within a run, so it needs one: with a new run each time it would count every time.
+// IDs are scoped to a run, so an ID requires a run. With a generated run, no repeat would be deduplicated.
 func TestIDWithoutARunIsRefused(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})

@@ -18,7 +18,7 @@ var (
 	ErrNotFound = validate.ErrNotFound
 	// ErrConflict means that the request contradicts what is stored.
 	ErrConflict = validate.ErrConflict
-	// ErrRefused means that the node has reached one of its Limits. Nothing was stored; try again later.
+	// ErrRefused means that the node has reached one of its Limits. Nothing was stored; retry later.
 	ErrRefused = inbox.ErrRefused
 )
 
@@ -32,7 +32,7 @@ type (
 	//	In time.Duration, AtUS int64   a delay, or a due time in microseconds since 1970
 	//	Correlation, Causation, Trace  optional; Correlation defaults to the ID
 	Input = inbox.Input
-	// Submitted has the Tenant, Run and ID of a stored input, and says whether it was a Duplicate.
+	// Submitted has the Tenant, Run and ID of a stored input, and reports whether it was a Duplicate.
 	Submitted = inbox.Submitted
 	// FieldError is an ErrInvalid whose Field names the wrong field of an Input.
 	FieldError = validate.FieldError

@@ -34,8 +34,8 @@ func (e *Executor) watchLimits(ctx context.Context) {
 	}
 	switch { // other errors also occur elsewhere and are logged there
 	case refused && e.throttle.Allow("limit reached"):
-		e.log.Warn("inputs are refused; steps and the relay go on", "err", err)
+		e.log.Warn("refusing inputs; steps and the relay continue", "err", err)
 	case warning != "" && e.throttle.Allow("limit near"):
-		e.log.Warn("a limit for inputs is near, or reached by a tenant", "limit", warning)
+		e.log.Warn("an input limit is near, or a tenant has reached its limit", "limit", warning)
 	}
 }

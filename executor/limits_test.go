@@ -19,7 +19,7 @@ import (
 
 const mib = 1 << 20
 
-// limitedNode is a node on a disk of 1 GiB, of which so many bytes are left as left says.
+// limitedNode returns a node on a simulated 1 GiB disk. left sets the number of free bytes.
 func limitedNode(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 	t.Helper()
 	left = &atomic.Int64{}
@@ -35,8 +35,8 @@ func limitedNode(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 	return n, left
 }
 
-// Less and less is left on the disk: first it shows, then no input is taken on any way, while steps go on; at last no step
-// begins, so that acknowledgements find room. With room all goes on.
+// As the disk fills, the node first warns, and then refuses inputs on every path while steps continue. Finally no step
+// starts, which leaves space for acknowledgements. Everything resumes when space is freed.
 func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -94,7 +94,8 @@ func TestLimitOfASmallDisk(t *testing.T) {
 	}
 }
 
-// Records that no broker takes: a tenant with too many has its own inputs refused, and all have with too many of all.
+// A tenant with too many pending records has its inputs refused. When the total is too high, the inputs of all tenants are
+// refused.
 func TestBacklogRefusesInputs(t *testing.T) {
 	t.Parallel()
 	n, _ := limitedNode(t, Limits{MaxBacklog: 12, MaxTenantBacklog: 6})
@@ -103,7 +104,7 @@ func TestBacklogRefusesInputs(t *testing.T) {
 		n.settle()
 		return err
 	}
-	for i := range 5 { // run.started, and an event each
+	for i := range 5 { // run.started, plus one event per input
 		if err := send("t1", i); err != nil {
 			t.Fatal(err)
 		}
@@ -128,8 +129,8 @@ func TestBacklogRefusesInputs(t *testing.T) {
 	}
 }
 
-// The limit of a tenant does not hold for MQTT, where all tenants wait in one line. What is said of it is true, and no other
-// limit that is near hides it.
+// A tenant's limit does not apply to MQTT, where all tenants share one queue. The warning must say so, even if another limit
+// is near too.
 func TestTenantLimitIsReported(t *testing.T) {
 	t.Parallel()
 	n, _ := limitedNode(t, Limits{MaxBacklog: 4, MaxTenantBacklog: 2})
@@ -138,7 +139,7 @@ func TestTenantLimitIsReported(t *testing.T) {
 	n.send("a", "r", "", "1")
 	n.settle()
 	n.watchLimits(t.Context())
-	if got := log.String(); strings.Contains(got, "soon") || !strings.Contains(got, "its inputs are refused, except those over MQTT") {
+	if got := log.String(); strings.Contains(got, "soon") || !strings.Contains(got, "its inputs are refused at 2, except over MQTT") {
 		t.Errorf("log: %s", got)
 	}
 	if _, err := Receive(t.Context(), n.store, []record.Inbound{{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("1"), Source: "mqtt:t"}}); err != nil {
@@ -146,8 +147,8 @@ func TestTenantLimitIsReported(t *testing.T) {
 	}
 }
 
-// Somebody keeps a transaction open, and the WAL grows: first it shows, then no input is taken. With that reader gone they are
-// again, although nothing was committed since.
+// A reader holds a transaction open, so the WAL grows. The node first warns and then refuses inputs. It accepts them again
+// when the reader finishes, even without a new commit.
 func TestStalledReaderBoundsTheWAL(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -162,7 +163,7 @@ func TestStalledReaderBoundsTheWAL(t *testing.T) {
 		}
 		shown := false
 		send := func() error {
-			<-time.After(time.Second) // of the bubble
+			<-time.After(time.Second) // simulated time
 			near, _ := Intake(t.Context(), n.store, "")
 			shown = shown || strings.Contains(near, "WAL")
 			_, err := n.trySend("a", "r", "", `"`+strings.Repeat("x", mib/8)+`"`)

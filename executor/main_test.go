@@ -98,8 +98,8 @@ type tester interface {
 	Fatalf(format string, args ...any)
 }
 
-// node is an executor on a real database. Its steps are taken by settle, one run after the other, in the test's own
-// goroutine; tests of concurrency use start.
+// node is an executor on a real database. settle takes its steps one run at a time, in the test's goroutine. Tests of
+// concurrency use start instead.
 type node struct {
 	*Executor
 	t      tester
@@ -136,7 +136,7 @@ func (n *node) open(t *testing.T, agents map[string]agent.Agent, o Options) {
 	}
 }
 
-// restart is a crash of the process and its next life.
+// restart simulates a crash and the start of a new process.
 func (n *node) restart(t *testing.T, agents map[string]agent.Agent, o Options) {
 	t.Helper()
 	if err := n.store.Close(); err != nil {
@@ -176,7 +176,7 @@ func (n *node) start(t *testing.T) (stop func()) {
 	return stop
 }
 
-// settle takes steps, and passes inputs on, until no run has one that is due. Runs that await an isolated retry count as due.
+// settle takes steps and routes inputs until no run has a due input. Runs that await an isolated retry count as due.
 func (n *node) settle() {
 	n.t.Helper()
 	for range 10_000 {
@@ -287,7 +287,7 @@ func (n *node) rewind(run string, to int64) admin.Rewound {
 	return out
 }
 
-// rewindWith is rewind with more to say.
+// rewindWith is like rewind, but accepts all options.
 func (n *node) rewindWith(r admin.Rewinding) admin.Rewound {
 	n.t.Helper()
 	r.Tenant = "d"
@@ -344,8 +344,8 @@ func (n *node) stepInputs(run string) (list []string) {
 	return list
 }
 
-// dump is the content of all tables but what every transaction changes. Plain leaves out times and names the branches by
-// their row, and inputs that nobody named not at all, so that dumps of two databases can be compared.
+// dump returns the content of all tables, except the values that every transaction changes. With plain, it omits times and
+// generated input IDs and names branches by their row, so that dumps of two databases can be compared.
 func dump(t tester, s *sqlite.Store, plain bool) map[string]string {
 	t.Helper()
 	list := func(query string, args ...any) (out []string) {
@@ -412,8 +412,8 @@ func mustEqual(t tester, what string, got, want map[string]string) {
 	}
 }
 
-// scripted is an agent that does what its input's data says, in the JSON of effects, and keeps count in its state unless
-// told another.
+// scripted is an agent that returns the effects encoded as JSON in its input's data. Unless they set a state, it keeps a
+// count of its steps in the state.
 func scripted(_ context.Context, s agent.Step) (agent.Effects, error) {
 	var e agent.Effects
 	if s.Input != nil {
@@ -434,7 +434,7 @@ func singleAgent(f agent.Func) map[string]agent.Agent { return map[string]agent.
 
 var noBackoff = Options{BackoffMin: 1, BackoffMax: 1, Topics: record.Topics{}}
 
-// adder adds 1 and emits 1.
+// adder adds 1 to its state and emits one event.
 func adder(_ context.Context, s agent.Step) (agent.Effects, error) {
 	var n int
 	fmt.Sscan(string(s.State), &n)

@@ -28,7 +28,7 @@ func (e *Executor) runMaintenance(ctx context.Context) {
 
 // maintain runs one round of maintenance and returns the delay until the next.
 func (e *Executor) maintain(ctx context.Context) time.Duration {
-	if e.runTask(ctx, "inputs could not be passed on; they wait", e.router.RouteBatch) ||
+	if e.runTask(ctx, "routing inputs failed; will retry", e.router.RouteBatch) ||
 		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
 		return 0
 	}

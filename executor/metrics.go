@@ -19,14 +19,14 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, agents map[string]agent.Agent) *metrics {
 	m := &metrics{
 		steps: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "postrider_steps_total", Help: "Attempts at steps, by agent and outcome.",
+			Name: "postrider_steps_total", Help: "Step attempts, by agent and outcome.",
 		}, []string{"agent", "outcome"}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "postrider_step_duration_seconds", Help: "Time of an attempt, from asking the agent to its commit.",
+			Name: "postrider_step_duration_seconds", Help: "Duration of a step attempt, from invoking the agent to the commit.",
 			Buckets: prometheus.ExponentialBuckets(0.0002, 2, 20),
 		}),
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "postrider_inputs_refused", Help: "1 while no input is taken from outside, because the disk is nearly full, the WAL too long, or too many records are pending.",
+			Name: "postrider_inputs_refused", Help: "1 while outside inputs are refused because the disk is nearly full, the WAL is too large or too many records are pending.",
 		}),
 	}
 	for name := range agents {
@@ -42,8 +42,8 @@ func newMetrics(reg prometheus.Registerer, agents map[string]agent.Agent) *metri
 
 var (
 	descRuns         = prometheus.NewDesc("postrider_runs", "Runs by status.", []string{"status"}, nil)
-	descInboxPending = prometheus.NewDesc("postrider_inbox_pending", "Inputs that wait, timers among them.", nil, nil)
-	descInboxDead    = prometheus.NewDesc("postrider_inbox_dead", "Dead letters of the inbox.", nil, nil)
+	descInboxPending = prometheus.NewDesc("postrider_inbox_pending", "Pending inputs, including timers.", nil, nil)
+	descInboxDead    = prometheus.NewDesc("postrider_inbox_dead", "Dead letters in the inbox.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -53,7 +53,7 @@ func (e *Executor) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descInboxDead
 }
 
-// Collect implements prometheus.Collector: the figures are read from the database at each scrape.
+// Collect implements prometheus.Collector: it reads the values from the database at each scrape.
 func (e *Executor) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

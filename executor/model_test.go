@@ -16,21 +16,21 @@ import (
 	"postrider/outbox"
 )
 
-// The model: runs, lines of history and inputs without a database, by the rules of rewind.
+// The model tracks runs, branches and inputs without a database, following the rules of rewind.
 type (
 	mRun struct {
 		name     string
 		live     *mBranch
 		lines    []*mBranch
-		claimed  *mInput // by a process that died, or by the present one
-		attempts int64   // that ended the process
+		claimed  *mInput // claimed by a crashed process or by the current one
+		attempts int64   // attempts that crashed the process
 	}
 	mBranch struct {
 		run                            *mRun
 		parent                         *mBranch
-		fork                           int // step
+		fork                           int // the fork step
 		forkLSN, lsn, exported, marked int64
-		steps                          []mStep // fork+1 and on
+		steps                          []mStep // from step fork+1
 	}
 	mStep struct {
 		input string
@@ -43,7 +43,7 @@ type (
 	mInput struct {
 		run                          *mRun
 		id, command                  string
-		timer                        bool // far off
+		timer                        bool // due far in the future
 		created, consumed, cancelled *mPosition
 		script                       mScript
 	}
@@ -85,7 +85,7 @@ func (s *mScript) json(m *model) string {
 	return b.String()
 }
 
-// on says whether a place is on its run's live lineage.
+// on reports whether a position is on its run's live lineage.
 func (p *mPosition) on() bool {
 	upTo := 1 << 60
 	for l := p.line.run.live; l != nil; l = l.parent {
@@ -116,7 +116,7 @@ func (m *model) pending(r *mRun) (list []*mInput) {
 			list = append(list, in)
 		}
 	}
-	for _, in := range m.inputs { // they are due last
+	for _, in := range m.inputs { // timers are due last
 		if in.run == r && in.pending() && in.timer {
 			list = append(list, in)
 		}
@@ -145,7 +145,7 @@ func (m *model) step(r *mRun) {
 			if other.pending() && other.created != nil && other.created.line.run == r && fmt.Sprintf("%q", other.command) == id {
 				other.cancelled = at
 				other.run.releaseClaim(other)
-				delete(m.seen, other.run.name+" "+other.id) // it may be set anew
+				delete(m.seen, other.run.name+" "+other.id) // the ID can be reused
 			}
 		}
 	}
@@ -159,7 +159,7 @@ func (m *model) step(r *mRun) {
 			}
 			m.seen[to.name+" "+cmd.id] = true
 		} else {
-			cmd.id = fmt.Sprintf("/%d/%d", at.step, i) // with the branch before it
+			cmd.id = fmt.Sprintf("/%d/%d", at.step, i) // the real ID starts with the branch
 		}
 		m.inputs = append(m.inputs, cmd)
 	}
@@ -169,7 +169,7 @@ func (m *model) step(r *mRun) {
 }
 
 func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string) {
-	old := map[*mBranch]int{} // up to which step it was live
+	old := map[*mBranch]int{} // last live step of each branch
 	upTo := 1 << 60
 	for l := r.live; l != nil; l = l.parent {
 		old[l] = min(upTo, l.fork+len(l.steps))
@@ -213,7 +213,7 @@ func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string)
 	}
 	r.releaseClaim(r.claimed)
 	if injected != "" {
-		at := len(m.inputs) // before the first one that is due, and those that came with it
+		at := len(m.inputs) // insert before the first due input and others from the same step
 		if list := m.pending(r); len(list) > 0 && !list[0].timer {
 			at = slices.IndexFunc(m.inputs, func(in *mInput) bool { return in == list[0] || in.created != nil && in.created == list[0].created })
 		}
@@ -310,18 +310,18 @@ func (m *model) ship(t *rapid.T, acked bool) {
 	}
 }
 
-// Whatever is sent, decided, crashed, shipped and rewound: states, inputs and exported lineages are those of the model.
+// After any mix of inputs, steps, crashes, shipping and rewinds, the states, inputs and exported lineages match the model.
 func TestExecutorAgreesWithItsModel(t *testing.T) {
 	t.Parallel()
 	agents := singleAgent(agent.Func(scripted))
 	o := noBackoff
-	o.MaxAttempts = 1e6 // ends of the process pause no run
+	o.MaxAttempts = 1e6 // so that crashes never pause a run
 	n := newNode(t, agents, o)
 	n.stopping.Store(true) // one step at a time
 	cases := 0
 	rapid.Check(t, func(t1 *rapid.T) {
 		n.t = t1
-		// One database for all cases, in which each has runs of its own.
+		// All cases share one database, and each has its own runs.
 		cases++
 		m := &model{n: n, seen: map[string]bool{}, prefix: fmt.Sprintf("c%d-", cases)}
 		n.exec("UPDATE branch SET shipped = max(shipped, exportable), shipped_bytes = max(shipped_bytes, export_bytes)")
@@ -373,7 +373,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 			"crash in steps": func(t *rapid.T) {
 				boot := rapid.SampledFrom([]string{n.boot, n.boot, "before"}).Draw(t, "boot")
 				var inFlight []*mRun
-				alone := false // the last one in flight
+				alone := false // the flag of the last claim in flight
 				for _, r := range m.runs[:rapid.IntRange(1, 3).Draw(t, "in flight")] {
 					h := claimInfo{rapid.Bool().Draw(t, "alone"), boot}
 					id, err := runByName(n, r.name)

@@ -15,7 +15,7 @@ import (
 	"postrider/internal/record"
 )
 
-// everyState brings a node to where there is an input in every state, and returns their ids by state.
+// everyState returns a node with an input in every state, and the state of each input by ID.
 func everyState(t *testing.T) (*node, map[string]string) {
 	t.Helper()
 	m := failByID{"dead": agent.Terminal, "stuck": agent.Retryable}
@@ -84,13 +84,13 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 		}
 	}
 	for id, want := range map[string]string{"dead": "no dead", "stuck": "no stuck", "behind": fmt.Sprintf("paused at input %d", n.row("p", "stuck")), "unhosted": "agent gone is not hosted here",
-		"handed": "to node n2", "elsewhere": "goes to node n2", "addressed": "goes to node n3", "given-up": "by an operator"} {
+		"handed": "to node n2", "elsewhere": "routed to node n2", "addressed": "routed to node n3", "given-up": "by an operator"} {
 		if !strings.Contains(why[id], want) {
 			t.Errorf("%s: %q, want %q", id, why[id], want)
 		}
 	}
 
-	// What is not over, in order of due time, in pages, over all runs.
+	// List the live inputs of all runs in pages, ordered by due time.
 	var live []string
 	for id, state := range want {
 		if slices.Contains(query.InputStates[:query.LiveStates], state) {
@@ -149,7 +149,7 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 	}
 }
 
-// What was handed over is found as long as its id is remembered, whoever chose that, and looked for no longer.
+// A handed-over input is found only while its ID is remembered, whether the ID was explicit or generated.
 func TestFindInputThatWasHandedOver(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
@@ -164,7 +164,7 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 			t.Errorf("%s: %+v, %v", id, in, err)
 		}
 	}
-	n.exec("DELETE FROM seen") // the window passed
+	n.exec("DELETE FROM seen") // simulate the end of the deduplication window
 	for _, id := range []string{named.ID, unnamed.ID} {
 		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%s: %+v, %v", id, in, err)
@@ -175,7 +175,7 @@ func TestFindInputThatWasHandedOver(t *testing.T) {
 	}
 }
 
-// After a crash, what awaits an isolated retry is not in flight.
+// After a crash, an input that awaits an isolated retry is not reported as running.
 func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -202,8 +202,8 @@ func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
 	}
 }
 
-// An input without a run is shown to be elsewhere only if it will leave: not when its run has steps here, or others that
-// go before it.
+// An unassigned input is reported as elsewhere only if it will be handed over. That is not the case if its run has steps or
+// earlier inputs here.
 func TestUnassignedInputShowsItsDestination(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
@@ -224,7 +224,7 @@ func TestUnassignedInputShowsItsDestination(t *testing.T) {
 	}
 	check("began", query.InputUnhosted, "", "agent b is not hosted here")
 	check("waits", query.InputUnhosted, "", "agent b is not hosted here")
-	check("new", query.InputElsewhere, "n2", "goes to node n2")
+	check("new", query.InputElsewhere, "n2", "routed to node n2")
 	n.settle()
 	check("began", query.InputUnhosted, "", "agent b is not hosted here")
 	if got := n.inputs("waits") + "; " + n.inputs("new"); got != "stray handed-over, 1 handed-over; stray handed-over" && got != "1 handed-over, stray handed-over; stray handed-over" {
@@ -232,7 +232,8 @@ func TestUnassignedInputShowsItsDestination(t *testing.T) {
 	}
 }
 
-// An id stands for one input, whatever dead letters came under it later; without a memory of ids the newest counts.
+// An ID refers to the input that owns it, even if later dead letters share it. After the ID has expired, the newest input is
+// returned.
 func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -248,7 +249,7 @@ func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
 	if err != nil || in.State != query.InputConsumed || in.Step == 0 || in.Branch != n.show("r").Branch || string(in.Data) != "{}" {
 		t.Errorf("%+v, %v", in, err)
 	}
-	// One without an id of its own is found down the steps, on any branch.
+	// An input with a generated ID is found by walking the steps of any branch.
 	for i := range 40 {
 		n.send("a", "r", fmt.Sprint(i), "{}")
 	}
@@ -276,7 +277,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.settle()
-	for i := range 40 { // more than a mark apart
+	for i := range 40 { // more than the distance between indexed steps
 		n.send("a", "r", fmt.Sprint("x", i), `{"events": [{"type": "e2"}]}`)
 	}
 	n.settle()
@@ -304,7 +305,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 	if c := first.Commands; len(c) != 1 || c[0].Run != "near" || c[0].ID != "pr:n1/d/r/n" || c[0].State != query.InputConsumed || c[0].Correlation != "1" || c[0].Causation == "" {
 		t.Errorf("%+v", c)
 	}
-	// The next link has what this one made as its input.
+	// The command that this step created is the input of the next link.
 	near, err := query.Chain(t.Context(), n.store, "d", "near", 1)
 	if err != nil || len(near) != 1 || near[0].In.ID != first.Commands[0].ID || near[0].In.Correlation != "1" || near[0].In.Causation != first.Commands[0].Causation {
 		t.Errorf("%+v, %v", near, err)
@@ -315,7 +316,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 		}
 	}
 
-	// One step with all its data, also when it was taken back.
+	// EffectsOf returns one step with all its data, even after a rewind has abandoned it.
 	for _, live := range []bool{true, false} {
 		l, err := query.EffectsOf(t.Context(), n.store, first.Branch, 1)
 		if err != nil || l.Live != live || string(l.State) != `{"x": 1}` || len(l.Records) != 3 || string(l.Records[0].Data) != "[1]" ||
@@ -334,7 +335,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 	}
 }
 
-// A record of the runtime's own that comes after a step is no effect of it.
+// A runtime record that is appended after a step is not an effect of that step.
 func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
 	t.Parallel()
 	m := failByID{"2": agent.Retryable}
@@ -356,7 +357,7 @@ func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
 	}
 }
 
-// What waits for a best-effort route says why the relay cannot send it, and when that is tried again.
+// An input on a best-effort route reports why the relay cannot send it, and the time of the next retry.
 func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
@@ -365,14 +366,14 @@ func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 	n.exec("UPDATE inbox SET next_us = ? WHERE input_id IN ('x', 'y')", n.store.SteadyUS()-1)
 	later := time.Now().Add(time.Hour).UnixMicro()
 	for _, c := range []struct {
-		lease       []any // last error and next try
+		lease       []any // the relay's last error and retry time
 		why         string
 		nextX, next int64
 	}{
-		{nil, "goes to node n2", 0, 0},
-		{[]any{"refused", later}, "goes to node n2, and the relay has no session: refused", later, 0},
-		{[]any{"refused", 1}, "goes to node n2, and the relay has no session: refused", 0, 0},
-		{[]any{nil, nil}, "goes to node n2", 0, 0},
+		{nil, "routed to node n2", 0, 0},
+		{[]any{"refused", later}, "routed to node n2, but the relay is disconnected: refused", later, 0},
+		{[]any{"refused", 1}, "routed to node n2, but the relay is disconnected: refused", 0, 0},
+		{[]any{nil, nil}, "routed to node n2", 0, 0},
 	} {
 		if c.lease != nil {
 			n.exec("INSERT OR REPLACE INTO relay_lease (id, fence, holder, since_us, last_error, next_us) VALUES (1, 1, 'h', 1, ?, ?)", c.lease...)
@@ -382,13 +383,13 @@ func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 		if err != nil || x.State != query.InputElsewhere || x.Reason != c.why || x.NextUS != c.nextX {
 			t.Errorf("%v: %s, %q, next try %d, %v", c.lease, x.State, x.Reason, x.NextUS, err)
 		}
-		if yerr != nil || y.Reason != "goes to node n2" || y.NextUS != c.next {
+		if yerr != nil || y.Reason != "routed to node n2" || y.NextUS != c.next {
 			t.Errorf("%v: the one with an outbox: %q, next try %d, %v", c.lease, y.Reason, y.NextUS, yerr)
 		}
 	}
 }
 
-// A timer of a run that ended does not come due before the run is reopened.
+// A timer of an ended run does not fire until the run is reopened.
 func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -415,7 +416,7 @@ func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
 	}
 }
 
-// A command for another node that was cancelled while it waited has no run here, and is listed by the run it was for.
+// A cancelled command for another node has no run here. It is listed under the name of its target run.
 func TestCancelledUnassignedInputIsListedByItsRun(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))

@@ -29,7 +29,7 @@ func formatEvent(e query.Event) string {
 	return fmt.Sprintf("step %s %d", e.Branch, e.Step)
 }
 
-// tail looks until nothing is left.
+// tail calls query.Tail until there are no more events.
 func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit int) (list []string) {
 	n.t.Helper()
 	for {
@@ -49,8 +49,8 @@ func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit
 	}
 }
 
-// Tails that look at different times, with different limits, all see the same history, each event once, in order. What was
-// dead-lettered has no place in the order of steps.
+// Tails that poll at different times and with different limits all see the same history, in order and with each event once.
+// Dead letters have no fixed position among the steps.
 func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -86,7 +86,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 				step()
 			}
 		}
-		for _, tl := range tails[:4] { // the last looks once, at the end
+		for _, tl := range tails[:4] { // the last tail polls only once, at the end
 			if r.IntN(2) == 0 {
 				tl.seen = append(tl.seen, n.tail(n.store, "r", &tl.TailCursor, tl.limit)...)
 			}
@@ -122,7 +122,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 	}
 }
 
-// Another process follows a node that works, while a third one rewinds.
+// A second process tails a running node while a third process rewinds.
 func TestTailFollowsARunningNode(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)

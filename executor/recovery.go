@@ -49,12 +49,12 @@ func (e *Executor) markCleanShutdown(ctx context.Context) {
 		return err
 	})
 	if err != nil && !errors.Is(err, sqlite.ErrClosed) {
-		e.log.Warn("steps in hand may be taken for the cause if the node is killed now", "err", err)
+		e.log.Warn("cannot record the clean shutdown; a kill now may count as a failed attempt", "err", err)
 	}
 }
 
 // errCrashed is recorded for a step that was alone in flight when its process crashed.
-var errCrashed = errors.New("the node ended while this step was alone in hand")
+var errCrashed = errors.New("the node crashed or was killed while this was the only step in flight")
 
 // recoverClaims registers the hosted agents and takes over the previous process's claims. It counts a failed attempt if one
 // step can be blamed for the crash. Claims from this boot then await an isolated retry, and those from another boot return
@@ -80,18 +80,18 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 			}
 			if f.status == "waiting" { // no retry delay: the step joins the isolated retries
 				if _, _, err := tx.Exec(ctx, "UPDATE run SET status = 'running', wake_us = NULL WHERE id = ?", suspect.run); err != nil {
-					return fmt.Errorf("have run %s wait for its turn: %w", suspect.name, err)
+					return fmt.Errorf("queue run %s for an isolated retry: %w", suspect.name, err)
 				}
 			}
 		}
 		_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?2, updated_us = ?3
 			WHERE status = 'running' AND claim_boot IS NOT ?1`, e.boot, tx.SteadyUS, tx.NowUS)
 		if err != nil {
-			return fmt.Errorf("return claims of another boot: %w", err)
+			return fmt.Errorf("release claims from a previous boot: %w", err)
 		}
 		// A new claim token fences any worker that still has the old one.
 		if retries, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running'"); err != nil {
-			return fmt.Errorf("have runs wait for their turns: %w", err)
+			return fmt.Errorf("queue runs for isolated retries: %w", err)
 		}
 		return nil
 	})
@@ -107,7 +107,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		}
 	}
 	if retries > 0 {
-		e.log.Info("after an unclean end, what was in hand runs one at a time first", "runs", retries)
+		e.log.Info("unclean shutdown; retrying interrupted steps one at a time", "runs", retries)
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, erro
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look for what was in hand: %w", err)
+		return nil, fmt.Errorf("find the step in flight at the crash: %w", err)
 	}
 	if input.Valid {
 		c.input = &claimedInput{row: input.Int64}
@@ -159,7 +159,7 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 	var name string
 	err := e.store.Get(ctx, nextIsolatedQuery, nil, &run, &name)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return e.o.Poll, fmt.Errorf("find whose turn it is: %w", err)
+		return e.o.Poll, fmt.Errorf("find the next isolated retry: %w", err)
 	}
 	found := err == nil
 	if found && !busy && now.Sub(e.isolation.started) < e.o.Alone {
@@ -178,10 +178,10 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 			return err
 		})
 		if err != nil {
-			return e.o.Poll, fmt.Errorf("end turns alone: %w", err)
+			return e.o.Poll, fmt.Errorf("end isolated retries: %w", err)
 		}
 	}
 	e.isolation.active = false
-	e.log.Info("runs go on side by side", "took", now.Sub(e.isolation.started))
+	e.log.Info("isolated retries ended; normal scheduling resumed", "took", now.Sub(e.isolation.started))
 	return 0, nil
 }

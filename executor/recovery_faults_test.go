@@ -18,16 +18,17 @@ import (
 	"postrider/internal/testkit"
 )
 
-// runInChild runs this test binary as a node on n's database until it settles or dies, with the settings as environment.
+// runInChild runs this test binary as a node on n's database until it settles or dies. env holds the settings for
+// recoveryChild.
 func (n *node) runInChild(t *testing.T, env ...string) (died bool) {
 	t.Helper()
 	died, _ = n.spawn(t, "recovery", env...)
 	return died
 }
 
-// recoveryChild is that node. Its agent kills the process in run "poison"; with TOGETHER, once that many steps are in flight,
-// none of which ends before; with LAST, once all others rest; with VICTIM, also in that run. With AT, the
-// process dies before that statement.
+// recoveryChild is the node of runInChild. Its agent kills the process in run "poison". With TOGETHER, steps block until
+// that many are in flight. With LAST, the kill waits until all other runs are idle. With VICTIM, the agent also kills the
+// process in that run. With AT, the process dies before that statement.
 func recoveryChild(path string) {
 	number := func(name string) int64 {
 		i, err := strconv.ParseInt(cmp.Or(os.Getenv(name), "0"), 10, 64)
@@ -84,7 +85,7 @@ func recoveryChild(path string) {
 	os.Exit(0)
 }
 
-// poisonedNode is a node that is not running, with 64 runs that have an input each, one of which kills its process.
+// poisonedNode returns a stopped node with 64 runs of one input each. One of the inputs kills the process.
 func poisonedNode(t *testing.T) *node {
 	t.Helper()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -98,7 +99,7 @@ func poisonedNode(t *testing.T) *node {
 	return n
 }
 
-// checkHealthyRuns holds that the 63 others have taken their step once, and that nothing counts against them.
+// checkHealthyRuns checks that each of the other 63 runs has taken its step once and has no failed attempts.
 func (n *node) checkHealthyRuns() {
 	n.t.Helper()
 	got := n.value(`SELECT count(*) || ' runs, ' || count(DISTINCT i.id) || ' inputs, ' || sum(b.head_lsn) || ' records'
@@ -109,14 +110,14 @@ func (n *node) checkHealthyRuns() {
 	}
 }
 
-// An input that kills its process ends paused, or as a dead letter, after its attempts; the 63 that are in flight with it
-// are decided once each, and nothing counts against them.
+// An input that kills its process uses up its attempts, and then pauses its run or becomes a dead letter. The other 63
+// inputs in flight are each consumed once, without failed attempts.
 func TestPoisonInputAmong64(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		deadLetter, poison, input string
-		victim                    string // of another kill, in its isolated retry
-		deaths                    int    // with all in flight, each attempt, and that one
+		victim                    string // a run that is also killed, in its isolated retry
+		deaths                    int    // one with all in flight, one per attempt, and the victim's
 	}{
 		"paused":      {"", "paused, 5", "", "", 6},
 		"dead letter": {"1", "idle, 0", "dead: " + errCrashed.Error(), "", 6},
@@ -157,7 +158,7 @@ func TestPoisonInputAmong64(t *testing.T) {
 	}
 }
 
-// After power cuts nothing is suspected, however often one finds the same step in flight, and alone.
+// Power cuts never count as failed attempts, even if the same step is the only one in flight each time.
 func TestPowerLossUsesNoAttempts(t *testing.T) {
 	t.Parallel()
 	n := poisonedNode(t)
@@ -184,8 +185,8 @@ func TestPowerLossUsesNoAttempts(t *testing.T) {
 	n.checkHealthyRuns()
 }
 
-// A process that is killed before any statement of recovery and of the isolated retries, by somebody else, is followed by one that
-// ends as if nothing had been: each step is taken once.
+// A process is killed externally before each statement of recovery and of the isolated retries. The next process reaches the
+// same result as without the kill, and each step is taken once.
 func TestKillBetweenAnyTwoStatementsOfIsolatedRetries(t *testing.T) {
 	t.Parallel()
 	template := newNode(t, singleAgent(scripted), noBackoff)

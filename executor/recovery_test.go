@@ -23,7 +23,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// claimWith claims the next step of a run under h, and leaves it there.
+// claimWith claims the next step of a run with the claim info h, and leaves it in flight.
 func (n *node) claimWith(run string, h claimInfo) *claim {
 	n.t.Helper()
 	id, err := strconv.ParseInt(n.value("SELECT id FROM run WHERE name = ?", run), 10, 64)
@@ -41,7 +41,7 @@ func (n *node) claimWith(run string, h claimInfo) *claim {
 	return c
 }
 
-// stepStatus is what a run's row says of its step: its status, whether it awaits an isolated retry, and its failed attempts.
+// stepStatus returns a run's status, whether it awaits an isolated retry, and its failed attempts.
 func (n *node) stepStatus(run string) string {
 	n.t.Helper()
 	return n.value("SELECT status || iif(status = 'running' AND claim_alone IS NULL, ', waits', '') || ', ' || attempts FROM run WHERE name = ?", run)
@@ -53,7 +53,7 @@ func TestCrashCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 	boot := func(n *node, alone bool) claimInfo { return claimInfo{alone, n.boot} }
 	for name, c := range map[string]struct {
 		before func(n *node)
-		a, b   string // how the runs stand then
+		a, b   string // expected stepStatus of the two runs
 	}{
 		"alone":            {func(n *node) { n.claimWith("a", boot(n, alone)) }, "running, waits, 1", "ready, 0"},
 		"beside another":   {func(n *node) { n.claimWith("a", boot(n, alone)); n.claimWith("b", boot(n, beside)) }, "running, waits, 0", "running, waits, 0"},
@@ -94,7 +94,7 @@ func TestCrashCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 		"the next step of a run": {func(n *node) {
 			n.send("a", "a", "2", "{}")
 			c := n.claimWith("a", boot(n, beside))
-			c.claimInfo = boot(n, alone) // by now
+			c.claimInfo = boot(n, alone) // the other step has finished by now
 			n.commit(c, false)
 		}, "running, waits, 1", "ready, 0"},
 	} {
@@ -121,11 +121,11 @@ func TestCrashCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 	}
 }
 
-// A step that ends its process again and again is dead-lettered after its last attempt, as one is whose agent fails.
+// A step that repeatedly crashes its process uses up its attempts, like a step whose agent fails.
 func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		first      string // fail: an agent's failure; continue: a step before it, so that it has no input
+		first      string // fail: an agent failure comes first; continue: a previous step leaves it without input
 		deadLetter bool
 		end        string
 	}{
@@ -201,14 +201,14 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 	}
 }
 
-// blockingAgent is an agent that knows what it has in flight, and holds each step until let go.
+// blockingAgent tracks its steps in flight and blocks the steps of held runs until they are released.
 type blockingAgent struct {
 	mu           sync.Mutex
 	started      []string // runs
 	inFlight     int
 	most         int
 	held         map[string]chan struct{}
-	ignoreCancel bool // to the end of a step's context
+	ignoreCancel bool // keep blocking after the step's context is done
 }
 
 func (g *blockingAgent) hold(run string) (release func()) {
@@ -254,7 +254,7 @@ func (g *blockingAgent) seen() (started []string, most int) {
 	return slices.Clone(g.started), g.most
 }
 
-// crashedNode is a node whose former process ended with these runs in flight.
+// crashedNode returns a node whose previous process crashed with these runs in flight.
 func crashedNode(t *testing.T, g *blockingAgent, o Options, runs ...string) *node {
 	t.Helper()
 	agents := map[string]agent.Agent{"a": g}
@@ -275,7 +275,7 @@ func TestIsolatedRetriesRunFirst(t *testing.T) {
 		release := g.hold("r1")
 		var log testkit.Log
 		n := crashedNode(t, g, Options{Logger: log.Logger()}, "r0", "r1", "r2")
-		n.exec("UPDATE run SET alone_us = 5 WHERE name = 'r0'") // had its isolated retry after an earlier end
+		n.exec("UPDATE run SET alone_us = 5 WHERE name = 'r0'") // r0 had an isolated retry after an earlier crash
 		n.send("a", "fresh", "1", "{}")
 		stop := n.start(t)
 		testkit.Eventually(t, "the first isolated retry", func() bool { started, _ := g.seen(); return len(started) == 1 })
@@ -304,11 +304,11 @@ postrider_runs{status="waiting"} 0
 		testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		stop()
 		started, _ := g.seen()
-		// One step each; then all of it.
+		// Each run takes one isolated step, and then normal scheduling resumes.
 		if len(started) != 8 || !slices.Equal(started[:3], []string{"r1", "r2", "r0"}) {
 			t.Errorf("steps were taken by %v", started)
 		}
-		for _, s := range []string{"runs=3", "runs go on side by side"} {
+		for _, s := range []string{"runs=3", "isolated retries ended"} {
 			if !strings.Contains(log.String(), s) {
 				t.Errorf("the log lacks %q:\n%s", s, log.String())
 			}
@@ -316,7 +316,7 @@ postrider_runs{status="waiting"} 0
 	})
 }
 
-// Nothing overtakes an isolated retry: the most in flight is one until the last isolated retry is over.
+// No step overtakes an isolated retry: at most one step is in flight until the last isolated retry finishes.
 func TestIsolatedRetriesDoNotOverlap(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -361,7 +361,7 @@ func TestSlowRetryEndsIsolation(t *testing.T) {
 	})
 }
 
-// No isolated retry starts after Options.Alone, however many wait.
+// No isolated retry starts later than Options.Alone after start-up, however many are waiting.
 func TestNoIsolatedRetryStartsLate(t *testing.T) {
 	t.Parallel()
 	g := &blockingAgent{}
@@ -378,12 +378,12 @@ func TestNoIsolatedRetryStartsLate(t *testing.T) {
 	}
 }
 
-// Whatever other processes do to a run that awaits an isolated retry, it is not stuck, and nor are the isolated retries.
+// Another process may change a run that awaits an isolated retry. That must stall neither the run nor the other retries.
 func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		act  func(n *node, other *sqlite.Store)
-		want string // how r1 ends
+		want string // expected final state of r1
 	}{
 		"rewound": {func(n *node, other *sqlite.Store) {
 			if _, err := admin.Rewind(context.Background(), other, "d", "r1", 0, ""); err != nil {
@@ -449,7 +449,7 @@ func TestUnhostedRunDoesNotBlockIsolation(t *testing.T) {
 	testkit.Eventually(t, "they go on", func() bool { return n.show("g").Step == 1 && n.show("h").Step == 1 })
 }
 
-// A step that outlives its timeout, or its process as others know it, while recovery takes its run over: one commit.
+// A step is still running, before or after its deadline, when another executor recovers its run. Only one attempt commits.
 func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 	t.Parallel()
 	for name, deadline := range map[string]time.Duration{"late": 20 * time.Millisecond, "in time": time.Hour} {
@@ -482,7 +482,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 	}
 }
 
-// The old process answers while its run awaits an isolated retry: neither a commit nor a failure gets through.
+// The old process finishes a step while its run awaits an isolated retry. Neither its commit nor its failure is stored.
 func TestClaimAwaitingIsolatedRetryIsFenced(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -510,7 +510,7 @@ func TestClaimAwaitingIsolatedRetryIsFenced(t *testing.T) {
 	n.mustBe("r", "idle", "1")
 }
 
-// takeOver is what the next process does first, while this one lives on.
+// takeOver runs the recovery of a new process while this one is still alive.
 func (n *node) takeOver(t *testing.T) {
 	t.Helper()
 	if err := New(n.store, "n1", n.agents, noBackoff).recoverClaims(t.Context()); err != nil {
@@ -518,7 +518,7 @@ func (n *node) takeOver(t *testing.T) {
 	}
 }
 
-// An agent that does not mind the end of an orderly node does not look as if it had caused it.
+// An agent that ignores cancellation during a clean shutdown is not blamed for a crash.
 func TestCleanShutdownDoesNotCount(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -542,7 +542,7 @@ func TestCleanShutdownDoesNotCount(t *testing.T) {
 	})
 }
 
-// The same in one claim after the other: who has company does not say that it is alone.
+// A claim that is made while other steps are in flight is not recorded as alone.
 func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -566,7 +566,7 @@ func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 		if got := n.value("SELECT group_concat(DISTINCT claim_boot = ?) FROM run", n.store.Boot()); got != "1" {
 			t.Errorf("of this boot: %s", got)
 		}
-		// A run's next step is claimed in the commit of the one before it, and is no longer alone.
+		// A run's next step is claimed in the commit of the previous step, and by then it is no longer alone.
 		next := g.hold("r0")
 		release[0]()
 		testkit.Eventually(t, "the next step is in flight", func() bool { started, _ := g.seen(); return len(started) == 4 })
@@ -575,7 +575,7 @@ func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 		}
 		next()
 		release[1]()
-		testkit.Eventually(t, "the others end", func() bool { // their workers too, who are what a claim counts
+		testkit.Eventually(t, "the others end", func() bool { // wait for their workers too, because a claim counts workers
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			return len(n.active) == 1
@@ -588,7 +588,8 @@ func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 	})
 }
 
-// A fault before any statement of recovery, of an isolated retry's claim or of the isolated retries' end leaves nothing of it behind.
+// A fault before any statement rolls back the whole transaction, in recovery, in the claim of an isolated retry, and at the
+// end of isolation.
 func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("fault")

@@ -49,7 +49,7 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = NULL WHERE run IS NULL AND next_us IS NOT NULL AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL")
 	}
 	if err != nil {
-		return fmt.Errorf("look for inputs that waited for an agent: %w", err)
+		return fmt.Errorf("reschedule inputs that waited for an agent: %w", err)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Renew updates the runs after a restore, in the transaction that starts the new epoch; was is the backup's epoch.
+// Renew updates the runs after a restore, in the transaction that starts the new epoch. backupEpoch is the epoch of the backup.
 // Consumers may already have seen records under the next LSNs, so every run continues on a new branch. Steps that were in
 // flight did not commit, and are released without counting an attempt.
 func Renew(ctx context.Context, tx *sqlite.Tx, epoch, backupEpoch int64) error {

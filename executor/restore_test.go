@@ -12,7 +12,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// backupAgent is an agent's step that backs its node up, while it is in flight.
+// backupAgent returns an agent that can back up its node while its own step is in flight.
 func (n *node) backupAgent(to string) agent.Func {
 	return func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		switch {
@@ -29,7 +29,7 @@ func (n *node) backupAgent(to string) agent.Func {
 	}
 }
 
-// restore ends the node's process, restores a backup of it, and begins the next one.
+// restore stops the node, restores a backup and starts the node again.
 func (n *node) restore(t *testing.T, from string, agents map[string]agent.Agent, o Options) sqlite.Restored {
 	t.Helper()
 	if err := n.store.Close(); err != nil {
@@ -43,7 +43,7 @@ func (n *node) restore(t *testing.T, from string, agents map[string]agent.Agent,
 	return out
 }
 
-// runSummaries lists every run as it rests: its status, attempts and state.
+// runSummaries lists the status, attempts and state of every run.
 func (n *node) runSummaries() (list []string) {
 	n.t.Helper()
 	rows, err := n.store.Reader().Query("SELECT name, status, attempts, claim_step IS NULL FROM run WHERE name <> '~node' ORDER BY name")

@@ -12,8 +12,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// BenchmarkBesideRetention is what a small transaction waits for while retention removes as fast as it can: steps with 1 KiB or
-// 64 KiB of state, and their records. quiet is the same without it.
+// BenchmarkBesideRetention measures the latency of a small transaction while retention deletes, at full speed, steps with 1
+// KiB or 64 KiB of state and their records. quiet is the latency without retention.
 func BenchmarkBesideRetention(b *testing.B) {
 	for _, size := range []int{1 << 10, 64 << 10} {
 		b.Run(fmt.Sprintf("state=%d", size), func(b *testing.B) {

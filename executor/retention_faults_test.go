@@ -14,7 +14,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// addExpiredRows gives a node something of everything that retention removes, and lets ten days pass.
+// addExpiredRows creates every kind of row that retention deletes, and advances the clock by ten days.
 func (n *node) addExpiredRows(m *testkit.Clock) {
 	n.t.Helper()
 	for i := range 18 {
@@ -44,7 +44,7 @@ func (n *node) addExpiredRows(m *testkit.Clock) {
 	}
 }
 
-// A process that is killed before any statement of a pass leaves what the next one can finish: it comes to the same.
+// If a process is killed before any statement of a retention pass, the next process finishes the pass with the same result.
 func TestKilledRetentionIsFinishedByTheNext(t *testing.T) {
 	t.Parallel()
 	m := &testkit.Clock{}
@@ -74,7 +74,7 @@ func TestKilledRetentionIsFinishedByTheNext(t *testing.T) {
 	killAtEach(t, template, "retention", func(n *node, when string) { mustEqual(t, when, finished(n), want) })
 }
 
-// The same of an error at any statement, after which the process goes on.
+// After an error at any statement of a retention pass, the same process finishes the work with the same result.
 func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 	t.Parallel()
 	m := &testkit.Clock{}

@@ -43,8 +43,7 @@ func (n *node) runRetention() {
 	}
 }
 
-// ackPending acknowledges the first pending records, at most count. Those that dies names, by their place among these, are dead
-// letters.
+// ackPending acknowledges at most count pending records. The records whose index dies selects become dead letters.
 func (n *node) ackPending(count int, dies func(i int) bool) []outbox.Item {
 	n.t.Helper()
 	box := outbox.New(n.store, "n1")
@@ -67,8 +66,8 @@ func (n *node) ackPending(count int, dies func(i int) bool) []outbox.Item {
 	return items
 }
 
-// The model of retention: a node that keeps everything, beside one that does not, and when this one saw their steps and
-// shipments first.
+// The model compares a node that keeps everything (all) with a node that applies retention (some). It tracks when retention
+// first saw each step and each shipped record.
 type (
 	retentionModel struct {
 		machine   *testkit.Clock
@@ -76,13 +75,13 @@ type (
 		all, some *node
 		inputs    int
 		oldest    map[string]int64           // by run
-		steps     map[position]time.Duration // -1: not yet
-		records   map[position]time.Duration // shipped ones, likewise
-		dead      map[position]bool          // and not dropped
+		steps     map[position]time.Duration // -1: not seen yet
+		records   map[position]time.Duration // likewise, for shipped records
+		dead      map[position]bool          // dead and not dropped
 	}
 	position struct {
 		run    string
-		gen, n int64 // step or LSN
+		gen, n int64 // n is a step or an LSN
 	}
 )
 
@@ -90,7 +89,7 @@ var retentionRuns = []string{"r0", "r1"}
 
 func (k *retentionModel) both(do func(n *node)) { do(k.all); do(k.some) }
 
-// lineage lists the live lineage of a run of the node that keeps everything, from step 0.
+// lineage lists a run's live lineage on the node that keeps everything, from step 0.
 func (k *retentionModel) lineage(run string) (places []position, steps []query.StepInfo) {
 	gens := map[string]int64{}
 	for _, b := range k.all.show(run).Branches {
@@ -124,12 +123,12 @@ func (k *retentionModel) settle() {
 	}
 }
 
-// forward lets an hour to a day pass, at the end of which retention sees what there is. Nobody saw more pass in which nothing was
-// written.
+// forward advances the clock by d and runs retention. d must be between an hour and a day, because at most one day without a
+// write counts toward retention.
 func (k *retentionModel) forward(d time.Duration) {
 	k.machine.Advance(d)
 	k.now += d
-	k.settle() // timers
+	k.settle() // fire due timers
 	k.both(func(n *node) { n.runRetention() })
 	for _, all := range []map[position]time.Duration{k.steps, k.records} {
 		for p, at := range all {
@@ -140,7 +139,7 @@ func (k *retentionModel) forward(d time.Duration) {
 	}
 }
 
-// pass lets an hour and some days pass.
+// pass advances the clock by an hour and the given number of days.
 func (k *retentionModel) pass(days int) {
 	k.forward(time.Hour)
 	for range days {
@@ -164,7 +163,7 @@ func (k *retentionModel) pass(days int) {
 	k.checkAgreement()
 }
 
-// checkRecords says that shipped records stay as long as they must, and no longer.
+// checkRecords checks that shipped records are kept as long as required, and no longer.
 func (k *retentionModel) checkRecords() {
 	there, blocks := map[position]bool{}, map[position]bool{}
 	for _, p := range slices.Concat(k.some.recordsInState("shipped"), k.some.recordsInState("dead"), k.some.recordsInState("dropped")) {
@@ -201,7 +200,7 @@ func (n *node) tailEvents(run string, last int) (list []string) {
 	return list
 }
 
-// recordsInState lists the records of a state.
+// recordsInState lists the records that are in the given state.
 func (n *node) recordsInState(state string) (places []position) {
 	n.t.Helper()
 	list, more, err := outbox.New(n.store, "n1").List(context.Background(), outbox.Filter{Tenant: "d", States: []string{state}, Limit: 10_000})
@@ -214,7 +213,7 @@ func (n *node) recordsInState(state string) (places []position) {
 	return places
 }
 
-// checkAgreement says that a node that forgets has what it must have as the other one has it.
+// checkAgreement checks that the node with retention matches the other node in everything that it must keep.
 func (k *retentionModel) checkAgreement() {
 	t := k.some.t
 	for _, run := range retentionRuns {
@@ -234,7 +233,7 @@ func (k *retentionModel) checkAgreement() {
 		}) {
 			t.Fatalf("run %s has the steps\n%+v\nwant\n%+v", run, got, want)
 		}
-		// The first has the most to lose: its state may be stored upon what goes.
+		// The oldest kept step is most at risk, because its state may be a delta against a pruned step.
 		for _, i := range slices.Compact([]int{0, len(got) - 1}) {
 			some, err := query.EffectsOf(context.Background(), k.some.store, got[i].Branch, got[i].Step)
 			if err != nil {
@@ -249,7 +248,7 @@ func (k *retentionModel) checkAgreement() {
 			}
 		}
 	}
-	// What is told of a run leaves out what is gone, and nothing else.
+	// A run's tail omits the pruned steps and nothing else.
 	for _, run := range retentionRuns {
 		all, some := k.all.tailEvents(run, 1000), k.some.tailEvents(run, 5)
 		for _, e := range some {
@@ -290,10 +289,11 @@ func (k *retentionModel) checkAgreement() {
 	}
 }
 
-// checkFullCleanup has a node forget all that it may: the last step of each run is left, and what its state is stored upon.
+// checkFullCleanup lets retention delete everything that it may. Only the last step of each run and the bases of its state
+// remain.
 func (k *retentionModel) checkFullCleanup() {
 	n := k.some
-	for _, run := range retentionRuns { // what was abandoned goes with the step that the run went back to
+	for _, run := range retentionRuns { // abandoned steps are pruned with the step that their rewind returned to
 		k.both(func(n *node) { n.send("a", run, "last", "{}") })
 	}
 	k.settle()
@@ -318,8 +318,8 @@ func (k *retentionModel) checkFullCleanup() {
 	}
 }
 
-// Whatever is decided, shipped and rewound, whatever is done to the wall clock, and wherever a node that forgets is stopped in
-// the midst of it: what it must keep is that of a node that keeps everything, and what is old goes.
+// After any mix of steps, shipping, rewinds, clock changes and interrupted retention passes, the retained data matches a
+// node that keeps everything, and expired data is deleted.
 func TestRetentionAgreesWithItsModel(t *testing.T) {
 	t.Parallel()
 	agents := singleAgent(agent.Func(scripted))

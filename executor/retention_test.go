@@ -13,7 +13,7 @@ import (
 	"postrider/outbox"
 )
 
-// States are stored upon those of earlier steps, in chains. What a step that stays needs stays, and nothing else.
+// States are stored as chains of deltas. Retention keeps exactly the bases that the kept steps need.
 func TestRetentionKeepsDeltaBases(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -33,7 +33,7 @@ func TestRetentionKeepsDeltaBases(t *testing.T) {
 	for r := range runs {
 		steps := n.stepsFrom(fmt.Sprint("r", r))
 		chain := []string{row(steps[0])}
-		for _, s := range steps[1:] { // each upon the one before, or upon one that this is stored upon
+		for _, s := range steps[1:] { // each step builds on the previous step or on one of its bases
 			chain = chain[:1+random.IntN(len(chain))]
 			n.exec("UPDATE checkpoint SET codec = 2, base_id = ?, state = x'78' WHERE id = ?", chain[len(chain)-1], row(s))
 			chain = append(chain, row(s))
@@ -60,7 +60,7 @@ func TestRetentionKeepsDeltaBases(t *testing.T) {
 	}
 }
 
-// A consumer that a process owns gets again what it lacks, as far as it is kept.
+// Reship resends the records that an in-process consumer lacks, as far as retention has kept them.
 func TestReshipAfterRetention(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -88,7 +88,7 @@ func TestReshipAfterRetention(t *testing.T) {
 	}
 }
 
-// What is removed leaves the file, in small portions, and a started node does all of it by itself.
+// A running node applies retention by itself, and shrinks the file in small batches.
 func TestRunningExecutorAppliesRetention(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -110,7 +110,7 @@ func TestRunningExecutorAppliesRetention(t *testing.T) {
 	n.mustBe("r", "idle", "")
 }
 
-// A rewind of the run that sent a command frees its id, also when the step that consumed it was taken back and forgotten since.
+// Rewinding the sender of a command frees the command's ID, even if the consuming step was abandoned and pruned since.
 func TestIDIsFreedAfterItsConsumerIsForgotten(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)

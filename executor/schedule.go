@@ -159,7 +159,7 @@ func (e *Executor) cancelFenced(ctx context.Context) (again bool, err error) {
 		token := w.claim.Load()
 		var live, claim int64
 		if err := e.store.Get(ctx, "SELECT live, claim FROM run WHERE id = ?", []any{run}, &live, &claim); err != nil {
-			return true, fmt.Errorf("look for rewinds: %w", err)
+			return true, fmt.Errorf("check for rewinds: %w", err)
 		}
 		if live != branch || token != 0 && claim != token && w.claim.Load() == token { // reloaded, because the worker's own commit also changes the token
 			w.cancel(errRewound)

@@ -13,7 +13,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// bounded takes so many steps at once.
+// bounded is an agent with a limited number of concurrent steps.
 type bounded struct {
 	agent.Func
 	slots int
@@ -21,14 +21,14 @@ type bounded struct {
 
 func (b bounded) Slots() int { return b.slots }
 
-// An agent that hangs, with more runs than there are workers, leaves the others room.
+// A hanging agent with more runs than there are workers leaves capacity for the other agents.
 func TestHangingAgentStarvesNoOther(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		host func(agent.Func) agent.Agent
-		want int64 // of its runs in flight
+		want int64 // runs in flight for the hanging agent
 	}{
-		"without a bound of its own": {func(f agent.Func) agent.Agent { return f }, 6}, // of 8 workers, one is kept for each other agent
+		"without a bound of its own": {func(f agent.Func) agent.Agent { return f }, 6}, // of 8 workers, one is reserved for each other agent
 		"bounded":                    {func(f agent.Func) agent.Agent { return bounded{f, 2} }, 2},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
@@ -64,8 +64,8 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 	}
 }
 
-// Recorded time may be ahead of the wall clock that was set back: what is due by the former is taken all the same, and
-// pauses are measured by it.
+// After the wall clock is set back, steady time is ahead of it. Due inputs are still processed, and retry delays use steady
+// time.
 func TestClockSetBackStopsNothing(t *testing.T) {
 	t.Parallel()
 	var failed atomic.Bool
@@ -90,7 +90,7 @@ func TestClockSetBackStopsNothing(t *testing.T) {
 	}
 }
 
-// An agent that ends its goroutine ends neither the process nor its run.
+// An agent that calls runtime.Goexit stops neither the process nor its run.
 func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int64
@@ -105,7 +105,7 @@ func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
 	testkit.Eventually(t, "the step is taken again", func() bool { return n.show("r").Step == 1 })
 }
 
-// A command that the last step of a run sends to its own run has no receiver any more.
+// A command that a run's final step sends to its own run cannot be delivered.
 func TestCommandToTheRunThatEndsIsADeadLetter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})
@@ -131,8 +131,8 @@ func TestExpiredCommandIsADeadLetterAndTheNextIsTaken(t *testing.T) {
 	}
 }
 
-// A quick agent with one slot has more runs in flight than that, so that their steps share commits, and is still asked one step at a
-// time. When it hangs, those that wait for the slot let go of their workers, and none of them has had an attempt.
+// A fast agent with one slot has several runs in flight, so that their steps share commits, but it is invoked for one step
+// at a time. When it hangs, the runs that wait for the slot release their workers without counting an attempt.
 func TestClaimedRunsWaitOnlyForAFastAgent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

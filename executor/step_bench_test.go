@@ -32,7 +32,7 @@ func BenchmarkBarSteps(b *testing.B) {
 	}
 }
 
-// BenchmarkBarExec compares 64 runs of an agent in Python with the same processes, asked by as many callers, without a store.
+// BenchmarkBarExec compares 64 runs of a Python agent with 64 callers that invoke the same processes without a store.
 func BenchmarkBarExec(b *testing.B) {
 	const runs, steps = 64, 8192
 	n, a := benchtest.Node(b, sqlite.Options{}), kind.NewExec(bench.AgentName, "python3 ../testdata/agents/bench.py", kind.ExecOptions{})
@@ -65,13 +65,13 @@ func BenchmarkBarExec(b *testing.B) {
 
 const someULID = "01JZ0000000000000000000000"
 
-// bareLoop runs the statements of a step, as an executor was seen to, on one connection with the same pragmas. It asks no agent,
-// checks no effects, keeps no time, and could not tell what became of a COMMIT that failed.
+// bareLoop runs the statements that an executor issues for a step, on one connection with the same pragmas. It does not
+// invoke an agent, validate effects, track time or resolve the outcome of a failed COMMIT.
 type bareLoop struct {
 	t             testing.TB
 	node          *bench.Node
 	conn          *sql.Conn
-	begin, commit driver.Stmt // past database/sql, as the writer's are
+	begin, commit driver.Stmt // bypass database/sql, as the writer does
 	stmts         []driver.Stmt
 	args          []driver.NamedValue
 	find          *sql.Stmt
@@ -81,7 +81,7 @@ type bareLoop struct {
 
 type bareRun struct{ id, claim, input, branch, step, lsn, tail, checkpoint, bytes int64 }
 
-// A step's statements, in their order.
+// The statements of a step, in order.
 const (
 	consume = iota
 	firstRecord
@@ -167,7 +167,7 @@ func (l *bareLoop) next(r *bareRun) {
 	}
 }
 
-// rate is steps a second, with so many in each transaction.
+// rate returns steps per second, with group steps in each transaction.
 func (l *bareLoop) rate(steps, group int) float64 {
 	benchtest.Must(l.t, l.node.Feed(l.t.Context(), len(l.runs), steps))
 	begin := time.Now()
@@ -195,7 +195,7 @@ func (l *bareLoop) step(r *bareRun, now int64) {
 	r.claim++
 }
 
-// The yardstick does the work of steps: each of its statements finds its row.
+// The baseline must do the real work of steps: each of its statements finds its row.
 func TestBareLoopTakesSteps(t *testing.T) {
 	t.Parallel()
 	l := newBareLoop(t, 2)

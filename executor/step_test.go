@@ -17,7 +17,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// returns makes an agent that returns the given effects one after the other, then none.
+// returns creates an agent that returns the given effects in order, and empty effects after that.
 func returns(list ...agent.Effects) agent.Func {
 	return func(context.Context, agent.Step) (agent.Effects, error) {
 		if len(list) == 0 {
@@ -60,8 +60,8 @@ func TestStepConsumesItsInputWhateverItReturns(t *testing.T) {
 	}
 }
 
-// Bytes that any decoding and encoding would change: large integers, decimals, signed zero, lone surrogates, duplicate
-// keys, white space.
+// oddJSON has bytes that decoding and encoding would change: large integers, decimals, signed zero, lone surrogates,
+// duplicate keys and white space.
 const oddJSON = " {\"a\":9007199254740993,\t\"b\":0.10,\"c\":-0.0,\"d\":\"\\ud800 \\u00e9 <&> é\",\"a\":1e400,\n\"\":[ ]}\n"
 
 func TestStateAndDataKeepTheirBytes(t *testing.T) {
@@ -176,7 +176,8 @@ func TestTooManyContinuesPauseTheRun(t *testing.T) {
 	n.mustBe("healthy", "idle", "1")
 }
 
-// A run with many inputs never comes near the bound, whichever way it gets from one step to the next.
+// Each input resets the count of continues, so a run with many inputs never reaches MaxContinue, however its next step is
+// claimed.
 func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 	t.Parallel()
 	o := noBackoff
@@ -230,7 +231,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 	}
 }
 
-// commit commits what the agent of a claim answers.
+// commit invokes the agent for a claim and commits its effects.
 func (n *node) commit(c *claim, yield bool) {
 	n.t.Helper()
 	plan := n.plan(c)
@@ -240,7 +241,7 @@ func (n *node) commit(c *claim, yield bool) {
 	})
 }
 
-// The attempts of a step are not those of the next one, also if the process dies before it knows how that one ends.
+// A step's failed attempts do not carry over to the next step, even if the process crashes during that step.
 func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 	t.Parallel()
 	for name, yield := range map[string]bool{"next step in flight": false, "others come in between": true} {
@@ -258,7 +259,7 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 			if c = n.claimNext(t); c.attempt != 2 || c.lastError != "broken" {
 				t.Errorf("attempt %d, last error %q, want 2 and the failure's", c.attempt, c.lastError)
 			}
-			c.alone = false // so that the end of the process does not count either
+			c.alone = false // so that the crash does not count as an attempt either
 			n.commit(c, yield)
 			if d := n.show("r"); d.Step != 1 || d.Attempts != 0 || d.LastError != "" {
 				t.Errorf("after the success: %+v", d.RunInfo)
@@ -271,8 +272,8 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 	}
 }
 
-// An agent may answer after its attempt was written off. Whatever became of the run meanwhile, and whatever the step would
-// lead to, the answer changes nothing, and the attempt that counts is free to commit.
+// An agent may reply after its attempt was given up. Whatever happened to the run since, and whatever the effects are, the
+// late reply changes nothing and the current attempt can still commit.
 func TestLateAnswerChangesNothing(t *testing.T) {
 	t.Parallel()
 	fail := func(n *node, c *claim, v failure) {
@@ -302,7 +303,7 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 			n.rewind("r", 1)
 			return n.claimNext(n.t)
 		},
-		// Numbers of claims do not come back; should they ever, the branch tells.
+		// Claim tokens are never reused. If one were, the branch would still fence the step.
 		"another branch is in flight under the same number": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
@@ -358,7 +359,7 @@ func TestDoneRunTakesNoStep(t *testing.T) {
 	for next, status := range map[string]string{"done": "done", "fail": "failed"} {
 		n := newNode(t, singleAgent(scripted), noBackoff)
 		n.send("a", "r", "1", `{"next": "`+next+`"}`)
-		n.send("a", "r", "2", `{}`) // waits for a reopen
+		n.send("a", "r", "2", `{}`) // stays pending until the run is reopened
 		n.settle()
 		n.mustBe("r", status, "1")
 		if d := n.show("r"); d.Pending != 1 {
@@ -398,7 +399,7 @@ func TestInvalidEffectsNameTheirFieldAndAreRetried(t *testing.T) {
 		{agent.Effects{State: json.RawMessage("\"\xff\"")}, "state: is not UTF-8"},
 		{agent.Effects{State: json.RawMessage(`"` + strings.Repeat("x", 16<<20) + `"`)}, "state: has 16777218 bytes"},
 		{agent.Effects{Events: many}, "effects: 1001 records"},
-		{agent.Effects{Cancel: make([]string, 1001)}, "cancel: has 1001 ids"},
+		{agent.Effects{Cancel: make([]string, 1001)}, "cancel: has 1001 IDs"},
 		{agent.Effects{Messages: large}, "effects: records hold"},
 		{event(agent.Event{}), "events[1].type: "},
 		{event(agent.Event{Type: "postrider.run.done"}), "events[1].type: "},
@@ -415,14 +416,14 @@ func TestInvalidEffectsNameTheirFieldAndAreRetried(t *testing.T) {
 		{command(agent.Command{Agent: "b@", Run: "x", Type: "t"}), "commands[1].agent: node"},
 		{command(agent.Command{Agent: "@n2", Run: "x", Type: "t"}), "commands[1].agent: is empty"},
 		{command(agent.Command{Agent: "b@n2@n3", Run: "x", Type: "t"}), "commands[1].agent: node"},
-		{command(agent.Command{Agent: "b", Type: "t"}), "commands[1].run: is missing"},
-		{command(agent.Command{Agent: "a@n2", Type: "t"}), "commands[1].run: is missing"},
+		{command(agent.Command{Agent: "b", Type: "t"}), "commands[1].run: is required"},
+		{command(agent.Command{Agent: "a@n2", Type: "t"}), "commands[1].run: is required"},
 		{command(agent.Command{Run: "a/b", Type: "t"}), "commands[1].run: "},
 		{command(agent.Command{Type: "t", Data: json.RawMessage(`nul`)}), "commands[1].data: is not JSON"},
 		{command(agent.Command{Type: "t", ID: strings.Repeat("x", 256)}), "commands[1].id: has 256"},
 		{command(agent.Command{Type: "t", ID: "a\x7f"}), "commands[1].id: "},
 		{command(agent.Command{Type: "t", In: -time.Second}), "commands[1].in: -1s is negative"},
-		{command(agent.Command{Type: "t", In: 1, At: now}), "commands[1].at: excludes in"},
+		{command(agent.Command{Type: "t", In: 1, At: now}), "commands[1].at: cannot be combined with in"},
 		{command(agent.Command{Type: "t", At: time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC)}), "commands[1].at: "},
 		{command(agent.Command{Type: "t", ExpiresIn: -1}), "commands[1].expires_in: "},
 		{message(agent.Message{}), "messages[1].topic: is empty"},
@@ -467,7 +468,7 @@ func TestRecordsCarryWhatCausedThem(t *testing.T) {
 		n.settle()
 		for query, want := range map[string]string{
 			"SELECT correlation || ' ' || causation FROM outbox WHERE type = 'e'": "in-1 in-1",
-			// The id is the sender's own name for it within its run, or the place of the command.
+			// The ID is built from the sender's command ID and run, or else from the command's position.
 			"SELECT input_id || ' ' || hops || ' ' || to_node || ' ' || to_agent || ' ' || to_run || ' ' || ((expires_us - occurred_us + 500000) / 1000000) FROM outbox WHERE to_run = 'x'": "pr:n1/d/r/k 1 n2 b x 3600",
 			"SELECT input_id = 'pr:' || (SELECT ulid FROM branch WHERE id = o.branch) || '/1/0' AND hops = 1 FROM outbox o WHERE to_run = 'y'":                                              "1",
 			"SELECT correlation FROM outbox WHERE to_run = 'y'": "in-1",
@@ -496,12 +497,12 @@ func TestLocalCommandsAreInputsWithinTheStep(t *testing.T) {
 		{"run": "others", "type": "t", "data": {}}]}`)
 	n.settle()
 	n.mustBe("r", "idle", `"own"`)
-	n.mustBe("new", "idle", "1") // the same id twice counts once
+	n.mustBe("new", "idle", "1") // a repeated ID counts once
 	n.mustBe("new2", "idle", "1")
 	n.mustBe("over", "done", "1")
 	n.mustBe("others", "idle", "1")
 	rows := n.value(`SELECT group_concat(run_name || ': ' || reason, '; ' ORDER BY id) FROM inbox WHERE outcome = 'dead'`)
-	want := `new: conflict: input id "pr:n1/d/r/k" of run new was used for other content; over: conflict: run over is done and takes no input; ` +
+	want := `new: conflict: input ID "pr:n1/d/r/k" of run new was used for other content; over: conflict: run over is done and accepts no input; ` +
 		`others: conflict: run others belongs to agent b, not a`
 	if rows != want {
 		t.Errorf("dead letters\n%s\nwant\n%s", rows, want)
@@ -527,7 +528,7 @@ func TestTimerComesWhenItIsDueUnlessCancelled(t *testing.T) {
 		if d := n.show("r"); d.Status != "waiting" || d.Pending != 1 || d.WakeUS != 4102444800000000 {
 			t.Errorf("after the cancellation: %+v", d)
 		}
-		n.exec("UPDATE inbox SET due_us = 1") // the hours pass
+		n.exec("UPDATE inbox SET due_us = 1") // make the timers due
 		n.exec("UPDATE run SET wake_us = 1")
 		n.settle()
 		n.mustBe("r", "idle", `"later"`)
@@ -553,7 +554,7 @@ func timerFiresInARunningExecutor(t *testing.T) {
 	}
 }
 
-// A run may be in flight with the input that another run cancels, be between two attempts at it, or be paused at it.
+// When another run cancels an input, its run may be processing it, waiting to retry it, or paused at it.
 func TestCancelledCommandFreesItsRun(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(n *node){
@@ -616,7 +617,7 @@ func runByName(n *node, run string) (id int64, err error) {
 	return id, err
 }
 
-// A step in flight whose input another run cancels changes nothing, and its run goes on with the next one.
+// A step in flight whose input another run cancels commits nothing, and its run continues with the next input.
 func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
 	t.Parallel()
 	entered, release := make(chan struct{}, 1), make(chan struct{})
@@ -640,7 +641,7 @@ func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
 	n.mustBe("to", "idle", `"next"`)
 }
 
-// What the transactions ask looks rows up by an index and sorts nothing, however big the tables are.
+// The statements of these transactions find rows through indexes and never sort, so the size of the tables does not matter.
 func TestHotStatementsScanNoTable(t *testing.T) {
 	t.Parallel()
 	queries := map[string]bool{}
@@ -652,7 +653,7 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 	if _, err := n.trySend("a", "over", "z", "{}"); err == nil {
 		t.Error("a done run took an input")
 	}
-	n.before = nil // a relay's are not the executor's
+	n.before = nil // skip the relay's statements
 	n.ship(n.show("r").Branch, n.show("r").LSN)
 	n.before = note
 	n.rewind("r", 1)

@@ -20,9 +20,9 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// fakeMachine is a machine in a bubble: its uptime is the bubble's, its wall clock is set by the test.
+// fakeMachine is a machine in a synctest bubble. Its uptime follows the bubble's clock, and the test sets its wall clock.
 type fakeMachine struct {
-	ahead  atomic.Int64 // of the wall clock, from the bubble's
+	ahead  atomic.Int64 // offset of the wall clock from the bubble's clock
 	booted time.Time
 	boot   string
 }
@@ -43,12 +43,12 @@ func (w *fakeMachine) clocks() sqlite.Clocks {
 	return sqlite.Clocks{Wall: w.now, Uptime: func() time.Duration { return time.Since(w.booted) }, Boot: w.boot}
 }
 
-// reboot has the machine start again; it was off for as long as the wall clock says.
+// reboot restarts the machine. Only the wall clock shows how long it was off.
 func (w *fakeMachine) reboot() {
 	w.booted, w.boot = time.Now(), w.boot+"+"
 }
 
-// stepTimes is when steps were taken, by the type of their input.
+// stepTimes records when steps were taken, by the type of their input.
 type stepTimes struct {
 	mu    sync.Mutex
 	start time.Time
@@ -78,7 +78,7 @@ func advanceTime(d time.Duration) {
 	synctest.Wait()
 }
 
-// newNodeOn opens a node on the machine; its database is made outside the bubble, in dir.
+// newNodeOn opens a node on the machine, with its database in dir, which was created outside the bubble.
 func newNodeOn(t *testing.T, w *fakeMachine, dir string, agents map[string]agent.Agent, o Options) *node {
 	t.Helper()
 	n := &node{t: t, path: filepath.Join(dir, "node.db"), clocks: w.clocks()}
@@ -86,8 +86,8 @@ func newNodeOn(t *testing.T, w *fakeMachine, dir string, agents map[string]agent
 	return n
 }
 
-// Whatever is done to the wall clock, and whatever starts again meanwhile: timers by a duration, pauses and expiry keep to
-// their time, timers by the wall clock to its, and the step in flight goes on.
+// Across any clock change or restart, duration timers, retry delays and expiry keep their durations, wall-clock timers
+// follow the wall clock, and the step in flight continues.
 func TestClockChangeNeitherFiresNorDelaysTimers(t *testing.T) {
 	t.Parallel()
 	const back = "at 2h0m0s"
@@ -96,8 +96,8 @@ func TestClockChangeNeitherFiresNorDelaysTimers(t *testing.T) {
 		name  string
 		wall  time.Time // at start
 		set   func(w *fakeMachine)
-		again func(w *fakeMachine) // a quarter of an hour later
-		at    string               // when the timer for today in an hour comes
+		again func(w *fakeMachine) // a second change, 15 minutes later
+		at    string               // when the wall-clock timer for today plus one hour fires
 	}{
 		{name: "untouched", wall: today, at: "at 1h0m0s"},
 		{name: "1970, then now", wall: time.Unix(100, 0), set: func(w *fakeMachine) { w.set(today.Add(10 * time.Minute)) }, at: "at 1h0m0s"},
@@ -110,7 +110,7 @@ func TestClockChangeNeitherFiresNorDelaysTimers(t *testing.T) {
 	} {
 		for _, mode := range []string{"running", "restarted later", "machine restarted later", "set while stopped", "set while off"} {
 			if mode == "set while off" && strings.HasPrefix(c.name, "years ahead") {
-				continue // nobody can tell that from a machine that was off for years
+				continue // indistinguishable from a machine that was off for years
 			}
 			if n++; n%raceDivisor != 0 {
 				continue
@@ -173,7 +173,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		case mode == "running" || f == nil:
 			if f != nil {
 				f(w)
-				n.Wake() // which is every 200 ms, for a node that does not have two hours to pass
+				n.Wake() // stands in for the 200 ms poll, which this test lengthens to simulate two hours
 			}
 		case strings.HasPrefix(mode, "set while"):
 			stop()
@@ -232,7 +232,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 	}
 }
 
-// The time that the machine was off counts for timers, and past due is due now.
+// Downtime counts toward timers, and an overdue timer fires immediately.
 func TestTimersSurviveRestart(t *testing.T) {
 	t.Parallel()
 	for _, off := range []time.Duration{0, 30 * time.Minute, 5 * time.Hour, 400 * 24 * time.Hour} {
@@ -285,8 +285,7 @@ func TestTimersSurviveRestart(t *testing.T) {
 	}
 }
 
-// A timer by the wall clock whose time passed while no process lived is not due if the wall clock has been set back
-// meanwhile.
+// A wall-clock timer whose time passed while no process ran is not due if the clock has been set back since.
 func TestTimerIsNotDueAtStartWhenTheClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -315,7 +314,7 @@ func TestTimerIsNotDueAtStartWhenTheClockWasSetBack(t *testing.T) {
 	})
 }
 
-// Many timers are set in several transactions. What is in flight, or waits for its next attempt, stays as it is.
+// Many timers are rescheduled over several transactions. An input that is in flight or awaits a retry does not move.
 func TestTimersFollowTheClockInBatches(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "broken": agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
@@ -347,7 +346,7 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	if pausedBefore == "" {
 		t.Fatal("no run waits for its next attempt")
 	}
-	if err := n.watchClocks(t.Context()); err != nil { // as at start
+	if err := n.watchClocks(t.Context()); err != nil { // as at start-up
 		t.Fatal(err)
 	}
 	seqBefore := n.value("SELECT commit_seq FROM meta")
@@ -378,12 +377,12 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 			t.Errorf("set by %v: the end of a pause after an error, and its input's due time, are %s, not %s", set, got, pausedBefore)
 		}
 	}
-	ahead.Store(int64(3 * time.Hour)) // all are due
+	ahead.Store(int64(3 * time.Hour)) // all timers are due
 	look()
 	n.consumeAll(t)
 }
 
-// Order within a run is by max(arrival, due), then arrival, also of timers that moved.
+// Inputs of a run are ordered by max(arrival, due) and then by arrival, including timers that were rescheduled.
 func TestOrderOfTimersThatMoved(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})
@@ -407,7 +406,7 @@ func TestOrderOfTimersThatMoved(t *testing.T) {
 	submit("past", 0, now.Add(-time.Hour))
 	submit("plain", 0, time.Time{})
 	submit("in 2h", 2*time.Hour, time.Time{})
-	if err := n.watchClocks(t.Context()); err != nil { // as at start
+	if err := n.watchClocks(t.Context()); err != nil { // as at start-up
 		t.Fatal(err)
 	}
 	ahead.Store(int64(time.Hour))
@@ -415,13 +414,13 @@ func TestOrderOfTimersThatMoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.settle()
-	// Those that the clock reached are due when it was set, in order of their arrival.
+	// Timers that the clock jumped past are due at the time of the jump, in order of arrival.
 	if got, want := n.stepInputs("r"), []string{"past", "plain", "at 20m", "at 10m"}; !slices.Equal(got, want) {
 		t.Errorf("steps took %q, want %q", got, want)
 	}
 }
 
-// A node that has nothing to do lets the next process know that it saw the time pass; without one, a day counts.
+// An idle node records that time has passed, so that the next process counts all of it. Downtime counts as one day at most.
 func TestWindowsCountADayOfDowntime(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -467,7 +466,7 @@ func TestWindowsCountADayOfDowntime(t *testing.T) {
 		if got := skipped(); got != 6*day {
 			t.Errorf("%v are skipped after the machine was off for three days, want six", got)
 		}
-		w.set(w.now().AddDate(50, 0, 0)) // the machine saw no years pass
+		w.set(w.now().AddDate(50, 0, 0)) // the uptime does not change
 		n.restart(t, agents, o)
 		if got := skipped(); got != 6*day {
 			t.Errorf("%v are skipped after the clock was set ahead", got)
@@ -475,7 +474,7 @@ func TestWindowsCountADayOfDowntime(t *testing.T) {
 	})
 }
 
-// A database of schema 1 goes on where its node stopped.
+// A node continues from a schema 1 database where the old node stopped.
 func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -537,7 +536,7 @@ func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 	})
 }
 
-// createSchema1Database makes a database as schema 1 left it.
+// createSchema1Database creates a database as a node with schema 1 left it.
 func createSchema1Database(t *testing.T, path string) {
 	t.Helper()
 	read := func(name string) string {
@@ -562,7 +561,7 @@ func createSchema1Database(t *testing.T, path string) {
 	}
 }
 
-// A time that can only be a mistake is refused by its name, and nothing is stored.
+// An out-of-range time is rejected with an error that names the field, and nothing is stored.
 func TestAbsurdTimesAreRefused(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
@@ -573,7 +572,7 @@ func TestAbsurdTimesAreRefused(t *testing.T) {
 		want string
 	}{
 		{-time.Second, 0, "invalid in: -1s is negative"},
-		{time.Second, 1, "invalid at: excludes in"},
+		{time.Second, 1, "invalid at: cannot be combined with in"},
 		{0, -1, "invalid at: -1 microseconds is not a time from 1970 to 9999"},
 		{0, time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro(), "invalid at: 253402300800000000 microseconds is not a time from 1970 to 9999"},
 	} {
@@ -592,10 +591,10 @@ func TestAbsurdTimesAreRefused(t *testing.T) {
 
 	late := time.Date(9900, 1, 1, 0, 0, 0, 0, time.UTC)
 	for want, cmd := range map[string]agent.Command{
-		"in: 2400000h0m0s leads beyond the year 9999":         {In: 2_400_000 * time.Hour},
-		"expires_in: 2400000h0m0s leads beyond the year 9999": {ExpiresIn: 2_400_000 * time.Hour},
-		"at: 10000 is not a year from 1970 to 9999":           {At: time.Date(9999, 12, 31, 23, 59, 59, 0, time.FixedZone("", -3600))},
-		"at: 1969 is not a year from 1970 to 9999":            {At: time.Date(1970, 1, 1, 0, 30, 0, 0, time.FixedZone("", 3600))},
+		"in: 2400000h0m0s from now is after the year 9999":         {In: 2_400_000 * time.Hour},
+		"expires_in: 2400000h0m0s from now is after the year 9999": {ExpiresIn: 2_400_000 * time.Hour},
+		"at: 10000 is not a year from 1970 to 9999":                {At: time.Date(9999, 12, 31, 23, 59, 59, 0, time.FixedZone("", -3600))},
+		"at: 1969 is not a year from 1970 to 9999":                 {At: time.Date(1970, 1, 1, 0, 30, 0, 0, time.FixedZone("", 3600))},
 	} {
 		cmd.Type = "t"
 		_, err := planner{node: "n1", maxRecord: 1000, hosted: n.hosted}.plan(&claim{agent: "a", name: "r", tenant: "d"}, agent.Effects{Commands: []agent.Command{cmd}},

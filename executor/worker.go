@@ -27,7 +27,7 @@ type worker struct {
 }
 
 // errRewound cancels a step in flight whose branch is no longer live or whose input was withdrawn.
-var errRewound = errors.New("the run was rewound, or its input withdrawn")
+var errRewound = errors.New("the run was rewound or its input was withdrawn")
 
 // work executes the steps of a run until the run is idle, waits, ends, yields or is fenced.
 func (e *Executor) work(ctx context.Context, run int64, w *worker) {
@@ -47,7 +47,7 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 	case err == nil, errors.Is(err, sqlite.ErrClosed), errors.Is(err, errStopped):
 		return
 	case errors.Is(err, history.ErrFenced):
-		e.log.Info("late step changed nothing", "run_id", run)
+		e.log.Info("discarded the result of a fenced step", "run_id", run)
 	default:
 		// The run may still be claimed in the database. Wait before releasing it, so that a failing disk is not retried in
 		// a tight loop.
@@ -119,7 +119,7 @@ func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin ti
 	switch {
 	case stepErr == nil:
 		if plan.encoded, err = e.encode(commit, c, plan.state); err != nil {
-			e.stepLog(c).Warn("state is stored on its own: its base cannot be read", "err", err)
+			e.stepLog(c).Warn("cannot read the base state; storing the full state", "err", err)
 		}
 		err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
 			c.claimInfo = e.claimInfo()
@@ -185,7 +185,7 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 	if agentErr, ok := errors.AsType[*agent.Error](err); ok && agentErr == nil {
 		err = errors.New("the agent returned a nil *agent.Error; return a plain nil for success")
 	} else if err != nil {
-		_ = err.Error() // also the agent's code: if it panics, let it panic here
+		_ = err.Error() // Error is agent code too: call it here, where a panic is recovered
 	}
 	return effects, err
 }

@@ -11,7 +11,7 @@ import (
 func audit(ctx context.Context, tx *sqlite.Tx, action, subject, detail string) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, ?, ?, ?)", tx.NowUS, action, subject, sqlite.NullIfZero(detail))
 	if err != nil {
-		return fmt.Errorf("note %s: %w", action, err)
+		return fmt.Errorf("audit %s: %w", action, err)
 	}
 	return nil
 }

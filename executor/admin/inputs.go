@@ -16,7 +16,7 @@ import (
 )
 
 // Requeue makes dead inputs pending again. Each keeps its ID and its position in the run's order, and its attempts start
-// from 0. Because an operator asked for it, an expired input loses its expiry, and an input at the hop limit may be handed
+// from 0. Because an operator requested it, an expired input loses its expiry, and an input at the hop limit may be handed
 // over once more.
 //
 // Selection.Rows are requeued atomically. Run and All work in batches and skip inputs that cannot be requeued. Errors:
@@ -53,7 +53,7 @@ func (s Selection) deadQuery() string {
 
 // deadInputs is the selector for the inbox.
 func deadInputs(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
-	return sqlite.RowIDs(ctx, tx, "look for dead letters", which.deadQuery(), which.Tenant, which.Run, after.Row, after.Tenant, batchSize)
+	return sqlite.RowIDs(ctx, tx, "list dead letters", which.deadQuery(), which.Tenant, which.Run, after.Row, after.Tenant, batchSize)
 }
 
 // storedInput is an inbox row with the status of its run.
@@ -91,7 +91,7 @@ func (stored *storedInput) subject() string {
 	return stored.Tenant + "/" + stored.Run + " input " + strconv.FormatInt(stored.row, 10) + " " + stored.ID
 }
 
-// validate returns an error if no agent can be given the input. A message that could not be parsed is stored without an ID,
+// validate returns an error if the input cannot be delivered. A message that could not be parsed is stored without an ID,
 // because its own fields cannot be trusted, and so fails here.
 func (stored *storedInput) validate() error {
 	in := inbox.Input{Tenant: stored.Tenant, Agent: stored.Agent, Run: stored.Run, Type: stored.Type, Data: stored.Data}
@@ -99,13 +99,13 @@ func (stored *storedInput) validate() error {
 		return err
 	}
 	if stored.Hops > inbox.MaxHops {
-		return &validate.FieldError{Field: "hops", Err: fmt.Errorf("%d are too many", stored.Hops)}
+		return &validate.FieldError{Field: "hops", Err: fmt.Errorf("%d exceeds the limit", stored.Hops)}
 	}
 	if err := validate.ID(stored.ID); err != nil {
 		return &validate.FieldError{Field: "id", Err: err}
 	}
 	if strings.HasPrefix(stored.ID, validate.CommandIDPrefix) && !strings.HasPrefix(stored.Source, "/") && stored.Source != "timer" {
-		return &validate.FieldError{Field: "id", Err: errors.New("is kept for agents' commands")}
+		return &validate.FieldError{Field: "id", Err: errors.New("is reserved for agents' commands")}
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 		return refuse("", "is %s, not dead", stored.state)
 	}
 	if err := stored.validate(); err != nil {
-		return refuse("drop", "is malformed, and no agent can be given it: %s", cmp.Or(stored.reason, err.Error()))
+		return refuse("drop", "is malformed and cannot be delivered to an agent: %s", cmp.Or(stored.reason, err.Error()))
 	}
 	// If the ID now belongs to another input, requeuing this one would process the ID twice.
 	var hash []byte
@@ -137,13 +137,13 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 	case err != nil:
 		return h, fmt.Errorf("look up input %s: %w", stored.ID, err)
 	case string(hash) != string(stored.Hash()) || owner != row:
-		return refuse("drop", "cannot be requeued: its id %q belongs to another input of run %s", stored.ID, stored.Run)
+		return refuse("drop", "cannot be requeued: its ID %q belongs to another input of run %s", stored.ID, stored.Run)
 	}
 	switch {
 	case stored.runID == 0:
 		to, err := inbox.Resolve(ctx, tx, stored.Arrival)
 		if errors.Is(err, validate.ErrNotFound) {
-			return refuse("", "has nowhere to go: agent %s was never hosted here and has no route", stored.Agent)
+			return refuse("", "cannot be requeued: agent %s was never hosted here and has no route", stored.Agent)
 		}
 		if err != nil {
 			return h, err
@@ -161,9 +161,9 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 			return h, err
 		}
 	case stored.runAgent != stored.Agent:
-		return refuse("drop", "is for agent %s, and run %s belongs to agent %s", stored.Agent, stored.Run, stored.runAgent)
+		return refuse("drop", "is for agent %s, but run %s belongs to agent %s", stored.Agent, stored.Run, stored.runAgent)
 	case stored.runStatus == "done" || stored.runStatus == "failed":
-		return refuse("reopen", "cannot be requeued: run %s is %s and takes no input", stored.Run, stored.runStatus)
+		return refuse("reopen", "cannot be requeued: run %s is %s and accepts no input", stored.Run, stored.runStatus)
 	}
 	// Assume that the operator has fixed the routing loop, and allow one more hop. The count must not restart from 0: a
 	// node that handed the input over treats it as a duplicate unless it returns with more hops.

@@ -30,7 +30,7 @@ func DropRecords(ctx context.Context, store *sqlite.Store, which Selection, reas
 
 // deadRecords is the selector for the outbox.
 func deadRecords(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
-	return sqlite.RowIDs(ctx, tx, "look for dead letters", `SELECT d.record FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run
+	return sqlite.RowIDs(ctx, tx, "list dead letters", `SELECT d.record FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run
 		WHERE d.record > ?3 AND d.reason = 'poison' AND d.dropped_us IS NULL AND (?1 = '' OR b.tenant = ?1) AND (?2 = '' OR r.name = ?2)
 		ORDER BY d.record LIMIT ?4`, which.Tenant, which.Run, after.Row, batchSize)
 }
@@ -82,13 +82,13 @@ func requeueRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64,
 	case err != nil:
 		return rec.Handled, err
 	case rec.held:
-		return rec.refuse("", "is not dead: its branch waits with it, and it is sent again and again")
+		return rec.refuse("", "is not dead: it is holding up its branch and is still being retried")
 	case !rec.dead:
 		return rec.refuse("", "is %s, not dead", rec.state)
 	case !rec.exported:
-		return rec.refuse("drop", "is not exported any more: a rewind took it back")
+		return rec.refuse("drop", "cannot be requeued: a rewind abandoned it")
 	case rec.expired:
-		return rec.refuse("drop", "has expired: it would come too late")
+		return rec.refuse("drop", "cannot be requeued: it has expired")
 	case rec.requeued:
 		return rec.Handled, nil
 	}
@@ -112,7 +112,7 @@ func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, re
 	case rec.dead:
 		_, _, err = tx.Exec(ctx, "UPDATE dead SET dropped_us = ?, requeued_us = NULL WHERE branch = ? AND lsn = ?", tx.NowUS, rec.branch, rec.lsn)
 	case rec.held && rec.kind == record.Event && record.IsReserved(rec.typ):
-		return rec.refuse("", "is %s, which consumers cannot do without", rec.typ)
+		return rec.refuse("", "cannot be dropped: consumers require %s events", rec.typ)
 	case rec.held:
 		err = outbox.Bury(ctx, tx, rec.branch, rec.lsn, row, true)
 	default:

@@ -55,7 +55,7 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 	}
 	for worked := true; worked; {
 		if worked, _, err = retention.Sweep(ctx, store, run, run); err != nil {
-			return out, fmt.Errorf("run %s is removed; the rest of its rows will be by its node: %w", name, err)
+			return out, fmt.Errorf("run %s was removed, and the node will delete its remaining rows: %w", name, err)
 		}
 	}
 	return out, nil
@@ -96,7 +96,7 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		if err != nil {
 			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 		}
-		return out, 0, &Kept{name, fmt.Sprintf("of %d of its commands nobody has said yet what became of them", unreceipted), "", ids}
+		return out, 0, &Kept{name, fmt.Sprintf("%d of its commands are awaiting a receipt", unreceipted), "", ids}
 	}
 	if err := retention.QueueRun(ctx, tx, run, live, oldest); err != nil {
 		return out, 0, fmt.Errorf("remove run %s: %w", name, err)

@@ -160,7 +160,7 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 	status := map[agent.Next]string{agent.Done: "done", agent.Fail: "failed"}[agent.Next(next)]
 	if r.Inject != nil {
 		if status != "" {
-			return Rewound{}, fmt.Errorf("%w: run %s is %s at step %d and takes no input there", validate.ErrConflict, r.Run, status, r.To)
+			return Rewound{}, fmt.Errorf("%w: run %s is %s at step %d and accepts no input there", validate.ErrConflict, r.Run, status, r.To)
 		}
 		if out.Injected, err = r.inject(ctx, tx, run); err != nil {
 			return Rewound{}, err
@@ -180,7 +180,7 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 		return Rewound{}, fmt.Errorf("rewind run: %w", err)
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
-		return Rewound{}, fmt.Errorf("count rewind: %w", err)
+		return Rewound{}, fmt.Errorf("update rewind counter: %w", err)
 	}
 	return out, audit(ctx, tx, "rewind", r.Tenant+"/"+r.Run, fmt.Sprintf("from step %d to %d: %s", head, r.To, r.Reason))
 }
@@ -279,7 +279,7 @@ func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run int64) (id st
 		return "", err
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET due_us = ? WHERE id = ?", first-1, row); err != nil {
-		return "", fmt.Errorf("put input %s first: %w", a.ID, err)
+		return "", fmt.Errorf("move input %s to the front: %w", a.ID, err)
 	}
 	return a.ID, nil
 }

@@ -124,7 +124,7 @@ func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, ou
 			return err
 		}
 		if u.requested[in.ID] && (creator == byAbandoned || creator == byRewound) {
-			return fmt.Errorf("%w: input %q cannot be given again: the step that sent it is taken back", validate.ErrConflict, in.ID)
+			return fmt.Errorf("%w: input %q cannot be redelivered: the step that sent it is abandoned", validate.ErrConflict, in.ID)
 		}
 		switch in.Becomes = u.outcome(in.ID, creator, byAbandoned); in.Becomes {
 		case Removed: // handled above
@@ -260,7 +260,7 @@ func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 		expires_us = iif(?2 AND expires_us <= ?3, NULL, expires_us) WHERE id = ?1`,
 		in.Row, in.Becomes == GivenAgain, tx.SteadyUS, tx.WallUS)
 	if err != nil {
-		return fmt.Errorf("give input %s again: %w", in.ID, err)
+		return fmt.Errorf("redeliver input %s: %w", in.ID, err)
 	}
 	a := inbox.Arrival{ExplicitID: true}
 	var due int64
@@ -270,7 +270,7 @@ func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 		err = inbox.RememberID(ctx, tx, a, in.Row, "")
 	}
 	if err != nil {
-		return fmt.Errorf("give input %s again: %w", in.ID, err)
+		return fmt.Errorf("redeliver input %s: %w", in.ID, err)
 	}
 	return inbox.WakeForRequeued(ctx, tx, in.run, due, in.Row)
 }

@@ -67,7 +67,7 @@ func applyToSelection(ctx context.Context, store *sqlite.Store, which Selection,
 		return all, err
 	}
 	if which.Run == "" && !which.All {
-		return nil, fmt.Errorf("%w inputs: none are named", validate.ErrInvalid)
+		return nil, fmt.Errorf("%w selection: one of Rows, Run and All is required", validate.ErrInvalid)
 	}
 	var after Handled
 	for more := true; more; {

@@ -22,7 +22,7 @@ type Link struct {
 	Commands []InputInfo  // inputs that the step created on this node, including timers
 }
 
-// RecordInfo is a record that a step made.
+// RecordInfo is a record that a step created.
 type RecordInfo struct {
 	LSN                           int64
 	Kind                          string // event, command, message

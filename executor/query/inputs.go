@@ -117,9 +117,9 @@ func (in *InputInfo) waitsFor(inFlight int64, relayError string) string {
 		return "agent " + in.Agent + " is not hosted here"
 	case InputElsewhere:
 		if relayError != "" {
-			return "goes to node " + in.Node + ", and the relay has no session: " + relayError
+			return "routed to node " + in.Node + ", but the relay is disconnected: " + relayError
 		}
-		return "goes to node " + in.Node
+		return "routed to node " + in.Node
 	}
 	return ""
 }
@@ -145,7 +145,7 @@ func (f InputFilter) validate() error {
 	case !slices.ContainsFunc(f.States, func(s string) bool { return slices.Contains(InputStates, s) }):
 		return fmt.Errorf("%w states: %v include none of %v", validate.ErrInvalid, f.States, InputStates)
 	case slices.Contains(f.States, InputConsumed) && f.Run == "":
-		return fmt.Errorf("%w states: consumed inputs are listed of one run", validate.ErrInvalid)
+		return fmt.Errorf("%w states: listing consumed inputs requires a run", validate.ErrInvalid)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func TestInputsScansNoTable(t *testing.T) {
 		{InputFilter{Tenant: "d", Run: "r", States: InputStates[:LiveStates]}, ""},
 		{InputFilter{States: []string{InputDead}}, "inbox_dead"},
 		{InputFilter{Tenant: "d", States: []string{InputDead}}, ""},
-		{InputFilter{Tenant: "d", States: InputStates[:LiveStates+3]}, "inbox_pending inbox_cancelled"}, // consumed of no run: Inputs refuses that
+		{InputFilter{Tenant: "d", States: InputStates[:LiveStates+3]}, "inbox_pending inbox_cancelled"}, // Inputs rejects consumed without a run
 		{InputFilter{Tenant: "d", Run: "r", States: []string{InputDead}}, ""},
 		{InputFilter{States: []string{InputCancelled}}, "inbox_cancelled"},
 		{InputFilter{States: []string{InputHanded, InputDropped}}, "inbox_ended"},

@@ -135,7 +135,7 @@ func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
 	err = store.Get(ctx, `SELECT (SELECT count(*) FROM run WHERE status = 'paused'), (SELECT count(*) FROM inbox WHERE outcome = 'dead'),
 		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable)`, nil, &s.Paused, &s.DeadInputs, &s.Held)
 	if err != nil {
-		return Stuck{}, fmt.Errorf("count what is stuck: %w", err)
+		return Stuck{}, fmt.Errorf("count stuck work: %w", err)
 	}
 	return s, nil
 }

@@ -18,7 +18,7 @@ import (
 
 // ErrFenced means that a rewind, a withdrawn input or a later claim has invalidated a claim. The step's result is
 // discarded.
-var ErrFenced = errors.New("the step is no longer the run's")
+var ErrFenced = errors.New("the step's claim is no longer valid")
 
 // BranchStart is the point at which a new branch begins. A root branch has Parent 0.
 type BranchStart struct {
@@ -103,7 +103,7 @@ func NodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, e
 	_, run, err := tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us) VALUES (?, ?, ?, 0, 0, 'idle', ?, ?)`,
 		tenant, record.NodeRun, record.NodeRun, tx.NowUS, tx.NowUS)
 	if err != nil {
-		return outbox.Head{}, fmt.Errorf("make run %s: %w", record.NodeRun, err)
+		return outbox.Head{}, fmt.Errorf("create run %s: %w", record.NodeRun, err)
 	}
 	return OpenBranch(ctx, tx, BranchStart{Run: run, Tenant: tenant})
 }

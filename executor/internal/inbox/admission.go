@@ -11,7 +11,7 @@ import (
 )
 
 // ErrRefused means that the node has reached a limit and refuses outside inputs for now. Nothing was stored.
-var ErrRefused = errors.New("no input is taken now")
+var ErrRefused = errors.New("the node is not accepting inputs")
 
 // Limits are the thresholds at which a node refuses outside inputs. Steps, the relay and its acknowledgements continue, so
 // that the node can recover. A limit is reported as near when free space is below twice MinFree, or at half of any other
@@ -53,11 +53,11 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 		return "", err
 	}
 	if reserve := l.Reserve(size); free < 2*reserve {
-		report(free < reserve, "%.1f MiB are left on the disk, and below %.1f MiB no input is taken", free/(1<<20), reserve/(1<<20))
+		report(free < reserve, "%.1f MiB are free on the disk, and inputs are refused below %.1f MiB", free/(1<<20), reserve/(1<<20))
 	}
 	if limit := l.MaxWAL; limit > 0 {
 		if n := store.WAL(ctx, limit/2); n >= limit/2 {
-			report(n >= limit, "the WAL has %d MiB and cannot be emptied (does a program keep a transaction open?), and with %d MiB no input is taken", n>>20, limit>>20)
+			report(n >= limit, "the WAL has %d MiB and cannot be truncated (is a program holding a transaction open?), and inputs are refused at %d MiB", n>>20, limit>>20)
 		}
 	}
 	var pending map[string]int64
@@ -74,10 +74,10 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 		}
 	}
 	if n, limit := pending[checkedTenant], l.MaxTenantBacklog; limit > 0 && 2*n >= limit {
-		report(n >= limit && tenant != "", "%d records of tenant %s are pending, and with %d its inputs are refused, except those over MQTT", n, checkedTenant, limit)
+		report(n >= limit && tenant != "", "%d records of tenant %s are pending, and its inputs are refused at %d, except over MQTT", n, checkedTenant, limit)
 	}
 	if limit := l.MaxBacklog; limit > 0 && 2*all >= limit {
-		report(all >= limit, "%d records are pending, and with %d no input is taken", all, limit)
+		report(all >= limit, "%d records are pending, and inputs are refused at %d", all, limit)
 	}
 	if len(reached) > 0 {
 		return "", fmt.Errorf("%w: %s", ErrRefused, strings.Join(reached, "; "))
@@ -91,10 +91,10 @@ func Registered(ctx context.Context, store *sqlite.Store) error {
 	var known bool
 	err := store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM agent) OR EXISTS (SELECT 1 FROM route)", nil, &known)
 	if err != nil {
-		return fmt.Errorf("look for agents: %w", err)
+		return fmt.Errorf("check for registered agents: %w", err)
 	}
 	if !known {
-		return errors.New("its node has not run yet: no agent is known here")
+		return errors.New("the node has not run yet, so no agents are registered")
 	}
 	return nil
 }

@@ -36,11 +36,11 @@ func isNew(ctx context.Context, tx *sqlite.Tx, a Arrival) (fresh bool, err error
 	case err != nil:
 		return false, fmt.Errorf("look up input %s: %w", a.ID, err)
 	case string(hash) != string(a.Hash()):
-		return false, fmt.Errorf("%w: input id %q of run %s was used for other content", validate.ErrConflict, a.ID, a.Run)
+		return false, fmt.Errorf("%w: input ID %q of run %s was used for other content", validate.ErrConflict, a.ID, a.Run)
 	case outcome == HandedOver && a.Hops > hops:
 		return true, nil
 	case elsewhere:
-		return false, fmt.Errorf("%w: input id %q of run %s was used for another node", validate.ErrConflict, a.ID, a.Run)
+		return false, fmt.Errorf("%w: input ID %q of run %s was used for another node", validate.ErrConflict, a.ID, a.Run)
 	}
 	return false, nil
 }
@@ -105,7 +105,7 @@ func ExpireIDs(ctx context.Context, store *sqlite.Store, window time.Duration) (
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("look for old input ids: %w", err)
+		return false, fmt.Errorf("find expired input IDs: %w", err)
 	}
 	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		more = false
@@ -113,14 +113,14 @@ func ExpireIDs(ctx context.Context, store *sqlite.Store, window time.Duration) (
 			SELECT tenant, run_name, input_id FROM (`+expiredIDs+`) s WHERE `+idIsPending+`)`,
 			tx.SteadyUS, window.Microseconds(), ExpireBatchSize)
 		if err != nil {
-			return fmt.Errorf("keep ids of inputs that wait: %w", err)
+			return fmt.Errorf("renew IDs of pending inputs: %w", err)
 		}
 		// The renewed IDs have left the batch, and those that took their place may be pending too.
 		deleted, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name, input_id) IN (
 			SELECT tenant, run_name, input_id FROM (`+expiredIDs+`) s WHERE NOT `+idIsPending+`)`,
 			tx.SteadyUS, window.Microseconds(), ExpireBatchSize)
 		if err != nil {
-			return fmt.Errorf("forget old input ids: %w", err)
+			return fmt.Errorf("delete expired input IDs: %w", err)
 		}
 		more = renewed+deleted >= ExpireBatchSize
 		return nil

@@ -81,5 +81,5 @@ func resolveRoute(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, e
 
 // tooLarge returns the error for an input that is too large for another node.
 func tooLarge(a Arrival, to Destination) error {
-	return fmt.Errorf("has %d bytes; at most %d (--max-record) go to another node", len(a.Data), to.limit)
+	return fmt.Errorf("has %d bytes; at most %d (--max-record) can be sent to another node", len(a.Data), to.limit)
 }

@@ -28,7 +28,7 @@ type transport interface {
 	Send(ctx context.Context, r *record.Record) error
 }
 
-// durableTransport is a transport backed by the outbox. A stored command survives any failure until a broker takes it, so
+// durableTransport is a transport backed by the outbox. A stored command survives any failure until a broker accepts it, so
 // the input may be marked as handed over before it is sent. Other transports must send first.
 type durableTransport interface {
 	transport
@@ -141,7 +141,7 @@ func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort b
 	switch {
 	case errors.Is(err, validate.ErrNotFound):
 		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ?, last_error = ? WHERE id = ?", tx.SteadyUS+unroutableDelay.Microseconds(),
-			"agent "+in.Agent+" is not hosted here, and has no route", row)
+			"agent "+in.Agent+" is not hosted here and has no route", row)
 		return nil, nil, err
 	case err != nil:
 		return nil, nil, err
@@ -152,7 +152,7 @@ func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort b
 	case to.bestEffort != bestEffort:
 		return nil, nil, nil // the other transport handles it
 	case in.Hops >= MaxHops:
-		return nil, nil, markDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the routes of the nodes go round in a circle", in.Hops))
+		return nil, nil, markDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the nodes' routes form a loop", in.Hops))
 	case len(in.Data) > to.limit:
 		return nil, nil, markDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
 	}
@@ -165,7 +165,7 @@ func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort b
 func markDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
 	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ? WHERE id = ?", tx.NowUS, reason, row)
 	if err != nil {
-		return fmt.Errorf("set input of row %d aside: %w", row, err)
+		return fmt.Errorf("dead-letter input %d: %w", row, err)
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func markHandedOver(ctx context.Context, tx *sqlite.Tx, in *unassigned, node str
 	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'handed-over', reason = ?, next_us = NULL, last_error = NULL WHERE id = ?",
 		tx.NowUS, HandOverPrefix+node, in.row)
 	if err != nil {
-		return fmt.Errorf("retire input %s: %w", in.ID, err)
+		return fmt.Errorf("mark input %s as handed over: %w", in.ID, err)
 	}
 	return RememberID(ctx, tx, in.Arrival, in.row, HandedOver)
 }

@@ -35,7 +35,7 @@ func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 		err = nil
 		for i := 0; i < len(rows) && err == nil; i++ {
 			if err = handOver(ctx, r.store, tr, rows[i:i+1]); sqlite.IsConstraint(err) {
-				reason := "cannot be passed on: " + err.Error()
+				reason := "cannot be routed: " + err.Error()
 				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return markDead(ctx, tx, rows[i], reason) })
 			}
 		}
@@ -56,7 +56,7 @@ func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
 		return err
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET run = ?, next_us = NULL, last_error = NULL WHERE id = ?", run, in.row); err != nil {
-		return fmt.Errorf("give input %s to run %s: %w", in.ID, in.Run, err)
+		return fmt.Errorf("assign input %s to run %s: %w", in.ID, in.Run, err)
 	}
 	return wake(ctx, tx, run, tx.SteadyUS)
 }
@@ -77,7 +77,7 @@ func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (b
 			WHERE id = ?`, tx.NowUS, run)
 	}
 	if err != nil {
-		return false, fmt.Errorf("take the inputs of run %s: %w", a.Run, err)
+		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)
 	}
 	return true, nil
 }

@@ -26,7 +26,7 @@ func OpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (run int64, err erro
 	case agent != a.Agent:
 		return 0, fmt.Errorf("%w: run %s belongs to agent %s, not %s", validate.ErrConflict, a.Run, agent, a.Agent)
 	case status == "done" || status == "failed":
-		return 0, fmt.Errorf("%w: run %s is %s and takes no input", validate.ErrConflict, a.Run, status)
+		return 0, fmt.Errorf("%w: run %s is %s and accepts no input", validate.ErrConflict, a.Run, status)
 	}
 	return run, nil
 }
@@ -105,7 +105,7 @@ func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("free run from input: %w", err)
+		return fmt.Errorf("release run from its input: %w", err)
 	}
 	if status == "paused" {
 		resumed := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: history.ReasonData("its input was withdrawn"), Occurred: tx.NowUS}
@@ -119,7 +119,7 @@ func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 		_, _, err = tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1")
 	}
 	if err != nil {
-		return fmt.Errorf("free run from input: %w", err)
+		return fmt.Errorf("release run from its input: %w", err)
 	}
 	return nil
 }

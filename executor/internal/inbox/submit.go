@@ -86,13 +86,13 @@ func (in *Input) Validate() error {
 	}
 	if in.ID != "" {
 		if in.Run == "" {
-			return &validate.FieldError{Field: "id", Err: errors.New("ids count within a run, and none is given")}
+			return &validate.FieldError{Field: "id", Err: errors.New("requires a run, because IDs are unique only within a run")}
 		}
 		if err := validate.ID(in.ID); err != nil {
 			return &validate.FieldError{Field: "id", Err: err}
 		}
 		if strings.HasPrefix(in.ID, validate.CommandIDPrefix) {
-			return &validate.FieldError{Field: "id", Err: fmt.Errorf("%q starts with %s, which is kept for agents' commands", in.ID, validate.CommandIDPrefix)}
+			return &validate.FieldError{Field: "id", Err: fmt.Errorf("%q starts with %s, which is reserved for agents' commands", in.ID, validate.CommandIDPrefix)}
 		}
 	}
 	if err := validate.Type(in.Type); err != nil {
@@ -110,9 +110,9 @@ func (in *Input) Validate() error {
 	case in.In < 0:
 		return &validate.FieldError{Field: "in", Err: fmt.Errorf("%s is negative", in.In)}
 	case in.In > 0 && in.AtUS != 0:
-		return &validate.FieldError{Field: "at", Err: errors.New("excludes in")}
+		return &validate.FieldError{Field: "at", Err: errors.New("cannot be combined with in")}
 	case in.In > 0 && now > validate.MaxUS-in.In.Microseconds():
-		return &validate.FieldError{Field: "in", Err: fmt.Errorf("%s leads beyond the year %d", in.In, validate.MaxYear)}
+		return &validate.FieldError{Field: "in", Err: fmt.Errorf("%s from now is after the year %d", in.In, validate.MaxYear)}
 	case in.AtUS < 0 || in.AtUS > validate.MaxUS:
 		return &validate.FieldError{Field: "at", Err: fmt.Errorf("%d microseconds is not a time from 1970 to %d", in.AtUS, validate.MaxYear)}
 	}

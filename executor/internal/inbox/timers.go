@@ -52,7 +52,7 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 		AND abs(due_us - `+WallTimerDueSQL+`) > 1000`,
 		after, last, tx.SteadyUS, tx.WallUS, since)
 	if err != nil {
-		return 0, 0, fmt.Errorf("set timers: %w", err)
+		return 0, 0, fmt.Errorf("update timers: %w", err)
 	}
 	if moved == 0 {
 		return 0, next, nil

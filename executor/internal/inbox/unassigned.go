@@ -36,7 +36,7 @@ func readUnassigned(ctx context.Context, tx *sqlite.Tx, row int64) (*unassigned,
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read input of row %d: %w", row, err)
+		return nil, fmt.Errorf("read input %d: %w", row, err)
 	}
 	return &in, nil
 }
@@ -62,7 +62,7 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 		WHERE i.run IS NULL AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL AND i.due_us <= ?1
 		AND (i.due_us, i.id) > (?2, ?3) ORDER BY i.due_us, i.id LIMIT ?4`, store.SteadyUS(), c.due, c.id, MaxScanRows)
 	if err != nil {
-		return nil, fmt.Errorf("look for inputs to pass on: %w", err)
+		return nil, fmt.Errorf("list inputs to route: %w", err)
 	}
 	defer list.Close()
 	scanned, unblocked := 0, map[runKey]bool{}
@@ -71,7 +71,7 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 		var run runKey
 		var eligible bool
 		if err := list.Scan(&c.id, &c.due, &run.tenant, &run.run, &run.agent, &run.node, &eligible, &head); err != nil {
-			return nil, fmt.Errorf("look for inputs to pass on: %w", err)
+			return nil, fmt.Errorf("list inputs to route: %w", err)
 		}
 		scanned++
 		if unblocked[run] = eligible && (head == c.id || unblocked[run]); unblocked[run] {
@@ -79,7 +79,7 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 		}
 	}
 	if err := list.Err(); err != nil {
-		return nil, fmt.Errorf("look for inputs to pass on: %w", err)
+		return nil, fmt.Errorf("list inputs to route: %w", err)
 	}
 	if len(rows) < limit && scanned < MaxScanRows {
 		*c = cursor{} // the scan is complete
@@ -94,7 +94,7 @@ func HasUnassignedBefore(ctx context.Context, tx *sqlite.Tx, a Arrival) (found b
 		AND (node IS NULL OR node = (SELECT node FROM meta WHERE id = 1)) AND run IS NULL AND consumed_branch IS NULL
 		AND cancelled_branch IS NULL AND ended_us IS NULL)`, []any{a.Tenant, a.Run, a.due(tx), a.Agent}, &found)
 	if err != nil {
-		return false, fmt.Errorf("look for inputs before %s: %w", a.ID, err)
+		return false, fmt.Errorf("check for inputs before %s: %w", a.ID, err)
 	}
 	return found, nil
 }

@@ -8,7 +8,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Policy says how long rows are kept. The fields mean the same as in executor.Options.
+// Policy specifies how long rows are kept. The fields mean the same as in executor.Options.
 type Policy struct {
 	DedupWindow, KeepShipped, KeepFor time.Duration
 	KeepSteps                         int64
@@ -53,7 +53,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 		return err == nil, err
 	}
 	if p.removed > 0 {
-		c.log.Debug("removed what is no longer kept", "rows", p.removed, "took", p.took)
+		c.log.Debug("retention removed expired rows", "rows", p.removed, "took", p.took)
 	}
 	*p = passState{next: time.Now().Add(max(min(time.Minute, c.shortestWindow()/8), 20*p.took))}
 	return false, err

@@ -33,7 +33,7 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	}
 	var list []*shipment
 	deletedLSN := map[int64]int64{} // last deleted LSN by branch, including this batch
-	err = sqlite.EachRow(ctx, c.store, "list what was shipped", `SELECT s.seq, COALESCE(b.id, 0), COALESCE(b.run, 0), COALESCE(max(b.gone_lsn, b.fork_lsn), 0), COALESCE(min(s.upto, b.shipped), 0)
+	err = sqlite.EachRow(ctx, c.store, "read ship log", `SELECT s.seq, COALESCE(b.id, 0), COALESCE(b.run, 0), COALESCE(max(b.gone_lsn, b.fork_lsn), 0), COALESCE(min(s.upto, b.shipped), 0)
 		FROM ship_log s LEFT JOIN branch b ON b.id = s.branch WHERE s.seq <= ? ORDER BY s.seq LIMIT ?`, []any{old.ship, batchRows}, func(rows *sql.Rows) error {
 		s := &shipment{}
 		list = append(list, s)
@@ -163,7 +163,7 @@ func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err e
 	}
 	if s.to >= s.upto {
 		if _, _, err := tx.Exec(ctx, "DELETE FROM ship_log WHERE seq = ?", s.seq); err != nil {
-			return false, fmt.Errorf("forget what was shipped: %w", err)
+			return false, fmt.Errorf("delete from ship log: %w", err)
 		}
 	}
 	return false, nil
@@ -183,7 +183,7 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 		_, _, err = tx.Exec(ctx, "DELETE FROM receipt WHERE branch = ? AND lsn = ?", branch, lsn)
 	}
 	if err != nil {
-		return fmt.Errorf("remove record of row %d: %w", id, err)
+		return fmt.Errorf("remove record %d: %w", id, err)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 // unpinRecords queues pinned blocks for deletion once none of their records is needed.
 func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
 	var list []pendingDelete
-	err = sqlite.EachRow(ctx, c.store, "list records beside dead letters", `SELECT r.run, r.row, r.low FROM remains r LEFT JOIN outbox o ON o.id = r.row WHERE r.what = 4
+	err = sqlite.EachRow(ctx, c.store, "list pinned records", `SELECT r.run, r.row, r.low FROM remains r LEFT JOIN outbox o ON o.id = r.row WHERE r.what = 4
 		AND NOT EXISTS (`+neededRecordsSQL("o.branch", "(o.lsn - 1) / 16 * 16", "(o.lsn + 15) / 16 * 16")+`) LIMIT ?`, []any{batchRows}, func(rows *sql.Rows) error {
 		d := pendingDelete{kind: kindRecords}
 		err := rows.Scan(&d.run, &d.row, &d.low)
@@ -208,7 +208,7 @@ func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
 				err = d.queue(ctx, tx)
 			}
 			if err != nil {
-				return fmt.Errorf("let go of records beside dead letters: %w", err)
+				return fmt.Errorf("unpin records: %w", err)
 			}
 		}
 		return nil

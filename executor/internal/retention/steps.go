@@ -41,7 +41,7 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 	}
 	// Steps without input take their cause from the last step that had one, so that step is kept with them.
 	var list []*prunePlan
-	err = sqlite.EachRow(ctx, c.store, "look for runs with old steps", `SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues) FROM run r JOIN branch b ON b.id = r.live
+	err = sqlite.EachRow(ctx, c.store, "list runs with old steps", `SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues) FROM run r JOIN branch b ON b.id = r.live
 		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues) ORDER BY r.id LIMIT ?3`, []any{c.pass.run, max(1, c.policy.KeepSteps), batchRows}, func(rows *sql.Rows) error {
 		p := &prunePlan{}
 		list = append(list, p)
@@ -68,7 +68,7 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 		err := c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			for _, p := range plans {
 				if err := p.apply(ctx, tx); err != nil {
-					return fmt.Errorf("move the oldest step of run %d: %w", p.run, err)
+					return fmt.Errorf("prune steps of run %d: %w", p.run, err)
 				}
 			}
 			return nil
@@ -171,7 +171,7 @@ func (p *prunePlan) apply(ctx context.Context, tx *sqlite.Tx) error {
 	}
 	for _, tr := range p.truncate {
 		if err := tr.apply(ctx, tx); err != nil {
-			return fmt.Errorf("cut back branch %d: %w", tr.branch, err)
+			return fmt.Errorf("truncate branch %d: %w", tr.branch, err)
 		}
 	}
 	for _, d := range p.deletes {
@@ -204,7 +204,7 @@ func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int6
 
 // stateBases lists a checkpoint and the bases of its state, newest first.
 func stateBases(ctx context.Context, from sqlite.Querier, id int64) (list []checkpoint, err error) {
-	err = sqlite.EachRow(ctx, from, "follow a stored state", history.WithBases+"SELECT id, step FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id DESC", []any{id}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, from, "list the bases of a state", history.WithBases+"SELECT id, step FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id DESC", []any{id}, func(rows *sql.Rows) error {
 		var c checkpoint
 		err := rows.Scan(&c.id, &c.step)
 		list = append(list, c)

@@ -33,7 +33,7 @@ type pendingDelete struct {
 func (d pendingDelete) queue(ctx context.Context, tx *sqlite.Tx) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO remains (run, what, row, low) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET low = min(low, excluded.low)", d.run, d.kind, d.row, d.low)
 	if err != nil {
-		return fmt.Errorf("note what is left of run %d: %w", d.run, err)
+		return fmt.Errorf("queue rows of run %d for deletion: %w", d.run, err)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
 // Sweep executes one batch of pending deletes for the runs with IDs from first to last. worked is false if there were none.
 func Sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked bool, removed int, err error) {
 	var list []*pendingDelete
-	err = sqlite.EachRow(ctx, store, "list what is left of runs", "SELECT run, what, row, low FROM remains WHERE run >= ? AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?",
+	err = sqlite.EachRow(ctx, store, "list pending deletes", "SELECT run, what, row, low FROM remains WHERE run >= ? AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?",
 		[]any{first, last, batchRows}, func(rows *sql.Rows) error {
 			d := &pendingDelete{}
 			list = append(list, d)
@@ -105,7 +105,7 @@ func Sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked 
 	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, d := range list {
 			if err := d.remove(ctx, tx); err != nil {
-				return fmt.Errorf("remove what is left of run %d: %w", d.run, err)
+				return fmt.Errorf("delete queued rows of run %d: %w", d.run, err)
 			}
 		}
 		return nil
@@ -130,7 +130,7 @@ const (
 // read chooses the next rows to delete, within the budget.
 func (d *pendingDelete) read(ctx context.Context, store *sqlite.Store, left *budget) error {
 	q := map[int64]string{kindSteps: sweepStepsQuery, kindAbandonedSteps: sweepStepsQuery, kindStepInputs: sweepStepsQuery, kindRecords: sweepRecordsQuery, kindRunInputs: sweepInputsQuery}[d.kind]
-	return sqlite.EachRow(ctx, store, "list what is left of a run", q, []any{d.row, d.low, left.rows + 1}, func(rows *sql.Rows) error {
+	return sqlite.EachRow(ctx, store, "list rows to delete", q, []any{d.row, d.low, left.rows + 1}, func(rows *sql.Rows) error {
 		var id, size int64
 		if err := rows.Scan(&id, &size); err != nil {
 			return err
@@ -191,7 +191,7 @@ func removeStep(ctx context.Context, tx *sqlite.Tx, id, kind int64) error {
 		return nil
 	}
 	if err == nil && input != 0 && kind == kindAbandonedSteps {
-		_, _, err = tx.Exec(ctx, `UPDATE inbox SET ended_us = ?4, outcome = 'withdrawn', reason = 'the step that consumed it was taken back, and is no longer kept'
+		_, _, err = tx.Exec(ctx, `UPDATE inbox SET ended_us = ?4, outcome = 'withdrawn', reason = 'the step that consumed it was abandoned by a rewind and then pruned'
 			WHERE id = ?1 AND consumed_branch = ?2 AND consumed_step = ?3 AND ended_us IS NULL AND (SELECT run FROM branch WHERE id = created_branch) <> run
 			AND EXISTS (SELECT 1 FROM seen s WHERE s.tenant = inbox.tenant AND s.run_name = inbox.run_name AND s.input_id = inbox.input_id AND s.input = inbox.id)`,
 			input, branch, step, tx.NowUS)

@@ -32,7 +32,7 @@ func (c *Cleaner) vacuum(ctx context.Context) (more bool, err error) {
 		return tx.Get(ctx, count, nil, &after, &pages)
 	})
 	if err != nil {
-		return false, fmt.Errorf("give free pages back: %w", err)
+		return false, fmt.Errorf("release free pages: %w", err)
 	}
 	return after < free, nil // a file created elsewhere may not have incremental vacuum enabled
 }

@@ -35,7 +35,7 @@ func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 		})
 	}
 	if err != nil {
-		return false, fmt.Errorf("note the age of rows: %w", err)
+		return false, fmt.Errorf("record retention watermarks: %w", err)
 	}
 	return false, nil
 }
@@ -45,7 +45,7 @@ func (c *Cleaner) watermarksAt(ctx context.Context, d time.Duration) (at waterma
 	err = c.store.Get(ctx, "SELECT checkpoint, input, ship_seq FROM age WHERE seen_us <= "+observedNow+" - ?2 ORDER BY seen_us DESC LIMIT 1",
 		[]any{c.store.SteadyUS(), d.Microseconds()}, &at.checkpoint, &at.input, &at.ship)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return watermarks{}, fmt.Errorf("find out what is old: %w", err)
+		return watermarks{}, fmt.Errorf("read retention watermarks: %w", err)
 	}
 	return at, nil
 }

@@ -11,14 +11,14 @@ var (
 	ErrConflict = errors.New("conflict")
 )
 
-// FieldError is an ErrInvalid that says which field of an Input is wrong: tenant, agent, run, id, type, data, in, at,
+// FieldError is an ErrInvalid that names the invalid field of an Input: tenant, agent, run, id, type, data, in, at,
 // correlation, causation or traceparent.
 type FieldError struct {
 	Field string
 	Err   error
 }
 
-// Error names the field and its fault.
+// Error names the field and the problem.
 func (e *FieldError) Error() string { return ErrInvalid.Error() + " " + e.Field + ": " + e.Err.Error() }
 
 // Unwrap returns ErrInvalid and Err.
