@@ -8,7 +8,7 @@ import (
 	"postrider/internal/record"
 )
 
-// Broker says how to connect to an MQTT broker. The files are read for every connection, so updated credentials are used
+// Broker specifies how to connect to an MQTT broker. The files are read for every connection, so updated credentials are used
 // without a restart.
 type Broker struct {
 	URL          string // tcp://, mqtt://, tls://, ws://, wss:// or host:port

@@ -17,8 +17,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// Credentials that are wrong, missing or renewed while a node runs: the reason is seen in /readyz and once a minute in the
-// log, steps go on, and what is put right is taken with the next connection. No secret is shown.
+// Credentials may be wrong, missing or renewed while a node runs. The reason appears in /readyz and once a minute in the
+// log, without any secret. Steps continue, and the next connection uses the updated credentials.
 func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	t.Parallel()
 	broker, ca, dir, began := mqtttest.NewFake(t), mqtttest.NewCA(t), t.TempDir(), time.Now()
@@ -27,7 +27,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var wanted atomic.Value // the name in the client's certificate
+	var wanted atomic.Value // the expected name in the client's certificate
 	wanted.Store("old")
 	addr := mqtttest.TLS(t, &tls.Config{
 		Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool(),

@@ -69,7 +69,7 @@ func openLockedDatabase(ctx context.Context, path string, o *Options, metrics pr
 // updateEpochFile records the database's progress in the file next to it, so that an older copy put in its place is detected.
 func (db *database) updateEpochFile(ctx context.Context) {
 	if err := sqlite.UpdateEpochFile(ctx, db.store, db.id); err != nil && ctx.Err() == nil {
-		db.log.Warn("an older copy of the database may not be recognised later", "err", err)
+		db.log.Warn("cannot update the epoch file; an older copy of the database may go undetected", "err", err)
 	}
 }
 
@@ -101,6 +101,6 @@ var diskOf = sqlite.DiskOf
 // warnIfUnsafeDisk warns about a file system on which SQLite can corrupt a database.
 func warnIfUnsafeDisk(path string, log *slog.Logger) {
 	if d, err := diskOf(path); err == nil && d.Risk != "" {
-		log.Warn("the database is on a file system that is not fit for it", "file", path, "file_system", d.FileSystem, "risk", d.Risk)
+		log.Warn("the database is on an unsafe file system", "file", path, "file_system", d.FileSystem, "risk", d.Risk)
 	}
 }

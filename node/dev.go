@@ -58,7 +58,7 @@ func (d *devServices) openFold(ctx context.Context, o *Options, db *database, me
 		return d.fold.Held(ctx, db.id.Name, key)
 	})
 	if err == nil && records > 0 {
-		o.Logger.Info("shipping again what did not arrive before the last end", "records", records)
+		o.Logger.Info("resending records that did not reach the fold before the last shutdown", "records", records)
 	}
 	return err
 }

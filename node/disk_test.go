@@ -12,7 +12,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A node and a fold warn once, when they begin, of a file system that is not fit for a database.
+// A node and a fold warn once at start-up about a file system that is unsafe for a database.
 func TestUnfitFileSystemWarns(t *testing.T) {
 	real := diskOf
 	t.Cleanup(func() { diskOf = real })

@@ -12,7 +12,7 @@ var (
 	ErrInvalid  = executor.ErrInvalid  // the request is wrong; the message names the field
 	ErrNotFound = executor.ErrNotFound // there is no such agent, run, step or input
 	ErrConflict = executor.ErrConflict // the request contradicts what is stored
-	ErrRefused  = executor.ErrRefused  // one of the Limits is reached; try again later
+	ErrRefused  = executor.ErrRefused  // one of the Limits is reached; retry later
 
 	ErrNoDatabase  = sqlite.ErrNotFound                   // the file is missing; from OpenStore, RunRelay and fold.Open
 	ErrLocked      = sqlite.ErrLocked                     // another node or fold has the database open
@@ -26,7 +26,10 @@ type OptionError struct {
 	Err    error
 }
 
+// Error names the option and the problem.
 func (e *OptionError) Error() string { return "option " + e.Option + ": " + e.Err.Error() }
+
+// Unwrap returns Err.
 func (e *OptionError) Unwrap() error { return e.Err }
 
 // optionError attributes err to an option. It returns nil if err is nil.

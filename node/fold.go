@@ -55,7 +55,7 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 		if err != nil {
 			return err
 		}
-		log.Info("events with marks in their place are asked for again", "marks", marks)
+		log.Info("requesting the events that marks replaced", "marks", marks)
 	}
 	http.require("store", f.Health)
 	http.check("fold", func(context.Context) (string, error) { return subscriber.Health() })

@@ -68,7 +68,7 @@ func (h *httpServer) require(name string, f func(context.Context) error) {
 	h.check(name, func(ctx context.Context) (string, error) { return "", f(ctx) })
 }
 
-// serve blocks until ctx ends, also if HTTP is off.
+// serve blocks until ctx ends, even if HTTP is off.
 func (h *httpServer) serve(ctx context.Context) error {
 	if h.server == nil {
 		<-ctx.Done()

@@ -113,7 +113,7 @@ func (n *Node) submit(ctx context.Context, in executor.Input) (executor.Submitte
 	return submitted, err
 }
 
-// receive does the same for inputs from the broker.
+// receive stores inputs from the broker and wakes the executor.
 func (n *Node) receive(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
 	outcomes, err := executor.Receive(ctx, n.Store(), in)
 	if err == nil {

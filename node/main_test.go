@@ -27,7 +27,7 @@ func echo(_ context.Context, s agent.Step) (agent.Effects, error) {
 	return effects, nil
 }
 
-// echoOptions are those of a node n1 that hosts echo as agent a.
+// echoOptions returns the options of a node n1 that hosts echo as agent a.
 func echoOptions(t *testing.T) Options {
 	return Options{Name: "n1", Agents: map[string]agent.Agent{"a": agent.Func(echo)}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 }

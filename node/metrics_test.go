@@ -24,14 +24,14 @@ import (
 	"postrider/relay"
 )
 
-// metric is what a dashboard may ask for.
+// metric describes a metric that a dashboard may query.
 type metric struct {
 	kind   string              // COUNTER, GAUGE or HISTOGRAM; "": it has no series yet
 	labels []string            // without le
-	values map[string][]string // of each label, that are there from the start
+	values map[string][]string // for each label, the values that exist from the start
 }
 
-// registry also learns of metrics that have no series yet.
+// registry also records metrics that have no series yet.
 type registry struct {
 	*prometheus.Registry
 	metrics map[string]*metric
@@ -60,7 +60,7 @@ func (r *registry) MustRegister(all ...prometheus.Collector) {
 	}
 }
 
-// realMetrics are those of a node, its relay and a fold.
+// realMetrics returns the metrics of a node, its relay and a fold.
 func realMetrics(t *testing.T) map[string]*metric {
 	t.Helper()
 	dir := t.TempDir()
@@ -132,7 +132,7 @@ var (
 	ofHistogram = regexp.MustCompile(`_(?:bucket|sum|count)$`)
 )
 
-// TestDashboard: testdata/grafana/dashboard.json speaks only of metrics and labels that there are.
+// testdata/grafana/dashboard.json must refer only to metrics and labels that exist.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
 	b, err := os.ReadFile("../testdata/grafana/dashboard.json")
@@ -145,7 +145,7 @@ func TestDashboard(t *testing.T) {
 	}
 	metrics := realMetrics(t)
 
-	// of finds the metric that a series is of, and the labels of the series; nil: there is none.
+	// of returns the metric that a series belongs to, or nil, and the labels of the series.
 	of := func(series string) (m *metric, labels []string) {
 		if m := metrics[series]; m != nil && m.kind != "HISTOGRAM" {
 			return m, m.labels
@@ -164,7 +164,7 @@ func TestDashboard(t *testing.T) {
 		if !metricName.MatchString(expr) {
 			t.Errorf("%s: no metric of ours", expr)
 		}
-		may := []string{"instance", "job"} // from who scrapes
+		may := []string{"instance", "job"} // added by the scraper
 		for _, found := range selector.FindAllStringSubmatch(expr, -1) {
 			m, labels := of(found[1])
 			if m == nil {

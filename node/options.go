@@ -20,7 +20,7 @@ type Options struct {
 	// the method Close(context.Context) error, Run calls it after the last step.
 	Agents map[string]agent.Agent
 
-	// Routes say which node gets the inputs for an agent that is not hosted here.
+	// Routes specify which node receives the inputs for an agent that is not hosted here.
 	Routes map[string]Route
 
 	// Broker is where records are published. Without a URL the node runs no relay, and records wait in the outbox.
@@ -54,7 +54,7 @@ type Steps struct {
 	MaxRecord   int   // bytes of data in one record; default 256 KiB
 }
 
-// Retention says how long history is kept. Positive durations must be at least a minute. A step is deleted when neither
+// Retention specifies how long history is kept. Positive durations must be at least a minute. A step is deleted when neither
 // KeepSteps nor KeepFor keeps it; if neither is set, all steps are kept.
 type Retention struct {
 	DedupWindow time.Duration // input IDs; default 7 days

@@ -23,13 +23,13 @@ import (
 
 var scale = flag.Int("scale", 2000, "records in the file of TestScale; 5000000 take 6 GB")
 
-// harmless are the scans that do not grow with the file: of tables with a row for each flag or process, of a query's own few rows, and of partial
-// indexes that hold just what is looked for.
+// harmless matches scans whose cost does not grow with the file: of tables with one row per flag or process, of a query's
+// few intermediate rows, and of partial indexes that hold only the wanted rows.
 var harmless = regexp.MustCompile(`^SCAN ((agent|route|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|(CONSTANT ROW|w|t|g|\(subquery-\d+\))$|` +
 	`\w+ USING (COVERING )?INDEX (run_running|run_unhosted)$)`)
 
-// TestScale has a node start, take inputs and steps, and ship, and a fold take some records in. It asks for the plan of each
-// statement that they have kept for that: none reads through a table, and none sorts.
+// A node starts, accepts inputs, takes steps and ships records, and a fold applies some of them. TestScale checks the query
+// plan of every statement that they prepared: none may scan a table or sort.
 func TestScale(t *testing.T) {
 	t.Parallel()
 	var written, folded statements

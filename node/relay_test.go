@@ -10,8 +10,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// A relay that is started before its node leaves inputs at the broker, and says why: no agent is known yet, and each would
-// be a dead letter.
+// A relay that starts before its node leaves inputs at the broker and reports why: no agent is registered yet, so each input
+// would become a dead letter.
 func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 	t.Parallel()
 	store, broker := testkit.NewStore(t, sqlite.Options{}), startBroker(t)
@@ -33,7 +33,7 @@ func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 	if err := d.Error(); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the reason is logged", logged("its node has not run yet"))
+	testkit.Eventually(t, "the reason is logged", logged("the node has not run yet"))
 	count := func(query string) (n int) {
 		t.Helper()
 		if err := store.Get(t.Context(), query, nil, &n); err != nil {
