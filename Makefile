@@ -1,34 +1,37 @@
-# build, test, stress and bench need only Go. The other targets say what else they need.
+# build, test, stress, bench and docs need only Go. CONTRIBUTING.md lists what the other targets need.
 
 GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 BINARY = postrider
-NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later ones need Go 1.27
+NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores.
 SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer
 
-.PHONY: all build test stress race vet lint lint-python bench bars test-faults test-nats ci
+.PHONY: all build docs test stress race vet lint lint-python bench bars test-faults test-nats ci
 
 all: build test
 
 # Less garbage collection in the linker and the tests saves about a tenth of the time.
 test stress race: export GOGC = 400
 
-build: # one static binary, stripped; HTTP/2 would need TLS, which its listener does not speak
+build: # a static, stripped binary; HTTP/2 is left out because the listener has no TLS
 	CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
+
+docs: # regenerates docs/cli.md
+	go test . -run TestCLIReferenceIsCurrent -update
 
 test:
 	go test $(SUITE)
 
-stress: # the suite, shuffled, beside two busy loops, which end when their shell does
+stress: # the suite, shuffled, beside two busy loops, which exit with their shell
 	@for i in 1 2; do while kill -0 $$$$ 2>/dev/null; do :; done & done; go test -count 1 -shuffle on -timeout 20m $(SUITE); exit $$?
 
 race: # the race detector needs a C compiler and its headers; SQLite and its C runtime are left out, or they would be 20 times slower
 	CGO_ENABLED=1 go test -race $(foreach p,sqlite/lib libc memory,-gcflags=modernc.org/$(p)=-race=false) -shuffle=on -timeout 15m $(SUITE)
 
-vet: # the last one is all that is done for macOS
+vet: # the last line is the only check for macOS
 	go vet ./...
 	go vet -tags faults ./...
 	go -C examples/embed vet .
@@ -38,12 +41,12 @@ lint: # builds the linter on first use
 	$(GOLANGCI) run ./...
 	cd examples/embed && $(GOLANGCI) run .
 
-lint-python: # flake8, mypy
+lint-python:
 	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE)
 	mypy --cache-dir /dev/null --ignore-missing-imports $(PYTHON_SOURCE)
 
-# One package after the other, so that none disturbs another. A bar that is missed is reported, and no failure.
-bench: # the ratios with their bars are listed at the end; mosquitto is measured too where it is installed
+# One package at a time, so that they do not disturb each other. A missed target is reported but does not fail the run.
+bench: # lists the ratios and their targets at the end; also measures Mosquitto if it is installed
 	@go test -run '^$$' -bench . -skip '^BenchmarkBar' -benchmem -p 1 -timeout 30m ./... | awk '{ print } /^ok/ { ok = 1 } /^(--- )?FAIL/ { failed = 1 } \
 		/^Benchmark/ { bar = ratio = ""; for (i = 4; i <= NF; i += 2) { if ($$i == "bar") bar = $$(i-1); if ($$i == "ratio") ratio = $$(i-1) } \
 			if (bar != "") list[n++] = sprintf("%-40s %6.2f  at least %-4g %s", $$1, ratio, bar, ratio+0 >= bar+0 ? "met" : "NOT MET") } \
@@ -51,19 +54,19 @@ bench: # the ratios with their bars are listed at the end; mosquitto is measured
 		END { print ""; for (i = 0; i < n; i++) print list[i]; if (!mosquitto) print "mosquitto was not measured: it is not installed"; \
 			exit failed || !ok }'
 
-bars: # README's table of speed, measured anew: 20 minutes; Linux, mosquitto, python3, 8 GB in TMPDIR
-	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./internal/e2e | awk -f testdata/bars.awk - README.md
+bars: # measures and prints the table of docs/performance.md; takes about 20 minutes
+	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./internal/e2e | awk -f testdata/bars.awk - docs/performance.md
 
 # Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
 # here, one package at a time, because one test compares timings. A missing tool fails them; they never skip.
 FAULTS = $(shell grep -l --include='*_test.go' -r '^//go:build.*faults' .)
 
-test-faults: # root, strace, python3 with paho-mqtt, mosquitto, the git history
+test-faults:
 	@test -n "$(FAULTS)"
 	go test -tags faults -count 1 -p 1 -parallel 4 -timeout 15m -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
 		$(sort $(dir $(FAULTS)))
 
-test-nats: # the tests that take any real broker, with nats-server (MQTT on JetStream), which it builds; no part of ci
+test-nats: # builds nats-server and runs the real-broker tests against it; not part of ci
 	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && \
 		POSTRIDER_TEST_NATS=$$dir/nats-server go test -tags faults -count 1 -timeout 15m \
 		-run '^Test(EverythingArrivesThroughARealBroker|BrokerThatForgetsWhatItConfirmed|HandOverBetweenTwoNodes|RingOfThree|StormOfKills)$$' ./internal/e2e

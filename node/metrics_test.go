@@ -239,17 +239,21 @@ func TestDashboard(t *testing.T) {
 
 func TestEveryMetricIsDocumented(t *testing.T) {
 	t.Parallel()
-	b, err := os.ReadFile("../internal/httpapi/README.md")
+	page, err := os.ReadFile("../docs/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, text, _ := strings.Cut(string(b), "All metrics, each `postrider_…`:")
 	want := slices.Sorted(maps.Keys(realMetrics(t)))
 	var got []string
-	for _, m := range regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(text, -1) {
-		got = append(got, "postrider_"+m[1])
+	for _, row := range regexp.MustCompile("(?m)^\\| `(postrider_\\w+)` ").FindAllSubmatch(page, -1) {
+		got = append(got, string(row[1]))
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
-		t.Errorf("README has %v\nthere are %v", got, want)
+		t.Errorf("documented metrics: %v\nwant: %v", got, want)
+	}
+	for _, name := range regexp.MustCompile(`postrider_\w+`).FindAll(page, -1) { // also those in the alert expressions
+		if !slices.Contains(want, string(name)) {
+			t.Errorf("there is no metric %s", name)
+		}
 	}
 }

@@ -1,6 +1,6 @@
-# Reads the output of the benchmarks, then README.md, and prints README's table of speed with what was measured. The bars stand
-# only there. One that is not met is said; one that was not measured is a failure.
-FILENAME != "README.md" {
+# Reads the benchmarks' output, then docs/performance.md, and prints that page's table with the new results. The targets are
+# defined only in that table. A missed target is reported; one that was not measured is a failure.
+FILENAME != "docs/performance.md" {
 	print
 	fflush()
 	failed = failed || /^(--- )?FAIL/
@@ -14,12 +14,12 @@ FILENAME != "README.md" {
 	next
 }
 
-/^## / { speed = $2 == "Speed"; if (speed) print "" }
+/^## / { speed = $2 == "Benchmarks"; if (speed) print "" }
 
 speed && /^\|/ {
 	split($0, cell, / *\| */)
 	name = cell[7]
-	if (split(cell[4], bar, " ") < 2) { print; next } # ≥ or ≤, the limit, and its unit if it is no ratio
+	if (split(cell[4], bar, " ") < 2) { print; next } # ≥ or ≤, the limit, and its unit unless it is a ratio
 	of = (3 in bar) ? bar[3] : "ratio"
 	if ((name, of) in value) {
 		v = value[name, of] + 0

@@ -69,7 +69,12 @@ type process struct {
 
 func spawn(t *testing.T, name string, args ...string) *process {
 	t.Helper()
-	s := &process{Cmd: exec.Command(name, args...), done: make(chan struct{})}
+	return spawnCmd(t, exec.Command(name, args...))
+}
+
+func spawnCmd(t *testing.T, cmd *exec.Cmd) *process {
+	t.Helper()
+	s := &process{Cmd: cmd, done: make(chan struct{})}
 	s.Stdout = &s.stdout
 	s.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // strace and what it runs end together
 	s.WaitDelay = 5 * time.Second

@@ -1,0 +1,246 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"postrider/agent"
+	"postrider/internal/cli"
+)
+
+// The tests in this file check the documentation against the code. internal/e2e runs the commands of the README and the
+// tutorial.
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	b, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// readAll returns the contents of the repository's files whose names end in suffix, by path.
+func readAll(t *testing.T, suffix string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && file != "." && strings.HasPrefix(d.Name(), ".") {
+			return filepath.SkipDir
+		}
+		if err == nil && !d.IsDir() && strings.HasSuffix(file, suffix) {
+			files[file] = read(t, file)
+		}
+		return err
+	})
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %d files ending in %s: %v", len(files), suffix, err)
+	}
+	return files
+}
+
+// pages returns the contents of the documentation's pages, by path.
+func pages(t *testing.T) map[string]string {
+	t.Helper()
+	files, err := filepath.Glob("docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := map[string]string{}
+	for _, file := range append(files, "README.md", "CONTRIBUTING.md", "CHANGELOG.md") {
+		all[file] = read(t, file)
+	}
+	return all
+}
+
+// matches returns the first group of every match of pattern in text.
+func matches(pattern, text string) (groups []string) {
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		groups = append(groups, m[1])
+	}
+	return groups
+}
+
+// inPages calls check for the first group of every match of pattern in the pages. It fails if there is no match,
+// because then the pattern is probably out of date.
+func inPages(t *testing.T, pattern string, check func(page, match string)) {
+	t.Helper()
+	found := false
+	for page, text := range pages(t) {
+		for _, m := range matches(pattern, text) {
+			found = true
+			check(page, m)
+		}
+	}
+	if !found {
+		t.Errorf("no page matches %s", pattern)
+	}
+}
+
+// anchors returns the link targets that GitHub generates for the headings of a page.
+func anchors(text string) (list []string) {
+	prose := regexp.MustCompile("(?s)```.*?```").ReplaceAllString(text, "")
+	for _, heading := range matches(`(?m)^#+ (.*)`, prose) {
+		words := regexp.MustCompile(`[^\w -]`).ReplaceAllString(strings.ToLower(heading), "")
+		list = append(list, strings.ReplaceAll(words, " ", "-"))
+	}
+	return list
+}
+
+func TestDocLinksResolve(t *testing.T) {
+	inPages(t, `\]\(([^)]*)\)`, func(page, link string) {
+		if strings.HasPrefix(link, "https://") {
+			return
+		}
+		target, anchor, hasAnchor := strings.Cut(link, "#")
+		if target == "" {
+			target = filepath.Base(page)
+		}
+		target = filepath.Join(filepath.Dir(page), target)
+		if _, err := os.Stat(target); err != nil || !filepath.IsLocal(target) {
+			t.Errorf("%s: link %s does not lead to a file of the repository", page, link)
+		} else if hasAnchor && !slices.Contains(anchors(read(t, target)), anchor) {
+			t.Errorf("%s: link %s does not lead to a heading", page, link)
+		}
+	})
+	for _, suffix := range []string{".go", ".sql", ".py"} {
+		for file, source := range readAll(t, suffix) {
+			for _, page := range matches(`\b(docs/\w+\.md)`, source) {
+				if _, err := os.Stat(page); err != nil {
+					t.Errorf("%s: %v", file, err)
+				}
+			}
+		}
+	}
+}
+
+func TestReadmeIsShortAndListsEveryPage(t *testing.T) {
+	readme := read(t, "README.md")
+	if lines := strings.Count(readme, "\n"); lines > 140 || len(readme) >= 9000 {
+		t.Errorf("the README has %d lines and %d bytes; move details to docs/", lines, len(readme))
+	}
+	_, table, _ := strings.Cut(readme, "\n## Documentation\n")
+	for page := range pages(t) {
+		if page != "README.md" && !strings.Contains(table, "]("+page+")") {
+			t.Errorf("the README's table of pages lacks %s", page)
+		}
+	}
+}
+
+func TestDocsNameExistingTests(t *testing.T) {
+	needsFaultsTag := map[string]bool{}
+	for _, source := range readAll(t, "_test.go") {
+		for _, name := range matches(`(?m)^func (Test\w+)\(`, source) {
+			needsFaultsTag[name] = regexp.MustCompile(`(?m)^//go:build.*faults`).MatchString(source)
+		}
+	}
+	for file := range readAll(t, ".txtar") {
+		needsFaultsTag["TestScript/"+strings.TrimSuffix(filepath.Base(file), ".txtar")] = false
+	}
+	inPages(t, "`(Test[\\w/]+`\\*?)", func(page, match string) {
+		name, mark, _ := strings.Cut(match, "`")
+		switch faults, exists := needsFaultsTag[name]; {
+		case !exists:
+			t.Errorf("%s: there is no test %s", page, name)
+		case page == "docs/guarantees.md" && faults != (mark == "*"):
+			t.Errorf("%s: %s must be marked with * if and only if it has the faults tag", page, name)
+		}
+	})
+}
+
+func TestDocsNameExistingCode(t *testing.T) {
+	inPages(t, "`((?:agent|docs|examples|executor|fold|internal|node|outbox|relay|testdata)/[\\w/.]+)`", func(page, path string) {
+		if _, err := os.Stat(path); err != nil && filepath.Ext(path) != ".db" { // the reader creates the databases
+			t.Errorf("%s: %v", page, err)
+		}
+	})
+	inPages(t, "(?m)^\\d\\. `([\\w/]+\\.go`: `\\w+)`", func(page, match string) {
+		file, function, _ := strings.Cut(match, "`: `")
+		if !slices.Contains(matches(`(?m)^func (?:\(.*?\) )?(\w+)\(`, read(t, file)), function) {
+			t.Errorf("%s: %s has no function %s", page, file, function)
+		}
+	})
+	targets := matches(`(?m)^([\w-]+):`, read(t, "Makefile"))
+	inPages(t, "(?m)(?:^|`)make ([\\w-]+)", func(page, target string) {
+		if !slices.Contains(targets, target) {
+			t.Errorf("%s: the Makefile has no target %s", page, target)
+		}
+	})
+	architecture := read(t, "docs/architecture.md")
+	for dir, s := range sources(t) {
+		if s.name != "main" && !strings.Contains(architecture, "`"+dir+"`") {
+			t.Errorf("docs/architecture.md lacks package %s", dir)
+		}
+	}
+}
+
+func TestDocsNameExistingCommandsAndFlags(t *testing.T) {
+	root := cli.Commands()
+	hasFlag := func(c *cobra.Command, name string) bool { return name == "help" || c.Flag(name) != nil }
+	// A command line starts a line or a code span, and continues after a backslash.
+	inPages(t, "(?m)(?:^ *|`)(?:postrider|go run \\.) ([a-z](?:\\\\\n|[^`#|\n])*)", func(page, line string) {
+		if page == cliReference { // its sentences also start lines with the word postrider
+			return
+		}
+		words := strings.Fields(line)
+		c, _, err := root.Find(words)
+		if err != nil || c == root || c.HasSubCommands() && len(words) > 1 && words[0] == c.Name() && words[1][0] != '-' {
+			t.Errorf("%s: there is no command: postrider %s", page, line)
+			return
+		}
+		for _, flag := range matches(` --([\w-]+)`, line) {
+			if !hasFlag(c, flag) {
+				t.Errorf("%s: %s has no flag --%s", page, c.CommandPath(), flag)
+			}
+		}
+	})
+	commands := allCommands(root)
+	inPages(t, "`--([\\w-]+)", func(page, flag string) {
+		if !slices.ContainsFunc(commands, func(c *cobra.Command) bool { return hasFlag(c, flag) }) {
+			t.Errorf("%s: no command has the flag --%s", page, flag)
+		}
+	})
+}
+
+// Users search the troubleshooting page for the text of an error, so its quotes must follow any rewording.
+func TestTroubleshootingQuotesRealErrors(t *testing.T) {
+	var literals []string
+	for file, source := range readAll(t, ".go") {
+		if !strings.HasSuffix(file, "_test.go") {
+			literals = append(literals, matches(`"((?:[^"\\\n]|\\.)*)"`, source)...)
+		}
+	}
+	inPages(t, `(?m)^\| The .*error contains \|.*\n((?:\|.*\n)+)`, func(page, table string) {
+		for _, quote := range matches("`(.*?)`", strings.Join(matches(`(?m)^\| (.*?) \|`, table), "\n")) {
+			if !slices.ContainsFunc(literals, func(s string) bool { return strings.Contains(s, quote) }) {
+				t.Errorf("%s: no message contains %q", page, quote)
+			}
+		}
+	})
+}
+
+func TestDocumentedAgentExamples(t *testing.T) {
+	_, program, _ := strings.Cut(read(t, "testdata/agents/counter.py"), "\n") // without the #! line
+	for _, page := range []string{"README.md", "docs/agents.md"} {
+		if !strings.Contains(read(t, page), "```python\n"+program+"```") {
+			t.Errorf("%s does not show testdata/agents/counter.py", page)
+		}
+	}
+	_, text, _ := strings.Cut(read(t, "docs/agents.md"), "\n## The reply\n")
+	replies := matches("(?s)```json\n(.*?)```", text)
+	if len(replies) == 0 {
+		t.Fatal("docs/agents.md shows no reply")
+	}
+	for _, reply := range replies {
+		if _, err := agent.DecodeReply([]byte(reply)); err != nil {
+			t.Errorf("docs/agents.md shows an invalid reply: %v\n%s", err, reply)
+		}
+	}
+}
