@@ -67,7 +67,7 @@ func (s *Subscriber) Health() (trouble string, err error) {
 		return "not subscribed yet", nil
 	}
 	reason, _, _ := strings.Cut(s.health.lastErr.Error(), "\n") // omit the stack trace of a panic
-	return fmt.Sprintf("not subscribed since %s: %s; next attempt at %s", s.health.since.UTC().Format(time.RFC3339), reason, s.health.next.UTC().Format(time.RFC3339)), nil
+	return fmt.Sprintf("not subscribed since %s: %s; next retry at %s", s.health.since.UTC().Format(time.RFC3339), reason, s.health.next.UTC().Format(time.RFC3339)), nil
 }
 
 // Check returns an error if the path no longer refers to the database file that was opened. Further writes would be lost.
