@@ -49,7 +49,7 @@ func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
 			letters := n.value("SELECT count(" + c.column + ") || ' of ' || count(*) FROM dead d JOIN outbox o ON o.id = d.record")
 			lines := n.value("SELECT count(*) || ' for ' || count(DISTINCT subject) FROM audit WHERE action = ?", c.action)
 			if letters != fmt.Sprintf("%d of 1000", want) || lines != fmt.Sprintf("%d for %[1]d", want) {
-				t.Errorf("%s: %s are handled, not %d; audit lines: %s", c.action, letters, want, lines)
+				t.Errorf("%s: %s dead letters were handled, want %d; got audit rows %q (rows for distinct subjects)", c.action, letters, want, lines)
 			}
 		}
 		if killed, out := n.spawn(t, c.action); !killed {

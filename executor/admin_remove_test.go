@@ -59,18 +59,18 @@ func TestRemovedRunIsGone(t *testing.T) {
 	for _, q := range []string{"SELECT count(*) FROM checkpoint WHERE branch NOT IN (SELECT id FROM branch)", "SELECT count(*) FROM outbox WHERE branch NOT IN (SELECT id FROM branch)",
 		"SELECT count(*) FROM inbox WHERE run_name = 'r'", "SELECT count(*) FROM seen WHERE run_name = 'r'", "SELECT count(*) FROM remains", "SELECT count(*) FROM run WHERE name = 'r'"} {
 		if rows := n.value(q); rows != "0" {
-			t.Errorf("%s rows: %s", rows, q)
+			t.Errorf("got %s rows, want 0: %s", rows, q)
 		}
 	}
 	if now := n.show("other").RunInfo; now != other {
-		t.Errorf("another run is %+v, was %+v", now, other)
+		t.Errorf("the other run changed: got %+v, want %+v", now, other)
 	}
 	if in := n.send("a", "r", "in1", "{}"); in.Duplicate { // same ID, different content
-		t.Error("the id of an input is still taken")
+		t.Error("an input ID of the removed run is still in use")
 	}
 	n.settle()
 	if d := n.show("r"); d.Gen != gens+1 || d.Step != 1 {
-		t.Errorf("the new run is %+v, after gen %d", d.RunInfo, gens)
+		t.Errorf("got new run %+v, want step 1 of the generation after %d", d.RunInfo, gens)
 	}
 }
 
@@ -88,13 +88,13 @@ func TestPendingDeletesSpareANewRunOfTheSameName(t *testing.T) {
 	want := n.show("r")
 	n.runRetention()
 	if got := n.show("r"); fmt.Sprint(got) != fmt.Sprint(want) || got.Step != 2 {
-		t.Errorf("run %+v, was %+v", got, want)
+		t.Errorf("the new run changed: got %+v, want %+v", got, want)
 	}
 	if in := n.send("a", "r", "in1", `{"events": [{"type": "new"}]}`); !in.Duplicate {
-		t.Error("an id of the new run was freed")
+		t.Error("an input ID of the new run was freed")
 	}
 	if ids := n.value("SELECT group_concat(input_id) FROM (SELECT input_id FROM seen WHERE run_name = 'r' ORDER BY input_id)"); ids != "in1,later" {
-		t.Errorf("ids %s are taken", ids)
+		t.Errorf("got IDs %s in use, want in1,later", ids)
 	}
 }
 

@@ -90,7 +90,7 @@ func BenchmarkRewind(b *testing.B) {
 	}
 }
 
-// feed stores the inputs of one round.
+// feed submits the given number of inputs concurrently, spread over the runs.
 func feed(b *testing.B, s *sqlite.Store, runs, inputs int) {
 	b.Helper()
 	var next atomic.Int64

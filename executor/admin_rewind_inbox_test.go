@@ -81,10 +81,10 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 			}
 			did := n.rewindWith(c.how)
 			if got := inputOutcomes(did); !maps.Equal(got, want) || !maps.Equal(inputOutcomes(would), want) {
-				t.Errorf("inputs became\n%v\nand a dry run said\n%v\nwant\n%v", got, inputOutcomes(would), want)
+				t.Errorf("got input outcomes\n%v\nand in a dry run\n%v\nwant\n%v", got, inputOutcomes(would), want)
 			}
 			if did.Restored != int64(2+len(c.given)) || did.Removed != 2 || would.Restored != did.Restored || would.Branch != "" || !would.DryRun {
-				t.Errorf("%+v, and a dry run said %+v", did, would)
+				t.Errorf("unexpected results: rewind %+v, dry run %+v", did, would)
 			}
 			var ids []string
 			for _, id := range strings.Fields(n.value(`SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM inbox i JOIN run r ON r.id = i.run WHERE r.name = 'r' AND ` + inbox.PendingSQL + ` ORDER BY due_us, i.id)`)) {
@@ -95,7 +95,7 @@ func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
 			}
 			n.settle()
 			if d := n.show("r"); d.Status != "waiting" || d.Attempts != 0 {
-				t.Errorf("then the run is %+v", d.RunInfo)
+				t.Errorf("got run %+v, want it waiting with no failed attempts", d.RunInfo)
 			}
 		})
 	}
@@ -128,7 +128,7 @@ func TestRejectedRewindChangesNothing(t *testing.T) {
 			t.Errorf("%+v: %v, want %q", c.how, err, c.wantText)
 		}
 	}
-	mustEqual(t, "after refusals", dump(t, n.store, false), before)
+	mustEqual(t, "after rejected rewinds", dump(t, n.store, false), before)
 }
 
 // A rewind to a step that retention has pruned fails with an error that names the oldest step.
@@ -158,13 +158,13 @@ func TestInjectedInputComesFirst(t *testing.T) {
 	second := hint(1)
 	n.settle()
 	if got, want := n.stepInputs("r"), []string{"in1", second, "in2", first, "in3", "waits"}; !slices.Equal(got, want) {
-		t.Errorf("steps had inputs %v, want %v", got, want)
+		t.Errorf("steps consumed %v, want %v", got, want)
 	}
 	if got := n.value("SELECT group_concat(detail, ', ') FROM audit WHERE action = 'rewind' AND subject = 'd/r'"); got != "from step 3 to 2: a hint, from step 2 to 1: a hint" {
 		t.Errorf("audit: %s", got)
 	}
 	if got := n.value("SELECT count(*) FROM outbox WHERE type = 'postrider.branch.opened' AND CAST(data AS TEXT) LIKE '%\"reason\":\"a hint\"}'"); got != "2" {
-		t.Errorf("%s of the branches say why", got)
+		t.Errorf("%s branch.opened events carry the reason, want 2", got)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 	n.rewind("r", 2) // the step at which the run is paused
 	n.mustBe("r", "ready", "2")
 	if got := n.value("SELECT attempts || COALESCE(last_error, '') FROM inbox WHERE type = 'poison'"); got != "0" {
-		t.Errorf("the input begins with attempts and error %s", got)
+		t.Errorf("got attempts and last error %s, want 0 and no error", got)
 	}
 	n.settle()
 	n.mustBe("r", "paused", "2")
@@ -196,7 +196,7 @@ func TestRewindPastAPoisonInput(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "idle", "2")
 	if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "behind"}) {
-		t.Errorf("steps had inputs %v", got)
+		t.Errorf("steps consumed %v, want [in1 behind]", got)
 	}
 }
 
@@ -246,10 +246,10 @@ func TestLineageIgnoresTheWallClock(t *testing.T) {
 		t.Error("the clock did not go back")
 	}
 	if want := []string{"1", "1", "1", "4", "1", "6"}; !slices.Equal(parents, want) {
-		t.Errorf("parents are of gen %v, want %v", parents, want)
+		t.Errorf("got parent generations %v, want %v", parents, want)
 	}
 	if got, want := n.stepInputs("r"), []string{"in51", "in61", "in62"}; !slices.Equal(got, want) {
-		t.Errorf("steps had inputs %v, want %v", got, want)
+		t.Errorf("steps consumed %v, want %v", got, want)
 	}
 	if got, want := strings.Join(n.exported("r"), ", "), "1 postrider.run.started, 2 postrider.branch.opened, 3 e51, 4 postrider.branch.opened, 5 e61, 6 e62"; got != want {
 		t.Errorf("records %s, want %s", got, want)

@@ -86,7 +86,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 	}
 	// Outside inputs that abandoned steps consumed are not redelivered, and their IDs stay in use.
 	if out := n.send("a", "r", "in15", `{"events": [{"type": "e15"}]}`); !out.Duplicate {
-		t.Error("the id of an input from outside is free again")
+		t.Error("the rewind freed the ID of an outside input")
 	}
 	n.steps("r", 101, 102)
 	n.mustBe("r", "idle", "12")
@@ -153,15 +153,15 @@ func TestRewindToTheBeginningToTheHeadAndToNowhere(t *testing.T) {
 			t.Errorf("run %s to %d for %.10q: %v, want %v", c.run, c.to, c.reason, err, c.want)
 		}
 	}
-	mustEqual(t, "after refusals", dump(t, n.store, false), before)
+	mustEqual(t, "after rejected rewinds", dump(t, n.store, false), before)
 
 	if out := n.rewind("r", 3); out.Withheld != 0 || out.ForkLSN != 4 {
-		t.Errorf("to the head: %+v", out)
+		t.Errorf("rewind to the head: %+v", out)
 	}
 	n.settle()
 	n.mustBe("r", "idle", "3")
 	if out := n.rewind("r", 0); out.ForkLSN != 1 || out.Withheld != 4 {
-		t.Errorf("to the beginning: %+v", out)
+		t.Errorf("rewind to step 0: %+v", out)
 	}
 	n.settle()
 	n.mustBe("r", "idle", "null")
@@ -228,7 +228,7 @@ func TestRewindToAContinueGoesOnAtOnce(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "idle", "20")
 	if !slices.Equal(inputs, []bool{true, false, false}) {
-		t.Errorf("steps had inputs %v", inputs)
+		t.Errorf("steps with an input: got %v, want [true false false]", inputs)
 	}
 }
 
@@ -247,7 +247,7 @@ func TestRewindOfADoneRun(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "idle", "3") // step 3 consumed the input that was left pending
 	if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "behind"}) {
-		t.Errorf("steps had inputs %v", got)
+		t.Errorf("steps consumed %v, want [in1 in2 behind]", got)
 	}
 	if got := n.exported("r"); !slices.Contains(got, "4 postrider.branch.opened") || slices.Contains(got, "4 postrider.run.done") {
 		t.Errorf("records %v", got)
@@ -301,7 +301,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	n.mustBe("r", "waiting", "4")
 	n.mustBe("peer", "waiting", "2")
 	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "1" {
-		t.Fatalf("%s dead letters, want the one with other content", got)
+		t.Fatalf("got %s dead letters, want 1 for the ID that was reused with other content", got)
 	}
 
 	out := n.rewind("r", 1)
@@ -313,15 +313,15 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 	}
 	peer := n.show("peer")
 	if peer.Pending != 1 || peer.WakeUS == 0 || peer.Status != "waiting" {
-		t.Errorf("peer: %+v, want the timer pending and a time to wake", peer.RunInfo)
+		t.Errorf("got peer %+v, want it waiting for one pending timer", peer.RunInfo)
 	}
 	n.settle()
 	n.mustBe("r", "waiting", "2") // the command "kept" is due and is consumed again
 	if got := n.stepInputs("r"); !slices.Equal(got, []string{"1", "pr:n1/d/r/kept"}) {
-		t.Errorf("steps had inputs %v", got)
+		t.Errorf("steps consumed %v, want input 1 and the kept command", got)
 	}
 	if d := n.show("r"); d.Pending != 1 {
-		t.Errorf("%d inputs wait, want the timer", d.Pending)
+		t.Errorf("got %d pending inputs, want 1 (the timer)", d.Pending)
 	}
 
 	// The ID of an abandoned command can be reused, unless a live step consumed the command. The ID of a kept command
@@ -384,7 +384,7 @@ func TestRewindRestoresAnInputOnce(t *testing.T) {
 		n.mustBe("r", "idle", "2")
 	}
 	if out := n.rewind("r", 0); out.Restored != 0 || out.Removed != 0 {
-		t.Errorf("%+v: the command's creator is abandoned", out)
+		t.Errorf("got %+v, want nothing restored or removed: the step that created the command is abandoned", out)
 	}
 	n.settle()
 	n.mustBe("r", "idle", "null")
@@ -450,26 +450,26 @@ func TestRewindFencesTheStepInProgress(t *testing.T) {
 		n.send("a", "r", "slow", "{}")
 		n.send("a", "other", "x", "{}")
 		n.Wake()
-		testkit.Receive(t, "the step", entered)
+		testkit.Receive(t, "the step starts", entered)
 		if _, err := admin.Rewind(t.Context(), n.openSecondStore(t), "d", "r", 2, ""); err != nil { // another process
 			t.Fatal(err)
 		}
-		if err := testkit.Receive(t, "the agent is told", ended); !errors.Is(err, errRewound) {
-			t.Errorf("the agent is told %v", err)
+		if err := testkit.Receive(t, "the step is cancelled", ended); !errors.Is(err, errRewound) {
+			t.Errorf("got cancellation cause %v, want errRewound", err)
 		}
 		// Only polling detects this rewind. Check the poll interval, which keeps detection within half a second, because the
 		// elapsed time depends on the machine.
 		if n.o.Poll > 250*time.Millisecond {
-			t.Errorf("other processes' writes are looked for every %s", n.o.Poll)
+			t.Errorf("got poll interval %s, want at most 250ms", n.o.Poll)
 		}
 		// The input was pending at the target step and was never consumed, so it is delivered again.
-		testkit.Eventually(t, "both runs go on", func() bool { return n.show("r").Status == "idle" && n.show("other").Status == "idle" })
+		testkit.Eventually(t, "both runs are idle", func() bool { return n.show("r").Status == "idle" && n.show("other").Status == "idle" })
 		n.mustBe("r", "idle", "3")
 		if got := n.stepInputs("r"); !slices.Equal(got, []string{"in1", "in2", "slow"}) {
-			t.Errorf("steps had inputs %v", got)
+			t.Errorf("steps consumed %v, want [in1 in2 slow]", got)
 		}
 		if got := n.value("SELECT count(*) FROM outbox WHERE type = 'late'"); got != "0" {
-			t.Error("a record of the fenced step is there")
+			t.Error("the fenced step stored a record")
 		}
 		if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")); got != 1 {
 			t.Errorf("%g steps are counted as fenced, want 1", got)
@@ -530,6 +530,6 @@ func TestRewoundTimerFollowsTheClock(t *testing.T) {
 		t.Fatal(err)
 	}
 	if in := time.Duration(due-n.store.SteadyUS()) * time.Microsecond; in < 59*time.Minute || in > 61*time.Minute {
-		t.Errorf("it is due in %s, want an hour", in)
+		t.Errorf("the timer is due in %s, want 1h", in)
 	}
 }

@@ -106,7 +106,7 @@ func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 	one, two := n.row("r", "1"), n.row("r", "2")
 	n.requeue(two)
 	if out := n.send("a", "r", "2", "{}"); !out.Duplicate {
-		t.Error("a requeued input's id is taken again")
+		t.Error("the ID of a requeued input was not reported as a duplicate")
 	}
 	n.requeue(one)
 	if got := n.inputs("r"); got != "1 pending, 2 pending, 3 pending" {
@@ -114,11 +114,11 @@ func TestRequeuedInputKeepsIDAndOrder(t *testing.T) {
 	}
 	n.settle()
 	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2 3" {
-		t.Errorf("inputs came as %s", got)
+		t.Errorf("steps consumed %s, want 1 2 3", got)
 	}
 	n.wantAudit(t, fmt.Sprintf("requeue d/r input %d 2 ", two), fmt.Sprintf("requeue d/r input %d 1 ", one))
 	if out := n.send("a", "r", "1", "{}"); !out.Duplicate {
-		t.Error("a consumed input's id is taken again")
+		t.Error("the ID of a consumed input was not reported as a duplicate")
 	}
 
 	// These are outside inputs, so a rewind does not redeliver them and their IDs stay in use.
@@ -143,12 +143,12 @@ func TestRequeuedCommandIsRewoundWithItsSteps(t *testing.T) {
 	n.settle()
 	n.rewind("r", 1)
 	if got := n.inputs("r"); got != "1 consumed, "+id+" pending" {
-		t.Errorf("after a rewind to its creator: %s", got)
+		t.Errorf("inputs after a rewind that keeps the step that created the command: %s", got)
 	}
 	n.settle()
 	n.rewind("r", 0)
 	if got := n.inputs("r"); got != "1 consumed, "+id+" consumed" || n.value("SELECT count(*) FROM seen WHERE input_id = ?", id) != "0" {
-		t.Errorf("after a rewind of its creator: %s", got)
+		t.Errorf("inputs after a rewind that abandons the step that created the command: %s", got)
 	}
 }
 
@@ -237,17 +237,17 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 		}
 	}
 	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "e", Rows: []int64{n.row("r", "dead")}}, ""); !errors.Is(err, ErrNotFound) {
-		t.Errorf("of another tenant: %v", err)
+		t.Errorf("requeue for another tenant: got %v, want ErrNotFound", err)
 	}
 	for _, which := range []admin.Selection{{}, {Tenant: "d"}} {
 		if _, err := admin.Requeue(t.Context(), n.store, which, ""); !errors.Is(err, ErrInvalid) {
-			t.Errorf("of nothing: %v", err)
+			t.Errorf("requeue of an empty selection: got %v, want ErrInvalid", err)
 		}
 		if _, err := admin.Drop(t.Context(), n.store, which, ""); !errors.Is(err, ErrInvalid) {
-			t.Errorf("drop of nothing: %v", err)
+			t.Errorf("drop of an empty selection: got %v, want ErrInvalid", err)
 		}
 	}
-	mustEqual(t, "after refusals", dump(t, n.store, false), before)
+	mustEqual(t, "after rejected requests", dump(t, n.store, false), before)
 
 	// A bulk requeue skips the dead letters that cannot be requeued.
 	clear(m)
@@ -259,7 +259,7 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 		}
 	}
 	if err != nil || len(list) != 7 || refused != 6 {
-		t.Errorf("all: %+v, %v", list, err)
+		t.Errorf("requeue of all: got %+v, %v; want 7 results, 6 of them refused", list, err)
 	}
 	n.settle()
 	if got := n.inputs("r"); !strings.Contains(got, "dead consumed") {
@@ -277,7 +277,7 @@ func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
 	}
 	row := n.row("r", "1")
 	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Rows: []int64{row}}, ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "was never hosted here and has no route") {
-		t.Errorf("without the agent: %v", err)
+		t.Errorf("requeue while the agent is not hosted: got %v, want ErrConflict", err)
 	}
 	n.restart(t, map[string]agent.Agent{"c": agent.Func(scripted)}, noBackoff)
 	n.requeue(row)
@@ -295,7 +295,7 @@ func TestRequeueAfterARoutingLoopIsFixed(t *testing.T) {
 	other := newNode(t, singleAgent(scripted), routed("b=n2")) // each node is named n1 and knows the other as n2
 	other.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops-1))
 	other.settle()
-	other.want("of the other node", other.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
+	other.want("commands of the other node", other.commands(), []string{"~node 1: b@n2 r x {} hops 8"})
 
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
 	n.receive(fromNode("n2", 1, 1, "b", "r", "x", "{}", inbox.MaxHops))
@@ -308,7 +308,7 @@ func TestRequeueAfterARoutingLoopIsFixed(t *testing.T) {
 
 	other.restart(t, map[string]agent.Agent{"b": agent.Func(scripted)}, noBackoff)
 	if out := other.receive(fromNode("n2", 2, 1, "b", "r", "x", "{}", inbox.MaxHops)); out[0] != record.Stored {
-		t.Errorf("the mended node says it is %s", out)
+		t.Errorf("after the route is fixed: got outcome %s, want stored", out)
 	}
 	other.settle()
 	other.mustBe("r", "idle", "1")
@@ -327,7 +327,7 @@ func TestRequeueDoesNotOvertakeUnassignedInputs(t *testing.T) {
 	n.want("inbox", n.inbox(), []string{"0 pending here", "1 pending nowhere", "2 pending nowhere"})
 	n.settle()
 	if got := strings.Join(append(n.stepInputs("r"), n.stepInputs("other")...), " "); got != "1 2 0" {
-		t.Errorf("inputs came as %s", got)
+		t.Errorf("steps consumed %s, want 1 2 0", got)
 	}
 }
 
@@ -348,7 +348,7 @@ func TestRequeueCountsAnIDOnce(t *testing.T) {
 	}
 	n.settle()
 	if got := strings.Join(n.stepInputs("r"), " "); got != "x" {
-		t.Errorf("steps took %s", got)
+		t.Errorf("steps consumed %s, want x", got)
 	}
 }
 
@@ -386,7 +386,7 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 	go func() {
 		done <- n.store.Write(context.Background(), func(context.Context, *sqlite.Tx) error { close(holds); <-free; return nil })
 	}()
-	testkit.Receive(t, "the writer is held", holds)
+	testkit.Receive(t, "the first write unit blocks the writer", holds)
 	var list []admin.Handled
 	requeue := &queuedContext{Context: context.Background(), yes: make(chan struct{})}
 	neighbour := &queuedContext{Context: context.Background(), yes: make(chan struct{})}
@@ -400,16 +400,16 @@ func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
 	go func() {
 		done <- n.store.Write(neighbour, func(context.Context, *sqlite.Tx) error { return broken })
 	}()
-	testkit.Receive(t, "its neighbour is in the queue", neighbour.yes)
+	testkit.Receive(t, "the failing write unit is in the queue", neighbour.yes)
 	close(free)
-	if err := testkit.Receive(t, "the requeue is answered", answer); err != nil || len(list) != 2 || list[0].ID != "1" || list[1].ID != "2" {
+	if err := testkit.Receive(t, "the requeue returns", answer); err != nil || len(list) != 2 || list[0].ID != "1" || list[1].ID != "2" {
 		t.Errorf("%+v, %v", list, err)
 	}
-	if err := errors.Join(testkit.Receive(t, "the first unit", done), testkit.Receive(t, "the neighbour", done)); !errors.Is(err, broken) {
-		t.Errorf("the neighbour says %v", err)
+	if err := errors.Join(testkit.Receive(t, "one write unit returns", done), testkit.Receive(t, "the other write unit returns", done)); !errors.Is(err, broken) {
+		t.Errorf("got %v, want the error of the failing write unit", err)
 	}
 	if requeued != 4 {
-		t.Errorf("%d inputs were requeued, want 2, twice", requeued)
+		t.Errorf("the requeue statement ran %d times, want 4 (twice for each input)", requeued)
 	}
 	n.wantAudit(t, fmt.Sprintf("requeue d/r input %d 1 ", n.row("r", "1")), fmt.Sprintf("requeue d/r input %d 2 ", n.row("r", "2")))
 }
@@ -429,11 +429,11 @@ func TestDeadLettersOfAllTenantsAreHandledOnce(t *testing.T) {
 	}
 	for i, h := range list[1:] {
 		if before := list[i]; h.Tenant < before.Tenant || h.Tenant == before.Tenant && h.Row <= before.Row {
-			t.Fatalf("%+v behind %+v", h, before)
+			t.Fatalf("out of order: %+v comes after %+v", h, before)
 		}
 	}
 	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "0" {
-		t.Errorf("%s are left", got)
+		t.Errorf("%s dead letters are left, want 0", got)
 	}
 }
 
@@ -453,7 +453,7 @@ func TestRequeueAheadOfARetryingInput(t *testing.T) {
 	}
 	n.settle()
 	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2" {
-		t.Errorf("inputs came as %s", got)
+		t.Errorf("steps consumed %s, want 1 2", got)
 	}
 }
 
@@ -473,7 +473,7 @@ func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
 	}
 	n.settle()
 	if got := n.value("SELECT count(*) FROM checkpoint WHERE step > 0"); got != fmt.Sprint(many-many/3) {
-		t.Errorf("%s steps", got)
+		t.Errorf("got %s steps, want %d", got, many-many/3)
 	}
 }
 
@@ -509,7 +509,7 @@ func TestDroppedInputIsGivenUp(t *testing.T) {
 		fmt.Sprintf("drop d/r input %d stuck broken", n.row("r", "stuck")))
 	for _, id := range []string{"dead", "stuck"} {
 		if out := n.send("a", "r", id, "{}"); !out.Duplicate {
-			t.Errorf("the id of dropped input %s is taken again", id)
+			t.Errorf("the ID of dropped input %s was not reported as a duplicate", id)
 		}
 		if in, err := query.FindInput(t.Context(), n.store, "d", "r", id); err != nil || in.State != query.InputDropped || in.Reason == "" {
 			t.Errorf("%+v, %v", in, err)
@@ -538,12 +538,12 @@ func TestDropFencesTheStepInFlight(t *testing.T) {
 		return err
 	})
 	if !errors.Is(err, history.ErrFenced) {
-		t.Errorf("the late commit: %v", err)
+		t.Errorf("late commit: got %v, want ErrFenced", err)
 	}
 	if err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		return failStep(ctx, tx, c, failure{reason: "x", status: "paused", attempts: 5})
 	}); !errors.Is(err, history.ErrFenced) {
-		t.Errorf("the late failure: %v", err)
+		t.Errorf("late failure: got %v, want ErrFenced", err)
 	}
 	n.settle()
 	if got := n.inputs("r"); got != "1 dropped, 2 consumed" {
@@ -571,20 +571,20 @@ func TestDropTellsTheAgentToStop(t *testing.T) {
 		n.send("a", "busy", "3", "{}")
 		n.start(t)
 		for waits := map[string]bool{"1": true, "3": true}; len(waits) > 0; {
-			delete(waits, testkit.Receive(t, "both runs are asked", asked))
+			delete(waits, testkit.Receive(t, "the agent is invoked for both runs", asked))
 		}
 		if _, err := admin.Drop(t.Context(), n.openSecondStore(t), admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
 			t.Fatal(err)
 		}
-		if err := testkit.Receive(t, "it is told", told); !errors.Is(err, errRewound) {
-			t.Errorf("it is told: %v", err)
+		if err := testkit.Receive(t, "the step is cancelled", told); !errors.Is(err, errRewound) {
+			t.Errorf("got cancellation cause %v, want errRewound", err)
 		}
-		if id := testkit.Receive(t, "the next input", asked); id != "2" {
-			t.Errorf("then %s", id)
+		if id := testkit.Receive(t, "the agent is invoked for the next input", asked); id != "2" {
+			t.Errorf("got next input %s, want 2", id)
 		}
-		testkit.Eventually(t, "the step", func() bool { return n.inputs("r") == "1 dropped, 2 consumed" })
+		testkit.Eventually(t, "the next input is consumed", func() bool { return n.inputs("r") == "1 dropped, 2 consumed" })
 		if d := n.show("r"); d.Attempts != 0 {
-			t.Errorf("it has %d attempts", d.Attempts)
+			t.Errorf("got %d failed attempts, want 0", d.Attempts)
 		}
 	})
 }
@@ -609,7 +609,7 @@ func TestResumeContinuesAPausedRun(t *testing.T) {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	if _, err := admin.Resume(t.Context(), n.store, "d", "p", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run p is ready, not paused") {
-		t.Errorf("again: %v", err)
+		t.Errorf("second resume: got %v, want ErrConflict", err)
 	}
 	if in, err := query.FindInput(t.Context(), n.store, "d", "p", "1"); err != nil || in.Attempts != 0 || in.State != query.InputPending {
 		t.Errorf("%+v, %v", in, err)
@@ -676,16 +676,16 @@ func TestReopenedRunTakesInputs(t *testing.T) {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run r is ready, not done") {
-		t.Errorf("again: %v", err)
+		t.Errorf("second reopen: got %v, want ErrConflict", err)
 	}
 	if _, err := admin.Reopen(t.Context(), n.store, "d", "f", ""); err != nil {
-		t.Errorf("of a failed run: %v", err)
+		t.Errorf("reopen of a failed run: %v", err)
 	}
 	n.requeue(n.row("r", command))
 	n.send("a", "r", "4", "{}")
 	n.settle()
 	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2 3 "+command+" 4" {
-		t.Errorf("inputs came as %s", got)
+		t.Errorf("steps consumed %s, want all inputs in order of arrival", got)
 	}
 	n.mustBe("r", "idle", "5")
 	n.mustBe("f", "idle", "1")
@@ -743,7 +743,7 @@ func TestResumeAndReopenRefuse(t *testing.T) {
 			}
 		}
 	}
-	mustEqual(t, "after refusals", dump(t, n.store, false), before)
+	mustEqual(t, "after rejected requests", dump(t, n.store, false), before)
 }
 
 // Operator actions do not treat the reserved run ~node as a run.
@@ -838,7 +838,7 @@ func TestOperatorsBesideARunningNode(t *testing.T) {
 	steps := n.value("SELECT count(*) FROM checkpoint c JOIN inbox i ON i.id = c.input AND i.consumed_branch = c.branch AND i.consumed_step = c.step")
 	if all := n.value("SELECT count(*) FROM checkpoint WHERE step > 0"); steps != consumed || all != consumed ||
 		n.value("SELECT ? + ?", consumed, dropped) != fmt.Sprint(runs*each) || dropped == "0" || consumed == "0" {
-		t.Errorf("%s consumed and %s dropped of %d, in %s of %s steps", consumed, dropped, runs*each, steps, all)
+		t.Errorf("got %s consumed and %s dropped of %d inputs; %s of %s steps match a consumed input", consumed, dropped, runs*each, steps, all)
 	}
 	for i := range runs {
 		run := fmt.Sprint("r", i)

@@ -73,12 +73,12 @@ func TestStatesAreStoredAsDeltas(t *testing.T) {
 		return slices.Concat(fmt.Append(nil, step), old[len(fmt.Sprint(step-1)):], noise(r, more))
 	})
 	ratio := float64(n.fileBytes()-before) / float64(steps*more)
-	t.Logf("%.2f bytes in the file for each that was added", ratio)
+	t.Logf("the file grew by %.2f bytes per byte of added state", ratio)
 	if ratio > 3 {
-		t.Errorf("the file grew by %.2f times of what was added, want at most 3", ratio)
+		t.Errorf("the file grew by %.2f bytes per byte of added state, want at most 3", ratio)
 	}
 	if _, bases := n.stateOf(n.head()); len(bases) > 2<<history.BlockBits {
-		t.Errorf("the last state is made of %d checkpoints", len(bases))
+		t.Errorf("reading the last state needs %d checkpoints, want at most %d", len(bases), 2<<history.BlockBits)
 	}
 }
 
@@ -105,17 +105,17 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 		check := func(checkpoint int64, want []byte) {
 			got, bases := n.stateOf(checkpoint)
 			if !bytes.Equal(got, want) {
-				t1.Fatalf("checkpoint %d: %d bytes come back otherwise, as %d", checkpoint, len(want), len(got))
+				t1.Fatalf("checkpoint %d: the state differs: stored %d bytes, read back %d", checkpoint, len(want), len(got))
 			}
 			size := int64(0)
 			for _, b := range bases {
 				size += b.Size
 			}
 			if len(bases) > 2<<history.BlockBits || size > int64(3*len(want)) {
-				t1.Fatalf("checkpoint %d: %d bytes are made of %d checkpoints with %d", checkpoint, len(want), len(bases), size)
+				t1.Fatalf("checkpoint %d: reading a state of %d bytes costs too much: %d checkpoints totalling %d bytes", checkpoint, len(want), len(bases), size)
 			}
 		}
-		for range rapid.IntRange(1, 5).Draw(t1, "stretches") {
+		for range rapid.IntRange(1, 5).Draw(t1, "rounds") {
 			grow, keep := rapid.IntRange(0, 1000).Draw(t1, "grow"), rapid.SampledFrom([]int{100, 5_000, 50_000}).Draw(t1, "keep")
 			var made [][]byte
 			n.commitStates(rapid.IntRange(1, 150).Draw(t1, "steps"), func(step int64, old []byte) []byte {
@@ -168,15 +168,15 @@ func TestStateThatIsGone(t *testing.T) {
 	c := n.claimNext(t)
 	n.exec("DELETE FROM checkpoint WHERE step < 3")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrPruned) {
-		t.Errorf("its base is gone: %v, want ErrPruned", err)
+		t.Errorf("base deleted: got %v, want ErrPruned", err)
 	}
 	n.exec("DELETE FROM checkpoint")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrPruned) {
-		t.Errorf("it is gone: %v, want ErrPruned", err)
+		t.Errorf("checkpoint deleted: got %v, want ErrPruned", err)
 	}
 	n.exec("UPDATE run SET claim = claim + 1")
 	if err := n.loadState(t.Context(), c); !errors.Is(err, history.ErrFenced) {
-		t.Errorf("the claim is fenced: %v, want ErrFenced", err)
+		t.Errorf("claim fenced: got %v, want ErrFenced", err)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestStateWhoseBaseCannotBeRead(t *testing.T) {
 	n.exec("DELETE FROM checkpoint WHERE step = 1")
 	s, err := n.encode(t.Context(), c, state)
 	if !errors.Is(err, history.ErrPruned) || s.BaseID() != nil {
-		t.Errorf("error %v, stored on %v; want ErrPruned and nothing", err, s.BaseID())
+		t.Errorf("got error %v and base %v, want ErrPruned and no base", err, s.BaseID())
 	}
 }
 

@@ -91,7 +91,7 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 	}
 	t.Logf("%d kills", kills)
 	for query := range want {
-		t.Errorf("it was never killed before: %s", query)
+		t.Errorf("no child was killed before this statement: %s", query)
 	}
 	n.open(t, singleAgent(adder), noBackoff)
 	defer n.store.Close()
@@ -104,7 +104,7 @@ func TestKilledNodeCountsEachInputOnce(t *testing.T) {
 		}
 	}
 	if waits := n.value("SELECT count(*) FROM inbox WHERE consumed_branch IS NULL"); len(added) != killInputs || waits != "0" {
-		t.Errorf("%d records, and %s inputs wait", len(added), waits)
+		t.Errorf("got %d records and %s pending inputs, want %d and 0", len(added), waits, killInputs)
 	}
 }
 
@@ -147,8 +147,8 @@ func transactionChild(path, role string) {
 	os.Exit(0) // there were fewer than k statements
 }
 
-// killAtEach runs a child process in role what once per statement, killing it before that statement. Each child gets a copy
-// of the node's database, which is then passed to look.
+// killAtEach runs a child process in the given role once per statement, killing it before that statement. Each child gets a
+// copy of the node's database, which is then passed to the callback.
 func killAtEach(t *testing.T, template *node, what string, look func(n *node, when string)) {
 	t.Helper()
 	image := template.snapshot(t)
@@ -189,7 +189,7 @@ func TestKillBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 		}
 		n.open(t, singleAgent(scripted), noBackoff)
 		n.settle()
-		mustEqual(t, "in the end, "+when, dump(t, n.store, true), end)
+		mustEqual(t, "final state, "+when, dump(t, n.store, true), end)
 		if err := n.store.Close(); err != nil {
 			t.Fatal(err)
 		}

@@ -43,7 +43,7 @@ func (n *node) claimNext(t tester) *claim {
 		return err
 	})
 	if c == nil {
-		t.Fatalf("run r has nothing to do")
+		t.Fatalf("run r has no step to claim")
 	}
 	if err := n.loadState(context.Background(), c); err != nil {
 		t.Fatalf("%v", err)
@@ -143,7 +143,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 				return errorOf(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
 			}
 		},
-		"drop of the input it is paused at": func(n *node) func() error {
+		"drop of the input that paused a run": func(n *node) func() error {
 			c := n.pauseAtNextStep()
 			return func() error {
 				return errorOf(admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{c.input.row}}, "test"))
@@ -173,7 +173,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 			if err := unit(want)(); err != nil {
 				t.Fatal(err)
 			}
-			if !t.Run("then goes on", func(t *testing.T) { want.t = t; want.settle() }) {
+			if !t.Run("runs continue without a fault", func(t *testing.T) { want.t = t; want.settle() }) {
 				return
 			}
 
@@ -204,7 +204,7 @@ func TestFaultBetweenAnyTwoStatementsLeavesNothing(t *testing.T) {
 				mustEqual(t, fmt.Sprintf("fault at statement %d", k), dump(t, n.store, false), before)
 			}
 			n.settle()
-			mustEqual(t, "in the end", dump(t, n.store, true), dump(t, want.store, true))
+			mustEqual(t, "final state", dump(t, n.store, true), dump(t, want.store, true))
 		})
 	}
 }

@@ -22,12 +22,12 @@ func TestDryStepValidatesEffects(t *testing.T) {
 			said   string
 			fails  string // expected error; "": none
 		}{
-			"effects":                      {answer: agent.Effects{State: []byte("1"), Events: []agent.Event{{Type: "e"}}, Commands: []agent.Command{{Agent: "other", Run: "r", Type: "t"}}}},
-			"refusal":                      {err: &agent.Error{Code: agent.Terminal, Message: "what is that?"}, said: "what is that?"},
-			"busy":                         {err: &agent.Error{Code: agent.Busy}, said: "busy"},
-			"failure":                      {err: errors.New("broken"), fails: "broken"},
-			"a topic that no broker takes": {answer: agent.Effects{Messages: []agent.Message{{Topic: "a/#"}}}, fails: "messages[0].topic"},
-			"silence":                      {hangs: true, fails: "no reply within 20ms"},
+			"effects":        {answer: agent.Effects{State: []byte("1"), Events: []agent.Event{{Type: "e"}}, Commands: []agent.Command{{Agent: "other", Run: "r", Type: "t"}}}},
+			"terminal error": {err: &agent.Error{Code: agent.Terminal, Message: "what is that?"}, said: "what is that?"},
+			"busy":           {err: &agent.Error{Code: agent.Busy}, said: "busy"},
+			"failure":        {err: errors.New("broken"), fails: "broken"},
+			"invalid topic":  {answer: agent.Effects{Messages: []agent.Message{{Topic: "a/#"}}}, fails: "messages[0].topic"},
+			"no reply":       {hangs: true, fails: "no reply within 20ms"},
 		} {
 			limit := time.Minute
 			if c.hangs {
@@ -35,7 +35,7 @@ func TestDryStepValidatesEffects(t *testing.T) {
 			}
 			dry, err := DryStep(t.Context(), agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 				if s.Number != 1 || s.Attempt != 1 || string(s.State) != "null" || s.Input == nil || s.Input.Type != "message" || !strings.HasPrefix(s.Run, "doctor-") || s.Agent != "a" {
-					t.Errorf("%s: asked for %+v", name, s)
+					t.Errorf("%s: the agent got an unexpected step: %+v", name, s)
 				}
 				if c.hangs {
 					<-ctx.Done()

@@ -44,7 +44,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 			select { // wait until all workers are here
 			case <-together:
 			case <-time.After(testkit.Timeout):
-				t.Error("64 runs are never in flight together")
+				t.Error("timed out waiting for 64 runs to be in flight at once")
 			}
 		}
 		now.Add(-1)
@@ -59,7 +59,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 	}), noBackoff)
 	n.sendMany(runs*inputs, runs)
 	n.start(t)
-	testkit.Eventually(t, "all steps", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+	testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 	if most.Load() != 64 {
 		t.Errorf("%d runs were in flight at once, want all 64 workers", most.Load())
 	}
@@ -99,7 +99,7 @@ func moreRunsThanWorkersStarveNobody(t *testing.T) {
 		n.send("a", fmt.Sprint("r", r), "", "1")
 	}
 	n.start(t)
-	testkit.Eventually(t, "all runs", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'done'") == "8" })
+	testkit.Eventually(t, "all runs are done", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'done'") == "8" })
 	if lead.Load() > 15 {
 		t.Errorf("a run was %d steps ahead of another", lead.Load())
 	}
@@ -114,7 +114,7 @@ func TestInputOfAnotherProcessIsFoundByThePoll(t *testing.T) {
 		if _, err := Submit(t.Context(), other, Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}")}); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "the step", func() bool { return n.show("r").Step == 1 })
+		testkit.Eventually(t, "the step commits", func() bool { return n.show("r").Step == 1 })
 	})
 }
 
@@ -143,22 +143,22 @@ func shutdownEndsSteps(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	testkit.Receive(t, "a step", entered)
-	testkit.Receive(t, "a step", entered)
+	testkit.Receive(t, "the first step starts", entered)
+	testkit.Receive(t, "the second step starts", entered)
 	cancel()
-	testkit.Eventually(t, "Run notices", n.stopping.Load)
+	testkit.Eventually(t, "Run begins to shut down", n.stopping.Load)
 	close(release)
-	if err := testkit.Receive(t, "end of Run", done); err != nil {
+	if err := testkit.Receive(t, "Run returns", done); err != nil {
 		t.Errorf("Run: %v", err)
 	}
 	if d := n.show("quick"); d.Step != 1 || d.Status != "ready" || d.Pending != 1 {
-		t.Errorf("the step in flight was to end and no other to begin: %+v", d.RunInfo)
+		t.Errorf("got %+v, want the step in flight committed and no further step started", d.RunInfo)
 	}
 	if d := n.show("slow"); d.Step != 0 || d.Status != "ready" || d.Attempts != 0 || d.LastError != "" {
-		t.Errorf("the slow step was to be released untouched: %+v", d.RunInfo)
+		t.Errorf("got %+v, want the slow step released without a failed attempt", d.RunInfo)
 	}
 	if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", "stopped")); got != 1 {
-		t.Errorf("%g steps are counted as stopped", got)
+		t.Errorf("%g steps are counted as stopped, want 1", got)
 	}
 	// The next process continues the work.
 	n.restart(t, singleAgent(scripted), noBackoff)
@@ -176,7 +176,7 @@ func TestNextProcessRetriesStepsInFlight(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "idle", "")
 	if got := strings.Join(n.stepInputs("r")[:3], " "); got != "first busy last" {
-		t.Errorf("steps had inputs %s", got)
+		t.Errorf("steps consumed %s, want first busy last", got)
 	}
 	// A late commit from the previous process changes nothing.
 	before := dump(t, n.store, false)
@@ -233,7 +233,7 @@ func TestStepWhoseInputIsGoneChangesNothing(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "idle", "1")
 	if got := n.stepInputs("r"); len(got) != 1 || got[0] != "y" || len(n.exported("r")) != 1 {
-		t.Errorf("steps had inputs %v, records %v", got, n.exported("r"))
+		t.Errorf("steps consumed %v and produced records %v, want only y and run.started", got, n.exported("r"))
 	}
 }
 
@@ -254,7 +254,7 @@ func TestStepIsRetriedAfterAFailedCommit(t *testing.T) {
 		}
 		n.send("a", "r", "x", `{"events": [{"type": "e"}]}`)
 		n.start(t)
-		testkit.Eventually(t, "the step", func() bool { return n.show("r").Status == "idle" })
+		testkit.Eventually(t, "the step commits", func() bool { return n.show("r").Status == "idle" })
 		n.mustBe("r", "idle", "1")
 		if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 e" {
 			t.Errorf("records %s", got)
@@ -328,7 +328,7 @@ func TestHealthRequiresARecentScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, nil, Options{})
 		if n.Health() == nil {
-			t.Error("it did not start yet")
+			t.Error("Health returned nil before the executor started")
 		}
 		stop := n.start(t)
 		<-time.After(5 * time.Minute) // simulated time
@@ -340,11 +340,11 @@ func TestHealthRequiresARecentScan(t *testing.T) {
 		}
 		<-time.After(stuckAfter - time.Second) // simulated time
 		if err := n.Health(); err != nil {
-			t.Errorf("a moment without its database: %v", err)
+			t.Errorf("Health failed before stuckAfter had passed: %v", err)
 		}
 		<-time.After(2 * time.Second) // simulated time
 		if err := n.Health(); err == nil {
-			t.Error("it cannot read its database")
+			t.Error("Health returned nil although the database was unreadable for longer than stuckAfter")
 		}
 		stop()
 	})

@@ -44,7 +44,7 @@ func TestFailedAttemptIsRetried(t *testing.T) {
 			n := newNode(t, singleAgent(failing(3, func(s agent.Step) error {
 				ids = append(ids, s.ID())
 				if s.Attempt > 1 && s.LastError == "" {
-					t.Error("an attempt does not know why the last one failed")
+					t.Error("LastError is empty on a retry")
 				}
 				return how(s)
 			})), noBackoff)
@@ -52,7 +52,7 @@ func TestFailedAttemptIsRetried(t *testing.T) {
 			n.settle()
 			n.mustBe("r", "idle", "1")
 			if len(ids) != 3 || ids[0] != ids[2] {
-				t.Errorf("attempts had ids %v", ids)
+				t.Errorf("got step IDs %v, want the same ID for 3 attempts", ids)
 			}
 			if d := n.show("r"); d.Attempts != 0 || d.LastError != "" {
 				t.Errorf("after success: %d attempts, last error %q", d.Attempts, d.LastError)
@@ -87,10 +87,10 @@ func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
 		t.Errorf("reason %s", got)
 	}
 	if got := n.value("SELECT attempts FROM inbox WHERE input_id = 'x'"); got != "3" {
-		t.Errorf("the input has %s attempts", got)
+		t.Errorf("the input has %s attempts, want 3", got)
 	}
 	if notifications.Load() == 0 {
-		t.Error("nobody was told of the record")
+		t.Error("Notify was not called for the new record")
 	}
 	n.send("a", "r", "z", "{}") // a new input does not overtake the paused one
 	n.settle()
@@ -117,7 +117,7 @@ func TestFailedInputBecomesADeadLetter(t *testing.T) {
 					return agent.Effects{}, c.err
 				}
 				if s.Attempt != 1 || s.Number != 1 || s.LastError != "" {
-					t.Errorf("the next input comes as step %d, attempt %d, last error %q", s.Number, s.Attempt, s.LastError)
+					t.Errorf("the next input got step %d, attempt %d, last error %q; want 1, 1 and no error", s.Number, s.Attempt, s.LastError)
 				}
 				return scripted(ctx, s)
 			}), o)
@@ -161,7 +161,7 @@ func TestBusyAgentIsRetriedWithoutUsingAttempts(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d := n.show("r"); d.Status != "waiting" || d.Attempts != 0 || wake < before+hour || wake > after+hour {
-			t.Fatalf("run %+v, wakes %s after it was asked", d.RunInfo, time.Duration(wake-before)*time.Microsecond)
+			t.Fatalf("got run %+v with a retry after %s, want it waiting for 1h with no failed attempts", d.RunInfo, time.Duration(wake-before)*time.Microsecond)
 		}
 		n.exec("UPDATE run SET wake_us = 1")
 	}
@@ -179,7 +179,7 @@ func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
 			v := n.classify(&claim{attempt: attempt}, fmt.Errorf("wrapped: %w", &agent.Error{Code: agent.Busy, RetryAfter: after}))
 			end := n.store.SteadyUS()
 			if v.status != "waiting" || v.attempts != attempt-1 || v.wakeUS < begin+want.Microseconds() || v.wakeUS > end+want.Microseconds() {
-				t.Errorf("retry after %s at attempt %d: %+v, want %s from %d", after, attempt, v, want, begin)
+				t.Errorf("retry after %s at attempt %d: got %+v, want a delay of %s from %d", after, attempt, v, want, begin)
 			}
 		}
 	}
@@ -192,7 +192,7 @@ func TestSlowStepIsEndedAtItsDeadline(t *testing.T) {
 		o.StepDeadline, o.MaxAttempts = 50*time.Millisecond, 2
 		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			if d, ok := ctx.Deadline(); !ok || !d.Equal(s.Deadline) || s.Deadline.Sub(s.Now) != o.StepDeadline || s.Now.Location() != time.UTC {
-				t.Errorf("step from %s to %s, context until %s", s.Now, s.Deadline, d)
+				t.Errorf("step has Now %s and Deadline %s, context has deadline %s", s.Now, s.Deadline, d)
 			}
 			<-ctx.Done()
 			return agent.Effects{State: []byte("1")}, nil // a reply after the deadline
@@ -218,12 +218,12 @@ func TestBackoffGrowsWithinItsBounds(t *testing.T) {
 			for range 200 {
 				d := retryDelay(least, 20*time.Minute, attempt)
 				if d <= 0 || d > want {
-					t.Fatalf("attempt %d from %s: %s, want at most %s", attempt, least, d, want)
+					t.Fatalf("attempt %d, minimum %s: got delay %s, want at most %s", attempt, least, d, want)
 				}
 				most = max(most, d)
 			}
 			if most < want/2 {
-				t.Errorf("attempt %d from %s: at most %s of %s in 200", attempt, least, most, want)
+				t.Errorf("attempt %d, minimum %s: the longest of 200 delays is %s, want at least half of %s", attempt, least, most, want)
 			}
 		}
 	}
@@ -242,7 +242,7 @@ func TestBackoffAtAnyAttempt(t *testing.T) {
 			}
 			for range 100 {
 				if d := retryDelay(c.least, c.most, attempt); d <= 0 || d > limit || d < min(c.least, limit)/10 {
-					t.Fatalf("attempt %d from %s to %s: %s, want at most %s", attempt, c.least, c.most, d, limit)
+					t.Fatalf("attempt %d, bounds %s to %s: got delay %s, want a non-negligible delay of at most %s", attempt, c.least, c.most, d, limit)
 				}
 			}
 		}
@@ -269,7 +269,7 @@ func TestAttemptsSurviveRestarts(t *testing.T) {
 		t.Errorf("attempts: %q", got)
 	}
 	if got := n.stepStatus("r"); got != "paused, 3" {
-		t.Errorf("the run is %s", got)
+		t.Errorf("got status and attempts %s, want paused, 3", got)
 	}
 }
 
@@ -292,12 +292,12 @@ func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
 		}
 	}
 	n.Wake()
-	testkit.Eventually(t, "healthy and poison runs", func() bool {
+	testkit.Eventually(t, "the healthy runs are idle and the failing runs are paused", func() bool {
 		return n.value("SELECT count(*) FROM run WHERE status = 'paused'") == "20" && n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "5"
 	})
 	n.send("a", "later", "", "{}")
 	n.Wake()
-	testkit.Eventually(t, "a later run", func() bool { return n.show("later").Step == 1 })
+	testkit.Eventually(t, "a later run takes its step", func() bool { return n.show("later").Step == 1 })
 }
 
 // If these failures did not count as attempts, the step would be retried immediately and forever.

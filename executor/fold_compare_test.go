@@ -59,10 +59,10 @@ func TestCompareNamesEachDifference(t *testing.T) {
 		want   string
 	}{
 		{"nothing", func(list []fold.Arrived) []fold.Arrived { return list }, `["7 same"]`},
-		{"lost on its way", func(list []fold.Arrived) []fold.Arrived { return without(list, "r1", 2) }, `["6 same" "1 faults" "missing r1 2 "]`},
-		{"a run lost", func(list []fold.Arrived) []fold.Arrived { return without(list, "r2", 1) }, `["6 same" "2 faults" "lineage r2 0 another branch is live" "missing r2 1 "]`},
+		{"record lost", func(list []fold.Arrived) []fold.Arrived { return without(list, "r1", 2) }, `["6 same" "1 faults" "missing r1 2 "]`},
+		{"run lost", func(list []fold.Arrived) []fold.Arrived { return without(list, "r2", 1) }, `["6 same" "2 faults" "lineage r2 0 another branch is live" "missing r2 1 "]`},
 		{
-			"a mark in its place", func(list []fold.Arrived) []fold.Arrived {
+			"record replaced by a mark", func(list []fold.Arrived) []fold.Arrived {
 				r := at(list, "r1", 1, 2)
 				*r = r.Mark(record.Dead{Attempts: 5, Reason: "lost"})
 				return list
@@ -80,22 +80,22 @@ func TestCompareNamesEachDifference(t *testing.T) {
 			"another time", func(list []fold.Arrived) []fold.Arrived { at(list, "r1", 1, 2).Occurred++; return list },
 			`["6 same" "1 faults" "content r1 2 time"]`,
 		}, {
-			"another place", func(list []fold.Arrived) []fold.Arrived { at(list, "r1", 1, 3).PrevLSN = 1; return list },
+			"another PrevLSN", func(list []fold.Arrived) []fold.Arrived { at(list, "r1", 1, 3).PrevLSN = 1; return list },
 			`["6 same" "1 faults" "lineage r1 3 prevlsn"]`,
 		}, {
-			"never made", func(list []fold.Arrived) []fold.Arrived {
+			"event unknown to the node", func(list []fold.Arrived) []fold.Arrived {
 				more := *at(list, "r1", 1, 4)
 				more.LSN, more.PrevLSN = 9, 4
 				return append(list, fold.Arrived{Record: more})
 			}, `["7 same" "1 faults" "extra r1 9 "]`,
 		}, {
-			"a run that never was", func(list []fold.Arrived) []fold.Arrived {
+			"run unknown to the node", func(list []fold.Arrived) []fold.Arrived {
 				more := *at(list, "r1", 1, 1)
 				more.Key.Run = "r9"
 				return append(list, fold.Arrived{Record: more})
 			}, `["7 same" "1 faults" "extra r9 1 "]`,
 		}, {
-			"a branch that never was", func(list []fold.Arrived) []fold.Arrived {
+			"branch unknown to the node", func(list []fold.Arrived) []fold.Arrived {
 				more := *at(list, "r1", 2, 4)
 				more.Key.Branch, more.Gen = "01ZZZZZZZZZZZZZZZZZZZZZZZZ", 3
 				return append(list, fold.Arrived{Record: more})
@@ -107,7 +107,7 @@ func TestCompareNamesEachDifference(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := formatComparison(j.compare(f)); got != c.want {
-			t.Errorf("%s: %s, not %s", c.what, got, c.want)
+			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
 		}
 		if err := f.Close(); err != nil {
 			t.Error(err)
@@ -126,7 +126,7 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 		t.Helper()
 		j.apply(f, j.arrived)
 		if got := formatComparison(j.compare(f)); got != want {
-			t.Errorf("%s: %s, not %s", what, got, want)
+			t.Errorf("%s: got %s, want %s", what, got, want)
 		}
 	}
 	j.step("r1", 2)
@@ -145,7 +145,7 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	j.drain(100)
 	dead := j.out[1]
 	if dead.Key.Run != "r2" || dead.LSN != 2 {
-		t.Fatalf("the dead one is %s %d", dead.Key.Run, dead.LSN)
+		t.Fatalf("got record %s %d, want the dead letter r2 2", dead.Key.Run, dead.LSN)
 	}
 	j.ack(len(j.out))
 	j.arrived[len(j.arrived)-1].Record = dead.Mark(record.Dead{Attempts: 3, Reason: "poison"})
@@ -164,7 +164,7 @@ func TestCompareIgnoresExpectedDifferences(t *testing.T) {
 	delete(j.decided, "r2")
 	j.step("r3", 1)
 	j.ship()
-	must("and another one", `["4 same" "3 withheld" "4 removed"]`)
+	must("a new run after the removal", `["4 same" "3 withheld" "4 removed"]`)
 
 	// A restore discards everything after the backup.
 	j.takeBackup(t)
@@ -197,12 +197,12 @@ func TestCompareAccountsForRetention(t *testing.T) {
 	defer f.Close()
 	j.apply(f, j.arrived)
 	if got, want := formatComparison(j.compare(f)), `["5 same"]`; got != want {
-		t.Errorf("before: %s, not %s", got, want)
+		t.Errorf("before retention: got %s, want %s", got, want)
 	}
 	j.o.KeepSteps = 1
 	j.runRetention()
 	if got, want := formatComparison(j.compare(f)), `["4 same" "1 removed"]`; got != want {
-		t.Errorf("after: %s, not %s", got, want)
+		t.Errorf("after retention: got %s, want %s", got, want)
 	}
 }
 

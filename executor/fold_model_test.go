@@ -227,14 +227,14 @@ func (j *pipeline) mustAgree(f *fold.Fold) {
 			}
 		}
 		if got, want := fmt.Sprint(has), fmt.Sprint(slices.Concat(steps...)); got != want {
-			j.t.Fatalf("the fold shows %s of run %s, decided was %s", got, run, want)
+			j.t.Fatalf("the fold shows events %s for run %s, want %s", got, run, want)
 		}
 	}
 	if v, err := f.Verify(context.Background()); err != nil || !v.OK() {
 		j.t.Fatalf("verify: %+v, %v", v, err)
 	}
 	if c := j.compare(f); c.Faults > 0 || c.Pending > 0 {
-		j.t.Fatalf("compared with the node: %+v", c)
+		j.t.Fatalf("the fold differs from the node: %+v", c)
 	}
 }
 
@@ -299,7 +299,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 				j.arrive(j.out[:some(t, "arrived", 0, len(j.out))]...)
 				j.session()
 			},
-			"forget": func(t *rapid.T) {
+			"expire steps": func(t *rapid.T) {
 				j.o.KeepSteps = int64(some(t, "kept steps", 1, 4))
 				j.runRetention()
 			},
@@ -310,14 +310,14 @@ func TestNodeAndFoldAgree(t *testing.T) {
 					j.restore(t)
 				}
 			},
-			"take what arrived": func(t *rapid.T) {
+			"sync fold partly": func(t *rapid.T) {
 				j.apply(f, j.arrived[taken:])
 				taken = len(j.arrived)
 				if c := j.compare(f); c.Faults > 0 {
-					t.Fatalf("compared with the node: %+v", c)
+					t.Fatalf("the fold differs from the node: %+v", c)
 				}
 			},
-			"take all that is decided": func(*rapid.T) {
+			"sync fold fully": func(*rapid.T) {
 				j.ship()
 				j.apply(f, j.arrived[taken:])
 				taken = len(j.arrived)
@@ -340,7 +340,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 			rest = rest[n:]
 		}
 		if got, want := j.dumpFold(again), j.dumpFold(f); got != want {
-			t1.Fatalf("in another order the fold comes to\n%s\nnot\n%s", got, want)
+			t1.Fatalf("with the records reordered, the fold has\n%s\nwant\n%s", got, want)
 		}
 	})
 }

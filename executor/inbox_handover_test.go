@@ -113,16 +113,16 @@ func TestInputsGoWhereTheyBelong(t *testing.T) {
 		"hosted, with a route":               {agents: []string{"a"}, routes: []string{"a=n2"}, to: "a", inbox: []string{"x consumed here"}},
 		"addressed to this node":             {agents: []string{"a"}, routes: []string{"a=n2"}, to: "a@n1", inbox: []string{"x consumed here"}},
 		"addressed to another node":          {agents: []string{"a"}, to: "a@n2", want: []string{"~node 1: a@n2 r x {} hops 1"}, inbox: []string{"x handed-over nowhere: to node n2"}},
-		"a stranger, addressed":              {to: "b@n2", want: []string{"~node 1: b@n2 r x {} hops 1"}, inbox: []string{"x handed-over nowhere: to node n2"}},
-		"gone, with a route":                 {routes: []string{"a=n2"}, to: "a", want: []string{"~node 1: a@n2 r x {} hops 1"}, inbox: []string{"x handed-over nowhere: to node n2"}},
-		"gone, routed to this very node":     {routes: []string{"a=n1"}, to: "a", inbox: []string{"x pending here"}},
-		"gone, no route":                     {to: "a", inbox: []string{"x pending here"}},
-		"gone, with a route, run has a step": {routes: []string{"a=n2"}, steps: true, to: "a", inbox: []string{"first consumed here", "x pending here"}},
-		"gone, with a route, run has no step": {routes: []string{"a=n2"}, waiting: true, to: "a",
+		"unknown agent, addressed to a node": {to: "b@n2", want: []string{"~node 1: b@n2 r x {} hops 1"}, inbox: []string{"x handed-over nowhere: to node n2"}},
+		"unhosted, routed":                   {routes: []string{"a=n2"}, to: "a", want: []string{"~node 1: a@n2 r x {} hops 1"}, inbox: []string{"x handed-over nowhere: to node n2"}},
+		"unhosted, routed to this node":      {routes: []string{"a=n1"}, to: "a", inbox: []string{"x pending here"}},
+		"unhosted, no route":                 {to: "a", inbox: []string{"x pending here"}},
+		"unhosted, routed, run has a step":   {routes: []string{"a=n2"}, steps: true, to: "a", inbox: []string{"first consumed here", "x pending here"}},
+		"unhosted, routed, run has no step": {routes: []string{"a=n2"}, waiting: true, to: "a",
 			want:  []string{"~node 1: a@n2 r first {} hops 1", "~node 2: a@n2 r x {} hops 1"},
 			inbox: []string{"first handed-over nowhere: to node n2", "x handed-over nowhere: to node n2"}},
-		"a stranger with a route": {routes: []string{"b=n2"}, to: "b", want: []string{"~node 1: b@n2 r x {} hops 1"}, inbox: []string{"x handed-over nowhere: to node n2"}},
-		"a stranger":              {to: "b", err: ErrNotFound},
+		"unknown agent, routed": {routes: []string{"b=n2"}, to: "b", want: []string{"~node 1: b@n2 r x {} hops 1"}, inbox: []string{"x handed-over nowhere: to node n2"}},
+		"unknown agent":         {to: "b", err: ErrNotFound},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
@@ -172,19 +172,19 @@ func TestOwnHandOverComesBack(t *testing.T) {
 	n.settle()
 	n.want("commands", n.commands(), []string{"~node 1: a@n2 r x {} hops 1"})
 	if out := n.send("a", "r", "x", "{}"); !out.Duplicate {
-		t.Error("what was handed over is taken again")
+		t.Error("the ID of a handed-over input was not reported as a duplicate")
 	}
 	n.restart(t, singleAgent(scripted), routed("a=n2"))
 	if out := n.receive(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2)); out[0] != record.Stored {
-		t.Errorf("it was %s", out[0])
+		t.Errorf("got outcome %s, want stored", out[0])
 	}
 	// Duplicates: the same record, another record from that node, and the original sender's copy.
 	if out := n.receive(fromNode("n2", 1, 1, "a", "r", "x", "{}", 2), fromNode("n2", 1, 2, "a", "r", "x", "{}", 2), fromNode("n3", 1, 1, "a", "r", "x", "{}", 0)); !slices.Equal(out,
 		[]record.Outcome{record.Duplicate, record.Duplicate, record.Duplicate}) {
-		t.Errorf("they were %s", out)
+		t.Errorf("got outcomes %s, want 3 duplicates", out)
 	}
 	if out := n.send("a", "r", "x", "{}"); !out.Duplicate {
-		t.Error("its own id is not seen")
+		t.Error("the ID of the returned input was not reported as a duplicate")
 	}
 	n.settle()
 	n.mustBe("r", "idle", "1")
@@ -214,7 +214,7 @@ func TestForwardSendsWhatIsBestEffort(t *testing.T) {
 	var sent []string
 	send := func(_ context.Context, r *record.Record) error {
 		if err := r.Check(); err != nil {
-			t.Errorf("it cannot travel: %v", err)
+			t.Errorf("the record is invalid: %v", err)
 		}
 		sent = append(sent, fmt.Sprintf("%s %d: %s@%s %s %s %s", r.Key.Run, r.LSN, r.ToAgent, r.ToNode, r.ToRun, r.InputID, r.Data))
 		return nil
@@ -253,7 +253,7 @@ func TestUndeliverableHandOverIsADeadLetter(t *testing.T) {
 	large := `"` + strings.Repeat("x", 99) + `"`
 	var field *FieldError
 	if _, err := n.trySend("a", "r", "large", large); !errors.As(err, &field) || field.Field != "data" || !strings.Contains(err.Error(), "at most 100 (--max-record) can be sent to another node") {
-		t.Errorf("a large one: %v", err)
+		t.Errorf("oversized input: got %v, want a FieldError for data", err)
 	}
 	n.receive(mqttInput("a", "r", "large", large))
 	n.send("a", "r", "fits", `"`+strings.Repeat("x", 98)+`"`)
@@ -301,12 +301,12 @@ func TestRemoteTimersWaitLocally(t *testing.T) {
 	n.send("a", "r", "go", `{"commands": [{"agent": "b", "run": "r", "type": "t", "in": "1h", "id": "one"}, {"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "two"},
 		{"agent": "c@n3", "run": "r", "type": "t", "in": "1h", "id": "three"}, {"agent": "b", "run": "now", "type": "t", "id": "four"}, {"agent": "c@n3", "run": "now", "type": "t", "id": "five"}]}`)
 	n.settle()
-	n.want("at once", n.commands(), []string{"r 2: c@n3 now pr:n1/d/r/five null hops 1", "r 3: b@n2 now pr:n1/d/r/four null hops 1"})
+	n.want("commands sent immediately", n.commands(), []string{"r 2: c@n3 now pr:n1/d/r/five null hops 1", "r 3: b@n2 now pr:n1/d/r/four null hops 1"})
 	n.send("a", "r", "stop", `{"cancel": ["two"]}`)
 	n.settle()
 	n.exec("UPDATE inbox SET due_us = 1 WHERE run IS NULL")
 	n.settle()
-	n.want("when due", n.commands()[2:], []string{"~node 1: b@n2 r pr:n1/d/r/one null hops 1", "~node 2: c@n3 r pr:n1/d/r/three null hops 1"})
+	n.want("commands sent when due", n.commands()[2:], []string{"~node 1: b@n2 r pr:n1/d/r/one null hops 1", "~node 2: c@n3 r pr:n1/d/r/three null hops 1"})
 }
 
 func TestCommandsToNobodyAreRefused(t *testing.T) {
@@ -358,10 +358,10 @@ func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
 				}
 			}
 			if out.Shipped+out.Withheld != 1 {
-				t.Errorf("the rewind says %d shipped and %d withheld", out.Shipped, out.Withheld)
+				t.Errorf("the rewind reports %d shipped and %d withheld, want 1 in total", out.Shipped, out.Withheld)
 			}
 			if expect := map[bool]int{false: 1, true: 0}[shipped]; int(out.Withheld) != expect || int(s.Withheld) != expect || len(list) != expect || withheld != expect {
-				t.Errorf("withheld: %d said the rewind, %d the figures, %d the list, %d the relay's drain; want %d", out.Withheld, s.Withheld, len(list), withheld, expect)
+				t.Errorf("withheld records: Rewind reports %d, Stats %d, List %d, Drain %d; want %d", out.Withheld, s.Withheld, len(list), withheld, expect)
 			}
 			// The new branch can reuse the command's ID.
 			n.send("a", "r", "three", `{"commands": [{"agent": "b@n2", "run": "far", "type": "t", "in": "1h", "id": "c"}]}`)
@@ -409,7 +409,7 @@ func TestUnroutableInputsWait(t *testing.T) {
 	n.restart(t, map[string]agent.Agent{}, routed("b=n2"))
 	n.settle()
 	if got := len(n.commands()); got != inbox.RouteBatchSize+2 {
-		t.Errorf("%d commands after the route is back", got)
+		t.Errorf("got %d commands after the route was restored, want %d", got, inbox.RouteBatchSize+2)
 	}
 }
 
@@ -465,7 +465,7 @@ func TestOnlyHandOverMakesCommands(t *testing.T) {
 	}
 	// internal/record only parses commands that other nodes built.
 	if made["executor/internal/inbox/handover.go"] != 1 || len(made) != 2 || made["internal/record/cloudevent.go"] != 1 {
-		t.Errorf("commands are made in %v", made)
+		t.Errorf("commands are built in %v, want once each in handover.go and cloudevent.go", made)
 	}
 }
 
@@ -556,10 +556,10 @@ func TestNothingOvertakesWhatCouldNotBeSent(t *testing.T) {
 	forward()
 	n.send("b", "r", "x3", "{}")
 	forward()
-	n.want("while it waits", sent, []string{"y0", "y1", "y2"})
+	n.want("sent while x0 awaits its retry", sent, []string{"y0", "y1", "y2"})
 	n.exec("UPDATE inbox SET next_us = 1")
 	forward()
-	n.want("in the end", sent, []string{"y0", "y1", "y2", "x0", "x1", "x2", "x3"})
+	n.want("sent after the retry", sent, []string{"y0", "y1", "y2", "x0", "x1", "x2", "x3"})
 }
 
 // If a run is paused before its first step, new inputs from any sender queue behind the paused input. After a resume, all
@@ -579,14 +579,14 @@ func TestInputsComeBehindThoseThatWaitAtTheirRun(t *testing.T) {
 	n.receive(mqttInput("b", "r", "fourth", "{}"))
 	n.settle()
 	if got := n.sentCommandIDs(); got != "" {
-		t.Errorf("%s left", got)
+		t.Errorf("sent commands %s, want none while the run is paused", got)
 	}
 	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
 	if got := n.sentCommandIDs(); got != "first second pr:n1/d/s/third fourth" {
-		t.Errorf("%s left", got)
+		t.Errorf("sent commands %s, want all four in order of arrival", got)
 	}
 }
 
@@ -604,15 +604,15 @@ func TestInputsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	n.send("a", "r", "late", "{}")
 	n.send("a", "q", "now", "{}") // not blocked by an input that is due later
 	if got := n.value("SELECT group_concat(name) FROM run"); got != "q" {
-		t.Errorf("runs %s have something to do before what waited is given to them", got)
+		t.Errorf("before the unassigned inputs are routed: got runs %s, want only q", got)
 	}
 	n.send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "later", "data": {}}]}`)
 	if out := n.send("a", "r", "late", "{}"); !out.Duplicate {
-		t.Error("it is not known")
+		t.Error("the ID of an unassigned input was not reported as a duplicate")
 	}
 	n.settle()
-	n.want("steps", n.stepInputs("r"), []string{"x0", "x1", "x2", "late", "pr:n1/d/s/later"})
-	n.want("steps of the other", n.stepInputs("q"), []string{"now"})
+	n.want("inputs consumed by run r", n.stepInputs("r"), []string{"x0", "x1", "x2", "late", "pr:n1/d/s/later"})
+	n.want("inputs consumed by run q", n.stepInputs("q"), []string{"now"})
 }
 
 // A command of a step does not overtake inputs that are about to leave for the same run.
@@ -631,7 +631,7 @@ func TestCommandsDoNotOvertakeUnassignedInputs(t *testing.T) {
 	}
 	n.settle()
 	if got := n.sentCommandIDs(); got != "first pr:n1/d/s/second" {
-		t.Errorf("%s left", got)
+		t.Errorf("sent commands %s, want first pr:n1/d/s/second", got)
 	}
 }
 
@@ -646,7 +646,7 @@ func (n *node) claimRun(t *testing.T, run string) (c *claim) {
 		return err
 	})
 	if c == nil {
-		t.Fatalf("run %s has nothing to do", run)
+		t.Fatalf("run %s has no step to claim", run)
 	}
 	return c
 }
@@ -662,19 +662,19 @@ func TestRouterScanIsBounded(t *testing.T) {
 	scans := 0
 	for ; n.sentCommandIDs() == ""; scans++ {
 		if scans == 10 {
-			t.Fatal("it does not get there")
+			t.Fatal("10 scans did not reach the input behind the backlog")
 		}
 		if _, err := n.router.RouteBatch(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if scans != 2 {
-		t.Errorf("it took %d looks", scans)
+		t.Errorf("reached the input after %d scans, want 2", scans)
 	}
 	n.send("c", "r", "z", "{}")
 	for scans = 0; n.sentCommandIDs() == "y"; scans++ {
 		if scans == 10 {
-			t.Fatal("it does not begin anew")
+			t.Fatal("10 more scans did not find the new input")
 		}
 		if _, err := n.router.RouteBatch(t.Context()); err != nil {
 			t.Fatal(err)
@@ -692,10 +692,10 @@ func TestRejectedHandOverDoesNotBlockOthers(t *testing.T) {
 	}
 	n.settle()
 	if got := n.sentCommandIDs(); got != "1 3" {
-		t.Errorf("%s left", got)
+		t.Errorf("sent commands %s, want 1 3", got)
 	}
 	if got := n.value("SELECT outcome || ' ' || reason FROM inbox WHERE input_id = 'bad'"); !strings.HasPrefix(got, "dead cannot be routed: ") {
-		t.Errorf("it is %s", got)
+		t.Errorf("got outcome %s, want a dead letter that cannot be routed", got)
 	}
 }
 
@@ -705,17 +705,17 @@ func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("b@n2", "r", "k", "{}")
 	if _, err := n.trySend("b@n3", "r", "k", "{}"); !errors.Is(err, ErrConflict) {
-		t.Errorf("for another node: %v", err)
+		t.Errorf("same ID for another node: got %v, want ErrConflict", err)
 	}
 	if out := n.send("b@n2", "r", "k", "{}"); !out.Duplicate {
-		t.Error("for the same node it is no duplicate")
+		t.Error("the same ID for the same node was not reported as a duplicate")
 	}
 	n.send("a@n1", "s", "k", "{}")
 	if out := n.send("a", "s", "k", "{}"); !out.Duplicate {
-		t.Error("this node's name makes another input")
+		t.Error("the same ID for a@n1 and for a was not reported as a duplicate")
 	}
 	if _, err := n.trySend("a@n2", "s", "k", "{}"); !errors.Is(err, ErrConflict) {
-		t.Errorf("here, and then elsewhere: %v", err)
+		t.Errorf("same ID for this node and then for another: got %v, want ErrConflict", err)
 	}
 }
 
@@ -730,7 +730,7 @@ func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
 	n.send("a", "s", "2", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}, {"agent": "b", "run": "r", "type": "t", "id": "l"}]}`)
 	n.settle()
 	if got := n.sentCommandIDs(); got != "pr:n1/d/s/l" {
-		t.Errorf("%s left", got)
+		t.Errorf("sent commands %s, want pr:n1/d/s/l", got)
 	}
 }
 
@@ -751,6 +751,6 @@ func TestFailedBatchIsRetriedFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := n.sentCommandIDs(); !strings.HasPrefix(got, "x0 x1 ") {
-		t.Errorf("then left %s", got)
+		t.Errorf("sent commands %s, want x0 and x1 first", got)
 	}
 }

@@ -34,27 +34,27 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 		in   record.Inbound
 		want record.Outcome
 	}{
-		{"fresh", mqttInput("a", "r", "f", `{}`), record.Stored},
-		{"again", mqttInput("a", "r", "f", `{}`), record.Duplicate},
-		{"other content", mqttInput("a", "r", "f", `{"next":"wait"}`), record.Conflict},
-		{"and again", mqttInput("a", "r", "f", `{}`), record.Duplicate},
-		{"sent here before", mqttInput("a", "r", "mine", `{}`), record.Duplicate},
-		{"of the other run", mqttInput("a", "s", "mine", `{}`), record.Stored},
-		{"a node's", fromNode("n2", 1, 7, "a", "r", "pr:n2/d/q/c", `{}`, 1), record.Stored},
+		{"new ID", mqttInput("a", "r", "f", `{}`), record.Stored},
+		{"same ID and content", mqttInput("a", "r", "f", `{}`), record.Duplicate},
+		{"same ID, other content", mqttInput("a", "r", "f", `{"next":"wait"}`), record.Conflict},
+		{"original content after a conflict", mqttInput("a", "r", "f", `{}`), record.Duplicate},
+		{"ID already used by Submit", mqttInput("a", "r", "mine", `{}`), record.Duplicate},
+		{"same ID in another run", mqttInput("a", "s", "mine", `{}`), record.Stored},
+		{"command from another node", fromNode("n2", 1, 7, "a", "r", "pr:n2/d/q/c", `{}`, 1), record.Stored},
 		{"the same record", fromNode("n2", 1, 7, "a", "r", "pr:n2/d/q/c", `{}`, 1), record.Duplicate},
-		{"the same id by another record", fromNode("n2", 1, 9, "a", "r", "pr:n2/d/q/c", `{}`, 1), record.Duplicate},
+		{"same ID in another record", fromNode("n2", 1, 9, "a", "r", "pr:n2/d/q/c", `{}`, 1), record.Duplicate},
 		{"a run that is done", fromNode("n2", 1, 10, "a", "over", "pr:1", `{}`, 1), record.Conflict},
 		{"another agent's run", fromNode("n2", 1, 11, "b@", "r", "pr:1", `{}`, 1), record.DeadInput},
-		{"a stranger", mqttInput("b", "r9", "f", `{}`), record.DeadInput},
+		{"unknown agent", mqttInput("b", "r9", "f", `{}`), record.DeadInput},
 		{"not JSON", mqttInput("a", "r", "g", `{`), record.DeadInput},
-		{"no UTF-8", mqttInput("a", "r", "g", "\"\xff\""), record.DeadInput},
-		{"a long id", mqttInput("a", "r", long, `{}`), record.DeadInput},
-		{"an id of a command", mqttInput("a", "r", "pr:x", `{}`), record.DeadInput},
-		{"a fault", record.Inbound{Fault: "no CloudEvent", Data: []byte{0xff, 0}}, record.DeadInput},
-		{"no id", mqttInput("a", "r", "", `{}`), record.Stored},
-		{"no id again", mqttInput("a", "r", "", `{}`), record.Stored},
+		{"not UTF-8", mqttInput("a", "r", "g", "\"\xff\""), record.DeadInput},
+		{"ID too long", mqttInput("a", "r", long, `{}`), record.DeadInput},
+		{"ID reserved for commands", mqttInput("a", "r", "pr:x", `{}`), record.DeadInput},
+		{"malformed message", record.Inbound{Fault: "no CloudEvent", Data: []byte{0xff, 0}}, record.DeadInput},
+		{"no ID", mqttInput("a", "r", "", `{}`), record.Stored},
+		{"no ID again", mqttInput("a", "r", "", `{}`), record.Stored},
 		{"no run", mqttInput("a", "", "", `{}`), record.Stored},
-		{"after all that", mqttInput("a", "r", "g", `{}`), record.Stored},
+		{"ID of an earlier invalid input", mqttInput("a", "r", "g", `{}`), record.Stored},
 	} {
 		if out := n.receive(c.in); out[0] != c.want {
 			t.Errorf("%s: %s, want %s", c.what, out[0], c.want)
@@ -74,7 +74,7 @@ func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
 	n.receive(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1))
 	n.exec("DELETE FROM seen")
 	if out := n.receive(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1)); out[0] != record.Duplicate {
-		t.Errorf("it was %s", out[0])
+		t.Errorf("got outcome %s, want duplicate", out[0])
 	}
 }
 
@@ -86,7 +86,7 @@ func TestOneRefusedInputDoesNotHoldUpTheOthers(t *testing.T) {
 	bad := mqttInput("a", "r", "2", "{}")
 	bad.Type = "bad"
 	if out := n.receive(mqttInput("a", "r", "1", "{}"), bad, mqttInput("a", "r", "3", "{}")); !slices.Equal(out, []record.Outcome{record.Stored, record.DeadInput, record.Stored}) {
-		t.Errorf("they were %s", out)
+		t.Errorf("got outcomes %s, want stored, dead, stored", out)
 	}
 	n.settle()
 	n.mustBe("r", "idle", "2")
@@ -108,12 +108,12 @@ func TestReceivedBytesAreKept(t *testing.T) {
 		n.receive(mqttInput("a", "r", fmt.Sprint(i), data))
 		n.settle()
 		if got != data {
-			t.Errorf("%.40q came as %.40q", data, got)
+			t.Errorf("sent %.40q, but the agent got %.40q", data, got)
 		}
 	}
 	for _, data := range []string{"", " ", "NaN", "{} {}", strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), `"` + strings.Repeat("x", validate.MaxInput) + `"`} {
 		if out := n.receive(mqttInput("a", "r", "bad", data)); out[0] != record.DeadInput {
-			t.Errorf("%.40q was %s", data, out[0])
+			t.Errorf("%.40q: got outcome %s, want dead", data, out[0])
 		}
 	}
 }
@@ -146,7 +146,7 @@ func TestFaultInReceiveLeavesNothing(t *testing.T) {
 		}
 		mustEqual(t, fmt.Sprint("fault at ", k), dump(t, n.store, false), before)
 	}
-	n.want("outcomes of the next try", strings.Fields(fmt.Sprint(n.receive(in...))), []string{"[duplicate", "duplicate", "dead", "dead]"})
+	n.want("outcomes of receiving the batch again", strings.Fields(fmt.Sprint(n.receive(in...))), []string{"[duplicate", "duplicate", "dead", "dead]"})
 }
 
 // An input that expired in transit is not delivered to an agent.
@@ -202,7 +202,7 @@ func TestOneIDAtOnceIsOneInput(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "idle", "1")
 	if stored != 1 {
-		t.Errorf("%d of 20 were told that theirs was stored", stored)
+		t.Errorf("%d of 20 inputs were reported as stored, want 1", stored)
 	}
 }
 
@@ -229,24 +229,24 @@ func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
 				t.Fatal(err)
 			}
 			if gone := count() - before; gone < -inbox.ExpireBatchSize || gone > 0 {
-				t.Errorf("a round changed the ids by %d", gone)
+				t.Errorf("one batch changed the number of IDs by %d, want at most %d deleted", gone, inbox.ExpireBatchSize)
 			}
 		}
 		return rounds
 	}
 	purge()
 	if got := count(); got != many+1 {
-		t.Errorf("%d ids within the window, want %d", got, many+1)
+		t.Errorf("got %d IDs within the window, want %d", got, many+1)
 	}
 	n.exec("UPDATE seen SET at_us = at_us - 3601000000")
 	if rounds := purge(); rounds < many/inbox.ExpireBatchSize {
-		t.Errorf("%d ids went in %d rounds", many, rounds)
+		t.Errorf("%d IDs expired in only %d batches", many, rounds)
 	}
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "waits" {
-		t.Errorf("left are %s, want the one that waits", got)
+		t.Errorf("got remaining IDs %s, want only the pending input's", got)
 	}
 	if out := n.send("a", "r1", "0", "{}"); out.Duplicate {
-		t.Error("a forgotten id is still a duplicate")
+		t.Error("an expired ID is still reported as a duplicate")
 	}
 }
 
@@ -306,7 +306,7 @@ func TestTraceContextIsPropagated(t *testing.T) {
 		"next 1 postrider.run.started: in, pr:n1/d/r/c, true", "next 2 later: in, pr:n1/d/r/c, true",
 		"r 1 postrider.run.started: in, in, true", "r 2 e: in, in, true", "r 3 tb: in, in, true"})
 	if got := n.value("SELECT correlation || ' ' || causation || ' ' || trace FROM inbox WHERE run_name = 'next'"); got != "in in "+trace {
-		t.Errorf("the command's input has %s", got)
+		t.Errorf("the command's input has correlation, causation and trace %s, want those of the first input", got)
 	}
 }
 
@@ -318,15 +318,15 @@ func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
 	for range 3 {
 		for _, data := range []string{"2", "3"} {
 			if out := n.receive(mqttInput("a", "r", "x", data)); out[0] != record.Conflict {
-				t.Errorf("%s was %s", data, out[0])
+				t.Errorf("data %s: got outcome %s, want conflict", data, out[0])
 			}
 		}
 	}
 	if got := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); got != "2" {
-		t.Errorf("%s dead letters of two contents", got)
+		t.Errorf("got %s dead letters, want 2 (one per distinct content)", got)
 	}
 	if out := n.receive(mqttInput("a", "r", "x", "1")); out[0] != record.Duplicate {
-		t.Errorf("the first was %s", out[0])
+		t.Errorf("original content: got outcome %s, want duplicate", out[0])
 	}
 }
 
@@ -351,7 +351,7 @@ func TestIDsAreForgottenBesideFailures(t *testing.T) {
 		t.Errorf("want one hand-over error in the log:\n%s", &log)
 	}
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "k" {
-		t.Errorf("ids %s are known", got)
+		t.Errorf("got remaining IDs %s, want k", got)
 	}
 }
 
@@ -367,12 +367,12 @@ func TestIDsOfTheFormerSchema(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := n.value("SELECT group_concat(input_id) FROM seen"); got != "pr:n1/d/r/k" {
-		t.Errorf("ids %s are known, want the timer's", got)
+		t.Errorf("got remaining IDs %s, want only the timer's", got)
 	}
 	n.rewind("r", 0)
 	n.send("a", "r", "2", step)
 	n.settle()
 	if got := n.value("SELECT count(*) FROM inbox WHERE command_id = 'k'"); got != "1" {
-		t.Errorf("%s timers", got)
+		t.Errorf("got %s timers, want 1", got)
 	}
 }

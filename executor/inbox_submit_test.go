@@ -14,11 +14,11 @@ func TestInputIDCountsOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	if first := n.send("a", "r", "x", `{"a": 1}`); first.Duplicate {
-		t.Error("the first is called a duplicate")
+		t.Error("the first input was reported as a duplicate")
 	}
 	before := dump(t, n.store, false)
 	if again := n.send("a", "r", "x", `{"a": 1}`); !again.Duplicate || again.ID != "x" || again.Run != "r" || again.Tenant != "d" {
-		t.Errorf("the same again: %+v", again)
+		t.Errorf("repeated input: got %+v, want a duplicate of x", again)
 	}
 	for name, send := range map[string]func() error{
 		"other data": func() error { _, err := n.trySend("a", "r", "x", `{"a":1}`); return err },
@@ -26,9 +26,9 @@ func TestInputIDCountsOnce(t *testing.T) {
 			_, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "x", Type: "u", Data: []byte(`{"a": 1}`), Source: "cli"})
 			return err
 		},
-		"other agent":       func() error { _, err := n.trySend("b", "r", "x", `{"a": 1}`); return err },
-		"run of another":    func() error { _, err := n.trySend("b", "r", "y", `{"a": 1}`); return err },
-		"run of another, 2": func() error { _, err := n.trySend("b", "r", "", `{"a": 1}`); return err },
+		"other agent":                func() error { _, err := n.trySend("b", "r", "x", `{"a": 1}`); return err },
+		"another agent's run":        func() error { _, err := n.trySend("b", "r", "y", `{"a": 1}`); return err },
+		"another agent's run, no ID": func() error { _, err := n.trySend("b", "r", "", `{"a": 1}`); return err },
 	} {
 		if err := send(); !errors.Is(err, ErrConflict) {
 			t.Errorf("%s: %v, want ErrConflict", name, err)
@@ -38,14 +38,14 @@ func TestInputIDCountsOnce(t *testing.T) {
 
 	// The same ID in another run is a different input. Inputs without an ID are always distinct.
 	if out := n.send("a", "r2", "x", `{}`); out.Duplicate {
-		t.Error("id x of another run is called a duplicate")
+		t.Error("ID x in another run was reported as a duplicate")
 	}
 	if one, two := n.send("a", "", "", "{}"), n.send("a", "", "", "{}"); one.ID == two.ID || one.Run == two.Run || one.Run == "" {
-		t.Errorf("%+v and %+v", one, two)
+		t.Errorf("got %+v and %+v, want distinct generated IDs and runs", one, two)
 	}
 	n.settle()
 	if out := n.send("a", "r", "x", `{"a": 1}`); !out.Duplicate {
-		t.Error("a consumed input's id is taken again")
+		t.Error("the ID of a consumed input was not reported as a duplicate")
 	}
 }
 
@@ -74,7 +74,7 @@ func TestConcurrentSendsOfOneIDAreOneInput(t *testing.T) {
 		}
 	}
 	if got := n.value("SELECT count(*) FROM inbox"); first != 1 || got != "1" {
-		t.Errorf("%d are called new and %s inputs stored, want 1", first, got)
+		t.Errorf("%d inputs were reported as new and %s were stored, want 1 and 1", first, got)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestDoneRunTakesNoInput(t *testing.T) {
 	mustEqual(t, "after the conflict", dump(t, n.store, false), before)
 	n.rewind("done", 0)
 	if out, err := n.trySend("a", "done", "y", `{}`); err != nil || out.Duplicate {
-		t.Errorf("after a rewind, an id that was refused before: %+v, %v", out, err)
+		t.Errorf("resending a rejected ID after a rewind: got %+v, %v; want it stored", out, err)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestSubmitRefusesAndNamesWhatIsWrong(t *testing.T) {
 			t.Errorf("%v, want %v with %q", err, c.is, c.want)
 		}
 	}
-	mustEqual(t, "after refusals", dump(t, n.store, false), before)
+	mustEqual(t, "after rejected inputs", dump(t, n.store, false), before)
 }
 
 func TestInputsComeInOrderOfDueTimeThenArrival(t *testing.T) {
@@ -145,7 +145,7 @@ func TestInputsComeInOrderOfDueTimeThenArrival(t *testing.T) {
 	}
 	n.settle()
 	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2 3 early" { // max(arrival, due)
-		t.Errorf("inputs came as %s", got)
+		t.Errorf("steps consumed %s, want 1 2 3 early", got)
 	}
 }
 
@@ -156,9 +156,9 @@ func TestIDWithoutARunIsRefused(t *testing.T) {
 	n.settle()
 	_, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", ID: "order-17", Type: "t", Data: []byte("{}")})
 	if !errors.Is(err, ErrInvalid) {
-		t.Errorf("error: %v", err)
+		t.Errorf("got %v, want ErrInvalid", err)
 	}
 	if got := n.value("SELECT count(*) FROM run"); got != "0" {
-		t.Errorf("%s runs", got)
+		t.Errorf("got %s runs, want 0", got)
 	}
 }

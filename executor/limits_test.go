@@ -57,12 +57,12 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 			}
 			for _, err := range []error{send(), receive()} {
 				if errors.Is(err, ErrRefused) != c.refused || err != nil && !c.refused {
-					t.Errorf("%d MiB: an input: %v", c.left, err)
+					t.Errorf("input with %d MiB free: got %v, want refused = %v", c.left, err, c.refused)
 				}
 			}
 		}
 		if got := n.value("SELECT count(*) FROM inbox"); got != "8" {
-			t.Errorf("%s inputs are stored, 8 were taken", got)
+			t.Errorf("got %s stored inputs, want the 8 that were accepted", got)
 		}
 		begin := func() {
 			t.Helper()
@@ -75,11 +75,11 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 		steps := "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL"
 		left.Store(15 * mib)
 		if begin(); n.value(steps) != "0" {
-			t.Error("a step began on a disk that is all but full")
+			t.Error("a step started although the disk is nearly full")
 		}
 		left.Store(17 * mib)
 		if begin(); n.value(steps) != "8" {
-			t.Errorf("%s steps of 8 inputs, with room for them", n.value(steps))
+			t.Errorf("got %s steps after space was freed, want 8", n.value(steps))
 		}
 	})
 }
@@ -89,7 +89,7 @@ func TestLimitOfASmallDisk(t *testing.T) {
 	l := Limits{MinFree: 64 * mib}
 	for size, want := range map[float64]float64{0: 0, 32 * mib: 8 * mib, 256 * mib: 64 * mib, 1 << 40: 64 * mib} {
 		if got := l.Reserve(size); got != want {
-			t.Errorf("of %.0f MiB %.0f are kept, not %.0f", size/mib, got/mib, want/mib)
+			t.Errorf("disk of %.0f MiB: got a reserve of %.0f MiB, want %.0f", size/mib, got/mib, want/mib)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func TestBacklogRefusesInputs(t *testing.T) {
 		t.Errorf("a tenant over its limit: %v", err)
 	}
 	if near, err := Intake(t.Context(), n.store, ""); near == "" || err != nil {
-		t.Errorf("near %q, %v", near, err)
+		t.Errorf("got warning %q and error %v, want only a warning", near, err)
 	}
 	for i := range 5 {
 		if err := send("t2", i); err != nil {
@@ -125,12 +125,12 @@ func TestBacklogRefusesInputs(t *testing.T) {
 	}
 	n.exec("UPDATE branch SET shipped = exportable")
 	if err := send("t1", 5); err != nil {
-		t.Errorf("all is shipped: %v", err)
+		t.Errorf("input after the backlog was shipped: %v", err)
 	}
 }
 
 // A tenant's limit does not apply to MQTT, where all tenants share one queue. The warning must say so, even if another limit
-// is near too.
+// is near too. It must report the tenant's limit as reached, without claiming that the whole node refuses inputs.
 func TestTenantLimitIsReported(t *testing.T) {
 	t.Parallel()
 	n, _ := limitedNode(t, Limits{MaxBacklog: 4, MaxTenantBacklog: 2})
@@ -139,8 +139,17 @@ func TestTenantLimitIsReported(t *testing.T) {
 	n.send("a", "r", "", "1")
 	n.settle()
 	n.watchLimits(t.Context())
-	if got := log.String(); strings.Contains(got, "soon") || !strings.Contains(got, "its inputs are refused at 2, except over MQTT") {
-		t.Errorf("log: %s", got)
+	for _, want := range []string{
+		"a tenant has reached its limit",
+		"its inputs are refused at 2, except over MQTT",
+		"2 records are pending, and inputs are refused at 4",
+	} {
+		if log.Count(want) != 1 {
+			t.Errorf("want %q once in the log:\n%s", want, &log)
+		}
+	}
+	if log.Count("refusing inputs") != 0 {
+		t.Errorf("the log reports that the whole node refuses inputs:\n%s", &log)
 	}
 	if _, err := Receive(t.Context(), n.store, []record.Inbound{{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("1"), Source: "mqtt:t"}}); err != nil {
 		t.Error(err)
@@ -173,10 +182,10 @@ func TestStalledReaderBoundsTheWAL(t *testing.T) {
 			err = send()
 		}
 		if !errors.Is(err, ErrRefused) || !shown {
-			t.Fatalf("beyond the limit: %v; it showed before: %v", err, shown)
+			t.Fatalf("WAL over its limit: got %v, warned before: %v; want ErrRefused after a warning", err, shown)
 		}
 		if err := errors.Join(reader.Rollback(), send()); err != nil {
-			t.Errorf("the reader is gone: %v", err)
+			t.Errorf("input after the reader finished: %v", err)
 		}
 	})
 }

@@ -183,7 +183,7 @@ func (n *node) settle() {
 		for more := true; more; {
 			var err error
 			if more, err = n.router.RouteBatch(context.Background()); err != nil {
-				n.t.Fatalf("pass on: %v", err)
+				n.t.Fatalf("route inputs: %v", err)
 			}
 		}
 		rows, err := n.store.Query(context.Background(), `SELECT id FROM run WHERE status IN ('ready', 'waiting') AND wake_us <= ?
@@ -206,7 +206,7 @@ func (n *node) settle() {
 			n.work(context.Background(), id, &worker{pool: newPool(nil, 1, 1)})
 		}
 	}
-	n.t.Fatalf("the runs do not come to rest")
+	n.t.Fatalf("the runs still have due inputs after 10,000 rounds")
 }
 
 // consumeAll runs the executor until agent a has consumed all its inputs. With many runs it is cheaper than settle,
@@ -401,12 +401,12 @@ func mustEqual(t tester, what string, got, want map[string]string) {
 		has, wants := strings.Split(got[table], "\n"), strings.Split(want[table], "\n")
 		for _, row := range has {
 			if !slices.Contains(wants, row) {
-				t.Errorf("%s: %s has the row\n\t%s", what, table, row)
+				t.Errorf("%s: table %s has the unexpected row\n\t%s", what, table, row)
 			}
 		}
 		for _, row := range wants {
 			if !slices.Contains(has, row) {
-				t.Errorf("%s: %s lacks the row\n\t%s", what, table, row)
+				t.Errorf("%s: table %s lacks the row\n\t%s", what, table, row)
 			}
 		}
 	}

@@ -124,7 +124,7 @@ func (m *model) pending(r *mRun) (list []*mInput) {
 	return list
 }
 
-// releaseClaim frees a run from an input that it had in flight.
+// releaseClaim clears the run's claim and attempts if the claim is on this input.
 func (r *mRun) releaseClaim(in *mInput) {
 	if r.claimed == in {
 		r.claimed, r.attempts = nil, 0
@@ -238,7 +238,7 @@ func (m *model) check(t *rapid.T) {
 		}
 		has := m.n.stepInputs(r.name)
 		if !slices.EqualFunc(has, steps, func(id string, s mStep) bool { return strings.HasSuffix(id, s.input) }) {
-			t.Fatalf("run %s: inputs of the steps %v, want %v", r.name, has, steps)
+			t.Fatalf("run %s: steps consumed %v, want %v", r.name, has, steps)
 		}
 		if got := len(m.n.exported(r.name)); got != int(r.live.lsn) {
 			t.Fatalf("run %s: %d records on the live lineage, want %d", r.name, got, r.live.lsn)
@@ -360,11 +360,11 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				m.next++
 				in := &mInput{run: r, id: fmt.Sprint("i", m.next), script: s}
 				if out := n.send("a", r.name, in.id, s.json(m)); out.Duplicate {
-					t.Fatalf("%s is called a duplicate", in.id)
+					t.Fatalf("new input %s was reported as a duplicate", in.id)
 				}
 				m.inputs = append(m.inputs, in)
 				if out := n.send("a", r.name, in.id, s.json(m)); !out.Duplicate {
-					t.Fatalf("%s is not called a duplicate", in.id)
+					t.Fatalf("repeated input %s was not reported as a duplicate", in.id)
 				}
 			},
 			"step":  func(t *rapid.T) { take(run(t)) },
@@ -409,7 +409,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				m.rewind(t, r, to, how.AllInputs, did.Injected)
 				did.Branch, did.DryRun, did.Injected = "", true, ""
 				if !reflect.DeepEqual(would, did) {
-					t.Fatalf("a dry run said\n%+v\nand the rewind\n%+v", would, did)
+					t.Fatalf("the dry run returned\n%+v\nbut the rewind returned\n%+v", would, did)
 				}
 			},
 			"": m.check,

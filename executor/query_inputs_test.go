@@ -109,13 +109,13 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 			}
 			for _, in := range page {
 				if in.DueUS < due || string(in.Data) != "{}" {
-					t.Errorf("%+v behind %d", in, due)
+					t.Errorf("input %+v has the wrong data or is due before the previous input (%d)", in, due)
 				}
 				ids, due, f.After = append(ids, in.ID), in.DueUS, in.Row
 			}
 		}
 		if ids[len(ids)-1] != "timer" {
-			t.Errorf("last of %v", ids)
+			t.Errorf("got %v, want the timer last", ids)
 		}
 		slices.Sort(ids)
 		if slices.Sort(live); !slices.Equal(ids, live) {
@@ -142,10 +142,10 @@ func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
 		}
 	}
 	if _, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{States: query.InputStates, Limit: 1}); !errors.Is(err, ErrInvalid) {
-		t.Errorf("consumed of all runs: %v", err)
+		t.Errorf("consumed inputs of all runs: got %v, want ErrInvalid", err)
 	}
 	if _, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{States: query.InputStates[:1], Limit: 1, After: 1 << 40}); !errors.Is(err, ErrNotFound) {
-		t.Errorf("after nothing: %v", err)
+		t.Errorf("page after an unknown input: got %v, want ErrNotFound", err)
 	}
 }
 
@@ -190,15 +190,15 @@ func TestInputAwaitingIsolatedRetryIsNotRunning(t *testing.T) {
 		return in.State
 	}
 	if got := state(); got != query.InputRunning {
-		t.Errorf("in flight it is %s", got)
+		t.Errorf("in flight: got state %s, want running", got)
 	}
 	n.restart(t, singleAgent(scripted), noBackoff)
 	if got := state(); got != query.InputPending || n.show("r").Status != "ready" {
-		t.Errorf("while it awaits an isolated retry it is %s, its run %s", got, n.show("r").Status)
+		t.Errorf("awaiting an isolated retry: got state %s and run status %s, want pending and ready", got, n.show("r").Status)
 	}
 	n.settle()
 	if got := state(); got != query.InputConsumed {
-		t.Errorf("after its isolated retry it is %s", got)
+		t.Errorf("after the isolated retry: got state %s, want consumed", got)
 	}
 }
 
@@ -219,7 +219,7 @@ func TestUnassignedInputShowsItsDestination(t *testing.T) {
 		t.Helper()
 		in, err := query.FindInput(t.Context(), n.store, "d", run, "stray")
 		if err != nil || in.State != state || in.Node != node || !strings.Contains(in.Reason, why) {
-			t.Errorf("stray of run %s: %+v, %v, want %s", run, in, err, state)
+			t.Errorf("unassigned input of run %s: got %+v, %v; want %s", run, in, err, state)
 		}
 	}
 	check("began", query.InputUnhosted, "", "agent b is not hosted here")
@@ -381,10 +381,10 @@ func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 		x, err := query.FindInput(t.Context(), n.store, "d", "r", "x")
 		y, yerr := query.FindInput(t.Context(), n.store, "d", "r", "y")
 		if err != nil || x.State != query.InputElsewhere || x.Reason != c.why || x.NextUS != c.nextX {
-			t.Errorf("%v: %s, %q, next try %d, %v", c.lease, x.State, x.Reason, x.NextUS, err)
+			t.Errorf("lease %v: best-effort input has state %s, reason %q, next retry %d, error %v", c.lease, x.State, x.Reason, x.NextUS, err)
 		}
 		if yerr != nil || y.Reason != "routed to node n2" || y.NextUS != c.next {
-			t.Errorf("%v: the one with an outbox: %q, next try %d, %v", c.lease, y.Reason, y.NextUS, yerr)
+			t.Errorf("lease %v: durable input has reason %q, next retry %d, error %v", c.lease, y.Reason, y.NextUS, yerr)
 		}
 	}
 }
@@ -397,7 +397,7 @@ func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
 		t.Fatal(err)
 	}
 	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
-		t.Errorf("before the end: %+v, %v", in, err)
+		t.Errorf("timer before the run ended: %+v, %v", in, err)
 	}
 	n.send("a", "r", "end", `{"next": "done"}`)
 	n.settle()
@@ -406,13 +406,13 @@ func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
 		t.Errorf("%+v, %v", in, err)
 	}
 	if end, err := query.FindInput(t.Context(), n.store, "d", "r", "end"); err != nil || end.RunOver() || end.Reason != "" {
-		t.Errorf("the input that ended it: %+v, %v", end, err)
+		t.Errorf("input that ended the run: %+v, %v", end, err)
 	}
 	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Fatal(err)
 	}
 	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "timer"); err != nil || in.RunOver() || in.Reason != "" {
-		t.Errorf("reopened: %+v, %v", in, err)
+		t.Errorf("timer after the run was reopened: %+v, %v", in, err)
 	}
 }
 

@@ -45,7 +45,7 @@ func TestRunsAreListedInPages(t *testing.T) {
 		}
 	}
 	if _, err := query.Show(t.Context(), n.store, "t3", "r0"); !errors.Is(err, ErrNotFound) {
-		t.Errorf("show of no run: %v", err)
+		t.Errorf("Show of an unknown run: got %v, want ErrNotFound", err)
 	}
 }
 
@@ -92,6 +92,6 @@ func TestStepsAreListedInPagesAlongTheLineage(t *testing.T) {
 		}
 	}
 	if _, err := query.Steps(t.Context(), n.store, "d", "nobody", 0, 10); !errors.Is(err, ErrNotFound) {
-		t.Errorf("steps of no run: %v", err)
+		t.Errorf("Steps of an unknown run: got %v, want ErrNotFound", err)
 	}
 }

@@ -107,7 +107,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 		}
 		slices.Sort(set)
 		if len(set) != dead || len(slices.Compact(set)) != dead {
-			t.Errorf("limit %d saw %d inputs dead-lettered of %d: %q", tl.limit, len(set), dead, set)
+			t.Errorf("limit %d: got %d dead-letter events, want %d distinct ones: %q", tl.limit, len(set), dead, set)
 		}
 	}
 	for last := range len(history) + 3 {
@@ -117,7 +117,7 @@ func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
 		}
 		got := slices.DeleteFunc(n.tail(n.store, "r", &at, 50), func(e string) bool { return strings.HasPrefix(e, "dead") })
 		if want := history[max(0, len(history)-last):]; !slices.Equal(got, want) {
-			t.Errorf("the last %d are %q, want %q", last, got, want)
+			t.Errorf("last %d events: got %q, want %q", last, got, want)
 		}
 	}
 }
@@ -164,7 +164,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			testkit.Eventually(t, "the run rests", func() bool { return n.show("r").Status == "idle" })
+			testkit.Eventually(t, "the run is idle", func() bool { return n.show("r").Status == "idle" })
 			done = true
 		case <-submitted:
 		}
@@ -206,7 +206,7 @@ func TestTailReportsRunStatus(t *testing.T) {
 	for _, err := range []error{func() error { _, err := query.Tail(t.Context(), n.store, "d", "s", &at, 1, false); return err }(),
 		func() error { _, err := query.TailFrom(t.Context(), n.store, "e", "r", 1); return err }()} {
 		if !errors.Is(err, ErrNotFound) {
-			t.Errorf("no run: %v", err)
+			t.Errorf("unknown run: got %v, want ErrNotFound", err)
 		}
 	}
 }

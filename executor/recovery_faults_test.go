@@ -50,7 +50,7 @@ func recoveryChild(path string) {
 		}
 		switch {
 		case s.Run == "poison" && os.Getenv("LAST") != "":
-			testkit.Eventually(n.t, "all others rest", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "1" })
+			testkit.Eventually(n.t, "all other runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "1" })
 			kill()
 		case s.Run == "poison", s.Run == os.Getenv("VICTIM"):
 			kill()
@@ -75,7 +75,7 @@ func recoveryChild(path string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	testkit.Eventually(n.t, "the node settles", func() bool {
+	testkit.Eventually(n.t, "all runs are idle or paused", func() bool {
 		return n.lastScan.Load() != nil && n.value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
 	})
 	cancel()
@@ -106,7 +106,7 @@ func (n *node) checkHealthyRuns() {
 		FROM run r JOIN branch b ON b.id = r.live JOIN inbox i ON i.run = r.id AND i.consumed_branch = b.id AND i.consumed_step = 1
 		WHERE r.name <> 'poison' AND r.status = 'idle' AND r.attempts = 0 AND b.head_step = 1 AND i.outcome IS NULL`)
 	if got != "63 runs, 63 inputs, 126 records" {
-		n.t.Errorf("of the healthy: %s", got)
+		n.t.Errorf("healthy runs: got %s, want 63 runs, 63 inputs, 126 records", got)
 	}
 }
 
@@ -122,8 +122,8 @@ func TestPoisonInputAmong64(t *testing.T) {
 		"paused":      {"", "paused, 5", "", "", 6},
 		"dead letter": {"1", "idle, 0", "dead: " + errCrashed.Error(), "", 6},
 		"killed again between the isolated retries": {"", "paused, 5", "", "r20", 7},
-		"killed again by the last one":              {"1", "idle, 0", "dead: " + errCrashed.Error(), "r63", 7},
-		"killed again by the very first one":        {"", "paused, 5", "", "r0", 7},
+		"killed again in the last isolated retry":   {"1", "idle, 0", "dead: " + errCrashed.Error(), "r63", 7},
+		"killed again in the first isolated retry":  {"", "paused, 5", "", "r0", 7},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -131,7 +131,7 @@ func TestPoisonInputAmong64(t *testing.T) {
 			deaths := 0
 			for env := []string{"TOGETHER=64"}; n.runInChild(t, append(env, "DEAD_LETTER="+c.deadLetter)...); {
 				if deaths++; deaths > 20 {
-					t.Fatal("the node does not come to rest")
+					t.Fatal("the node crashed more than 20 times")
 				}
 				env = []string{}
 				if c.victim != "" && n.value("SELECT alone_us FROM run WHERE name = ?", c.victim) == "" {
@@ -139,20 +139,20 @@ func TestPoisonInputAmong64(t *testing.T) {
 				}
 			}
 			if deaths != c.deaths {
-				t.Errorf("%d deaths, want %d", deaths, c.deaths)
+				t.Errorf("got %d crashes, want %d", deaths, c.deaths)
 			}
 			n.checkHealthyRuns()
 			if got := n.stepStatus("poison"); got != c.poison {
-				t.Errorf("the poison is %s", got)
+				t.Errorf("poison run: got status and attempts %q, want %q", got, c.poison)
 			}
 			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE run_name = 'poison'"); got != c.input {
-				t.Errorf("its input is %q", got)
+				t.Errorf("poison input: got outcome %q, want %q", got, c.input)
 			}
 			if got := n.show("poison").LastError; got != errCrashed.Error() {
-				t.Errorf("its last error is %q", got)
+				t.Errorf("poison run: got last error %q, want errCrashed", got)
 			}
 			if n.runInChild(t) {
-				t.Error("the node dies again")
+				t.Error("the node crashed again after the poison input had used up its attempts")
 			}
 		})
 	}
@@ -170,17 +170,17 @@ func TestPowerLossUsesNoAttempts(t *testing.T) {
 			env = append(env, "LAST=1")
 		}
 		if !n.runInChild(t, env...) {
-			t.Fatal("the node settled")
+			t.Fatal("the node exited normally, want a crash")
 		}
 		if got := n.value("SELECT group_concat(name) FROM run WHERE attempts > 0 OR status IN ('paused', 'failed')"); got != "" {
-			t.Fatalf("after %d power cuts it counts against %s", i+1, got)
+			t.Fatalf("after %d power cuts, these runs have failed attempts or have stopped: %s", i+1, got)
 		}
 	}
 	if got := n.value("SELECT count(*) FROM inbox WHERE outcome IS NOT NULL"); got != "0" {
 		t.Errorf("%s inputs were dead-lettered", got)
 	}
 	if got := n.stepStatus("poison"); got != "running, 0" {
-		t.Errorf("the poison is %s", got)
+		t.Errorf("poison run: got status and attempts %s, want running, 0", got)
 	}
 	n.checkHealthyRuns()
 }
@@ -200,11 +200,11 @@ func TestKillBetweenAnyTwoStatementsOfIsolatedRetries(t *testing.T) {
 		n := image.clone(t)
 		died := n.runInChild(t, "AT="+strconv.Itoa(k))
 		if died && n.runInChild(t) {
-			t.Fatalf("killed at statement %d: the next process dies", k)
+			t.Fatalf("killed at statement %d: the next process crashed too", k)
 		}
 		n.Executor = New(n.openSecondStore(t), "n1", singleAgent(scripted), noBackoff)
 		if got := n.value(`SELECT group_concat(r.status || r.attempts || b.head_step || b.head_lsn) FROM run r JOIN branch b ON b.id = r.live`); got != "idle012,idle012,idle012" {
-			t.Errorf("killed at statement %d: in the end %s", k, got)
+			t.Errorf("killed at statement %d: got final status, attempts, step and LSN %s, want idle012 for each run", k, got)
 		}
 		if err := n.store.Close(); err != nil {
 			t.Fatal(err)

@@ -36,7 +36,7 @@ func (n *node) claimWith(run string, h claimInfo) *claim {
 		return err
 	})
 	if c == nil {
-		n.t.Fatalf("run %s has nothing to do", run)
+		n.t.Fatalf("run %s has no step to claim", run)
 	}
 	return c
 }
@@ -55,10 +55,10 @@ func TestCrashCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 		before func(n *node)
 		a, b   string // expected stepStatus of the two runs
 	}{
-		"alone":            {func(n *node) { n.claimWith("a", boot(n, alone)) }, "running, waits, 1", "ready, 0"},
-		"beside another":   {func(n *node) { n.claimWith("a", boot(n, alone)); n.claimWith("b", boot(n, beside)) }, "running, waits, 0", "running, waits, 0"},
-		"the other is out": {func(n *node) { n.claimWith("a", boot(n, beside)) }, "running, waits, 0", "ready, 0"},
-		"another boot":     {func(n *node) { n.claimWith("a", claimInfo{alone, "before"}) }, "ready, 0", "ready, 0"},
+		"alone":                       {func(n *node) { n.claimWith("a", boot(n, alone)) }, "running, waits, 1", "ready, 0"},
+		"two steps in flight":         {func(n *node) { n.claimWith("a", boot(n, alone)); n.claimWith("b", boot(n, beside)) }, "running, waits, 0", "running, waits, 0"},
+		"the other step has finished": {func(n *node) { n.claimWith("a", boot(n, beside)) }, "running, waits, 0", "ready, 0"},
+		"another boot":                {func(n *node) { n.claimWith("a", claimInfo{alone, "before"}) }, "ready, 0", "ready, 0"},
 		"an old database": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
 			n.exec("UPDATE run SET claim_alone = NULL, claim_boot = NULL")
@@ -67,7 +67,7 @@ func TestCrashCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 			c := n.claimWith("a", boot(n, alone))
 			n.write(func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 		}, "ready, 0", "ready, 0"},
-		"an end in order began": {func(n *node) {
+		"clean shutdown had begun": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
 			n.markCleanShutdown(context.Background())
 		}, "running, waits, 0", "ready, 0"},
@@ -111,11 +111,11 @@ func TestCrashCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
 				t.Errorf("last error: %q", n.show("a").LastError)
 			}
 			if got, want := n.isolation.active, strings.Contains(c.a+c.b, "waits"); got != want {
-				t.Errorf("turns are taken: %v", got)
+				t.Errorf("got isolation active = %v, want %v", got, want)
 			}
 			n.settle()
 			if a, b := n.stepStatus("a"), n.stepStatus("b"); a != "idle, 0" || b != "idle, 0" {
-				t.Errorf("in the end: a: %s, b: %s", a, b)
+				t.Errorf("final status and attempts: a: %s, b: %s; want idle, 0 for both", a, b)
 			}
 		})
 	}
@@ -129,12 +129,12 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 		deadLetter bool
 		end        string
 	}{
-		"paused":                           {"", false, "paused, 3"},
-		"dead letter":                      {"", true, "ready, 0"},
-		"paused, as there is no input":     {"continue", true, "paused, 3"},
-		"paused, as no input is to blame":  {"continue", false, "paused, 3"},
-		"paused with failures of its own":  {"fail", false, "paused, 3"},
-		"dead letter, failures of its own": {"fail", true, "ready, 0"},
+		"paused":                              {"", false, "paused, 3"},
+		"dead letter":                         {"", true, "ready, 0"},
+		"paused, no input to dead-letter":     {"continue", true, "paused, 3"},
+		"paused, step without input":          {"continue", false, "paused, 3"},
+		"paused, after an agent failure":      {"fail", false, "paused, 3"},
+		"dead letter, after an agent failure": {"fail", true, "ready, 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			reg := prometheus.NewRegistry()
@@ -157,7 +157,7 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 			}
 			for range ends {
 				if !strings.Contains(n.stepStatus("r"), "waits") && strings.HasPrefix(n.stepStatus("r"), "running") {
-					t.Fatalf("in flight: %s", n.stepStatus("r"))
+					t.Fatalf("a step is still in flight after recovery: %s", n.stepStatus("r"))
 				}
 				testkit.Eventually(t, "the run can be claimed", func() bool {
 					return n.value("SELECT 1 FROM run WHERE name = 'r' AND (status = 'running' OR wake_us <= ?)", n.store.SteadyUS()) == "1"
@@ -167,7 +167,7 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 				n.restart(t, n.agents, o)
 			}
 			if got := n.stepStatus("r"); got != c.end {
-				t.Errorf("the run is %s", got)
+				t.Errorf("got status and attempts %q, want %q", got, c.end)
 			}
 			d := n.show("r")
 			if d.LastError != errCrashed.Error() {
@@ -183,19 +183,19 @@ func TestStepThatCrashesItsNodeExhaustsItsAttempts(t *testing.T) {
 				want = "dead: " + errCrashed.Error()
 			}
 			if got := n.value("SELECT outcome || ': ' || reason FROM inbox WHERE outcome IS NOT NULL"); got != want {
-				t.Errorf("the input is %q", got)
+				t.Errorf("got input outcome %q, want %q", got, want)
 			}
 			outcome := "paused"
 			if want != "" {
 				outcome = "dead"
 			}
 			if got := testutil.ToFloat64(n.m.steps.WithLabelValues("a", outcome)); got != 1 {
-				t.Errorf("%v steps are counted as %s", got, outcome)
+				t.Errorf("%v steps are counted as %s, want 1", got, outcome)
 			}
 			n.send("a", "other", "1", "{}")
 			n.settle()
 			if n.show("other").Step != 1 {
-				t.Error("another run does not go on")
+				t.Error("another run did not take its step")
 			}
 		})
 	}
@@ -282,7 +282,7 @@ func TestIsolatedRetriesRunFirst(t *testing.T) {
 		n.send("a", "later", "1", "{}")
 		n.Wake()
 		if got := n.value("SELECT group_concat(status || COALESCE(claim_alone, ''), ' ') FROM (SELECT * FROM run WHERE name LIKE 'r%' ORDER BY name)"); got != "running running1 running" {
-			t.Errorf("in the first isolated retry, runs are %s", got)
+			t.Errorf("during the first isolated retry: got runs %s, want only r1 claimed, and alone", got)
 		}
 		if err := testutil.CollectAndCompare(n.Executor, strings.NewReader(`# HELP postrider_runs Runs by status.
 # TYPE postrider_runs gauge
@@ -298,15 +298,15 @@ postrider_runs{status="waiting"} 0
 			t.Error(err)
 		}
 		if d := n.show("r2"); d.Status != "ready" {
-			t.Errorf("who awaits an isolated retry is shown as %s", d.Status)
+			t.Errorf("a run that awaits an isolated retry is shown as %s, want ready", d.Status)
 		}
 		release()
-		testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+		testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		stop()
 		started, _ := g.seen()
 		// Each run takes one isolated step, and then normal scheduling resumes.
 		if len(started) != 8 || !slices.Equal(started[:3], []string{"r1", "r2", "r0"}) {
-			t.Errorf("steps were taken by %v", started)
+			t.Errorf("got steps of runs %v, want 8 steps starting with r1, r2, r0", started)
 		}
 		for _, s := range []string{"runs=3", "isolated retries ended"} {
 			if !strings.Contains(log.String(), s) {
@@ -333,12 +333,12 @@ func TestIsolatedRetriesDoNotOverlap(t *testing.T) {
 		n.start(t)
 		testkit.Eventually(t, "the last isolated retry", func() bool { started, _ := g.seen(); return len(started) == 20 })
 		if _, most := g.seen(); most != 1 {
-			t.Errorf("%d were in flight at once", most)
+			t.Errorf("%d steps were in flight at once, want 1", most)
 		}
 		last()
-		testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+		testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		if got := n.value("SELECT sum(attempts) FROM run"); got != "0" {
-			t.Errorf("%s attempts are counted", got)
+			t.Errorf("got %s failed attempts, want 0", got)
 		}
 	})
 }
@@ -352,12 +352,12 @@ func TestSlowRetryEndsIsolation(t *testing.T) {
 		n := crashedNode(t, g, Options{Alone: 30 * time.Millisecond, Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
 		n.send("a", "fresh", "1", "{}")
 		n.start(t)
-		testkit.Eventually(t, "the others go on", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "3" })
+		testkit.Eventually(t, "the other runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "3" })
 		if got := n.stepStatus("r0"); got != "running, 0" {
-			t.Errorf("the long turn: %s", got)
+			t.Errorf("slow isolated retry: got status and attempts %s, want running, 0", got)
 		}
 		release()
-		testkit.Eventually(t, "it commits", func() bool { return n.show("r0").Step == 2 && n.show("r0").Status == "idle" })
+		testkit.Eventually(t, "the slow run finishes its steps", func() bool { return n.show("r0").Step == 2 && n.show("r0").Status == "idle" })
 	})
 }
 
@@ -371,10 +371,10 @@ func TestNoIsolatedRetryStartsLate(t *testing.T) {
 	delay, err := n.scheduleIsolated(t.Context(), t.Context(), &wg)
 	wg.Wait()
 	if err != nil || delay != 0 || n.isolation.active {
-		t.Errorf("pause %s, error %v, turns go on: %v", delay, err, n.isolation.active)
+		t.Errorf("got delay %s, error %v, isolation active = %v; want 0, nil, false", delay, err, n.isolation.active)
 	}
 	if got := n.value("SELECT group_concat(DISTINCT status) FROM run"); got != "ready" {
-		t.Errorf("runs are %s", got)
+		t.Errorf("got run statuses %s, want ready", got)
 	}
 }
 
@@ -419,11 +419,11 @@ func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 				testkit.Eventually(t, "an isolated retry of "+isolatedRun, func() bool { started, _ := g.seen(); return slices.Contains(started, isolatedRun) })
 				c.act(n, n.openSecondStore(t))
 				release()
-				testkit.Eventually(t, "all is done", func() bool {
+				testkit.Eventually(t, "all runs are idle or paused", func() bool {
 					return n.value("SELECT count(*) FROM run WHERE status NOT IN ('idle', 'paused')") == "0"
 				})
 				if got := n.stepStatus("r1"); got != c.want {
-					t.Errorf("in the turn of %s: r1 is %s", isolatedRun, got)
+					t.Errorf("r1 changed during the isolated retry of %s: got status and attempts %q, want %q", isolatedRun, got, c.want)
 				}
 			}
 		})
@@ -440,13 +440,13 @@ func TestUnhostedRunDoesNotBlockIsolation(t *testing.T) {
 	n.claimWith("h", claimInfo{false, n.boot})
 	n.restart(t, singleAgent(scripted), noBackoff)
 	stop := n.start(t)
-	testkit.Eventually(t, "the others go on", func() bool {
+	testkit.Eventually(t, "the hosted run takes its step and the others are unhosted", func() bool {
 		return n.show("r").Step == 1 && n.stepStatus("g") == "unhosted, 0" && n.stepStatus("h") == "unhosted, 0"
 	})
 	stop()
 	n.restart(t, map[string]agent.Agent{"gone": agent.Func(scripted)}, noBackoff)
 	n.start(t)
-	testkit.Eventually(t, "they go on", func() bool { return n.show("g").Step == 1 && n.show("h").Step == 1 })
+	testkit.Eventually(t, "the runs that were unhosted take their steps", func() bool { return n.show("g").Step == 1 && n.show("h").Step == 1 })
 }
 
 // A step is still running, before or after its deadline, when another executor recovers its run. Only one attempt commits.
@@ -466,9 +466,9 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error, 1)
 			go func() { done <- next.Run(ctx) }()
-			testkit.Eventually(t, "the next process takes it", func() bool { return n.show("r").Step == 1 })
+			testkit.Eventually(t, "the next process commits the step", func() bool { return n.show("r").Step == 1 })
 			release()
-			testkit.Eventually(t, "the late answer is dropped", func() bool {
+			testkit.Eventually(t, "the late reply is fenced", func() bool {
 				return testutil.ToFloat64(n.m.steps.WithLabelValues("a", "fenced")) == 1
 			})
 			cancel()
@@ -476,7 +476,7 @@ func TestAStepThatOutlivesRecoveryChangesNothing(t *testing.T) {
 				t.Error(err)
 			}
 			if d := n.show("r"); d.Step != 1 || d.Attempts != 0 || d.Status != "idle" || d.LSN != 1 {
-				t.Errorf("the run: %+v", d.RunInfo)
+				t.Errorf("got run %+v, want exactly one committed step", d.RunInfo)
 			}
 		})
 	}
@@ -531,18 +531,18 @@ func TestCleanShutdownDoesNotCount(t *testing.T) {
 		go func() { done <- n.Run(ctx) }()
 		testkit.Eventually(t, "the step is in flight", func() bool { return n.value("SELECT claim_alone FROM run") == "1" })
 		cancel()
-		testkit.Eventually(t, "it is not said to be alone", func() bool { return n.value("SELECT claim_alone FROM run") == "0" })
+		testkit.Eventually(t, "the claim is no longer marked as alone", func() bool { return n.value("SELECT claim_alone FROM run") == "0" })
 		release()
-		if err := testkit.Receive(t, "the end", done); err != nil {
+		if err := testkit.Receive(t, "Run returns", done); err != nil {
 			t.Error(err)
 		}
 		if got := n.stepStatus("r"); got != "ready, 0" && got != "idle, 0" {
-			t.Errorf("the run is %s", got)
+			t.Errorf("got status and attempts %s, want ready or idle with 0 attempts", got)
 		}
 	})
 }
 
-// A claim that is made while other steps are in flight is not recorded as alone.
+// A claim that is made while other steps are in flight is not marked as the only step in flight.
 func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -558,24 +558,24 @@ func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 			n.send("a", run, "1", "{}")
 			n.send("a", run, "2", "{}")
 			n.Wake()
-			testkit.Eventually(t, "it is in flight", func() bool { started, _ := g.seen(); return slices.Contains(started, run) })
+			testkit.Eventually(t, "the step is in flight", func() bool { started, _ := g.seen(); return slices.Contains(started, run) })
 		}
 		if got := n.value("SELECT group_concat(claim_alone, ' ') FROM (SELECT * FROM run ORDER BY name)"); got != "1 0 0" {
-			t.Errorf("alone: %s", got)
+			t.Errorf("got claim_alone %s, want 1 0 0", got)
 		}
 		if got := n.value("SELECT group_concat(DISTINCT claim_boot = ?) FROM run", n.store.Boot()); got != "1" {
-			t.Errorf("of this boot: %s", got)
+			t.Errorf("claim_boot equals the current boot: got %s, want 1", got)
 		}
 		// A run's next step is claimed in the commit of the previous step, and by then it is no longer alone.
 		next := g.hold("r0")
 		release[0]()
 		testkit.Eventually(t, "the next step is in flight", func() bool { started, _ := g.seen(); return len(started) == 4 })
 		if got := n.value("SELECT claim_alone FROM run WHERE name = 'r0'"); got != "0" {
-			t.Errorf("the next step's claim: %s", got)
+			t.Errorf("next step: got claim_alone %s, want 0", got)
 		}
 		next()
 		release[1]()
-		testkit.Eventually(t, "the others end", func() bool { // wait for their workers too, because a claim counts workers
+		testkit.Eventually(t, "the other workers finish", func() bool { // wait for their workers too, because a claim counts workers
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			return len(n.active) == 1
@@ -583,7 +583,7 @@ func TestClaimsRecordWhetherOtherStepsAreInFlight(t *testing.T) {
 		synctest.Wait()
 		next = g.hold("r2")
 		release[2]()
-		testkit.Eventually(t, "the last one is in flight", func() bool { return n.value("SELECT claim_alone FROM run WHERE status = 'running'") == "1" })
+		testkit.Eventually(t, "the last step is in flight alone", func() bool { return n.value("SELECT claim_alone FROM run WHERE status = 'running'") == "1" })
 		next()
 	})
 }
@@ -598,10 +598,10 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 		o     Options
 		unit  func(n *node) error
 	}{
-		"recovery":             {false, noBackoff, func(n *node) error { return n.recoverClaims(context.Background()) }},
-		"recovery that counts": {true, noBackoff, func(n *node) error { return n.recoverClaims(context.Background()) }},
-		"recovery that pauses": {true, Options{MaxAttempts: 1}, func(n *node) error { return n.recoverClaims(context.Background()) }},
-		"recovery that buries": {true, Options{MaxAttempts: 1, DeadLetter: true}, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery":                        {false, noBackoff, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery that counts an attempt": {true, noBackoff, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery that pauses the run":    {true, Options{MaxAttempts: 1}, func(n *node) error { return n.recoverClaims(context.Background()) }},
+		"recovery that dead-letters":      {true, Options{MaxAttempts: 1, DeadLetter: true}, func(n *node) error { return n.recoverClaims(context.Background()) }},
 		"end of the isolated retries": {false, Options{Alone: 1}, func(n *node) error {
 			_, err := n.scheduleIsolated(context.Background(), context.Background(), nil)
 			return err
@@ -646,7 +646,7 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 			n.exec("UPDATE run SET status = 'ready', wake_us = 0 WHERE status = 'paused'")
 			n.settle()
 			if got := n.value("SELECT count(*) FROM run WHERE status = 'idle'"); got != "2" {
-				t.Errorf("%s of 2 runs come to rest", got)
+				t.Errorf("got %s idle runs, want 2", got)
 			}
 		})
 	}

@@ -110,7 +110,7 @@ func TestRestoredRunsGoOnWhereTheBackupHasThem(t *testing.T) {
 		last := len(list)
 		n.want(run, n.exported(run), append(list, fmt.Sprint(last+1, " ", record.TypeBranchOpened), fmt.Sprint(last+2, " ", record.TypeNodeRestored)))
 		if epoch := n.value("SELECT b.epoch FROM run r JOIN branch b ON b.id = r.live WHERE r.name = ?", run); epoch != fmt.Sprint(out.Epoch) {
-			t.Errorf("run %s lives in epoch %s, not %d", run, epoch, out.Epoch)
+			t.Errorf("the live branch of run %s has epoch %s, want %d", run, epoch, out.Epoch)
 		}
 	}
 	n.want("handed over", n.commands(), commands)

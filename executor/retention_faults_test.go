@@ -69,7 +69,7 @@ func TestKilledRetentionIsFinishedByTheNext(t *testing.T) {
 	image := template.snapshot(t)
 	want := finished(image.clone(t))
 	if lines := strings.Count(want["checkpoint"], "\n"); lines != 1 || strings.Count(want["outbox"], "\n") != 15 {
-		t.Fatalf("not as meant: %v", want)
+		t.Fatalf("the fixture left unexpected rows after retention: %v", want)
 	}
 	killAtEach(t, template, "retention", func(n *node, when string) { mustEqual(t, when, finished(n), want) })
 }
@@ -115,7 +115,7 @@ func TestFaultBetweenAnyTwoStatementsOfRetention(t *testing.T) {
 		if got := dump(t, n.store, true); k == 0 {
 			want = got
 			if lines := strings.Count(got["checkpoint"], "\n"); lines != 1 || got["remains"] == "" || strings.Count(got["outbox"], "\n") != 15 {
-				t.Fatalf("not as meant: %v", got)
+				t.Fatalf("the fixture left unexpected rows after retention: %v", got)
 			}
 		} else {
 			mustEqual(t, fmt.Sprintf("killed at statement %d", k), got, want)

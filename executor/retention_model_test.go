@@ -32,18 +32,18 @@ func (n *node) runRetention() {
 	for more := true; more; {
 		var err error
 		if more, err = inbox.ExpireIDs(context.Background(), n.store, n.o.DedupWindow); err != nil {
-			n.t.Fatalf("purge: %v", err)
+			n.t.Fatalf("expire IDs: %v", err)
 		}
 	}
 	for more, pieces := true, 0; more; pieces++ {
 		var err error
 		if more, err = n.cleaner.RunBatch(context.Background()); err != nil || pieces > 10_000 {
-			n.t.Fatalf("retain, piece %d: %v", pieces, err)
+			n.t.Fatalf("retention batch %d: %v", pieces, err)
 		}
 	}
 }
 
-// ackPending acknowledges at most count pending records. The records whose index dies selects become dead letters.
+// ackPending acknowledges at most count pending records. Record i becomes a dead letter if dies(i) is true.
 func (n *node) ackPending(count int, dies func(i int) bool) []outbox.Item {
 	n.t.Helper()
 	box := outbox.New(n.store, "n1")
@@ -176,7 +176,7 @@ func (k *retentionModel) checkRecords() {
 	for p, at := range k.records {
 		young := k.now-at < k.some.o.KeepShipped
 		if (young || k.dead[p]) && !there[p] || !young && !blocks[block(p)] && there[p] {
-			k.some.t.Fatalf("record %v, a dead letter: %v, shipped %v ago, is there: %v", p, k.dead[p], k.now-at, there[p])
+			k.some.t.Fatalf("record %v (dead letter: %v, shipped %v ago) was kept or deleted wrongly: present = %v", p, k.dead[p], k.now-at, there[p])
 		}
 	}
 }
@@ -223,7 +223,7 @@ func (k *retentionModel) checkAgreement() {
 			t.Fatalf("run %s is\n%+v\nwant\n%+v", run, some, all)
 		}
 		if oldest := k.some.value("SELECT oldest FROM run WHERE name = ?", run); oldest != fmt.Sprint(k.oldest[run]) {
-			t.Fatalf("run %s can be rewound to step %s, want %d; it is at %d", run, oldest, k.oldest[run], all.Step)
+			t.Fatalf("run %s: got oldest step %s, want %d; the head is step %d", run, oldest, k.oldest[run], all.Step)
 		}
 		_, want := k.lineage(run)
 		want = want[k.oldest[run]:]
@@ -254,12 +254,12 @@ func (k *retentionModel) checkAgreement() {
 		for _, e := range some {
 			i := slices.Index(all, e)
 			if i < 0 {
-				t.Fatalf("run %s is told with %s, which never was", run, e)
+				t.Fatalf("the tail of run %s has the unknown or misplaced event %s", run, e)
 			}
 			all = all[i+1:]
 		}
 		if len(all) > 0 {
-			t.Fatalf("run %s is told up to %q, and %q came after it", run, some, all)
+			t.Fatalf("the tail of run %s is %q, and lacks the later events %q", run, some, all)
 		}
 	}
 	pending := func(n *node) (list []string) {
@@ -269,10 +269,10 @@ func (k *retentionModel) checkAgreement() {
 		return list
 	}
 	if all, some := pending(k.all), pending(k.some); !slices.Equal(all, some) {
-		t.Fatalf("pending are\n%q\nwant\n%q", some, all)
+		t.Fatalf("got pending records\n%q\nwant\n%q", some, all)
 	}
 	if all, some := k.all.recordsInState("pending"), k.some.recordsInState("pending"); !slices.Equal(all, some) {
-		t.Fatalf("pending are listed as\n%v\nwant\n%v", some, all)
+		t.Fatalf("List returns the pending records\n%v\nwant\n%v", some, all)
 	}
 	dead := k.some.recordsInState("dead")
 	for p := range k.dead {
@@ -378,7 +378,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 				all, some := k.all.rewind(run, to), k.some.rewind(run, to)
 				if has, want := fmt.Sprint(some.Gen, some.ForkLSN, some.Withheld, some.Shipped, some.Restored, some.Removed),
 					fmt.Sprint(all.Gen, all.ForkLSN, all.Withheld, all.Shipped, all.Restored, all.Removed); has != want {
-					t.Fatalf("the rewind did %s, want %s", has, want)
+					t.Fatalf("got rewind result %s, want %s", has, want)
 				}
 				k.settle()
 			},
@@ -390,7 +390,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			"clock jumps": func(*rapid.T) { k.machine.ShiftWall(1000 * day) },
 			"kill in a pass": func(t2 *rapid.T) {
 				k.some.resetCleaner()
-				for range rapid.IntRange(0, 12).Draw(t2, "pieces") {
+				for range rapid.IntRange(0, 12).Draw(t2, "batches") {
 					if _, err := k.some.cleaner.RunBatch(context.Background()); err != nil {
 						t2.Fatal(err)
 					}

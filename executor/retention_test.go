@@ -43,7 +43,7 @@ func TestRetentionKeepsDeltaBases(t *testing.T) {
 		n.o.KeepSteps = keep
 		n.runRetention()
 		if rows := n.value("SELECT group_concat(id) FROM checkpoint c WHERE base_id IS NOT NULL AND NOT EXISTS (SELECT 1 FROM checkpoint WHERE id = c.base_id)"); rows != "" {
-			t.Fatalf("%d steps are kept, and what the states of rows %s are stored upon is gone", keep, rows)
+			t.Fatalf("with KeepSteps %d, retention deleted the delta bases of checkpoints %s", keep, rows)
 		}
 		for r := range runs {
 			run := fmt.Sprint("r", r)
@@ -54,7 +54,7 @@ func TestRetentionKeepsDeltaBases(t *testing.T) {
 				UNION SELECT c.id, c.base_id FROM need n JOIN checkpoint c ON c.id = n.base_id) SELECT count(*) FROM need`
 			has, needs, kept := n.value("SELECT count(*) FROM checkpoint WHERE branch = (SELECT live FROM run WHERE name = ?)", run), n.value(needed, run), len(n.stepsFrom(run))
 			if has != needs || kept != int(min(keep, last+1)) {
-				t.Fatalf("run %s has %s checkpoints and needs %s; %d steps are kept, not %d", run, has, needs, kept, keep)
+				t.Fatalf("run %s has %s checkpoints, want %s; %d steps are kept, want %d", run, has, needs, kept, keep)
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func TestReshipAfterRetention(t *testing.T) {
 	first := n.ackPending(5, nil)[0]
 	records, err := outbox.New(n.store, "n1").Reship(t.Context(), func(context.Context, record.BranchKey) (int64, error) { return 3, nil })
 	if items := n.pending(); err != nil || records != 5 || len(items) != 11 || items[0].LSN != 11 || items[0].Bytes != first.Bytes {
-		t.Errorf("%d records are shipped again, %d pending from %+v: %v", records, len(items), items[0], err)
+		t.Errorf("Reship returned %d records and left %d pending from %+v, error %v; want 5, and 11 from LSN 11", records, len(items), items[0], err)
 	}
 	var bytes int64
 	for _, it := range n.pending() {
@@ -105,7 +105,7 @@ func TestRunningExecutorAppliesRetention(t *testing.T) {
 	n.o.KeepSteps = 2
 	n.resetCleaner()
 	n.start(t)
-	testkit.Eventually(t, "the file is small", func() bool { return pages() < had/4 })
+	testkit.Eventually(t, "the file shrinks", func() bool { return pages() < had/4 })
 	testkit.Eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
 	n.mustBe("r", "idle", "")
 }
@@ -123,7 +123,7 @@ func TestIDIsFreedAfterItsConsumerIsForgotten(t *testing.T) {
 	n.o.KeepSteps = 2
 	n.runRetention()
 	if left := n.value("SELECT count(*) FROM checkpoint c JOIN branch b ON b.id = c.branch JOIN run r ON r.id = b.run WHERE r.name = 'to'"); left != "2" {
-		t.Fatalf("%s steps are left", left)
+		t.Fatalf("%s steps are left, want 2", left)
 	}
 	n.rewind("from", 0)
 	n.send("a", "from", "in2", command)

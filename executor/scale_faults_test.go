@@ -13,5 +13,5 @@ func TestAtFullSize(t *testing.T) {
 	t.Run("NodeAndFoldAgree", TestNodeAndFoldAgree)
 	t.Run("ExecutorAgreesWithItsModel", TestExecutorAgreesWithItsModel)
 	t.Run("StatesKeepTheirBytes", TestStatesKeepTheirBytes)
-	t.Run("StatesGrowByWhatIsNew", TestStatesAreStoredAsDeltas)
+	t.Run("StatesAreStoredAsDeltas", TestStatesAreStoredAsDeltas)
 }

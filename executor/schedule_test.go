@@ -28,8 +28,8 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 		host func(agent.Func) agent.Agent
 		want int64 // runs in flight for the hanging agent
 	}{
-		"without a bound of its own": {func(f agent.Func) agent.Agent { return f }, 6}, // of 8 workers, one is reserved for each other agent
-		"bounded":                    {func(f agent.Func) agent.Agent { return bounded{f, 2} }, 2},
+		"unbounded": {func(f agent.Func) agent.Agent { return f }, 6}, // of 8 workers, one is reserved for each other agent
+		"bounded":   {func(f agent.Func) agent.Agent { return bounded{f, 2} }, 2},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			var inFlight atomic.Int64
@@ -52,14 +52,14 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 			for i := range 20 {
 				n.send("quick", fmt.Sprintf("q%d", i), "", "{}")
 			}
-			testkit.Eventually(t, "the other agent's runs go on", func() bool {
+			testkit.Eventually(t, "the other agent's runs finish their steps", func() bool {
 				return n.value("SELECT count(*) FROM run WHERE agent = 'quick' AND status = 'idle'") == "20"
 			})
 			if got := inFlight.Load(); got != c.want {
-				t.Errorf("%d runs of the hanging agent are in flight, not %d", got, c.want)
+				t.Errorf("%d runs of the hanging agent are in flight, want %d", got, c.want)
 			}
 			close(release)
-			testkit.Eventually(t, "all is done", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
+			testkit.Eventually(t, "all runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status <> 'idle'") == "0" })
 		})
 	}
 }
@@ -86,7 +86,7 @@ func TestClockSetBackStopsNothing(t *testing.T) {
 	n.start(t)
 	testkit.Eventually(t, "both steps are taken", func() bool { return n.show("r").Step == 1 && n.show("later").Step == 1 })
 	if d := n.show("much-later"); d.Status != "waiting" {
-		t.Errorf("what is due in an hour is %s", d.Status)
+		t.Errorf("the run whose input is due in an hour is %s, want waiting", d.Status)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
 	}), Options{})
 	n.send("a", "r", "1", "{}")
 	n.start(t)
-	testkit.Eventually(t, "the step is taken again", func() bool { return n.show("r").Step == 1 })
+	testkit.Eventually(t, "the step is retried", func() bool { return n.show("r").Step == 1 })
 }
 
 // A command that a run's final step sends to its own run cannot be delivered.
@@ -125,7 +125,7 @@ func TestExpiredCommandIsADeadLetterAndTheNextIsTaken(t *testing.T) {
 	n := newNode(t, singleAgent(scripted), Options{})
 	n.send("a", "r", "1", `{"commands": [{"type": "late", "expires_in": "1us", "in": "2ms", "data": {}}, {"type": "kept", "expires_in": "1h", "in": "3ms", "data": {}}]}`)
 	n.settle()
-	testkit.Eventually(t, "the later one is taken", func() bool { n.settle(); return n.show("r").Step == 2 })
+	testkit.Eventually(t, "the unexpired command is consumed", func() bool { n.settle(); return n.show("r").Step == 2 })
 	if got := n.value("SELECT group_concat(type || ': ' || reason) FROM inbox WHERE outcome = 'dead'"); got != "late: expired before its step" {
 		t.Errorf("dead letters: %q", got)
 	}
@@ -141,7 +141,7 @@ func TestClaimedRunsWaitOnlyForAFastAgent(t *testing.T) {
 		n := newNode(t, map[string]agent.Agent{"other": agent.Func(scripted), "a": bounded{func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			defer asked.Add(-1)
 			if asked.Add(1) > 1 || s.Attempt > 1 {
-				t.Errorf("attempt %d, %d steps at once", s.Attempt, asked.Load())
+				t.Errorf("got attempt %d with %d steps at once, want 1 and 1", s.Attempt, asked.Load())
 			}
 			select {
 			case <-answer:
@@ -166,7 +166,7 @@ func TestClaimedRunsWaitOnlyForAFastAgent(t *testing.T) {
 		<-time.After(2 * maxSlotWait)
 		are("running", "1")
 		if got := n.value("SELECT count(*) FROM run a, run b WHERE a.id < b.id AND a.wake_us > b.wake_us"); got != "0" {
-			t.Errorf("runs that let go have lost %s places in the queue", got)
+			t.Errorf("%s pairs of runs changed order in the queue after releasing their workers, want 0", got)
 		}
 		close(answer)
 		<-time.After(time.Second)

@@ -205,6 +205,6 @@ func TestBareLoopTakesSteps(t *testing.T) {
 		(SELECT count(input) FROM checkpoint), (SELECT sum(head_step) FROM branch), (SELECT sum(claim_step - 1) FROM run)`,
 		nil, &got[0], &got[1], &got[2], &got[3], &got[4]))
 	if got != [5]int{12, 12, 12, 12, 12} {
-		t.Errorf("steps by inputs, records, checkpoints, heads and claims: %v, want 12", got)
+		t.Errorf("steps counted from inputs, records, checkpoints, heads and claims: got %v, want 12 each", got)
 	}
 }

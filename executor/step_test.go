@@ -91,7 +91,7 @@ func TestStateAndDataKeepTheirBytes(t *testing.T) {
 		t.Errorf("state shown %q", got)
 	}
 	if got := n.value("SELECT count(*) FROM outbox WHERE kind IN (1, 2) AND CAST(data AS TEXT) = ?", oddJSON); got != "4" {
-		t.Errorf("%s of 4 records have their bytes", got)
+		t.Errorf("%s of 4 records kept their data byte for byte", got)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestAbsentStateStaysAndNullIsAState(t *testing.T) {
 		}
 	}
 	if got := n.value("SELECT group_concat(codec || ' ' || COALESCE(base_id, '-'), ', ') FROM checkpoint"); got != "1 -, 1 -, 0 2, 0 2, 1 -, 0 5" {
-		t.Errorf("checkpoints are %s: an unchanged state names the checkpoint that holds it", got)
+		t.Errorf("got checkpoint codecs and bases %s, want each unchanged state to refer to the checkpoint that holds it", got)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestContinueGoesOnAtOnceAndWithoutInput(t *testing.T) {
 	n.send("a", "r", "two", "1")
 	n.settle()
 	if want := []string{"one", "-", "-", "-", "two", "-"}; !slices.Equal(inputs, want) {
-		t.Errorf("steps had inputs %v, want %v", inputs, want)
+		t.Errorf("steps consumed %v, want %v", inputs, want)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 		return agent.Effects{Next: agent.Continue}, nil
 	})
 	for name, settle := range map[string]func(t *testing.T, n *node){
-		"one after the other": func(_ *testing.T, n *node) { n.settle() },
+		"consecutive steps": func(_ *testing.T, n *node) { n.settle() },
 		"process dies in each step": func(t *testing.T, n *node) {
 			for range 10 {
 				if n.show("r").Status == "ready" {
@@ -198,7 +198,7 @@ func TestContinuesAreCountedFromTheLastInput(t *testing.T) {
 				}
 			}
 		},
-		"others come in between": func(t *testing.T, n *node) {
+		"worker yields after each step": func(t *testing.T, n *node) {
 			id, err := runByName(n, "r")
 			if err != nil {
 				t.Fatal(err)
@@ -244,7 +244,7 @@ func (n *node) commit(c *claim, yield bool) {
 // A step's failed attempts do not carry over to the next step, even if the process crashes during that step.
 func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 	t.Parallel()
-	for name, yield := range map[string]bool{"next step in flight": false, "others come in between": true} {
+	for name, yield := range map[string]bool{"next step in flight": false, "worker yields": true} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), noBackoff)
 			n.send("a", "r", "x", "{}")
@@ -257,7 +257,7 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 				t.Errorf("after the failure: %+v", d.RunInfo)
 			}
 			if c = n.claimNext(t); c.attempt != 2 || c.lastError != "broken" {
-				t.Errorf("attempt %d, last error %q, want 2 and the failure's", c.attempt, c.lastError)
+				t.Errorf("got attempt %d, last error %q; want 2 and the previous attempt's error", c.attempt, c.lastError)
 			}
 			c.alone = false // so that the crash does not count as an attempt either
 			n.commit(c, yield)
@@ -266,7 +266,7 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 			}
 			n.restart(t, singleAgent(scripted), noBackoff)
 			if c = n.claimNext(t); c.input.ID != "y" || c.attempt != 1 || c.lastError != "" {
-				t.Errorf("input %s, attempt %d, last error %q, want the first at y", c.input.ID, c.attempt, c.lastError)
+				t.Errorf("got input %s, attempt %d, last error %q; want y, 1 and no error", c.input.ID, c.attempt, c.lastError)
 			}
 		})
 	}
@@ -298,13 +298,13 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 			n.rewind("r", 1)
 			return nil
 		},
-		"another branch is in flight": func(n *node, late *claim) *claim {
+		"a step of another branch is in flight": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
 			return n.claimNext(n.t)
 		},
 		// Claim tokens are never reused. If one were, the branch would still fence the step.
-		"another branch is in flight under the same number": func(n *node, late *claim) *claim {
+		"a step of another branch is in flight with the same claim token": func(n *node, late *claim) *claim {
 			fail(n, late, failure{status: "waiting", wakeUS: 1})
 			n.rewind("r", 1)
 			c := n.claimNext(n.t)
@@ -335,20 +335,20 @@ func TestLateAnswerChangesNothing(t *testing.T) {
 						return err
 					})
 					if !errors.Is(err, history.ErrFenced) {
-						t.Errorf("late answer, next %s, yield %v: %v, want ErrFenced", next, yield, err)
+						t.Errorf("late reply, next %s, yield %v: %v, want ErrFenced", next, yield, err)
 					}
 				}
 			}
-			mustEqual(t, "after the late answer", dump(t, n.store, false), before)
+			mustEqual(t, "after the late reply", dump(t, n.store, false), before)
 			if inFlight == nil {
 				return
 			}
 			n.commit(inFlight, true)
 			if d := n.show("r"); d.Step != 2 || d.Status != "ready" || d.Attempts != 0 {
-				t.Errorf("after the attempt that counts: %+v", d.RunInfo)
+				t.Errorf("after the current attempt committed: %+v", d.RunInfo)
 			}
 			if got := n.stepInputs("r"); !slices.Equal(got, []string{"first", "busy"}) {
-				t.Errorf("steps had inputs %v", got)
+				t.Errorf("steps consumed %v, want [first busy]", got)
 			}
 		})
 	}
@@ -363,7 +363,7 @@ func TestDoneRunTakesNoStep(t *testing.T) {
 		n.settle()
 		n.mustBe("r", status, "1")
 		if d := n.show("r"); d.Pending != 1 {
-			t.Errorf("%d inputs wait, want 1", d.Pending)
+			t.Errorf("got %d pending inputs, want 1", d.Pending)
 		}
 	}
 }
@@ -442,10 +442,10 @@ func TestInvalidEffectsNameTheirFieldAndAreRetried(t *testing.T) {
 				}
 				lastError = s.LastError
 				if got := n.exported("r"); len(got) != 1 {
-					t.Errorf("records %v of invalid effects", got)
+					t.Errorf("got records %v after invalid effects, want only run.started", got)
 				}
 				if got := n.value("SELECT count(*) FROM inbox"); got != "1" {
-					t.Errorf("%s inputs, want the one", got)
+					t.Errorf("got %s inputs, want 1", got)
 				}
 				return agent.Effects{}, nil
 			})}, noBackoff)
@@ -518,7 +518,7 @@ func TestTimerComesWhenItIsDueUnlessCancelled(t *testing.T) {
 		n.settle()
 		n.mustBe("r", "waiting", `"past"`)
 		if d := n.show("r"); d.Pending != 2 || time.Until(time.UnixMicro(d.WakeUS)).Round(time.Minute) != time.Hour {
-			t.Errorf("%d inputs wait, wake in %s, want 2 in 1h", d.Pending, time.Until(time.UnixMicro(d.WakeUS)))
+			t.Errorf("got %d pending inputs and a wake-up in %s, want 2 and 1h", d.Pending, time.Until(time.UnixMicro(d.WakeUS)))
 		}
 		if got := n.value("SELECT source || at_us FROM inbox WHERE command_id = 'later'"); got != "timer4102444800000000" {
 			t.Errorf("timer %s", got)
@@ -545,12 +545,12 @@ func timerFiresInARunningExecutor(t *testing.T) {
 	n.start(t)
 	n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "300ms", "data": {"state": "fired"}}]}`)
 	n.Wake()
-	testkit.Eventually(t, "timer", func() bool {
+	testkit.Eventually(t, "the timer fires", func() bool {
 		return n.value("SELECT count(*) FROM checkpoint WHERE CAST(state AS TEXT) = '\"fired\"'") == "1"
 	})
 	early := n.value("SELECT c.started_us - i.due_us < 0 FROM checkpoint c JOIN inbox i ON i.id = c.input WHERE i.source = 'timer'")
 	if early != "0" {
-		t.Error("the timer came too early")
+		t.Error("the timer fired before it was due")
 	}
 }
 
@@ -583,7 +583,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 					return agent.Effects{}, fmt.Errorf("no")
 				}
 				if s.Attempt != 1 || s.LastError != "" {
-					t.Errorf("the next input comes with attempt %d, last error %q", s.Attempt, s.LastError)
+					t.Errorf("the next input got attempt %d, last error %q; want 1 and no error", s.Attempt, s.LastError)
 				}
 				return scripted(ctx, s)
 			})}, o)
@@ -631,13 +631,13 @@ func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
 	n.start(t)
 	n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "slow", "id": "p", "data": {"state": "late"}}]}`)
 	n.Wake()
-	testkit.Receive(t, "the step", entered)
+	testkit.Receive(t, "the step starts", entered)
 	n.send("a", "from", "y", `{"cancel": ["p"]}`)
 	n.Wake()
-	testkit.Eventually(t, "cancellation", func() bool { return n.value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1" })
+	testkit.Eventually(t, "the command is cancelled", func() bool { return n.value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1" })
 	n.send("b", "to", "z", `{"state": "next"}`)
 	close(release)
-	testkit.Eventually(t, "next input", func() bool { return n.show("to").Status == "idle" && n.show("to").Step == 1 })
+	testkit.Eventually(t, "the next input is consumed", func() bool { return n.show("to").Status == "idle" && n.show("to").Step == 1 })
 	n.mustBe("to", "idle", `"next"`)
 }
 
@@ -651,7 +651,7 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 	prepare(n)
 	n.settle()
 	if _, err := n.trySend("a", "over", "z", "{}"); err == nil {
-		t.Error("a done run took an input")
+		t.Error("a done run accepted an input")
 	}
 	n.before = nil // skip the relay's statements
 	n.ship(n.show("r").Branch, n.show("r").LSN)
@@ -678,7 +678,7 @@ func TestHotStatementsScanNoTable(t *testing.T) {
 			scan, ok := strings.CutPrefix(step, "SCAN ")
 			if ok && scan != "w" && scan != "walk" && !strings.HasPrefix(scan, "run USING INDEX run_wake") && scan != "CONSTANT ROW" ||
 				strings.Contains(step, "TEMP B-TREE") {
-				t.Errorf("%s\nof\n%s", step, q)
+				t.Errorf("query plan scans or sorts: %s\nstatement:\n%s", step, q)
 			}
 		}
 		if err := rows.Err(); err != nil {

@@ -99,7 +99,7 @@ func TestClockChangeNeitherFiresNorDelaysTimers(t *testing.T) {
 		again func(w *fakeMachine) // a second change, 15 minutes later
 		at    string               // when the wall-clock timer for today plus one hour fires
 	}{
-		{name: "untouched", wall: today, at: "at 1h0m0s"},
+		{name: "clock unchanged", wall: today, at: "at 1h0m0s"},
 		{name: "1970, then now", wall: time.Unix(100, 0), set: func(w *fakeMachine) { w.set(today.Add(10 * time.Minute)) }, at: "at 1h0m0s"},
 		{name: "an hour back", wall: today, set: func(w *fakeMachine) { w.set(w.now().Add(-time.Hour)) }, at: back},
 		{name: "years ahead", wall: today, set: func(w *fakeMachine) { w.set(w.now().AddDate(30, 0, 0)) }, at: "at 10m0s"},
@@ -223,7 +223,7 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		t.Errorf("dead letters: %q", got)
 	}
 	if got := n.value("SELECT expires_us - ? FROM outbox WHERE topic = 'lamp/set'", n.store.SteadyUS()); !strings.HasPrefix(got, "11") || len(got) != len("1180000000") {
-		t.Errorf("the order to the lamp expires in %s µs, want 20 minutes less half of one", got)
+		t.Errorf("the message expires in %s µs, want about 19m30s", got)
 	}
 	if mode == "running" || mode == "restarted later" {
 		if got := n.value("SELECT count(*) FROM checkpoint a JOIN checkpoint b ON b.id = a.id + 1 WHERE b.committed_us < a.committed_us"); got != "0" {
@@ -358,23 +358,23 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 	}
 	look()
 	if seq := n.value("SELECT commit_seq FROM meta"); seq != seqBefore {
-		t.Errorf("%s commits without a reason, %s before", seq, seqBefore)
+		t.Errorf("commit_seq is %s, want %s: the clock did not change", seq, seqBefore)
 	}
 	for _, set := range []time.Duration{-3 * time.Hour, 30 * time.Minute, 0} {
 		ahead.Store(int64(set))
 		before := n.value("SELECT commit_seq FROM meta")
 		look()
 		if n.value("SELECT commit_seq - ? FROM meta", before) != "3" {
-			t.Errorf("set by %v: commits %s, were %s; want three more", set, n.value("SELECT commit_seq FROM meta"), before)
+			t.Errorf("clock offset %v: commit_seq is %s, want 3 more than %s", set, n.value("SELECT commit_seq FROM meta"), before)
 		}
 		if got := n.value("SELECT count(*) FROM inbox WHERE agent = 'a' AND abs(due_us - at_us + ?) < 100000", set.Microseconds()); got != fmt.Sprint(many) {
-			t.Errorf("set by %v: %s of %d timers follow", set, got, many)
+			t.Errorf("clock offset %v: %s of %d timers were rescheduled", set, got, many)
 		}
 		if got := n.value(`SELECT count(*) FROM run r WHERE agent = 'a' AND status = 'waiting' AND wake_us = (SELECT min(due_us) FROM inbox i WHERE i.run = r.id)`); got != "20" {
-			t.Errorf("set by %v: %s of 20 runs wait for their first timer", set, got)
+			t.Errorf("clock offset %v: %s of 20 runs wait for their first timer", set, got)
 		}
 		if got := n.value(inFlight); got != pausedBefore {
-			t.Errorf("set by %v: the end of a pause after an error, and its input's due time, are %s, not %s", set, got, pausedBefore)
+			t.Errorf("clock offset %v: got retry time and input due time %s, want them unchanged at %s", set, got, pausedBefore)
 		}
 	}
 	ahead.Store(int64(3 * time.Hour)) // all timers are due
@@ -416,11 +416,11 @@ func TestOrderOfTimersThatMoved(t *testing.T) {
 	n.settle()
 	// Timers that the clock jumped past are due at the time of the jump, in order of arrival.
 	if got, want := n.stepInputs("r"), []string{"past", "plain", "at 20m", "at 10m"}; !slices.Equal(got, want) {
-		t.Errorf("steps took %q, want %q", got, want)
+		t.Errorf("steps consumed %q, want %q", got, want)
 	}
 }
 
-// An idle node records that time has passed, so that the next process counts all of it. Downtime counts as one day at most.
+// Retention and deduplication windows count all of a node's uptime, even while it is idle, but at most one day of each downtime.
 func TestWindowsCountADayOfDowntime(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -444,7 +444,7 @@ func TestWindowsCountADayOfDowntime(t *testing.T) {
 		stop()
 		n.restart(t, agents, o)
 		if got := skipped(); got != 0 {
-			t.Errorf("%v of the time that a node saw pass are skipped", got)
+			t.Errorf("after five days of uptime: skipped %v, want 0", got)
 		}
 		stop = n.start(t)
 		advanceTime(day)
@@ -452,24 +452,24 @@ func TestWindowsCountADayOfDowntime(t *testing.T) {
 		advanceTime(20 * time.Hour)
 		n.restart(t, agents, o)
 		if got := skipped(); got != 0 {
-			t.Errorf("%v of 20 hours of downtime are skipped", got)
+			t.Errorf("after 20 hours of downtime: skipped %v, want 0", got)
 		}
 		advanceTime(5 * day)
 		n.restart(t, agents, o)
 		if got := skipped(); got != 4*day {
-			t.Errorf("%v of five days of downtime are skipped, want four", got)
+			t.Errorf("after five days of downtime: skipped %v, want four days", got)
 		}
 		w.set(w.now().Add(3 * day))
 		w.reboot()
 		n.clocks = w.clocks()
 		n.restart(t, agents, o)
 		if got := skipped(); got != 6*day {
-			t.Errorf("%v are skipped after the machine was off for three days, want six", got)
+			t.Errorf("after the machine was off for three more days: skipped %v, want six days", got)
 		}
 		w.set(w.now().AddDate(50, 0, 0)) // the uptime does not change
 		n.restart(t, agents, o)
 		if got := skipped(); got != 6*day {
-			t.Errorf("%v are skipped after the clock was set ahead", got)
+			t.Errorf("after the clock was set ahead: skipped %v, want still six days", got)
 		}
 	})
 }
@@ -494,7 +494,7 @@ func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 		o := Options{Poll: 10 * time.Second}
 		n := newNodeOn(t, w, dir, agents, o)
 		if got := n.value("SELECT node || ' ' || epoch || ' ' || client_id FROM meta"); got != "n1 1796058085 postrider-n1-PI2DGVHAEZ" {
-			t.Errorf("the node is %s", got)
+			t.Errorf("got node, epoch and client ID %s, want those of the old database", got)
 		}
 		paused, plain := n.show("paused"), n.exported("plain")
 		if paused.Status != "paused" || paused.LastError != "no such luck" || len(plain) != 4 {
@@ -511,7 +511,7 @@ func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 			}
 		}
 		if _, err := n.trySend("a", "done", "2", "{}"); err == nil {
-			t.Error("a run that is done took an input")
+			t.Error("a done run accepted an input")
 		}
 		advanceTime(57 * time.Minute) // the hour began a minute before the bubble did
 		d.want(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s")
@@ -531,7 +531,7 @@ func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
 			t.Errorf("a rewind opened gen %d, want 3", got.Gen)
 		}
 		if got := n.value("SELECT min(id) FROM inbox WHERE id > 17"); got != "31" {
-			t.Errorf("the first new input has row %s: an id came back", got)
+			t.Errorf("the first new input has row %s, want 31: row IDs must not be reused", got)
 		}
 	})
 }
@@ -582,7 +582,7 @@ func TestAbsurdTimesAreRefused(t *testing.T) {
 			t.Errorf("in %v, at %d: %v, want %s", c.in, c.at, err, c.want)
 		}
 	}
-	mustEqual(t, "after refusals", dump(t, n.store, false), before)
+	mustEqual(t, "after rejected inputs", dump(t, n.store, false), before)
 	for _, at := range []int64{1, time.Date(9999, 12, 31, 23, 59, 59, 999_999_000, time.UTC).UnixMicro()} {
 		if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("1"), Source: "cli", AtUS: at}); err != nil {
 			t.Errorf("at %d: %v", at, err)

@@ -87,6 +87,6 @@ func TestInputsRejectsAnUnusableFilter(t *testing.T) {
 		}
 	}
 	if list, _, err := Inputs(ctx, store, InputFilter{Limit: 1, States: []string{"unknown", InputPending}}); err != nil || len(list) != 1 {
-		t.Errorf("an unknown state beside a known one: %+v, %v", list, err)
+		t.Errorf("filter with an unknown and a known state: got %+v, %v; want 1 input", list, err)
 	}
 }

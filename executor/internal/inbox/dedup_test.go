@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// The LSNs of a sender, recorded in any order and repeatedly, are each new once, and neighbours share a row.
+// Each LSN of a sender is reported as new exactly once, in any order and with any repeats. Consecutive LSNs share a row.
 func TestNotedLSNsAreRanges(t *testing.T) {
 	t.Parallel()
 	store := testkit.NewStore(t, sqlite.Options{})
@@ -35,7 +35,7 @@ func TestNotedLSNsAreRanges(t *testing.T) {
 			err := store.Write(context.Background(), func(ctx context.Context, tx *sqlite.Tx) error {
 				fresh, err := recordLSN(ctx, tx, "n2", key, lsn)
 				if fresh == known[lsn] {
-					return errors.Join(err, fmt.Errorf("LSN %d is new: %v", lsn, fresh))
+					return errors.Join(err, fmt.Errorf("LSN %d: got fresh = %v, want %v", lsn, fresh, !fresh))
 				}
 				return err
 			})

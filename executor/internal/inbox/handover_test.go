@@ -93,7 +93,7 @@ func TestHandOverOrder(t *testing.T) {
 		f.must(handOver(t.Context(), f.store, f, f.bestEffort))
 		f.want("send mark", "x", "")
 	})
-	t.Run("neither takes the other's inputs", func(t *testing.T) {
+	t.Run("each transport skips the other's inputs", func(t *testing.T) {
 		f := newHandOverFixture(t)
 		f.must(handOver(t.Context(), f.store, outboxTransport{f.notify}, f.bestEffort))
 		f.must(handOver(t.Context(), f.store, f, f.durable))
