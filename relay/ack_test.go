@@ -36,18 +36,18 @@ func TestFailedDeliveryStaysPendingAndIsRecorded(t *testing.T) {
 		})
 		stop()
 		if s := n.stats(); s.Pending != pending || s.Shipped != 0 {
-			t.Errorf("%+v after %d failed sessions, %d were pending", s, sessions.Load(), pending)
+			t.Errorf("got %+v after %d failed sessions, want %d pending and none shipped", s, sessions.Load(), pending)
 		}
 		if c := n.count("SELECT count(*) FROM branch WHERE attempts = 0 AND attempt_us > 0 AND last_error LIKE '%closed the connection%'"); c == 0 {
-			t.Error("the failure is not recorded with its branch")
+			t.Error("the failure was not recorded on its branch")
 		}
 		if c := n.count("SELECT count(*) FROM branch WHERE attempts <> 0"); c != 0 {
-			t.Error("an outage counts as an attempt")
+			t.Error("the outage was counted as a failed delivery")
 		}
 		n.runRelay(newFakeRelay(n, dialTo(newFakeConn(ack)), relay.Options{}))
 		n.awaitShipped()
 		if c := n.count("SELECT count(*) FROM branch WHERE deliveries > 0 OR last_error IS NOT NULL"); c != 0 {
-			t.Error("what was recorded is not cleared by success")
+			t.Error("successful shipping did not clear the recorded failures")
 		}
 	})
 }
@@ -95,14 +95,14 @@ func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
 		conn, dials := newFakeConn(ack), atomic.Int64{}
 		r := newFakeRelay(faulty, func(context.Context) (relay.Conn, error) { dials.Add(1); return conn, nil }, relay.Options{})
 		n.runRelay(r)
-		testkit.Eventually(t, "some tries", func() bool { return tries.Load() >= 4 })
+		testkit.Eventually(t, "several attempts to commit the acknowledgements", func() bool { return tries.Load() >= 4 })
 		if got := n.stats().Pending; got != pending {
-			t.Errorf("%d records are pending, not %d", got, pending)
+			t.Errorf("got %d pending records, want %d", got, pending)
 		}
 		full.Store(false)
 		n.awaitShipped()
 		if sent := conn.published(); int64(sent) != pending || dials.Load() != 1 {
-			t.Errorf("%d records were sent %d times, over %d connections", pending, sent, dials.Load())
+			t.Errorf("%d records took %d publishes over %d connections, want one publish each over one connection", pending, sent, dials.Load())
 		}
 	})
 }
@@ -118,7 +118,7 @@ func TestShutdownWaitsForRecordsInFlight(t *testing.T) {
 		r := newFakeRelay(n, dialTo(conn), relay.Options{Grace: testkit.Timeout, AckTimeout: time.Hour})
 		go func() { done <- r.Run(ctx) }()
 		total := int(n.stats().Pending)
-		testkit.Eventually(t, "all is in flight", func() bool { return conn.published() == total })
+		testkit.Eventually(t, "all records are in flight", func() bool { return conn.published() == total })
 		cancel()
 		synctest.Wait()
 		conn.release()
@@ -126,7 +126,7 @@ func TestShutdownWaitsForRecordsInFlight(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s := n.stats(); s.Pending != 0 {
-			t.Errorf("%d records with a PUBACK are pending", s.Pending)
+			t.Errorf("%d records are still pending despite their PUBACKs", s.Pending)
 		}
 	})
 }
@@ -139,10 +139,10 @@ func TestSilenceEndsTheSession(t *testing.T) {
 		reg := prometheus.NewRegistry()
 		stop := n.runRelay(newFakeRelay(n, func(context.Context) (relay.Conn, error) { return newFakeConn(withhold), nil },
 			relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}))
-		testkit.Eventually(t, "two sessions were given up", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
+		testkit.Eventually(t, "two sessions time out", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
 		stop()
 		if s := n.stats(); s.Shipped != 0 {
-			t.Errorf("%d records are shipped", s.Shipped)
+			t.Errorf("got %d shipped records, want 0", s.Shipped)
 		}
 	})
 }
@@ -156,11 +156,11 @@ func TestSilenceOfARealBrokerIsTheReason(t *testing.T) {
 	fake.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })
 	reg := prometheus.NewRegistry()
 	stop := n.runRelay(newRelay(n.box, fake.URL(), nil, relay.Options{AckTimeout: 20 * time.Millisecond, Grace: 10 * time.Millisecond, Metrics: reg}))
-	testkit.Eventually(t, "two sessions were given up", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
+	testkit.Eventually(t, "two sessions time out", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "timeout") >= 2 })
 	stop()
 	for _, reason := range []string{"closed", "other"} {
 		if n := metricValue(t, reg, "postrider_relay_restarts_total", reason); n != 0 {
-			t.Errorf("%v sessions ended for the reason %s", n, reason)
+			t.Errorf("%v sessions ended with reason %s, want 0", n, reason)
 		}
 	}
 }
@@ -218,7 +218,7 @@ func TestLatePubacksConfirmNothing(t *testing.T) {
 	if !slices.ContainsFunc(second, func(p mqtttest.FakePublish) bool {
 		return slices.ContainsFunc(first, func(q mqtttest.FakePublish) bool { return q.ID == p.ID && q.Payload != p.Payload })
 	}) {
-		t.Fatal("no packet id belongs to another record now: that proves nothing")
+		t.Fatal("test setup: the second connection reused no packet ID for a different record")
 	}
 	for _, p := range first {
 		fake.Send(1, mqtttest.Puback<<4, 2, byte(p.ID>>8), byte(p.ID))
@@ -232,7 +232,7 @@ func TestLatePubacksConfirmNothing(t *testing.T) {
 	fake.Cut()
 	inFlight(3, 1)
 	if s := n.stats(); s.Shipped != 0 {
-		t.Errorf("%d records are shipped, and none was confirmed on its connection", s.Shipped)
+		t.Errorf("got %d shipped records, want 0: no PUBACK arrived on the current connection", s.Shipped)
 	}
 	fake.OnPublish(nil)
 	fake.Cut()

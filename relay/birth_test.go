@@ -33,22 +33,22 @@ func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 		retained string
 		refuse   bool
 	}{
-		"nothing: new, deleted, or a broker that retains nothing": {"", false},
-		"its birth, after an orderly restart or a killed relay":   {birth("own", 7, 100, true), false},
-		"a birth before one that got lost":                        {birth("own", 7, 10, true), false},
-		"its last will, which knows less":                         {birth("own", 7, 40, false), false},
-		"its birth from before a restore here":                    {birth("own", 6, 500, true), false},
-		"another's from before a restore on this machine":         {birth("other", 6, 500, true), false},
-		"what is no state":                                        {"offline", false},
-		"another node's":                                          {strings.Replace(birth("other", 9, 1, true), "n1", "n2", 1), false},
-		"its own, further: an older copy with its epoch file":     {birth("own", 7, 101, false), true},
-		"its own, restored: a copy from before that":              {birth("own", 8, 1, true), true},
-		"another's of this epoch: one of two is a copy":           {birth("other", 7, 1, true), true},
-		"another's of this epoch that is gone":                    {birth("other", 7, 1, false), true},
-		"another's, restored":                                     {birth("other", 8, 1, false), true},
-		"that which it was copied from, gone: it was moved":       {birth("origin", 7, 100, false), false},
-		"the same, still there":                                   {birth("origin", 7, 10, true), true},
-		"the same, gone after it went on":                         {birth("origin", 7, 101, false), true},
+		"no state: new node, deleted state, or broker without retention":     {"", false},
+		"own birth, after a clean restart or a killed relay":                 {birth("own", 7, 100, true), false},
+		"own earlier birth, because the latest was lost":                     {birth("own", 7, 10, true), false},
+		"own will, with a lower ship sequence":                               {birth("own", 7, 40, false), false},
+		"own birth from an earlier epoch":                                    {birth("own", 6, 500, true), false},
+		"other instance, earlier epoch":                                      {birth("other", 6, 500, true), false},
+		"payload is not a node state":                                        {"offline", false},
+		"state of another node":                                              {strings.Replace(birth("other", 9, 1, true), "n1", "n2", 1), false},
+		"own instance, higher ship sequence: this database is an older copy": {birth("own", 7, 101, false), true},
+		"own instance, later epoch: this database predates a restore":        {birth("own", 8, 1, true), true},
+		"other instance, same epoch, online":                                 {birth("other", 7, 1, true), true},
+		"other instance, same epoch, offline":                                {birth("other", 7, 1, false), true},
+		"other instance, later epoch":                                        {birth("other", 8, 1, false), true},
+		"origin of this copy is offline: the database was moved":             {birth("origin", 7, 100, false), false},
+		"origin of this copy is still online":                                {birth("origin", 7, 10, true), true},
+		"origin of this copy is offline but shipped more":                    {birth("origin", 7, 101, false), true},
 	} {
 		b.copy.Origin = "origin"
 		if err := b.compare([]byte(c.retained), own); errors.Is(err, errStaleCopy) != c.refuse || (err == nil) == c.refuse {
@@ -67,11 +67,11 @@ func TestCopyReceivesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-first; err != nil {
-		t.Errorf("a healthy node: %v", err)
+		t.Errorf("healthy node: got %v, want no error", err)
 	}
 	b.copy.Older = "it has fewer commits"
 	if err := b.check(t.Context()); !errors.Is(err, errStaleCopy) || !errors.Is(b.awaitCheck(t.Context()), errStaleCopy) {
-		t.Errorf("an older copy: %v, %v", err, b.awaitCheck(t.Context()))
+		t.Errorf("older copy: got %v and %v, want errStaleCopy from both", err, b.awaitCheck(t.Context()))
 	}
 	b.copy.Older = ""
 	if err := errors.Join(b.check(t.Context()), b.awaitCheck(t.Context())); err != nil {
@@ -84,11 +84,11 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 	t.Parallel()
 	for name, forbid := range map[string]func(f *mqtttest.Fake){
 		"subscription": func(f *mqtttest.Fake) { f.Suback(0x80) },
-		"client id":    func(f *mqtttest.Fake) { f.OnConnect(func(int) int { return 2 }) },
+		"client ID":    func(f *mqtttest.Fake) { f.OnConnect(func(int) int { return 2 }) },
 		"swallows": func(f *mqtttest.Fake) {
 			f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.AckAndDiscard })
 		},
-		"hangs up": func(f *mqtttest.Fake) {
+		"disconnects": func(f *mqtttest.Fake) {
 			f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Close })
 		},
 	} {
@@ -110,7 +110,7 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 					t.Error("warning logged before a session connected")
 				}
 				if d, err := b.announce(t.Context(), nil, true); b.Will() != nil || d != nil || err != nil {
-					t.Errorf("a topic that is forbidden is used: %v", err)
+					t.Errorf("the forbidden state topic was used (error: %v)", err)
 				}
 				started = true
 			}
@@ -136,7 +136,7 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 	b.broker.PasswordFile = "none"
 	for range 2 * maxCheckFailures {
 		if err := b.check(t.Context()); !errors.Is(err, mqtt.ErrCredentials) {
-			t.Fatalf("no password: %v", err)
+			t.Fatalf("missing password file: got %v, want ErrCredentials", err)
 		}
 	}
 	b, _ = newBirth(t, mqtttest.Port(t), Copy{}) // as if the epoch file belonged to another user
@@ -147,6 +147,6 @@ func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
 	cancel()
 	b, _ = newBirth(t, mqtttest.NewFake(t).URL(), Copy{Instance: "own"})
 	if err := b.check(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("told to end: %v", err)
+		t.Errorf("cancelled context: got %v, want context.Canceled", err)
 	}
 }

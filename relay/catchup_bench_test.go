@@ -53,7 +53,7 @@ func benchReturn(b *testing.B, broker string) {
 		return bench.RunWithBackground(ctx, newSyncRelay(outbox.New(n.Store, nodeName), broker, broker, broker).Run, func(ctx context.Context) error {
 			for held, deadline := 0, began.Add(5*time.Minute); held < runs+pending; time.Sleep(50 * time.Millisecond) {
 				if err := f.Reader().QueryRowContext(ctx, "SELECT count(*) FROM record").Scan(&held); err != nil || time.Now().After(deadline) {
-					b.Fatalf("%d events are there after %s: %v", held, time.Since(began), err)
+					b.Fatalf("only %d events stored after %s: %v", held, time.Since(began), err)
 				}
 			}
 			b.ReportMetric(time.Since(began).Seconds(), "s")

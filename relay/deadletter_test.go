@@ -29,7 +29,7 @@ func newDeadLetterFixture(t *testing.T) (m *syncFixture, c *consumer, keys []run
 	stopFold = c.consume(m.broker, syncFast)
 	m.ship()
 	m.awaitShipped()
-	m.awaitVerified(c, "two marks, and heads of all", func(v *fold.Verification) bool {
+	m.awaitVerified(c, "the fold has two marks and heads up to LSN 5", func(v *fold.Verification) bool {
 		return v.Marks == 2 && c.count("SELECT count(*) FROM branch WHERE heads_lsn = 5") == 1
 	})
 	return m, c, keys, stopFold
@@ -55,10 +55,10 @@ func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
 	m.write("UPDATE branch SET gone_lsn = 2 WHERE id = 1")
 	stop()
 	if n, err := c.RetryMarks(t.Context()); n != 2 || err != nil {
-		t.Fatalf("%d marks are asked for again, %v", n, err)
+		t.Fatalf("RetryMarks = %d, %v; want 2, nil", n, err)
 	}
 	c.consume(m.broker, syncFast)
-	testkit.Eventually(t, "the fold asks no more", func() bool { return c.count("SELECT count(*) FROM vain") == 0 })
+	testkit.Eventually(t, "the fold stops requesting the marked events", func() bool { return c.count("SELECT count(*) FROM vain") == 0 })
 }
 
 // Requeued dead letters replace their marks at the consumer, even if the relay is killed meanwhile. None is lost, and none
@@ -98,19 +98,19 @@ func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
 			return mqtttest.Pass
 		})
 		kill := startRelayProcess(t, n.store.Path(), proxy.URL())
-		testkit.Eventually(t, "some of them are sent", func() bool { return n.count("SELECT count(*) FROM dead") < left })
+		testkit.Eventually(t, "some requeued records are sent", func() bool { return n.count("SELECT count(*) FROM dead") < left })
 		kill()
 	}
 	w.steps(n, 1, "last")
 	_, stop := w.startRelay(n)
 	n.awaitCount(0, "SELECT count(*) FROM dead")
-	testkit.Eventually(t, "no letter is dead", func() bool { return n.stats().Dead == 0 })
+	testkit.Eventually(t, "no dead letters remain", func() bool { return n.stats().Dead == 0 })
 	stop()
 	if v := w.awaitConverged(n); v.Records != 152 {
-		t.Errorf("the fold has %d records", v.Records)
+		t.Errorf("the fold has %d records, want 152", v.Records)
 	}
 	if c := n.count("SELECT count(*) FROM audit WHERE action = 'requeue' AND detail = 'mended'"); c != 150 {
-		t.Errorf("%d lines of audit", c)
+		t.Errorf("got %d audit entries, want 150", c)
 	}
 }
 
@@ -151,9 +151,9 @@ func TestDeadLettersThatCannotBeRequeued(t *testing.T) {
 		for _, c := range []struct {
 			got, want string
 		}{
-			{try(executor.RequeueRecords, 4), "a rewind took it back"},
+			{try(executor.RequeueRecords, 4), "a rewind abandoned it"},
 			{try(executor.RequeueRecords, 3), "is shipped, not dead"},
-			{try(executor.RequeueRecords, held), "its branch waits with it"},
+			{try(executor.RequeueRecords, held), "it is holding up its branch"},
 			{try(executor.DropRecords, 1), "is shipped, not dead"},
 			{try(executor.DropRecords, 4), "done"},
 			{try(executor.DropRecords, 4), "done"},
@@ -162,11 +162,11 @@ func TestDeadLettersThatCannotBeRequeued(t *testing.T) {
 			{try(executor.RequeueRecords, 2), "done"},
 		} {
 			if !strings.Contains(c.got, c.want) {
-				t.Errorf("%s, want %s", c.got, c.want)
+				t.Errorf("got %q, want it to contain %q", c.got, c.want)
 			}
 		}
 		n.awaitShipped()
-		testkit.Eventually(t, "the one on the live lineage is sent", func() bool { return n.stats().Dead == 0 })
+		testkit.Eventually(t, "the requeued record on the live lineage is sent", func() bool { return n.stats().Dead == 0 })
 		stop()
 		if s := n.stats(); s.Dropped != 2 || s.Dead != 0 {
 			t.Errorf("%+v", s)

@@ -56,7 +56,7 @@ func (c *consumer) showAll(keys []runKey) map[runKey]string {
 // check requires the fold to hold exactly want, with each record once and no gaps or conflicts.
 func (c *consumer) check(keys []runKey, want map[runKey]string, events int) {
 	c.t.Helper()
-	testkit.Eventually(c.t, "the fold has everything", func() bool { return c.count("SELECT count(*) FROM record") >= int64(events) })
+	testkit.Eventually(c.t, "the fold has all events", func() bool { return c.count("SELECT count(*) FROM record") >= int64(events) })
 	v := c.verify()
 	if v.Records != int64(events) || v.Gaps != 0 || v.Parked != 0 || v.Conflicts != 0 {
 		c.t.Errorf("fold has %d records, %d gaps, %d parked, %d conflicts; %d records were exported", v.Records, v.Gaps, v.Parked, v.Conflicts, events)
@@ -243,7 +243,7 @@ func checkOrder(t *testing.T, n *node, keys []runKey, events []record.Record) {
 	firsts := firstDeliveries(events)
 	for i, r := range firsts {
 		if r.LSN <= last[r.Key] {
-			t.Errorf("branch %v: record %d came after record %d", r.Key, r.LSN, last[r.Key])
+			t.Errorf("branch %v: record %d arrived after record %d", r.Key, r.LSN, last[r.Key])
 		}
 		last[r.Key] = r.LSN
 		place[recordKey{r.Key, r.LSN}] = i
@@ -258,16 +258,16 @@ func checkOrder(t *testing.T, n *node, keys []runKey, events []record.Record) {
 		}
 	}
 	if interleaved < len(keys)/2 {
-		t.Errorf("%d of %d branches came interleaved with others: the order proves little", interleaved, len(stretches))
+		t.Errorf("only %d of %d branches were interleaved with others, too few to test the order", interleaved, len(stretches))
 	}
 	for _, k := range keys {
 		before := -1
 		for _, r := range n.lineage(k).Records {
 			at, ok := place[recordKey{record.BranchKey{Tenant: k.tenant, Run: k.run, Branch: r.Branch}, r.LSN}]
 			if !ok {
-				t.Errorf("run %v: record %d of branch %s never came", k, r.LSN, r.Branch)
+				t.Errorf("run %v: record %d of branch %s never arrived", k, r.LSN, r.Branch)
 			} else if at < before {
-				t.Errorf("run %v: record %d of branch %s came before its lineage", k, r.LSN, r.Branch)
+				t.Errorf("run %v: record %d of branch %s arrived before its predecessor in the lineage", k, r.LSN, r.Branch)
 			}
 			before = at
 		}

@@ -48,7 +48,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 		want := func(answer chan error, want error) {
 			t.Helper()
 			if err := <-answer; !errors.Is(err, want) {
-				t.Errorf("answered %v, want %v", err, want)
+				t.Errorf("sendCommand returned %v, want %v", err, want)
 			}
 		}
 
@@ -57,7 +57,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 		synctest.Wait()
 		select {
 		case err := <-answer:
-			t.Errorf("answered %v before the PUBACK", err)
+			t.Errorf("sendCommand returned %v before the PUBACK", err)
 		default:
 		}
 		close(d.done)
@@ -72,7 +72,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 		start := time.Now()
 		want(send(), mqtt.ErrTimeout)
 		if took := time.Since(start); took != 3*time.Second {
-			t.Errorf("gave up after %s", took)
+			t.Errorf("timed out after %s, want 3s", took)
 		}
 		<-c.sent
 
@@ -103,11 +103,11 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 		cancel(over)
 		want(answer, over)
 		if took := time.Since(start); took != time.Second {
-			t.Errorf("waited for %s after the end", took)
+			t.Errorf("waited %s after the session ended, want 1s", took)
 		}
 		want(send(), over)
 		if n := len(c.sent); n > 0 {
-			t.Errorf("%d were sent after the end", n)
+			t.Errorf("%d commands were sent after the session ended", n)
 		}
 	})
 }
@@ -136,20 +136,20 @@ func TestForwardPausesAfterFailures(t *testing.T) {
 			run(150 * time.Millisecond)
 		}
 		if n := len(at); n < 15 || n > 200 {
-			t.Errorf("%d calls in a quarter of an hour of failures", n)
+			t.Errorf("got %d calls in 15 minutes of failures, want 15 to 200", n)
 		}
 		fails = false
 		run(time.Minute)
 		before := len(at)
 		run(10 * time.Second)
 		if n := len(at) - before; n < 95 {
-			t.Errorf("%d calls in ten seconds without a failure", n)
+			t.Errorf("got %d calls in 10 seconds without failures, want at least 95", n)
 		}
 		before = len(at)
 		r.Notify()
 		run(10 * time.Millisecond) // shorter than the poll interval
 		if n := len(at) - before; n != 1 {
-			t.Errorf("%d calls for a Notify", n)
+			t.Errorf("got %d calls after one Notify, want 1", n)
 		}
 	})
 }

@@ -81,7 +81,7 @@ func TestForwardNeedsPuback(t *testing.T) {
 			}
 			return second, nil
 		}, relay.Options{Forward: f.forward}))
-		testkit.Eventually(t, "all are sent", func() bool { due, _ := f.state(); return due == 0 })
+		testkit.Eventually(t, "all inputs are forwarded", func() bool { due, _ := f.state(); return due == 0 })
 		stop()
 		_, errs := f.state()
 		if len(errs) != 5 || errs[0] != nil || !errors.Is(errs[1], mqtt.ErrTimeout) || errs[2] == nil || errs[3] != nil || errs[4] != nil {
@@ -96,7 +96,7 @@ func TestForwardNeedsPuback(t *testing.T) {
 			ids = append(ids, fmt.Sprint(r.LSN))
 		}
 		if got := strings.Join(ids, " "); got != "1 2 2 2 3" {
-			t.Errorf("sent %s", got)
+			t.Errorf("sent LSNs %s, want 1 2 2 2 3", got)
 		}
 	})
 }
@@ -112,13 +112,13 @@ func TestForwardNeverStopsShipping(t *testing.T) {
 			b, n := startBroker(t), newNode(t)
 			f := &fakeForwarder{onCall: do}
 			stop := n.startRelay(b.URL(), nil, relay.Options{Forward: f.forward, Poll: 20 * time.Millisecond, BackoffMin: time.Millisecond, Metrics: n.reg})
-			testkit.Eventually(t, "it is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.calls > 0 })
+			testkit.Eventually(t, "Forward is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.calls > 0 })
 			keys := someRuns(1, 2)
 			n.feed(keys, 20, "go")
 			n.awaitStatus(keys, "idle")
 			n.awaitShipped()
 			if name == "panics" {
-				testkit.Eventually(t, "it is called again", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.calls > 3 })
+				testkit.Eventually(t, "Forward is retried", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.calls > 3 })
 			}
 			stop()
 			if err := testutil.GatherAndCompare(n.reg, strings.NewReader("# HELP postrider_relay_sessions_total Connections established to the broker for publishing.\n"+

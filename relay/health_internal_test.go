@@ -23,13 +23,13 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 			t.Helper()
 			trouble, err := r.Health()
 			if err != nil || !strings.HasPrefix(trouble, want) || (want == "") != (trouble == "") {
-				t.Errorf("%s: %q, %v, not %q", when, trouble, err, want)
+				t.Errorf("%s: Health = %q, %v; want prefix %q and no error", when, trouble, err, want)
 			}
 		}
 		wantError := func(when, want string) {
 			t.Helper()
 			if _, err := r.Health(); err == nil || err.Error() != want {
-				t.Errorf("%s: %v, not %q", when, err, want)
+				t.Errorf("%s: got error %v, want %q", when, err, want)
 			}
 		}
 		unacked := []int64{1}
@@ -40,21 +40,21 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 		r.health.connected(s)
 		wantTrouble("connected", "")
 		s.inFlightBytes.Store(100)
-		wantTrouble("records in flight, and nothing went wrong before", "")
+		wantTrouble("records in flight, no earlier failure", "")
 
 		r.health.ended(sessionResult{err: errors.New("closed\nstack"), unackedBranches: unacked}, false, 10*time.Second)
-		wantTrouble("ended", "nothing shipped since 2000-01-01T00:00:00Z: closed; next retry at 2000-01-01T00:00:10Z")
+		wantTrouble("session ended", "nothing shipped since 2000-01-01T00:00:00Z: closed; next retry at 2000-01-01T00:00:10Z")
 		<-time.After(20 * time.Second)
 		r.health.ended(sessionResult{err: errors.New("refused")}, false, 10*time.Second)
-		wantTrouble("ended again", "nothing shipped since 2000-01-01T00:00:00Z: refused; next retry at 2000-01-01T00:00:30Z")
+		wantTrouble("second session ended", "nothing shipped since 2000-01-01T00:00:00Z: refused; next retry at 2000-01-01T00:00:30Z")
 
 		s = &session{}
 		r.health.connected(s)
 		wantTrouble("connected again, nothing to ship", "")
 		s.inFlightBytes.Store(100)
-		wantTrouble("no PUBACK comes", "nothing shipped since 2000-01-01T00:00:00Z: refused; reconnected, no PUBACK received yet")
+		wantTrouble("waiting for a PUBACK", "nothing shipped since 2000-01-01T00:00:00Z: refused; reconnected, no PUBACK received yet")
 		s.acked.Store(true)
-		wantTrouble("a PUBACK came", "")
+		wantTrouble("PUBACK received", "")
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, progress: true, unackedBranches: unacked}, false, time.Second)
 		wantTrouble("ended after progress", "nothing shipped since 2000-01-01T00:00:20Z: closed; next retry at 2000-01-01T00:00:21Z")
 
@@ -63,19 +63,19 @@ func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true, unackedBranches: unacked}, false, time.Second)
 		wantTrouble("ended with records in flight, and no PUBACK", "nothing shipped since 2000-01-01T00:00:20Z: closed")
 		r.health.ended(sessionResult{err: errors.New("closed"), connected: true}, false, time.Second)
-		wantTrouble("ended, and there was nothing to ship", "nothing shipped since 2000-01-01T00:00:25Z: closed")
+		wantTrouble("ended with nothing to ship", "nothing shipped since 2000-01-01T00:00:25Z: closed")
 		r.health.ended(sessionResult{err: errors.New("disk is full")}, true, time.Second)
-		wantError("no broker is to blame", "nothing shipped since 2000-01-01T00:00:25Z: disk is full")
+		wantError("local failure", "nothing shipped since 2000-01-01T00:00:25Z: disk is full")
 		r.health.connected(&session{})
-		wantTrouble("it goes on", "")
+		wantTrouble("reconnected after the local failure", "")
 		r.health.ended(sessionResult{err: errors.New("closed")}, false, time.Second)
 
 		<-time.After(stallTimeout - 25*time.Second)
-		wantTrouble("at the limit", "nothing shipped")
+		wantTrouble("at the stall timeout", "nothing shipped")
 		<-time.After(time.Second)
-		wantError("no turn for too long", "the relay has been stalled for 1m1s")
+		wantError("past the stall timeout", "the relay has been stalled for 1m1s")
 		r.health.supervisor.beat()
-		wantTrouble("it turns again", "nothing shipped")
+		wantTrouble("after a new heartbeat", "nothing shipped")
 	})
 }
 
@@ -91,7 +91,7 @@ func TestRestartReasons(t *testing.T) {
 		{errPanic, "panic"}, {errors.New("disk is full"), "other"},
 	} {
 		if got := restartReason(fmt.Errorf("session: %w", c.err)); got != c.want {
-			t.Errorf("%v: %s, not %s", c.err, got, c.want)
+			t.Errorf("restartReason(%v) = %s, want %s", c.err, got, c.want)
 		}
 	}
 }
@@ -107,12 +107,12 @@ func TestHealthOfARowOfShortSessions(t *testing.T) {
 			r.health.countShortSession(sessionResult{err: mqtt.ErrPeerClosed, connected: true}, onTrial)
 			r.health.connected(&session{connectedAt: time.Now()})
 			if trouble, err := r.Health(); err != nil || (trouble == flappingMessage) != (i == 5) {
-				t.Errorf("after end %d: %q, %v", i, trouble, err)
+				t.Errorf("after session %d: Health = %q, %v", i, trouble, err)
 			}
 		}
 		<-time.After(stableSessionAge + time.Second)
 		if trouble, err := r.Health(); err != nil || trouble != "" {
-			t.Errorf("a session lasts: %q, %v", trouble, err)
+			t.Errorf("stable session: Health = %q, %v; want healthy", trouble, err)
 		}
 	})
 }

@@ -27,17 +27,17 @@ func TestHealthOfASilentBroker(t *testing.T) {
 			return newFakeConn(withhold), nil
 		}, relay.Options{AckTimeout: 50 * time.Millisecond, Grace: time.Millisecond})
 		if _, err := r.Health(); err == nil {
-			t.Error("it did not start yet")
+			t.Error("Health returned no error before Run")
 		}
 		n.runRelay(r)
-		testkit.Eventually(t, "a session waits for a PUBACK after one that got none", func() bool {
+		testkit.Eventually(t, "Health reports that the new session has received no PUBACK", func() bool {
 			trouble, err := r.Health()
 			return err == nil && strings.HasSuffix(trouble, "no PUBACK received yet")
 		})
 		repaired.Store(true)
 		n.awaitShipped()
 		if trouble, err := r.Health(); trouble != "" || err != nil {
-			t.Errorf("everything is shipped: %q, %v", trouble, err)
+			t.Errorf("after shipping everything: Health = %q, %v; want healthy", trouble, err)
 		}
 	})
 }
@@ -51,10 +51,10 @@ func TestHealthOfAQuietSession(t *testing.T) {
 		hangs   bool // Publish blocks
 		healthy bool
 	}{
-		"idle":                          {ack, 0, false, true},
-		"waits for a PUBACK":            {withhold, 0, false, true},
-		"waits for a place in a window": {withhold, 2, false, true},
-		"hangs in Publish":              {ack, 0, true, false},
+		"idle":                         {ack, 0, false, true},
+		"waits for a PUBACK":           {withhold, 0, false, true},
+		"waits for a free window slot": {withhold, 2, false, true},
+		"hangs in Publish":             {ack, 0, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -29,7 +29,7 @@ func TestLostSessionLogsAreThrottled(t *testing.T) {
 		testkit.Eventually(t, "subscribed to inputs", func() bool { return log.Count("subscribed to inputs") > i })
 	}
 	if n := log.Count("lost the node's persistent session"); n != 1 {
-		t.Errorf("%d lines", n)
+		t.Errorf("got %d log lines, want 1", n)
 	}
 }
 
@@ -42,9 +42,9 @@ func TestFailureRecordingErrorsAreThrottled(t *testing.T) {
 		var dials atomic.Int64
 		dial := func(context.Context) (relay.Conn, error) { dials.Add(1); return nil, mqtt.ErrUnreachable }
 		n.runRelay(relay.New(n.box, record.Topics{Root: root}, dial, relay.Options{Logger: log.Logger(), BackoffMax: time.Millisecond}))
-		testkit.Eventually(t, "some tries", func() bool { return dials.Load() > 3 })
+		testkit.Eventually(t, "several connection attempts", func() bool { return dials.Load() > 3 })
 		if n := log.Count("failure could not be recorded"); n != 1 {
-			t.Errorf("%d lines", n)
+			t.Errorf("got %d log lines, want 1", n)
 		}
 	})
 }
@@ -61,7 +61,7 @@ func TestTakenClientIDIsNamed(t *testing.T) {
 	n.runRelay(r)
 	const reason = "another client uses the same client ID"
 	sessions := 0
-	testkit.Eventually(t, "the reason is named", func() bool {
+	testkit.Eventually(t, "the log and Health report the duplicate client ID", func() bool {
 		now := log.Count("msg=connected")
 		if trouble, _ := r.Health(); now > 5 && log.Count(reason) > 0 && strings.Contains(trouble, reason) {
 			return true
@@ -75,6 +75,6 @@ func TestTakenClientIDIsNamed(t *testing.T) {
 		return false
 	})
 	if n := log.Count(reason); n != 1 {
-		t.Errorf("%d lines", n)
+		t.Errorf("got %d log lines, want 1", n)
 	}
 }

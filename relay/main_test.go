@@ -76,8 +76,8 @@ func start(t *testing.T, run func(context.Context) error) (stop func()) {
 	go func() { done <- run(ctx); close(done) }()
 	stop = func() {
 		cancel()
-		if err := testkit.Receive(t, "an actor stops", done); err != nil {
-			t.Errorf("an actor ended with %v", err)
+		if err := testkit.Receive(t, "the background goroutine returns", done); err != nil {
+			t.Errorf("the background goroutine returned %v", err)
 		}
 	}
 	t.Cleanup(stop)

@@ -135,7 +135,7 @@ func (b *backlog) check() {
 	checkOrder(b.t, b.node, b.keys, seen)
 	b.fold.check(b.keys, b.want, b.events)
 	if len(seen) == b.events {
-		b.t.Error("no record came twice: the fault did not happen")
+		b.t.Error("no record arrived twice, so the fault was not injected")
 	}
 }
 
@@ -143,11 +143,11 @@ func (b *backlog) check() {
 // a session has timed out or the relay has acknowledged a record, because an earlier check would prove nothing.
 func (b *backlog) noneAcknowledged() {
 	b.t.Helper()
-	testkit.Eventually(b.t, "a session is given up, or acknowledges", func() bool {
+	testkit.Eventually(b.t, "a session times out or a record is acknowledged", func() bool {
 		return b.proxy.Counts().Connects > 1 || b.count("SELECT count(*) FROM ship_log") > 0
 	})
 	if s := b.stats(); s.Shipped != 0 {
-		b.t.Errorf("%d records are acknowledged in the outbox, and no PUBACK ever came", s.Shipped)
+		b.t.Errorf("%d records are acknowledged in the outbox although no PUBACK arrived", s.Shipped)
 	}
 }
 
@@ -159,7 +159,7 @@ func foldsToSingleDeliveryWhenAcksAreLost(t *testing.T, b *backlog) {
 	b.proxy.Await("records without PUBACK", func(c mqtttest.Counts) bool { return c.DroppedPubacks > 0 })
 	b.proxy.Await("a second session", func(c mqtttest.Counts) bool { return c.Connects > 1 })
 	if s := b.stats(); s.Shipped != 0 {
-		t.Errorf("%d records are acknowledged in the outbox, and no PUBACK ever came", s.Shipped)
+		t.Errorf("%d records are acknowledged in the outbox although no PUBACK arrived", s.Shipped)
 	}
 	for range 3 {
 		b.proxy.DropPubacks(20)
@@ -180,7 +180,7 @@ func survivesPanicMidBatch(t *testing.T, b *backlog) {
 	b.startRelay(b.proxy.Addr(), func(c relay.Conn) relay.Conn {
 		if panics.Load() == 1 && !repaired.Swap(true) { // the session that panicked has ended and can acknowledge no more
 			if s := b.stats(); s.Shipped != 0 {
-				t.Errorf("%d records are acknowledged in the outbox, and no PUBACK ever came", s.Shipped)
+				t.Errorf("%d records are acknowledged in the outbox although no PUBACK arrived", s.Shipped)
 			}
 			b.proxy.DropPubacks(0)
 		}
@@ -230,7 +230,7 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 	b.proxy.CutAfterPublishes(100)
 	b.check()
 	if c := b.proxy.Counts(); c.Connects < 5 {
-		t.Errorf("%d connections; a cut, one after a record, one inside a record and one inside a PUBACK make five", c.Connects)
+		t.Errorf("got %d connections, want at least 5: the first, and one for each of the four kinds of cut", c.Connects)
 	}
 }
 
@@ -311,7 +311,7 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 		t.Fatal(err)
 	}
 	if withheld == 0 {
-		t.Fatal("nothing is withheld: the rewinds came too late to prove anything")
+		t.Fatal("test setup: the rewinds came too late to withhold any record")
 	}
 	close(release)
 	n.feed(keys, 2, "end")
@@ -326,7 +326,7 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 			want++
 		}
 	}
-	testkit.Eventually(t, "the live lineage has come", func() bool {
+	testkit.Eventually(t, "the whole live lineage has arrived", func() bool {
 		have := 0
 		for _, r := range firstDeliveries(tp.seen()) {
 			if live[recordKey{r.Key, r.LSN}] {
@@ -353,11 +353,11 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 	defer mu.Unlock()
 	for _, what := range abandoned {
 		if later[what] {
-			t.Errorf("handed over after the rewinds: %s", what)
+			t.Errorf("abandoned record published after the rewinds: %s", what)
 		}
 	}
 	if len(abandoned) < int(withheld) || len(later) == 0 {
-		t.Errorf("%d abandoned records, %d withheld, %d handed over later: that proves nothing", len(abandoned), withheld, len(later))
+		t.Errorf("test setup: %d abandoned, %d withheld, %d published later; want abandoned >= withheld and later > 0", len(abandoned), withheld, len(later))
 	}
 }
 
@@ -423,18 +423,18 @@ func lagMetricsRiseAndFall(t *testing.T) {
 			pending, oldest := m["postrider_outbox_pending_records "+tenant], m["postrider_outbox_oldest_pending_timestamp_seconds "+tenant]
 			sum += pending
 			if pending == 0 || oldest == 0 || last == 0 && oldest < before || last > 0 && oldest > before {
-				t.Errorf("%s has %v records pending, the oldest of %v; this round began at %v", tenant, pending, oldest, before)
+				t.Errorf("%s has %v pending records, the oldest from %v; this round began at %v", tenant, pending, oldest, before)
 			}
 		}
 		if sum <= last || sum != float64(n.stats().Pending) || m["postrider_outbox_pending_bytes"] <= 0 {
-			t.Errorf("%v records pending after %v; the database has %+v", sum, last, n.stats())
+			t.Errorf("got %v pending records, previously %v; the database has %+v", sum, last, n.stats())
 		}
 		last = sum
 	}
 	if err := broker.Up(); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the lag is gone", func() bool {
+	testkit.Eventually(t, "the lag metrics return to zero", func() bool {
 		for name, v := range gather() {
 			if strings.Contains(name, "pending") && v != 0 {
 				return false
@@ -454,7 +454,7 @@ func TestNotifyOnlySignals(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := relay.New(outbox.New(closed, nodeName), record.Topics{Root: root}, func(context.Context) (relay.Conn, error) {
-		t.Error("Notify dials")
+		t.Error("Notify dialed the broker")
 		return nil, errors.New("no")
 	}, relay.Options{})
 	if allocs := testing.AllocsPerRun(10_000, r.Notify); allocs != 0 {

@@ -77,7 +77,7 @@ func (l *linkFixture) checkDelivered(texts ...string) {
 	l.t.Helper()
 	for _, text := range texts {
 		if !slices.ContainsFunc(l.broker.Published(), func(p mqtttest.FakePublish) bool { return strings.Contains(p.Topic+" "+p.Payload, text) }) {
-			l.t.Errorf("%s did not arrive, in %d sessions", text, l.broker.connections())
+			l.t.Errorf("%s did not arrive in %d sessions", text, l.broker.connections())
 		}
 	}
 }
@@ -90,9 +90,9 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 		typ   string
 		again func(*linkFixture)
 	}{
-		"first time": {"event", nil},
-		"asked for":  {"event", func(l *linkFixture) { l.requestResend("big") }},
-		"repeated":   {"command", (*linkFixture).retryCommands},
+		"first delivery":  {"event", nil},
+		"resent event":    {"event", func(l *linkFixture) { l.requestResend("big") }},
+		"retried command": {"command", (*linkFixture).retryCommands},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -115,7 +115,7 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 				}
 				l.checkDelivered("large-1", "large-2", "small-14")
 				if n := l.broker.connections(); c.again != nil && n != 1 {
-					t.Errorf("%d sessions", n)
+					t.Errorf("got %d sessions, want 1", n)
 				}
 			})
 		})

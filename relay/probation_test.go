@@ -98,13 +98,13 @@ func deadLettersOnlyThePoisonRecord(t *testing.T, broker scriptedBroker, answer 
 	})
 	n.ship(o)
 	n.awaitCount(1, "SELECT count(*) FROM dead")
-	testkit.Eventually(t, "the event is dead", func() bool { return n.stats().Dead == 1 })
-	testkit.Eventually(t, "all but the message is shipped", func() bool { return n.stats().Pending == 1 })
+	testkit.Eventually(t, "the event is dead-lettered", func() bool { return n.stats().Dead == 1 })
+	testkit.Eventually(t, "everything except the message is shipped", func() bool { return n.stats().Pending == 1 })
 	if c := n.count("SELECT count(*) FROM dead WHERE attempts = 3 AND deliveries >= 5 AND last_error LIKE 'the broker %' AND first_error IS NOT NULL"); c != 1 {
-		t.Error("the dead letter does not say why it is one")
+		t.Error("the dead letter lacks the expected attempts, deliveries or errors")
 	}
 	if c := n.count("SELECT count(*) FROM branch WHERE attempts > 0 AND (SELECT kind FROM outbox WHERE branch = branch.id AND lsn = shipped + 1) IS NOT 3"); c != 0 {
-		t.Errorf("%d others are struck", c)
+		t.Errorf("%d other records have failed deliveries, want 0", c)
 	}
 	marks, after := map[string]bool{}, false // a set, because a mark is resent if its PUBACK is late
 	for _, p := range n.broker.Published() {
@@ -114,18 +114,18 @@ func deadLettersOnlyThePoisonRecord(t *testing.T, broker scriptedBroker, answer 
 		after = after || hasType(p, "after")
 	}
 	if len(marks) != 1 || !after {
-		t.Errorf("%d marks; what came after the dead letter was sent: %v", len(marks), after)
+		t.Errorf("got %d marks, next record sent: %v; want 1, true", len(marks), after)
 	}
 	// The broker has acknowledged no message since the relay started, so the node may lack permission to publish messages.
-	testkit.Eventually(t, "the message is refused", func() bool {
+	testkit.Eventually(t, "the message is held without counting a failed delivery", func() bool {
 		return n.count("SELECT count(*) FROM branch WHERE attempts = 0 AND hold_us > 0 AND last_error LIKE '%acknowledged no message%'") == 1
 	})
 	n.steps("run4", "good")
-	testkit.Eventually(t, "others ship on", func() bool { return n.stats().Pending == 1 })
+	testkit.Eventually(t, "other runs continue to ship", func() bool { return n.stats().Pending == 1 })
 	n.broker.OnPublish(nil)
 	n.awaitShipped()
 	if s := n.stats(); s.Dead != 1 {
-		t.Errorf("in the end %+v", s)
+		t.Errorf("final stats %+v, want 1 dead letter", s)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 	shortTimeout := relay.Options{AckTimeout: 2 * roundTrip, Grace: time.Millisecond}
 	runs := []string{"run0", "run1", "run2"}
 	deliveries := func(n *trialNode, most int64) {
-		testkit.Eventually(n.t, "it was tried several times", func() bool { return n.count("SELECT max(deliveries) FROM branch") > most })
+		testkit.Eventually(n.t, "several delivery attempts", func() bool { return n.count("SELECT max(deliveries) FROM branch") > most })
 	}
 	// startOutage ships an event of each run, so that failed deliveries would count. It then applies the script and adds events.
 	startOutage := func(n *trialNode, o relay.Options, outage func(mqtttest.FakePublish) mqtttest.Response) {
@@ -148,13 +148,13 @@ func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 		}
 	}
 	for name, outage := range map[string]func(n *trialNode){
-		"closes at any moment": func(n *trialNode) {
+		"disconnects at random times": func(n *trialNode) {
 			startOutage(n, shortTimeout, nil)
 			random := newRand()
 			for i := range 20 {
 				before := len(n.broker.Published())
 				n.steps(runs[i%3], "good")
-				testkit.Eventually(n.t, "it is connected", func() bool { return len(n.broker.Published()) > before })
+				testkit.Eventually(n.t, "the relay publishes again", func() bool { return len(n.broker.Published()) > before })
 				// Cut before the PUBACK or long after it. Repeated cuts during a trial look exactly like a poison record.
 				if random.IntN(3) == 0 {
 					<-time.After(2 * time.Second)
@@ -162,7 +162,7 @@ func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 				n.broker.Cut()
 			}
 		},
-		"closes after a while": func(n *trialNode) { // sooner than a record's PUBACK would time out
+		"disconnects after a delay": func(n *trialNode) { // sooner than a record's PUBACK would time out
 			last := 0
 			startOutage(n, relay.Options{AckTimeout: 10 * time.Second}, func(p mqtttest.FakePublish) mqtttest.Response {
 				if p.Conn > last {
@@ -178,7 +178,7 @@ func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 			sessions := len(n.broker.Published())
 			testkit.Eventually(n.t, "more sessions end", func() bool { return len(n.broker.Published()) > sessions+30 })
 		},
-		"falls silent": func(n *trialNode) {
+		"stops responding after a record": func(n *trialNode) {
 			silent := map[int]bool{}
 			startOutage(n, shortTimeout, func(p mqtttest.FakePublish) mqtttest.Response {
 				if !isState(p) {
@@ -191,13 +191,13 @@ func TestOutagesAreNotFailedDeliveries(t *testing.T) {
 			})
 			deliveries(n, 2+3)
 		},
-		"says nothing": func(n *trialNode) {
+		"never responds": func(n *trialNode) {
 			startOutage(n, shortTimeout, func(p mqtttest.FakePublish) mqtttest.Response {
 				return mqtttest.Ignore
 			})
 			deliveries(n, 1)
 		},
-		"refuses all records": func(n *trialNode) {
+		"rejects all records": func(n *trialNode) {
 			n.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
 				if isState(p) {
 					return mqtttest.Ack

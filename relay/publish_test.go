@@ -26,7 +26,7 @@ func TestRecordsGoToTheirTopics(t *testing.T) {
 		n.submit("mixed", "go", "1", runKey{"t", "r"})
 		conn := newFakeConn(ack)
 		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
-		testkit.Eventually(t, "all is published", func() bool { return conn.published() == 4 })
+		testkit.Eventually(t, "all records are published", func() bool { return conn.published() == 4 })
 		conn.mu.Lock()
 		defer conn.mu.Unlock()
 		events := record.Topics{Root: root}.Events("t", nodeName, "r")
@@ -100,7 +100,7 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 		close(release)
 		n.awaitShipped()
 		if metricValue(t, reg, "postrider_relay_restarts_total", "other") == 0 {
-			t.Error("no read failed: that proves nothing")
+			t.Error("test setup: no read failed")
 		}
 		distinct := map[string]bool{}
 		conn.mu.Lock()
@@ -109,7 +109,7 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 			distinct[d.topic+" "+d.payload] = true
 		}
 		if all := n.count("SELECT count(*) FROM outbox"); int64(len(distinct)) != all {
-			t.Errorf("%d records are marked as shipped, %d different records were sent", all, len(distinct))
+			t.Errorf("%d records are marked as shipped, but %d distinct records were sent", all, len(distinct))
 		}
 	})
 }
@@ -134,7 +134,7 @@ func TestExpiredMessageIsNotSent(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 		if c := n.count("SELECT count(*) FROM record_state WHERE state = 'expired' AND destination = 'plant/lamp/set'"); c != 1 {
-			t.Error("the record does not say that it expired")
+			t.Error("the message is not in state expired")
 		}
 	})
 }
@@ -151,7 +151,7 @@ func TestMessageThatExpiresOnItsWayIsNotSent(t *testing.T) {
 		n.awaitStatus([]runKey{{"t", "r"}}, "idle")
 		conn := newFakeConn(func(_ int, topic string, _ []byte) error {
 			if topic == "plant/lamp/set" {
-				t.Error("a message is sent after its time")
+				t.Error("an expired message was sent")
 			}
 			<-time.After(soon) // the message was committed earlier, so it has expired after this wait
 			return nil
@@ -189,9 +189,9 @@ func TestNewRunShipsWithinTwoBatches(t *testing.T) {
 			return nil
 		})
 		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
-		testkit.Eventually(t, "all but what is held is shipped", func() bool { return n.stats().Pending == 200+1 })
+		testkit.Eventually(t, "everything except the held branch is shipped", func() bool { return n.stats().Pending == 200+1 })
 		if got := first.Load(); got <= begins || got > begins+2*batch {
-			t.Errorf("it came as record %d, after a commit at %d", got, begins)
+			t.Errorf("the new run's first record was published at position %d, want within two batches after %d", got, begins)
 		}
 	})
 }
@@ -205,7 +205,7 @@ func TestWithheldRecordIsPassedOver(t *testing.T) {
 		n.submit("mixed", "go", "1", runKey{"t", "r"})
 		n.awaitStatus([]runKey{{"t", "r"}}, "idle")
 		if changed := n.write("UPDATE outbox SET withheld_us = ? WHERE kind = ?", n.store.NowUS(), record.Command); changed != 1 {
-			t.Fatalf("%d commands", changed)
+			t.Fatalf("updated %d commands, want 1", changed)
 		}
 		conn := newFakeConn(ack)
 		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
@@ -216,7 +216,7 @@ func TestWithheldRecordIsPassedOver(t *testing.T) {
 			t.Errorf("sent to %v, want %v", topics, want)
 		}
 		if c := n.count("SELECT count(*) FROM branch WHERE shipped = 4 AND exportable = 4"); c != 1 {
-			t.Error("the mark did not pass over it")
+			t.Error("the shipped mark did not advance past the withheld record")
 		}
 	})
 }

@@ -90,14 +90,14 @@ func TestCommandsAreSentAgainUntilTheirReceipt(t *testing.T) {
 	edge.order("nobody", 1)
 	edge.awaitReceipts()
 	if n := edge.count("SELECT count(*) FROM receipt"); n != 11 {
-		t.Errorf("%d receipts", n)
+		t.Errorf("got %d receipts, want 11", n)
 	}
 	hq.awaitCount(10, "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL")
 	if n := hq.count("SELECT count(*) FROM inbox"); n != 11 {
-		t.Errorf("%d inputs came of 11 commands", n)
+		t.Errorf("got %d inputs from 11 commands, want 11", n)
 	}
 	if commands.Load() < 12 {
-		t.Error("nothing was sent again")
+		t.Error("no command was resent")
 	}
 }
 
@@ -129,6 +129,6 @@ func TestRestoredReceiverGetsTheCommandsAgain(t *testing.T) {
 	hq.awaitCount(12, "SELECT count(*) FROM inbox WHERE consumed_branch IS NOT NULL")
 	edge.awaitReceipts()
 	if n := hq.count("SELECT count(*) FROM inbox"); n != 12 {
-		t.Errorf("%d inputs came of 12 commands", n)
+		t.Errorf("got %d inputs from 12 commands, want 12", n)
 	}
 }

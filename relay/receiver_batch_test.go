@@ -35,7 +35,7 @@ func TestBatchesAreBounded(t *testing.T) {
 			b.add(v, <-queue)
 			b.fill(v, queue)
 			if len(b.acks) != c.taken || len(queue) != c.messages-c.taken {
-				t.Errorf("took %d of %d, want %d", len(b.acks), c.messages, c.taken)
+				t.Errorf("batched %d of %d messages, want %d", len(b.acks), c.messages, c.taken)
 			}
 		})
 	}

@@ -104,7 +104,7 @@ func BenchmarkInbound(b *testing.B) {
 			case k := <-stored:
 				left -= k
 			case <-time.After(30 * time.Second):
-				b.Fatalf("%d inputs did not come", left)
+				b.Fatalf("%d inputs did not arrive", left)
 			}
 		}
 		return time.Since(begin)

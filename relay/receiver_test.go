@@ -41,10 +41,10 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 		t.Fatalf("%d PUBACKs before the commit", n)
 	}
 	commit <- struct{}{}
-	proxy.Await("its PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks == 1 })
+	proxy.Await("the first PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks == 1 })
 	testkit.Receive(t, "a commit starts", committing)
 	commit <- struct{}{}
-	proxy.Await("the other PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks == 2 })
+	proxy.Await("the second PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks == 2 })
 	d.await(t, "1", "2")
 }
 
@@ -63,7 +63,7 @@ func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
-	proxy.Await("its PUBACK", func(c mqtttest.Counts) bool { return c.ClientPubacks > 0 && c.Redelivered > 0 && c.Connects == 2 })
+	proxy.Await("a PUBACK after the redelivery", func(c mqtttest.Counts) bool { return c.ClientPubacks > 0 && c.Redelivered > 0 && c.Connects == 2 })
 	d.await(t, "1", "1")
 }
 
@@ -94,7 +94,7 @@ func TestFailedCommitIsRetried(t *testing.T) {
 			send(nodeTopic, orderEvent(0))
 			d.await(t, "0")
 			if c := proxy.Counts(); c.Connects != 1 || d.callCount() != 4 {
-				t.Errorf("%d connections, %d calls", c.Connects, d.callCount())
+				t.Errorf("got %d connections and %d calls, want 1 and 4", c.Connects, d.callCount())
 			}
 			awaitHealthy(t, v)
 			stopAfterAcks(proxy, 1, stop)
@@ -105,9 +105,9 @@ func TestFailedCommitIsRetried(t *testing.T) {
 			v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{KeepFor: 50 * time.Millisecond})
 			db.startReceiver(b.URL(), v)
 			awaitTrouble(t, v, cause.Error())
-			proxy.Await("the connection is renewed", func(c mqtttest.Counts) bool { return c.Connects >= 4 && c.Redelivered >= 2*49 })
+			proxy.Await("the receiver reconnects", func(c mqtttest.Counts) bool { return c.Connects >= 4 && c.Redelivered >= 2*49 })
 			if n := proxy.Counts().ClientPubacks; n != 1 {
-				t.Errorf("%d PUBACKs, one message was stored", n)
+				t.Errorf("got %d PUBACKs, want 1 for the stored message", n)
 			}
 			awaitTrouble(t, v, cause.Error())
 			fail(0)
@@ -160,7 +160,7 @@ func TestAcknowledgementsAreInOrder(t *testing.T) {
 	f.Send(1, raw...)
 	testkit.Eventually(t, "all PUBACKs", func() bool { return len(f.Acked()) == len(ids) })
 	if got := f.Acked(); !slices.Equal(got, ids) {
-		t.Errorf("acknowledged %v, came %v", got, ids)
+		t.Errorf("acknowledged %v, want the order of arrival %v", got, ids)
 	}
 	_, want := orderEvents(0, len(ids))
 	d.await(t, want...)
@@ -217,7 +217,7 @@ func TestMalformedNeverBlocks(t *testing.T) {
 func TestReceivingAndShippingAreIndependent(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
-	t.Run("inputs' broker hangs", func(t *testing.T) {
+	t.Run("inbound connection hangs", func(t *testing.T) {
 		n := newNode(t)
 		v := n.receiver(mqtttest.Silent(t), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 		n.startRelay(b.URL(), nil, relay.Options{Receiver: v})
@@ -227,7 +227,7 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 		n.awaitShipped()
 		awaitTrouble(t, v, "not subscribed")
 	})
-	t.Run("shipping's broker hangs", func(t *testing.T) {
+	t.Run("outbound connection hangs", func(t *testing.T) {
 		db, d := newDatabase(t), &fakeInbox{}
 		v := db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
 		db.startReceiver(mqtttest.Silent(t), v)
@@ -289,7 +289,7 @@ func TestShutdownDuringACommit(t *testing.T) {
 	stop()
 	awaitClosed(proxy)
 	if n := proxy.Counts().ClientPubacks; n != 1 {
-		t.Errorf("%d PUBACKs of the input that was committed", n)
+		t.Errorf("got %d PUBACKs, want 1 for the committed input", n)
 	}
 
 	hang, committing = true, make(chan struct{})
@@ -300,7 +300,7 @@ func TestShutdownDuringACommit(t *testing.T) {
 	testkit.Receive(t, "a commit starts", committing)
 	stop() // fails the test if the receiver does not exit
 	if n := proxy.Counts().ClientPubacks; n != 1 {
-		t.Errorf("%d PUBACKs, one input was committed", n)
+		t.Errorf("got %d PUBACKs, want 1 for the committed input", n)
 	}
 }
 
@@ -318,7 +318,7 @@ func TestControlMessagesAreAppliedWhileCommitsFail(t *testing.T) {
 	send(nodeTopic, orderEvent(0))
 	awaitTrouble(t, v, sqlite.ErrFull.Error())
 	send(record.Topics{Root: root}.Receipts(nodeName), "no receipt")
-	testkit.Eventually(t, "it is heard", func() bool {
+	testkit.Eventually(t, "the invalid receipt is logged", func() bool {
 		return strings.Contains(log.String(), "receipt or node state could not be applied")
 	})
 }

@@ -106,7 +106,7 @@ func BenchmarkBarLatency(b *testing.B) {
 				ms, sent := p99(b, backlogged, c.broker, c.every)
 				shipped, err := backlogged.Shipped(b.Context())
 				if err != nil || shipped >= pending || (shipped > 0) != (c.broker == broker) {
-					b.Fatalf("%d records were shipped, so the relay was not as meant all the time: %v", shipped, err)
+					b.Fatalf("benchmark setup: %d records shipped, so the relay was not failing or draining throughout: %v", shipped, err)
 				}
 				b.ReportMetric(float64(shipped)/long.Seconds(), "records/s")
 				b.ReportMetric(float64(sent)/long.Seconds(), "inputs/s") // each input waits for the previous step, so a stall is one sample

@@ -46,7 +46,7 @@ func TestRestoreKeepsARemovedRunAtTheFold(t *testing.T) {
 	w.steps(m.node, 1, "new")
 	m.ship()
 	m.awaitConverged(c, []runKey{w.run}) // the fold has seen the new epoch
-	testkit.Eventually(t, "the removed run is shown as it was", func() bool { return c.showAll([]runKey{k})[k] == want })
+	testkit.Eventually(t, "the fold shows the removed run unchanged", func() bool { return c.showAll([]runKey{k})[k] == want })
 	m.awaitVerified(c, "nothing is abandoned", func(v *fold.Verification) bool { return v.Abandoned == 0 })
 }
 

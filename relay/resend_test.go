@@ -193,7 +193,7 @@ func TestNewFoldRequestsAllHistory(t *testing.T) {
 	m.awaitConverged(old, keys)
 	after := old.verify()
 	if n := after.Duplicates - before.Duplicates; n > int64(2*len(keys)) { // the last PUBACKs may have been lost at the stop
-		t.Errorf("%d events came to a fold that had them", n)
+		t.Errorf("%d duplicate events reached the old fold", n)
 	}
 }
 
@@ -202,7 +202,7 @@ func TestNewFoldRequestsHeadsImmediately(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
 	m.ship()
-	testkit.Eventually(t, "the node has said who it is", func() bool { return m.proxy.Counts().Publishes > 0 })
+	testkit.Eventually(t, "the node publishes its state", func() bool { return m.proxy.Counts().Publishes > 0 })
 	keys := someRuns(1, 2)
 	m.feed(keys, 5, "go")
 	m.awaitStatus(keys, "idle")
@@ -228,7 +228,7 @@ func TestGapTriggersAHeadsRequest(t *testing.T) {
 	m.awaitShipped()
 	m.convergeBeforePeriodicSync(c, keys)
 	if !repairing.Load() {
-		t.Error("nothing was sent again: that proves nothing")
+		t.Error("test setup: no event was resent")
 	}
 }
 
@@ -274,7 +274,7 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	m.awaitStatus(keys, "idle")
 	m.awaitVerified(c, "a mark", func(v *fold.Verification) bool { return v.Marks == 1 })
 	if n := m.lost.Load(); n < 6 {
-		t.Errorf("it was sent %d times, want once and 5 times again", n)
+		t.Errorf("the event was sent %d times, want at least 6: one delivery and 5 resends", n)
 	}
 	stop()
 	// Replies to earlier requests may be queued in the relay and the broker, and would use up the new attempts.
@@ -283,10 +283,10 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	m.broker, m.proxy = fresh.URL(), mqtttest.NewProxy(t, fresh.Addr())
 	m.ship()
 	if n, err := c.RetryMarks(t.Context()); n != 1 || err != nil {
-		t.Errorf("%d marks are asked for again, %v", n, err)
+		t.Errorf("RetryMarks = %d, %v; want 1, nil", n, err)
 	}
 	c.consume(m.broker, 5*time.Millisecond)
-	m.awaitVerified(c, "the event", func(v *fold.Verification) bool { return v.Marks == 0 })
+	m.awaitVerified(c, "the event replaces its mark", func(v *fold.Verification) bool { return v.Marks == 0 })
 	m.awaitConverged(c, keys)
 }
 
@@ -315,7 +315,7 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 	for _, tenant := range []string{"tenant0", "tenant1"} {
 		for part := range record.Partitions {
 			cursor := fmt.Sprintf(" FROM cursor WHERE tenant = '%s' AND part = %d", tenant, part)
-			testkit.Eventually(t, "the fold knows how far was shipped", func() bool {
+			testkit.Eventually(t, "the fold's cursor covers everything shipped", func() bool {
 				after := record.Cursor{Epoch: c.count("SELECT COALESCE(max(epoch), 0)" + cursor), Seq: c.count("SELECT COALESCE(max(seq), 0)" + cursor)}
 				news, _, err := m.box.Heads(m.ctx, tenant, part, after)
 				return news == nil && err == nil
@@ -331,15 +331,15 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 	m.ship()
 	c.consume(foldProxy.URL(), syncNormal/4)
 	const round = 2 * record.Partitions
-	testkit.Eventually(t, "some rounds", func() bool { return heads.Load() >= from+6*round })
+	testkit.Eventually(t, "six rounds of heads requests", func() bool { return heads.Load() >= from+6*round })
 	if n := m.replies.Load() - replies; n != 0 {
-		t.Errorf("%d answers although there was nothing new", n)
+		t.Errorf("got %d replies although nothing new was shipped", n)
 	}
 	if n := ranges.Load() - asked; n != 0 {
-		t.Errorf("%d questions although nothing is missing", n)
+		t.Errorf("got %d resend requests although nothing is missing", n)
 	}
 	if n, most := heads.Load()-from, (int64(time.Since(began)/(syncNormal/4))+2)*round; n > most {
-		t.Errorf("%d questions in %s", n, time.Since(began))
+		t.Errorf("too many heads requests: %d in %s", n, time.Since(began))
 	}
 }
 
@@ -363,7 +363,7 @@ func TestRejectedResendsDoNotStopLiveRecords(t *testing.T) {
 	m.decide.Store(&decide)
 	m.ship()
 	m.feed(keys, 5, "go")
-	testkit.Eventually(t, "an answer", func() bool { return cuts.Load() > 0 })
+	testkit.Eventually(t, "the first resend", func() bool { return cuts.Load() > 0 })
 	began := time.Now()
 	for range 20 {
 		m.feed(keys, 5, "go")
@@ -371,7 +371,7 @@ func TestRejectedResendsDoNotStopLiveRecords(t *testing.T) {
 		m.awaitShipped()
 	}
 	if n, most := cuts.Load(), int64(2+time.Since(began)/(5*time.Second)); n > most {
-		t.Errorf("answers cut the connection %d times in %s", n, time.Since(began))
+		t.Errorf("resends cut the connection %d times in %s", n, time.Since(began))
 	}
 }
 
@@ -387,6 +387,6 @@ func TestSplitPacketsArriveWhole(t *testing.T) {
 	m.awaitShipped()
 	m.awaitConverged(c, keys)
 	if n := m.count("SELECT fence FROM relay_lease"); n != 1 {
-		t.Errorf("the relay had %d sessions", n)
+		t.Errorf("the relay had %d sessions, want 1", n)
 	}
 }

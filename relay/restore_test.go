@@ -71,7 +71,7 @@ func (w *restoreFixture) ship(n *node) {
 func (w *restoreFixture) awaitConverged(n *node) *fold.Verification {
 	w.t.Helper()
 	want := string(n.lineage(w.run).AppendJSON(nil))
-	testkit.Eventually(w.t, "the fold shows what the node has", func() bool {
+	testkit.Eventually(w.t, "the fold shows the node's lineage", func() bool {
 		shown, err := w.fold.Show(w.t.Context(), w.run.tenant, w.run.run, "")
 		return err == nil && string(shown.AppendJSON(nil)) == want
 	})
@@ -107,7 +107,7 @@ func TestConsumersFollowARestoredNode(t *testing.T) {
 	}
 	shown := n.lineage(w.run)
 	if len(shown.Records) != 102 || shown.Records[59].Type != "old" || shown.Records[60].Type != record.TypeBranchOpened || shown.Records[62].Type != "new" {
-		t.Errorf("%d records, from 60: %+v", len(shown.Records), shown.Records[59:63])
+		t.Errorf("got %d records, want 102; records 60 to 63: %+v", len(shown.Records), shown.Records[59:63])
 	}
 	var restored struct {
 		Epoch       int64 `json:"epoch"`
@@ -143,14 +143,14 @@ func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 	if list := n.lineage(w.run).Records; list[len(list)-1].Type != "new" || n.count("SELECT max(gen) FROM branch") != 3 {
-		t.Errorf("ends with %+v", list[len(list)-1])
+		t.Errorf("the lineage ends with %+v, want a new event and 3 generations", list[len(list)-1])
 	}
 }
 
 // checkRefusesToShip waits until the relay reports a stale copy, and checks that steps continue while nothing is shipped.
 func (w *restoreFixture) checkRefusesToShip(n *node, r *relay.Relay) {
 	w.t.Helper()
-	testkit.Eventually(w.t, "the relay refuses", func() bool {
+	testkit.Eventually(w.t, "the relay reports a stale copy", func() bool {
 		trouble, err := r.Health()
 		return err == nil && strings.Contains(trouble, "postrider restore")
 	})
@@ -284,7 +284,7 @@ func TestNodeGoesOnAfterItsOwnWill(t *testing.T) {
 	}
 	p.Refuse(true)
 	p.Cut()
-	testkit.Eventually(t, "the will stands", func() bool { return !w.retainedState().Online })
+	testkit.Eventually(t, "the broker retains the will", func() bool { return !w.retainedState().Online })
 	w.steps(n, 3, "new")
 	p.Refuse(false)
 	n.awaitShipped()
@@ -292,6 +292,6 @@ func TestNodeGoesOnAfterItsOwnWill(t *testing.T) {
 	stop()
 	w.awaitConverged(n)
 	if b := w.retainedState(); b.Online || b.ShipSeq != n.count("SELECT max(seq) FROM ship_log") {
-		t.Errorf("at the end: %+v", b)
+		t.Errorf("retained state after shutdown: %+v", b)
 	}
 }

@@ -66,11 +66,11 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 		}
 		if wrong := n.count(`SELECT count(*) FROM branch b LEFT JOIN (SELECT branch, count(*) AS n, count(DISTINCT lsn) AS different, min(lsn) AS lo, max(lsn) AS hi
 			FROM outbox GROUP BY branch) o ON o.branch = b.id WHERE (o.n, o.different, o.lo, o.hi) IS NOT (head_lsn - fork_lsn, head_lsn - fork_lsn, fork_lsn + 1, head_lsn)`); wrong > 0 {
-			t.Fatalf("after rewind %d the LSNs of %d branches are not dense", i+1, wrong)
+			t.Fatalf("after rewind %d, %d branches have missing or duplicate LSNs", i+1, wrong)
 		}
 		want := string(n.lineage(k).AppendJSON(nil))
 		n.awaitShipped()
-		testkit.Eventually(t, "the fold comes to what the node has", func() bool {
+		testkit.Eventually(t, "the fold converges to the node's lineage", func() bool {
 			shown, err := f.Show(t.Context(), k.tenant, k.run, "")
 			if err != nil {
 				return false // nothing has arrived yet
@@ -79,7 +79,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 		})
 	}
 	if busy < 10 || undone == 0 {
-		t.Errorf("the run was busy at %d rewinds, and they undid %d shipped records: that proves little", busy, undone)
+		t.Errorf("test setup: the run was busy at %d rewinds, which undid %d shipped records; want at least 10 and 1", busy, undone)
 	}
 	v, err := f.Verify(t.Context())
 	if err != nil || v.Gaps+v.Parked+v.Conflicts != 0 || v.Abandoned == 0 {
@@ -101,7 +101,7 @@ func TestRewindAfterAKilledRelay(t *testing.T) {
 		return out.Possibly
 	}
 	if got := possibly(); got != 0 {
-		t.Errorf("%d records were possibly sent, and there was no relay", got)
+		t.Errorf("got %d possibly sent records before any relay ran, want 0", got)
 	}
 	proxy := mqtttest.NewProxy(t, startBroker(t).Addr())
 	proxy.DropPubacks(-1)
@@ -109,7 +109,7 @@ func TestRewindAfterAKilledRelay(t *testing.T) {
 	proxy.Await("a record without PUBACK", func(c mqtttest.Counts) bool { return c.DroppedPubacks > 0 })
 	kill()
 	if got := possibly(); got == 0 {
-		t.Error("no record was possibly sent, and some were")
+		t.Error("got no possibly sent records although some were sent")
 	}
 }
 
@@ -137,7 +137,7 @@ func TestRewindCountsWhatWaitsForItsAcknowledgement(t *testing.T) {
 		}
 		out, err := executor.Rewinding{Tenant: keys[0].tenant, Run: keys[0].run, To: 0, DryRun: true}.Do(n.ctx, n.store)
 		if err != nil || out.Possibly < sent {
-			t.Errorf("%d records were possibly sent, and %d were: %v", out.Possibly, sent, err)
+			t.Errorf("got %d possibly sent records, want at least %d (error: %v)", out.Possibly, sent, err)
 		}
 	})
 }

@@ -38,12 +38,12 @@ func TestSessionIsKept(t *testing.T) {
 	d.await(t, want[:100]...)
 	awaitHealthy(t, v)
 	if n := proxy.Counts().Subscribes; n != 1 {
-		t.Errorf("%d SUBSCRIBEs of one process whose session was kept", n)
+		t.Errorf("got %d SUBSCRIBEs after a reconnect with the session kept, want 1", n)
 	}
 
 	stopAfterAcks(proxy, 100, stop)
 	if trouble, _ := v.Health(); trouble == "" {
-		t.Error("no trouble after the end")
+		t.Error("Health reports no trouble after the receiver stopped")
 	}
 	send(nodeTopic, payloads[100:200]...) // while no process runs
 	v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
@@ -51,14 +51,14 @@ func TestSessionIsKept(t *testing.T) {
 	d.await(t, want[:200]...)
 	awaitHealthy(t, v)
 	if n := proxy.Counts().Subscribes; n != 1 {
-		t.Errorf("%d SUBSCRIBEs of two processes whose session was kept", n)
+		t.Errorf("got %d SUBSCRIBEs after a restart with the session kept, want 1", n)
 	}
 
 	// Switch to a broker that does not have the session.
 	other := startBroker(t)
 	proxy.SetTarget(other.Addr())
 	proxy.Cut()
-	proxy.Await("it is told again", func(c mqtttest.Counts) bool { return c.Subscribes == 2 })
+	proxy.Await("the receiver subscribes again", func(c mqtttest.Counts) bool { return c.Subscribes == 2 })
 	awaitHealthy(t, v)
 	newPublisher(t, other.URL())(nodeTopic, payloads[200:]...)
 	d.await(t, want...)
@@ -138,7 +138,7 @@ func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 	proxy.SetTarget(b.Addr())
 	awaitHealthy(t, v)
 	if n := proxy.Counts().Subscribes; n != 1 {
-		t.Errorf("%d SUBSCRIBEs for a session that was kept", n)
+		t.Errorf("got %d SUBSCRIBEs with the session kept, want 1", n)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 	v := db.receiver(b.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
-	testkit.Eventually(t, "the SUBACK is on record", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
+	testkit.Eventually(t, "the SUBACK is recorded", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
 	stop()
 	db.write("UPDATE subscription SET granted = 0")
 	payloads, _ := orderEvents(0, 2000)
@@ -166,7 +166,7 @@ func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
 	stop = db.startReceiver(b.URL(), v)
 	testkit.Receive(t, "a commit starts", called)
 	if db.count("SELECT max(granted) FROM subscription") != 0 {
-		t.Error("the filters are on record before their SUBACK")
+		t.Error("the filters were recorded as granted before their SUBACK")
 	}
 	close(end)
 	stop()
@@ -253,19 +253,19 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 		}
 		return list
 	}
-	testkit.Eventually(t, "the filter is forgotten", func() bool { return !slices.Contains(filters(), "b/#") })
+	testkit.Eventually(t, "the dropped filter is deleted", func() bool { return !slices.Contains(filters(), "b/#") })
 	if got := filters(); !slices.Equal(got, []string{"a/+", "postrider/v1/+/agents/counter/inbox", "postrider/v1/+/nodes/n1/inbox"}) {
-		t.Errorf("subscriptions on record: %v", got)
+		t.Errorf("stored subscriptions: %v", got)
 	}
 	delivered := proxy.Counts().Delivered
 	send("b/1", "5")
 	send("a/1", "6")
 	d.await(t, raw("b/1", "1"), raw("a/1", "4"), raw("a/1", "6"))
 	if n := proxy.Counts().Delivered; n != delivered+1 {
-		t.Errorf("%d messages came, one was subscribed", n-delivered)
+		t.Errorf("got %d messages, want 1 for the remaining filter", n-delivered)
 	}
 	if n := proxy.Counts().Unsubscribes; n != 1 {
-		t.Errorf("%d UNSUBSCRIBEs", n)
+		t.Errorf("got %d UNSUBSCRIBEs, want 1", n)
 	}
 	if err := testutil.GatherAndCompare(reg, strings.NewReader(`# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, by outcome; unmatched counts dropped messages.
 # TYPE postrider_inbound_messages_total counter

@@ -26,20 +26,20 @@ func TestSecondRelayIsRefusedNamesTheHolderAndTakesOver(t *testing.T) {
 		n := newNodeWithBacklog(t)
 		first := newFakeConn(withhold)
 		stop := n.runRelay(newFakeRelay(n, dialTo(first), relay.Options{}))
-		testkit.Eventually(t, "the first one publishes", func() bool { return first.published() > 0 })
+		testkit.Eventually(t, "the first relay publishes", func() bool { return first.published() > 0 })
 		var log testkit.Log
 		second := newFakeConn(ack)
 		n.runRelay(newFakeRelay(n, dialTo(second), relay.Options{Logger: log.Logger()}))
-		testkit.Eventually(t, "the second one says who holds the lock", func() bool {
+		testkit.Eventually(t, "the second relay logs the lock holder", func() bool {
 			return strings.Contains(log.String(), fmt.Sprintf("locked by %d@", os.Getpid()))
 		})
 		if n := second.published(); n != 0 {
-			t.Errorf("the second one published %d records", n)
+			t.Errorf("the second relay published %d records without the lock", n)
 		}
 		stop()
 		n.awaitShipped()
 		if second.published() == 0 {
-			t.Error("the second one never took over")
+			t.Error("the second relay never took over")
 		}
 	})
 }
@@ -53,7 +53,7 @@ func TestStaleRelayChangesNothing(t *testing.T) {
 		stale := newFakeConn(withhold)
 		reg := prometheus.NewRegistry()
 		stop := n.runRelay(newFakeRelay(n, dialTo(stale), relay.Options{Metrics: reg, AckTimeout: time.Hour}))
-		testkit.Eventually(t, "it has records in flight", func() bool { return stale.published() > 5 })
+		testkit.Eventually(t, "the first relay has records in flight", func() bool { return stale.published() > 5 })
 		if err := os.Remove(n.lockPath()); err != nil {
 			t.Fatal(err)
 		}
@@ -64,11 +64,11 @@ func TestStaleRelayChangesNothing(t *testing.T) {
 			return nil
 		})
 		n.runRelay(newFakeRelay(n, dialTo(fresh), relay.Options{AckTimeout: time.Hour}))
-		testkit.Eventually(t, "the fresh one ships", func() bool { return n.stats().Shipped == 10 && fresh.published() == total })
+		testkit.Eventually(t, "the new relay ships", func() bool { return n.stats().Shipped == 10 && fresh.published() == total })
 		before := n.dumpRelayState()
 		stale.release()
-		testkit.Eventually(t, "the stale one has noticed", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "fenced") == 1 })
-		testkit.Eventually(t, "it waits for the lock that it has lost", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "locked") > 1 })
+		testkit.Eventually(t, "the stale relay is fenced", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "fenced") == 1 })
+		testkit.Eventually(t, "the stale relay waits for the lock", func() bool { return metricValue(t, reg, "postrider_relay_restarts_total", "locked") > 1 })
 		stop()
 		if after := n.dumpRelayState(); after != before {
 			t.Errorf("the stale relay changed the store from\n%s\nto\n%s", before, after)
@@ -142,7 +142,7 @@ func TestRunReturnsOnlyWhenInterrupted(t *testing.T) {
 			ctx, cancel := context.WithTimeout(n.ctx, 5*time.Second)
 			defer cancel()
 			if err := newFakeRelay(n, dial, relay.Options{BackoffMax: time.Second}).Run(ctx); err != nil || ctx.Err() == nil {
-				t.Errorf("%s: Run returned %v, its context has the error %v", name, err, ctx.Err())
+				t.Errorf("%s: Run returned %v with context error %v, want nil after the context ends", name, err, ctx.Err())
 			}
 		}
 		for name, dial := range map[string]func(context.Context) (relay.Conn, error){
@@ -163,7 +163,7 @@ func TestRunReturnsOnlyWhenInterrupted(t *testing.T) {
 		}
 		run("unusable lock file", dialTo(newFakeConn(ack)))
 		if s := n.stats(); s.Shipped != 0 {
-			t.Errorf("%d records are shipped", s.Shipped)
+			t.Errorf("got %d shipped records, want 0", s.Shipped)
 		}
 	})
 }
