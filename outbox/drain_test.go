@@ -54,7 +54,7 @@ func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
 		seen[b.drain(c, 1)[0].Key.Tenant] = true
 	}
 	if len(seen) != 2 {
-		t.Errorf("two batches of one record are both of tenant %v", seen)
+		t.Errorf("two batches of one record both came from tenant %v", seen)
 	}
 	// Draining a named tenant returns only that tenant's records.
 	items, err := b.Drain(t.Context(), "t2", new(Cursor), 1000)
@@ -88,11 +88,11 @@ func TestDrainHandsOutNothingTwice(t *testing.T) {
 	c.Settle(branch, last.LSN)
 	rest := b.drainAll(c, 64)
 	if got := lsns(slices.Concat(first, second, third, rest), branch); !slices.Equal(got, upTo(1, 100)) {
-		t.Errorf("handed out %v, want 1 to 100 once each", got)
+		t.Errorf("drained %v, want 1 to 100 once each", got)
 	}
 	b.fill(branch, 1)
 	if got := lsns(b.drainAll(c, 64), branch); !slices.Equal(got, []int64{101}) {
-		t.Errorf("then %v, want 101", got)
+		t.Errorf("after one more append: drained %v, want 101", got)
 	}
 }
 
@@ -137,11 +137,11 @@ func testDrainNeverDelaysANewBacklog(t *testing.T, backlog int64) {
 			b.fill(late, 3)
 			got := lsns(slices.Concat(b.drain(c, limit), b.drain(c, limit)), late)
 			if len(got) == 0 || got[0] != 1 {
-				t.Fatalf("limit %d: new branch %d did not come within the next two drains", limit, i)
+				t.Fatalf("limit %d: new branch %d was not returned by the next two drains", limit, i)
 			}
 		}
 		if n := len(lsns(slices.Concat(b.drain(c, 1000), b.drain(c, 1000)), big)); n == 0 {
-			t.Errorf("limit %d: the big branch does not come any more", limit)
+			t.Errorf("limit %d: the big branch is starved", limit)
 		}
 	}
 }
@@ -288,7 +288,7 @@ func TestDrainIsBoundedInBytes(t *testing.T) {
 			break
 		}
 		if n := sizeOf(got); n > drainBytes+3*(256<<10) {
-			t.Errorf("one drain holds %d bytes", n)
+			t.Errorf("one drain returned %d bytes, over the limit", n)
 		}
 		items = append(items, got...)
 	}
@@ -315,11 +315,11 @@ func TestHeldBranchWaitsAndNothingOvertakesIt(t *testing.T) {
 	b.exec("UPDATE branch SET hold_us = 1 WHERE id = ?", held)
 	c := new(Cursor)
 	if got := b.drainAll(c, 100); !slices.Equal(lsns(got, other), upTo(1, 20)) || len(got) != 20 {
-		t.Errorf("beside a held branch: %d items, want the other's 20 only", len(got))
+		t.Errorf("with one branch held: got %d items, want only the 20 of the other branch", len(got))
 	}
 	b.exec("UPDATE branch SET hold_us = NULL WHERE id = ?", held)
 	if got := b.drainAll(c, 100); len(got) != 11 || got[0].Branch != held {
-		t.Errorf("after the hold: %d items", len(got))
+		t.Errorf("after releasing the hold: got %d items, want 11, starting with the released branch", len(got))
 	}
 }
 
@@ -333,7 +333,7 @@ func TestDrainReportsAHoleInABranch(t *testing.T) {
 	b.exec("UPDATE outbox SET lsn = 500 WHERE branch = ? AND lsn = 5", holed)
 	c := new(Cursor)
 	if items, err := b.Drain(context.Background(), "", c, 100); err == nil {
-		t.Errorf("drained %v over a missing record", lsns(items, holed))
+		t.Errorf("drained %v despite a missing record, want an error", lsns(items, holed))
 	}
 	b.exec("UPDATE outbox SET lsn = 5 WHERE lsn = 500")
 	items := b.drainAll(c, 100)

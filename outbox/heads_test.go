@@ -35,7 +35,7 @@ func allHeads(t *testing.T, b *fixture, tenant string, after record.Cursor) (hea
 				break
 			}
 			if want := at.Seq; at.Epoch == h.Epoch && h.After != want || h.Seq < h.After {
-				t.Errorf("heads after %d to %d, asked after %d", h.After, h.Seq, want)
+				t.Errorf("got heads from sequence %d to %d, requested after %d", h.After, h.Seq, want)
 			}
 			if _, err := record.ParseHeads(h.Append(nil)); err != nil {
 				t.Error(err)
@@ -76,17 +76,17 @@ func TestHeads(t *testing.T) {
 		t.Errorf("%q, want %q", heads, want)
 	}
 	if heads, _, _ := allHeads(t, b, "other", record.Cursor{}); len(heads) != 0 {
-		t.Errorf("of another tenant: %q", heads)
+		t.Errorf("another tenant: got %q, want no heads", heads)
 	}
 	if heads, _, pages := allHeads(t, b, "a", at); pages != 0 {
-		t.Errorf("nothing new: %q", heads)
+		t.Errorf("nothing new: got %q, want no heads", heads)
 	}
 	b.add(r0, message("z")) // pending, so not reported
 	child := b.rewind(r0, 7)
 	live(child)
 	b.add(child, message("z"), event("1"))
 	if heads, _, pages := allHeads(t, b, "a", at); pages != 0 {
-		t.Errorf("nothing new was shipped: %q", heads)
+		t.Errorf("nothing new shipped: got %q, want no heads", heads)
 	}
 	b.ship()
 	heads, _, _ = allHeads(t, b, "a", at)

@@ -173,7 +173,7 @@ func TestListAfterReship(t *testing.T) {
 	}
 	for i, l := range list {
 		if l.ID != int64(i+1) {
-			t.Errorf("record %d of the list has id %d", i+1, l.ID)
+			t.Errorf("record %d of the list has ID %d", i+1, l.ID)
 		}
 	}
 }
@@ -189,12 +189,12 @@ func TestListScansNoTable(t *testing.T) {
 		args  int
 		sort  bool // the query may sort its results
 	}{
-		"all spans":    {Filter{States: unshipped}.spansQuery(), 3, true},
-		"a run":        {Filter{States: States, Run: "r"}.spansQuery(), 3, true},
-		"of a run":     {Filter{States: unshipped, Run: "r"}.spansQuery(), 3, true},
-		"chunk":        {listQuery(chunkOfSpan), 9, true},
-		"skip":         {skipQuery, 4, false},
-		"with shipped": {listQuery("outbox o"), 6, false},
+		"all spans":           {Filter{States: unshipped}.spansQuery(), 3, true},
+		"one run, all states": {Filter{States: States, Run: "r"}.spansQuery(), 3, true},
+		"one run, unshipped":  {Filter{States: unshipped, Run: "r"}.spansQuery(), 3, true},
+		"chunk":               {listQuery(chunkOfSpan), 9, true},
+		"skip":                {skipQuery, 4, false},
+		"with shipped":        {listQuery("outbox o"), 6, false},
 	} {
 		rows, err := b.store.Reader().QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+q.query, []any{1, 1, 1, 1, 1, 1, 1, 1, 1}[:q.args]...)
 		if err != nil {

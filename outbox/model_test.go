@@ -107,7 +107,7 @@ func (m *model) drain(t *rapid.T, limit int) {
 	for _, it := range items {
 		l := m.branches[it.Branch]
 		if !l.due() {
-			t.Fatalf("record %d of branch %d: handed out up to %d of %d, or its parent is not complete", it.LSN, it.Branch, l.from(), l.export)
+			t.Fatalf("drained record %d of branch %d, which is not due: position %d of %d, or its parent is not fully drained", it.LSN, it.Branch, l.from(), l.export)
 		}
 		if want := l.from() + 1; it.LSN != want {
 			t.Fatalf("record %d of branch %d, want %d", it.LSN, it.Branch, want)
@@ -124,7 +124,7 @@ func (m *model) drain(t *rapid.T, limit int) {
 	if len(items) < limit {
 		for _, l := range m.branches {
 			if l.due() {
-				t.Fatalf("%d of %d records, but branch %d has %d to %d pending", len(items), limit, l.id, l.from()+1, l.export)
+				t.Fatalf("drained %d records with limit %d, but branch %d has LSNs %d to %d pending", len(items), limit, l.id, l.from()+1, l.export)
 			}
 		}
 	}

@@ -28,11 +28,11 @@ func TestAppendRollsBackWithItsStep(t *testing.T) {
 		t.Fatalf("err = %v", err)
 	}
 	if n := b.queryInt("SELECT count(*) FROM outbox"); n != 2 {
-		t.Errorf("%d records are there, want the 2 of the step before", n)
+		t.Errorf("got %d records, want the 2 of the previous step", n)
 	}
 	b.add(branch, event("3"))
 	if got := lsns(b.drainAll(new(Cursor), 100), branch); !slices.Equal(got, []int64{1, 2, 3}) {
-		t.Errorf("LSNs %v, want 1 2 3: the rolled back ones come back", got)
+		t.Errorf("got LSNs %v, want 1 2 3: rolled-back LSNs must be reused", got)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestAppendGivesDenseLSNsAndLinksEvents(t *testing.T) {
 	}
 	child := b.rewind(branch, 5)
 	if it := b.drainAll(new(Cursor), 100)[5]; it.Branch != child || it.LSN != 6 || it.PrevLSN != 3 {
-		t.Errorf("first record of the child: %d after %d on branch %d, want 6 after 3: prevlsn goes across the fork", it.LSN, it.PrevLSN, it.Branch)
+		t.Errorf("child's first record: got LSN %d, prevlsn %d, branch %d; want LSN 6 with prevlsn 3 across the fork", it.LSN, it.PrevLSN, it.Branch)
 	}
 }
 
@@ -115,10 +115,10 @@ func TestAckNeverMovesBack(t *testing.T) {
 		t.Errorf("shipped %d, want 7", n)
 	}
 	if n := b.queryInt("SELECT count(*) FROM ship_log"); n != 1 {
-		t.Errorf("%d rows in ship_log, want 1: what moves nothing was shipped before", n)
+		t.Errorf("got %d rows in ship_log, want 1: an ack that does not advance must not be logged", n)
 	}
 	if upto, at := b.queryInt("SELECT upto FROM ship_log"), b.queryInt("SELECT at_us FROM ship_log"); upto != 7 || at == 0 {
-		t.Errorf("ship_log says up to %d at %d", upto, at)
+		t.Errorf("ship_log has upto %d and at_us %d, want 7 and a timestamp", upto, at)
 	}
 	if got := lsns(b.drainAll(new(Cursor), 100), branch); !slices.Equal(got, upTo(8, 10)) {
 		t.Errorf("a new session drains %v, want 8 to 10", got)
@@ -137,7 +137,7 @@ func TestAckBeyondTheHeadChangesNothing(t *testing.T) {
 		t.Errorf("shipped %d, want 0", n)
 	}
 	if n := b.queryInt("SELECT count(*) FROM ship_log"); n != 0 {
-		t.Errorf("%d rows in ship_log", n)
+		t.Errorf("got %d rows in ship_log, want 0", n)
 	}
 }
 
@@ -173,23 +173,23 @@ func TestAckUnderAnOlderLeaseChangesNothing(t *testing.T) {
 	items := b.drain(new(Cursor), 100)
 	newer := b.lease()
 	if newer <= old {
-		t.Fatalf("fences %d, %d", old, newer)
+		t.Fatalf("got fences %d and %d, want them to increase", old, newer)
 	}
 	var marks []Shipped
 	for _, it := range items {
 		marks = append(marks, shippedUpTo(it))
 	}
 	if err := b.Ack(t.Context(), old, marks); !errors.Is(err, ErrFenced) {
-		t.Errorf("ack under the older lease: %v, want ErrFenced", err)
+		t.Errorf("Ack under the older lease: got %v, want ErrFenced", err)
 	}
 	if err := b.Failed(t.Context(), old, []int64{one}, "x", time.Now()); !errors.Is(err, ErrFenced) {
-		t.Errorf("failed under the older lease: %v, want ErrFenced", err)
+		t.Errorf("Failed under the older lease: got %v, want ErrFenced", err)
 	}
 	if err := b.Connected(t.Context(), old); !errors.Is(err, ErrFenced) {
-		t.Errorf("connected under the older lease: %v, want ErrFenced", err)
+		t.Errorf("Connected under the older lease: got %v, want ErrFenced", err)
 	}
 	if n := b.queryInt("SELECT sum(shipped) + sum(deliveries) FROM branch") + b.queryInt("SELECT count(*) FROM ship_log"); n != 0 {
-		t.Errorf("something was changed")
+		t.Errorf("calls under the older lease changed the database")
 	}
 	if err := b.Ack(t.Context(), newer, marks); err != nil {
 		t.Fatal(err)
@@ -210,10 +210,10 @@ func TestFailedAckRedelivers(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := b.Ack(ctx, fence, []Shipped{shippedUpTo(items[4])}); err == nil {
-		t.Fatal("an ack on a context that has ended went through")
+		t.Fatal("Ack succeeded with a cancelled context")
 	}
 	if more := b.drain(c, 100); len(more) != 0 {
-		t.Errorf("the same session hands out %d records again", len(more))
+		t.Errorf("the same session drained %d records again", len(more))
 	}
 	if got := lsns(b.drainAll(new(Cursor), 100), branch); !slices.Equal(got, upTo(1, 5)) {
 		t.Errorf("the next session drains %v, want all", got)
@@ -238,19 +238,19 @@ func TestFailedSessionIsRecordedAndNotHeldAgainstRecords(t *testing.T) {
 		t.Errorf("a branch without backlog has %d deliveries", n)
 	}
 	if n := b.queryInt("SELECT next_us FROM relay_lease WHERE last_error = 'refused'"); n != 77 {
-		t.Errorf("next try %d, want 77", n)
+		t.Errorf("next retry at %d, want 77", n)
 	}
 	if err := b.Connected(t.Context(), fence); err != nil {
 		t.Fatal(err)
 	}
 	if n := b.queryInt("SELECT count(*) FROM relay_lease WHERE last_error IS NULL AND next_us IS NULL"); n != 1 {
-		t.Error("the lease still says why the last session ended")
+		t.Error("Connected did not clear the last session's error from the lease")
 	}
 	items := b.drain(new(Cursor), 1)
 	if err := b.Ack(t.Context(), fence, []Shipped{shippedUpTo(items[0])}); err != nil {
 		t.Fatal(err)
 	}
 	if n := b.queryInt("SELECT deliveries FROM branch WHERE id = ? AND last_error IS NULL AND attempt_us IS NULL", waiting); n != 0 {
-		t.Errorf("%d deliveries after an ack: the next record is another one", n)
+		t.Errorf("got %d deliveries after an ack, want 0 for the next record", n)
 	}
 }

@@ -64,7 +64,7 @@ func TestDeadRecordIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := b.Hold(ctx, fence, branch, lsn+1); err != nil || b.suspect(true) != nil {
-			t.Errorf("a record is held that is not the first: %v", err)
+			t.Errorf("Hold applied to a record that is not the first pending one (error: %v)", err)
 		}
 		if err := b.Hold(ctx, fence, branch, lsn); err != nil {
 			t.Fatal(err)
@@ -74,16 +74,16 @@ func TestDeadRecordIsReplaced(t *testing.T) {
 			t.Fatalf("on probation: %+v", it)
 		}
 		if _, err := b.Tried(ctx, fence-1, it, strike); !errors.Is(err, ErrFenced) {
-			t.Errorf("an older relay strikes: %v", err)
+			t.Errorf("Tried under an older lease: got %v, want ErrFenced", err)
 		}
 		if b.tried(fence, it, Trial{Cause: "outage", Limit: 1}) || b.tried(fence, it, strike) {
-			t.Error("dead before its time")
+			t.Error("dead-lettered before reaching the limit")
 		}
 		if !b.tried(fence, it, strike) {
-			t.Fatal("not dead with its last strike")
+			t.Fatal("not dead-lettered after the last failed delivery")
 		}
 		if b.tried(fence, it, strike) || b.suspect(true) != nil {
-			t.Error("struck after its death")
+			t.Error("the record is still on probation after being dead-lettered")
 		}
 	}
 	items := b.drainAll(new(Cursor), 10)
@@ -129,7 +129,7 @@ func TestRuntimeEventsAreNeverDeadLettered(t *testing.T) {
 	}
 	for range 10 {
 		if b.tried(fence, b.suspect(false), Trial{Cause: "x", Strike: true, Limit: 1}) {
-			t.Fatal("dead")
+			t.Fatal("a runtime event was dead-lettered")
 		}
 	}
 }
@@ -157,6 +157,6 @@ func TestSuspectsTakeTurns(t *testing.T) {
 		b.tried(fence, it, Trial{Cause: "x"})
 	}
 	if want := []string{"1", "2", "3", "1", "2", "3", "2"}; !slices.Equal(order, want) {
-		t.Errorf("turns %v, want %v", order, want)
+		t.Errorf("got trial order %v, want %v", order, want)
 	}
 }

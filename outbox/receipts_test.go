@@ -52,21 +52,21 @@ func TestUnreceiptedCommands(t *testing.T) {
 	}
 	soon := func() { b.exec("UPDATE unreceipted SET next_us = 0") }
 	if got, _ := due(); len(got) != 0 {
-		t.Errorf("due at once: %v", got)
+		t.Errorf("due immediately after shipping: %v, want none", got)
 	}
 	soon()
 	if got, over := due(); !slices.Equal(got, []int64{2, 3, 4, 5, 6}) || len(over) != 0 {
-		t.Errorf("due: %v, over %v", got, over)
+		t.Errorf("got due %v and over %v, want 2 to 6 and none", got, over)
 	}
 	if got, _ := due(); len(got) != 0 {
-		t.Errorf("due again at once: %v", got)
+		t.Errorf("due immediately after a resend: %v, want none", got)
 	}
 	for range 10 {
 		soon()
 		due()
 	}
 	if wait := b.queryInt("SELECT max(next_us) FROM unreceipted") - b.store.SteadyUS(); wait > receiptBackoff.Max.Microseconds() || wait < receiptBackoff.Max.Microseconds()/2 {
-		t.Errorf("the longest pause is %d µs", wait)
+		t.Errorf("the longest retry delay is %d µs, want between half the maximum backoff and the maximum", wait)
 	}
 
 	list := func() (lsns []int64) {
@@ -81,14 +81,14 @@ func TestUnreceiptedCommands(t *testing.T) {
 		return lsns
 	}
 	if got := list(); len(got) != 0 {
-		t.Errorf("shown before its time: %v", got)
+		t.Errorf("listed as unreceipted before the timeout: %v", got)
 	}
 	b.exec("UPDATE unreceipted SET since_us = since_us - 7200000000 WHERE lsn = 3")
 	if err := b.SetReceiptTimeout(t.Context(), fence, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if got := list(); !slices.Equal(got, []int64{3}) {
-		t.Errorf("shown as unreceipted: %v", got)
+		t.Errorf("listed as unreceipted: %v, want [3]", got)
 	}
 
 	// A receipt from the receiver ends the wait. A receipt from another node does not.
@@ -98,7 +98,7 @@ func TestUnreceiptedCommands(t *testing.T) {
 	}
 	for from, want := range map[string]int{"n3": 0, "n2": 2} {
 		if n, err := b.Receipted(t.Context(), &record.Receipt{From: from, Epoch: 7, Items: []record.ReceiptItem{key}}); n != want || err != nil {
-			t.Errorf("%d receipts of %s, %v", n, from, err)
+			t.Errorf("applied %d receipts from %s, error %v", n, from, err)
 		}
 	}
 	soon()
@@ -111,11 +111,11 @@ func TestUnreceiptedCommands(t *testing.T) {
 	b.rewind(root, 5)
 	soon()
 	if got, over := due(); !slices.Equal(got, []int64{4, 5, 6}) || !slices.Equal(over, []int64{4, 6}) {
-		t.Errorf("due: %v, over %v", got, over)
+		t.Errorf("got due %v and over %v, want [4 5 6] and [4 6]", got, over)
 	}
 	soon()
 	if got, _ := due(); !slices.Equal(got, []int64{5}) {
-		t.Errorf("after these were over: %v", got)
+		t.Errorf("due after the expired and rewound commands were removed: %v, want [5]", got)
 	}
 
 	// A receiver with a higher epoch may have lost all the commands.
@@ -124,10 +124,10 @@ func TestUnreceiptedCommands(t *testing.T) {
 			continue
 		}
 		if n, err := b.Reborn(t.Context(), "n2", int64(epoch)); n != want || err != nil {
-			t.Errorf("epoch %d: %d commands again, %v", epoch, n, err)
+			t.Errorf("epoch %d: %d commands scheduled for resend, error %v", epoch, n, err)
 		}
 	}
 	if got, _ := due(); !slices.Equal(got, []int64{2, 3}) {
-		t.Errorf("due for a new life: %v", got)
+		t.Errorf("due after the receiver's restore: %v, want [2 3]", got)
 	}
 }

@@ -56,7 +56,7 @@ func TestAnswer(t *testing.T) {
 				lsns = append(lsns, e.LSN)
 			}
 			if complete = a.Complete; a.Upto < g.From {
-				t.Fatalf("asked from %d, answered to %d", g.From, a.Upto)
+				t.Fatalf("requested from LSN %d, but the answer ends at %d", g.From, a.Upto)
 			}
 			g.From = a.Upto + 1
 		}
@@ -75,12 +75,12 @@ func TestAnswer(t *testing.T) {
 		want     []int64
 		complete bool
 	}{
-		{"one", root, 7, 7, []int64{7}, true},
+		{"one event", root, 7, 7, []int64{7}, true},
 		{"a message", root, 8, 8, nil, true},
-		{"all that is kept", root, 1, 150, odd(1, 150), true},
-		{"more than a rewind has kept", root, 100, 199, odd(100, 150), false},
-		{"beyond everything", root, 1000, 5000, nil, false},
-		{"what is not shipped", child, 1, 151, nil, false},
+		{"the whole kept prefix", root, 1, 150, odd(1, 150), true},
+		{"past the fork", root, 100, 199, odd(100, 150), false},
+		{"past the head", root, 1000, 5000, nil, false},
+		{"unshipped records", child, 1, 151, nil, false},
 	} {
 		got, holes, complete := ask(record.Range{Branch: ulid(c.branch), From: c.from, To: c.to})
 		if !slices.Equal(got, c.want) || complete != c.complete || len(holes) != 0 {
@@ -93,12 +93,12 @@ func TestAnswer(t *testing.T) {
 	b.exec("DELETE FROM outbox WHERE branch = ? AND lsn <= 40", root)
 	b.exec("UPDATE branch SET gone_lsn = 40 WHERE id = ?", root)
 	if got, holes, complete := ask(record.Range{Branch: ulid(root), From: 31, To: 140}); !slices.Equal(got, odd(41, 140)) || !slices.Equal(holes, []string{"1 1-40"}) || !complete {
-		t.Errorf("partly gone: %v, %q, complete %v", got, holes, complete)
+		t.Errorf("partly deleted: %v, %q, complete %v", got, holes, complete)
 	}
 	if got, holes, complete := ask(record.Range{Branch: ulid(root), From: 3, To: 5}); len(got) != 0 || !slices.Equal(holes, []string{"1 1-40"}) || !complete {
-		t.Errorf("all gone: %v, %q, complete %v", got, holes, complete)
+		t.Errorf("all deleted: %v, %q, complete %v", got, holes, complete)
 	}
 	if got, holes, complete := ask(record.Range{Branch: strings.Repeat("7", 26), From: 3, To: 5}); len(got) != 0 || !slices.Equal(holes, []string{"1 3-5"}) || !complete {
-		t.Errorf("of a removed run: %v, %q, complete %v", got, holes, complete)
+		t.Errorf("removed run: %v, %q, complete %v", got, holes, complete)
 	}
 }

@@ -46,7 +46,7 @@ func TestReshipStartsAtTheFirstEventThatDidNotArrive(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := int64(40 - 26 + 40); n != want {
-		t.Errorf("%d records are pending again, not %d", n, want)
+		t.Errorf("Reship made %d records pending again, want %d", n, want)
 	}
 	after, err := b.Stats(t.Context(), "")
 	if err != nil {

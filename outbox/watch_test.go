@@ -32,7 +32,7 @@ func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 		return moved
 	}
 	if rewound() {
-		t.Error("a rewind is reported and there was none")
+		t.Error("Rewound = true without a rewind")
 	}
 	b.fill(branch, 3)
 	if rewound() {
@@ -40,7 +40,7 @@ func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 	}
 	b.rewind(branch, 2)
 	if !rewound() {
-		t.Error("a rewind of the same process is not seen")
+		t.Error("a rewind by the same process was not detected")
 	}
 	if rewound() {
 		t.Error("one rewind is reported twice")
@@ -53,14 +53,14 @@ func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {
 	other.rewind(branch, 1)
 	other.fill(branch, 1)
 	if !rewound() {
-		t.Error("a rewind of another process is not seen")
+		t.Error("a rewind by another process was not detected")
 	}
 	// Without a commit, Rewound reads only the data version. Closing the other statement proves that it is not used.
 	if err := w.rewinds.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if rewound() {
-		t.Error("a rewind is reported and there was none")
+		t.Error("Rewound = true without a rewind")
 	}
 	b.fill(branch, 1)
 	if _, err := w.Rewound(t.Context()); err == nil {
