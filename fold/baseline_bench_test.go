@@ -51,7 +51,7 @@ func folded(b *testing.B, broker mqtt.Options, ship func(mqtt.Options), records 
 	ship(broker)
 	begin := time.Now()
 	benchtest.Must(b, bench.RunWithBackground(b.Context(), sub.Run, func(context.Context) error {
-		testkit.Eventually(b, "all is folded", func() (all bool) {
+		testkit.Eventually(b, "all records are folded", func() (all bool) {
 			benchtest.Must(b, f.Reader().QueryRow("SELECT max(id) IS ? FROM record", records).Scan(&all))
 			return all
 		})
@@ -81,7 +81,7 @@ func received(b *testing.B, broker mqtt.Options, ship func(mqtt.Options), record
 	select {
 	case <-all:
 	case <-time.After(time.Minute):
-		b.Fatalf("not all has come; connect: %v", connected.Error())
+		b.Fatalf("not all records arrived; connect: %v", connected.Error())
 	}
 	return time.Since(begin)
 }

@@ -174,30 +174,30 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 		{"out of order", []record.Record{ev("A", 3, 2), second, started}, `"lsn":3,"records"`, 0},
 		{"a gap", []record.Record{started, ev("A", 3, 2)}, `"lsn":1,"records"`, 0},
 		{
-			"a branch before its opened, which undoes a record that came",
+			"event before its branch.opened, which abandons a stored record",
 			[]record.Record{ev("B", 4, 3, gen(2, 1)), started, second, ev("A", 3, 2), opened("B", "A", 2, 2, gen(2, 1))},
 			`"branch":"` + ulid("B") + `","lsn":4,"records"`, 0,
 		},
-		{"an opened that never came", []record.Record{ev("B", 4, 3, gen(2, 1)), started, second}, `"branch":"` + ulid("A") + `"`, 0},
+		{"missing branch.opened", []record.Record{ev("B", 4, 3, gen(2, 1)), started, second}, `"branch":"` + ulid("A") + `"`, 0},
 		{"generations are numbers", []record.Record{started, opened("C", "A", 1, 1, gen(9, 1)), opened("B", "A", 1, 1, gen(10, 1))}, `"branch":"` + ulid("B") + `"`, 0},
 		{"epochs are numbers", []record.Record{started, opened("C", "A", 1, 1, gen(2, 9)), opened("B", "A", 1, 1, gen(2, 10))}, `"branch":"` + ulid("B") + `"`, 0},
-		{"a restore that is seen on another run", []record.Record{started, second, ev("R", 1, 0, run("r2"), gen(1, 2))}, `"branch":"","lsn":0,"records":[]`, 0},
+		{"restore seen on another run", []record.Record{started, second, ev("R", 1, 0, run("r2"), gen(1, 2))}, `"branch":"","lsn":0,"records":[]`, 0},
 		{"a mark alone", []record.Record{started, poison, ev("A", 3, 2)}, `"type":"postrider.record.dead"`, 0},
 		{"a mark, then its record", []record.Record{started, poison, second}, `"lsn":2,"type":"counted"`, 0},
 		{"a record, then its mark", []record.Record{started, second, poison}, `"lsn":2,"type":"counted"`, 0},
 		{"two marks", []record.Record{started, poison, mark(second, "lost")}, `"type":"postrider.record.dead"`, 0},
 		{"a conflict", []record.Record{started, second, conflicting(second), second, conflicting(second)}, `"lsn":2,"type":"counted"`, 1},
-		{"a conflict in place and time only", []record.Record{started, second, ev("A", 2, 0), ev("A", 2, 1, func(r *record.Record) { r.Occurred++ })}, "", 2},
-		{"a conflict beside a mark", []record.Record{started, poison, conflicting(second), second}, `"lsn":2,"type":"counted"`, 1},
-		{"a subject is content", []record.Record{started, second, ev("A", 2, 1, func(r *record.Record) { r.Subject = "s" })}, "", 1},
-		{"data as it came", []record.Record{ev("A", 1, 0, data(`{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }`))}, `"data":{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }}`, 0},
+		{"conflict in prevlsn or time only", []record.Record{started, second, ev("A", 2, 0), ev("A", 2, 1, func(r *record.Record) { r.Occurred++ })}, "", 2},
+		{"conflict under a key that has a mark", []record.Record{started, poison, conflicting(second), second}, `"lsn":2,"type":"counted"`, 1},
+		{"different subject is a conflict", []record.Record{started, second, ev("A", 2, 1, func(r *record.Record) { r.Subject = "s" })}, "", 1},
+		{"data is preserved byte for byte", []record.Record{ev("A", 1, 0, data(`{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }`))}, `"data":{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }}`, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			in := onWire(c.in...)
 			for range 2 {
 				got := compare(t, x, in, "/n1/acme/r1")
 				if n := got.conflicts(); n != c.conflicts {
-					t.Errorf("%d conflicts were told of, want %d", n, c.conflicts)
+					t.Errorf("got %d reported conflicts, want %d", n, c.conflicts)
 				}
 				if !strings.Contains(got.Shown[0], c.shown) {
 					t.Errorf("shown %s, want %s in it", got.Shown[0], c.shown)

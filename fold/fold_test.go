@@ -16,7 +16,7 @@ func TestNameAndClientIDAreMadeOnce(t *testing.T) {
 	f := openAt(t, path, Options{})
 	name, id := f.Name(), f.ClientID()
 	if err := record.CheckName(name); err != nil || !strings.HasPrefix(name, hostName()+"-") || !strings.HasPrefix(id, "postrider-fold-") {
-		t.Errorf("name %q, client id %q: %v", name, id, err)
+		t.Errorf("name %q, client ID %q: %v", name, id, err)
 	}
 	f.Close()
 	f = openAt(t, path, Options{Name: name})
@@ -25,14 +25,14 @@ func TestNameAndClientIDAreMadeOnce(t *testing.T) {
 	}
 	f.Close()
 	if _, err := Open(t.Context(), path, Options{Name: "other"}); err == nil || !strings.Contains(err.Error(), name) {
-		t.Errorf("another name: %v", err)
+		t.Errorf("Open with a different name: got %v, want an error with the stored name", err)
 	}
 	a, b := openNew(t, Options{Name: "same"}), openNew(t, Options{Name: "same"})
 	if a.Name() != "same" || a.ClientID() == b.ClientID() {
-		t.Errorf("two databases of one name: %q %q", a.ClientID(), b.ClientID())
+		t.Errorf("two databases with the same name have client IDs %q and %q, want different ones", a.ClientID(), b.ClientID())
 	}
 	if _, err := Open(t.Context(), t.TempDir()+"/x.db", Options{Name: "a/b"}); err == nil {
-		t.Error("a name with a slash was taken")
+		t.Error("a name with a slash was accepted")
 	}
 }
 
@@ -40,10 +40,10 @@ func TestReadingMakesNoDatabase(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir() + "/fold.db"
 	if _, err := Open(t.Context(), path, Options{Store: sqlite.Options{ReadOnly: true}}); !errors.Is(err, sqlite.ErrNotFound) {
-		t.Errorf("missing: %v", err)
+		t.Errorf("missing database: got %v, want ErrNotFound", err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a file was made: %v", err)
+		t.Errorf("a read-only Open created the file (stat error: %v)", err)
 	}
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0))
@@ -56,6 +56,6 @@ func TestReadingMakesNoDatabase(t *testing.T) {
 		t.Errorf("shown %q", got)
 	}
 	if _, err := reader.Apply(t.Context(), arrived([]record.Record{ev("A", 2, 1)})); err == nil {
-		t.Error("a reader has written")
+		t.Error("Apply succeeded on a read-only fold")
 	}
 }

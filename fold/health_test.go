@@ -22,7 +22,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Health(); err == nil {
-		t.Error("it did not start yet")
+		t.Error("Health returned no error before Run")
 	}
 	runSubscriber(t, s)
 	expect := func(what string, ok func(degraded string) bool) {

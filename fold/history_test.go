@@ -168,9 +168,9 @@ type historyBranch struct {
 
 func newHistory(t *rapid.T, node string) *history {
 	h := &history{t: t, node: node, epoch: 7, runs: map[string]runState{}}
-	for range rapid.IntRange(1, 14).Draw(t, "acts") {
+	for range rapid.IntRange(1, 14).Draw(t, "actions") {
 		name := []string{"r1", "r2"}[h.draw(2, "run")]
-		switch h.draw(10, "act") {
+		switch h.draw(10, "action") {
 		case 0, 1:
 			h.rewind(name)
 		case 2:
@@ -202,7 +202,7 @@ func addMarksAndConflicts(t *rapid.T, sent []record.Record) (list []record.Recor
 	for _, r := range sent {
 		what := 9
 		if r.Type == "counted" {
-			what = rapid.IntRange(0, 20).Draw(t, "spoil")
+			what = rapid.IntRange(0, 20).Draw(t, "corruption")
 		}
 		switch what {
 		case 0:

@@ -143,7 +143,7 @@ func checkModel(t *rapid.T, f *Fold, delivered []record.Record) {
 			got = append(got, fmt.Sprint(r.Branch, r.LSN, r.Type, string(r.Data)))
 		}
 		if !slices.Equal(got, want) {
-			t.Fatalf("run %s of %s shows\n%q, the model says\n%q", k.run, k.node, got, want)
+			t.Fatalf("run %s on node %s shows\n%q, want (from the model)\n%q", k.run, k.node, got, want)
 		}
 	}
 	v := verifyRapid(t, f)
@@ -152,12 +152,12 @@ func checkModel(t *rapid.T, f *Fold, delivered []record.Record) {
 		Conflicts: int64(conflicts), Abandoned: int64(total - parked - showing), Marks: int64(marks), Findings: v.Findings,
 	}
 	if fmt.Sprint(v) != fmt.Sprint(want) {
-		t.Fatalf("verify says\n%+v, the model\n%+v", v, want)
+		t.Fatalf("Verify returned\n%+v, want (from the model)\n%+v", v, want)
 	}
 	// The views must agree with Verify, which computes its counts with cheaper queries.
 	var inParked, inAbandoned int64
 	err := f.store.Reader().QueryRow("SELECT (SELECT count(*) FROM parked), (SELECT count(*) FROM abandoned)").Scan(&inParked, &inAbandoned)
 	if err != nil || inParked != v.Parked || inAbandoned != v.Abandoned {
-		t.Fatalf("the views have %d parked, %d abandoned (%v), verify says %+v", inParked, inAbandoned, err, v)
+		t.Fatalf("the views have %d parked and %d abandoned (%v), but Verify returned %+v", inParked, inAbandoned, err, v)
 	}
 }

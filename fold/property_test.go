@@ -49,7 +49,7 @@ func TestOrderNeverMatters(t *testing.T) {
 			n := rapid.IntRange(1, 12).Draw(t, "batch")
 			f.apply(t, shuffled[i:min(i+n, len(shuffled))])
 			i += n
-			if i < len(shuffled) && rapid.IntRange(0, 9).Draw(t, "look") == 0 {
+			if i < len(shuffled) && rapid.IntRange(0, 9).Draw(t, "check") == 0 {
 				checkModel(t, f.Fold, shuffled[:i])
 				f.dump(t) // checks Branches against Verify
 				f.checkGapQueue(t)
@@ -136,14 +136,14 @@ func (f *rapidFold) dump(t *rapid.T) string {
 				records += int64(len(l.Records))
 			}
 			if shown != int64(len(s.Records)) {
-				t.Fatalf("the branches of %s of %s show %d records, the lineage %d", run, node, shown, len(s.Records))
+				t.Fatalf("run %s on node %s: the branches show %d records, but the lineage has %d", run, node, shown, len(s.Records))
 			}
 		}
 	}
 	v := verifyRapid(t, f.Fold)
 	v.Duplicates = 0
 	if records != v.Records || parked != v.Parked || abandoned != v.Abandoned {
-		t.Fatalf("the branches have %d records, %d of them parked, %d abandoned, verify says %+v", records, parked, abandoned, v)
+		t.Fatalf("the branches have %d records, %d parked and %d abandoned, but Verify returned %+v", records, parked, abandoned, v)
 	}
 	fmt.Fprintf(&b, "%+v\n", v)
 	return b.String() + dumpOf(t, f.Fold)
@@ -201,7 +201,7 @@ func (f *rapidFold) checkTruth(t *rapid.T, h *history) {
 		r, ok := h.runs[name]
 		if !ok {
 			if err == nil && s.LSN != 0 {
-				t.Fatalf("%s of %s is gone, but shown up to %d", name, h.node, s.LSN)
+				t.Fatalf("run %s on node %s was discarded by a restore, but is shown up to LSN %d", name, h.node, s.LSN)
 			}
 			continue
 		}

@@ -20,7 +20,7 @@ func TestShownJSONHasNoRawControlCharacters(t *testing.T) {
 	want := `{"tenant":"t","node":"","run":"","branch":"","lsn":0,"records":[{"branch":"","lsn":0,"type":"a\u007f\u0080\u009f\u202e` +
 		"\u00a0é" + `\u001b<","data":"` + "\u009b" + `"}]}`
 	if got != want || !json.Valid([]byte(got)) {
-		t.Errorf("%q, not %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -89,10 +89,10 @@ func TestHeld(t *testing.T) {
 		return lsn
 	}
 	if n := held(); n != 0 {
-		t.Errorf("held %d of nothing", n)
+		t.Errorf("Held = %d for an empty fold, want 0", n)
 	}
 	apply(t, f, ev("A", 1, 0), ev("A", 7, 6), ev("A", 3, 2), ev("B", 9, 8))
 	if n := held(); n != 7 {
-		t.Errorf("held %d, want 7", n)
+		t.Errorf("Held = %d, want 7", n)
 	}
 }

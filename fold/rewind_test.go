@@ -40,7 +40,7 @@ func TestRewindInEveryOrder(t *testing.T) {
 			"a rewind", []record.Record{ev("A", 1, 0), opened("B", "A", 1, 1, gen2), ev("B", 3, 2, gen2)},
 			[]record.Record{ev("A", 2, 1), ev("A", 3, 2)}, "B 3: A.1 B.2 B.3",
 		}, {
-			"two rewinds while the broker was down: the branch between never left the node",
+			"two rewinds during an outage, so the middle branch was never shipped",
 			[]record.Record{ev("A", 1, 0), opened("C", "A", 1, 1, gen3), ev("C", 3, 2, gen3)},
 			[]record.Record{ev("A", 2, 1)}, "C 3: A.1 C.2 C.3",
 		}, {
@@ -84,7 +84,7 @@ func TestRewindInEveryOrder(t *testing.T) {
 				if got := s.short(); got != c.show && wrong < 10 {
 					wrong++
 					first := slices.IndexFunc(in, func(r record.Record) bool { return r.Node == s.Node })
-					t.Errorf("%q, not %q, after", got, c.show)
+					t.Errorf("got %q, want %q, for this order of arrival:", got, c.show)
 					for _, r := range in[first:min(first+len(c.live)+len(c.abandoned), len(in))] {
 						if r.Node == s.Node {
 							t.Errorf("\t%s.%d", short(r.Key.Branch), r.LSN)

@@ -39,7 +39,7 @@ func TestRule(t *testing.T) {
 		want counts
 	}{
 		{"a run in order", []record.Record{started, ev("A", 2, 1), ev("A", 3, 2)}, "A 3: A.1 A.2 A.3", counts{}},
-		{"LSNs of commands are no gaps", []record.Record{started, ev("A", 4, 1), ev("A", 9, 4)}, "A 9: A.1 A.4 A.9", counts{}},
+		{"LSNs of commands are not gaps", []record.Record{started, ev("A", 4, 1), ev("A", 9, 4)}, "A 9: A.1 A.4 A.9", counts{}},
 		{
 			"shown up to the first gap, the rest is parked",
 			[]record.Record{started, ev("A", 3, 2), ev("A", 4, 3)},
@@ -49,11 +49,11 @@ func TestRule(t *testing.T) {
 			[]record.Record{started, ev("A", 3, 2), ev("A", 4, 3), ev("A", 6, 5)},
 			"A 1: A.1", counts{gaps: 2, parked: 3},
 		}, {
-			"an event in between that its successor does not know is a gap",
+			"event skipped by the next prevlsn is a gap",
 			[]record.Record{started, ev("A", 2, 1), ev("A", 3, 1)},
 			"A 2: A.1 A.2", counts{gaps: 1, parked: 1},
 		}, {
-			"a branch without its root is not known: a gap",
+			"branch without its first event is a gap",
 			[]record.Record{ev("A", 2, 1), ev("A", 3, 2)},
 			" 0:", counts{gaps: 1, parked: 2},
 		}, {
@@ -64,7 +64,7 @@ func TestRule(t *testing.T) {
 			[]record.Record{started, ev("A", 2, 1), ev("A", 3, 2), opened("B", "A", 2, 2, gen(2, 1)), ev("B", 4, 3, gen(2, 1))},
 			"B 4: A.1 A.2 B.3 B.4", counts{abandoned: 1},
 		}, {
-			"prevlsn goes across the fork, over LSNs of commands",
+			"prevlsn crosses the fork and skips commands",
 			[]record.Record{started, ev("A", 2, 1), opened("B", "A", 5, 2, gen(2, 1))},
 			"B 6: A.1 A.2 B.6", counts{},
 		}, {
@@ -76,18 +76,18 @@ func TestRule(t *testing.T) {
 			[]record.Record{started, opened("B", "A", 2, 2, gen(2, 1))},
 			"B 1: A.1", counts{gaps: 1, parked: 1},
 		}, {
-			"a branch that would be live but is not known is a loss, not an abandoned one",
+			"newest branch without its branch.opened is a gap, not abandoned",
 			[]record.Record{started, ev("A", 2, 1), ev("B", 4, 3, gen(2, 1))},
 			"A 2: A.1 A.2", counts{gaps: 1, parked: 1},
 		}, {
-			"a branch that is not known and would not be live is abandoned",
+			"superseded branch without its branch.opened is abandoned",
 			[]record.Record{started, ev("B", 4, 3, gen(2, 1)), opened("C", "A", 1, 1, gen(3, 1))},
 			"C 2: A.1 C.2", counts{abandoned: 1},
 		}, {
-			"an opened branch whose parent never came has a gap before it",
+			"branch with a missing parent has a gap before it",
 			[]record.Record{opened("B", "A", 2, 2, gen(2, 1))}, "B 0:", counts{gaps: 1, parked: 1},
 		}, {
-			"a generation that was withheld is no gap",
+			"withheld generation is not a gap",
 			[]record.Record{started, opened("C", "A", 1, 1, gen(3, 1))}, "C 2: A.1 C.2", counts{},
 		}, {
 			"forks on ancestors: only the chain of the live branch counts",
@@ -107,47 +107,47 @@ func TestRule(t *testing.T) {
 			[]record.Record{started, opened("C", "A", 1, 1, gen(9, 1)), opened("B", "A", 1, 1, gen(10, 1))},
 			"B 2: A.1 B.2", counts{abandoned: 1},
 		}, {
-			"the epoch goes before the generation",
+			"epoch takes precedence over generation",
 			[]record.Record{started, opened("C", "A", 1, 1, gen(9, 1)), opened("B", "A", 1, 1, gen(2, 10))},
 			"B 2: A.1 B.2", counts{abandoned: 1},
 		}, {
-			"of equal epoch and generation the greater ULID is live",
+			"greater ULID is live when epoch and generation are equal",
 			[]record.Record{started, opened("C", "A", 1, 1, gen(2, 1)), opened("B", "A", 1, 1, gen(2, 1))},
 			"C 2: A.1 C.2", counts{abandoned: 1},
 		}, {
-			"a higher epoch of the node, seen on any run, abandons what it has not taken over",
+			"higher epoch on any run abandons runs that it does not continue",
 			[]record.Record{started, ev("A", 2, 1), ev("R", 1, 0, run("r2"), gen(1, 2))},
 			" 0:", counts{abandoned: 2},
 		}, {
-			"the lineage of a branch of the higher epoch is kept",
+			"lineage of a branch in the higher epoch is kept",
 			[]record.Record{started, ev("A", 2, 1), ev("A", 3, 2), opened("B", "A", 2, 2, gen(2, 2)), ev("R", 1, 0, run("r2"), gen(1, 2))},
 			"B 3: A.1 A.2 B.3", counts{abandoned: 1},
 		}, {
-			"a branch that is its own ancestor ends there",
+			"ancestor cycle terminates",
 			[]record.Record{started, opened("B", "C", 1, 1, gen(2, 1)), opened("C", "B", 1, 1, gen(3, 1))},
 			"C 0:", counts{gaps: 1, parked: 1, abandoned: 2},
 		}, {
-			"a mark stands in an event's place",
+			"a mark fills its event's position",
 			[]record.Record{started, mark(ev("A", 2, 1), "poison"), ev("A", 3, 2)}, "A 3: A.1 A.2 A.3", counts{},
 		}, {
 			"a record replaces a mark",
 			[]record.Record{started, mark(ev("A", 2, 1), "poison"), ev("A", 2, 1)}, "A 2: A.1 A.2", counts{},
 		}, {
-			"of two marks neither is a conflict",
+			"two marks are not a conflict",
 			[]record.Record{started, mark(ev("A", 2, 1), "poison"), mark(ev("A", 2, 1), "lost")}, "A 2: A.1 A.2", counts{},
 		}, {
-			"other content under the same key is a conflict, however often",
+			"several different versions of one key are one conflict",
 			[]record.Record{started, ev("A", 2, 1), conflicting(ev("A", 2, 1)), ev("A", 2, 1, data("3"))},
 			"A 2: A.1 A.2", counts{conflicts: 1},
 		}, {
-			"another place in the lineage is a conflict too",
+			"different prevlsn is a conflict",
 			[]record.Record{started, ev("A", 2, 1), ev("A", 3, 2), ev("A", 3, 1)}, "", counts{conflicts: 1},
 		}, {
-			"a conflict on an abandoned branch is told as well",
+			"conflict on an abandoned branch is reported",
 			[]record.Record{started, ev("A", 2, 1), conflicting(ev("A", 2, 1)), opened("B", "A", 1, 1, gen(2, 1))},
 			"B 2: A.1 B.2", counts{conflicts: 1, abandoned: 1},
 		}, {
-			"of two openings the smaller hash counts",
+			"smaller hash wins between two branch.opened events",
 			[]record.Record{started, ev("A", 2, 1), opened("B", "A", 2, 2, gen(2, 1)), opened("B", "X", 2, 2, gen(2, 1))},
 			"", counts{conflicts: 1},
 		},
@@ -166,7 +166,7 @@ func TestRule(t *testing.T) {
 				}
 				v := verify(t, f)
 				if c.show != "" && countsOf(v) != c.want {
-					t.Errorf("backwards %v: verify says %+v, want %+v", backwards, countsOf(v), c.want)
+					t.Errorf("backwards %v: Verify returned %+v, want %+v", backwards, countsOf(v), c.want)
 				}
 				if v.Conflicts != c.want.conflicts {
 					t.Errorf("conflicts: %d, want %d", v.Conflicts, c.want.conflicts)
@@ -201,7 +201,7 @@ func TestRedeliveryChangesNothingButItsCounter(t *testing.T) {
 	}
 }
 
-// A record that differs only in whitespace around its data or in its recordedtime is a duplicate.
+// A record that differs only in its recordedtime is a duplicate, because the content hash does not cover that field.
 func TestContentIsWhatTheHashCovers(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
@@ -250,7 +250,7 @@ func TestShownContentDoesNotDependOnOrder(t *testing.T) {
 		}
 		var n int
 		if err := f.store.Reader().QueryRow("SELECT count(*) FROM record WHERE lsn = 2").Scan(&n); err != nil || n != len(c.in) {
-			t.Errorf("%d contents are kept, want %d (%v)", n, len(c.in), err)
+			t.Errorf("got %d stored versions, want %d (%v)", n, len(c.in), err)
 		}
 	}
 }
@@ -349,11 +349,11 @@ func TestHeadsKeepALowerEpochAndRevealALostTail(t *testing.T) {
 		}
 	}
 	if got := show(t, f, "r1"); got != " 0:" {
-		t.Errorf("before: %q", got)
+		t.Errorf("before heads: got %q, want nothing shown", got)
 	}
 	set("kept_epoch = 2, heads_seq = 7, heads_live = 1, heads_lsn = 2")
 	if got, v := show(t, f, "r1"), verify(t, f); got != "A 2: A.1 A.2" || !v.OK() {
-		t.Errorf("kept: %q %+v", got, v)
+		t.Errorf("branch kept by heads: got %q, %+v", got, v)
 	}
 	// A branch kept by heads ranks below every branch of the epoch that kept it, regardless of its generation.
 	apply(t, f, ev("C", 1, 0, run("r3"), gen(9, 1)), ev("B", 1, 0, run("r3"), gen(2, 2)))
@@ -364,7 +364,7 @@ func TestHeadsKeepALowerEpochAndRevealALostTail(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := show(t, f, "r3"); got != "B 1: B.1" {
-		t.Errorf("kept beside one of the epoch: %q", got)
+		t.Errorf("kept branch against a branch of the current epoch: got %q, want B", got)
 	}
 	set("heads_lsn = 5")
 	v := verify(t, f)

@@ -43,7 +43,7 @@ func TestMalformedMessagesAreStoredAndBounded(t *testing.T) {
 	var n int
 	var last string
 	if err := f.store.Reader().QueryRow("SELECT count(*), (SELECT reason FROM malformed ORDER BY id DESC LIMIT 1) FROM malformed").Scan(&n, &last); err != nil || n != maxMalformed || last != "flood 2999" {
-		t.Errorf("%d are kept, the last one is %q, %v", n, last, err)
+		t.Errorf("%d malformed messages are kept, the last with reason %q (error: %v)", n, last, err)
 	}
 	if v := verify(t, f); v.Malformed != 3006 || !v.OK() {
 		t.Errorf("%+v", v)
@@ -64,13 +64,13 @@ func TestArriveChecksTopicAndRecord(t *testing.T) {
 		what, topic string
 		payload     []byte
 	}{
-		{"of another run", topics.Of(&other), wire},
-		{"of another tenant", topics.Events("other", "n1", "r1"), wire},
-		{"of another node", topics.Events("acme", "n2", "r1"), wire},
-		{"cut", good, wire[:len(wire)-1]},
-		{"empty", good, nil},
-		{"on no topic of ours", "x/y/v1/acme/events", wire},
-		{"in the wrong part", strings.Replace(good, fmt.Sprint("/", record.Partition("acme", "r1"), "/"), "/99/", 1), wire},
+		{"topic of another run", topics.Of(&other), wire},
+		{"topic of another tenant", topics.Events("other", "n1", "r1"), wire},
+		{"topic of another node", topics.Events("acme", "n2", "r1"), wire},
+		{"truncated payload", good, wire[:len(wire)-1]},
+		{"empty payload", good, nil},
+		{"not a Postrider topic", "x/y/v1/acme/events", wire},
+		{"wrong partition", strings.Replace(good, fmt.Sprint("/", record.Partition("acme", "r1"), "/"), "/99/", 1), wire},
 	} {
 		if a := Arrive(topics, c.topic, c.payload); a.Err == nil || a.Topic != c.topic || string(a.Payload) != string(c.payload) {
 			t.Errorf("%s: %+v", c.what, a)
@@ -95,7 +95,7 @@ func TestBatchIsAllOrNothing(t *testing.T) {
 	// The failed batch must not remain in the cache either, because the rows for branch B and epoch 9 were rolled back.
 	broken = false
 	if res, err := f.Apply(t.Context(), batch); err != nil || res != (Result{Stored: 2, Duplicates: 1, Malformed: 1}) {
-		t.Errorf("again: %+v, %v", res, err)
+		t.Errorf("retry: %+v, %v", res, err)
 	}
 	if v := verify(t, f); v.Duplicates != 1 || v.Records != 3 {
 		t.Errorf("%+v", v)

@@ -120,7 +120,7 @@ func events(n int64) (list []record.Record) {
 // redeliveries at the broker.
 func awaitRecords(t testing.TB, f *Fold, n int64) {
 	t.Helper()
-	testkit.Eventually(t, fmt.Sprintf("%d records are held", n), func() bool { return countRecords(t, f) >= n })
+	testkit.Eventually(t, fmt.Sprintf("%d records are stored", n), func() bool { return countRecords(t, f) >= n })
 }
 
 // clientOptions returns options with timeouts that are long enough for a busy machine.
@@ -168,7 +168,7 @@ func TestAnnouncedFoldMissesNothingBeforeItRuns(t *testing.T) {
 	stop()
 	b.Close()
 	if err := s.Announce(t.Context()); err == nil {
-		t.Error("there is no broker, and no error")
+		t.Error("Announce succeeded without a broker")
 	}
 }
 
@@ -183,7 +183,7 @@ func TestSubscriberReceivesWhatWasPublishedWhileItWasAway(t *testing.T) {
 	awaitRecords(t, f, 100)
 	stop()
 	if connected(f) {
-		t.Error("the gauge still says connected")
+		t.Error("the connected gauge is still 1 after stopping")
 	}
 	f.Close()
 
@@ -209,7 +209,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 			proxy := mqtttest.NewProxy(t, before.Addr())
 			f := openNew(t, Options{})
 			subscribe(t, f, subscriberOptions(proxy.URL()))
-			proxy.Await("the fleeting filters are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
+			proxy.Await("the control topics are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
 			var cut atomic.Bool
 			proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Action {
 				if gone(packet, up) && cut.CompareAndSwap(false, true) {
@@ -225,7 +225,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 			if name == "before the SUBSCRIBE" {
 				counted = 2 // the first SUBSCRIBE was cut off
 			}
-			proxy.Await("a SUBSCRIBE that passes", func(c mqtttest.Counts) bool { return c.Subscribes >= subscribes+counted })
+			proxy.Await("a SUBSCRIBE reaches the broker", func(c mqtttest.Counts) bool { return c.Subscribes >= subscribes+counted })
 			testkit.Eventually(t, "the fold is connected", func() bool { return connected(f) })
 			publishRecords(t, after, events(5)...)
 			awaitRecords(t, f, 5)
@@ -254,7 +254,7 @@ func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
 	f := openNew(t, o)
 	subscribe(t, f, subscriberOptions(proxy.URL()))
 	publishRecords(t, b, events(50)...)
-	proxy.Await("all is delivered again and again", func(c mqtttest.Counts) bool { return c.Redelivered >= 200 && c.Connects >= 4 })
+	proxy.Await("repeated redelivery of all events", func(c mqtttest.Counts) bool { return c.Redelivered >= 200 && c.Connects >= 4 })
 	if n := proxy.Counts().ClientPubacks; n > 0 || early.Load() > 0 {
 		t.Errorf("%d PUBACKs although nothing was committed", n)
 	}
@@ -263,7 +263,7 @@ func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
 	}
 	broken.Store(false)
 	awaitRecords(t, f, 50)
-	proxy.Await("all is acknowledged", func(c mqtttest.Counts) bool { return c.ClientPubacks >= 50 })
+	proxy.Await("all events are acknowledged", func(c mqtttest.Counts) bool { return c.ClientPubacks >= 50 })
 	if v := verify(t, f); !v.OK() || v.Records != 50 {
 		t.Errorf("%+v", v)
 	}
@@ -290,7 +290,7 @@ func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 	proxy.Cut()
 	proxy.Stall(false)
 	awaitRecords(t, f, 50)
-	testkit.Eventually(t, "it came again", func() bool { return verify(t, f).Duplicates >= stored })
+	testkit.Eventually(t, "the committed batch is redelivered", func() bool { return verify(t, f).Duplicates >= stored })
 	if v := verify(t, f); !v.OK() || v.Records != 50 {
 		t.Errorf("%+v", v)
 	}
@@ -308,7 +308,7 @@ func TestSubscriberSurvivesABrokerThatGoesAndComes(t *testing.T) {
 	for i := range 4 {
 		publishRecords(t, b, list[50*i:50*i+50]...)
 		b.Down()
-		testkit.Eventually(t, "the fold has noticed", func() bool { return !connected(f) })
+		testkit.Eventually(t, "the fold detects the disconnect", func() bool { return !connected(f) })
 		if err := b.Up(); err != nil {
 			t.Fatal(err)
 		}
@@ -353,9 +353,9 @@ func TestReceiveWindowOfOne(t *testing.T) {
 		body := append([]byte{0, byte(len(topic))}, topic...)
 		body = append(append(body, 0, id), r.AppendCloudEvent(nil)...)
 		fake.Send(1, append([]byte{mqtttest.Publish<<4 | 2, byte(len(body)&127 | 128), byte(len(body) >> 7)}, body...)...)
-		testkit.Eventually(t, "its PUBACK", func() bool { acked := fake.Acked(); return len(acked) == i+1 && acked[i] == uint16(id) })
+		testkit.Eventually(t, "the event's PUBACK", func() bool { acked := fake.Acked(); return len(acked) == i+1 && acked[i] == uint16(id) })
 		if n := countRecords(t, f); n != int64(i+1) {
-			t.Fatalf("event %d is acknowledged, and %d are held", i+1, n)
+			t.Fatalf("event %d was acknowledged, but %d events are stored", i+1, n)
 		}
 	}
 }
@@ -374,12 +374,12 @@ func TestMalformedMessagesDoNotBlock(t *testing.T) {
 	publish(t, b, "postrider/v1/acme/events/3/odd", []byte("x"))
 	publishRecords(t, b, list[2])
 	awaitRecords(t, f, 3)
-	proxy.Await("all is acknowledged", func(c mqtttest.Counts) bool { return c.ClientPubacks == 8 })
+	proxy.Await("all messages are acknowledged", func(c mqtttest.Counts) bool { return c.ClientPubacks == 8 })
 	if v := verify(t, f); !v.OK() || v.Records != 3 || v.Malformed != 5 {
 		t.Errorf("%+v", v)
 	}
 	if got := metric(t, reg, "postrider_fold_malformed_total"); got != 5 {
-		t.Errorf("malformed_total is %v", got)
+		t.Errorf("malformed_total = %v, want 5", got)
 	}
 }
 
@@ -444,7 +444,7 @@ func TestSubscriberRetriesQuietly(t *testing.T) {
 	o := subscriberOptions(fake.URL())
 	o.Logger = lines.Logger()
 	stop := startSubscriber(t, f, o)
-	testkit.Eventually(t, "ten tries", func() bool { return tries.Load() >= 10 })
+	testkit.Eventually(t, "ten connection attempts", func() bool { return tries.Load() >= 10 })
 	stop()
 	if s := lines.String(); strings.Count(s, "\n") != 1 || !strings.Contains(s, "level=WARN") || !strings.Contains(s, "not authorized") {
 		t.Errorf("log: %s", s)
@@ -469,7 +469,7 @@ func TestSubscriberOptionsAreChecked(t *testing.T) {
 	f := openNew(t, Options{})
 	for _, o := range []SubscriberOptions{{Tenant: "a/b"}, {Topics: record.Topics{Root: "a/#"}}, {Partitions: []int{16}}, {Partitions: []int{}}} {
 		if _, err := NewSubscriber(f, o); err == nil {
-			t.Errorf("%+v was taken", o)
+			t.Errorf("invalid options %+v were accepted", o)
 		}
 	}
 }
