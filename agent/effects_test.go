@@ -154,7 +154,7 @@ func TestDecodeEffectsRefuses(t *testing.T) {
 			t.Errorf("%.80q: got error %v, want %s", c.in, err, c.want)
 		}
 		if !reflect.DeepEqual(got, Effects{}) {
-			t.Errorf("%.80q: effects beside an error: %+v", c.in, got)
+			t.Errorf("%.80q: got effects %+v with the error, want none", c.in, got)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func TestAFaultyReplyKeepsItsID(t *testing.T) {
 			t.Errorf("%s: got error %v, want %s", c.in, err, c.want)
 		}
 		if !reflect.DeepEqual(got, Reply{ID: c.id}) {
-			t.Errorf("%s: got %+v, want the id %q alone", c.in, got, c.id)
+			t.Errorf("%s: got %+v, want only the ID %q", c.in, got, c.id)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal("the input was changed")
 		}
 		if !utf8.ValidString(r.ID) {
-			t.Fatalf("id %q", r.ID)
+			t.Fatalf("ID %q is not valid UTF-8", r.ID)
 		}
 		if err != nil {
 			return
@@ -259,7 +259,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		d := json.NewDecoder(bytes.NewReader(b))
 		if err := d.Decode(&want); err != nil || !utf8.Valid(b) {
-			t.Fatalf("accepted what encoding/json refuses: %v", err)
+			t.Fatalf("accepted input that is not UTF-8 or that encoding/json rejects: %v", err)
 		}
 		if !bytes.Equal(e.State, want.State) || e.Next != want.Next {
 			t.Fatalf("state %q next %q, want %q %q", e.State, e.Next, want.State, want.Next)

@@ -65,7 +65,7 @@ func TestBenchDoesNotDisturbOtherClients(t *testing.T) {
 	}
 	defer again.Close()
 	if again.SessionPresent() {
-		t.Error("the broker keeps the fold's session")
+		t.Error("the fold's session was left on the broker")
 	}
 }
 

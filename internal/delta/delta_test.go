@@ -84,7 +84,7 @@ func TestStatesComeBack(t *testing.T) {
 			}
 			chain = append(chain, s)
 			if !bytes.Equal(decode(t, chain...), state) {
-				t.Fatalf("a state of %d bytes comes back otherwise, by codec %d", len(state), s.Codec)
+				t.Fatalf("a state of %d bytes changed in the round trip with codec %d", len(state), s.Codec)
 			}
 			base = bytes.Clone(state)
 		}
@@ -111,17 +111,17 @@ func TestWhatIsNewIsStored(t *testing.T) {
 		most       int
 	}{
 		{"small", old, []byte("null"), Full, 4},
-		{"the same", old, old, Splice, 20},
-		{"at the end", log(5, old), log(5, old, more), Splice, 1_030},
-		{"at both ends", log(99, old), log(100, old, more), Splice, 1_040},
-		{"in the middle", log(99, old), log(100, old[:1e5], more, old[1e5:]), Splice, 1_050},
-		{"parts change places", log(99, old), log(100, old[1e5:], old[:1e5]), Splice, 60},
-		{"the oldest goes", log(99, old), log(100, old[1e3:], more), Splice, 1_050},
-		{"a hundredth of the rows", []byte(rows.String()), []byte(changed.String()), Splice, 200},
-		{"much that repeats", old, log(1, old, bytes.Repeat(more, 50)), Compressed, 1_200},
-		{"all of it", old, noise(r, 300_000), Compressed, 230_000},
-		{"no base, repeats", nil, bytes.Repeat(more, 50), Compressed, 1_200},
-		{"no base, bytes without any order", nil, func() (b []byte) {
+		{"unchanged", old, old, Splice, 20},
+		{"appended at the end", log(5, old), log(5, old, more), Splice, 1_030},
+		{"changed at both ends", log(99, old), log(100, old, more), Splice, 1_040},
+		{"inserted in the middle", log(99, old), log(100, old[:1e5], more, old[1e5:]), Splice, 1_050},
+		{"parts swapped", log(99, old), log(100, old[1e5:], old[:1e5]), Splice, 60},
+		{"oldest part removed", log(99, old), log(100, old[1e3:], more), Splice, 1_050},
+		{"one row in 100 changed", []byte(rows.String()), []byte(changed.String()), Splice, 200},
+		{"repetitive addition", old, log(1, old, bytes.Repeat(more, 50)), Compressed, 1_200},
+		{"everything changed", old, noise(r, 300_000), Compressed, 230_000},
+		{"no base, repetitive", nil, bytes.Repeat(more, 50), Compressed, 1_200},
+		{"no base, random bytes", nil, func() (b []byte) {
 			for range 10_000 {
 				b = binary.LittleEndian.AppendUint64(b, r.Uint64())
 			}
@@ -133,7 +133,7 @@ func TestWhatIsNewIsStored(t *testing.T) {
 			t.Errorf("%s: codec %d in %d bytes, want %d in at most %d", c.name, s.Codec, len(s.Bytes), c.codec, c.most)
 		}
 		if got := decode(t, Stored{Codec: Full, Bytes: c.base, Size: len(c.base)}, s); !bytes.Equal(got, c.next) {
-			t.Errorf("%s: it comes back otherwise", c.name)
+			t.Errorf("%s: the state changed in the round trip", c.name)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestNothingLongerThanMaxIsMade(t *testing.T) {
 	}
 	var p State
 	if _, err := p.Apply(Compressed, encoder().EncodeAll(make([]byte, 2*MaxSize), nil)); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("a packed splice of 32 MiB: error %v, want ErrCorrupt", err)
+		t.Errorf("a compressed splice of 32 MiB: error %v, want ErrCorrupt", err)
 	}
 }
 

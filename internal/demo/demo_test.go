@@ -93,15 +93,15 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 	}
 	for name, n := range want {
 		if got := tableValue(t, out.String(), name); got != n {
-			t.Errorf("%s: shown %d, the databases say %d", name, got, n)
+			t.Errorf("%s: the table shows %d, want %d from the databases", name, got, n)
 		}
 	}
 	f := func(name string) int64 { return tableValue(t, out.String(), name) }
 	if f("records committed") < 4*minInputs || f("duplicates among them") == 0 || f("withheld") == 0 || f("undone") == 0 {
-		t.Errorf("it shows nothing:\n%s", &out)
+		t.Errorf("too few records, or no duplicate, withheld or undone ones:\n%s", &out)
 	}
 	if f("records committed") != f("folded exactly once")+f("withheld")+f("undone") || f("deliveries") != f("folded exactly once")+f("undone")+f("duplicates among them") {
-		t.Errorf("it does not add up:\n%s", &out)
+		t.Errorf("the figures do not add up:\n%s", &out)
 	}
 	// The counts printed at the rewind match the final table, except for one record that may have been in flight.
 	m := regexp.MustCompile(`Of their records, ([0-9,]+) were already shipped, so the fold stops counting them. The other ([0-9,]+) are withheld`).
@@ -110,7 +110,7 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 		t.Fatalf("no rewind:\n%s", &out)
 	}
 	if passed := f("undone") - number(t, m[1]); passed < 0 || passed > 1 || f("withheld") != number(t, m[2])-passed {
-		t.Errorf("said: %s. shown: %d undone, %d withheld", m[0], f("undone"), f("withheld"))
+		t.Errorf("the rewind printed: %s; the table shows %d undone, %d withheld", m[0], f("undone"), f("withheld"))
 	}
 	for _, text := range []string{"1  The broker is down", "2  The broker is back", "PUBACKs are lost", "The relay panics", " is rewound to step ",
 		"100%", "All guarantees held", "What to try next", "postrider dev"} {
@@ -119,7 +119,7 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 		}
 	}
 	if n := regexp.MustCompile(`(?m)^ +committed +pending +shipped +folded$`).FindAllString(out.String(), -1); len(n) != 2 {
-		t.Errorf("%d headers of figures:\n%s", len(n), &out)
+		t.Errorf("%d table headers, want 2:\n%s", len(n), &out)
 	}
 	// While the broker is down everything is pending, and nothing arrives.
 	down := regexp.MustCompile(`(?m)^   broker down +([0-9,]+) +([0-9,]+) +([0-9,]+) +([0-9,]+)$`).FindAllStringSubmatch(out.String(), -1)
@@ -128,11 +128,11 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 	}
 	for _, m := range down {
 		if m[1] != m[2] || m[3] != "0" || m[4] != "0" {
-			t.Errorf("the broker is down, and yet: %s", m[0])
+			t.Errorf("want every record pending while the broker is down, got: %s", m[0])
 		}
 	}
 	if strings.ContainsAny(out.String(), "\x1b\r") {
-		t.Errorf("a control sequence where there is no terminal: %q", &out)
+		t.Errorf("control sequence in non-terminal output: %q", &out)
 	}
 	for line := range strings.Lines(out.String()) {
 		if len(line) > defaultWidth {
@@ -163,7 +163,7 @@ func TestJSONIsTheFiguresAlone(t *testing.T) {
 	}
 	for _, file := range []string{"demo.db", "demo.fold.db"} {
 		if _, err := os.Stat(filepath.Join(f.Folder, file)); err != nil || len(leftovers(t, o)) == 0 {
-			t.Errorf("not kept: %v", err)
+			t.Errorf("Keep did not keep the database: %v", err)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func TestABrokenPromiseIsAnError(t *testing.T) {
 	}
 	if tableValue(t, out.String(), "lost") != 1 || !strings.Contains(out.String(), "A guarantee was violated.") || strings.Contains(out.String(), "All guarantees held") ||
 		strings.Contains(out.String(), "What to try next") {
-		t.Errorf("it says:\n%s", &out)
+		t.Errorf("want a report of one lost record and a violated guarantee, got:\n%s", &out)
 	}
 	if l := leftovers(t, o); len(l) != 0 {
 		t.Errorf("left behind: %v", l)
@@ -272,7 +272,7 @@ func TestComponentFailureStopsDemo(t *testing.T) {
 	}
 	select {
 	case err := <-failed:
-		t.Errorf("told to end, and yet: %v", err)
+		t.Errorf("a requested stop was reported as a failure: %v", err)
 	default:
 	}
 }

@@ -25,7 +25,7 @@ func rows(t *testing.T, out string, columns int) []string {
 		case strings.HasPrefix(out, "\x1b["):
 			end := strings.IndexByte(out, 'm')
 			if end < 0 || strings.Trim(out[2:end], "0123456789") != "" {
-				t.Fatalf("a sequence that is no colour: %q", out[:min(len(out), 10)])
+				t.Fatalf("an escape sequence other than a color: %q", out[:min(len(out), 10)])
 			}
 			out = out[end+1:]
 			continue
@@ -112,7 +112,7 @@ func TestFiguresFitTheTerminal(t *testing.T) {
 		}
 		for _, line := range got[:len(got)-1] {
 			if len(line) != len(got[0]) {
-				t.Errorf("%d columns: %q is not in line with %q", columns, line, got[0])
+				t.Errorf("%d columns: %q is not aligned with %q", columns, line, got[0])
 			}
 		}
 	}
@@ -142,10 +142,10 @@ func TestBar(t *testing.T) {
 		}
 	}
 	if got := l.bar(0, 0); got != "   [..........]   0%" {
-		t.Errorf("nothing yet: %q", got)
+		t.Errorf("zero total: %q", got)
 	}
 	if got := (layout{9}).bar(1, 2); got != "      50%" {
-		t.Errorf("no room: %q", got)
+		t.Errorf("too narrow for a bar: %q", got)
 	}
 }
 

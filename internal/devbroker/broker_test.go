@@ -303,7 +303,7 @@ func TestGoingDownWhileClientsComeAndGo(t *testing.T) {
 	clients.Wait()
 	b.Close()
 	if err := b.Up(); err == nil {
-		t.Fatal("Up after Close")
+		t.Fatal("Up succeeded after Close")
 	}
 }
 

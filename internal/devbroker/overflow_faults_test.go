@@ -26,10 +26,10 @@ func TestWhatOnePacketIDSpaceCannotHoldIsDroppedAndCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish(t, c, 0, 65_535+7)
-	testkit.Eventually(t, "7 are dropped", func() bool { return b.Dropped() == 7 }) // counted shortly after the last PUBACK
+	testkit.Eventually(t, "7 messages are dropped", func() bool { return b.Dropped() == 7 }) // counted shortly after the last PUBACK
 	began := time.Now()
 	s := subscribe(t, b.URL(), "s")
-	t.Logf("the session was back after %s", time.Since(began))
+	t.Logf("the session resumed after %s", time.Since(began))
 	expect(t, s, 0, 65_535)
 	testkit.Eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "dropped acknowledged messages") })
 }

@@ -32,7 +32,7 @@ func TestAKilledNodeLeavesNoAgentBehind(t *testing.T) {
 	}
 	_ = cmd.Wait()
 	if b, err := bufio.NewReader(fifo.r).ReadByte(); err == nil || os.IsTimeout(err) {
-		t.Errorf("the agent lives on: %q, %v", b, err)
+		t.Errorf("the agent is still running: read %q, %v", b, err)
 	}
 }
 

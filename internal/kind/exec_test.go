@@ -190,7 +190,7 @@ func TestALateAnswerOfAStoppedProcessChangesNothing(t *testing.T) {
 	h.gateOnLog("trap is set", 2)
 	h.fails("x", "no reply or heartbeat for 20ms")
 	if _, err := os.Stat(said); err != nil {
-		t.Errorf("the agent gave no late answer: %v", err)
+		t.Errorf("the agent sent no late reply: %v", err)
 	}
 	h.o.StepTimeout = testkit.Timeout
 	eff, err := h.step("x") // the next attempt, with the same ID
@@ -337,7 +337,7 @@ func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := h.Stale(); n != 6 {
-		t.Errorf("%d stale replies, want 3 a step", n)
+		t.Errorf("%d stale replies, want 3 per step", n)
 	}
 }
 
@@ -418,7 +418,7 @@ func TestFloodsBlockNobody(t *testing.T) {
 		sum += n
 	}
 	if sum != 60_003 {
-		t.Errorf("%d lines are in the log or counted, not 60,003", sum)
+		t.Errorf("%d lines were logged or counted as dropped, want 60,003", sum)
 	}
 }
 

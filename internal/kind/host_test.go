@@ -72,7 +72,7 @@ func (h *host) fails(input string, want ...string) {
 	eff, err := h.step(input)
 	checkError(h.t, err, append(want, "agent a, step t/r/b/1/"+input+": ")...)
 	if eff.State != nil || eff.Events != nil {
-		h.t.Errorf("effects beside an error: %+v", eff)
+		h.t.Errorf("got effects %+v with the error, want none", eff)
 	}
 }
 

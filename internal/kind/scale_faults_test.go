@@ -20,7 +20,7 @@ func TestFramesOfTheLimitPassAndLongerOnesDoNot(t *testing.T) {
 	}
 	eff, err := h.Step(t.Context(), s)
 	if err != nil || !bytes.Equal(eff.State, s.State) {
-		t.Fatalf("%d bytes came back, %v", len(eff.State), err)
+		t.Fatalf("got %d bytes of state and error %v, want the state unchanged", len(eff.State), err)
 	}
 	s.State = append(s.State[:len(s.State)-1], `s"`...)
 	_, err = h.Step(t.Context(), s)

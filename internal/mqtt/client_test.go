@@ -75,7 +75,7 @@ func TestPublishAfterTheLossFailsAtOnce(t *testing.T) {
 	case <-d.Done():
 		wantErr(t, d.Error(), mqtt.ErrPeerClosed)
 	default:
-		t.Fatal("a delivery that is still to end")
+		t.Fatal("the delivery is still in flight, want it to fail at once")
 	}
 }
 
@@ -109,7 +109,7 @@ func TestDialTellsRefusalsApart(t *testing.T) {
 			t.Errorf("CONNACK code %d: %v", code, err)
 		}
 		if tried != 1 { // a broker may lock out a client that sends a wrong password twice
-			t.Errorf("CONNACK code %d: tried %d times", code, tried)
+			t.Errorf("CONNACK code %d: %d connection attempts, want 1", code, tried)
 		}
 	}
 	f.Refuse(true)
@@ -139,7 +139,7 @@ func TestErrTellsAPeerThatClosesFromATimeout(t *testing.T) {
 	awaitLost(t, c.Lost())
 	wantErr(t, c.Err(), mqtt.ErrTimeout)
 	if errors.Is(c.Err(), mqtt.ErrPeerClosed) {
-		t.Fatalf("a timeout must not look like the peer's doing: %v", c.Err())
+		t.Fatalf("a timeout must not match ErrPeerClosed: %v", c.Err())
 	}
 }
 
@@ -197,7 +197,7 @@ func TestPublishRefusesWhatPahoWouldMangle(t *testing.T) {
 	c := dial(t, mqtt.Options{Broker: startBroker(t).URL()})
 	for _, topic := range []string{"", strings.Repeat("x", 65536)} {
 		if err := outcome(t, c.Publish(topic, false, nil)); err == nil {
-			t.Errorf("a topic of %d bytes is published", len(topic))
+			t.Errorf("a topic of %d bytes was published, want an error", len(topic))
 		}
 	}
 	if err := outcome(t, c.Publish(strings.Repeat("x", 65535), false, nil)); err != nil {

@@ -74,7 +74,7 @@ func TestWriteNeverBlocksAndAdmitDoes(t *testing.T) {
 		case <-time.After(time.Second):
 		}
 		network.Stalled.Store(false)
-		if err := testkit.Receive(t, "admission", admitted); err != nil {
+		if err := testkit.Receive(t, "admit returns", admitted); err != nil {
 			t.Fatal(err)
 		}
 		network.Broker.Await("all packets arrive", func(all []mqtttest.FakePublish) bool { return len(all) == 3 })

@@ -104,7 +104,7 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 			t.Errorf("%+v: %v, want %q", c.o, err, c.want)
 		}
 		if errors.Is(err, os.ErrNotExist) != (c.want == "no such file") {
-			t.Errorf("%v: is it a missing file?", err)
+			t.Errorf("%v: want a match with os.ErrNotExist exactly when the file is missing", err)
 		}
 		if _, err := tryDial(t, c.o); c.want != "longer than" {
 			wantErr(t, err, mqtt.ErrCredentials)
@@ -183,6 +183,6 @@ func TestCertificateIsReadForEveryConnection(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if fmt.Sprint(shown) != "[old new]" {
-		t.Errorf("shown were %v", shown)
+		t.Errorf("got client certificates %v, want [old new]", shown)
 	}
 }

@@ -32,7 +32,7 @@ func TestParseBroker(t *testing.T) {
 		if err != nil {
 			t.Errorf("%q: %v", in, err)
 		} else if u.String() != want {
-			t.Errorf("%q is read as %q, want %q", in, u, want)
+			t.Errorf("%q: got %q, want %q", in, u, want)
 		}
 	}
 	for _, in := range []string{
@@ -44,7 +44,7 @@ func TestParseBroker(t *testing.T) {
 		}
 		u, err := mqtt.ParseBroker(in)
 		if err == nil {
-			t.Errorf("%q is read as %q", in, u)
+			t.Errorf("%q: got %q, want an error", in, u)
 		} else if strings.ContainsAny(err.Error(), "\n") {
 			t.Errorf("%q: more than one line: %v", in, err)
 		}

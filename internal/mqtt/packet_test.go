@@ -74,7 +74,7 @@ func FuzzFrames(f *testing.F) {
 		cut = max(0, min(cut, len(stream)))
 		a := whole.scan(stream, &connack)
 		if b := parts.scan(stream[:cut], &connack) + parts.scan(stream[cut:], &connack); a != b || whole != parts {
-			t.Fatalf("cut at %d: %d and %d", cut, a, b)
+			t.Fatalf("split at %d: %d PUBACKs in one scan, %d in two; want the same count and scanner state", cut, a, b)
 		}
 	})
 }

@@ -17,7 +17,7 @@ func TestKeptSessionGetsWhatArrivedWhileOffline(t *testing.T) {
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	if s.SessionPresent() {
-		t.Fatal("a session before the first connection")
+		t.Fatal("SessionPresent = true on the first connection, want false")
 	}
 	s.Close()
 	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 3000) // more than the buffer holds
@@ -131,18 +131,18 @@ func TestBeforeConnectRunsFirst(t *testing.T) {
 		return err
 	}
 	if err := attempt(); err != nil || calls != 1 || connects != 0 {
-		t.Errorf("%d calls, %d CONNECTs before it, %v", calls, connects, err)
+		t.Errorf("%d calls, %d earlier CONNECTs, error %v; want 1, 0 and nil", calls, connects, err)
 	}
 	sub.Resume, fails = true, errors.New("not now")
 	wantErr(t, attempt(), fails)
 	if n := p.Counts().Connects; calls != 2 || n != 1 {
-		t.Errorf("%d calls; %d CONNECTs, one of them refused by the caller", calls, n)
+		t.Errorf("%d calls and %d CONNECTs, want 2 and 1 because the second call failed", calls, n)
 	}
 	p.Await("the connection is closed", func(c mqtttest.Counts) bool { return c.Open == 0 })
 	p.Refuse(true)
 	wantErr(t, attempt(), mqtt.ErrUnreachable)
 	if calls != 2 {
-		t.Error("called although no connection came about")
+		t.Error("BeforeConnect was called although the broker was unreachable")
 	}
 }
 
@@ -169,11 +169,11 @@ func TestQoS0MessagesAreNotKept(t *testing.T) {
 	for _, sub.Resume = range []bool{false, true} {
 		s := subscribe(t, o, sub)
 		if m := receive(t, s); m.Topic != "now/state" || !m.Retained {
-			t.Fatalf("got one on %s, and not what is retained", m.Topic)
+			t.Fatalf("got a message on %s, want the retained message on now/state", m.Topic)
 		}
 		publishAll(t, c, "now/1", 0, 1)
 		if m := receive(t, s); m.Topic != "now/1" {
-			t.Fatalf("got one on %s", m.Topic)
+			t.Fatalf("got a message on %s, want now/1", m.Topic)
 		}
 		s.Close()
 		publishAll(t, c, "now/1", 0, 10)
@@ -181,7 +181,7 @@ func TestQoS0MessagesAreNotKept(t *testing.T) {
 		s = subscribe(t, o, mqtt.Subscription{Filters: sub.Filters, Resume: true})
 		m := receive(t, s)
 		if m.Topic != "t/1" {
-			t.Errorf("one on %s was kept", m.Topic)
+			t.Errorf("a QoS 0 message on %s was queued while offline", m.Topic)
 		}
 		m.Ack()
 		s.Close()
@@ -337,7 +337,7 @@ func TestSubscriptionIsConfirmed(t *testing.T) {
 	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 100)
 	s = subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{Buffer: 4})
 	if s.Confirmed() {
-		t.Error("confirmed before the SUBACK, which is behind messages that nobody took")
+		t.Error("confirmed before the SUBACK, which is queued behind unread messages")
 	}
 	p.Cut()
 	// The client does not read while its buffer is full, so only a write shows the loss.

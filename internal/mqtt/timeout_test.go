@@ -143,7 +143,7 @@ func TestSlowConsumerKeepsItsConnection(t *testing.T) {
 			body := fmt.Append([]byte{0, 3, 't', '/', '1', byte((n + 1) >> 8), byte(n + 1)}, n)
 			network.Broker.Send(1, append([]byte{mqtttest.Publish<<4 | 2, byte(len(body))}, body...)...)
 		}
-		testkit.Eventually(t, "20 pings while the consumer takes nothing", func() bool { return network.Pings.Load() >= 20 })
+		testkit.Eventually(t, "20 pings while the consumer is not reading", func() bool { return network.Pings.Load() >= 20 })
 		for n := range 3000 {
 			if m := receive(t, s); string(m.Payload) != fmt.Sprint(n) {
 				t.Fatalf("got %q, want %d", m.Payload, n)

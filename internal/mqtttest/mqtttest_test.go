@@ -64,7 +64,7 @@ func (r *raw) expectEnd() {
 	r.t.Helper()
 	_ = r.SetReadDeadline(time.Now().Add(testkit.Timeout))
 	if _, err := mqtttest.ReadPacket(r.r); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		r.t.Fatalf("connection is not cut: %v", err)
+		r.t.Fatalf("the connection is still open: %v", err)
 	}
 }
 
@@ -72,7 +72,7 @@ func (r *raw) expectNothing(d time.Duration) {
 	r.t.Helper()
 	_ = r.SetReadDeadline(time.Now().Add(d))
 	if _, err := r.r.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
-		r.t.Fatalf("something came, or the end: %v", err)
+		r.t.Fatalf("got data or a closed connection (%v), want a read timeout", err)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestProxyDropsPubacksAndForwardsTheRest(t *testing.T) {
 		t.Fatalf("%+v", n)
 	}
 	if n := len(f.Published()); n != 5 {
-		t.Fatalf("the broker saw %d", n)
+		t.Fatalf("the broker received %d messages, want 5", n)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestProxyCutsAndRefuses(t *testing.T) {
 	c.expect(mqtttest.Puback, 1)
 	c.publish(2)
 	c.expectEndOr(mqtttest.Puback)
-	f.Await("the last one got through", func(all []mqtttest.FakePublish) bool { return len(all) == 2 })
+	f.Await("the last message arrives", func(all []mqtttest.FakePublish) bool { return len(all) == 2 })
 
 	c = connect(t, p.Addr())
 	c.expect(mqtttest.Connack, 0)
@@ -136,7 +136,7 @@ func (r *raw) expectEndOr(kind byte) {
 	if p, err := mqtttest.ReadPacket(r.r); err == nil && p.Type == kind {
 		r.expectEnd()
 	} else if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		r.t.Fatalf("connection is not cut: %v", err)
+		r.t.Fatalf("the connection is still open: %v", err)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestProxyDecidesByPacket(t *testing.T) {
 		t.Fatalf("%d bytes of a CONNACK, %v", len(b), err)
 	}
 	if all := f.Published(); len(all) != 1 || all[0].Payload != "pass" || all[0].Topic != "t" || all[0].ID != 2 || all[0].Conn != 1 {
-		t.Fatalf("the broker saw %+v", all)
+		t.Fatalf("the broker received %+v", all)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestFakeFollowsItsScript(t *testing.T) {
 	c.expect(mqtttest.Connack, 0)
 	c.expectEnd()
 	c = connect(t, f.Addr())
-	testkit.Eventually(t, "the second connection has its number", func() bool { return asked.Load() == 2 })
+	testkit.Eventually(t, "OnConnect is called for the second connection", func() bool { return asked.Load() == 2 })
 	c.expectNothing(50 * time.Millisecond)
 
 	f.OnPublish(func(m mqtttest.FakePublish) mqtttest.Response { return mqtttest.Response(m.ID - 1) })
@@ -277,6 +277,6 @@ func TestReadPacketKeepsEveryByte(t *testing.T) {
 		}
 	}
 	if _, err := mqtttest.ReadPacket(bufio.NewReader(bytes.NewReader(bytes.Repeat([]byte{0xff}, 9)))); err == nil {
-		t.Error("a length of more than four bytes is read")
+		t.Error("a remaining length of more than four bytes was accepted")
 	}
 }

@@ -15,26 +15,26 @@ import (
 func TestDataSurvives(t *testing.T) {
 	t.Parallel()
 	for name, data := range map[string]string{
-		"large integer":      `9007199254740993`,
-		"trailing zero":      `0.10`,
-		"negative zero":      `-0.0`,
-		"half a surrogate":   `"\ud800"`,
-		"duplicate names":    `{"a":1,"a":2}`,
-		"deepest nesting":    strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000),
-		"deepest objects":    strings.Repeat(`{"a":`, 10_000) + "0" + strings.Repeat("}", 10_000),
-		"HTML":               `"<script>&amp;</script>"`,
-		"line separators":    "\"\u2028\u2029\"",
-		"escapes":            `"\u003c\/\u0041"`,
-		"whitespace inside":  "{ \"a\" :\t[ 1 ,\r\n2 ] }",
-		"envelope's names":   `{"id":"9","data":{"data":null},"sequence":1}`,
-		"exponents":          `[1E400,1e-400,-1.0E+2]`,
-		"null":               `null`,
-		"empty name":         `{"":""}`,
-		"DEL and C1 control": "\"\u007f\u0085\"",
+		"large integer":            `9007199254740993`,
+		"trailing zero":            `0.10`,
+		"negative zero":            `-0.0`,
+		"unpaired surrogate":       `"\ud800"`,
+		"duplicate names":          `{"a":1,"a":2}`,
+		"deepest nesting":          strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000),
+		"deepest objects":          strings.Repeat(`{"a":`, 10_000) + "0" + strings.Repeat("}", 10_000),
+		"HTML":                     `"<script>&amp;</script>"`,
+		"line separators":          "\"\u2028\u2029\"",
+		"escapes":                  `"\u003c\/\u0041"`,
+		"whitespace inside":        "{ \"a\" :\t[ 1 ,\r\n2 ] }",
+		"envelope attribute names": `{"id":"9","data":{"data":null},"sequence":1}`,
+		"exponents":                `[1E400,1e-400,-1.0E+2]`,
+		"null":                     `null`,
+		"empty name":               `{"":""}`,
+		"DEL and C1 control":       "\"\u007f\u0085\"",
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !json.Valid([]byte(data)) {
-				t.Fatal("encoding/json would refuse it at the door")
+				t.Fatal("the test data is not valid JSON according to encoding/json")
 			}
 			for _, r := range []Record{sample(), command()} {
 				r.Data = []byte(data)
@@ -46,7 +46,7 @@ func TestDataSurvives(t *testing.T) {
 					t.Fatal(err)
 				}
 				if string(got.Data) != data {
-					t.Errorf("became %.80q", got.Data)
+					t.Errorf("the round trip changed the data to %.80q", got.Data)
 				}
 				if ContentHash(&got) != ContentHash(&r) {
 					t.Error("hash differs")
@@ -61,11 +61,11 @@ func TestDataIsCutToItsFirstAndLastByte(t *testing.T) {
 	a, b := sample(), sample()
 	b.Data = []byte(" \t\r\n" + string(a.Data) + "\n ")
 	if !bytes.Equal(a.AppendCloudEvent(nil), b.AppendCloudEvent(nil)) || ContentHash(&a) != ContentHash(&b) {
-		t.Error("whitespace around data counts")
+		t.Error("whitespace around the data changed the encoding or the hash")
 	}
 	a.Data, b.Data = nil, []byte("null")
 	if !bytes.Equal(a.AppendCloudEvent(nil), b.AppendCloudEvent(nil)) || ContentHash(&a) != ContentHash(&b) {
-		t.Error("absent data is not null")
+		t.Error("absent data and null differ in encoding or hash")
 	}
 	// Whitespace around the data on the wire is ignored too.
 	wire := strings.Replace(string(b.AppendCloudEvent(nil)), `"data":null`, "\"data\" :\n {\"n\": 1 }\t", 1)
@@ -80,25 +80,25 @@ func TestParseCloudEventRefuses(t *testing.T) {
 	com := string(func() []byte { r := command(); return r.AppendCloudEvent(nil) }())
 	const seq = `"sequence":"00000000000000000003"`
 	for _, c := range []struct{ name, in, old, new, want string }{
-		{"nothing", "", "", "", "not a JSON object"},
+		{"empty input", "", "", "", "not a JSON object"},
 		{"an array", "[]", "", "", "not a JSON object"},
 		{"an empty object", "{}", "", "", "specversion is missing"},
-		{"no end", event[:len(event)-1], "", "", "unexpected end of JSON"},
-		{"more after it", event + "x", "", "", "trailing data after the JSON object"},
+		{"no closing brace", event[:len(event)-1], "", "", "unexpected end of JSON"},
+		{"trailing data", event + "x", "", "", "trailing data after the JSON object"},
 		{"a byte order mark", "\ufeff" + event, "", "", "not a JSON object"},
 		{"not UTF-8 in data", event, `"s":"`, "\"s\":\"\xff", "not UTF-8"},
 		{"not UTF-8 in an unknown attribute", event, `"step":"2"`, "\"step\":\"2\",\"x\":\"\xc3\"", "not UTF-8"},
-		{"a comma at the end", event[:len(event)-1] + ",}", "", "", "attribute name: "},
+		{"trailing comma", event[:len(event)-1] + ",}", "", "", "attribute name: "},
 		{"no comma", event, `"step":"2",`, `"step":"2" `, "unexpected '\"'"},
 		{"no colon", event, `"step":`, `"step" `, `after attribute "step"`},
-		{"twice", event, `"step":"2"`, `"step":"2","step":"2"`, `attribute "step" appears twice`},
-		{"twice, once null", event, `"step":"2"`, `"step":null,"step":"2"`, `attribute "step" appears twice`},
-		{"twice, once escaped", event, `"step":"2"`, `"step":"2","\u0073tep":"2"`, `attribute "step" appears twice`},
-		{"data twice", event, `"data":`, `"data":1,"data":`, `attribute "data" appears twice`},
-		{"unknown twice", event, `"step":`, `"x":1,"x":2,"step":`, `attribute "x" appears twice`},
-		{"unknown is no JSON", event, `"step":`, `"x":01,"step":`, "x: unexpected"},
+		{"duplicate attribute", event, `"step":"2"`, `"step":"2","step":"2"`, `attribute "step" appears twice`},
+		{"duplicate attribute, once null", event, `"step":"2"`, `"step":null,"step":"2"`, `attribute "step" appears twice`},
+		{"duplicate attribute, once escaped", event, `"step":"2"`, `"step":"2","\u0073tep":"2"`, `attribute "step" appears twice`},
+		{"duplicate data", event, `"data":`, `"data":1,"data":`, `attribute "data" appears twice`},
+		{"duplicate unknown attribute", event, `"step":`, `"x":1,"x":2,"step":`, `attribute "x" appears twice`},
+		{"unknown attribute is not JSON", event, `"step":`, `"x":01,"step":`, "x: unexpected"},
 		{"a control character", event, `"step":"2"`, "\"step\":\"2\t\"", "step: unexpected"},
-		{"data is no JSON", event, `"n": 9`, `"n": 09`, "data: unexpected"},
+		{"data is not JSON", event, `"n": 9`, `"n": 09`, "data: unexpected"},
 		{"data too deep", com, `{"eur":12.50}`, strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001), "data: nests deeper than 10000"},
 		{"specversion", event, `"specversion":"1.0"`, `"specversion":"0.3"`, `specversion "0.3" is not 1.0`},
 		{"datacontenttype", event, `application/json`, `text/plain`, `datacontenttype "text/plain" is not application/json`},
@@ -132,8 +132,8 @@ func TestParseCloudEventRefuses(t *testing.T) {
 		{"partitionkey of another run", event, `"partitionkey":"default/order-9"`, `"partitionkey":"default/order-8"`, "partitionkey"},
 		{"type missing", event, `"type":`, `"typ":`, "type is missing"},
 		{"type empty", event, `"type":"counted"`, `"type":""`, "type is empty"},
-		{"type half a surrogate", event, `"type":"counted"`, `"type":"\udc00"`, "type: contains an unpaired surrogate"},
-		{"type of two first halves", event, `"type":"counted"`, `"type":"\ud800\ud800"`, "type: contains an unpaired surrogate"},
+		{"type with an unpaired surrogate", event, `"type":"counted"`, `"type":"\udc00"`, "type: contains an unpaired surrogate"},
+		{"type with two high surrogates", event, `"type":"counted"`, `"type":"\ud800\ud800"`, "type: contains an unpaired surrogate"},
 		{"type with a bad escape", event, `"type":"counted"`, `"type":"\x"`, "type: unexpected"},
 		{"type with a short escape", event, `"type":"counted"`, `"type":"\u12"`, "type: unexpected"},
 		{"subject empty", event, `"subject":"line-1 <\"7\">"`, `"subject":""`, "subject is empty"},
@@ -149,7 +149,7 @@ func TestParseCloudEventRefuses(t *testing.T) {
 		{"a leap second", event, `T03:04:05.000006`, `T03:04:60.000006`, "time "},
 		{"recordedtime missing", event, `"recordedtime":`, `"r":`, "recordedtime is missing"},
 		{"prevlsn missing", event, `"prevlsn":`, `"p":`, "prevlsn is missing"},
-		{"prevlsn not before", event, `"prevlsn":"2"`, `"prevlsn":"3"`, "prevlsn 3 must be between 0 and 2"},
+		{"prevlsn not below id", event, `"prevlsn":"2"`, `"prevlsn":"3"`, "prevlsn 3 must be between 0 and 2"},
 		{"branchgen zero", event, `"branchgen":"1"`, `"branchgen":"0"`, "branchgen 0 is not a positive number"},
 		{"nodeepoch", event, `"nodeepoch":"1767225600"`, `"nodeepoch":"1e9"`, "nodeepoch"},
 		{"step", event, `"step":"2"`, `"step":"two"`, "step"},
@@ -158,12 +158,12 @@ func TestParseCloudEventRefuses(t *testing.T) {
 		{"toagent", com, `"toagent":"billing"`, `"toagent":"billing@hq"`, "toagent"},
 		{"toagent empty", com, `"toagent":"billing"`, `"toagent":""`, "toagent is empty"},
 		{"torun missing", com, `"torun":`, `"t":`, "torun is missing"},
-		{"torun of the node", com, `"torun":"inv-7"`, `"torun":"~node"`, "torun"},
+		{"torun is the node's reserved run", com, `"torun":"inv-7"`, `"torun":"~node"`, "torun"},
 		{"inputid missing", com, `"inputid":`, `"i":`, "inputid is missing"},
 		{"hops missing", com, `"hops":`, `"h":`, "hops is missing"},
 		{"hops negative", com, `"hops":"1"`, `"hops":"-1"`, "hops"},
 		{"expirytime", com, `04:04:05.000006Z`, `04:04:05Z`, "expirytime"},
-		{"expirytime of never", com, `2026-01-02T04:04:05.000006Z`, `1970-01-01T00:00:00.000000Z`, "expirytime"},
+		{"expirytime zero", com, `2026-01-02T04:04:05.000006Z`, `1970-01-01T00:00:00.000000Z`, "expirytime"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			in := c.in
@@ -178,7 +178,7 @@ func TestParseCloudEventRefuses(t *testing.T) {
 				t.Errorf("error %v, want %s", err, c.want)
 			}
 			if !reflect.DeepEqual(r, Record{}) {
-				t.Errorf("a record beside the error: %+v", r)
+				t.Errorf("got record %+v with the error, want none", r)
 			}
 		})
 	}
@@ -273,7 +273,7 @@ func TestAppendCloudEventAlwaysWritesJSON(t *testing.T) {
 		}
 		if got, err := ParseCloudEvent(b); err == nil {
 			if err := got.Check(); err != nil {
-				t.Fatalf("parsed, yet not valid: %v", err)
+				t.Fatalf("parsed an invalid record: %v", err)
 			}
 		}
 	})
@@ -347,7 +347,7 @@ func TestTimesRoundTrip(t *testing.T) {
 		maxTime + 1e16: "9999-12-31T23:59:59.999999Z",
 	} {
 		if got := string(AppendTime(nil, us)); got != want {
-			t.Errorf("%d, which has no form, is %s, want %s", us, got, want)
+			t.Errorf("out-of-range time %d: got %s, want %s", us, got, want)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {

@@ -101,17 +101,17 @@ func TestHolesAreToldFromEvents(t *testing.T) {
 	t.Parallel()
 	for name := range events() {
 		if b, _ := os.ReadFile(filepath.Join(wireDir(t), name)); IsHole(b) || IsAnswered(b) {
-			t.Errorf("%s is taken for a hole or the end of an answer", name)
+			t.Errorf("%s was recognized as a hole or an answered message", name)
 		}
 	}
 	if b := controls()["answered.json"].bytes; IsHole(b) || !IsAnswered(b) {
-		t.Error("the end of an answer is not known by its name")
+		t.Error("answered.json was not recognized as an answered message, or was recognized as a hole")
 	}
 	for in, want := range map[string]bool{
 		string(controls()["hole.json"].bytes): true, " {\n\"hole\" : {}}": true, `{"holes":1}`: false, `{"x":"hole"}`: false, "{": false, "": false, `["hole"]`: false,
 	} {
 		if IsHole([]byte(in)) != want {
-			t.Errorf("IsHole(%s) is not %v", in, want)
+			t.Errorf("IsHole(%s): want %v", in, want)
 		}
 	}
 }
@@ -143,14 +143,14 @@ func TestRuntimeEventDataRoundTrips(t *testing.T) {
 	}
 	for _, in := range []string{`{}`, `{"epoch":4,"backup_epoch":4}`, `{"epoch":4,"backup_epoch":-1}`, `7`} {
 		if _, err := ParseNodeRestored([]byte(in)); err == nil {
-			t.Errorf("%s passes", in)
+			t.Errorf("ParseNodeRestored(%s) succeeded, want an error", in)
 		}
 	}
 	if _, err := ParseDead([]byte("[")); err == nil {
-		t.Error("[ passes")
+		t.Error("ParseDead([) succeeded, want an error")
 	}
 	if !IsReserved("postrider.x") || IsReserved("postrider") || IsReserved("a.postrider.") {
-		t.Error("IsReserved")
+		t.Error("want IsReserved to match only the prefix \"postrider.\"")
 	}
 }
 

@@ -32,7 +32,7 @@ func FuzzParseCloudEvent(f *testing.F) {
 		r, err := ParseCloudEvent(in)
 		if err != nil {
 			if !reflect.DeepEqual(r, Record{}) {
-				t.Fatalf("a record beside %v", err)
+				t.Fatalf("got a record together with error %v", err)
 			}
 			if !utf8.ValidString(err.Error()) {
 				t.Fatalf("the error is not UTF-8: %q", err)
@@ -40,10 +40,10 @@ func FuzzParseCloudEvent(f *testing.F) {
 			return
 		}
 		if !utf8.Valid(in) || !json.Valid(in) {
-			t.Fatal("accepted, yet not JSON")
+			t.Fatal("accepted invalid JSON")
 		}
 		if err := r.Check(); err != nil {
-			t.Fatalf("accepted, yet %v", err)
+			t.Fatalf("accepted an invalid record: %v", err)
 		}
 		var envelope struct {
 			Data json.RawMessage `json:"data"`
@@ -140,7 +140,7 @@ func FuzzParseTopic(f *testing.F) {
 			back = s.Resend(p.Tenant, p.Fold, p.Node, p.Run)
 		}
 		if back != topic {
-			t.Fatalf("%s came back as %s", topic, back)
+			t.Fatalf("topic %s was rebuilt as %s", topic, back)
 		}
 	})
 }

@@ -170,7 +170,7 @@ func TestWireIsGolden(t *testing.T) {
 	}
 	for _, f := range files {
 		if !named[f.Name()] {
-			t.Errorf("%s is no message's golden file", f.Name())
+			t.Errorf("golden file %s belongs to no message", f.Name())
 		}
 	}
 }
@@ -225,10 +225,10 @@ func TestMarkStandsInItsRecordsPlace(t *testing.T) {
 	r.Type = "x" + strings.Repeat("é", 1000)
 	m := r.Mark(Dead{Attempts: 3, Reason: "poison", FirstError: strings.Repeat("x", 1<<20)})
 	if !m.IsMark() || r.IsMark() {
-		t.Error("IsMark does not tell a mark from its record")
+		t.Error("want IsMark to be true for the mark and false for its record")
 	}
 	if m.Key != r.Key || m.LSN != r.LSN || m.PrevLSN != r.PrevLSN || m.Source() != r.Source() {
-		t.Errorf("%+v is elsewhere", m)
+		t.Errorf("mark %+v differs from its record in key, LSNs or source", m)
 	}
 	if b := m.AppendCloudEvent(nil); len(b) > 2048 {
 		t.Errorf("a mark has %d bytes", len(b))

@@ -35,16 +35,16 @@ func TestContentHashSeesContentAndNothingElse(t *testing.T) {
 		"occurred": func(r *Record) { r.Occurred++ }, "data": func(r *Record) { r.Data = []byte(`{"eur":12.5}`) },
 		"toagent": func(r *Record) { r.ToAgent += "x" }, "torun": func(r *Record) { r.ToRun += "x" },
 		"inputid": func(r *Record) { r.InputID += "x" }, "kind": func(r *Record) { r.Kind = Event },
-		"between fields": func(r *Record) { r.Type, r.Subject = r.Type[:3], r.Type[3:] },
+		"field boundary": func(r *Record) { r.Type, r.Subject = r.Type[:3], r.Type[3:] },
 	} {
 		r := command()
 		change(&r)
 		if ContentHash(&r) == want {
-			t.Errorf("%s does not count", name)
+			t.Errorf("changing %s did not change the hash", name)
 		}
 	}
 	for name, change := range map[string]func(*Record){
-		"place": func(r *Record) {
+		"position in the log": func(r *Record) {
 			r.Node, r.Key, r.LSN, r.PrevLSN, r.Gen, r.Epoch, r.Step = "n", BranchKey{}, 9, 8, 7, 6, 5
 		},
 		"recorded": func(r *Record) { r.Recorded++ }, "hops": func(r *Record) { r.Hops++ }, "expires": func(r *Record) { r.Expires++ },
@@ -54,7 +54,7 @@ func TestContentHashSeesContentAndNothingElse(t *testing.T) {
 		r := command()
 		change(&r)
 		if ContentHash(&r) != want {
-			t.Errorf("%s counts", name)
+			t.Errorf("changing %s changed the hash", name)
 		}
 	}
 }

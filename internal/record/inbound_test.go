@@ -69,11 +69,11 @@ func TestInboundFromNodes(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	for name, spoil := range map[string]func(*Record){
-		"another tenant's": func(r *Record) { r.Key.Tenant = "other" },
-		"an event":         func(r *Record) { *r = sample(); r.Key.Tenant = "acme" },
-		"a long type":      func(r *Record) { r.Type = strings.Repeat("x", 256) },
-		"a long id":        func(r *Record) { r.InputID = strings.Repeat("x", 513) },
-		"too much data":    func(r *Record) { r.Data = []byte(`"` + strings.Repeat("x", MaxInput) + `"`) },
+		"another tenant": func(r *Record) { r.Key.Tenant = "other" },
+		"an event":       func(r *Record) { *r = sample(); r.Key.Tenant = "acme" },
+		"a long type":    func(r *Record) { r.Type = strings.Repeat("x", 256) },
+		"a long id":      func(r *Record) { r.InputID = strings.Repeat("x", 513) },
+		"too much data":  func(r *Record) { r.Data = []byte(`"` + strings.Repeat("x", MaxInput) + `"`) },
 	} {
 		bad := r
 		spoil(&bad)
@@ -103,17 +103,17 @@ func TestInboundCloudEvents(t *testing.T) {
 		{"rule", "plant/press-3/temp", event(`,"torun":"ignored","toagent":"ignored","data":[]`),
 			Inbound{Tenant: "default", Agent: "thermostat", Run: "press-3", ID: id, Data: []byte("[]")}},
 		{"rule without run", "any", event(`,"torun":"ignored"`), Inbound{Tenant: "default", Agent: "logger", Run: derivedRunName("logger", id), ID: id, Data: []byte("null")}},
-		{"what goes along", agentInbox, event(`,"torun":"r","correlationid":"a","causationid":"b","traceparent":"c","expirytime":"2026-01-01T01:00:00+01:00"`),
+		{"metadata is passed through", agentInbox, event(`,"torun":"r","correlationid":"a","causationid":"b","traceparent":"c","expirytime":"2026-01-01T01:00:00+01:00"`),
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte("null"), Correlation: "a", Causation: "b", Trace: "c", Expires: 1767225600_000000}},
-		{"others' attributes", agentInbox, event(`,"torun":"r","step":3,"hops":{},"sequence":null,"subject":"","x":"1","x":2,"inputid":null`),
+		{"third-party attributes", agentInbox, event(`,"torun":"r","step":3,"hops":{},"sequence":null,"subject":"","x":"1","x":2,"inputid":null`),
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte("null")}},
 		{"JSON in base64", agentInbox, event(`,"torun":"r","datacontenttype":"application/json; charset=utf-8","data_base64":"IHsibiI6IDF9Cg=="`),
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte(`{"n": 1}`)}},
 		{"bytes", agentInbox, event(`,"torun":"r","datacontenttype":"image/png","data_base64":"AP\/+"`),
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte(`{"datacontenttype":"image/png","base64":"AP/+"}`)}},
-		{"bytes of no type", agentInbox, event(`,"torun":"r","data_base64":"AP/+"`),
+		{"bytes without a content type", agentInbox, event(`,"torun":"r","data_base64":"AP/+"`),
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte(`{"base64":"AP/+"}`)}},
-		{"base64 with line ends", agentInbox, event(`,"torun":"r","data_base64":"AP\n/+"`),
+		{"base64 with newlines", agentInbox, event(`,"torun":"r","data_base64":"AP\n/+"`),
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte(`{"base64":"AP\n/+"}`)}},
 		{"white space", agentInbox, "\t{ \"data\" :\n{ } , \"type\":\"hot\" ,\"specversion\":\"1.0\",\"id\":\"7\",\"source\":\"\\/press/3\",\"torun\":\"r\" }\r\n",
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte(`{ }`)}},
@@ -146,11 +146,11 @@ func TestInputIDTellsPairsApart(t *testing.T) {
 			payload := fmt.Sprintf(`{"specversion":"1.0","id":%q,"source":%q,"type":"t"}`, id, source)
 			got := decodeOne(t, in, agentInbox, payload)
 			if got.Fault != "" || ids[got.ID] != "" {
-				t.Errorf("%s: %s after %s, %s", payload, got.ID, ids[got.ID], got.Fault)
+				t.Errorf("%s: got ID %s (already used by %s), fault %s; want a unique ID and no fault", payload, got.ID, ids[got.ID], got.Fault)
 			}
 			ids[got.ID] = payload
 			if again := decodeOne(t, in, agentInbox, payload); again.Run != got.Run || again.Run == "" {
-				t.Errorf("%s came to run %q, then to %q", payload, got.Run, again.Run)
+				t.Errorf("%s was routed to run %q, then to %q", payload, got.Run, again.Run)
 			}
 		}
 	}
@@ -160,20 +160,20 @@ func TestInboundFaults(t *testing.T) {
 	t.Parallel()
 	in := newIngress(t, "plant/+/temp=thermostat/{1}")
 	for _, c := range []struct{ name, topic, payload, want string }{
-		{"raw at a node", nodeInbox, `{"n":1}`, "not a CloudEvent: specversion is missing"},
-		{"text at a node", nodeInbox, `hello`, "not a CloudEvent: not a JSON object"},
-		{"nothing at a node", nodeInbox, ``, "not a CloudEvent"},
-		{"half an object", nodeInbox, `{"specversion":"1.0"`, "unexpected end of JSON"},
-		{"more than an object", nodeInbox, event(`,"toagent":"a","torun":"r"`) + "x", "trailing data after the JSON object"},
+		{"raw JSON on the node inbox", nodeInbox, `{"n":1}`, "not a CloudEvent: specversion is missing"},
+		{"text on the node inbox", nodeInbox, `hello`, "not a CloudEvent: not a JSON object"},
+		{"empty payload on the node inbox", nodeInbox, ``, "not a CloudEvent"},
+		{"truncated object", nodeInbox, `{"specversion":"1.0"`, "unexpected end of JSON"},
+		{"trailing data", nodeInbox, event(`,"toagent":"a","torun":"r"`) + "x", "trailing data after the JSON object"},
 		{"no agent", nodeInbox, event(`,"torun":"r"`), "toagent is missing"},
-		{"no agent's name", nodeInbox, event(`,"toagent":"a b"`), "toagent"},
+		{"invalid agent name", nodeInbox, event(`,"toagent":"a b"`), "toagent"},
 		{"the node's own run", nodeInbox, event(`,"toagent":"a","torun":"~node"`), "torun"},
-		{"a node's form, broken", nodeInbox, `{"specversion":"1.0","id":"7","source":"/n/acme/r/` + ulid1 + `","type":"t","toagent":"a","torun":"r"}`, "parse cloudevent"},
-		{"a tenant's name", "postrider/v1/a b/nodes/edge-1/inbox", event(``), "tenant"},
+		{"malformed command from a node", nodeInbox, `{"specversion":"1.0","id":"7","source":"/n/acme/r/` + ulid1 + `","type":"t","toagent":"a","torun":"r"}`, "parse cloudevent"},
+		{"invalid tenant name", "postrider/v1/a b/nodes/edge-1/inbox", event(``), "tenant"},
 		{"no tenant", "postrider/v1//agents/counter/inbox", event(``), "tenant"},
 		{"another agent", agentInbox, event(`,"toagent":"other"`), "does not match the topic's agent"},
-		{"kept id", agentInbox, event(`,"inputid":"pr:x"`), "reserved for nodes"},
-		{"kept id by source", agentInbox, `{"specversion":"1.0","id":"7","source":"pr:x","type":"t"}`, "reserved for nodes"},
+		{"reserved id", agentInbox, event(`,"inputid":"pr:x"`), "reserved for nodes"},
+		{"reserved id from the source", agentInbox, `{"specversion":"1.0","id":"7","source":"pr:x","type":"t"}`, "reserved for nodes"},
 		{"source with a space", agentInbox, `{"specversion":"1.0","id":"7","source":"a b","type":"t"}`, "contains a space"},
 		{"version", agentInbox, `{"specversion":"0.3","id":"7","source":"a","type":"t"}`, "is not 1.0"},
 		{"number as id", agentInbox, `{"specversion":"1.0","id":7,"source":"a","type":"t"}`, "id: not a string"},
@@ -183,18 +183,18 @@ func TestInboundFaults(t *testing.T) {
 		{"long id", agentInbox, event(`,"inputid":"` + strings.Repeat("x", 513) + `"`), "input ID has 513 bytes"},
 		{"huge id", agentInbox, event(`,"inputid":"` + strings.Repeat("x", 1<<20) + `"`), "input ID has 1048576 bytes"},
 		{"NUL in an id", agentInbox, event(`,"inputid":"\u0000"`), "control character"},
-		{"half a surrogate in an id", agentInbox, event(`,"inputid":"\ud800"`), "unpaired surrogate"},
-		{"half a surrogate in a name", agentInbox, event(`,"\ud800":1`), "unpaired surrogate"},
+		{"unpaired surrogate in an id", agentInbox, event(`,"inputid":"\ud800"`), "unpaired surrogate"},
+		{"unpaired surrogate in a name", agentInbox, event(`,"\ud800":1`), "unpaired surrogate"},
 		{"long type", agentInbox, `{"specversion":"1.0","id":"7","source":"a","type":"` + strings.Repeat("x", 256) + `"}`, "type has 256 bytes"},
 		{"long source", agentInbox, `{"specversion":"1.0","id":"7","source":"` + strings.Repeat("x", 1025) + `","type":"t","inputid":"x"}`, "source has 1025 bytes"},
-		{"twice", agentInbox, event(`,"id":"8"`), "id appears twice"},
+		{"duplicate attribute", agentInbox, event(`,"id":"8"`), "id appears twice"},
 		{"not UTF-8", agentInbox, event(",\"data\":\"\xff\""), "not UTF-8"},
-		{"both", agentInbox, event(`,"data":1,"data_base64":""`), "mutually exclusive"},
+		{"both data and data_base64", agentInbox, event(`,"data":1,"data_base64":""`), "mutually exclusive"},
 		{"broken base64", agentInbox, event(`,"data_base64":"A"`), "data_base64"},
-		{"base64 that is no JSON", agentInbox, event(`,"datacontenttype":"application/json","data_base64":"AP/+"`), "not valid JSON"},
+		{"base64 that is not JSON", agentInbox, event(`,"datacontenttype":"application/json","data_base64":"AP/+"`), "not valid JSON"},
 		{"time", agentInbox, event(`,"expirytime":"tomorrow"`), "expirytime"},
 		{"long trace", agentInbox, event(`,"traceparent":"` + strings.Repeat("x", 513) + `"`), "traceparent has 513 bytes"},
-		{"level that is no name", "plant/press 3/temp", `1`, "run name {1} from the topic"},
+		{"level that is not a valid name", "plant/press 3/temp", `1`, "run name {1} from the topic"},
 		{"empty level", "plant//temp", `1`, "is empty"},
 		{"long level", "plant/" + strings.Repeat("x", 65) + "/temp", `1`, "longer than 64"},
 		{"topic that is not UTF-8", "plant/\xff/temp", `1`, "character other than"},
@@ -213,9 +213,9 @@ func TestInboundFaults(t *testing.T) {
 
 // fragilePayloads are easily altered by decoding and re-encoding.
 var fragilePayloads = map[string]string{
-	"large integer": `9007199254740993`, "trailing zero": `0.10`, "negative zero": `-0.0`, "half a surrogate": `"\ud800"`,
+	"large integer": `9007199254740993`, "trailing zero": `0.10`, "negative zero": `-0.0`, "unpaired surrogate": `"\ud800"`,
 	"duplicate names": `{"a":1,"a":2}`, "white space": " {\"a\" :\t1}\r\n", "HTML": `"<b>&\u003c"`, "line separators": "\"\u2028\"",
-	"depth": strings.Repeat("[", maxDepth-1) + strings.Repeat("]", maxDepth-1), "no CloudEvent": `{"specversion":"1.0","id":null,"source":"a","type":"t"}`,
+	"depth": strings.Repeat("[", maxDepth-1) + strings.Repeat("]", maxDepth-1), "not a CloudEvent": `{"specversion":"1.0","id":null,"source":"a","type":"t"}`,
 	"brackets in text": `"` + strings.Repeat("[", 2*maxDepth) + `\"["`, "escaped name": `{"\ud800":1,"\u0069d":2}`,
 }
 
@@ -259,7 +259,7 @@ func TestRawPayloadsSurvive(t *testing.T) {
 	check(decodeOne(t, in, agentInbox, "1 2"), "text", `"1 2"`)
 	check(decodeOne(t, in, agentInbox, "\"\xff\""), "base64", `"`+base64.StdEncoding.EncodeToString([]byte("\"\xff\""))+`"`)
 	if got := decodeOne(t, in, `postrider/v1/acme/agents/counter/inbox`, "1"); got.Run != "" {
-		t.Errorf("run %q of what may come again as another input", got.Run)
+		t.Errorf("got run %q, want none for a raw message, which has no ID to derive it from", got.Run)
 	}
 	if got := in.Decode("plant/a/temp", []byte("1"), true)[0]; string(got.Data) != `{"topic":"plant/a/temp","json":1,"retained":true}` {
 		t.Errorf("%s", got.Data)
@@ -272,12 +272,12 @@ func TestTooMuchIsRefused(t *testing.T) {
 	in := newIngress(t, "plant/+/temp=thermostat/{1}")
 	deep := strings.Repeat("[", maxDepth) + strings.Repeat("]", maxDepth)
 	for name, payload := range map[string]string{
-		"10 MB":            `"` + strings.Repeat("x", 10<<20) + `"`,
-		"10 MB of data":    event(`,"data":"` + strings.Repeat("x", 10<<20) + `"`),
-		"as text":          strings.Repeat("\x00", MaxInput/6),
-		"as base64":        strings.Repeat("\xff", MaxInput-1000),
-		"depth":            deep,
-		"too deep to know": "[" + deep + "]",
+		"10 MB":             `"` + strings.Repeat("x", 10<<20) + `"`,
+		"10 MB of data":     event(`,"data":"` + strings.Repeat("x", 10<<20) + `"`),
+		"as text":           strings.Repeat("\x00", MaxInput/6),
+		"as base64":         strings.Repeat("\xff", MaxInput-1000),
+		"depth":             deep,
+		"too deep to parse": "[" + deep + "]",
 	} {
 		got := decodeOne(t, in, "plant/a/temp", payload)
 		if got.Fault == "" || len(got.Data) > MaxInput || len(payload) > MaxInput && (len(got.Data) != maxOversizePrefix || cap(got.Data) > 2*maxOversizePrefix) {
@@ -304,7 +304,7 @@ func TestTopicsMatchRules(t *testing.T) {
 			got = append(got, i.Agent)
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("%q comes to %v, want %s", topic, got, want)
+			t.Errorf("%q was routed to %v, want %s", topic, got, want)
 		}
 	}
 	if got, want := strings.Join(newIngress(t, "a=x", "a=y", "b=x").Filters(), " "), "postrider/v1/+/nodes/edge-1/inbox postrider/v1/+/agents/counter/inbox a b"; got != want {
@@ -340,7 +340,7 @@ func TestRulesAreChecked(t *testing.T) {
 		"node": {Node: "a b"}, "agent": {Node: "n", Public: []string{"a/b"}},
 	} {
 		if in.Check() == nil {
-			t.Errorf("%s passes", name)
+			t.Errorf("%s: Check succeeded, want an error", name)
 		}
 	}
 }
@@ -421,19 +421,19 @@ func FuzzInbound(f *testing.F) {
 				t.Fatal(err)
 			}
 			if !utf8.Valid(i.Data) || !json.Valid(i.Data) {
-				t.Fatalf("data is no JSON: %q", i.Data)
+				t.Fatalf("data is not JSON: %q", i.Data)
 			}
 			if CheckName(i.Tenant) != nil || CheckName(i.Agent) != nil || i.Run != "" && CheckName(i.Run) != nil || i.Source == "" {
 				t.Fatalf("%+v", i)
 			}
 			if i.ID == "" && (i.Type != TypeRaw || i.Source != "mqtt:"+topic || i.LSN != 0) {
-				t.Fatalf("no id: %+v", i)
+				t.Fatalf("an input without an ID is not a raw message: %+v", i)
 			}
 			if strings.HasPrefix(i.ID, inputPrefix) && i.LSN == 0 {
-				t.Fatalf("a node's id from somebody else: %+v", i)
+				t.Fatalf("an ID reserved for nodes was accepted from another sender: %+v", i)
 			}
 			if (i.LSN != 0) != (CheckBranch(i.From.Branch) == nil) {
-				t.Fatalf("half a sender: %+v", i)
+				t.Fatalf("the sender has only one of LSN and branch: %+v", i)
 			}
 		}
 	})

@@ -82,7 +82,7 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 			what := "sync names"
 			if path != dir {
 				if what = "sync content"; actions(t, path) != "a" {
-					t.Error("synced before it was written")
+					t.Error("the backup was synced before its contents were written")
 				}
 			}
 			return step(what, func() error { return syncFile(path) })
@@ -103,27 +103,27 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := []string{"sync content", "link", "sync names"}; !slices.Equal(done, want) {
-		t.Errorf("done: %q, want %q", done, want)
+		t.Errorf("got operations %q, want %q", done, want)
 	}
 	fi, err := os.Stat(to)
 	if err != nil || fi.Mode() != 0o600 || fi.Size() != c.Bytes || c.Node != "n1" {
 		t.Errorf("%v, %v, %+v", fi, err, c)
 	}
 	if left := otherFiles(t, dir); !slices.Equal(left, []string{"b"}) {
-		t.Errorf("beside the backup: %q", left)
+		t.Errorf("got files %q, want only the backup", left)
 	}
 	before := readBytes(t, to)
 	if _, err := Backup(t.Context(), path, to, nil); !errors.Is(err, ErrExists) {
-		t.Errorf("a second one of that name: %v", err)
+		t.Errorf("second backup with the same name: got %v, want ErrExists", err)
 	}
 	d.link = func(from, to string) error { return os.Link(from, filepath.Join(dir, "b")) } // another process created the file first
 	if _, err := backup(t.Context(), path, filepath.Join(dir, "c"), nil, d); !errors.Is(err, ErrExists) {
-		t.Errorf("the name is taken meanwhile: %v", err)
+		t.Errorf("file created during the backup: got %v, want ErrExists", err)
 	}
 	failAt = "link" // simulate a file system without hard links
 	d.link = func(string, string) error { return errors.ErrUnsupported }
 	if _, err := backup(t.Context(), path, filepath.Join(dir, "d"), nil, d); err != nil || actions(t, filepath.Join(dir, "d")) != "a" {
-		t.Errorf("without links: %v", err)
+		t.Errorf("backup without hard links failed or has the wrong contents: %v", err)
 	}
 	if after, err := os.ReadFile(to); err != nil || string(after) != string(before) {
 		t.Errorf("an existing file was changed: %v", err)
@@ -172,11 +172,11 @@ func TestBackupIsOneMomentOfABusyNode(t *testing.T) {
 		list := strings.Fields(actions(t, to))
 		for i := 0; i < len(list); i += 2 {
 			if i+1 == len(list) || list[i] != "one" || list[i+1] != "other" {
-				t.Fatalf("half of a transaction at %d of %d", i, len(list))
+				t.Fatalf("incomplete transaction at row %d of %d", i, len(list))
 			}
 		}
 		if c.CommitSeq < before {
-			t.Errorf("copy %d is of commit %d, when %d was committed", i, c.CommitSeq, before)
+			t.Errorf("backup %d has commit_seq %d, want at least %d", i, c.CommitSeq, before)
 		}
 	}
 	stop()
@@ -209,9 +209,9 @@ func TestBackupThatIsInterruptedLeavesNothing(t *testing.T) {
 		t.Error(err)
 	}
 	if left, want := otherFiles(t, dir), []string{filepath.Base(busy.Name()), ".c.1.partial", "b"}; !slices.Equal(left, want) {
-		t.Errorf("there are %q, want %q", left, want)
+		t.Errorf("got files %q, want %q", left, want)
 	}
 	if _, err := Backup(t.Context(), filepath.Join(dir, "none"), filepath.Join(dir, "d"), nil); !errors.Is(err, ErrNotFound) {
-		t.Errorf("no database: %v", err)
+		t.Errorf("missing database: got %v, want ErrNotFound", err)
 	}
 }

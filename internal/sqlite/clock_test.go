@@ -55,7 +55,7 @@ func commitTimes(t *testing.T, s *Store) (m txTimes) {
 		t.Fatal(err)
 	}
 	if s.NowUS() != m.recorded || s.SteadyUS() != m.steady {
-		t.Errorf("the store says %d and %d, its transaction %d and %d", s.NowUS(), s.SteadyUS(), m.recorded, m.steady)
+		t.Errorf("the store has recorded time %d and steady time %d, its transaction %d and %d", s.NowUS(), s.SteadyUS(), m.recorded, m.steady)
 	}
 	return m
 }
@@ -71,23 +71,23 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 		t.Helper()
 		got := commitTimes(t, s)
 		if got.steady != steady || got.recorded != recorded || got.wall != m.wall.Load() {
-			t.Errorf("%s: steady %+d, recorded %+d, wall %+d from what it should be", what, got.steady-steady, got.recorded-recorded, got.wall-m.wall.Load())
+			t.Errorf("%s: steady time is off by %+d µs, recorded time by %+d µs, wall time by %+d µs", what, got.steady-steady, got.recorded-recorded, got.wall-m.wall.Load())
 		}
 		reader, err := Open(t.Context(), path, rowsSchema, Options{ReadOnly: true, Clocks: m.clocks()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if reader.SteadyUS() != steady || reader.NowUS() != recorded || reader.FoundUS() != steady {
-			t.Errorf("%s: a reader says steady %+d, recorded %+d, found %+d from what it should be", what, reader.SteadyUS()-steady, reader.NowUS()-recorded, reader.FoundUS()-steady)
+			t.Errorf("%s: in a read-only store, SteadyUS is off by %+d µs, NowUS by %+d µs, FoundUS by %+d µs", what, reader.SteadyUS()-steady, reader.NowUS()-recorded, reader.FoundUS()-steady)
 		}
 		m.advance(second)
 		steady, recorded = steady+second, recorded+second
 		for _, s := range []*Store{s, reader} {
 			if s.SteadyUS() != steady || s.NowUS() != recorded {
-				t.Errorf("%s: a second later steady %+d, recorded %+d from what it should be", what, s.SteadyUS()-steady, s.NowUS()-recorded)
+				t.Errorf("%s: one second later, SteadyUS is off by %+d µs, NowUS by %+d µs", what, s.SteadyUS()-steady, s.NowUS()-recorded)
 			}
 			if got, want := s.Wall(steady+hour), m.wall.Load()+hour; got-want > 1000 || want-got > 1000 {
-				t.Errorf("%s: in an hour it is %+d from what it should be", what, got-want)
+				t.Errorf("%s: the wall time for one hour from now is off by %+d µs", what, got-want)
 			}
 		}
 		if err := reader.Close(); err != nil {
@@ -103,7 +103,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 		last := queryInt(t, open(t, path, Options{ReadOnly: true, Clocks: m.clocks()}), "SELECT steady_us FROM meta")
 		s = open(t, path, Options{Clocks: m.clocks()})
 		if s.FoundUS() != last || last > found {
-			t.Errorf("the last transaction was at %d, found was %d", last, s.FoundUS())
+			t.Errorf("the last transaction was at %d, but FoundUS = %d", last, s.FoundUS())
 		}
 	}
 	check("new")
@@ -138,7 +138,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 	check("another boot in 1970")
 	m.wall.Store(noon + day)
 	recorded = m.wall.Load()
-	check("the right time, in the boot that began in 1970")
+	check("clock corrected after booting in 1970")
 
 	m.reboot("fourth", 100*second)
 	recorded = m.wall.Load()
@@ -149,7 +149,7 @@ func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
 	recorded = m.wall.Load()
 	steady -= second
 	reopen()
-	check("the clock knows the time again, but not how long the machine was off")
+	check("booted with the right clock after an unknown downtime")
 
 	m.up.Store(5 * second)
 	steady -= second
@@ -202,7 +202,7 @@ func TestClocksAreReadAsOfOneMoment(t *testing.T) {
 		return now
 	}
 	if wall, up := c.read(); wall != m.wall.Load() || up != m.up.Load() {
-		t.Errorf("read %d and %d, it is %d and %d", wall, up, m.wall.Load(), m.up.Load())
+		t.Errorf("got wall time %d and uptime %d, want %d and %d", wall, up, m.wall.Load(), m.up.Load())
 	}
 }
 
@@ -215,12 +215,12 @@ func TestWallTimeHasNoJitter(t *testing.T) {
 	due := s.SteadyUS() + hour
 	want := s.Wall(due)
 	if d := want - (noon + hour); d < -1000 || d > 1000 {
-		t.Errorf("an hour from now is %d from what it should be", d)
+		t.Errorf("the wall time for one hour from now is off by %d µs", d)
 	}
 	for _, d := range []int64{700, -1400, 5000, -5000} {
 		m.wall.Add(d)
 		if got := s.Wall(due); got != want {
-			t.Errorf("%d became %d", want, got)
+			t.Errorf("jitter changed Wall from %d to %d", want, got)
 		}
 	}
 	m.wall.Add(-hour)
@@ -238,7 +238,7 @@ func TestSteadyTimeOfTheMachine(t *testing.T) {
 		t.Errorf("boot %q, up for %v", bootID(), uptime())
 	}
 	before := s.SteadyUS()
-	eventually(t, "steady time goes on", func() bool { return s.SteadyUS() > before+2000 })
+	eventually(t, "steady time advances", func() bool { return s.SteadyUS() > before+2000 })
 	var inside int64
 	if err := s.Write(t.Context(), func(_ context.Context, tx *Tx) error { inside = tx.SteadyUS; return nil }); err != nil {
 		t.Fatal(err)
@@ -270,6 +270,6 @@ func TestUnknownBootGoesByTheWallClock(t *testing.T) {
 		t.Errorf("steady time is %d, want %d", s.SteadyUS(), noon+hour)
 	}
 	if a, b := (Clocks{}).withDefaults(), (Clocks{}).withDefaults(); a.Boot != b.Boot || a.Boot == "" {
-		t.Errorf("one boot is called %q and %q", a.Boot, b.Boot)
+		t.Errorf("got different or empty boot IDs %q and %q", a.Boot, b.Boot)
 	}
 }

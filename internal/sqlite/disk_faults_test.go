@@ -81,18 +81,18 @@ func checkAnswers(t *testing.T, path string, lines []string) (in, not int) {
 		switch exists := hasRow(t, s, n); word {
 		case "in":
 			if in++; !exists {
-				t.Errorf("row %d was answered as in and is gone", n)
+				t.Errorf("row %d was reported as committed but is missing", n)
 			}
 		case "not":
 			if not++; exists {
-				t.Errorf("row %d is there; the answer was %q", n, l)
+				t.Errorf("row %d exists, but its write was reported as %q", n, l)
 			}
 		default:
 			t.Errorf("unexpected: %s", l)
 		}
 	}
 	if n := queryInt(t, s, "SELECT count(*) FROM row"); n != int64(in) {
-		t.Errorf("%d rows, %d were answered as in", n, in)
+		t.Errorf("got %d rows, want %d, one per successful write", n, in)
 	}
 	var check string
 	if err := s.Reader().QueryRow("PRAGMA integrity_check").Scan(&check); err != nil || check != "ok" {
@@ -105,19 +105,19 @@ func TestAnswersAreTrueWhenTheDiskFails(t *testing.T) {
 	for _, c := range []struct{ name, inject string }{
 		{"fsync fails", "fdatasync:error=EIO:when=4+7"},
 		{"fsync fails three times in a row", "fdatasync:error=EIO:when=6..8"},
-		{"fsync finds no room", "fdatasync:error=ENOSPC:when=5+9"},
+		{"fsync fails with ENOSPC", "fdatasync:error=ENOSPC:when=5+9"},
 		{"write fails", "pwrite64:error=EIO:when=20+401"},
-		{"write finds no room", "pwrite64:error=ENOSPC:when=20+401"},
-		{"most writes find no room", "pwrite64:error=ENOSPC:when=60+7"},
+		{"write fails with ENOSPC", "pwrite64:error=ENOSPC:when=20+401"},
+		{"most writes fail with ENOSPC", "pwrite64:error=ENOSPC:when=60+7"},
 	} {
 		for _, end := range []string{"", "end"} { // a clean Close, or a crash followed by WAL recovery
 			t.Run(c.name+", "+end, func(t *testing.T) {
 				path := newDatabaseFile(t)
 				lines, trace := runWithStrace(t, "group", path, end, "-P", path+"-wal", "-e", "trace=fdatasync,pwrite64", "-e", "inject="+c.inject)
 				in, not := checkAnswers(t, path, lines)
-				t.Logf("%d in, %d not; %d faults", in, not, strings.Count(trace, "(INJECTED)"))
+				t.Logf("%d committed, %d failed; %d faults", in, not, strings.Count(trace, "(INJECTED)"))
 				if in+not != 8*40 || in == 0 || !strings.Contains(trace, "(INJECTED)") {
-					t.Errorf("%d in, %d not; trace:\n%s", in, not, trace)
+					t.Errorf("%d committed, %d failed; trace:\n%s", in, not, trace)
 				}
 			})
 		}
@@ -132,7 +132,7 @@ func TestFailedFsyncIsNotCommitted(t *testing.T) {
 		path := newDatabaseFile(t)
 		lines, _ := runWithStrace(t, "write", path, "not", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:error=EIO:when="+when)
 		if in, not := checkAnswers(t, path, lines); not != 1 {
-			t.Errorf("when %s: %d in, %d not", when, in, not)
+			t.Errorf("when=%s: %d committed, %d failed, want 1 failed", when, in, not)
 		}
 	}
 }
@@ -199,7 +199,7 @@ func checkOrder(t *testing.T, list []string) (answers int) {
 			synced = true
 		case word == "in", word == "not", word == "open":
 			if !synced || !written {
-				t.Errorf("answered before its fsync: %q", list[max(0, i-12):i+1])
+				t.Errorf("a result was reported before its fsync: %q", list[max(0, i-12):i+1])
 			}
 			synced, written = false, false
 			answers++
@@ -218,7 +218,7 @@ func TestNothingIsAnsweredBeforeItsFsync(t *testing.T) {
 		lines, trace := runWithStrace(t, "write", path, "", flags...)
 		list := syscalls(trace)
 		if n := checkOrder(t, list); n != 101 || strings.Contains(trace, "(INJECTED)") != (inject != "") {
-			t.Errorf("%s: %d answers in the trace of %d calls", inject, n, len(list))
+			t.Errorf("%s: %d results in the trace of %d calls, want 101 and only the requested faults", inject, n, len(list))
 		}
 		checkAnswers(t, path, lines)
 	}
@@ -237,17 +237,17 @@ func TestOpenMakesDurableWhatADeadProcessLeft(t *testing.T) {
 			lines, _ := runWithStrace(t, "write", path, c.killAt, "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject="+c.inject)
 			in := strings.Count(strings.Join(lines, "\n"), "in ")
 			if in == 100 {
-				t.Fatal("nothing happened")
+				t.Fatal("all 100 writes succeeded, so the fault had no effect")
 			}
 			lines, trace := runWithStrace(t, "open", path, "", "-e", "trace=fdatasync,pwrite64,write")
 			if want := fmt.Sprintf("open %d", in+1); lines[0] != want {
-				t.Errorf("the next process says %q, want %q: one row more than was answered", lines[0], want)
+				t.Errorf("the next process printed %q, want %q: one row more than was reported as committed", lines[0], want)
 			}
 			list := strings.Join(syscalls(trace), "\n")
 			before, _, _ := strings.Cut(list, "\nopen ")
 			copied := strings.LastIndex(before, "write db")
 			if copied < 0 || !strings.Contains(before[copied:], "sync db") {
-				t.Errorf("not in the main file before Open returned:\n%s", list)
+				t.Errorf("the WAL was not checkpointed and synced before Open returned:\n%s", list)
 			}
 			committed := strings.LastIndex(before, "write wal")
 			if committed < copied || !strings.Contains(before[committed:], "sync wal") {
@@ -269,10 +269,10 @@ func TestEpochIsOnDiskBeforeTheDatabase(t *testing.T) {
 	} {
 		at := regexp.MustCompile(step).FindStringIndex(rest)
 		if at == nil {
-			t.Fatalf("no %s in its place:\n%s", step, trace)
+			t.Fatalf("%s is missing or out of order:\n%s", step, trace)
 		}
 		if strings.Contains(rest[:at[0]], "/test.db-wal>") {
-			t.Fatalf("the database came before %s:\n%s", step, trace)
+			t.Fatalf("the database was written before %s:\n%s", step, trace)
 		}
 		rest = rest[at[1]:]
 	}
@@ -284,6 +284,6 @@ func TestFullDiskDoesNotKeepOpenFromWorking(t *testing.T) {
 	runWithStrace(t, "write", path, "", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:signal=KILL:when=9")
 	lines, trace := runWithStrace(t, "open", path, "", "-P", path, "-e", "trace=pwrite64", "-e", "inject=pwrite64:error=ENOSPC:when=1+")
 	if !strings.HasPrefix(lines[0], "open ") || lines[0] == "open 0" || !strings.Contains(trace, "(INJECTED)") {
-		t.Errorf("said %q; trace:\n%s", lines, trace)
+		t.Errorf("the program printed %q; trace:\n%s", lines, trace)
 	}
 }

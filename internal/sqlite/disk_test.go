@@ -19,7 +19,7 @@ func TestFreeBytes(t *testing.T) {
 		{disk, false, 5 * 4096}, {disk, true, 10 * 4096}, {unix.Statfs_t{Bsize: 4096}, false, math.Inf(1)}, {unix.Statfs_t{Bsize: 4096, Blocks: 100}, false, 0},
 	} {
 		if got := freeBytes(&c.disk, c.superuser); got != c.want {
-			t.Errorf("%+v: %v, not %v", c, got, c.want)
+			t.Errorf("%+v: got %v, want %v", c, got, c.want)
 		}
 	}
 }
@@ -31,7 +31,7 @@ func TestFileSystemsThatAreNotFit(t *testing.T) {
 		0xef53: "", 0x9123683e: "", 0x01021994: "", 0x794c7630: "", 0x58465342: "", 0xf2f52010: "", // ext4, btrfs, tmpfs, overlay, XFS, F2FS
 	} {
 		if kind, risk := riskOf(magic); kind != want || (risk == "") != (want == "") {
-			t.Errorf("%#x is %q, %q, not %q", magic, kind, risk, want)
+			t.Errorf("%#x: got kind %q, risk %q, want kind %q", magic, kind, risk, want)
 		}
 	}
 	dir := t.TempDir()
@@ -39,6 +39,6 @@ func TestFileSystemsThatAreNotFit(t *testing.T) {
 		t.Errorf("%+v, %v", d, err)
 	}
 	if _, err := DiskOf(filepath.Join(dir, "no", "folder.db")); err == nil {
-		t.Error("there is no folder, and no error")
+		t.Error("DiskOf succeeded for a missing directory")
 	}
 }

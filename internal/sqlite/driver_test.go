@@ -36,7 +36,7 @@ func TestStatementsAreCompiledOnce(t *testing.T) {
 func TestSQLiteHasNoWALResetBug(t *testing.T) {
 	t.Parallel()
 	if sqliteVersion() < minVersion {
-		t.Errorf("SQLite %d", sqliteVersion())
+		t.Errorf("SQLite %d is older than minVersion", sqliteVersion())
 	}
 	db := openPool("file::memory:", 1)
 	defer db.Close()
@@ -49,7 +49,7 @@ func TestSQLiteHasNoWALResetBug(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := major*1_000_000 + minor*1_000 + patch; n != sqliteVersion() {
-		t.Errorf("SQLite is %d, its constant says %d", n, sqliteVersion())
+		t.Errorf("sqlite_version() is %d, but the driver's constant is %d", n, sqliteVersion())
 	}
 }
 

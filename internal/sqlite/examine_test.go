@@ -27,13 +27,13 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 		harm  string // applied by another program while the database is closed
 		found func(x Examination) bool
 	}{
-		{"nothing", "SELECT 1", func(x Examination) bool {
+		{"unchanged", "SELECT 1", func(x Examination) bool {
 			return x.JournalMode == "wal" && x.Damage == "" && len(x.Differs) == 0 && x.Bytes > 0 && x.WallUS > 0
 		}},
-		{"a journal of another mode", "PRAGMA journal_mode = DELETE", func(x Examination) bool { return x.JournalMode == "delete" }},
+		{"different journal mode", "PRAGMA journal_mode = DELETE", func(x Examination) bool { return x.JournalMode == "delete" }},
 		{"an index dropped", "DROP INDEX run_wake", func(x Examination) bool { return slices.Equal(x.Differs, []string{"index run_wake"}) }},
 		{"a column added", "ALTER TABLE resend ADD COLUMN theirs TEXT", func(x Examination) bool { return slices.Equal(x.Differs, []string{"table resend"}) }},
-		{"a table of somebody's own", "CREATE TABLE theirs (x)", func(x Examination) bool { return len(x.Differs) == 0 }},
+		{"user-defined table added", "CREATE TABLE theirs (x)", func(x Examination) bool { return len(x.Differs) == 0 }},
 		{"a page overwritten", overwrite, func(x Examination) bool { return x.Damage != "" }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -58,7 +58,7 @@ func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
 			over, cancel := context.WithCancel(t.Context())
 			cancel()
 			if x, err := s.Examine(t.Context(), over, schema); err != nil || !x.Partly || x.Damage != "" {
-				t.Errorf("without time to read: %+v, %v", x, err)
+				t.Errorf("with the integrity check cancelled: got %+v, %v, want Partly and no damage", x, err)
 			}
 			if err := s.Close(); err != nil {
 				t.Fatal(err)

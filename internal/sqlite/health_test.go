@@ -59,7 +59,7 @@ func TestHealthNoticesThatTheFileIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Health(t.Context()); !errors.Is(err, ErrGone) {
-		t.Errorf("%v, not ErrGone", err)
+		t.Errorf("got %v, want ErrGone", err)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestHealthOfAReaderIsThatItReads(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Health(ctx); err == nil {
-		t.Error("a read that could not be made")
+		t.Error("Health succeeded with a cancelled context")
 	}
 }
 
@@ -90,7 +90,7 @@ func TestHealthNoticesThatNothingCanBeCommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Health(t.Context()); err != nil {
-		t.Errorf("a unit that refused: %v", err)
+		t.Errorf("after a unit's own error: got %v, want nil", err)
 	}
 	limitPages(t, s, 0)
 	full := func() { // the blob is too large for any free space in existing pages

@@ -29,7 +29,7 @@ func TestUpgradeSurvivesKill(t *testing.T) {
 				t.Fatalf("%s, statement %d: %v", kind, at, err)
 			}
 			if _, rows := dumpDatabase(t, path); !maps.Equal(rows, before) || version(t, path) != 1 {
-				t.Errorf("%s: something changed before statement %d", kind, at)
+				t.Errorf("%s: a kill before statement %d left the file changed", kind, at)
 			}
 		}
 		s, err := Open(t.Context(), path, schemas(path)[kind], Options{})
@@ -90,17 +90,17 @@ func TestRestoreCanBeKilledAnywhere(t *testing.T) {
 			}
 			out, err := runRestore(t, from, path, RestoreOptions{})
 			if err != nil {
-				t.Fatalf("again: %v", err)
+				t.Fatalf("second restore: %v", err)
 			}
 			wantActions(t, path, want)
 			if out.OldPath != "" {
 				if got := actions(t, out.OldPath); got != kept {
-					t.Errorf("kept: %q, want %q", got, kept)
+					t.Errorf("the old database has audit actions %q, want %q", got, kept)
 				}
 			}
 			all, err := filepath.Glob(path + ".before-*")
 			if err != nil || (kept == "") != (all == nil) {
-				t.Errorf("kept: %q, %v", all, err)
+				t.Errorf("unexpected set of old databases: %q, %v", all, err)
 			}
 		})
 	}

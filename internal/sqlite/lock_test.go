@@ -16,7 +16,7 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 	wantLine(t, lines, "held")
 	_, err := TakeLock(path, "me")
 	if want := fmt.Sprintf("pid %d", cmd.Process.Pid); !errors.Is(err, ErrLocked) || !strings.HasSuffix(err.Error(), "locked by "+want) {
-		t.Errorf("%v, want the words %q", err, want)
+		t.Errorf("got %v, want ErrLocked with holder %q", err, want)
 	}
 	second, secondCmd, _ := startProgram(t, "lock", path)
 	wantLine(t, second, "error "+path+": locked by pid ")
@@ -27,33 +27,33 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 	}
 	_ = cmd.Wait()
 	if !LockHasHolder(path) {
-		t.Error("nothing tells that the holder was killed")
+		t.Error("LockHasHolder = false after the holder was killed, want true")
 	}
 	l, err := TakeLock(path, "me")
 	if err != nil {
 		t.Fatalf("after kill -9 of its holder: %v", err)
 	}
 	if b, err := os.ReadFile(path); err != nil || string(b) != "me\n" {
-		t.Errorf("the lock file says %q, %v", b, err)
+		t.Errorf("the lock file contains %q, %v, want the new holder", b, err)
 	}
 	if _, err := TakeLock(path, "me again"); !errors.Is(err, ErrLocked) || !strings.HasSuffix(err.Error(), "by me") {
 		t.Errorf("in the same process: %v", err)
 	}
 	if !l.Stands() {
-		t.Error("it is held, and does not stand")
+		t.Error("Stands = false while the lock is held, want true")
 	}
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
 	if l.Stands() {
-		t.Error("it stands without its file")
+		t.Error("Stands = true after the lock file was removed, want false")
 	}
 	other, err := TakeLock(path, "another")
 	if err != nil || l.Stands() || !other.Stands() {
-		t.Errorf("after its file was removed another one has it: %v", err)
+		t.Errorf("after the lock file was removed, want only the new lock to be valid; TakeLock: %v", err)
 	}
 	if err := errors.Join(l.Release(), other.Release()); err != nil || LockHasHolder(path) || LockHasHolder(path+".none") {
-		t.Errorf("it is still held after its release: %v", err)
+		t.Errorf("Release failed or the lock still has a holder: %v", err)
 	}
 	third, thirdCmd, resume := startProgram(t, "lock", path)
 	wantLine(t, third, "held")
@@ -62,7 +62,7 @@ func TestLockIsExclusiveAmongProcesses(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := TakeLock(filepath.Join(path, "x"), "me"); err == nil || errors.Is(err, ErrLocked) {
-		t.Errorf("a path that cannot be: %v", err)
+		t.Errorf("invalid path: got %v, want an error other than ErrLocked", err)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestHolderOfALock(t *testing.T) {
 	}
 	want("killed", "me", false)
 	if l, err = TakeLock(db+".node", "me"); err != nil {
-		t.Fatalf("the look took the lock: %v", err)
+		t.Fatalf("TakeLock after LockHolder: %v", err)
 	}
 	if err := l.Release(); err != nil {
 		t.Fatal(err)

@@ -231,7 +231,7 @@ func checkSharedLock(path string) error {
 		return err
 	}
 	if l.Type == syscall.F_UNLCK {
-		return errors.New("nobody has it open")
+		return errors.New("no other process has the file open")
 	}
 	return f.Close()
 }
@@ -300,7 +300,7 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); !cond(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("never happened: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 		<-time.After(time.Millisecond)
 	}

@@ -77,7 +77,7 @@ func TestCorruptEpochFileIsAClearError(t *testing.T) {
 			t.Errorf("%q was changed to %q; %v", content, b, err)
 		}
 		if _, err := openNode(t, path, Options{}); err == nil {
-			t.Errorf("%q: there is a database all the same", content)
+			t.Errorf("%q: a database was created despite the corrupt epoch file", content)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func TestDatabaseNeedsItsEpochOnDiskFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := openNode(t, path, Options{Create: true}); err == nil {
-		t.Error("a database without an epoch file")
+		t.Error("a database was created without an epoch file")
 	}
 	if err := os.Remove(path + ".epoch"); err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func TestDatabaseNeedsItsEpochOnDiskFirst(t *testing.T) {
 	}
 	n := nodeOf(t, path)
 	if strings.Contains(string(used), fmt.Sprint(n.Epoch)) {
-		t.Errorf("epoch %d was given out before: %s", n.Epoch, used)
+		t.Errorf("epoch %d was reused; the earlier epoch file was %s", n.Epoch, used)
 	}
 }
 

@@ -65,11 +65,11 @@ func TestOpenRefusesUntouched(t *testing.T) {
 		{"one byte", func(t *testing.T, path string) { writeBytes(t, path, []byte("x")) }, ErrForeign, "is not a database"},
 		{"long text", func(t *testing.T, path string) { writeBytes(t, path, bytes.Repeat([]byte("x"), 10_000)) }, ErrForeign, "is not a database"},
 		{"zeros", func(t *testing.T, path string) { writeBytes(t, path, make([]byte, 4096)) }, ErrForeign, "is not a database"},
-		{"folder", func(t *testing.T, path string) { _ = os.Mkdir(path, 0o700) }, ErrForeign, "is not a regular file"},
+		{"directory", func(t *testing.T, path string) { _ = os.Mkdir(path, 0o700) }, ErrForeign, "is not a regular file"},
 		{"pipe", func(t *testing.T, path string) { _ = syscall.Mkfifo(path, 0o600) }, ErrForeign, "is not a regular file"},
 		{"foreign", withSQL("CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
 		{"foreign in WAL mode", withSQL("PRAGMA journal_mode = WAL", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
-		{"foreign with an id", withSQL("PRAGMA application_id = 7", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
+		{"foreign with an application ID", withSQL("PRAGMA application_id = 7", "CREATE TABLE theirs (x)"), ErrForeign, "is not a rows database"},
 		{"foreign with a version only", withSQL("PRAGMA user_version = 3"), ErrForeign, "is not a rows database"},
 		{"newer", withSQL(ours, "PRAGMA user_version = 4", "CREATE TABLE later (x)"), ErrNewer, "has schema 4, but this program supports up to 3"},
 		{"newer in WAL mode", withSQL(ours, "PRAGMA user_version = 4", "PRAGMA journal_mode = WAL"), ErrNewer, "has schema 4"},
@@ -86,7 +86,7 @@ func TestOpenRefusesUntouched(t *testing.T) {
 				}
 			}
 			if after := snapshot(t, filepath.Dir(path)); after != before {
-				t.Errorf("touched: before\n%s\nafter\n%s", before, after)
+				t.Errorf("Open changed the directory: before\n%s\nafter\n%s", before, after)
 			}
 		})
 	}
@@ -138,13 +138,13 @@ func TestOpenOfNothingMakesNothing(t *testing.T) {
 		}
 	}
 	if _, err := Open(t.Context(), filepath.Join(dir, "missing", "test.db"), rowsSchema, Options{Create: true}); !errors.Is(err, ErrNotFound) {
-		t.Errorf("without its folder: %v", err)
+		t.Errorf("missing directory: got %v, want ErrNotFound", err)
 	}
 	if after := snapshot(t, dir); after != before {
 		t.Errorf("before\n%s\nafter\n%s", before, after)
 	}
 	if s := open(t, exists, Options{Create: true}); commitSeq(t, s) != 1 {
-		t.Error("an empty file was not filled")
+		t.Error("the empty file was not initialized")
 	}
 }
 
@@ -164,10 +164,10 @@ func TestOpenTakesAnyFileName(t *testing.T) {
 			t.Errorf("%q: %v", name, err)
 		}
 		if fi, err := os.Stat(name); err != nil || fi.Size() == 0 {
-			t.Errorf("%q is not the file: %v", name, err)
+			t.Errorf("%q is missing or empty: %v", name, err)
 		}
 		if s, err = Open(t.Context(), "./"+name, rowsSchema, Options{}); err != nil {
-			t.Errorf("%q again: %v", name, err)
+			t.Errorf("reopen %q: %v", name, err)
 			continue
 		}
 		if !hasRow(t, s, 1) {
@@ -219,10 +219,10 @@ func TestSymbolicLinksLeadToOneName(t *testing.T) {
 	}
 	entries, err := os.ReadDir(filepath.Join(dir, "data"))
 	if err != nil || len(entries) != 2 { // the database and its epoch file
-		t.Errorf("in the folder: %v, %v", entries, err)
+		t.Errorf("got files %v, %v, want the database and its epoch file", entries, err)
 	}
 	if _, err := Open(t.Context(), filepath.Join(dir, "loop.db"), rowsSchema, Options{Create: true}); err == nil {
-		t.Error("a loop of links was opened")
+		t.Error("Open succeeded on a symlink loop")
 	}
 }
 
@@ -272,7 +272,7 @@ func testProcessesThatCreateOneFileAtOnceAgree(t *testing.T, rounds int) {
 			nodes[line()] = true
 		}
 		if len(nodes) != 1 {
-			t.Errorf("they made %v", nodes)
+			t.Errorf("got nodes %v, want the same node in every process", nodes)
 		}
 	}
 }
@@ -307,7 +307,7 @@ func TestConnectionsAreAsTheyMustBe(t *testing.T) {
 		}
 		_, _, err := tx.Exec(ctx, `SELECT "no such column"`)
 		if err == nil {
-			t.Error("a misspelt name is a string")
+			t.Error("an unknown double-quoted column name was accepted as a string")
 		}
 		return nil
 	})
@@ -326,7 +326,7 @@ func TestConnectionsAreAsTheyMustBe(t *testing.T) {
 	for i, c := range conns {
 		for _, st := range []string{"INSERT INTO row (id) VALUES (1)", "CREATE TABLE x (y)", "PRAGMA user_version = 9", "PRAGMA query_only = 0; INSERT INTO row (id) VALUES (1)"} {
 			if _, err := c.ExecContext(t.Context(), st); err == nil {
-				t.Errorf("reader %d: %s went through", i, st)
+				t.Errorf("reader %d: %s succeeded, want an error", i, st)
 			}
 		}
 	}
@@ -340,7 +340,7 @@ func TestConnectionsAreAsTheyMustBe(t *testing.T) {
 		t.Errorf("the writer has %d connections", has)
 	}
 	if sqlite.OFDLockingEnabled() != true || sqlite.FdatasyncEnabled() != true {
-		t.Error("the driver's process-wide choices are not made")
+		t.Error("OFD locking or fdatasync is not enabled in the driver")
 	}
 }
 
@@ -377,7 +377,7 @@ func TestOpenForReadingChangesNothing(t *testing.T) {
 		t.Error("the row is missing")
 	}
 	if r.Write(t.Context(), insert(2)) == nil || barrier(t, r) == nil {
-		t.Error("a store opened for reading wrote")
+		t.Error("Write succeeded on a read-only store")
 	}
 	after, err := os.ReadFile(path)
 	if err != nil || !bytes.Equal(before, after) {
@@ -441,7 +441,7 @@ func TestSchemaThatDoesNotFitFailsOpen(t *testing.T) {
 		t.Error("no error")
 	}
 	if s := open(t, path, Options{Create: true}); commitSeq(t, s) != 1 {
-		t.Error("what a failed attempt left is in the way")
+		t.Error("the database was not created from scratch after the failed attempt")
 	}
 }
 
@@ -468,7 +468,7 @@ func TestCheckNoticesThatTheFileIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Check(); err != nil {
-		t.Errorf("put back: %v", err)
+		t.Errorf("after renaming the file back: %v", err)
 	}
 }
 

@@ -16,11 +16,11 @@ func TestBulkWritesYieldAndAreNotStarved(t *testing.T) {
 		write              func(*Store, context.Context, Unit) error
 		quiet, takes, want time.Duration
 	}{
-		{"to a write now and then", (*Store).Write, time.Second, 2 * ms, 2*ms + writeGap},
-		{"not for long to one that hangs", (*Store).Write, time.Second, time.Minute, maxPriority},
-		{"no longer than it was quiet", (*Store).Write, 6 * ms, time.Minute, 6 * ms},
-		{"not to one after the other", (*Store).Write, ms, 2 * ms, 0},
-		{"not to itself", (*Store).WriteBulk, time.Second, 2 * ms, 0},
+		{"yields to an occasional write", (*Store).Write, time.Second, 2 * ms, 2*ms + writeGap},
+		{"yields briefly to a hung write", (*Store).Write, time.Second, time.Minute, maxPriority},
+		{"yields no longer than the idle period", (*Store).Write, 6 * ms, time.Minute, 6 * ms},
+		{"does not yield to back-to-back writes", (*Store).Write, ms, 2 * ms, 0},
+		{"does not yield to a bulk write", (*Store).WriteBulk, time.Second, 2 * ms, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestBulkWritesYieldAndAreNotStarved(t *testing.T) {
 				s.GiveWay()
 				got := time.Since(begin)
 				if writer.Wait(); got != c.want || err != nil {
-					t.Errorf("gave way for %s, want %s; the write: %v", got, c.want, err)
+					t.Errorf("yielded for %s, want %s; write error: %v", got, c.want, err)
 				}
 			})
 		})
@@ -61,7 +61,7 @@ func TestWritesThatNeverPauseGetNoNewPriority(t *testing.T) {
 					w.leave()
 				}
 				if taken := w.remaining() > 0; taken != (time.Since(begin) < maxPriority) {
-					t.Fatalf("overlapping %t, after %s: taken is %t", overlapping, time.Since(begin), taken)
+					t.Fatalf("overlapping %t, after %s: writes have priority: got %t, want the opposite", overlapping, time.Since(begin), taken)
 				}
 			}
 		})

@@ -66,12 +66,12 @@ func TestFailedCommitIsResolved(t *testing.T) {
 		set  func(*faults)
 		in   bool
 	}{
-		{"not in", func(f *faults) { f.set("commit", 1) }, false},
-		{"in", func(f *faults) { f.set("committed", 1) }, true},
-		{"not in, and its successor fails", func(f *faults) { f.set("commit", 3) }, false},
-		{"not in, and its successor only seems to fail", func(f *faults) { f.set("commit", 1); f.set("committed", 2) }, false},
-		{"in, and its successor fails", func(f *faults) { f.set("committed", 1); f.set("checkpoint", 2); f.set("connect", 2) }, true},
-		{"not in, and no connection for a while", func(f *faults) { f.set("commit", 1); f.set("connect", 3) }, false},
+		{"not committed", func(f *faults) { f.set("commit", 1) }, false},
+		{"committed", func(f *faults) { f.set("committed", 1) }, true},
+		{"not committed, and the next commits fail", func(f *faults) { f.set("commit", 3) }, false},
+		{"not committed, and the next commits take effect despite errors", func(f *faults) { f.set("commit", 1); f.set("committed", 2) }, false},
+		{"committed, and checkpointing and reconnecting fail", func(f *faults) { f.set("committed", 1); f.set("checkpoint", 2); f.set("connect", 2) }, true},
+		{"not committed, and reconnecting fails", func(f *faults) { f.set("commit", 1); f.set("connect", 3) }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFaults()
@@ -91,17 +91,17 @@ func TestFailedCommitIsResolved(t *testing.T) {
 				wantAnswers(t, errs, func(err error) bool { return err != nil && !errors.Is(err, ErrCommitUnknown) })
 			}
 			if hasRow(t, s, 2) != c.in {
-				t.Errorf("row 2 is there: %v, want %v", !c.in, c.in)
+				t.Errorf("row 2 exists: got %v, want %v", !c.in, c.in)
 			}
 			if err := s.Write(t.Context(), insert(3)); err != nil {
-				t.Errorf("afterwards: %v", err)
+				t.Errorf("next write: %v", err)
 			}
 			if err := s.Close(); err != nil {
 				t.Error(err)
 			}
 			s = open(t, path, Options{})
 			if hasRow(t, s, 2) != c.in || !hasRow(t, s, 1) || !hasRow(t, s, 3) {
-				t.Errorf("after reopening rows 1 to 3 are there: %v, %v, %v", hasRow(t, s, 1), hasRow(t, s, 2), hasRow(t, s, 3))
+				t.Errorf("after reopening, rows 1 to 3 exist: %v, %v, %v", hasRow(t, s, 1), hasRow(t, s, 2), hasRow(t, s, 3))
 			}
 		})
 	}
@@ -135,10 +135,10 @@ func TestNobodyIsAnsweredWhileACommitIsUnknown(t *testing.T) {
 			go func() { answers <- s.Write(context.Background(), insert(i+1)) }()
 		}
 		before := f.hit("connect")
-		eventually(t, "the writer tries again and again", func() bool { return f.hit("connect") > before+4 })
+		eventually(t, "the writer retries repeatedly", func() bool { return f.hit("connect") > before+4 })
 		select {
 		case err := <-answers:
-			t.Fatalf("answered %v", err)
+			t.Fatalf("Write returned %v while the commit's outcome was unknown", err)
 		default:
 		}
 		f.set("connect", 0)
@@ -149,7 +149,7 @@ func TestNobodyIsAnsweredWhileACommitIsUnknown(t *testing.T) {
 			}
 		}
 		if n := queryInt(t, s, "SELECT count(*) FROM row"); n != int64(3-failed) || failed == 0 {
-			t.Errorf("%d rows, %d units failed", n, failed)
+			t.Errorf("got %d rows and %d failed units, want a total of 3 and at least 1 failure", n, failed)
 		}
 	})
 }
@@ -168,15 +168,15 @@ func TestCloseWhileACommitIsUnknownSaysSo(t *testing.T) {
 		answer := make(chan error, 1)
 		go func() { answer <- s.Write(context.Background(), insert(1)) }()
 		before := f.hit("checkpoint")
-		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > before+2 })
+		eventually(t, "the writer retries", func() bool { return f.hit("checkpoint") > before+2 })
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
 		if err := <-answer; !errors.Is(err, ErrCommitUnknown) {
-			t.Errorf("answered %v", err)
+			t.Errorf("Write returned %v, want ErrCommitUnknown", err)
 		}
 		if s = open(t, path, Options{}); !hasRow(t, s, 1) {
-			t.Error("the next process does not see what was in")
+			t.Error("the committed row is missing after reopening")
 		}
 	})
 }
@@ -203,17 +203,17 @@ func TestUnknownCommitThatSucceededWaitsForReaders(t *testing.T) {
 		answer := make(chan error, 1)
 		go func() { answer <- s.Write(context.Background(), insert(2)) }()
 		before := f.hit("checkpoint")
-		eventually(t, "the writer tries again", func() bool { return f.hit("checkpoint") > before+3 })
+		eventually(t, "the writer retries", func() bool { return f.hit("checkpoint") > before+3 })
 		select {
 		case err := <-answer:
-			t.Fatalf("answered %v", err)
+			t.Fatalf("Write returned %v while a reader blocked the checkpoint", err)
 		default:
 		}
 		if err := rows.Close(); err != nil {
 			t.Error(err)
 		}
 		if err := <-answer; err != nil || !hasRow(t, s, 2) {
-			t.Errorf("answered %v", err)
+			t.Errorf("Write returned %v, want nil and row 2 committed", err)
 		}
 	})
 }
@@ -233,11 +233,11 @@ func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
 	})
 	f.set("commit", 1)
 	if err := s.Write(t.Context(), insert(1)); err == nil || errors.Is(err, ErrCommitUnknown) {
-		t.Errorf("answered %v", err)
+		t.Errorf("Write returned %v, want an error other than ErrCommitUnknown", err)
 	}
 	f.when("connect", nil)
 	if hasRow(t, s, 1) || !hasRow(t, s, 14) {
-		t.Error("row 1 is there, or row 14 is not")
+		t.Error("row 1 exists or row 14 is missing")
 	}
 }
 
@@ -254,7 +254,7 @@ func TestUnknownCommitIsFoundBehindAnotherProcesses(t *testing.T) {
 	})
 	f.set("committed", 1)
 	if err := s.Write(t.Context(), insert(1)); err != nil || !hasRow(t, s, 1) {
-		t.Errorf("answered %v", err)
+		t.Errorf("Write returned %v, want nil and row 1 committed", err)
 	}
 }
 
@@ -263,11 +263,11 @@ func TestBrokenConnectionIsReplaced(t *testing.T) {
 	s := newStore(t, Options{})
 	breaks := func(_ context.Context, tx *Tx) error { return tx.conn.Close() }
 	if err := s.Write(t.Context(), breaks); err == nil || errors.Is(err, ErrCommitUnknown) {
-		t.Errorf("a unit without a connection was answered %v", err)
+		t.Errorf("unit that closed its connection: got %v, want an error other than ErrCommitUnknown", err)
 	}
 	wantAnswers(t, writeGroup(t, s, insert(1), breaks, insert(2)), isNil, func(err error) bool { return err != nil }, isNil)
 	if !hasRow(t, s, 1) || !hasRow(t, s, 2) {
-		t.Error("a neighbour's row is missing")
+		t.Error("the row of another unit in the group is missing")
 	}
 }
 
@@ -287,7 +287,7 @@ func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
 	wall = wall.Add(25 * time.Hour)
 	other := open(t, path, o)
 	if n := count(); n != 1 {
-		t.Errorf("%d writers, want the last one before the new one alone", n)
+		t.Errorf("%d writers, want only the most recent earlier writer", n)
 	}
 	if err := barrier(t, s); err != nil { // the old writer is still alive
 		t.Error(err)

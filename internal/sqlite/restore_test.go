@@ -62,7 +62,7 @@ func wantActions(t *testing.T, path, want string) Node {
 	t.Helper()
 	n := nodeOf(t, path)
 	if got := actions(t, path); got != want {
-		t.Errorf("%s did %q, want %q", filepath.Base(path), got, want)
+		t.Errorf("%s has audit actions %q, want %q", filepath.Base(path), got, want)
 	}
 	return n
 }
@@ -80,16 +80,16 @@ func TestRestoreBeginsANewEpoch(t *testing.T) {
 	}
 	now := wantActions(t, path, "a b renewed")
 	if now.Epoch != out.Epoch || now.Epoch <= before.Epoch || out.BackupEpoch != before.Epoch || now.Instance != before.Instance || now.Older != "" || out.Node != "n1" {
-		t.Errorf("%+v, was %+v; said %+v", now, before, out)
+		t.Errorf("got node %+v, was %+v; Restore returned %+v", now, before, out)
 	}
 	if fi, err := os.Stat(path); err != nil || fi.Mode() != 0o640 {
 		t.Errorf("%v, %v", fi.Mode(), err)
 	}
 	if got := actions(t, out.OldPath); got != "a b c" {
-		t.Errorf("the old database is kept with %q", got)
+		t.Errorf("the old database has audit actions %q, want a b c", got)
 	}
 	if got := actions(t, saved); got != "a b" {
-		t.Errorf("the backup has %q", got)
+		t.Errorf("the backup has audit actions %q, want a b", got)
 	}
 	second, err := runRestore(t, path, path, RestoreOptions{}) // in place
 	if err != nil || second.Epoch <= out.Epoch || second.BackupEpoch != out.Epoch || second.OldPath != "" {
@@ -100,14 +100,14 @@ func TestRestoreBeginsANewEpoch(t *testing.T) {
 		t.Errorf("left behind: %s", e)
 	}
 	if _, err := os.Stat(path + workDirSuffix); err == nil {
-		t.Error("left behind: the folder")
+		t.Error("the work directory was left behind")
 	}
 	fresh := filepath.Join(t.TempDir(), "fresh.db") // no database to replace
 	if third, err := runRestore(t, saved, fresh, RestoreOptions{}); err != nil || third.OldPath != "" {
 		t.Errorf("%+v, %v", third, err)
 	}
 	if n := wantActions(t, fresh, "a b renewed"); n.Instance == before.Instance {
-		t.Error("a database elsewhere is the same instance")
+		t.Error("a database restored to another path has the same instance ID")
 	}
 }
 
@@ -118,10 +118,10 @@ func TestEpochOfARestoreIsAboveAllThatIsKnown(t *testing.T) {
 		"epoch file": func(path string, future int64, _ *RestoreOptions) {
 			writeBytes(t, epochPath(path), fmt.Appendf(nil, `{"epoch":%d,"instance":"x"}`, future))
 		},
-		"others": func(_ string, future int64, o *RestoreOptions) {
+		"LookUpEpoch": func(_ string, future int64, o *RestoreOptions) {
 			o.LookUpEpoch = func(_ context.Context, node string) (int64, error) {
 				if node != "n1" {
-					t.Errorf("asked for %q", node)
+					t.Errorf("LookUpEpoch was called for node %q, want n1", node)
 				}
 				return future, nil
 			}
@@ -173,11 +173,11 @@ func TestRestoreThatFailsLeavesTheOldDatabase(t *testing.T) {
 	}
 	failing := RestoreOptions{LookUpEpoch: func(context.Context, string) (int64, error) { return 0, errors.New("nobody answers") }}
 	if _, err := runRestore(t, saved, path, failing); err == nil {
-		t.Error("nobody answers: no error")
+		t.Error("Restore succeeded although LookUpEpoch failed")
 	}
 	wantActions(t, path, "a b c")
 	if _, err := os.Stat(path + workDirSuffix); err == nil {
-		t.Error("left behind: the folder")
+		t.Error("the work directory was left behind")
 	}
 }
 
@@ -191,7 +191,7 @@ func TestRestoreRefuses(t *testing.T) {
 		}
 		for _, from := range []string{saved, path} {
 			if _, err := runRestore(t, from, path, RestoreOptions{}); !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), suffix+": locked by 4711") {
-				t.Errorf("%s runs: %v", suffix, err)
+				t.Errorf("while %s is held: got %v, want ErrLocked with the holder", suffix, err)
 			}
 		}
 		if err := l.Release(); err != nil {
@@ -212,13 +212,13 @@ func TestRestoreRefuses(t *testing.T) {
 		}
 	}
 	if _, err := runRestore(t, saved, text, RestoreOptions{}); !errors.Is(err, ErrForeign) {
-		t.Errorf("over a file that is no database: %v", err)
+		t.Errorf("restore over a non-database file: got %v, want ErrForeign", err)
 	}
 	if sidecar := otherFiles(t, filepath.Dir(text)); !slices.Equal(sidecar, []string{"text"}) {
-		t.Errorf("beside that file: %q", sidecar)
+		t.Errorf("got files %q, want only the non-database file", sidecar)
 	}
 	if _, err := runRestore(t, saved, filepath.Join(path, "x"), RestoreOptions{}); !errors.Is(err, ErrNotFound) {
-		t.Errorf("into no folder: %v", err)
+		t.Errorf("restore into a missing directory: got %v, want ErrNotFound", err)
 	}
 	wantActions(t, path, "a b c")
 }
@@ -243,7 +243,7 @@ func TestNobodyOpensWhatARestoreReplaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := runRestore(t, saved, path, RestoreOptions{}); !errors.Is(err, ErrBusy) {
-		t.Errorf("over an open database: %v", err)
+		t.Errorf("restore over an open database: got %v, want ErrBusy", err)
 	}
 	writeAudit(t, s, "on")
 	closeNode(t, s)
@@ -263,7 +263,7 @@ func TestDamagedDatabaseIsReplacedAndKept(t *testing.T) {
 	wantActions(t, path, "a b renewed")
 	for suffix, want := range map[string]string{"": damaged, "-wal": "perhaps of use"} {
 		if b, err := os.ReadFile(out.OldPath + suffix); err != nil || string(b) != want {
-			t.Errorf("kept%s: %d bytes, %v", suffix, len(b), err)
+			t.Errorf("old database%s: got %d bytes, %v, want the original contents", suffix, len(b), err)
 		}
 	}
 }
@@ -281,7 +281,7 @@ func TestOlderCopyIsRecognised(t *testing.T) {
 	replaceBy(t, path, saved)
 	n := nodeOf(t, path)
 	if n.Older == "" {
-		t.Fatal("not recognised")
+		t.Fatal("the older copy was not detected")
 	}
 	s := mustOpenNode(t, path)
 	for range 10 { // the copy overtakes the original in commits
@@ -289,13 +289,13 @@ func TestOlderCopyIsRecognised(t *testing.T) {
 	}
 	closeNode(t, s)
 	if now := nodeOf(t, path); now != n {
-		t.Errorf("%+v after some steps, was %+v", now, n)
+		t.Errorf("after more commits: got %+v, want %+v", now, n)
 	}
 	if _, err := runRestore(t, path, path, RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if n := nodeOf(t, path); n.Older != "" {
-		t.Errorf("restored: %s", n.Older)
+		t.Errorf("still reported as an older copy after the restore: %s", n.Older)
 	}
 }
 
@@ -348,6 +348,6 @@ func TestRestoreKeepsTheOldWAL(t *testing.T) {
 	}
 	wantActions(t, left, "a b renewed")
 	if got := actions(t, out.OldPath); got != "a b c late" {
-		t.Errorf("kept: %q", got)
+		t.Errorf("the old database has audit actions %q, want a b c late", got)
 	}
 }

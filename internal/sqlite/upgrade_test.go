@@ -125,7 +125,7 @@ func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
 						}
 					}
 					if n := strings.Count(logged.String(), "level=INFO msg=\"database upgraded\""); n != 1 || !strings.Contains(logged.String(), fmt.Sprintf("from=%d to=%d", old+1, schema.Version)) {
-						t.Errorf("said %d times: %s", n, logged.String())
+						t.Errorf("the upgrade was logged %d times, want once with both versions: %s", n, logged.String())
 					}
 					fresh := filepath.Join(t.TempDir(), "new.db")
 					withSQL("BEGIN", schema.Text, "COMMIT")(t, fresh)
@@ -138,10 +138,10 @@ func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
 						t.Errorf("version %d", v)
 					}
 					for column, values := range before {
-						if strings.HasPrefix(column, "meta.") || strings.HasPrefix(column, "writer.") { // opening sets them
+						if strings.HasPrefix(column, "meta.") || strings.HasPrefix(column, "writer.") { // Open updates these tables
 							continue
 						}
-						if strings.HasPrefix(column, "node.cursor_") { // nothing ever wrote them
+						if strings.HasPrefix(column, "node.cursor_") { // these columns were never written
 							continue
 						}
 						if has, ok := after[column]; !ok || has != values {
@@ -187,11 +187,11 @@ func TestUpgradeBeginsSteadyTime(t *testing.T) {
 			}
 			got := commitTimes(t, s)
 			if got.recorded != c.wantRecorded || got.steady != c.wantSteady || got.skip != 0 {
-				t.Errorf("%s, %s: recorded %+d, steady %+d from what it should be, skipped %d", kind, c.what, got.recorded-c.wantRecorded, got.steady-c.wantSteady, got.skip)
+				t.Errorf("%s, %s: recorded time is off by %+d µs, steady time by %+d µs; skipped %d µs, want 0", kind, c.what, got.recorded-c.wantRecorded, got.steady-c.wantSteady, got.skip)
 			}
 			m.advance(second)
 			if s.SteadyUS() != c.wantSteady+second {
-				t.Errorf("%s, %s: it does not go on", kind, c.what)
+				t.Errorf("%s, %s: steady time did not advance by one second", kind, c.what)
 			}
 			if err := s.Close(); err != nil {
 				t.Error(err)
@@ -252,7 +252,7 @@ func testUpgradeFailsWithoutAChange(t *testing.T, stride int) {
 				t.Fatalf("%s, statement %d: %v", kind, at, err)
 			}
 			if wal, _ := os.ReadFile(path + "-wal"); len(wal) > 0 || !bytes.Equal(readBytes(t, path), before) {
-				t.Errorf("%s: something changed before statement %d", kind, at)
+				t.Errorf("%s: a failure before statement %d left the file changed", kind, at)
 			}
 		}
 	}
@@ -294,12 +294,12 @@ func TestProcessesUpgradeAtOnce(t *testing.T) {
 	}
 	for _, read := range reads {
 		if got := read(); got != "node n1 1796058085 postrider-n1-PI2DGVHAEZ" {
-			t.Errorf("a process says %q", got)
+			t.Errorf("a process printed %q, want the old file's node", got)
 		}
 	}
 	_, after := dumpDatabase(t, path)
 	if before["inbox.data"] != after["inbox.data"] || version(t, path) != nodeVersion {
-		t.Error("the rows are others")
+		t.Error("the inbox rows changed or the schema version is wrong")
 	}
 }
 
@@ -316,10 +316,10 @@ func TestReaderRefusesAnOlderFileUntouched(t *testing.T) {
 		t.Errorf("open: %v", err)
 	}
 	if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) {
-		t.Errorf("touched: %v", err)
+		t.Errorf("the file was changed: %v", err)
 	}
 	if fi, err := os.Stat(path + "-wal"); err == nil && fi.Size() != 0 {
-		t.Errorf("%d bytes were written beside it", fi.Size())
+		t.Errorf("the WAL has %d bytes, want 0", fi.Size())
 	}
 	for _, o := range []Options{{}, {ReadOnly: true}} {
 		s, err := openNode(t, path, o)
@@ -344,7 +344,7 @@ func TestUpgradeKeepsForeignTables(t *testing.T) {
 	}
 	defer s.Close()
 	if n := queryInt(t, s, "SELECT x FROM notes"); n != 7 {
-		t.Errorf("a note says %d", n)
+		t.Errorf("got %d from the notes table, want 7", n)
 	}
 	if n := queryInt(t, s, "SELECT count(*) FROM sqlite_master WHERE name IN ('mine', 'sight') OR name LIKE 'old%'"); n != 0 {
 		t.Errorf("%d objects are left", n)
@@ -370,7 +370,7 @@ func TestUpgradeWaitsForItsTurn(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := openNode(t, path, Options{BusyTimeout: 20 * time.Millisecond}); !errors.Is(err, ErrBusy) {
-		t.Errorf("open beside a transaction: %v", err)
+		t.Errorf("Open during another transaction: got %v, want ErrBusy", err)
 	}
 	if _, err := conn.ExecContext(t.Context(), "ROLLBACK"); err != nil {
 		t.Fatal(err)
@@ -404,7 +404,7 @@ func TestUpgradeIsRefusedWhileAnOlderProcessRuns(t *testing.T) {
 				t.Errorf("open while %s is held: %v", suffix, err)
 			}
 			if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) || version(t, path) != 1 {
-				t.Errorf("touched while %s is held: %v", suffix, err)
+				t.Errorf("the file was changed while %s was held: %v", suffix, err)
 			}
 			for _, other := range suffixes {
 				if other == suffix {
@@ -474,7 +474,7 @@ func TestUpgradeKeepsProcessesOut(t *testing.T) {
 		t.Error(err)
 	}
 	if tried < 10 {
-		t.Errorf("tried %d times", tried)
+		t.Errorf("%d lock attempts, want at least 10", tried)
 	}
 }
 
@@ -519,7 +519,7 @@ func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
 			}
 		}
 		if strings.Contains(logged.String(), "upgraded") {
-			t.Errorf("newer %v: said %s", newer, logged.String())
+			t.Errorf("newer %v: an upgrade was logged: %s", newer, logged.String())
 		}
 	}
 }

@@ -123,7 +123,7 @@ func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
 		}
 		largest = max(largest, size)
 	}
-	t.Logf("largest WAL %d KiB, emptied %d times in %d tries", largest>>10, emptied, f.hit("checkpoint")-before)
+	t.Logf("largest WAL %d KiB, truncated %d times in %d attempts", largest>>10, emptied, f.hit("checkpoint")-before)
 	if largest > 2*walLimit { // without truncateWAL, the WAL grows by 64 KiB per commit
 		t.Errorf("the WAL grew to %d KiB", largest>>10)
 	}
@@ -154,7 +154,7 @@ func TestWALTruncationBacksOffBesideALongReader(t *testing.T) {
 				got = truncateBackoff.Limit(s.writer.truncateFailures - 1)
 			}
 			if n := f.hit("checkpoint") - before; n != tries || got != delay {
-				t.Errorf("%d tries, the next after %v, want %d and %v", n, got, tries, delay)
+				t.Errorf("got %d attempts and a backoff of %v, want %d and %v", n, got, tries, delay)
 			}
 			s.writer.nextWALCheck = time.Now().Add(time.Hour)
 			if due {

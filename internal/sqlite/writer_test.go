@@ -36,7 +36,7 @@ func wantAnswers(t *testing.T, got []error, want ...func(error) bool) {
 	t.Helper()
 	for i, ok := range want {
 		if !ok(got[i]) {
-			t.Errorf("unit %d was answered %v", i, got[i])
+			t.Errorf("unit %d: unexpected result %v", i, got[i])
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestFailingUnitNeverFailsItsNeighbours(t *testing.T) {
 		func(err error) bool { return err != nil }, isNil)
 	for id, want := range map[int64]bool{1: true, 2: false, 3: false, 4: true} {
 		if hasRow(t, s, id) != want {
-			t.Errorf("row %d is there: %v", id, !want)
+			t.Errorf("row %d exists: got %v, want the opposite", id, !want)
 		}
 	}
 	if n := commitSeq(t, s) - before; n != 2 { // writeGroup's blocking transaction, and the group
@@ -97,7 +97,7 @@ func TestFailingUnitNeverFailsItsNeighbours(t *testing.T) {
 		s.Write(t.Context(), insert(6)),
 	}, IsConstraint, func(err error) bool { return err != nil }, isNil)
 	if hasRow(t, s, 5) || !hasRow(t, s, 6) {
-		t.Error("a lone unit was not all or nothing")
+		t.Error("a unit that ran alone was not atomic")
 	}
 }
 
@@ -142,10 +142,10 @@ func TestAnswersComeAfterTheCommit(t *testing.T) {
 					return insert(id)(ctx, tx)
 				})
 				if _, ok := committed.Load(id); !ok || err != nil {
-					t.Errorf("row %d was answered %v before its COMMIT", id, err)
+					t.Errorf("row %d: Write returned %v, want nil after its COMMIT", id, err)
 				}
 				if !hasRow(t, s, id) {
-					t.Errorf("row %d was answered and is not visible", id)
+					t.Errorf("row %d is not visible after Write returned", id)
 				}
 			}
 		})
@@ -172,7 +172,7 @@ func TestCancelledWhileQueuedNeverRuns(t *testing.T) {
 	eventually(t, "the unit is queued", func() bool { return len(s.writer.queue) == 1 })
 	cancel(cause)
 	if err := <-queued; !errors.Is(err, cause) {
-		t.Errorf("answered %v", err)
+		t.Errorf("Write returned %v, want the cancellation cause", err)
 	}
 	close(release)
 	if err := <-holder; err != nil {
@@ -182,10 +182,10 @@ func TestCancelledWhileQueuedNeverRuns(t *testing.T) {
 		t.Error(err)
 	}
 	if ran.Load() {
-		t.Error("the unit ran all the same")
+		t.Error("the cancelled unit ran")
 	}
 	if err := s.Write(ctx, insert(1)); !errors.Is(err, cause) || hasRow(t, s, 1) {
-		t.Errorf("an ended context was answered %v", err)
+		t.Errorf("Write with a cancelled context returned %v, want the cancellation cause and no row", err)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestCancelledWriteInFlightWaitsForItsResult(t *testing.T) {
 		synctest.Wait()
 		select {
 		case err := <-taken:
-			t.Fatalf("answered %v while the unit ran", err)
+			t.Fatalf("Write returned %v while the unit was running", err)
 		default:
 		}
 		close(release)
@@ -249,14 +249,14 @@ func TestCloseEndsTheGroupInFlightAndAnswersTheRest(t *testing.T) {
 	<-s.writer.quit
 	close(release)
 	if err := <-holder; err != nil {
-		t.Errorf("the group in flight was answered %v", err)
+		t.Errorf("the write in flight returned %v, want nil", err)
 	}
 	var in int64
 	for range 10 {
 		if err := <-queued; err == nil {
 			in++
 		} else if !errors.Is(err, ErrClosed) {
-			t.Errorf("a waiting unit was answered %v", err)
+			t.Errorf("a queued write returned %v, want nil or ErrClosed", err)
 		}
 	}
 	if err := <-closed; err != nil {
@@ -270,7 +270,7 @@ func TestCloseEndsTheGroupInFlightAndAnswersTheRest(t *testing.T) {
 	}
 	s = open(t, path, Options{})
 	if n := queryInt(t, s, "SELECT count(*) FROM row"); n != 1+in {
-		t.Errorf("%d rows, %d were answered as in", n, 1+in)
+		t.Errorf("got %d rows, want %d, one per successful write", n, 1+in)
 	}
 }
 
@@ -298,7 +298,7 @@ func testWriteRacingClose(t *testing.T, rounds int) {
 					err := s.Write(t.Context(), insertNext)
 					if err != nil {
 						if !errors.Is(err, ErrClosed) {
-							t.Errorf("answered %v", err)
+							t.Errorf("Write returned %v, want ErrClosed", err)
 						}
 						return
 					}
@@ -318,7 +318,7 @@ func testWriteRacingClose(t *testing.T, rounds int) {
 	}
 	s := open(t, path, Options{})
 	if n := queryInt(t, s, "SELECT count(*) FROM row"); n != in.Load() {
-		t.Errorf("%d rows, %d were answered as in", n, in.Load())
+		t.Errorf("got %d rows, want %d, one per successful write", n, in.Load())
 	}
 }
 
@@ -336,14 +336,14 @@ func TestFullDiskInOneUnitSparesTheOthers(t *testing.T) {
 	wantAnswers(t, errs, isNil, isFull, isNil, isFull, isNil)
 	for id, want := range map[int64]bool{1: true, 2: false, 3: true, 4: false, 5: false, 6: true} {
 		if hasRow(t, s, id) != want {
-			t.Errorf("row %d is there: %v", id, !want)
+			t.Errorf("row %d exists: got %v, want the opposite", id, !want)
 		}
 	}
 	if n := commitSeq(t, s) - before; n != 4 { // the blocking transaction, and three units separately
 		t.Errorf("%d commits, want 4", n)
 	}
 	if err := s.Write(t.Context(), insert(7)); err != nil {
-		t.Errorf("afterwards: %v", err)
+		t.Errorf("next write: %v", err)
 	}
 }
 
@@ -365,7 +365,7 @@ func TestUnitsOfALostTransactionAreRetried(t *testing.T) {
 		insertBlob(3, 16_000))
 	wantAnswers(t, errs, is(errUnit), isNil, isNil)
 	if !hasRow(t, s, 1) || !hasRow(t, s, 3) || runs != 2 {
-		t.Errorf("rows 1 and 3: %v, %v; %d runs", hasRow(t, s, 1), hasRow(t, s, 3), runs)
+		t.Errorf("rows 1 and 3 exist: %v, %v, want both; the first unit ran %d times, want 2", hasRow(t, s, 1), hasRow(t, s, 3), runs)
 	}
 }
 
@@ -394,7 +394,7 @@ func TestCommitRefusedForOneUnitSparesTheOthers(t *testing.T) {
 	}, insert(2))
 	wantAnswers(t, errs, isNil, IsConstraint, isNil)
 	if !hasRow(t, s, 1) || !hasRow(t, s, 2) {
-		t.Error("a neighbour's row is missing")
+		t.Error("the row of another unit in the group is missing")
 	}
 }
 
@@ -447,11 +447,11 @@ func TestUnitThatQueriesOftenKeepsNoRows(t *testing.T) {
 			}
 		}
 		if len(tx.rows) > 100 {
-			t.Errorf("%d rows are kept", len(tx.rows))
+			t.Errorf("the transaction tracks %d result sets, want at most 100", len(tx.rows))
 		}
 		for range 2 {
 			if !open.Next() {
-				t.Error("the open rows ended")
+				t.Error("the open result set ended early")
 			}
 		}
 		return open.Close()
@@ -474,7 +474,7 @@ func TestFailedBeginChangesNothing(t *testing.T) {
 		t.Error(err)
 	}
 	if hasRow(t, s, 1) || !hasRow(t, s, 2) || commitSeq(t, s) != before+1 {
-		t.Error("the failed transaction left something")
+		t.Error("the failed transaction changed the database, or the next one was not committed")
 	}
 }
 
@@ -491,16 +491,16 @@ func TestGoexitInAUnitEndsTheStore(t *testing.T) {
 		return nil
 	})
 	if !errors.Is(err, ErrClosed) {
-		t.Errorf("answered %v", err)
+		t.Errorf("Write returned %v, want ErrClosed", err)
 	}
 	if err := s.Write(t.Context(), insert(2)); !errors.Is(err, ErrClosed) {
-		t.Errorf("answered %v", err)
+		t.Errorf("the next Write returned %v, want ErrClosed", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 	if s = open(t, path, Options{}); hasRow(t, s, 1) {
-		t.Error("row 1 is there")
+		t.Error("row 1 was committed")
 	}
 }
 
@@ -512,13 +512,13 @@ func TestBusyWriterFailsWithoutAChange(t *testing.T) {
 	wantLine(t, lines, "holding")
 	before := commitSeq(t, s)
 	if err := s.Write(t.Context(), insert(1)); !errors.Is(err, ErrBusy) {
-		t.Errorf("answered %v", err)
+		t.Errorf("Write returned %v, want ErrBusy", err)
 	}
 	if _, err := Open(t.Context(), path, rowsSchema, Options{BusyTimeout: time.Millisecond}); !errors.Is(err, ErrBusy) {
 		t.Errorf("Open: %v", err)
 	}
 	if hasRow(t, s, 1) || commitSeq(t, s) != before {
-		t.Error("something changed")
+		t.Error("the failed write changed the database")
 	}
 	// Close does not wait for the other process.
 	patient, err := Open(t.Context(), path, rowsSchema, Options{BusyTimeout: time.Hour, ReadOnly: true})
@@ -526,7 +526,7 @@ func TestBusyWriterFailsWithoutAChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := patient.Write(t.Context(), insert(1)); err == nil {
-		t.Error("a store opened for reading wrote")
+		t.Error("Write succeeded on a read-only store")
 	}
 	if err := patient.Close(); err != nil {
 		t.Error(err)
@@ -540,14 +540,14 @@ func TestBusyWriterFailsWithoutAChange(t *testing.T) {
 		t.Error(err)
 	}
 	if err := <-waiting; !errors.Is(err, ErrClosed) {
-		t.Errorf("answered %v", err)
+		t.Errorf("Write returned %v, want ErrClosed", err)
 	}
 	resume()
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
 	if s = open(t, path, Options{}); hasRow(t, s, 1) {
-		t.Error("row 1 is there")
+		t.Error("row 1 was committed")
 	}
 }
 
@@ -612,7 +612,7 @@ func TestMetricsLastAsLongAsTheStore(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := Open(t.Context(), newPath(t), rowsSchema, Options{Create: true, Metrics: reg}); err == nil {
-				t.Error("two stores under one name")
+				t.Error("a second store registered the same metrics without an error")
 			}
 			families, err := reg.Gather()
 			if err != nil {
@@ -657,7 +657,7 @@ func TestLateUnitsJoinTheGroup(t *testing.T) {
 			go func() {
 				late <- s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
 					if tx.SteadyUS < came {
-						t.Errorf("its time is %d µs before it came", came-tx.SteadyUS)
+						t.Errorf("the late unit's steady time is %d µs before its submission", came-tx.SteadyUS)
 					}
 					return errors.Join(insert(2)(ctx, tx), c.late)
 				})
@@ -665,10 +665,10 @@ func TestLateUnitsJoinTheGroup(t *testing.T) {
 			eventually(t, "the unit is queued", func() bool { return len(s.writer.queue) == 1 })
 		})
 		if err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error { comes(); return insert(1)(ctx, tx) }); err != nil || !hasRow(t, s, 1) {
-			t.Errorf("%v: the first one: %v", c, err)
+			t.Errorf("%v: first unit: %v", c, err)
 		}
 		if err := <-late; !errors.Is(err, c.late) || hasRow(t, s, 2) != (err == nil) {
-			t.Errorf("%v: the late one: %v", c, err)
+			t.Errorf("%v: late unit: %v", c, err)
 		}
 		if n := commitSeq(t, s) - before; n != c.commits {
 			t.Errorf("%v: %d commits", c, n)
