@@ -1,4 +1,4 @@
-# One reason a rule. A finding that is wrong is silenced where it is, by //nolint with the linter's name and a reason.
+# Each rule states its reason. Silence a false positive in place, with //nolint, the linter's name and a reason.
 version: "2"
 
 run:
@@ -7,20 +7,20 @@ run:
 linters:
   default: none
   enable:
-    - bidichk # text that reads otherwise than it compiles
-    - depguard # who may know of whom, see below
-    - durationcheck # a duration times a duration
-    - errcheck # an ignored error is a decision: _ = says so
-    - errorlint # errors are wrapped here, so == misses them
-    - forbidigo # see below
+    - bidichk # bidirectional control characters make code look different from what compiles
+    - depguard # restricts imports between packages; see below
+    - durationcheck # multiplying two durations is usually a mistake
+    - errcheck # ignoring an error must be explicit, with _ =
+    - errorlint # errors are wrapped, so == does not match them
+    - forbidigo # forbidden identifiers; see below
     - govet
     - ineffassign
     - misspell
-    - nolintlint # a silenced finding has a name and a reason
-    - promlinter # names and help of metrics
-    - rowserrcheck # a loop over rows that broke off looks like one that ended
-    - sloglint # log lines are read by programs
-    - sqlclosecheck # rows that stay open hold a snapshot, and the WAL grows
+    - nolintlint # every //nolint must name a linter and give a reason
+    - promlinter # metric names and help texts follow Prometheus conventions
+    - rowserrcheck # without rows.Err, a failed iteration looks like a complete one
+    - sloglint # programs parse the logs, so their format must be consistent
+    - sqlclosecheck # unclosed rows hold a snapshot, which makes the WAL grow
     - staticcheck
     - unconvert
     - unused
@@ -28,37 +28,37 @@ linters:
 
   settings:
     depguard:
-      # What a package may know of. TestImportArrows holds it too, also for files of other systems; here an
-      # editor shows them.
+      # The imports that each package may use. TestImportArrows checks them too, including files for other operating
+      # systems. These rules let an editor show violations.
       rules:
         driver:
           list-mode: lax
           files: ["$all", "!**/internal/sqlite/*.go"]
           deny:
             - pkg: modernc.org
-              desc: only internal/sqlite knows the driver
+              desc: only internal/sqlite may import the driver
         paho:
           list-mode: lax
           files: ["$all", "!**/internal/mqtt/*.go", "!**/internal/mqtttest/*.go"]
           deny:
             - pkg: github.com/eclipse/paho.mqtt.golang
-              desc: only internal/mqtt knows the client, whose defaults lose messages
+              desc: only internal/mqtt may import the client, whose defaults lose messages
         executor:
           list-mode: lax
           files: ["**/executor/**", "!$test"]
           deny:
             - pkg: postrider/relay
-              desc: no broker in the execution path; node joins the two with Notify
+              desc: execution must not depend on the broker; package node connects the two with Notify
             - pkg: postrider/internal/mqtt
-              desc: no broker in the execution path
+              desc: execution must not depend on the broker
             - pkg: postrider/fold
-              desc: the fold is another process
+              desc: the fold runs in another process
         relay:
           list-mode: lax
           files: ["**/relay/*.go", "!$test"]
           deny:
             - pkg: postrider/executor
-              desc: no path back from the broker into execution
+              desc: the relay must not call back into the executor
         agent:
           list-mode: strict
           files: ["**/agent/*.go", "!$test"]
@@ -69,9 +69,9 @@ linters:
           allow: [$gostd]
     errcheck:
       exclude-functions:
-        - (*database/sql.Tx).Rollback # of what was only read, or is lost anyway
-        - (*postrider/internal/mqtt.conn).end # returns the first reason, for those who want it
-        - fmt.Fprintf # to stderr, or to a buffer
+        - (*database/sql.Tx).Rollback # the transaction only read, or has already failed
+        - (*postrider/internal/mqtt.conn).end # returns the first close reason, which most callers do not need
+        - fmt.Fprintf # writes to stderr or to a buffer
         - fmt.Fprintln
     errorlint:
       errorf-multi: true
@@ -79,20 +79,20 @@ linters:
       analyze-types: true
       forbid:
         - pattern: ^fmt\.Print.*$
-          msg: output goes through the command's writers, the rest to the logger
+          msg: write output to the command's writers, and everything else to the logger
         - pattern: ^time\.Sleep$
-          msg: wait for a channel, or ask again until a deadline
+          msg: wait on a channel, or poll until a deadline
         - pattern: ^log\.(Print|Fatal|Panic).*$
           pkg: ^log$
-          msg: loggers are handed in; only main ends the process
+          msg: use the injected logger; only main may exit the process
         - pattern: ^os\.Exit$
-          msg: only main ends the process
+          msg: only main may exit the process
         - pattern: ^slog\.(Debug|Info|Warn|Error|Default|SetDefault)(Context)?$
-          msg: loggers are handed in
+          msg: use the injected logger
         - pattern: ^prometheus\.(DefaultRegisterer|DefaultGatherer|MustRegister|Register)$
-          msg: registries are handed in
+          msg: use the injected registry
     misspell:
-      ignore-rules: [mosquitto] # a broker
+      ignore-rules: [mosquitto] # the name of an MQTT broker
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -103,8 +103,8 @@ linters:
       key-naming-case: snake
       no-global: all
     staticcheck:
-      # Style checks that this house sees otherwise: error texts may end in what an agent printed, receivers are named by
-      # what reads best, package comments are held by TestPackageComments.
+      # These style checks are disabled. Receivers are named for readability, and TestPackageComments checks package
+      # comments.
       checks: ["all", "-ST1000", "-ST1003", "-ST1016", "-ST1020", "-ST1021", "-ST1022", "-QF1001", "-QF1008"]
 
   exclusions:
@@ -114,17 +114,17 @@ linters:
         text: os\.Exit
       - path: ^examples/ # small programs that print and exit
         linters: [forbidigo]
-      - path: _test\.go$ # test binaries that stand for other programs
+      - path: _test\.go$ # test binaries that act as other programs
         linters: [forbidigo]
         text: os\.Exit|fmt\.Print
-      - source: for .*(deadline|time\.Now\(\)\.Before) # asks again until a deadline
+      - source: for .*(deadline|time\.Now\(\)\.Before) # polls until a deadline
         linters: [forbidigo]
         text: time\.Sleep
-      - path: _test\.go$|internal/mqtttest/ # a test that goes on after an error fails by what it asks next
+      - path: _test\.go$|internal/mqtttest/ # a test that misses an error fails at its next assertion
         linters: [errcheck, errorlint, rowserrcheck, sqlclosecheck]
-      - text: \.Close` is not checked # closing what was only read has no outcome; who wrote joins the error
+      - text: \.Close` is not checked # irrelevant after reading; code that writes joins the error itself
         linters: [errcheck]
-      - path: internal/sqlite/store\.go$ # statements are kept as long as their connection
+      - path: internal/sqlite/store\.go$ # prepared statements live as long as their connection
         linters: [sqlclosecheck]
 
 formatters:

@@ -19,10 +19,10 @@ import (
 type source struct {
 	docs    []string // files with a package comment
 	name    string
-	imports map[string]string // to one file that has it
+	imports map[string]string // import path → one file that imports it
 }
 
-// sources reads all packages whatever system their files are for, by path below the module.
+// sources reads every package, ignoring build constraints. The keys are paths relative to the module root.
 func sources(t *testing.T) map[string]*source {
 	t.Helper()
 	all := map[string]*source{}
@@ -64,7 +64,7 @@ func sources(t *testing.T) map[string]*source {
 }
 
 // arrows lists the packages of this module that each package may import, besides internal/retry. A package that is
-// missing here fails the test, so that nobody forgets to decide.
+// missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
 	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
@@ -101,7 +101,7 @@ var arrows = map[string][]string{
 	"internal/httpapi":            {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},
 }
 
-// onlyImporters are the packages that may import what is outside, where one package stands for one technology.
+// onlyImporters maps an external import prefix to the packages that may use it. This confines each technology to few packages.
 var onlyImporters = map[string][]string{
 	"modernc.org/":                  {"internal/sqlite"},
 	"github.com/eclipse/paho.mqtt":  {"internal/mqtt"},
@@ -116,13 +116,13 @@ var onlyImporters = map[string][]string{
 	"github.com/cloudevents/sdk-go": nil,                                                       // an independent reader, for tests
 }
 
-// TestImportArrows holds what a package may know of; README has the packages.
+// TestImportArrows enforces the allowed imports of each package. docs/architecture.md describes the packages.
 func TestImportArrows(t *testing.T) {
 	all := sources(t)
 	for dir, s := range all {
 		may, known := arrows[dir]
 		if !known {
-			t.Errorf("package %s: which packages may it import? Say so in arrows", dir)
+			t.Errorf("package %s is missing from arrows; list the packages that it may import", dir)
 			continue
 		}
 		for name, file := range s.imports {
@@ -135,7 +135,7 @@ func TestImportArrows(t *testing.T) {
 				}
 			}
 			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); dir == "agent" && !standard {
-				t.Errorf("%s: the contract with agents is the standard library's alone, not %s", file, name)
+				t.Errorf("%s: package agent may import only the standard library, not %s", file, name)
 			}
 		}
 	}
@@ -146,7 +146,7 @@ func TestImportArrows(t *testing.T) {
 	}
 	for _, pair := range [][2]string{{"executor", "relay"}, {"executor", "internal/mqtt"}, {"relay", "executor"}} {
 		if slices.Contains(reach(all, pair[0]), pair[1]) {
-			t.Errorf("%s reaches %s", pair[0], pair[1])
+			t.Errorf("%s must not depend on %s, even indirectly", pair[0], pair[1])
 		}
 	}
 }
@@ -165,12 +165,12 @@ func reach(all map[string]*source, dir string) []string {
 func TestPackageComments(t *testing.T) {
 	for dir, s := range sources(t) {
 		if len(s.docs) != 1 {
-			t.Errorf("package %s (%s): one file has the package comment, not %d %v", s.name, dir, len(s.docs), s.docs)
+			t.Errorf("package %s (%s): %d files have a package comment, want 1: %v", s.name, dir, len(s.docs), s.docs)
 		}
 	}
 }
 
-// TestLibcOfSQLite: modernc.org/sqlite works with exactly the libc that it was built with.
+// modernc.org/sqlite works only with the exact libc version that it was built with.
 func TestLibcOfSQLite(t *testing.T) {
 	wanted := func(module string) string {
 		out, err := exec.Command("go", "list", "-m", "-f", "{{.GoMod}} {{.Version}}", module).Output()
@@ -186,6 +186,6 @@ func TestLibcOfSQLite(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !regexp.MustCompile(`(?m)^\s*(require )?modernc\.org/libc ` + regexp.QuoteMeta(libc) + `$`).Match(b) {
-		t.Errorf("modernc.org/libc is %s, which is not what modernc.org/sqlite asks for in %s", libc, mod)
+		t.Errorf("modernc.org/libc is %s, but modernc.org/sqlite requires another version in %s", libc, mod)
 	}
 }

@@ -26,22 +26,24 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"postrider": main})
 }
 
-// TestScript runs the real main by the scripts in testdata/script. Beyond testscript's own they have these commands:
+// TestScript runs the scripts in testdata/script against the real main function. In addition to testscript's built-in
+// commands, the scripts can use these:
 //
-//	exits CODE CMD…          CMD ends with this code and leaves one line, and at most one hint, on stderr after the log; nothing on stdout
-//	eventually RE CMD…       repeats CMD until it succeeds with RE in its output
-//	free NAME                $NAME is 127.0.0.1 and a port to listen on, which nobody else is given
-//	taken NAME               $NAME is 127.0.0.1 and a port that is taken until the script ends
-//	foreign FILE             makes an SQLite database that is not Postrider's
-//	newer FILE               makes FILE the work of a later version
-//	sql FILE STATEMENT       changes a database that no process runs on
+//	exits CODE CMD…          expects CMD to exit with CODE. Unless CODE is 0, stdout must be empty, and stderr must have
+//	                         one error line and at most one hint after any log lines.
+//	eventually RE CMD…       repeats CMD until it succeeds and its stdout matches RE
+//	free NAME                sets $NAME to 127.0.0.1 and a free port that no other test will get
+//	taken NAME               sets $NAME to 127.0.0.1 and a port that stays in use until the script ends
+//	foreign FILE             creates an SQLite database that is not a Postrider database
+//	newer FILE               marks FILE as written by a later version
+//	sql FILE STATEMENT       executes STATEMENT on a database that no process is using
 //	fetch CODE RE URL [JSON [HEADER…]]
-//	                         repeats a GET of URL, or a POST of JSON, until it answers CODE with RE in its
-//	                         body, which is $WORK/body then; JSON '' is none, a HEADER is 'Name: value'
+//	                         repeats a GET of URL, or a POST of JSON, until the status is CODE and the body matches RE.
+//	                         The body is saved in $WORK/body. JSON '' sends a GET. A HEADER is 'Name: value'.
 //	publish ADDR TOPIC PAYLOAD
-//	                         sends a message to the broker at ADDR, which acknowledges it
+//	                         publishes a message to the broker at ADDR and waits for the acknowledgement
 //	terminate                sends SIGTERM to all background commands
-//	signal STOP|CONT         sends them that
+//	signal STOP|CONT         sends SIGSTOP or SIGCONT to all background commands
 func TestScript(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
@@ -51,8 +53,8 @@ func TestScript(t *testing.T) {
 			agents, err := filepath.Abs("testdata/agents")
 			env.Setenv("AGENTS", agents)
 			env.Values["t"] = env.T()
-			env.Setenv("POSTRIDER_LISTEN", "127.0.0.1:0") // several run at once
-			env.Setenv("GORACE", "atexit_sleep_ms=0")     // else every command takes a second to end
+			env.Setenv("POSTRIDER_LISTEN", "127.0.0.1:0") // scripts run in parallel
+			env.Setenv("GORACE", "atexit_sleep_ms=0")     // otherwise the race detector delays every exit by a second
 			return err
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
@@ -65,7 +67,8 @@ func TestScript(t *testing.T) {
 	})
 }
 
-var errorLines = regexp.MustCompile(`^(time=[^\n]+\n)*postrider: [^\n]+\n(hint: [^\n]+\n)?$`) // after the log
+// errorLines matches the stderr of a failed command: any log lines, one error line and an optional hint.
+var errorLines = regexp.MustCompile(`^(time=[^\n]+\n)*postrider: [^\n]+\n(hint: [^\n]+\n)?$`)
 
 func exits(ts *testscript.TestScript, _ bool, args []string) {
 	want, err := strconv.Atoi(args[0])
@@ -81,12 +84,12 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	stdout, stderr := ts.ReadFile("stdout"), ts.ReadFile("stderr")
 	switch {
 	case code != want:
-		ts.Fatalf("exit code %d, not %d", code, want)
+		ts.Fatalf("exit code %d, want %d", code, want)
 	case code == 0:
 	case stdout != "":
 		ts.Fatalf("a command that failed wrote to stdout: %q", stdout)
 	case !errorLines.MatchString(stderr):
-		ts.Fatalf("not one line and at most one hint: %q", stderr)
+		ts.Fatalf("stderr is %q, want one error line and at most one hint", stderr)
 	}
 }
 

@@ -62,14 +62,14 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	}()
 	awaitReason := func(why string) {
 		t.Helper()
-		testkit.Eventually(t, "/readyz says "+why+" of both connections", func() bool {
+		testkit.Eventually(t, "/readyz reports "+why+" for both connections", func() bool {
 			code, body, err := testkit.Fetch(t.Context(), url+"/readyz")
 			return err == nil && code == http.StatusOK && strings.Count(string(body), why) == 2 // relay and inbound
 		})
 	}
 	step := func(id string) {
 		t.Helper()
-		testkit.Eventually(t, "an input is taken", func() bool {
+		testkit.Eventually(t, "an input is accepted", func() bool {
 			code, _, err := testkit.Fetch(t.Context(), url+"/v1/tenants/default/agents/a/runs/r/inputs", `{"n":`+id+`}`, "Idempotency-Key: "+id)
 			return err == nil && code == http.StatusAccepted
 		})
@@ -85,7 +85,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	step("1")
 	write("s3cret 1")
 	arrives(`{"n":1}`)
-	testkit.Eventually(t, "both connections are there to be cut", func() bool { return strings.Contains(log.String(), "inputs are subscribed") })
+	testkit.Eventually(t, "the inbound connection is up too", func() bool { return strings.Contains(log.String(), "subscribed to inputs") })
 
 	if err := os.Remove(password); err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestCredentialsChangeWhileTheNodeRuns(t *testing.T) {
 	for _, reason := range []string{"refused", "credentials"} {
 		lines := regexp.MustCompile(`component=relay.* reason=`+reason).FindAllString(text, -1)
 		if most := 1 + int(time.Since(began)/time.Minute); len(lines) == 0 || len(lines) > most {
-			t.Errorf("%d lines say %s, at most %d should:\n%s", len(lines), reason, most, text)
+			t.Errorf("%d log lines have reason %s, want 1 to %d:\n%s", len(lines), reason, most, text)
 		}
 	}
 }

@@ -162,7 +162,7 @@ func TestDashboard(t *testing.T) {
 	check := func(t *testing.T, expr string) {
 		t.Helper()
 		if !metricName.MatchString(expr) {
-			t.Errorf("%s: no metric of ours", expr)
+			t.Errorf("%s: uses no Postrider metric", expr)
 		}
 		may := []string{"instance", "job"} // added by the scraper
 		for _, found := range selector.FindAllStringSubmatch(expr, -1) {
@@ -192,7 +192,7 @@ func TestDashboard(t *testing.T) {
 		}
 		for _, found := range overTime.FindAllStringSubmatch(expr, -1) {
 			if m, _ := of(found[1]); m != nil && m.kind != "COUNTER" && m.kind != "HISTOGRAM" {
-				t.Errorf("%s: %s does not count", expr, found[1])
+				t.Errorf("%s: %s is not a counter or a histogram", expr, found[1])
 			}
 		}
 	}
@@ -210,7 +210,7 @@ func TestDashboard(t *testing.T) {
 			for x := p.GridPos.X; x < p.GridPos.X+p.GridPos.W; x++ {
 				for y := p.GridPos.Y; y < p.GridPos.Y+p.GridPos.H; y++ {
 					if at[[2]int{x, y}] != "" || x >= 24 {
-						t.Fatalf("it lies over %q, or beyond the border", at[[2]int{x, y}])
+						t.Fatalf("the panel overlaps %q or extends beyond the grid", at[[2]int{x, y}])
 					}
 					at[[2]int{x, y}] = p.Title
 				}

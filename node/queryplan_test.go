@@ -21,7 +21,7 @@ import (
 	"postrider/outbox"
 )
 
-var scale = flag.Int("scale", 2000, "records in the file of TestScale; 5000000 take 6 GB")
+var scale = flag.Int("scale", 2000, "number of records in TestScale's database; 5000000 need 6 GB")
 
 // harmless matches scans whose cost does not grow with the file: of tables with one row per flag or process, of a query's
 // few intermediate rows, and of partial indexes that hold only the wanted rows.
@@ -83,7 +83,7 @@ func checkPlans(t *testing.T, db *sql.DB, queries []string) {
 			var step string
 			benchtest.Must(t, rows.Scan(new(int), new(int), new(int), &step))
 			if strings.HasPrefix(step, "SCAN ") && !harmless.MatchString(step) || strings.Contains(step, "TEMP B-TREE") || strings.Contains(step, "AUTOMATIC") {
-				t.Errorf("%s\nof\n%s", step, q)
+				t.Errorf("query plan has %s for:\n%s", step, q)
 			}
 		}
 		benchtest.Must(t, rows.Err())

@@ -20,7 +20,7 @@ func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 		return RunRelay(ctx, store.Path(), RelayOptions{Broker: broker, Logger: log.Logger()})
 	})
 	logged := func(what string) func() bool { return func() bool { return strings.Contains(log.String(), what) } }
-	testkit.Eventually(t, "inputs are subscribed", logged("inputs are subscribed"))
+	testkit.Eventually(t, "the relay is subscribed to inputs", logged("subscribed to inputs"))
 
 	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker.URL, ClientID: "sender"})
 	if err != nil {
@@ -42,12 +42,12 @@ func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
 		return n
 	}
 	if n := count("SELECT count(*) FROM inbox"); n != 0 {
-		t.Errorf("%d inputs were taken in", n)
+		t.Errorf("%d inputs were stored before the node ran", n)
 	}
 
 	start(t, open(t, store.Path(), echoOptions(t)).Run)
-	testkit.Eventually(t, "the input is a step", func() bool { return count("SELECT count(*) FROM inbox WHERE consumed_step = 1") == 1 })
+	testkit.Eventually(t, "the input is consumed", func() bool { return count("SELECT count(*) FROM inbox WHERE consumed_step = 1") == 1 })
 	if n := count("SELECT count(*) FROM inbox"); n != 1 {
-		t.Errorf("%d inputs, one was sent", n)
+		t.Errorf("%d inputs are stored, want 1", n)
 	}
 }

@@ -72,7 +72,7 @@ func TestEscapeRemovesTerminalControlCodes(t *testing.T) {
 		"":                     "",
 	} {
 		if got := escape(in); got != want {
-			t.Errorf("clean(%q) = %q, not %q", in, got, want)
+			t.Errorf("escape(%q) = %q, want %q", in, got, want)
 		}
 	}
 }
@@ -81,13 +81,13 @@ func TestObjectKeepsRawBytes(t *testing.T) {
 	state := "{ \"a\" : 1.0,\n \"b\":\"<&>\\u0041\", \"big\":12345678901234567890 }"
 	got := string(object("run", "<r>", "state", raw(state), "n", int64(1)))
 	if want := `{"run":"<r>","state":` + state + `,"n":1}`; got != want {
-		t.Errorf("object: %s, not %s", got, want)
+		t.Errorf("object: %s, want %s", got, want)
 	}
 	for form, want := range map[string]string{"json": state + "\n", "jsonl": strings.ReplaceAll(state, "\n", " ") + "\n"} {
 		var out bytes.Buffer
 		a := &app{Stdout: &out, output: form}
 		if err := a.printJSON([]byte(state)); err != nil || out.String() != want {
-			t.Errorf("-o %s: %v, %q, not %q", form, err, out.String(), want)
+			t.Errorf("-o %s: %v, %q, want %q", form, err, out.String(), want)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func TestControlCharactersAreEscapedInJSON(t *testing.T) {
 	text := "a\x7f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069\u00a0é\x1b<&>\xff\U0001f600"
 	want := `"a\u007f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069` + "\u00a0é" + `\u001b<&>\ufffd` + "\U0001f600" + `"`
 	if got := string(appendJSON(nil, text)); got != want {
-		t.Errorf("%q, not %q", got, want)
+		t.Errorf("%q, want %q", got, want)
 	}
 	var back string
 	if err := json.Unmarshal([]byte(want), &back); err != nil || back != strings.ToValidUTF8(text, "\ufffd") {
@@ -115,11 +115,11 @@ func TestStatusChangesArePrinted(t *testing.T) {
 	}
 	for _, status := range []string{"idle", "ready", "running"} {
 		if got := rest(status, "", 0, 1); got != "" {
-			t.Errorf("%s is a rest: %q", status, got)
+			t.Errorf("status %s has key %q, want none so that it is not printed", status, got)
 		}
 	}
 	if rest("waiting", "", 5, 1) != rest("waiting", "", 5, 2) {
-		t.Error("a timer is news after each step")
+		t.Error("an unchanged timer would be printed again after each step")
 	}
 	for name, pair := range map[string][2]string{
 		"another timer":    {rest("waiting", "", 5, 1), rest("waiting", "", 6, 1)},
@@ -129,7 +129,7 @@ func TestStatusChangesArePrinted(t *testing.T) {
 		"done, not failed": {rest("done", "", 0, 1), rest("failed", "", 0, 1)},
 	} {
 		if pair[0] == pair[1] || pair[0] == "" || pair[1] == "" {
-			t.Errorf("%s: %q", name, pair)
+			t.Errorf("%s: keys are %q, want two different non-empty keys", name, pair)
 		}
 	}
 }
@@ -149,7 +149,7 @@ func TestListForms(t *testing.T) {
 			err = errors.Join(err, l.add([]byte(v)))
 		}
 		if err := errors.Join(err, l.end()); err != nil || out.String() != c.want {
-			t.Errorf("%s %v: %v, %q, not %q", c.form, c.values, err, out.String(), c.want)
+			t.Errorf("%s %v: %v, %q, want %q", c.form, c.values, err, out.String(), c.want)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestTableIsEscapedAndAligned(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := "A        B\nx\\ty     -\n\\x1b[1m  z\n"; out.String() != want {
-		t.Errorf("%q, not %q", out.String(), want)
+		t.Errorf("%q, want %q", out.String(), want)
 	}
 }
 
@@ -240,7 +240,7 @@ func TestHintsSurviveWrapping(t *testing.T) {
 	var out bytes.Buffer
 	(&app{Stderr: &out}).printError(errors.New("two\nlines"), "and \x1b more")
 	if want := "postrider: two\\nlines\nhint: and \\x1b more\n"; out.String() != want {
-		t.Errorf("%q, not %q", out.String(), want)
+		t.Errorf("%q, want %q", out.String(), want)
 	}
 }
 

@@ -54,7 +54,7 @@ func TestCompletionOffersWhatIsKnown(t *testing.T) {
 		}
 	}
 	if list, err := os.ReadDir("."); err != nil || len(list) > 0 {
-		t.Errorf("completion made %v, %v", list, err)
+		t.Errorf("completion created files: %v, %v", list, err)
 	}
 }
 

@@ -29,15 +29,15 @@ func TestDoctorClassifiesFindings(t *testing.T) {
 	}{
 		"clock":                 {checkClock(now, at(-time.Hour)), stateOK, "2026-05-01T12:00:00"},
 		"clock, no database":    {checkClock(now, 0), stateOK, ""},
-		"clock of 1970":         {checkClock(time.Unix(60, 0), 0), stateFail, "1970-01-01T00:01:00"},
-		"clock was of 1970":     {checkClock(now, 60e6), stateOK, ""},
+		"clock at 1970":         {checkClock(time.Unix(60, 0), 0), stateFail, "1970-01-01T00:01:00"},
+		"last commit in 1970":   {checkClock(now, 60e6), stateOK, ""},
 		"clock set back":        {checkClock(now, at(time.Hour)), stateWarn, "is 1h0m0s before the last transaction"},
 		"clock a moment behind": {checkClock(now, at(time.Second)), stateOK, ""},
 		"clock far ahead":       {checkClock(now, at(-400*24*time.Hour)), stateWarn, "400 days after"},
 		"file":                  {checkFile("x.db", node, sound), stateOK, "x.db: node n1, epoch 7, 0 B, no corruption found"},
 		"file too big":          {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Partly = true })), stateOK, "in the part checked"},
 		"file damaged":          {checkFile("x.db", node, with(func(x *sqlite.Examination) { x.Damage = "row 7" })), stateFail, "corrupt: row 7"},
-		"older copy":            {checkFile("x.db", sqlite.Node{Older: "it had 3 commits"}, sound), stateFail, "outdated copy of the database"},
+		"older copy":            {checkFile("x.db", sqlite.Node{Older: "found at commit 3"}, sound), stateFail, "outdated copy of the database"},
 		"schema":                {checkSchema(sqlite.Examination{Version: 3}), stateOK, "version 3"},
 		"schema changed":        {checkSchema(sqlite.Examination{Differs: []string{"index a", "table b"}}), stateFail, "index a, table b"},
 		"pragmas":               {checkPragmas(sound), stateOK, "journal_mode wal, synchronous 2"},
@@ -81,7 +81,7 @@ func TestDoctorEscapesWhatItFinds(t *testing.T) {
 			t.Errorf("%s: %q", form, &out)
 		}
 		if _, err := os.Stat(db); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: a database was made: %v", form, err)
+			t.Errorf("%s: a database was created: %v", form, err)
 		}
 	}
 }

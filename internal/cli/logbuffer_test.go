@@ -17,14 +17,14 @@ func TestWarningsAreHeldBack(t *testing.T) {
 	log = log.With("component", "store").WithGroup("g")
 	log.Warn("the disk is too full", "n", 1)
 	log.Debug("no")
-	log.Error("fate of a commit is unknown")
-	const failed = "level=ERROR msg=\"fate of a commit is unknown\" component=store\n"
+	log.Error("commit outcome is unknown")
+	const failed = "level=ERROR msg=\"commit outcome is unknown\" component=store\n"
 	if out.String() != failed {
-		t.Errorf("before say: %s", out.String())
+		t.Errorf("before flush: %s", out.String())
 	}
 	flush()
 	flush()
 	if want := failed + "level=WARN msg=\"the disk is too full\" component=store g.n=1\n"; out.String() != want {
-		t.Errorf("after say: %s", out.String())
+		t.Errorf("after flush: %s", out.String())
 	}
 }

@@ -12,7 +12,7 @@ func TestDueRefusesWhatIsNoTime(t *testing.T) {
 		at   string
 		want string
 	}{
-		{0, "1764520000000", `--at: want RFC 3339 such as 2026-01-31T12:00:00Z, not "1764520000000", which looks like the milliseconds from 1970 to 2025-11-30T16:26:40Z`},
+		{0, "1764520000000", `--at: want RFC 3339 such as 2026-01-31T12:00:00Z, not "1764520000000", which looks like Unix time in milliseconds (2025-11-30T16:26:40Z)`},
 		{0, "tomorrow", `--at: want RFC 3339`},
 		{0, "1969-12-31T23:59:59Z", "--at: year 1969 is outside 1970 to 9999"},
 		{0, "9999-12-31T23:59:59-01:00", "--at: year 10000 is outside 1970 to 9999"},

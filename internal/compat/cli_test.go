@@ -93,7 +93,7 @@ func testOutput(t *testing.T, format string) {
 			}
 			for line := range strings.Lines(r.stdout) {
 				if format == "jsonl" && !json.Valid([]byte(line)) {
-					t.Errorf("%s %s: not one value a line: %s", label, o, line)
+					t.Errorf("%s %s: line is not one JSON value: %s", label, o, line)
 				}
 			}
 			f.addJSON(t, label, r.stdout)

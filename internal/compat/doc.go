@@ -1,5 +1,5 @@
 // Package compat contains only tests. They check that programs, scripts and databases that worked with the released
-// commit ff44241 still work. The files in testdata/compat record what that commit offers, one fact a line. A later
+// commit ff44241 still work. The files in testdata/compat record what that commit offers, one fact per line. A later
 // version may offer more, but may not remove or change anything.
 //
 // After extending a test, regenerate those files from a checkout of the release:

@@ -18,19 +18,19 @@ import (
 	"postrider/outbox"
 )
 
-// BenchmarkBarGrowth compares a file of 5,000,000 pending records of 1,000 runs, which takes 6 GB, with one of 50,000.
+// BenchmarkBarGrowth compares a 6 GB database, with 5,000,000 pending records of 1,000 runs, to a database with 50,000.
 func BenchmarkBarGrowth(b *testing.B) {
 	const runs, few = 1000, 50_000
 	groups := sqlite.Options{MaxGroup: 32}
 	large := benchtest.Backlog(b, runs, 5_000_000, groups)
 	b.Run("drain", func(b *testing.B) {
-		// The same records each round, so that both are in the kernel's cache; else this would compare the disk with memory.
+		// Drain the same records each round, so that both sets are in the page cache. Otherwise this would compare disk with memory.
 		again := func(n *bench.Node) func() float64 {
 			return func() float64 { benchtest.ResetShipped(b, n); return drainCost(b, n, few) }
 		}
 		benchtest.Compare(b, 15, "µs/record", again(large), again(benchtest.Backlog(b, runs, few, groups)))
 	})
-	b.Run("unread", func(b *testing.B) { // other records each round, from wherever the kernel has left them
+	b.Run("unread", func(b *testing.B) { // different records each round, which may or may not be in the page cache
 		small := benchtest.Backlog(b, runs, few, groups)
 		benchtest.Compare(b, 9, "µs/record", func() float64 { return drainCost(b, large, few) },
 			func() float64 { benchtest.ResetShipped(b, small); return drainCost(b, small, few) })
@@ -42,7 +42,7 @@ func BenchmarkBarGrowth(b *testing.B) {
 	})
 }
 
-// drainCost is the microseconds that each of so many records takes to be drained and acknowledged, without a broker.
+// drainCost drains and acknowledges the given number of records without a broker, and returns the microseconds per record.
 func drainCost(b *testing.B, n *bench.Node, records int) float64 {
 	fence, err := n.Box.Lease(b.Context(), "bench")
 	benchtest.Must(b, err)
@@ -65,8 +65,8 @@ func drainCost(b *testing.B, n *bench.Node, records int) float64 {
 	return time.Since(begin).Seconds() * 1e6 / float64(done)
 }
 
-// BenchmarkBarProgram measures what make build makes, as serve beside mosquitto: on an empty database, and on one with 1,000,000
-// pending records of 10,000 runs.
+// BenchmarkBarProgram measures the binary from make build, running serve against mosquitto. It uses an empty database and a
+// database with 1,000,000 pending records of 10,000 runs.
 func BenchmarkBarProgram(b *testing.B) {
 	const pending = 1_000_000
 	bin := filepath.Join(b.TempDir(), "postrider")
@@ -80,8 +80,9 @@ func BenchmarkBarProgram(b *testing.B) {
 	})
 	closed := func(n *bench.Node) string { benchtest.Must(b, n.Store.Close()); return n.Store.Path() }
 	empty, full := closed(benchtest.Node(b, sqlite.Options{})), closed(benchtest.Backlog(b, 10_000, pending, sqlite.Options{}))
-	broker := map[string]string{empty: benchtest.Mosquitto(b), full: benchtest.Mosquitto(b)} // at one, either would be a copy of the other
-	b.Run("boot", func(b *testing.B) {                                                       // until /readyz says 200
+	// Each database needs its own broker. A shared broker would make either look like a copy of the other.
+	broker := map[string]string{empty: benchtest.Mosquitto(b), full: benchtest.Mosquitto(b)}
+	b.Run("boot", func(b *testing.B) { // the time until /readyz returns 200
 		boot := func(db string) func() float64 {
 			return func() float64 {
 				begin := time.Now()
@@ -127,7 +128,7 @@ func startProgram(b *testing.B, bin, db, broker string) *exec.Cmd {
 			return p
 		}
 	}
-	b.Fatal("the node does not get ready")
+	b.Fatal("the node did not become ready")
 	return nil
 }
 
@@ -136,7 +137,7 @@ func stopProgram(b *testing.B, p *exec.Cmd) {
 	benchtest.Must(b, p.Wait())
 }
 
-// peak is the most resident memory that a process has had, in MiB. Linux knows.
+// peak returns the peak resident memory of a process, in MiB. It works only on Linux.
 func peak(b *testing.B, p *exec.Cmd) float64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Process.Pid))
 	benchtest.Must(b, err)

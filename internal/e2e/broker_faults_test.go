@@ -19,7 +19,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// mosquitto runs a real broker on a free port; lines are more of its configuration.
+// mosquitto runs a real broker on a free port. lines are added to its configuration.
 func mosquitto(t *testing.T, lines ...string) (broker *process, url string) {
 	t.Helper()
 	addr := mqtttest.Port(t)
@@ -35,12 +35,13 @@ func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *process) {
 	}
 	path, err := exec.LookPath("mosquitto")
 	if err != nil {
-		path = "/usr/sbin/mosquitto" // where Debian puts it, off a user's path
+		path = "/usr/sbin/mosquitto" // Debian's location, which is not in a normal user's PATH
 	}
 	return listening(t, spawn(t, path, "-c", conf), addr)
 }
 
-// anyBroker is for tests that set nothing: mosquitto, or the nats-server that POSTRIDER_TEST_NATS names (make test-nats).
+// anyBroker starts a broker for tests that need no special configuration. It runs mosquitto, or the nats-server at
+// POSTRIDER_TEST_NATS if that is set (make test-nats).
 func anyBroker(t *testing.T) (broker *process, url string) {
 	t.Helper()
 	path := os.Getenv("POSTRIDER_TEST_NATS")
@@ -69,7 +70,7 @@ func listening(t *testing.T, broker *process, addr string) *process {
 	return broker
 }
 
-// The whole way on a real broker, which stops answering in the middle and goes on: every process of its own.
+// Node, relay and fold run as separate processes against a real broker, which stalls midway and then resumes.
 func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	t.Parallel()
 	bin, dir := binary(t), t.TempDir()
@@ -77,7 +78,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	broker, url := anyBroker(t)
 	startFold(t, url, foldDB)
 	spawn(t, bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db)
-	testkit.Eventually(t, "an input is taken", func() bool {
+	testkit.Eventually(t, "an input is accepted", func() bool {
 		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
 	})
 	relay := spawn(t, bin, "relay", "--broker", url, "--db", db)
@@ -93,7 +94,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	send(20, 40)
 	relay.stop(syscall.SIGKILL)
 	relay = spawn(t, bin, "relay", "--broker", url, "--db", db)
-	output(t, bin, "send", "counter", "r1", "--id", "7", "--wait", "--db", db) // once more, to wait for its step, the third
+	output(t, bin, "send", "counter", "r1", "--id", "7", "--wait", "--db", db) // a duplicate, to wait for step 3 of r1
 	output(t, bin, "rewind", "r1", "--to", "2", "--db", db)
 	if err := broker.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
@@ -116,7 +117,7 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	if err := json.Unmarshal([]byte(output(t, bin, "runs", "show", "r1", "--db", db, "-o", "json")), &node); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the fold has the live line of r1", func() bool {
+	testkit.Eventually(t, "the fold has the live lineage of r1", func() bool {
 		out, err := exec.Command(bin, "fold", "show", "r1", "--db", foldDB, "-o", "json").Output()
 		return err == nil && strings.Contains(string(out), fmt.Sprintf(`"branch":%q,"lsn":%d,`, node.Branch, node.LSN))
 	})
@@ -125,8 +126,8 @@ func TestEverythingArrivesThroughARealBroker(t *testing.T) {
 	}
 }
 
-// A broker that gives one message at a time and keeps a hundred for who is away: it has confirmed and dropped the rest of what was
-// shipped meanwhile, and the fold comes to all of it.
+// The broker delivers one message at a time and queues at most 100 for an offline subscriber. It acknowledges and drops the
+// rest, but the fold still ends up with every event.
 func TestBrokerWithTightLimits(t *testing.T) {
 	t.Parallel()
 	bin, dir := binary(t), t.TempDir()
@@ -136,7 +137,7 @@ func TestBrokerWithTightLimits(t *testing.T) {
 	first := fold()
 	held := func() (n int64) {
 		var v struct{ Records int64 }
-		out, _ := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output() // fails while something is missing
+		out, _ := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output() // fails while events are missing
 		if json.Unmarshal(out, &v) != nil {
 			return -1
 		}
@@ -144,11 +145,11 @@ func TestBrokerWithTightLimits(t *testing.T) {
 	}
 	node := &devNode{t: t, http: mqtttest.Port(t), client: http.DefaultClient}
 	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http)
-	testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", "0", "{}") })
-	testkit.Eventually(t, "the fold is subscribed and has its step", func() bool { return held() == 2 })
+	testkit.Eventually(t, "an input is accepted", func() bool { return node.post("r", "0", "{}") })
+	testkit.Eventually(t, "the fold has the events of the first step", func() bool { return held() == 2 })
 	first.stop(syscall.SIGTERM)
 	for i := 1; i <= 150; i++ {
-		testkit.Eventually(t, "an input is taken", func() bool { return node.post("r", strconv.Itoa(i), "{}") })
+		testkit.Eventually(t, "an input is accepted", func() bool { return node.post("r", strconv.Itoa(i), "{}") })
 	}
 	awaitShipped(t, db)
 	fold()
@@ -157,7 +158,7 @@ func TestBrokerWithTightLimits(t *testing.T) {
 	})
 }
 
-// A real broker is killed with all that it has confirmed, and its sessions: the fold gets it from the node.
+// A real broker is killed and loses its sessions and every message that it acknowledged. The node resends the events to the fold.
 func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
 	t.Parallel()
 	bin, dir := binary(t), t.TempDir()
@@ -170,13 +171,13 @@ func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
 	testkit.Eventually(t, "the fold has its database", func() bool { _, err := os.Stat(foldDB); return err == nil })
 	first.stop(syscall.SIGTERM)
 	spawn(t, bin, "serve", "--broker", url, "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", "off")
-	testkit.Eventually(t, "an input is taken", func() bool {
+	testkit.Eventually(t, "an input is accepted", func() bool {
 		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
 	})
 	for i := range 10 {
 		output(t, bin, "send", "counter", "r"+strconv.Itoa(i%3), "--id", strconv.Itoa(i), "--db", db)
 	}
-	testkit.Eventually(t, "run r1 is taken back to its first step", func() bool {
+	testkit.Eventually(t, "run r1 is rewound to step 1", func() bool {
 		return exec.Command(bin, "rewind", "r1", "--to", "1", "--db", db).Run() == nil
 	})
 	awaitShipped(t, db)

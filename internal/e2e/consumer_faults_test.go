@@ -21,10 +21,11 @@ import (
 	"postrider/internal/testkit"
 )
 
-// These tests run the example for other languages, testdata/consumer, against a real broker. python3 with paho-mqtt is
-// needed; without it they fail and never skip.
+// These tests run the Python example consumer in testdata/consumer against a real broker. They require python3 with
+// paho-mqtt, and fail instead of skipping if it is missing.
 
-// python is an interpreter that has the MQTT client. Debian's has Debian's packages, also where another one is called python3.
+// python returns an interpreter that has paho-mqtt. Debian's packages are visible only to /usr/bin/python3, which may not be
+// first in PATH.
 func python(t *testing.T) string {
 	t.Helper()
 	for _, name := range []string{"python3", "/usr/bin/python3"} {
@@ -36,12 +37,12 @@ func python(t *testing.T) string {
 	return ""
 }
 
-// consumer is the example consumer, which is killed and started again.
+// consumer runs the example consumer, and can kill and restart it.
 type consumer struct {
 	t      *testing.T
 	python string
 	db     string
-	proxy  *mqtttest.Proxy // between it and its broker
+	proxy  *mqtttest.Proxy // between the consumer and its broker
 	*process
 	starts int
 }
@@ -51,7 +52,7 @@ func newConsumer(t *testing.T, broker string) *consumer {
 	return &consumer{t: t, python: python(t), db: filepath.Join(t.TempDir(), "events.db"), proxy: mqtttest.NewProxy(t, strings.TrimPrefix(broker, "tcp://"))}
 }
 
-// start starts it behind a prefix such as strace's. Its stderr is log(starts).
+// start starts the consumer, optionally under a command prefix such as strace. Each start writes stderr to a new logFile.
 func (p *consumer) start(prefix ...string) {
 	p.t.Helper()
 	p.starts++
@@ -74,7 +75,7 @@ func (p *consumer) awaitSubscribed() {
 	p.t.Helper()
 	testkit.Eventually(p.t, "the consumer is subscribed", func() bool {
 		if p.exited() {
-			p.t.Fatalf("the consumer ended: %v\n%s", p.err, p.log())
+			p.t.Fatalf("the consumer exited: %v\n%s", p.err, p.log())
 		}
 		return strings.Contains(p.log(), "subscribed\n")
 	})
@@ -82,13 +83,13 @@ func (p *consumer) awaitSubscribed() {
 
 func (p *consumer) kill() { p.stop(syscall.SIGKILL) }
 
-// lineage is what the consumer knows of a run, /NODE/TENANT/RUN.
+// lineage returns the consumer's view of a run, which is given as /NODE/TENANT/RUN.
 func (p *consumer) lineage(run string) string {
 	p.t.Helper()
 	return output(p.t, p.python, "-B", "../../testdata/consumer/fold.py", p.db, run)
 }
 
-// number asks the consumer's database.
+// number runs a query that returns one integer on the consumer's database.
 func (p *consumer) number(query string) (n int) {
 	p.t.Helper()
 	db, err := sql.Open("sqlite", "file:"+p.db+"?mode=ro&_pragma=busy_timeout(60000)")
@@ -102,8 +103,8 @@ func (p *consumer) number(query string) (n int) {
 	return n
 }
 
-// Two consumers of one stream, ours and the example in another language, through lost PUBACKs, kills of the relay and of
-// the consumer, and a rewind that undoes what both have: they come to the same, byte for byte, each record once.
+// The fold and the example consumer read the same stream while PUBACKs are lost, the relay and the consumer are killed, and
+// a rewind undoes events that both have stored. Both must store each record once and show the same history, byte for byte.
 func TestExampleConsumerCountsOnce(t *testing.T) {
 	t.Parallel()
 	bin, dir := binary(t), t.TempDir()
@@ -114,9 +115,9 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	p.awaitSubscribed()
 	startFold(t, url, foldDB)
 	serve := spawn(t, bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db)
-	testkit.Eventually(t, "an input is taken", func() bool {
+	testkit.Eventually(t, "an input is accepted", func() bool {
 		if serve.exited() {
-			t.Fatal("serve ended")
+			t.Fatal("serve exited")
 		}
 		return exec.Command(bin, "send", "counter", "r0", "--id", "0", "--db", db).Run() == nil
 	})
@@ -131,7 +132,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 		Branch    string
 		Step, LSN int64
 	}
-	// shipped waits until the runs are at these steps and all of it is shipped.
+	// shipped waits until the runs are at these steps and all their records are shipped.
 	shipped := func(steps ...int64) (heads []head) {
 		t.Helper()
 		for i, want := range steps {
@@ -148,13 +149,13 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 		awaitShipped(t, db)
 		return heads
 	}
-	// lose starts a relay, lets its PUBACKs get lost until the fold has so many records, and kills it. To count PUBACKs
-	// would not do: some are not for records.
+	// lose starts a relay, drops its PUBACKs until the fold has the given number of records, and kills it. Counting PUBACKs
+	// would not work, because some of them are not for records.
 	lose := func(records int) {
 		t.Helper()
 		relayProxy.DropPubacks(-1)
 		relay := startRelay()
-		testkit.Eventually(t, "records arrive whose PUBACKs are lost", func() bool {
+		testkit.Eventually(t, "the fold has the records whose PUBACKs were dropped", func() bool {
 			out, err := exec.Command(bin, "fold", "verify", "--db", foldDB, "-o", "json").Output()
 			return err == nil && strings.Contains(string(out), fmt.Sprintf(`"records":%d,`, records))
 		})
@@ -167,21 +168,21 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	shipped(4, 4, 4)
 	relay.stop(syscall.SIGKILL)
 	send(12, 18)
-	lose(3 + 18) // the starts of the runs, and their steps
+	lose(3 + 18) // one start event per run, and one event per step
 	delivered := p.proxy.Counts().Delivered
 	relay = startRelay()
-	p.proxy.Await("the consumer has some of it", func(c mqtttest.Counts) bool { return c.Delivered > delivered })
+	p.proxy.Await("the consumer receives a resent record", func(c mqtttest.Counts) bool { return c.Delivered > delivered })
 	p.kill()
-	send(18, 24) // while the consumer is away
+	send(18, 24) // while the consumer is down
 	shipped(8, 8, 8)
 	p.start()
 	output(t, bin, "rewind", "r1", "--to", "2", "--db", db)
 	send(24, 30)
 	p.awaitSubscribed()
-	p.kill() // with whatever it has in hand
+	p.kill() // possibly with messages in flight
 	relay.stop(syscall.SIGKILL)
 	send(30, 36)
-	lose(3 + 36 + 1) // and the rewind
+	lose(3 + 36 + 1) // the rewind adds one event
 	startRelay()
 	p.start()
 	send(36, 42)
@@ -189,7 +190,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	for i, node := range shipped(14, 8, 14) {
 		r := fmt.Sprintf("r%d", i)
 		var want []byte
-		testkit.Eventually(t, "the fold has the live line of "+r, func() bool {
+		testkit.Eventually(t, "the fold has the live lineage of "+r, func() bool {
 			out, err := exec.Command(bin, "fold", "show", r, "--db", foldDB, "-o", "json").Output()
 			want = out
 			return err == nil && strings.Contains(string(out), fmt.Sprintf(`"branch":%q,"lsn":%d,`, node.Branch, node.LSN))
@@ -203,7 +204,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 			return strings.Contains(got, fmt.Sprintf(`"branch":%q,"lsn":%d,`, node.Branch, node.LSN))
 		})
 		if got != string(want) {
-			t.Errorf("the consumer shows of %s\n%swant\n%s", r, got, want)
+			t.Errorf("the consumer shows %s as\n%swant\n%s", r, got, want)
 		}
 	}
 	var v struct{ Records, Duplicates, Abandoned int }
@@ -211,13 +212,13 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v.Duplicates < 12 || v.Abandoned != 6 {
-		t.Errorf("nothing came twice, or nothing was undone: %+v", v)
+		t.Errorf("got %+v, want at least 12 duplicates and exactly 6 abandoned events", v)
 	}
 	if rows, keys := p.number("SELECT count(*) FROM record"), p.number("SELECT count(DISTINCT source || ' ' || lsn) FROM record"); rows != v.Records || keys != v.Records {
 		t.Errorf("the consumer has %d rows of %d records, want %d of each", rows, keys, v.Records)
 	}
 	if c := p.proxy.Counts(); c.Delivered < v.Records+12 {
-		t.Errorf("the consumer was given %d messages for %d records: no duplicates", c.Delivered, v.Records)
+		t.Errorf("the consumer received %d messages for %d records, want at least 12 duplicates", c.Delivered, v.Records)
 	}
 	for ; p.starts > 0; p.starts-- {
 		if log := p.log(); strings.Contains(log, "CONFLICT") || strings.Contains(log, "set aside") || strings.Contains(log, "Traceback") {
@@ -226,7 +227,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 	}
 }
 
-// counted is event lsn of a run that does nothing but count.
+// counted returns the event with the given LSN of a run that only counts.
 func counted(lsn int64) *record.Record {
 	r := &record.Record{
 		Node: "n", Key: record.BranchKey{Tenant: "default", Run: "r", Branch: "01KE0Z3Q6V4W8N2M5T7R9X1Y3B"}, LSN: lsn, PrevLSN: lsn - 1,
@@ -255,8 +256,8 @@ func publishCounted(t *testing.T, url string, n int64) {
 	}
 }
 
-// The consumer is killed inside a commit, at any write of it, or its disk fails there: what was delivered and is not
-// stored was not acknowledged, so it comes again. At the end nothing is missing and nothing is there twice.
+// The consumer is killed, or its disk fails, at each write of a commit. It acknowledges a message only after storing it, so
+// the broker redelivers the rest. In the end no event is missing or stored twice.
 func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 	t.Parallel()
 	const events = 100
@@ -267,16 +268,16 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 	p.kill()
 	publishCounted(t, url, events)
 	stored := 0
-	// A commit may be in whose PUBACK is not out, never the other way round.
+	// A record may be stored without a PUBACK, but never acknowledged without being stored.
 	check := func(how string) {
 		t.Helper()
 		rows, acks := p.number("SELECT count(*) FROM record"), p.proxy.Counts().ClientPubacks
 		if acks > rows {
-			t.Errorf("%s: %d PUBACKs for %d records that are stored", how, acks, rows)
+			t.Errorf("%s: %d PUBACKs, but only %d records are stored", how, acks, rows)
 		}
 		stored = rows
 	}
-	// Nothing but a commit writes to the log.
+	// Only commits write to the WAL.
 	start := func(fault string) {
 		p.start("strace", "-f", "-qq", "-o", "/dev/null", "-P", p.db+"-wal", "-e", "trace=pwrite64", "-e", "inject=pwrite64:"+fault)
 	}
@@ -285,22 +286,22 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 		testkit.Eventually(t, fmt.Sprintf("the consumer is killed at write %d", at), p.exited)
 		check(fmt.Sprintf("killed at write %d", at))
 		if p.err == nil || p.err.Error() != "signal: killed" {
-			t.Errorf("at write %d the consumer ended by itself: %v\n%s", at, p.err, p.log())
+			t.Errorf("at write %d the consumer exited without being killed: %v\n%s", at, p.err, p.log())
 		}
 	}
 	if stored == 0 {
-		t.Error("every kill came in the first commit")
+		t.Error("inconclusive: every kill happened in the first commit")
 	}
 	for at := 1; at <= 6; at++ {
 		start(fmt.Sprintf("error=ENOSPC:when=%d+", at))
-		testkit.Eventually(t, fmt.Sprintf("the consumer ends for its disk fails from write %d", at), p.exited)
+		testkit.Eventually(t, fmt.Sprintf("the consumer exits because its disk fails from write %d", at), p.exited)
 		check(fmt.Sprintf("disk full from write %d", at))
 		if log := p.log(); p.err == nil || !strings.Contains(log, ", in fold\n") || !strings.Contains(log, "disk") {
-			t.Errorf("the consumer ended with %v and said\n%s", p.err, log)
+			t.Errorf("the consumer exited with %v, want a disk error; log:\n%s", p.err, log)
 		}
 	}
 	if stored == events {
-		t.Error("all was stored before the last fault: it proves nothing")
+		t.Error("inconclusive: every event was stored before the last fault")
 	}
 	p.start()
 	testkit.Eventually(t, "everything is stored", func() bool { return p.number("SELECT count(*) FROM event") == events })
@@ -308,6 +309,6 @@ func TestExampleConsumerLosesNothingInACommit(t *testing.T) {
 		t.Errorf("%d rows for %d events", rows, events)
 	}
 	if got, want := p.lineage("/n/default/r"), fmt.Sprintf(`"lsn":%d,"records":[`, events); !strings.Contains(got, want) {
-		t.Errorf("shown %s", got)
+		t.Errorf("the consumer shows %s", got)
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// A real broker that wants TLS, a certificate and a password. The password is changed on both sides while node and fold run:
-// they go on without a restart, and nothing shows the secret.
+// A real broker requires TLS, a client certificate and a password. The password changes on both sides while the node and the
+// fold are running. They continue without a restart, and the password never appears in logs or process arguments.
 func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	t.Parallel()
 	bin, dir, ca := binary(t), t.TempDir(), mqtttest.NewCA(t)
@@ -41,7 +41,7 @@ func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	brokerFlags := []string{"--broker", strings.Replace(url, "tcp", "tls", 1), "--broker-user", "line-1", "--broker-password-file", password,
 		"--broker-ca", ca.File, "--broker-cert", own, "--broker-key", ownKey}
 
-	// run starts a command; said looks for what it has logged.
+	// run starts a command. logged returns a condition that is true once the command's log contains the text.
 	run := func(command, db string, more ...string) (p *process, logged func(what string) func() bool) {
 		log := filepath.Join(dir, command+".log")
 		args := slices.Concat([]string{"-c", `exec "$0" "$@" 2>` + log, bin, command, "--db", db, "--listen", "off"}, brokerFlags, more)
@@ -55,7 +55,7 @@ func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	serve, logged := run("serve", db, "--node", "n", "--agent", "counter=go:counter")
 	arrives := func(n string) {
 		t.Helper()
-		testkit.Eventually(t, "input "+n+" is taken", func() bool {
+		testkit.Eventually(t, "input "+n+" is accepted", func() bool {
 			return exec.Command(bin, "send", "counter", "r", "--id", n, "--db", db).Run() == nil
 		})
 		testkit.Eventually(t, "step "+n+" arrives", func() bool {
@@ -66,7 +66,8 @@ func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	arrives("1")
 
 	accept("s3cret-two")
-	if err := broker.Process.Signal(syscall.SIGHUP); err != nil { // it reads its files again, and cuts who is not let in any more
+	// On SIGHUP, mosquitto reloads its files and disconnects clients that are no longer authorized.
+	if err := broker.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "the old password is refused", logged("not authorized"))
@@ -74,9 +75,9 @@ func TestRealBrokerWithPasswordAndCertificates(t *testing.T) {
 	arrives("2")
 	arguments, err := os.ReadFile("/proc/" + strconv.Itoa(serve.Process.Pid) + "/cmdline")
 	if err != nil || strings.Contains(string(arguments), "s3cret") || logged("s3cret")() || foldLogged("s3cret")() {
-		t.Errorf("the password is seen: %v", err)
+		t.Errorf("the password appears in a log or in the process arguments (read error: %v)", err)
 	}
 
 	serve.stop(syscall.SIGTERM)
-	output(t, bin, append([]string{"restore", db, "--db", db}, brokerFlags...)...) // asks the broker
+	output(t, bin, append([]string{"restore", db, "--db", db}, brokerFlags...)...) // reads the epoch from the broker
 }

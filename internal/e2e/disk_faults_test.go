@@ -21,7 +21,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// tmpfs mounts a file system of its own, of so many MiB.
+// tmpfs mounts a temporary file system of the given size in MiB.
 func tmpfs(t *testing.T, mib int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -36,7 +36,7 @@ func tmpfs(t *testing.T, mib int) string {
 	return dir
 }
 
-// fill leaves so many bytes on the file system of dir.
+// fill fills the file system of dir until at most left bytes are free.
 func fill(t *testing.T, dir string, left int64) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(dir, "filler"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -73,8 +73,8 @@ func (d *devNode) get(path string) (code int, body string) {
 	return resp.StatusCode, string(b)
 }
 
-// A disk fills up under a node, first to its limit and then to the last byte: inputs are refused on all ways, all that was
-// accepted is there once there is room, nothing is shipped over and over, and the log says it once.
+// A node's disk fills up, first past the free-space limit and then completely. The node refuses inputs on every transport.
+// Once space is free, every accepted input is processed. No record is shipped twice, and warnings are not repeated.
 func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 	dir, bin := tmpfs(t, 64), binary(t)
 	logged, logging := filepath.Join(t.TempDir(), "log"), filepath.Join(t.TempDir(), "logging")
@@ -86,18 +86,18 @@ func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 	d.start()
 	for i := range 20 {
 		if !d.post("run-1", strconv.Itoa(i), "{}") {
-			t.Fatal("an input is not taken while there is room")
+			t.Fatal("an input was rejected although the disk has space")
 		}
 	}
-	fill(t, dir, 6<<20) // the WAL may give some back
+	fill(t, dir, 6<<20) // well below the limit, because truncating the WAL may free some space
 	if d.post("run-1", "refused", "{}") {
-		t.Error("an input was taken below the limit")
+		t.Error("an input was accepted with free space below the limit")
 	}
 	var exit *exec.ExitError
 	if err := exec.Command(bin, "send", "counter", "run-1", "--id", "refused", "--db", d.db).Run(); !errors.As(err, &exit) || exit.ExitCode() != 6 {
 		t.Errorf("send: %v", err)
 	}
-	if code, body := d.get("/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "below 16.0 MiB no input is taken") {
+	if code, body := d.get("/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "inputs are refused below 16.0 MiB") {
 		t.Errorf("%d %s", code, body)
 	}
 	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: "tcp://" + d.mqtt, ClientID: "sender"})
@@ -119,14 +119,14 @@ func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 	fill(t, dir, 0)
 	for i := range 20 {
 		if d.post("run-1", fmt.Sprintf("full-%d", i), "{}") {
-			t.Error("an input was taken on a full disk")
+			t.Error("an input was accepted on a full disk")
 		}
 	}
 	if err := os.Remove(filepath.Join(dir, "filler")); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "an input is taken again", func() bool { return d.post("run-1", "last", "{}") })
-	testkit.Eventually(t, "each accepted input is a step", func() bool {
+	testkit.Eventually(t, "an input is accepted again", func() bool { return d.post("run-1", "last", "{}") })
+	testkit.Eventually(t, "each accepted input is consumed", func() bool {
 		return strings.Contains(output(t, bin, "runs", "show", "run-1", "--db", d.db, "-o", "json"), `"state":{"n":51}`)
 	})
 	awaitShipped(t, d.db)
@@ -145,14 +145,14 @@ func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 		}
 	}
 	for message, n := range lines {
-		if n > 2 { // the test may take more than a minute
+		if n > 2 { // warnings repeat once a minute, and the test may take longer than that
 			t.Errorf("logged %d times: %s", n, message)
 		}
 	}
 }
 
-// Writes fail as they do after a read-only remount, or on a broken disk: nobody is told yes, and when they work again all
-// goes on, with each record shipped once.
+// Writes fail as they do after a read-only remount or on a broken disk. The node accepts no input while they fail. When they
+// work again, it continues and consumes each input once.
 func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 	t.Parallel()
 	bin := binary(t)
@@ -162,7 +162,7 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 			d.start()
 			for i := range 10 {
 				if !d.post("run-1", strconv.Itoa(i), "{}") {
-					t.Fatal("an input is not taken")
+					t.Fatal("an input was rejected")
 				}
 			}
 			trace := filepath.Join(t.TempDir(), "trace")
@@ -170,19 +170,19 @@ func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
 			answered := make(chan bool, 1)
 			awaitTraced(t, d.proc.Process.Pid)
 			go func() { answered <- d.post("run-1", "10", "{}") }()
-			testkit.Eventually(t, "it shows", func() bool { code, _ := d.get("/readyz"); return code == http.StatusServiceUnavailable })
+			testkit.Eventually(t, "/readyz reports the failure", func() bool { code, _ := d.get("/readyz"); return code == http.StatusServiceUnavailable })
 			select {
 			case yes := <-answered:
 				if yes {
-					t.Error("an input was taken that cannot be written")
+					t.Error("an input was accepted although it cannot be written")
 				}
 				answered <- yes
 			default:
 			}
 			strace.stop(syscall.SIGINT)
-			<-answered // whatever it says: the same input is given again
-			testkit.Eventually(t, "the input is taken", func() bool { return d.post("run-1", "10", "{}") })
-			testkit.Eventually(t, "each input is a step", func() bool {
+			<-answered // either result is fine, because the same input is sent again
+			testkit.Eventually(t, "the input is accepted", func() bool { return d.post("run-1", "10", "{}") })
+			testkit.Eventually(t, "each input is consumed", func() bool {
 				return strings.Contains(output(t, bin, "runs", "show", "run-1", "--db", d.db, "-o", "json"), `"state":{"n":11}`)
 			})
 		})
@@ -193,7 +193,7 @@ func TestBenchDoesNotFillASmallDisk(t *testing.T) {
 	t.Parallel()
 	dir := tmpfs(t, 64)
 	out, err := exec.Command(binary(t), "bench", "--dir", dir).CombinedOutput()
-	if left, _ := os.ReadDir(dir); err == nil || len(left) > 0 || !strings.Contains(string(out), "67 MB are left") {
+	if left, _ := os.ReadDir(dir); err == nil || len(left) > 0 || !strings.Contains(string(out), "67 MB free") {
 		t.Errorf("%v, leaving %v: %s", err, left, out)
 	}
 }

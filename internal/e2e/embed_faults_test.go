@@ -32,7 +32,7 @@ func TestEmbeddingExampleReachesAFold(t *testing.T) {
 			return strings.Contains(string(out), fmt.Sprintf(`"type":"summed","data":%d`, 21*step))
 		})
 		if p.stop(syscall.SIGINT); p.err != nil {
-			t.Errorf("the example ended with %v", p.err)
+			t.Errorf("the example exited with %v", p.err)
 		}
 	}
 	output(t, bin, "fold", "verify", "--db", foldDB, "--against", filepath.Join(dir, "edge.db"))

@@ -22,7 +22,7 @@ const syncs = "fsync,fdatasync"
 
 var injected = regexp.MustCompile(`(?m)^.*(fsync|fdatasync)\(.*\(INJECTED\)$`)
 
-// breakSyncs lets every fsync of a running process fail until mend is called. failures counts those that did.
+// breakSyncs makes every fsync of a running process fail until repair is called. failures returns the number of failed calls.
 func breakSyncs(t *testing.T, pid int) (failures func() int, repair func()) {
 	t.Helper()
 	trace := filepath.Join(t.TempDir(), "trace")
@@ -32,7 +32,7 @@ func breakSyncs(t *testing.T, pid int) (failures func() int, repair func()) {
 	return failures, func() { strace.stop(syscall.SIGINT) }
 }
 
-// awaitTraced waits until strace has all threads of a process, which it takes one by one.
+// awaitTraced waits until strace is attached to every thread of a process. It attaches to them one at a time.
 func awaitTraced(t *testing.T, pid int) {
 	t.Helper()
 	testkit.Eventually(t, "strace is attached", func() bool {
@@ -46,32 +46,32 @@ func awaitTraced(t *testing.T, pid int) {
 	})
 }
 
-// injectedFailures counts the failures that a trace has.
+// injectedFailures counts the injected failures in an strace output file.
 func injectedFailures(t *testing.T, trace string) int {
 	t.Helper()
 	b, err := os.ReadFile(trace)
-	if err != nil && !errors.Is(err, os.ErrNotExist) { // it appears with the first call
+	if err != nil && !errors.Is(err, os.ErrNotExist) { // the file may not exist before the first traced call
 		t.Fatal(err)
 	}
 	return len(injected.FindAll(b, -1))
 }
 
-// While a node's fsyncs fail, no step of it counts and no record of it ships; when they work again it goes on exactly
-// where it was.
+// While a node's fsyncs fail, no step commits and no record is shipped. When they work again, the node continues where it
+// stopped.
 func TestNothingShipsThatWasNotSynced(t *testing.T) {
 	t.Parallel()
 	bin, broker, db := binary(t), mqtttest.NewFake(t), filepath.Join(t.TempDir(), "n.db")
 	serve := spawn(t, bin, "serve", "--node", "n", "--agent", "counter=go:counter", "--broker", broker.URL(), "--db", db)
-	testkit.Eventually(t, "the first input is taken", func() bool {
+	testkit.Eventually(t, "the first input is accepted", func() bool {
 		return exec.Command(bin, "send", "counter", "r", "--id", "1", "--db", db).Run() == nil
 	})
 	testkit.Eventually(t, "the first step is shipped", func() bool { return published(broker, `"n":1`) > 0 })
 	awaitShipped(t, db)
 	failures, repair := breakSyncs(t, serve.Process.Pid)
-	output(t, bin, "send", "counter", "r", "--id", "2", "--db", db) // by another process, whose disk works
+	output(t, bin, "send", "counter", "r", "--id", "2", "--db", db) // from another process, whose fsyncs work
 	testkit.Eventually(t, "several fsyncs have failed", func() bool { return failures() >= 4 })
 	if n := published(broker, `"n":2`); n != 0 {
-		t.Errorf("the second step was shipped %d times and is not durable", n)
+		t.Errorf("the second step was shipped %d times although it is not durable", n)
 	}
 	repair()
 	testkit.Eventually(t, "the second step is shipped", func() bool { return published(broker, `"n":2`) > 0 })
@@ -82,12 +82,12 @@ func TestNothingShipsThatWasNotSynced(t *testing.T) {
 	}
 }
 
-// A sender whose commit cannot be synced gets no answer, and none that says yes.
+// If its commit cannot be synced, postrider send prints no result and does not report success.
 func TestSenderIsNotAnsweredWithoutSync(t *testing.T) {
 	t.Parallel()
 	bin, broker, db := binary(t), mqtttest.NewFake(t), filepath.Join(t.TempDir(), "n.db")
 	serve := spawn(t, bin, "serve", "--node", "n", "--agent", "counter=go:counter", "--broker", broker.URL(), "--db", db)
-	testkit.Eventually(t, "the first input is taken", func() bool {
+	testkit.Eventually(t, "the first input is accepted", func() bool {
 		return exec.Command(bin, "send", "counter", "r", "--id", "1", "--db", db).Run() == nil
 	})
 	serve.stop(syscall.SIGTERM)
@@ -96,16 +96,16 @@ func TestSenderIsNotAnsweredWithoutSync(t *testing.T) {
 		bin, "send", "counter", "r", "--id", "2", "--db", db)
 	testkit.Eventually(t, "several fsyncs have failed, or the sender gave up", func() bool { return injectedFailures(t, trace) >= 4 || send.exited() })
 	if send.exited() && send.err == nil {
-		t.Error("the sender says yes")
+		t.Error("send succeeded although its fsyncs failed")
 	}
 	send.stop(syscall.SIGKILL)
 	if out := send.stdout.String(); out != "" {
-		t.Errorf("the sender was answered: %q", out)
+		t.Errorf("send printed a result: %q", out)
 	}
 }
 
-// Rows that a process killed inside its fsync left behind are visible and not durable. A relay whose own
-// fsync fails ships none of them; one that can sync ships them once they are durable.
+// A process that is killed during an fsync leaves rows that are visible but not durable. A relay whose own fsync fails ships
+// none of them. A relay that can sync ships them once they are durable.
 func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 	t.Parallel()
 	bin := binary(t)
@@ -114,14 +114,14 @@ func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 		t.Run(fmt.Sprintf("killed-at-%d", at), func(t *testing.T) {
 			broker, db := mqtttest.NewFake(t), filepath.Join(t.TempDir(), "n.db")
 			first := spawn(t, bin, "serve", "--node", "n", "--agent", "counter=go:counter", "--no-relay", "--db", db)
-			testkit.Eventually(t, "an input is taken", func() bool {
+			testkit.Eventually(t, "an input is accepted", func() bool {
 				return exec.Command(bin, "send", "counter", "r", "--id", "0", "--db", db).Run() == nil
 			})
 			first.stop(syscall.SIGTERM)
 			for i := 1; i <= 5; i++ {
 				output(t, bin, "send", "counter", "r", "--id", strconv.Itoa(i), "--db", db)
 			}
-			// Calls are counted per thread, so the place differs from run to run.
+			// strace counts calls per thread, so the point of the kill varies between test runs.
 			killed := spawn(t, "strace", "-f", "-qq", "-o", filepath.Join(t.TempDir(), "trace"), "-e", "trace="+syncs,
 				"-e", fmt.Sprintf("inject=%s:signal=KILL:when=%d", syncs, at),
 				bin, "serve", "--no-relay", "--agent", "counter=go:counter", "--db", db)
@@ -137,7 +137,7 @@ func TestRelayShipsNothingBeforeItsBarrier(t *testing.T) {
 				bin, "relay", "--broker", broker.URL(), "--db", db)
 			testkit.Eventually(t, "the relay's fsyncs have failed", func() bool { return injectedFailures(t, relayTrace) >= 3 || broken.exited() })
 			if injectedFailures(t, relayTrace) == 0 {
-				t.Fatal("no fsync failed: that proves nothing")
+				t.Fatal("inconclusive: no fsync failed")
 			}
 			broken.stop(syscall.SIGKILL)
 			if n := len(broker.Published()); n != 0 {

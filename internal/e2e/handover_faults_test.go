@@ -15,7 +15,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// ring is nodes around one real broker, each a process of its own.
+// ring runs several nodes as separate processes that share one real broker.
 type ring struct {
 	t    *testing.T
 	bin  string
@@ -32,8 +32,8 @@ func newRing(t *testing.T) *ring {
 
 func (r *ring) db(node string) string { return filepath.Join(r.dir, node+".db") }
 
-// start runs a node; a node that runs is killed first. Only a first start is waited for: the database has no routes
-// before it, and the broker keeps nothing for the node.
+// start starts a node, killing it first if it is running. It waits for readiness only on the first start, because until then
+// the database has no routes and the broker queues nothing for the node.
 func (r *ring) start(node string, args ...string) {
 	r.t.Helper()
 	p, addr := r.proc[node], mqtttest.Port(r.t)
@@ -57,7 +57,7 @@ func (r *ring) run(node string, args ...string) (string, error) {
 	return s.stdout.String(), s.err
 }
 
-// total counts steps of all runs of a node.
+// steps returns the total number of steps in all runs of a node.
 func (r *ring) steps(node string) (n int64) {
 	r.t.Helper()
 	out, err := r.run(node, "runs", "ls")
@@ -74,7 +74,7 @@ func (r *ring) steps(node string) (n int64) {
 	return n
 }
 
-// Each input that two nodes hand to each other arrives once, though both are killed again and again.
+// Two nodes hand inputs over to each other and are killed repeatedly. Each input is consumed exactly once.
 func TestHandOverBetweenTwoNodes(t *testing.T) {
 	t.Parallel()
 	r := newRing(t)
@@ -84,7 +84,7 @@ func TestHandOverBetweenTwoNodes(t *testing.T) {
 	const each = 40
 	for i := range each {
 		for from, agent := range map[string]string{"n1": "b", "n2": "a"} {
-			testkit.Eventually(t, "an input is taken", func() bool {
+			testkit.Eventually(t, "an input is accepted", func() bool {
 				return r.try(from, "send", agent, fmt.Sprint(agent, "-", i%3), "--id", strconv.Itoa(i)) == nil
 			})
 		}
@@ -97,7 +97,7 @@ func TestHandOverBetweenTwoNodes(t *testing.T) {
 	}
 	for _, node := range []string{"n1", "n2"} {
 		testkit.Eventually(t, node+" has all inputs", func() bool { return r.steps(node) >= each })
-		testkit.Eventually(t, node+" has shipped all", func() bool {
+		testkit.Eventually(t, node+" has shipped all records", func() bool {
 			out, err := r.run(node, "outbox", "stats")
 			return err == nil && strings.Contains(out, `"pending":0,`)
 		})
@@ -109,8 +109,8 @@ func TestHandOverBetweenTwoNodes(t *testing.T) {
 	}
 }
 
-// Three nodes that each have a route to the next, and no agent: an input goes round until its hops are used up, as one
-// copy, and ends as one dead letter. Where one of them has the agent, it ends there.
+// Three nodes each route an agent to the next, and none hosts it. An input circulates as a single copy until it reaches the
+// hop limit, and becomes one dead letter. Once a node hosts the agent, that node consumes new inputs.
 func TestRingOfThree(t *testing.T) {
 	t.Parallel()
 	r := newRing(t)
@@ -135,7 +135,7 @@ func TestRingOfThree(t *testing.T) {
 		}
 		return list
 	}
-	testkit.Eventually(t, "all inputs have gone round", func() bool { return len(dead()) >= 5 })
+	testkit.Eventually(t, "all inputs are dead letters", func() bool { return len(dead()) >= 5 })
 	for _, d := range dead() {
 		// Eight hops from n1 end at n3.
 		if !strings.HasPrefix(d, "n3 ") || !strings.Contains(d, "was handed over 8 times") {
@@ -152,7 +152,7 @@ func TestRingOfThree(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testkit.Eventually(t, "n2 has them", func() bool { return r.steps("n2") >= 5 })
+	testkit.Eventually(t, "n2 has consumed the inputs", func() bool { return r.steps("n2") >= 5 })
 	if n := r.steps("n2"); n != 5 {
 		t.Errorf("n2 took %d steps for 5 inputs", n)
 	}

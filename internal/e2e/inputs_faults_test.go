@@ -18,7 +18,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// devNode is `dev` on addresses that it keeps over its deaths.
+// devNode runs postrider dev, on the same addresses after each restart.
 type devNode struct {
 	t          *testing.T
 	bin, db    string
@@ -41,7 +41,7 @@ func (d *devNode) start() {
 	awaitReady(d.t, d.http)
 }
 
-// post gives an input over HTTP; false: it must be given again.
+// post sends an input over HTTP and reports whether it was accepted. If not, the caller must resend it.
 func (d *devNode) post(run, id, data string) bool {
 	req, err := http.NewRequest(http.MethodPost, "http://"+d.http+"/v1/tenants/default/agents/counter/runs/"+run+"/inputs", strings.NewReader(data))
 	if err != nil {
@@ -64,7 +64,7 @@ func (d *devNode) post(run, id, data string) bool {
 	return resp.StatusCode == http.StatusAccepted
 }
 
-// One id, twenty times at once, on three ways: one input.
+// The same ID is sent 20 times concurrently, over the CLI, HTTP and MQTT. Only one input is stored.
 func TestOneIDOverThreeTransportsIsOneInput(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
@@ -85,7 +85,7 @@ func TestOneIDOverThreeTransportsIsOneInput(t *testing.T) {
 				}
 			case 1:
 				if !d.post("run-1", "x", data) {
-					t.Error("post was not taken")
+					t.Error("the HTTP input was not accepted")
 				}
 			default:
 				del := c.Publish(record.Topics{}.AgentInbox("default", "counter"), false,
@@ -97,7 +97,7 @@ func TestOneIDOverThreeTransportsIsOneInput(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	testkit.Eventually(t, "what came over MQTT is taken", func() bool {
+	testkit.Eventually(t, "all MQTT messages are processed", func() bool {
 		resp, err := d.client.Get("http://" + d.http + "/metrics")
 		if err != nil {
 			return false
@@ -121,37 +121,37 @@ func TestOneIDOverThreeTransportsIsOneInput(t *testing.T) {
 	if out := output(t, d.bin, "inbox", "ls", "--db", d.db, "--run", "run-1", "--state", "consumed", "--state", "dead", "--state", "pending", "--state", "running", "-o", "jsonl"); strings.Count(out, "\n") != 1 {
 		t.Errorf("inputs: %s", out)
 	}
-	testkit.Eventually(t, "the step", func() bool {
+	testkit.Eventually(t, "the input is consumed", func() bool {
 		return strings.Contains(output(t, d.bin, "runs", "show", "run-1", "--db", d.db, "-o", "json"), `"step":1,`)
 	})
 }
 
-// Two hundred inputs over HTTP, each given until it is answered, to a node that is killed again and again: the counter is
-// 200 and so many events are at the fold.
+// A node is killed repeatedly while 200 inputs are sent over HTTP, each retried until it is accepted. The counter must reach
+// exactly 200, and the fold must have one event for each input.
 func TestKilledNodeExportsEachInputOnce(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	for i := 1; i <= 200; i++ {
 		if i%17 == 0 {
 			killed := d.proc
-			go killed.stop(syscall.SIGKILL) // somewhere in what follows
+			go killed.stop(syscall.SIGKILL) // races with the next request
 			d.post("run-1", strconv.Itoa(i), "{}")
 			<-killed.done
 			d.start()
 		}
-		testkit.Eventually(t, "an input is taken", func() bool { return d.post("run-1", strconv.Itoa(i), "{}") })
+		testkit.Eventually(t, "an input is accepted", func() bool { return d.post("run-1", strconv.Itoa(i), "{}") })
 	}
-	testkit.Eventually(t, "all steps", func() bool {
+	testkit.Eventually(t, "the run is at step 200", func() bool {
 		out := output(t, d.bin, "runs", "show", "run-1", "--db", d.db, "-o", "json")
 		return strings.Contains(out, `"step":200,`) && strings.Contains(out, `"state":{"n":200}`)
 	})
-	testkit.Eventually(t, "all events", func() bool {
+	testkit.Eventually(t, "the fold has all events", func() bool {
 		s := spawn(t, d.bin, "fold", "show", "run-1", "--db", d.foldDB, "-o", "json")
 		<-s.done
 		return s.err == nil && strings.Contains(s.stdout.String(), `"lsn":201,`) && strings.Count(s.stdout.String(), `"counted"`) == 200
 	})
 	if out := output(t, d.bin, "inbox", "ls", "--db", d.db, "-o", "jsonl"); out != "" {
-		t.Errorf("it waits: %s", out)
+		t.Errorf("inputs are still pending: %s", out)
 	}
 	output(t, d.bin, "fold", "verify", "--db", d.foldDB)
 	testkit.Eventually(t, "all PUBACKs are stored", func() bool {

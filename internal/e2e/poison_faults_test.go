@@ -20,8 +20,8 @@ for line in sys.stdin:
     print(json.dumps({"id": step["id"], "events": [{"type": "echo", "data": step["input"]["data"]}]}), flush=True)
 `
 
-// A real broker hangs up on a record that is too large for it. The record is set aside, the others of its run and all other runs
-// go on, and when the broker's limit is raised it takes its place at the consumer.
+// A real broker disconnects when a record exceeds its size limit. That record becomes a dead letter, and all other records
+// are still shipped. After the limit is raised, the requeued record replaces its mark in the fold.
 func TestOversizedRecordIsDeadLetteredAndRequeued(t *testing.T) {
 	t.Parallel()
 	bin, dir, addr := binary(t), t.TempDir(), mqtttest.Port(t)
@@ -39,7 +39,7 @@ func TestOversizedRecordIsDeadLetteredAndRequeued(t *testing.T) {
 		sent++
 		args := []string{"send", "echo", run, "--id", strconv.Itoa(sent), "--data", strconv.Quote(data), "--db", db}
 		if sent == 1 {
-			testkit.Eventually(t, "an input is taken", func() bool { return succeeds(t, bin, args...) })
+			testkit.Eventually(t, "an input is accepted", func() bool { return succeeds(t, bin, args...) })
 			return
 		}
 		output(t, bin, args...)
@@ -57,9 +57,9 @@ func TestOversizedRecordIsDeadLetteredAndRequeued(t *testing.T) {
 	for range 5 {
 		send("two", "beside")
 	}
-	testkit.Eventually(t, "it is dead, and nothing else waits", has(`"pending":0,"pending_bytes":0,"shipped":9,"withheld":0,"dead":1,`, "outbox", "stats", "--db", db, "-o", "json"))
-	testkit.Eventually(t, "what came behind it is there", has(`"behind"`, "fold", "show", "one", "--db", foldDB, "-o", "json"))
-	output(t, bin, "fold", "verify", "--db", foldDB) // no gap: there is a mark
+	testkit.Eventually(t, "the large record is dead and the rest are shipped", has(`"pending":0,"pending_bytes":0,"shipped":9,"withheld":0,"dead":1,`, "outbox", "stats", "--db", db, "-o", "json"))
+	testkit.Eventually(t, "the fold has the record after it", has(`"behind"`, "fold", "show", "one", "--db", foldDB, "-o", "json"))
+	output(t, bin, "fold", "verify", "--db", foldDB) // a mark fills the gap
 	if out := output(t, bin, "outbox", "dead", "--causes", "--db", db); !strings.Contains(out, "closes the connection when it gets this record") {
 		t.Errorf("causes:\n%s", out)
 	}
@@ -69,7 +69,7 @@ func TestOversizedRecordIsDeadLetteredAndRequeued(t *testing.T) {
 	proxy.Await("the fold is subscribed again", func(c mqtttest.Counts) bool { return c.Subscribes > before })
 	awaitReady(t, foldHTTP)
 	output(t, bin, "outbox", "requeue", "--all", "--db", db)
-	testkit.Eventually(t, "it is no dead letter any more", has(`"dead":0,`, "outbox", "stats", "--db", db, "-o", "json"))
-	testkit.Eventually(t, "it takes its place", has(large, "fold", "show", "one", "--db", foldDB, "-o", "json"))
+	testkit.Eventually(t, "no dead letter is left", has(`"dead":0,`, "outbox", "stats", "--db", db, "-o", "json"))
+	testkit.Eventually(t, "the fold has the large record", has(large, "fold", "show", "one", "--db", foldDB, "-o", "json"))
 	output(t, bin, "fold", "verify", "--db", foldDB)
 }

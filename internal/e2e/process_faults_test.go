@@ -59,12 +59,12 @@ func TestBuildsWithoutCgo(t *testing.T) {
 	}
 }
 
-// process is a command that the end of the test kills.
+// process is a background command that is killed when the test ends.
 type process struct {
 	*exec.Cmd
 	done   chan struct{}
 	stdout testkit.Log
-	err    error // after done
+	err    error // valid after done is closed
 }
 
 func spawn(t *testing.T, name string, args ...string) *process {
@@ -76,7 +76,7 @@ func spawnCmd(t *testing.T, cmd *exec.Cmd) *process {
 	t.Helper()
 	s := &process{Cmd: cmd, done: make(chan struct{})}
 	s.Stdout = &s.stdout
-	s.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // strace and what it runs end together
+	s.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that a signal reaches both strace and its child
 	s.WaitDelay = 5 * time.Second
 	if err := s.Start(); err != nil {
 		t.Fatal(err)
@@ -95,7 +95,7 @@ func (s *process) exited() bool {
 	}
 }
 
-// stop signals the process and waits for it; ending it again is fine.
+// stop signals the process group and waits for the process to exit. It may be called more than once.
 func (s *process) stop(signal syscall.Signal) {
 	if !s.exited() {
 		_ = syscall.Kill(-s.Process.Pid, signal)
@@ -109,7 +109,7 @@ func succeeds(t *testing.T, bin string, args ...string) bool {
 	return s.err == nil
 }
 
-// output runs a command to its end.
+// output runs a command that must succeed, and returns its stdout.
 func output(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	var stderr bytes.Buffer
@@ -135,10 +135,10 @@ func showRun(t *testing.T, bin, db string) (r shownRun) {
 	return r
 }
 
-// awaitReady waits until all is well with the process that listens at addr: what is published before reaches nobody.
+// awaitReady waits until every readiness check at addr is ok. The broker drops messages published before the process subscribes.
 func awaitReady(t *testing.T, addr string) {
 	t.Helper()
-	testkit.Eventually(t, addr+" is there, and subscribed", func() bool {
+	testkit.Eventually(t, addr+" is ready and subscribed", func() bool {
 		code, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/readyz")
 		return err == nil && code == http.StatusOK && !bytes.Contains(body, []byte(`"degraded"`))
 	})
@@ -154,7 +154,7 @@ func awaitShipped(t *testing.T, db string) {
 	})
 }
 
-// startFold returns the HTTP address of a new fold once that has subscribed.
+// startFold starts a fold, waits until it has subscribed, and returns its HTTP address.
 func startFold(t *testing.T, broker, db string) (addr string) {
 	t.Helper()
 	addr = mqtttest.Port(t)

@@ -23,19 +23,19 @@ type stoppedRelay struct {
 	bin, db string
 	broker  *mqtttest.Fake
 	first   *process
-	logged  func(what string) bool // by the first
+	logged  func(what string) bool // searches the first relay's log
 }
 
 func newStoppedRelay(t *testing.T) *stoppedRelay {
 	f := &stoppedRelay{t: t, bin: binary(t), db: filepath.Join(t.TempDir(), "n.db"), broker: mqtttest.NewFake(t)}
 	node := spawn(t, f.bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", f.db, "--listen", "off")
-	testkit.Eventually(t, "an input is taken", func() bool {
+	testkit.Eventually(t, "an input is accepted", func() bool {
 		return exec.Command(f.bin, "send", "counter", "r", "--id", "1", "--db", f.db).Run() == nil
 	})
 	for i := 2; i <= 5; i++ {
 		output(t, f.bin, "send", "counter", "r", "--id", strconv.Itoa(i), "--db", f.db)
 	}
-	testkit.Eventually(t, "its steps", func() bool { return showRun(t, f.bin, f.db).Step == 5 })
+	testkit.Eventually(t, "the run is at step 5", func() bool { return showRun(t, f.bin, f.db).Step == 5 })
 	node.stop(syscall.SIGTERM)
 	f.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
 		if strings.Contains(p.Topic, "/events/") {
@@ -50,8 +50,8 @@ func newStoppedRelay(t *testing.T) *stoppedRelay {
 	return f
 }
 
-// stop stops the first relay between two of its transactions. Inside of one it would keep SQLite's write lock, and nobody
-// could write until its end.
+// stop suspends the first relay between two transactions. If it were suspended inside a transaction, it would keep SQLite's
+// write lock and block every other writer.
 func (f *stoppedRelay) stop() {
 	f.t.Helper()
 	db, err := sql.Open("sqlite", "file:"+f.db+"?mode=rw&_txlock=immediate&_busy_timeout=60000")
@@ -67,14 +67,14 @@ func (f *stoppedRelay) stop() {
 	if err := f.first.Process.Signal(syscall.SIGSTOP); err != nil {
 		f.t.Fatal(err)
 	}
-	testkit.Eventually(f.t, "all threads of the relay stand", func() bool {
+	testkit.Eventually(f.t, "all threads of the relay are stopped", func() bool {
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(f.first.Process.Pid, &status, syscall.WUNTRACED|syscall.WNOHANG, nil)
 		return err == nil && pid != 0 && status.Stopped()
 	})
 }
 
-// relay starts a relay; said looks for what it has logged.
+// relay starts a relay. logged reports whether its log contains the text.
 func (f *stoppedRelay) relay() (p *process, logged func(what string) bool) {
 	log := filepath.Join(f.t.TempDir(), "log")
 	p = spawn(f.t, "sh", "-c", `exec "$0" "$@" 2>`+log, f.bin, "relay", "--broker", f.broker.URL(), "--db", f.db, "--listen", "off")
@@ -84,24 +84,24 @@ func (f *stoppedRelay) relay() (p *process, logged func(what string) bool) {
 	}
 }
 
-// A relay that hangs keeps the lock: a second one names it, ships nothing, and ships all when it is dead.
+// A hung relay keeps the lock. A second relay logs the holder and ships nothing until the first is killed.
 func TestStoppedRelayIsNamedAndReplaced(t *testing.T) {
 	t.Parallel()
 	f := newStoppedRelay(t)
 	before := published(f.broker, "")
 	_, logged := f.relay()
-	testkit.Eventually(t, "the second one says who holds the lock", func() bool {
+	testkit.Eventually(t, "the second relay logs the lock holder", func() bool {
 		return logged(fmt.Sprintf("locked by %d@", f.first.Process.Pid))
 	})
 	if n := published(f.broker, "") - before; n != 0 {
-		t.Errorf("the second one published %d messages", n)
+		t.Errorf("the second relay published %d messages without the lock", n)
 	}
 	f.first.stop(syscall.SIGKILL)
 	awaitShipped(t, f.db)
 }
 
-// The lock is taken away under a relay that hangs, and another one ships. When the first goes on, and gets its PUBACKs at last,
-// it changes nothing in the store, and waits.
+// A hung relay's lock file is removed, and a second relay ships the backlog. When the first relay resumes and receives its
+// late PUBACKs, it changes nothing in the store and waits for the lock.
 func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	f := newStoppedRelay(t)
@@ -118,7 +118,7 @@ func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
 	if err := f.first.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the first one waits for the second", func() bool {
+	testkit.Eventually(t, "the first relay waits for the second", func() bool {
 		return f.logged(fmt.Sprintf("locked by %d@", second.Process.Pid))
 	})
 	if after := f.rows(); after != before {
@@ -126,7 +126,7 @@ func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
 	}
 }
 
-// rows is what a relay writes.
+// rows returns the contents of the columns that a relay writes.
 func (f *stoppedRelay) rows() string {
 	f.t.Helper()
 	db, err := sql.Open("sqlite", "file:"+f.db+"?mode=ro&_pragma=busy_timeout(60000)")

@@ -20,7 +20,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-// envNumber is a number from the environment.
+// envNumber returns the number in an environment variable, or otherwise if the variable is empty.
 func envNumber(t *testing.T, name string, otherwise uint64) uint64 {
 	t.Helper()
 	s := os.Getenv(name)
@@ -34,9 +34,10 @@ func envNumber(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-// Node, relay, broker and fold are killed with SIGKILL, in any order and several at once, while inputs come in and a run is
-// rewound: in the end each input is one step, and the fold has what the node committed, in order, each event once. mosquitto
-// forgets all with each death. POSTRIDER_TEST_KILLS is how often, POSTRIDER_TEST_SEED repeats who dies when.
+// Node, relay, broker and fold are killed with SIGKILL in random order, sometimes several at once, while inputs arrive and a
+// run is rewound. In the end each input must be exactly one step, and the fold must have each committed event once, in order.
+// mosquitto loses all its state with each kill. POSTRIDER_TEST_KILLS sets the number of kills, and POSTRIDER_TEST_SEED sets
+// their schedule.
 func TestStormOfKills(t *testing.T) {
 	t.Parallel()
 	kills, seed := envNumber(t, "POSTRIDER_TEST_KILLS", 200), envNumber(t, "POSTRIDER_TEST_SEED", 1)
@@ -62,7 +63,7 @@ func TestStormOfKills(t *testing.T) {
 		{name: "fold", command: []string{bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off"}},
 	}
 	start(parts[0])
-	testkit.Eventually(t, "an input is taken", func() bool { return node.post("rewound", "first", "{}") })
+	testkit.Eventually(t, "an input is accepted", func() bool { return node.post("rewound", "first", "{}") })
 	start(parts[1])
 	start(parts[3])
 
@@ -76,7 +77,7 @@ func TestStormOfKills(t *testing.T) {
 			defer next.Stop()
 			for range next.C {
 				if !node.post(fmt.Sprint("r", r), strconv.Itoa(given[r]), "{}") {
-					continue // it may have been taken all the same: it is given until the node says so
+					continue // the input may have been stored, so resend it until the node accepts it
 				}
 				given[r]++
 				select {
@@ -92,15 +93,15 @@ func TestStormOfKills(t *testing.T) {
 
 	began := time.Now()
 	for done := uint64(0); done < kills; {
-		<-time.After(time.Duration(random.IntN(150)) * time.Millisecond) // of all that they do, anything may be under way
+		<-time.After(time.Duration(random.IntN(150)) * time.Millisecond) // so that the kill can interrupt any operation
 		p := parts[random.IntN(len(parts))]
-		stays := random.IntN(4) == 0 // away until its turn comes again
+		stays := random.IntN(4) == 0 // stays down until it is picked again
 		if p.away {
 			start(p)
 			continue
 		}
 		if p.exited() {
-			t.Fatalf("%s ended by itself: %v", p.name, p.err)
+			t.Fatalf("%s exited unexpectedly: %v", p.name, p.err)
 		}
 		p.stop(syscall.SIGKILL)
 		p.deaths++
@@ -108,7 +109,7 @@ func TestStormOfKills(t *testing.T) {
 		if done++; !stays {
 			start(p)
 		}
-		if done%20 == 0 { // as the node's other process; it may find the run busy, or the database
+		if done%20 == 0 { // rewind from a separate process; it may fail if the run or the database is busy
 			_ = exec.Command(bin, "rewind", "rewound", "--to", "0", "--inject", "message={}", "--db", db).Run()
 		}
 	}
@@ -133,17 +134,17 @@ func TestStormOfKills(t *testing.T) {
 	total := 0
 	for r, n := range given {
 		var run shown
-		testkit.Eventually(t, "each input is a step", func() bool {
+		testkit.Eventually(t, "each input is consumed", func() bool {
 			out, err := exec.Command(bin, "runs", "show", fmt.Sprint("r", r), "--db", db, "-o", "json").Output()
 			return err == nil && json.Unmarshal(out, &run) == nil && run.Step >= n
 		})
 		if run.Step != n || string(run.State) != fmt.Sprintf(`{"n":%d}`, n) {
-			t.Errorf("run r%d: %d inputs are %d steps, its state is %s", r, n, run.Step, run.State)
+			t.Errorf("run r%d: %d inputs caused %d steps and the state %s", r, n, run.Step, run.State)
 		}
 		total += n
 	}
 
-	// A fold asks when it starts, and then once a minute: another death spares the wait.
+	// A fold sends a sync request at start-up and then once a minute. Restarting it avoids the wait.
 	var out []byte
 	var v struct {
 		Records, Duplicates, Marks int64
@@ -168,7 +169,7 @@ func TestStormOfKills(t *testing.T) {
 		return false
 	})
 	if v.Records != v.Against.Same || v.Marks != 0 || v.Records < int64(total+runs) {
-		t.Errorf("the fold has %d records, %d of them as the node has them, and %d marks; %d inputs were given", v.Records, v.Against.Same, v.Marks, total)
+		t.Errorf("the fold has %d records, of which %d match the node, and %d marks; %d inputs were sent", v.Records, v.Against.Same, v.Marks, total)
 	}
 	for r, n := range given {
 		var run shown
@@ -176,15 +177,15 @@ func TestStormOfKills(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(run.Records) != n+1 || run.LSN != int64(n+1) {
-			t.Errorf("run r%d: %d events up to %d for %d inputs", r, len(run.Records), run.LSN, n)
+			t.Errorf("run r%d: %d events up to LSN %d for %d inputs", r, len(run.Records), run.LSN, n)
 			continue
 		}
-		for i, e := range run.Records[1:] { // the first says that the branch was opened
+		for i, e := range run.Records[1:] { // skip the run's start event
 			if e.LSN != int64(i+2) || string(e.Data) != fmt.Sprintf(`{"n":%d}`, i+1) {
-				t.Fatalf("run r%d: event %d is number %d, %s", r, i+1, e.LSN, e.Data)
+				t.Fatalf("run r%d: event %d has LSN %d and data %s", r, i+1, e.LSN, e.Data)
 			}
 		}
 	}
-	t.Logf("%d inputs; deaths: node %d, relay %d, broker %d, fold %d; %d events, %d came again", total,
+	t.Logf("%d inputs; kills: node %d, relay %d, broker %d, fold %d; %d events, %d duplicates", total,
 		parts[0].deaths, parts[1].deaths, parts[2].deaths, parts[3].deaths, v.Records, v.Duplicates)
 }

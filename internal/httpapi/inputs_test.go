@@ -68,35 +68,35 @@ func TestEveryAnswer(t *testing.T) {
 		{"empty type", request{path: run1 + "?type=", body: `1`}, 400, "type", "0 bytes"},
 		{"control character in the type", request{path: run1 + "?type=a%0Ab", body: `1`}, 400, "type", "control character"},
 		{"two types", request{path: run1 + "?type=a&type=b", body: `1`}, 400, "type", "more than once"},
-		{"no duration", request{path: run1 + "?in=soon", body: `1`}, 400, "in", "such as 5m"},
+		{"invalid duration", request{path: run1 + "?in=soon", body: `1`}, 400, "in", "such as 5m"},
 		{"empty duration", request{path: run1 + "?in=", body: `1`}, 400, "in", "such as 5m"},
-		{"negative", request{path: run1 + "?in=-5m", body: `1`}, 400, "in", "negative"},
-		{"no time", request{path: run1 + "?at=tomorrow", body: `1`}, 400, "at", "2026-01-31T12:00:00Z"},
-		{"plus that is a space", request{path: run1 + "?at=2030-01-31T12:00:00+01:00", body: `1`}, 400, "at", "%2B"},
-		{"number for a time", request{path: run1 + "?at=1796058084173", body: `1`}, 400, "at", "looks like the milliseconds from 1970 to 2026-"},
+		{"negative duration", request{path: run1 + "?in=-5m", body: `1`}, 400, "in", "negative"},
+		{"invalid time", request{path: run1 + "?at=tomorrow", body: `1`}, 400, "at", "2026-01-31T12:00:00Z"},
+		{"unescaped plus in the offset", request{path: run1 + "?at=2030-01-31T12:00:00+01:00", body: `1`}, 400, "at", "%2B"},
+		{"Unix time", request{path: run1 + "?at=1796058084173", body: `1`}, 400, "at", "looks like Unix time in milliseconds (2026-"},
 		{"early year", request{path: run1 + "?at=1969-01-31T12:00:00Z", body: `1`}, 400, "at", "1970 to 9999"},
-		{"late year by its zone", request{path: run1 + "?at=9999-12-31T23:59:59-01:00", body: `1`}, 400, "at", "1970 to 9999"},
+		{"year 10000 in UTC", request{path: run1 + "?at=9999-12-31T23:59:59-01:00", body: `1`}, 400, "at", "1970 to 9999"},
 		{"in and at", request{path: run1 + "?in=5m&at=2030-01-31T12:00:00Z", body: `1`}, 400, "at", "mutually exclusive"},
 		{"unknown parameter", request{path: run1 + "?typ=x", body: `1`}, 400, "typ", "unknown parameter"},
 		{"unknown parameter with markup", request{path: run1 + "?%3Cscript%3E=x", body: `1`}, 400, "<script>", "unknown parameter"},
 		{"semicolon", request{path: run1 + "?in=5m;type=x", body: `1`}, 400, "", "query is malformed"},
 		{"broken escape in the query", request{path: run1 + "?type=%zz", body: `1`}, 400, "", "query is malformed"},
 		{"no data", request{}, 400, "data", "is not JSON"},
-		{"no JSON", request{body: "{\"a\": 1,}"}, 400, "data", "at byte"},
+		{"invalid JSON", request{body: "{\"a\": 1,}"}, 400, "data", "at byte"},
 		{"two values", request{body: `1 2`}, 400, "data", "is not JSON"},
 		{"byte order mark", request{body: "\ufeff1"}, 400, "data", "is not JSON"},
-		{"no UTF-8", request{body: "\"\xff\""}, 400, "data", "is not UTF-8"},
+		{"invalid UTF-8", request{body: "\"\xff\""}, 400, "data", "is not UTF-8"},
 		{"too deep", request{body: strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001)}, 400, "data", "is not JSON"},
-		{"parameters of one input", request{method: "GET", path: run1 + "/taken?data=1"}, 400, "", "no query parameters"},
+		{"query on the status route", request{method: "GET", path: run1 + "/taken?data=1"}, 400, "", "no query parameters"},
 
 		{"unknown agent", request{path: "/v1/tenants/default/agents/nobody/runs/r/inputs", body: `1`}, 404, "", "nobody"},
 		{"unknown agent, new run", request{path: "/v1/tenants/default/agents/nobody/inputs", body: `1`}, 404, "", "nobody"},
 		{"unknown input", request{method: "GET", path: run1 + "/i"}, 404, "", "not found"},
 		{"unknown run", request{method: "GET", path: tenants + "/runs/unknown/inputs/taken"}, 404, "", "not found"},
-		{"impossible run", request{method: "GET", path: tenants + "/runs/a%00b/inputs/taken"}, 404, "", "not found"},
-		{"impossible id", request{method: "GET", path: run1 + "/%ff%00"}, 404, "", "not found"},
+		{"invalid run name", request{method: "GET", path: tenants + "/runs/a%00b/inputs/taken"}, 404, "", "not found"},
+		{"invalid id", request{method: "GET", path: run1 + "/%ff%00"}, 404, "", "not found"},
 		{"other agent", request{method: "GET", path: "/v1/tenants/default/agents/b/runs/run-1/inputs/taken"}, 404, "", "not found"},
-		{"no path", request{path: "/v1/tenants/default", body: `1`}, 404, "", "no such path"},
+		{"unknown path", request{path: "/v1/tenants/default", body: `1`}, 404, "", "no such path"},
 		{"no id", request{path: run1 + "/", body: `1`}, 404, "", "no such path"},
 		{"no run", request{path: tenants + "/runs//inputs", body: `1`}, 404, "", "no such path"},
 		{"longer path", request{path: run1 + "/i/data", body: `1`}, 404, "", "no such path"},
@@ -106,19 +106,19 @@ func TestEveryAnswer(t *testing.T) {
 		{"method", request{method: "PUT", body: `1`}, 405, "", "POST"},
 		{"options", request{method: "OPTIONS", header: headers("Access-Control-Request-Method", "POST")}, 405, "", "POST"},
 		{"inputs cannot be listed", request{method: "GET"}, 405, "", "POST"},
-		{"one cannot be posted", request{path: run1 + "/taken", body: `1`}, 405, "", "GET"},
+		{"POST to the status route", request{path: run1 + "/taken", body: `1`}, 405, "", "GET"},
 
 		{"id with other data", request{body: `2`, header: headers("Idempotency-Key", "taken")}, 409, "", "other content"},
 		{"id with another type", request{path: run1 + "?type=x", body: `1`, header: headers("Idempotency-Key", "taken")}, 409, "", "other content"},
-		{"done run", request{path: tenants + "/runs/over/inputs", body: `1`}, 409, "", "takes no input"},
+		{"done run", request{path: tenants + "/runs/over/inputs", body: `1`}, 409, "", "accepts no input"},
 		{"other agent's run", request{path: tenants + "/runs/theirs/inputs", body: `1`}, 409, "", "belongs to agent b"},
 
 		{"too large", request{body: strings.Repeat(" ", maxBody) + "1"}, 413, "data", "8388608"},
 
 		{"form", request{body: `1`, header: headers("Content-Type", "application/x-www-form-urlencoded")}, 415, "Content-Type", ""},
-		{"text, as a page may send", request{body: `1`, header: headers("Content-Type", "text/plain")}, 415, "Content-Type", ""},
-		{"none", request{body: `1`, header: http.Header{"Content-Type": nil}}, 415, "Content-Type", ""},
-		{"two kinds", request{body: `1`, header: headers("Content-Type", "application/json", "Content-Type", "application/json")}, 415, "Content-Type", ""},
+		{"text/plain, as from a web page", request{body: `1`, header: headers("Content-Type", "text/plain")}, 415, "Content-Type", ""},
+		{"no content type", request{body: `1`, header: http.Header{"Content-Type": nil}}, 415, "Content-Type", ""},
+		{"two content types", request{body: `1`, header: headers("Content-Type", "application/json", "Content-Type", "application/json")}, 415, "Content-Type", ""},
 		{"CloudEvents", request{body: `1`, header: headers("Content-Type", "application/cloudevents+json")}, 415, "Content-Type", ""},
 		{"charset", request{body: `1`, header: headers("Content-Type", "application/json; charset=utf-16")}, 415, "Content-Type", ""},
 		{"other parameter", request{body: `1`, header: headers("Content-Type", "application/json; version=1")}, 415, "Content-Type", ""},
@@ -128,8 +128,8 @@ func TestEveryAnswer(t *testing.T) {
 		{"host that looks like an address", request{body: `1`, header: headers("Host", "127.0.0.1.evil.example")}, 403, "", "Host"},
 		{"foreign origin", request{body: `1`, header: headers("Origin", "http://evil.example")}, 403, "", "Origin"},
 		{"another port's origin", request{body: `1`, header: headers("Origin", "http://127.0.0.1:1")}, 403, "", "Origin"},
-		{"origin by another scheme", request{body: `1`, header: headers("Origin", "https://"+addr)}, 403, "", "Origin"},
-		{"origin that begins like this one", request{body: `1`, header: headers("Origin", "http://"+addr+".evil.example")}, 403, "", "Origin"},
+		{"origin with another scheme", request{body: `1`, header: headers("Origin", "https://"+addr)}, 403, "", "Origin"},
+		{"origin with this one as a prefix", request{body: `1`, header: headers("Origin", "http://"+addr+".evil.example")}, 403, "", "Origin"},
 		{"opaque origin", request{body: `1`, header: headers("Origin", "null")}, 403, "", "Origin"},
 		{"two origins", request{body: `1`, header: headers("Origin", "http://"+addr, "Origin", "http://"+addr)}, 403, "", "Origin"},
 		{"another site", request{body: `1`, header: headers("Sec-Fetch-Site", "cross-site")}, 403, "", "site"},
@@ -142,7 +142,7 @@ func TestEveryAnswer(t *testing.T) {
 				t.Fatalf("%d %q: %v", code, body, err)
 			}
 			if code != c.code || p.Field != c.field || !strings.Contains(p.Detail, c.detail) {
-				t.Errorf("%d %s, not %d about %q with %q", code, body, c.code, c.field, c.detail)
+				t.Errorf("%d %s, want %d about %q with %q", code, body, c.code, c.field, c.detail)
 			}
 			if p.Type != "about:blank" || p.Status != code || p.Title != http.StatusText(code) || strings.Contains(body, "<") {
 				t.Errorf("%s", body)
@@ -150,7 +150,7 @@ func TestEveryAnswer(t *testing.T) {
 			for name, want := range map[string]string{"Content-Type": "application/problem+json", "X-Content-Type-Options": "nosniff",
 				"Cache-Control": "no-store", "Access-Control-Allow-Origin": "", "Location": "", "Retry-After": ""} {
 				if got := header.Get(name); got != want {
-					t.Errorf("%s: %q, not %q", name, got, want)
+					t.Errorf("%s: %q, want %q", name, got, want)
 				}
 			}
 			if allow := header.Get("Allow"); (code == 405) != (allow != "") {
@@ -159,7 +159,7 @@ func TestEveryAnswer(t *testing.T) {
 		})
 	}
 	if after := queryString(t, node.Store, "SELECT count(*) FROM inbox"); after != before {
-		t.Errorf("%s inputs are stored, and %s before", after, before)
+		t.Errorf("%s inputs are stored, want %s as before", after, before)
 	}
 }
 
@@ -179,14 +179,14 @@ func TestAccepted(t *testing.T) {
 		{"quoted id", request{header: headers("Idempotency-Key", `"a \"b\" \\ "`)}, `message a "b" \  `},
 		{"charset", request{header: headers("Content-Type", "Application/JSON;charset=UTF-8", "Idempotency-Key", "3")}, "message 3 "},
 		{"invalid trace", request{header: headers("Idempotency-Key", "4", "Traceparent", "00-0-0-0")}, "message 4 "},
-		{"its own origin", request{header: headers("Idempotency-Key", "5", "Origin", "http://"+addr, "Sec-Fetch-Site", "same-origin")}, "message 5 "},
+		{"same origin", request{header: headers("Idempotency-Key", "5", "Origin", "http://"+addr, "Sec-Fetch-Site", "same-origin")}, "message 5 "},
 		{"localhost", request{header: headers("Idempotency-Key", "6", "Host", "LocalHost:1")}, "message 6 "},
 		{"default port", request{header: headers("Idempotency-Key", "7", "Host", "localhost:80", "Origin", "http://localhost")}, "message 7 "},
 		{"IPv6", request{header: headers("Idempotency-Key", "8", "Host", "[::1]:8420")}, "message 8 "},
 		{"IPv6 without a port", request{header: headers("Idempotency-Key", "9", "Host", "[::1]")}, "message 9 "},
 		{"address of another interface", request{header: headers("Idempotency-Key", "10", "Host", "192.0.2.1")}, "message 10 "},
-		{"name to listen on", request{header: headers("Idempotency-Key", "11", "Host", "Gateway.lan:80")}, "message 11 "},
-		{"by hand", request{header: headers("Idempotency-Key", "12", "Sec-Fetch-Site", "none")}, "message 12 "},
+		{"listen host name", request{header: headers("Idempotency-Key", "11", "Host", "Gateway.lan:80")}, "message 11 "},
+		{"user-initiated request", request{header: headers("Idempotency-Key", "12", "Sec-Fetch-Site", "none")}, "message 12 "},
 	} {
 		c.r.body = `{"n":1}`
 		code, body, header := c.r.send(t, addr)
@@ -197,7 +197,7 @@ func TestAccepted(t *testing.T) {
 		}
 		got := queryString(t, node.Store, "SELECT type || ' ' || input_id || ' ' || COALESCE(trace, '') FROM inbox WHERE input_id = ? AND source = 'http'", out.ID)
 		if got != c.want {
-			t.Errorf("%s: stored %q, not %q", c.name, got, c.want)
+			t.Errorf("%s: stored %q, want %q", c.name, got, c.want)
 		}
 		if code, body, _ := (request{method: "GET", path: header.Get("Location")}).send(t, addr); code != 200 {
 			t.Errorf("%s: Location %s: %d %s", c.name, header.Get("Location"), code, body)
@@ -211,11 +211,11 @@ func TestAccepted(t *testing.T) {
 		t.Fatalf("%d %s", code, body)
 	}
 	if want := "/v1/tenants/t-1/agents/a/runs/" + out.Run + "/inputs/" + out.ID; header.Get("Location") != want {
-		t.Errorf("Location %s, not %s", header.Get("Location"), want)
+		t.Errorf("Location %s, want %s", header.Get("Location"), want)
 	}
 	if at, want := queryString(t, node.Store, "SELECT at_us FROM inbox WHERE run_name = ?", out.Run),
 		fmt.Sprint(time.Date(2031, 1, 31, 11, 0, 0, 500_000_000, time.UTC).UnixMicro()); at != want {
-		t.Errorf("due at %s, not %s", at, want)
+		t.Errorf("due at %s, want %s", at, want)
 	}
 }
 
@@ -229,7 +229,7 @@ func TestInputForAnotherNode(t *testing.T) {
 		t.Fatalf("%d %s %v", code, body, header)
 	}
 	if got := queryString(t, node.Store, "SELECT agent || '@' || node FROM inbox"); got != "b@n2" {
-		t.Errorf("for %s", got)
+		t.Errorf("the input is addressed to %s, want b@n2", got)
 	}
 	for path, want := range map[string]int{header.Get("Location"): 200, "/v1/tenants/default/agents/b/runs/r/inputs/i": 200,
 		"/v1/tenants/default/agents/b@n3/runs/r/inputs/i": 404} {
@@ -318,7 +318,7 @@ func TestTraceparent(t *testing.T) {
 		"": "",
 	} {
 		if got := traceparent(http.Header{"Traceparent": {given}}); got != want {
-			t.Errorf("%q: %q, not %q", given, got, want)
+			t.Errorf("%q: %q, want %q", given, got, want)
 		}
 	}
 	one := "00-" + trace + "-" + parent + "-01"
@@ -335,15 +335,15 @@ func TestRawRequests(t *testing.T) {
 	const start = "POST " + run1 + " HTTP/1.1\r\n"
 	const tail = "Content-Type: application/json\r\nConnection: close\r\n"
 	for _, c := range []struct{ name, text, want string }{
-		{"as it should be", start + "Host: localhost\r\n" + tail + "Content-Length: 1\r\n\r\n1", "202"},
+		{"valid", start + "Host: localhost\r\n" + tail + "Content-Length: 1\r\n\r\n1", "202"},
 		{"no host", start + tail + "Content-Length: 1\r\n\r\n1", "400"},
 		{"empty host", start + "Host:\r\n" + tail + "Content-Length: 1\r\n\r\n1", "403"},
 		{"HTTP/1.0 without a host", "POST " + run1 + " HTTP/1.0\r\n" + tail + "Content-Length: 1\r\n\r\n1", "403"},
 		{"two hosts", start + "Host: localhost\r\nHost: evil.example\r\n" + tail + "Content-Length: 1\r\n\r\n1", "400"},
 		{"host in the target", "POST http://evil.example" + run1 + " HTTP/1.1\r\nHost: localhost\r\n" + tail + "Content-Length: 1\r\n\r\n1", "403"},
-		{"number for an address", start + "Host: 2130706433\r\n" + tail + "Content-Length: 1\r\n\r\n1", "403"},
+		{"IP address as an integer", start + "Host: 2130706433\r\n" + tail + "Content-Length: 1\r\n\r\n1", "403"},
 		{"user in the host", start + "Host: localhost@evil.example\r\n" + tail + "Content-Length: 1\r\n\r\n1", "400"},
-		{"dot behind the host", start + "Host: localhost.\r\n" + tail + "Content-Length: 1\r\n\r\n1", "403"},
+		{"trailing dot in the host", start + "Host: localhost.\r\n" + tail + "Content-Length: 1\r\n\r\n1", "403"},
 		{"chunked", start + "Host: localhost\r\n" + tail + "Transfer-Encoding: chunked\r\n\r\n2\r\n[1\r\n2\r\n,2\r\n1\r\n]\r\n0\r\n\r\n", "202"},
 		{"chunked, and a length", start + "Host: localhost\r\n" + tail + "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n1\r\n0\r\n\r\n", "202"},
 		{"broken chunk", start + "Host: localhost\r\n" + tail + "Transfer-Encoding: chunked\r\n\r\nx\r\n", "400"},
@@ -351,19 +351,19 @@ func TestRawRequests(t *testing.T) {
 		{"negative length", start + "Host: localhost\r\n" + tail + "Content-Length: -1\r\n\r\n", "400"},
 		{"no body", start + "Host: localhost\r\n" + tail + "\r\n", "400"},
 		{"length beyond the limit", start + "Host: localhost\r\n" + tail + "Content-Length: 8388609\r\n\r\n", "413"},
-		{"length beyond everything", start + "Host: localhost\r\n" + tail + "Content-Length: 9223372036854775807\r\n\r\n", "413"},
+		{"maximum int64 length", start + "Host: localhost\r\n" + tail + "Content-Length: 9223372036854775807\r\n\r\n", "413"},
 		{"unknown expectation", start + "Host: localhost\r\n" + tail + "Expect: money\r\nContent-Length: 1\r\n\r\n1", "417"},
 		{"large header", start + "Host: localhost\r\nX: " + strings.Repeat("x", 30<<10) + "\r\n" + tail + "Content-Length: 1\r\n\r\n1", "431"},
-		{"two in one go", "POST " + run1 + " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1\r\n\r\n1" +
+		{"two pipelined requests", "POST " + run1 + " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1\r\n\r\n1" +
 			start + "Host: localhost\r\n" + tail + "Content-Length: 1\r\n\r\n2", "202 202"},
-		{"refused, then another", "POST " + run1 + "?x=1 HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1\r\n\r\n1" +
+		{"pipelined after a rejected request", "POST " + run1 + "?x=1 HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1\r\n\r\n1" +
 			start + "Host: localhost\r\n" + tail + "Content-Length: 1\r\n\r\n2", "400 202"},
 		{"control character in the id", start + "Host: localhost\r\nIdempotency-Key: a\x01b\r\n" + tail + "Content-Length: 1\r\n\r\n1", "400"},
 		{"broken escape in the path", "POST " + run1 + "/%zz HTTP/1.1\r\nHost: localhost\r\n" + tail + "Content-Length: 1\r\n\r\n1", "400"},
 		{"asterisk", "OPTIONS * HTTP/1.1\r\nHost: localhost\r\n" + tail + "\r\n", "200"},
 	} {
 		if got := strings.Join(readStatuses(t, sendRaw(t, addr, c.text)), " "); got != c.want {
-			t.Errorf("%s: %s, not %s", c.name, got, c.want)
+			t.Errorf("%s: %s, want %s", c.name, got, c.want)
 		}
 	}
 }
@@ -426,7 +426,7 @@ func TestLogsOmitSecrets(t *testing.T) {
 			t.Errorf("%s", text)
 		}
 		if level == slog.LevelDebug && !strings.Contains(text, "code=409") {
-			t.Errorf("nothing of a refusal: %s", text)
+			t.Errorf("the debug log does not mention the rejected request: %s", text)
 		}
 	}
 }

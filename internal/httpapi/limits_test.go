@@ -41,7 +41,7 @@ func TestLargestInput(t *testing.T) {
 	}
 	_, err := executor.Submit(t.Context(), node.Store, executor.Input{Tenant: "d", Agent: "a", Type: "t", Data: []byte(largest + " ")})
 	if !errors.Is(err, executor.ErrInvalid) {
-		t.Errorf("the executor takes more: %v", err)
+		t.Errorf("the executor did not reject an input above the API's limit: %v", err)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	execSQL(t, node.Store, "PRAGMA max_page_count = 1000000")
 	if code, body, _ := r.send(t, addr); code != 202 || !strings.Contains(body, `"duplicate":false`) {
-		t.Errorf("with room: %d %s", code, body)
+		t.Errorf("with free space: %d %s", code, body)
 	}
 }
 
@@ -114,9 +114,9 @@ func TestFlood(t *testing.T) {
 		select {
 		case <-inFlight:
 		case code := <-codes:
-			t.Fatalf("answered %d", code)
+			t.Fatalf("got status %d before the request reached the node", code)
 		case <-time.After(testkit.Timeout):
-			t.Fatal("not in time")
+			t.Fatal("timed out waiting for the request to reach the node")
 		}
 	}
 	refused := func(size int, detail string) {
@@ -181,18 +181,18 @@ func slowBody(t *testing.T) {
 	slow := begin(20)
 	drip(slow, 20)
 	if got := readStatuses(t, slow); !slices.Equal(got, []string{"202"}) {
-		t.Errorf("a slow one: %v", got)
+		t.Errorf("slow client: %v", got)
 	}
 	silent := begin(20)
 	drip(silent, 2)
 	if got := readStatuses(t, silent); !slices.Equal(got, []string{"408"}) {
-		t.Errorf("a silent one: %v", got)
+		t.Errorf("stalled client: %v", got)
 	}
 	endless := begin(1 << 20)
 	dripped := make(chan struct{})
 	go func() { defer close(dripped); drip(endless, 1<<20) }()
 	if resp, err := http.ReadResponse(bufio.NewReader(endless), nil); err != nil || resp.StatusCode != 408 {
-		t.Errorf("an endless one: %v", err)
+		t.Errorf("client that never stops sending: %v", err)
 	} else {
 		resp.Body.Close()
 	}

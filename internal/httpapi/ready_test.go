@@ -38,7 +38,7 @@ func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
 				t.Fatalf("%v: %s", err, body)
 			}
 			if code != c.code || fmt.Sprint(got) != fmt.Sprint(want) {
-				t.Errorf("%d %s, not %d %s", code, body, c.code, c.want)
+				t.Errorf("%d %s, want %d %s", code, body, c.code, c.want)
 			}
 			if header.Get("Content-Type") != "application/json" || header.Get("Cache-Control") != "no-store" {
 				t.Errorf("headers %v", header)
@@ -60,11 +60,11 @@ func TestReadinessIsAskedEachTime(t *testing.T) {
 		}})
 		for _, want := range []int{200, 503, 200} {
 			if code, body, _ := do("GET", "/readyz"); code != want {
-				t.Errorf("%d, not %d: %s", code, want, body)
+				t.Errorf("%d, want %d: %s", code, want, body)
 			}
 		}
 		if code, _, _ := do("GET", "/livez"); code != 200 || asked != 3 {
-			t.Errorf("livez: %d after %d questions", code, asked)
+			t.Errorf("livez: status %d after %d calls of the check, want 200 after 3", code, asked)
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestCheckThatHangsIsFailing(t *testing.T) {
 			}
 		}
 		if n := asked.Load(); n != 1 {
-			t.Errorf("asked %d times", n)
+			t.Errorf("the hanging check was called %d times, want 1", n)
 		}
 		close(release)
 		synctest.Wait()

@@ -65,13 +65,13 @@ func TestListenErrors(t *testing.T) {
 	}
 	defer s.Close()
 	if !strings.HasPrefix(s.Addr(), "127.0.0.1:") {
-		t.Errorf("an empty host opens %s", s.Addr())
+		t.Errorf("an empty host listens on %s, want loopback", s.Addr())
 	}
 	if _, err := Listen(s.Addr(), nil); !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), s.Addr()+" is in use by another program") {
 		t.Errorf("address in use: %v", err)
 	}
 	if _, err := Listen("nothing", nil); err == nil {
-		t.Error("no port")
+		t.Error("an address without a port was accepted")
 	}
 }
 

@@ -68,13 +68,13 @@ func TestFailureReasonsRequireToken(t *testing.T) {
 			return body
 		}
 		if body := lookup(); strings.Contains(body, `"reason":"",`) != c.told || strings.Contains(body, `"last_error":"",`) != c.told {
-			t.Errorf("told %t: %s", c.told, body)
+			t.Errorf("with token %t: %s", c.told, body)
 		}
 		execSQL(t, node.Store, "UPDATE inbox SET ended_us = 1, outcome = 'dead', reason = 'agent a: password in clear', last_error = 'stderr: key' WHERE outcome IS NULL")
 		body = lookup()
 		if !strings.Contains(body, `"state":"dead"`) || strings.Contains(body, "password") != c.told || strings.Contains(body, "stderr") != c.told ||
 			strings.Contains(body, "reason") != c.told || strings.Contains(body, "last_error") != c.told {
-			t.Errorf("told %t: %s", c.told, body)
+			t.Errorf("with token %t: %s", c.told, body)
 		}
 	}
 }

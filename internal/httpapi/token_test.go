@@ -56,10 +56,10 @@ func TestReadToken(t *testing.T) {
 		t.Errorf("no file: %v", err)
 	}
 	if _, err := ReadToken(t.TempDir()); err == nil {
-		t.Error("a folder is read")
+		t.Error("a directory was accepted as a token file")
 	}
 	if s := fmt.Sprintf("%v %+v %#v", token(t, good), token(t, good), *token(t, good)); strings.Contains(s, good) {
-		t.Errorf("a token prints: %s", s)
+		t.Errorf("formatting a token reveals it: %s", s)
 	}
 }
 
