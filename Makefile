@@ -69,6 +69,6 @@ test-faults:
 test-nats: # builds nats-server and runs the real-broker tests against it; not part of ci
 	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && \
 		POSTRIDER_TEST_NATS=$$dir/nats-server go test -tags faults -count 1 -timeout 15m \
-		-run '^Test(EverythingArrivesThroughARealBroker|BrokerThatForgetsWhatItConfirmed|HandOverBetweenTwoNodes|RingOfThree|StormOfKills)$$' ./internal/e2e
+		-run '^Test(EverythingArrivesThroughARealBroker|FoldRecoversEventsLostByTheBroker|HandOverBetweenTwoNodes|RoutingLoopEndsInOneDeadLetter|StormOfKills)$$' ./internal/e2e
 
 ci: lint lint-python vet build test race test-faults

@@ -171,7 +171,7 @@ func TestPackageComments(t *testing.T) {
 }
 
 // modernc.org/sqlite works only with the exact libc version that it was built with.
-func TestLibcOfSQLite(t *testing.T) {
+func TestLibcVersionMatchesSQLite(t *testing.T) {
 	wanted := func(module string) string {
 		out, err := exec.Command("go", "list", "-m", "-f", "{{.GoMod}} {{.Version}}", module).Output()
 		if err != nil {

@@ -45,7 +45,7 @@ func TestDecodeEffectsReadsEveryField(t *testing.T) {
 	}
 }
 
-func TestNoEffectsAreLegal(t *testing.T) {
+func TestEmptyEffectsAreValid(t *testing.T) {
 	for _, in := range []string{`{}`, " \n{ }\r\n", `{"events":[],"commands":[ ],"messages":[],"cancel":[]}`} {
 		if got, err := DecodeEffects([]byte(in)); err != nil || !reflect.DeepEqual(got, Effects{}) {
 			t.Errorf("%q: %+v, %v", in, got, err)
@@ -159,7 +159,7 @@ func TestDecodeEffectsRefuses(t *testing.T) {
 	}
 }
 
-func TestDecodeReplyTellsItsForms(t *testing.T) {
+func TestDecodeReplyReadsEveryForm(t *testing.T) {
 	said := "héllo"
 	for _, c := range []struct {
 		in   string
@@ -179,7 +179,7 @@ func TestDecodeReplyTellsItsForms(t *testing.T) {
 	}
 }
 
-func TestAFaultyReplyKeepsItsID(t *testing.T) {
+func TestInvalidReplyKeepsItsID(t *testing.T) {
 	for _, c := range []struct{ in, id, want string }{
 		{`{"foo":1,"id":"a"}`, "a", "foo: unknown field"},
 		{`{"events":[{"bar":1}],"next":7,"id":"a"}`, "a", "events[0].bar: unknown field"},
@@ -293,7 +293,7 @@ func TestNullListIsEmpty(t *testing.T) {
 	}
 }
 
-func TestStringsEndBehindAnyNumberOfBackslashes(t *testing.T) {
+func TestStringsEndAfterAnyNumberOfBackslashes(t *testing.T) {
 	for n := range 8 {
 		state := strconv.Quote(strings.Repeat(`\`, n) + `",` + strings.Repeat(`\`, n))
 		if e, err := DecodeEffects([]byte(`{"state":` + state + `,"next":"done"}`)); err != nil || string(e.State) != state || e.Next != Done {

@@ -34,7 +34,7 @@ func adminChild(path, action string) {
 
 // A process is killed halfway through requeuing, and then dropping, 1,000 dead letters. Each dead letter is changed together
 // with its audit row or not at all. Repeating the command handles the rest, and none twice.
-func TestKilledRequeueAndDropLoseAndDoubleNone(t *testing.T) {
+func TestKilledRequeueAndDropHandleEachDeadLetterOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	for _, run := range []string{"r1", "r2"} {

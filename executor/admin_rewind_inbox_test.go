@@ -50,7 +50,7 @@ func rewindFixture(t *testing.T) *node {
 }
 
 // For each row of the table at admin.inboxRewind, both the reported outcome and the resulting inbox must match.
-func TestRewindFollowsTheRuleOfInputs(t *testing.T) {
+func TestRewindHandlesEachKindOfInput(t *testing.T) {
 	t.Parallel()
 	want := map[string]string{
 		"cancelled": admin.PendingAgain, "done": admin.PendingAgain, "from-peer": admin.LeftConsumed, "from-nobody": admin.LeftConsumed, "late": admin.LeftConsumed,

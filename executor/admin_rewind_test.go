@@ -138,7 +138,7 @@ func TestRewindFindsTheBranchThatHoldsTheStep(t *testing.T) {
 	_ = c
 }
 
-func TestRewindToTheBeginningToTheHeadAndToNowhere(t *testing.T) {
+func TestRewindToStepZeroHeadAndInvalidTargets(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.steps("r", 1, 3)
@@ -211,7 +211,7 @@ func TestRewindOfARewindOfARewind(t *testing.T) {
 	}
 }
 
-func TestRewindToAContinueGoesOnAtOnce(t *testing.T) {
+func TestRewindToAContinueStepResumesImmediately(t *testing.T) {
 	t.Parallel()
 	var inputs []bool
 	n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
@@ -337,7 +337,7 @@ func TestRewindRestoresTheInbox(t *testing.T) {
 }
 
 // A step that an earlier rewind abandoned no longer counts as a consumer. Rewinding the sender then removes the command.
-func TestCommandConsumedByAnAbandonedStepOfAnotherRunIsForgotten(t *testing.T) {
+func TestRewindFreesCommandIDWhenItsConsumerIsAbandoned(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	const send = `{"commands": [{"agent": "b", "run": "peer", "type": "t", "id": "c", "data": {}}]}`
@@ -430,7 +430,7 @@ func TestRewindFreesRunsFromRemovedInputs(t *testing.T) {
 	}
 }
 
-func TestRewindFencesTheStepInProgress(t *testing.T) {
+func TestRewindFencesTheStepInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		entered, ended := make(chan struct{}, 1), make(chan error, 1)

@@ -25,7 +25,7 @@ import (
 )
 
 // adminBatchSize is the number of dead letters that package admin handles in one transaction.
-// TestKilledRequeueAndDropLoseAndDoubleNone checks where the transactions end.
+// TestKilledRequeueAndDropHandleEachDeadLetterOnce checks where the transactions end.
 const adminBatchSize = 200
 
 // failByID behaves like scripted, but fails each input whose ID is in the map, with the mapped code.
@@ -268,7 +268,7 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 }
 
 // A dead letter for an unknown agent can be requeued once that agent is hosted.
-func TestRequeueOfAnInputWithoutARunMakesIt(t *testing.T) {
+func TestRequeueCreatesAMissingRun(t *testing.T) {
 	t.Parallel()
 	n := newFailingNode(t, failByID{}, noBackoff)
 	in := []record.Inbound{{Tenant: "d", Agent: "c", Run: "r", ID: "1", Type: "t", Source: "mqtt:x", Data: []byte(`{}`)}}
@@ -332,7 +332,7 @@ func TestRequeueDoesNotOvertakeUnassignedInputs(t *testing.T) {
 }
 
 // After the deduplication window, an ID can be reused. It then belongs to the new input, even if the content is the same.
-func TestRequeueCountsAnIDOnce(t *testing.T) {
+func TestRequeueRejectsAReusedID(t *testing.T) {
 	t.Parallel()
 	m := failByID{"x": agent.Terminal}
 	n := newFailingNode(t, m, noBackoff)
@@ -367,7 +367,7 @@ func (q *queuedContext) Done() <-chan struct{} {
 }
 
 // A write unit runs again when another unit in its group fails. Its result must reflect only the last execution.
-func TestOperatorsAreAnsweredOnceBesideAFailingNeighbour(t *testing.T) {
+func TestRequeueReportsOnceWhenItsWriteUnitIsRerun(t *testing.T) {
 	t.Parallel()
 	m := failByID{"1": agent.Terminal, "2": agent.Terminal}
 	n := newFailingNode(t, m, noBackoff)
@@ -457,7 +457,7 @@ func TestRequeueAheadOfARetryingInput(t *testing.T) {
 	}
 }
 
-func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
+func TestBulkRequeueAndDropSpanBatches(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 2*adminBatchSize + 5
@@ -477,7 +477,7 @@ func TestManyAreRequeuedAndDroppedInBatches(t *testing.T) {
 	}
 }
 
-func TestDroppedInputIsGivenUp(t *testing.T) {
+func TestDroppedInputIsNeverDelivered(t *testing.T) {
 	t.Parallel()
 	m := failByID{"dead": agent.Terminal, "stuck": agent.Retryable}
 	n := newFailingNode(t, m, noBackoff)
@@ -553,7 +553,7 @@ func TestDropFencesTheStepInFlight(t *testing.T) {
 }
 
 // Dropping an input cancels the agent that is processing it, so the run does not wait for that step.
-func TestDropTellsTheAgentToStop(t *testing.T) {
+func TestDropCancelsTheAgent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		asked, told := make(chan string, 4), make(chan error, 1)
@@ -655,7 +655,7 @@ func TestResumeAfterTooManyContinues(t *testing.T) {
 	n.mustBe("r", "idle", "5")
 }
 
-func TestReopenedRunTakesInputs(t *testing.T) {
+func TestReopenedRunAcceptsInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "f", "1", `{"next": "fail"}`)
@@ -716,7 +716,7 @@ func TestReopenedRunTakesInputs(t *testing.T) {
 	n.mustBe("r", "idle", "1")
 }
 
-func TestResumeAndReopenRefuse(t *testing.T) {
+func TestResumeAndReopenRejectInvalidRequests(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", "{}")
@@ -747,7 +747,7 @@ func TestResumeAndReopenRefuse(t *testing.T) {
 }
 
 // Operator actions do not treat the reserved run ~node as a run.
-func TestNodeRunIsNoRun(t *testing.T) {
+func TestReservedNodeRunIsHidden(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "1", "{}")
@@ -790,7 +790,7 @@ func TestNodeRunIsNoRun(t *testing.T) {
 
 // An operator acts from another process while the node runs. With any timing, each input is consumed once or dropped, and
 // each run's steps stay consistent.
-func TestOperatorsBesideARunningNode(t *testing.T) {
+func TestOperatorActionsOnARunningNode(t *testing.T) {
 	t.Parallel()
 	var tries atomic.Int64
 	o := noBackoff

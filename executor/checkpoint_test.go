@@ -92,7 +92,7 @@ func (n *node) head() (checkpoint int64) {
 
 // After any sequence of steps, rewinds and restarts, every step's state reads back as the agent returned it, at a bounded
 // cost. This also holds for the steps that remain after pruning.
-func TestStatesKeepTheirBytes(t *testing.T) {
+func TestStatesRoundTrip(t *testing.T) {
 	t.Parallel()
 	agents := singleAgent(scripted)
 	n := newNode(t, agents, noBackoff)
@@ -159,7 +159,7 @@ func TestStatesKeepTheirBytes(t *testing.T) {
 
 // A large state is read after the claim. If it is missing after a rewind, the claim is fenced. Otherwise the error is
 // reported.
-func TestStateThatIsGone(t *testing.T) {
+func TestLoadStateOfADeletedCheckpoint(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	r := rand.New(rand.NewPCG(1, 2))

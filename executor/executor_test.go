@@ -68,7 +68,7 @@ func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {
 	}
 }
 
-func TestMoreRunsThanWorkersStarveNobody(t *testing.T) {
+func TestNoRunStarvesWithMoreRunsThanWorkers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, moreRunsThanWorkersStarveNobody)
 }
@@ -265,7 +265,7 @@ func TestStepIsRetriedAfterAFailedCommit(t *testing.T) {
 	})
 }
 
-func TestMetricsAreWellFormedAndTrue(t *testing.T) {
+func TestExecutorMetricsAreWellFormedAndAccurate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewPedanticRegistry()

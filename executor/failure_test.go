@@ -61,7 +61,7 @@ func TestFailedAttemptIsRetried(t *testing.T) {
 	}
 }
 
-func TestExhaustedRunIsPausedAndSaysSo(t *testing.T) {
+func TestExhaustedAttemptsPauseTheRunAndEmitAnEvent(t *testing.T) {
 	t.Parallel()
 	o := noBackoff
 	o.MaxAttempts = 3
@@ -168,7 +168,7 @@ func TestBusyAgentIsRetriedWithoutUsingAttempts(t *testing.T) {
 }
 
 // The retry delay of a busy agent has a lower and an upper bound, and a busy reply never counts as an attempt.
-func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
+func TestBusyDelayIsBoundedAndUsesNoAttempts(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{BackoffMin: 20 * time.Millisecond})
 	for after, want := range map[time.Duration]time.Duration{
@@ -185,7 +185,7 @@ func TestBusyIsBoundedAndNeverCounts(t *testing.T) {
 	}
 }
 
-func TestSlowStepIsEndedAtItsDeadline(t *testing.T) {
+func TestSlowStepIsCancelledAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := noBackoff
@@ -274,7 +274,7 @@ func TestAttemptsSurviveRestarts(t *testing.T) {
 }
 
 // Run continues however its agents fail.
-func TestRunNeverEndsByAnAgentsFault(t *testing.T) {
+func TestExecutorSurvivesFailingAgents(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{
 		"a": agent.Func(scripted),

@@ -207,7 +207,7 @@ func TestCompareAccountsForRetention(t *testing.T) {
 }
 
 // Records that are shipped while the history is being read are not reported as missing.
-func TestHistoryOfANodeThatGoesOn(t *testing.T) {
+func TestCompareWhileTheNodeKeepsShipping(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)
 	defer j.store.Close()

@@ -97,7 +97,7 @@ func (n *node) receive(in ...record.Inbound) []record.Outcome {
 	return out
 }
 
-func TestInputsGoWhereTheyBelong(t *testing.T) {
+func TestInputRouting(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		agents  []string // hosted now; a was hosted before
@@ -164,7 +164,7 @@ func TestUnhostedRunsWaitForTheirAgent(t *testing.T) {
 
 // An input keeps its ID on every path. If it was handed over and returns because its agent is hosted here again, it is
 // processed once.
-func TestOwnHandOverComesBack(t *testing.T) {
+func TestReturnedHandOverIsProcessedOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.restart(t, map[string]agent.Agent{}, routed("a=n2"))
@@ -201,7 +201,7 @@ func TestHopsAreBounded(t *testing.T) {
 }
 
 // The executor handles durable routes and leaves best-effort routes to the Forwarder, whose caller has a connection.
-func TestForwardSendsWhatIsBestEffort(t *testing.T) {
+func TestForwarderSendsOnlyBestEffortInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", `{"n":9007199254740993}`)
@@ -264,7 +264,7 @@ func TestUndeliverableHandOverIsADeadLetter(t *testing.T) {
 }
 
 // A fault before any statement leaves the input in exactly one of the inbox and the outbox.
-func TestFaultInAHandOverLeavesTheInputSomewhere(t *testing.T) {
+func TestFaultInAHandOverDoesNotLoseTheInput(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("fault")
 	for k := 1; ; k++ {
@@ -309,7 +309,7 @@ func TestRemoteTimersWaitLocally(t *testing.T) {
 	n.want("commands sent when due", n.commands()[2:], []string{"~node 1: b@n2 r pr:n1/d/r/one null hops 1", "~node 2: c@n3 r pr:n1/d/r/three null hops 1"})
 }
 
-func TestCommandsToNobodyAreRefused(t *testing.T) {
+func TestCommandsToUnknownAgentsAreRejected(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n1"))
 	for _, to := range []string{"b", "c", "c@n1"} {
@@ -324,7 +324,7 @@ func TestCommandsToNobodyAreRefused(t *testing.T) {
 }
 
 // A rewind of the run that created a handed-over input withholds it, unless it was shipped.
-func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
+func TestRewindWithholdsHandedOverCommands(t *testing.T) {
 	t.Parallel()
 	for _, shipped := range []bool{false, true} {
 		t.Run(fmt.Sprint("shipped ", shipped), func(t *testing.T) {
@@ -384,7 +384,7 @@ func TestRewindWithholdsWhatWasHandedOver(t *testing.T) {
 }
 
 // If the session ends after the PUBACK, the input is still marked as handed over, so it is not sent twice.
-func TestSentIsRetiredWhenTheSessionEnds(t *testing.T) {
+func TestSentInputIsMarkedHandedOverWhenTheSessionEnds(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
 	n.send("b", "r", "x", "{}")
@@ -433,7 +433,7 @@ func TestRunningExecutorRoutesInputs(t *testing.T) {
 }
 
 // Commands are built in one place: no other non-test code sets the record kind to Command.
-func TestOnlyHandOverMakesCommands(t *testing.T) {
+func TestOnlyHandOverBuildsCommandRecords(t *testing.T) {
 	t.Parallel()
 	root := moduleRoot()
 	made := map[string]int{}
@@ -529,7 +529,7 @@ func (n *node) sentCommandIDs() string {
 }
 
 // A best-effort input that could not be sent is not overtaken by later inputs of its run. Other runs continue.
-func TestNothingOvertakesWhatCouldNotBeSent(t *testing.T) {
+func TestFailedBestEffortInputIsNotOvertaken(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
 	for i := range 3 {
@@ -564,7 +564,7 @@ func TestNothingOvertakesWhatCouldNotBeSent(t *testing.T) {
 
 // If a run is paused before its first step, new inputs from any sender queue behind the paused input. After a resume, all
 // are handed over in order.
-func TestInputsComeBehindThoseThatWaitAtTheirRun(t *testing.T) {
+func TestNewInputsQueueBehindAPausedInput(t *testing.T) {
 	t.Parallel()
 	o := routed("b=n2")
 	o.MaxAttempts = 1
@@ -720,7 +720,7 @@ func TestOneIDForTwoNodesIsAConflict(t *testing.T) {
 }
 
 // A command ID that was used while the agent was hosted here still deduplicates after the agent is routed elsewhere.
-func TestIDsOutliveTheMoveOfAnAgent(t *testing.T) {
+func TestCommandIDsDeduplicateAfterAnAgentMoves(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "k"}]}`)

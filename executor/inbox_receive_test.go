@@ -68,7 +68,7 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 }
 
 // A record from another node is still recognized as a duplicate after its input ID has expired.
-func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
+func TestRemoteRecordsAreDeduplicatedAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.receive(fromNode("n2", 1, 7, "a", "r", "pr:x", `{}`, 1))
@@ -79,7 +79,7 @@ func TestRecordsOfNodesAreKnownWithoutAWindow(t *testing.T) {
 }
 
 // A valid input that the database rejects becomes a dead letter. The rest of its batch is stored.
-func TestOneRefusedInputDoesNotHoldUpTheOthers(t *testing.T) {
+func TestRejectedInputDoesNotBlockItsBatch(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.exec("CREATE TRIGGER refuse BEFORE INSERT ON inbox WHEN NEW.type = 'bad' AND NEW.outcome IS NULL BEGIN SELECT RAISE(ABORT, 'no'); END")
@@ -161,7 +161,7 @@ func TestReceivedInputsExpire(t *testing.T) {
 }
 
 // Twenty concurrent inputs with the same ID, over different paths, are stored once.
-func TestOneIDAtOnceIsOneInput(t *testing.T) {
+func TestConcurrentSubmitAndReceiveStoreAnIDOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	other := n.openSecondStore(t)
@@ -206,7 +206,7 @@ func TestOneIDAtOnceIsOneInput(t *testing.T) {
 	}
 }
 
-func TestSeenIDsAreForgottenAfterTheWindow(t *testing.T) {
+func TestSeenIDsExpireAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const many = 3*inbox.ExpireBatchSize + 50
@@ -311,7 +311,7 @@ func TestTraceContextIsPropagated(t *testing.T) {
 }
 
 // A conflicting input that is redelivered, as a retained message is, creates only one dead letter.
-func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
+func TestRedeliveredConflictIsOneDeadLetter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.receive(mqttInput("a", "r", "x", "1"))
@@ -331,7 +331,7 @@ func TestConflictThatComesAgainIsOneDeadLetter(t *testing.T) {
 }
 
 // IDs expire even while routing inputs fails.
-func TestIDsAreForgottenBesideFailures(t *testing.T) {
+func TestIDsExpireWhileRoutingFails(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "r", "old", "{}")
@@ -356,7 +356,7 @@ func TestIDsAreForgottenBesideFailures(t *testing.T) {
 }
 
 // An ID from schema 1 has no reference to its input. It is still freed by a rewind, and kept while its input is pending.
-func TestIDsOfTheFormerSchema(t *testing.T) {
+func TestInputIDsFromSchema1(t *testing.T) {
 	t.Parallel()
 	const step = `{"commands": [{"type": "t", "in": "1h", "id": "k", "data": {}}]}`
 	n := newNode(t, singleAgent(scripted), noBackoff)

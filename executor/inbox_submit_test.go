@@ -78,7 +78,7 @@ func TestConcurrentSendsOfOneIDAreOneInput(t *testing.T) {
 	}
 }
 
-func TestDoneRunTakesNoInput(t *testing.T) {
+func TestDoneRunRejectsInputs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "done", "x", `{"next": "done"}`)
@@ -97,7 +97,7 @@ func TestDoneRunTakesNoInput(t *testing.T) {
 	}
 }
 
-func TestSubmitRefusesAndNamesWhatIsWrong(t *testing.T) {
+func TestSubmitNamesTheInvalidField(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	before := dump(t, n.store, false)

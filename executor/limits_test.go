@@ -84,7 +84,7 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 	})
 }
 
-func TestLimitOfASmallDisk(t *testing.T) {
+func TestDiskReserveIsCappedOnASmallDisk(t *testing.T) {
 	t.Parallel()
 	l := Limits{MinFree: 64 * mib}
 	for size, want := range map[float64]float64{0: 0, 32 * mib: 8 * mib, 256 * mib: 64 * mib, 1 << 40: 64 * mib} {

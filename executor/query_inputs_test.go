@@ -57,7 +57,7 @@ func everyState(t *testing.T) (*node, map[string]string) {
 		"running": query.InputRunning, "timer": query.InputWaiting, validate.CommandIDPrefix + "n1/d/r/w": query.InputConsumed}
 }
 
-func TestInputsSaysWhereEachIsAndWhy(t *testing.T) {
+func TestInputsReportsStateAndReason(t *testing.T) {
 	t.Parallel()
 	n, want := everyState(t)
 	got, why := map[string]string{}, map[string]string{}
@@ -234,7 +234,7 @@ func TestUnassignedInputShowsItsDestination(t *testing.T) {
 
 // An ID refers to the input that owns it, even if later dead letters share it. After the ID has expired, the newest input is
 // returned.
-func TestFindInputByWhatItsIDStandsFor(t *testing.T) {
+func TestFindInputReturnsTheOwnerOfAnID(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.send("a", "s", "1", `{"commands": [{"run": "r", "type": "t", "id": "c", "data": {}}, {"type": "t", "run": "r", "data": {}}]}`)
@@ -336,7 +336,7 @@ func TestChainLeadsFromInputToRecordToInput(t *testing.T) {
 }
 
 // A runtime record that is appended after a step is not an effect of that step.
-func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
+func TestEffectsOfExcludesRuntimeRecords(t *testing.T) {
 	t.Parallel()
 	m := failByID{"2": agent.Retryable}
 	n := newFailingNode(t, m, noBackoff)
@@ -358,7 +358,7 @@ func TestEffectsAreThoseOfTheStepAlone(t *testing.T) {
 }
 
 // An input on a best-effort route reports why the relay cannot send it, and the time of the next retry.
-func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
+func TestBestEffortInputReportsADisconnectedRelay(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
 	n.send("b", "r", "x", "{}")
@@ -390,7 +390,7 @@ func TestInputSaysThatTheRelayHasNoSession(t *testing.T) {
 }
 
 // A timer of an ended run does not fire until the run is reopened.
-func TestTimerOfARunThatIsOverSaysSo(t *testing.T) {
+func TestTimerReportsThatItsRunHasEnded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	if _, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "timer", Type: "t", Data: []byte("{}"), In: time.Hour}); err != nil {

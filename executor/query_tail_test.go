@@ -51,7 +51,7 @@ func (n *node) tail(store *sqlite.Store, run string, at *query.TailCursor, limit
 
 // Tails that poll at different times and with different limits all see the same history, in order and with each event once.
 // Dead letters have no fixed position among the steps.
-func TestTailGivesEachEventOnceAcrossRewinds(t *testing.T) {
+func TestTailReturnsEachEventOnceAcrossRewinds(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	seed := cmp.Or(flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64), rand.Uint64())

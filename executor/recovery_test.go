@@ -47,7 +47,7 @@ func (n *node) stepStatus(run string) string {
 	return n.value("SELECT status || iif(status = 'running' AND claim_alone IS NULL, ', waits', '') || ', ' || attempts FROM run WHERE name = ?", run)
 }
 
-func TestCrashCountsOnlyAgainstAStepThatWasAlone(t *testing.T) {
+func TestCrashCountsOnlyAgainstTheSoleStepInFlight(t *testing.T) {
 	t.Parallel()
 	const alone, beside = true, false
 	boot := func(n *node, alone bool) claimInfo { return claimInfo{alone, n.boot} }
@@ -519,7 +519,7 @@ func (n *node) takeOver(t *testing.T) {
 }
 
 // An agent that ignores cancellation during a clean shutdown is not blamed for a crash.
-func TestCleanShutdownDoesNotCount(t *testing.T) {
+func TestCleanShutdownUsesNoAttempts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := &blockingAgent{ignoreCancel: true}

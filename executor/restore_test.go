@@ -63,7 +63,7 @@ func (n *node) runSummaries() (list []string) {
 	return list
 }
 
-func TestRestoredRunsGoOnWhereTheBackupHasThem(t *testing.T) {
+func TestRestoredRunsContinueFromTheBackup(t *testing.T) {
 	t.Parallel()
 	saved := filepath.Join(t.TempDir(), "backup")
 	o := routed("b=n2")

@@ -45,7 +45,7 @@ func (n *node) addExpiredRows(m *testkit.Clock) {
 }
 
 // If a process is killed before any statement of a retention pass, the next process finishes the pass with the same result.
-func TestKilledRetentionIsFinishedByTheNext(t *testing.T) {
+func TestKilledRetentionIsFinishedByTheNextProcess(t *testing.T) {
 	t.Parallel()
 	m := &testkit.Clock{}
 	template := &node{t: t, path: filepath.Join(t.TempDir(), "node.db"), clocks: m.Clocks()}

@@ -111,7 +111,7 @@ func TestRunningExecutorAppliesRetention(t *testing.T) {
 }
 
 // Rewinding the sender of a command frees the command's ID, even if the consuming step was abandoned and pruned since.
-func TestIDIsFreedAfterItsConsumerIsForgotten(t *testing.T) {
+func TestIDIsFreedAfterItsConsumerIsPruned(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	const command = `{"commands": [{"run": "to", "type": "t", "id": "c1", "data": {}}]}`

@@ -12,6 +12,6 @@ func TestAtFullSize(t *testing.T) {
 	t.Run("RetentionAgreesWithItsModel", TestRetentionAgreesWithItsModel)
 	t.Run("NodeAndFoldAgree", TestNodeAndFoldAgree)
 	t.Run("ExecutorAgreesWithItsModel", TestExecutorAgreesWithItsModel)
-	t.Run("StatesKeepTheirBytes", TestStatesKeepTheirBytes)
+	t.Run("StatesRoundTrip", TestStatesRoundTrip)
 	t.Run("StatesAreStoredAsDeltas", TestStatesAreStoredAsDeltas)
 }

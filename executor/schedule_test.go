@@ -22,7 +22,7 @@ type bounded struct {
 func (b bounded) Slots() int { return b.slots }
 
 // A hanging agent with more runs than there are workers leaves capacity for the other agents.
-func TestHangingAgentStarvesNoOther(t *testing.T) {
+func TestHangingAgentDoesNotStarveOthers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		host func(agent.Func) agent.Agent
@@ -66,7 +66,7 @@ func TestHangingAgentStarvesNoOther(t *testing.T) {
 
 // After the wall clock is set back, steady time is ahead of it. Due inputs are still processed, and retry delays use steady
 // time.
-func TestClockSetBackStopsNothing(t *testing.T) {
+func TestStepsContinueAfterTheClockIsSetBack(t *testing.T) {
 	t.Parallel()
 	var failed atomic.Bool
 	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
@@ -106,7 +106,7 @@ func TestGoexitInAnAgentReleasesItsRun(t *testing.T) {
 }
 
 // A command that a run's final step sends to its own run cannot be delivered.
-func TestCommandToTheRunThatEndsIsADeadLetter(t *testing.T) {
+func TestFinalStepsCommandToItsOwnRunIsADeadLetter(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})
 	n.send("a", "r", "1", `{"commands": [{"type": "t", "id": "c", "data": {}}], "next": "done"}`)
@@ -120,7 +120,7 @@ func TestCommandToTheRunThatEndsIsADeadLetter(t *testing.T) {
 	}
 }
 
-func TestExpiredCommandIsADeadLetterAndTheNextIsTaken(t *testing.T) {
+func TestExpiredCommandIsDeadLetteredAndItsRunContinues(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})
 	n.send("a", "r", "1", `{"commands": [{"type": "late", "expires_in": "1us", "in": "2ms", "data": {}}, {"type": "kept", "expires_in": "1h", "in": "3ms", "data": {}}]}`)

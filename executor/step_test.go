@@ -95,7 +95,7 @@ func TestStateAndDataKeepTheirBytes(t *testing.T) {
 	}
 }
 
-func TestAbsentStateStaysAndNullIsAState(t *testing.T) {
+func TestOmittedStateIsKeptAndNullReplacesIt(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(returns(agent.Effects{State: json.RawMessage(`{"n": 1}`)}, agent.Effects{}, agent.Effects{}, agent.Effects{State: json.RawMessage("null")}, agent.Effects{})), noBackoff)
 	for i, want := range []string{`{"n": 1}`, `{"n": 1}`, `{"n": 1}`, "null", "null"} {
@@ -132,7 +132,7 @@ func TestAgentCannotChangeWhatIsStored(t *testing.T) {
 	n.mustBe("r", "idle", `{"n":1}`)
 }
 
-func TestContinueGoesOnAtOnceAndWithoutInput(t *testing.T) {
+func TestContinueStepsImmediatelyWithoutInput(t *testing.T) {
 	t.Parallel()
 	var inputs []string
 	n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
@@ -242,7 +242,7 @@ func (n *node) commit(c *claim, yield bool) {
 }
 
 // A step's failed attempts do not carry over to the next step, even if the process crashes during that step.
-func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
+func TestSuccessResetsAttempts(t *testing.T) {
 	t.Parallel()
 	for name, yield := range map[string]bool{"next step in flight": false, "worker yields": true} {
 		t.Run(name, func(t *testing.T) {
@@ -274,7 +274,7 @@ func TestSuccessEndsTheCountOfAttempts(t *testing.T) {
 
 // An agent may reply after its attempt was given up. Whatever happened to the run since, and whatever the effects are, the
 // late reply changes nothing and the current attempt can still commit.
-func TestLateAnswerChangesNothing(t *testing.T) {
+func TestLateReplyChangesNothing(t *testing.T) {
 	t.Parallel()
 	fail := func(n *node, c *claim, v failure) {
 		v.reason, v.attempts = "silence", 1
@@ -459,7 +459,7 @@ func TestInvalidEffectsNameTheirFieldAndAreRetried(t *testing.T) {
 	}
 }
 
-func TestRecordsCarryWhatCausedThem(t *testing.T) {
+func TestRecordsCarryCorrelationAndCausation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, singleAgent(scripted), noBackoff)
@@ -480,7 +480,7 @@ func TestRecordsCarryWhatCausedThem(t *testing.T) {
 	})
 }
 
-func TestLocalCommandsAreInputsWithinTheStep(t *testing.T) {
+func TestLocalCommandsBecomeInputsInTheSameCommit(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(scripted)}, noBackoff)
 	n.send("a", "over", "", `{"next": "done"}`)
@@ -509,7 +509,7 @@ func TestLocalCommandsAreInputsWithinTheStep(t *testing.T) {
 	}
 }
 
-func TestTimerComesWhenItIsDueUnlessCancelled(t *testing.T) {
+func TestTimerFiresWhenDueUnlessCancelled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, singleAgent(scripted), noBackoff)
@@ -618,7 +618,7 @@ func runByName(n *node, run string) (id int64, err error) {
 }
 
 // A step in flight whose input another run cancels commits nothing, and its run continues with the next input.
-func TestStepOfACancelledInputIsFencedAndItsRunGoesOn(t *testing.T) {
+func TestStepOfACancelledInputIsFencedAndItsRunContinues(t *testing.T) {
 	t.Parallel()
 	entered, release := make(chan struct{}, 1), make(chan struct{})
 	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {

@@ -383,7 +383,7 @@ func TestTimersFollowTheClockInBatches(t *testing.T) {
 }
 
 // Inputs of a run are ordered by max(arrival, due) and then by arrival, including timers that were rescheduled.
-func TestOrderOfTimersThatMoved(t *testing.T) {
+func TestOrderOfRescheduledTimers(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), Options{})
 	var ahead atomic.Int64
@@ -421,7 +421,7 @@ func TestOrderOfTimersThatMoved(t *testing.T) {
 }
 
 // Retention and deduplication windows count all of a node's uptime, even while it is idle, but at most one day of each downtime.
-func TestWindowsCountADayOfDowntime(t *testing.T) {
+func TestDowntimeCountsAsAtMostOneDay(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -475,7 +475,7 @@ func TestWindowsCountADayOfDowntime(t *testing.T) {
 }
 
 // A node continues from a schema 1 database where the old node stopped.
-func TestNodeGoesOnWithAnUpgradedDatabase(t *testing.T) {
+func TestNodeContinuesFromASchema1Database(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "node.db")
@@ -562,7 +562,7 @@ func createSchema1Database(t *testing.T, path string) {
 }
 
 // An out-of-range time is rejected with an error that names the field, and nothing is stored.
-func TestAbsurdTimesAreRefused(t *testing.T) {
+func TestOutOfRangeTimesAreRejected(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
 	before := dump(t, n.store, false)

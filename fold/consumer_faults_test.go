@@ -210,7 +210,7 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 
 // The test sends every wire format to a run's events topic. Messages that are not valid events there must be counted as
 // malformed and must not block the others.
-func TestExampleConsumerReadsTheWire(t *testing.T) {
+func TestExampleConsumerParsesWireFormats(t *testing.T) {
 	t.Parallel()
 	x := startExample(t)
 	files, err := filepath.Glob("../testdata/wire/*.json")
@@ -261,7 +261,7 @@ func TestExampleConsumerReadsTheWire(t *testing.T) {
 
 // The example shows the same as the fold for any history of runs, rewinds and restores, including marks and conflicts,
 // delivered in any order, with duplicates and with some events missing.
-func TestExampleConsumerComesToTheSame(t *testing.T) {
+func TestExampleConsumerMatchesTheFold(t *testing.T) {
 	t.Parallel()
 	x, dir := startExample(t), t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {

@@ -10,7 +10,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func TestNameAndClientIDAreMadeOnce(t *testing.T) {
+func TestNameAndClientIDAreGeneratedOnce(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir() + "/fold.db"
 	f := openAt(t, path, Options{})
@@ -36,7 +36,7 @@ func TestNameAndClientIDAreMadeOnce(t *testing.T) {
 	}
 }
 
-func TestReadingMakesNoDatabase(t *testing.T) {
+func TestReadOnlyOpenCreatesNoDatabase(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir() + "/fold.db"
 	if _, err := Open(t.Context(), path, Options{Store: sqlite.Options{ReadOnly: true}}); !errors.Is(err, sqlite.ErrNotFound) {

@@ -38,7 +38,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 	testkit.Eventually(t, "an idle subscriber records a heartbeat", func() bool { return s.health.lastHeartbeat.Load() != before })
 	b.Down()
 	expect("not subscribed", func(degraded string) bool {
-		return strings.HasPrefix(degraded, "not subscribed since 20") && strings.Contains(degraded, "; next attempt at 20") && !strings.Contains(degraded, "\n")
+		return strings.HasPrefix(degraded, "not subscribed since 20") && strings.Contains(degraded, "; next retry at 20") && !strings.Contains(degraded, "\n")
 	})
 	if err := b.Up(); err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 			s.health.heartbeat()
 			s.health.disconnected(mqtt.ErrUnreachable, false, 30*time.Second)
 		}
-		want := "not subscribed since 2000-01-01T00:00:30Z: broker unreachable; next attempt at 2000-01-01T00:02:00Z"
+		want := "not subscribed since 2000-01-01T00:00:30Z: broker unreachable; next retry at 2000-01-01T00:02:00Z"
 		if degraded, err := s.Health(); err != nil || degraded != want {
 			t.Errorf("%q, %v", degraded, err)
 		}

@@ -56,7 +56,7 @@ func TestShowNamesTheNodesOfARun(t *testing.T) {
 	}
 }
 
-func TestShowWritesDataAsItCame(t *testing.T) {
+func TestShowWritesDataUnchanged(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0, data(`{ "a" : 1e2,  "b":"<\u00e9&>" , "n": 12345678901234567890 }`)),

@@ -202,7 +202,7 @@ func TestRedeliveryChangesNothingButItsCounter(t *testing.T) {
 }
 
 // A record that differs only in its recordedtime is a duplicate, because the content hash does not cover that field.
-func TestContentIsWhatTheHashCovers(t *testing.T) {
+func TestDifferentRecordedTimeIsADuplicate(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0))
@@ -288,7 +288,7 @@ func TestConflictIsReported(t *testing.T) {
 	}
 }
 
-func TestGapIsReportedWithItsPlace(t *testing.T) {
+func TestGapIsReportedWithItsPosition(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("A", 2, 1), opened("B", "A", 4, 4, gen(2, 1)), ev("B", 8, 6, gen(2, 1)), ev("Z", 7, 6, run("r0"), gen(2, 1)))
@@ -302,7 +302,7 @@ func TestGapIsReportedWithItsPlace(t *testing.T) {
 	}
 }
 
-func TestHoleSatisfiesWhatPointsIntoIt(t *testing.T) {
+func TestHoleClosesTheGapItCovers(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("A", 9, 8), opened("B", "A", 12, 12, gen(2, 1)), ev("B", 14, 13, gen(2, 1)))

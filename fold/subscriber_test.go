@@ -172,7 +172,7 @@ func TestAnnouncedFoldMissesNothingBeforeItRuns(t *testing.T) {
 	}
 }
 
-func TestSubscriberReceivesWhatWasPublishedWhileItWasAway(t *testing.T) {
+func TestSubscriberReceivesEventsPublishedWhileOffline(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	path := t.TempDir() + "/fold.db"
@@ -198,7 +198,7 @@ func TestSubscriberReceivesWhatWasPublishedWhileItWasAway(t *testing.T) {
 }
 
 // A broker that has lost its sessions creates an empty one on CONNECT, and reports it as present on the next connection.
-func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
+func TestEmptySessionIsResubscribed(t *testing.T) {
 	t.Parallel()
 	for name, gone := range map[string]func(packet mqtttest.Packet, up bool) bool{
 		"before the SUBSCRIBE": func(packet mqtttest.Packet, up bool) bool { return up && packet.Type == mqtttest.Subscribe },
@@ -299,7 +299,7 @@ func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 	}
 }
 
-func TestSubscriberSurvivesABrokerThatGoesAndComes(t *testing.T) {
+func TestSubscriberSurvivesBrokerOutages(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})
@@ -383,7 +383,7 @@ func TestMalformedMessagesDoNotBlock(t *testing.T) {
 	}
 }
 
-func TestSubscriberTakesItsPartitionsAndTenantOnly(t *testing.T) {
+func TestSubscriberReceivesOnlyItsPartitionsAndTenant(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	f := openNew(t, Options{})

@@ -13,7 +13,7 @@ import (
 )
 
 // A fold database of schema 1 keeps its records and counts when it is upgraded.
-func TestFoldGoesOnWithAnUpgradedDatabase(t *testing.T) {
+func TestUpgradeKeepsRecordsAndCounts(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "fold.db")
 	db, err := sql.Open("sqlite", path)

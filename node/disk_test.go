@@ -13,7 +13,7 @@ import (
 )
 
 // A node and a fold warn once at start-up about a file system that is unsafe for a database.
-func TestUnfitFileSystemWarns(t *testing.T) {
+func TestUnsafeFileSystemLogsAWarning(t *testing.T) {
 	real := diskOf
 	t.Cleanup(func() { diskOf = real })
 	for _, kind := range []string{"", "NFS"} {

@@ -12,7 +12,7 @@ import (
 
 // A relay that starts before its node leaves inputs at the broker and reports why: no agent is registered yet, so each input
 // would become a dead letter.
-func TestRelayBeforeItsNodeTakesNoInputs(t *testing.T) {
+func TestRelayStoresNoInputsBeforeItsNodeHasRun(t *testing.T) {
 	t.Parallel()
 	store, broker := testkit.NewStore(t, sqlite.Options{}), startBroker(t)
 	var log testkit.Log

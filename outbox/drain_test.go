@@ -34,7 +34,7 @@ func TestDrainAscendsWithinEachBranch(t *testing.T) {
 	}
 }
 
-func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
+func TestDrainIsFairAcrossTenantsAndBranches(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	big, small1, small2, other := b.root("t1"), b.root("t1"), b.root("t1"), b.root("t2")
@@ -67,7 +67,7 @@ func TestDrainTakesTenantsAndBranchesInTurn(t *testing.T) {
 	}
 }
 
-func TestDrainHandsOutNothingTwice(t *testing.T) {
+func TestDrainReturnsNoRecordTwice(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	branch := b.root("t")
@@ -96,7 +96,7 @@ func TestDrainHandsOutNothingTwice(t *testing.T) {
 	}
 }
 
-func TestReturnedRecordsComeAgain(t *testing.T) {
+func TestReturnedRecordsAreDrainedAgain(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	one, two := b.root("t"), b.root("t")
@@ -182,7 +182,7 @@ func TestNewBacklogsDoNotStarveOldOnes(t *testing.T) {
 	}
 }
 
-func TestDrainBringsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
+func TestDrainReturnsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int{1, 7, 1000} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestDrainBringsAParentsKeptPrefixBeforeItsChild(t *testing.T) {
 	}
 }
 
-func TestChildWaitsForWhatWasReturnedOfItsParent(t *testing.T) {
+func TestChildWaitsForItsParentsReturnedRecords(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	root := b.root("t")

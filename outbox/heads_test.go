@@ -101,7 +101,7 @@ func TestHeads(t *testing.T) {
 }
 
 // Every branch appears in one of the pages, however many there are, and the final cursor covers them all.
-func TestHeadsComeInPages(t *testing.T) {
+func TestHeadsArePaginated(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	const runs = 5*maxHeads/2 + 1

@@ -53,15 +53,15 @@ func mixedFixture(t *testing.T, r *rand.Rand) *fixture {
 	return b
 }
 
-var listSeed = flag.Uint64("list.seed", 1, "random seed of TestListIsTheRecordsOfTheView")
+var listSeed = flag.Uint64("list.seed", 1, "random seed of TestListMatchesTheRecordStateView")
 
 // List returns the same records as view record_state, in commit order, for any filter and page size.
-func TestListIsTheRecordsOfTheView(t *testing.T) {
+func TestListMatchesTheRecordStateView(t *testing.T) {
 	t.Parallel()
-	testListIsTheRecordsOfTheView(t, 30)
+	testListMatchesTheRecordStateView(t, 30)
 }
 
-func testListIsTheRecordsOfTheView(t *testing.T, filters int) {
+func testListMatchesTheRecordStateView(t *testing.T, filters int) {
 	r := rand.New(rand.NewPCG(*listSeed, 1))
 	b := mixedFixture(t, r)
 	var all []Listed
@@ -118,7 +118,7 @@ func testListIsTheRecordsOfTheView(t *testing.T, filters int) {
 }
 
 // A branch's first pending record shows why the branch is waiting. The records behind it do not.
-func TestListSaysWhyARecordWaits(t *testing.T) {
+func TestListReportsWhyARecordWaits(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	sent, unsent := b.root("t1"), b.root("t1")

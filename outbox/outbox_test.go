@@ -220,7 +220,7 @@ func TestFailedAckRedelivers(t *testing.T) {
 	}
 }
 
-func TestFailedSessionIsRecordedAndNotHeldAgainstRecords(t *testing.T) {
+func TestFailedSessionIsRecordedButIsNotAFailedDelivery(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	waiting, empty := b.root("t"), b.root("t")

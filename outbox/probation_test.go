@@ -135,7 +135,7 @@ func TestRuntimeEventsAreNeverDeadLettered(t *testing.T) {
 }
 
 // The record that has waited longest for its next trial goes first, and no record is returned before it is due.
-func TestSuspectsTakeTurns(t *testing.T) {
+func TestRecordsOnProbationAreTriedRoundRobin(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	fence := b.lease()

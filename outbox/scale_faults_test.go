@@ -6,8 +6,8 @@ import "testing"
 
 // These are the full-size versions of tests that the default suite runs with fewer cases.
 
-func TestListIsTheRecordsOfTheViewFull(t *testing.T) {
-	testListIsTheRecordsOfTheView(t, 100)
+func TestListMatchesTheRecordStateViewFull(t *testing.T) {
+	testListMatchesTheRecordStateView(t, 100)
 }
 
 func TestDrainNeverDelaysANewBacklogFull(t *testing.T) {

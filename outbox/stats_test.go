@@ -14,7 +14,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-func TestStatsAreOfOneTenantOrAll(t *testing.T) {
+func TestStatsCoverOneTenantOrAll(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	one, two := b.root("t1"), b.root("t2")

@@ -6,7 +6,7 @@ import (
 )
 
 // A filter is stored before it is subscribed, and stays stored until it is unsubscribed.
-func TestSubscriptionsAreOnRecord(t *testing.T) {
+func TestSubscriptionsAreStored(t *testing.T) {
 	t.Parallel()
 	b, ctx := newFixture(t), t.Context()
 	granted := false

@@ -132,7 +132,7 @@ func TestShutdownWaitsForRecordsInFlight(t *testing.T) {
 }
 
 // The relay disconnects from a broker that stops responding, and the grace period bounds the shutdown.
-func TestSilenceEndsTheSession(t *testing.T) {
+func TestPubackTimeoutEndsTheSession(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNodeWithBacklog(t)
@@ -149,7 +149,7 @@ func TestSilenceEndsTheSession(t *testing.T) {
 
 // The session ends as a timeout, although the relay closes the connection. The next PUBACK timeout and the restart metric
 // depend on that reason.
-func TestSilenceOfARealBrokerIsTheReason(t *testing.T) {
+func TestSilentBrokerIsReportedAsATimeout(t *testing.T) {
 	t.Parallel()
 	n := newNodeWithBacklog(t)
 	fake := mqtttest.NewFake(t)

@@ -58,7 +58,7 @@ func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 }
 
 // A copy that must not ship does not receive either, because the node's inputs belong to the newer copy.
-func TestCopyReceivesNothing(t *testing.T) {
+func TestStaleCopyReceivesNothing(t *testing.T) {
 	t.Parallel()
 	b, _ := newBirth(t, mqtttest.NewFake(t).URL(), Copy{Instance: "own"})
 	first := make(chan error, 1)
@@ -80,7 +80,7 @@ func TestCopyReceivesNothing(t *testing.T) {
 }
 
 // Brokers forbid the state topic in different ways. In each case the relay still ships records and logs one warning.
-func TestForbiddenStateIsNoReasonNotToShip(t *testing.T) {
+func TestForbiddenStateTopicDoesNotStopShipping(t *testing.T) {
 	t.Parallel()
 	for name, forbid := range map[string]func(f *mqtttest.Fake){
 		"subscription": func(f *mqtttest.Fake) { f.Suback(0x80) },

@@ -48,7 +48,7 @@ func TestRequeuedEventThatIsLostReplacesItsMark(t *testing.T) {
 
 // The fold requests all marked events again, and stops if they cannot be resent. Here one event has been removed, and a
 // rewind has abandoned the other.
-func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
+func TestFoldStopsRequestingUnrecoverableEvents(t *testing.T) {
 	t.Parallel()
 	m, c, keys, stop := newDeadLetterFixture(t)
 	m.rewind(keys[0], 1)
@@ -63,7 +63,7 @@ func TestMarksThatNothingCanReplaceAreLeftAlone(t *testing.T) {
 
 // Requeued dead letters replace their marks at the consumer, even if the relay is killed meanwhile. None is lost, and none
 // counts twice. A dropped record remains a mark.
-func TestRequeuedRecordsTakeTheirPlaces(t *testing.T) {
+func TestRequeuedRecordsReplaceTheirMarks(t *testing.T) {
 	w := newRestoreFixture(t)
 	n := w.open(t.TempDir() + "/node.db")
 	w.steps(n, 150, "e")

@@ -33,7 +33,7 @@ func (c *chanConn) Publish(string, bool, []byte) mqtt.Delivery {
 }
 
 // A command counts as sent only when its PUBACK arrives.
-func TestSendIsAnsweredByThePuback(t *testing.T) {
+func TestSendCommandWaitsForThePuback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, nil, Options{AckTimeout: 3 * time.Second})
@@ -113,7 +113,7 @@ func TestSendIsAnsweredByThePuback(t *testing.T) {
 }
 
 // An input that breaks every connection is not sent first on the next connection, so records can still ship.
-func TestForwardPausesAfterFailures(t *testing.T) {
+func TestForwardBacksOffAfterFailures(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var at []time.Duration

@@ -15,7 +15,7 @@ import (
 )
 
 // Health reflects the progress of sessions, from start-up through a broker outage to recovery.
-func TestHealthFollowsWhatSessionsAchieve(t *testing.T) {
+func TestHealthTracksSessionProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, func(context.Context) (Conn, error) { return nil, errors.New("unused") }, Options{})
@@ -98,7 +98,7 @@ func TestRestartReasons(t *testing.T) {
 
 // A series of short sessions is still reported during the next session, until a session lasts. A session that ends during
 // a trial does not count, because the record may be the cause.
-func TestHealthOfARowOfShortSessions(t *testing.T) {
+func TestHealthReportsRepeatedShortSessions(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, nil, Options{})

@@ -50,7 +50,7 @@ func TestFailureRecordingErrorsAreThrottled(t *testing.T) {
 }
 
 // Another client repeatedly connects with the relay's client ID. The log and Health report the likely cause.
-func TestTakenClientIDIsNamed(t *testing.T) {
+func TestDuplicateClientIDIsReported(t *testing.T) {
 	t.Parallel()
 	b, n := startBroker(t), newDatabase(t)
 	var log testkit.Log

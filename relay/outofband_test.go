@@ -124,7 +124,7 @@ func TestLargestRecordsOnASlowLink(t *testing.T) {
 
 // An event that makes the broker disconnect is left out of a reply. The other events arrive, and so does the end-of-reply
 // message, from which the fold counts a failed resend. TestUndeliverableEventBecomesAMark covers what happens next.
-func TestResentEventThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
+func TestPoisonResendDoesNotBlockOtherEvents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, neighbour := newLinkFixture(t), "n"
@@ -146,7 +146,7 @@ func TestResentEventThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
 	})
 }
 
-func TestRepeatedCommandThatTheBrokerHangsUpOverStopsNoOther(t *testing.T) {
+func TestPoisonCommandRetryDoesNotBlockOtherCommands(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLinkFixture(t)

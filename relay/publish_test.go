@@ -45,7 +45,7 @@ func TestRecordsGoToTheirTopics(t *testing.T) {
 	})
 }
 
-func TestWindowBoundsWhatIsInFlight(t *testing.T) {
+func TestWindowLimitsRecordsInFlight(t *testing.T) {
 	t.Parallel()
 	for _, window := range []int{1, 7} {
 		t.Run(fmt.Sprint(window), func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestExpiredMessageIsNotSent(t *testing.T) {
 }
 
 // Expiry is checked when a message is published, not when it is read, because it may have waited for room in the window.
-func TestMessageThatExpiresOnItsWayIsNotSent(t *testing.T) {
+func TestMessageThatExpiresAfterBeingReadIsNotSent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const soon = 300 * time.Millisecond
@@ -198,7 +198,7 @@ func TestNewRunShipsWithinTwoBatches(t *testing.T) {
 
 // A record that a rewind withheld individually, as it does with a handed-over input, is not sent. The shipped mark advances
 // past it.
-func TestWithheldRecordIsPassedOver(t *testing.T) {
+func TestWithheldRecordIsSkipped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)

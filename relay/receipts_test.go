@@ -68,7 +68,7 @@ func (p *peer) order(agent string, n int) {
 
 // A command that the broker acknowledged and then dropped is resent until its receipt arrives. The receiving node counts it
 // once, even if receipts are dropped too.
-func TestCommandsAreSentAgainUntilTheirReceipt(t *testing.T) {
+func TestCommandsAreResentUntilReceipted(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	hq := openPeer(t, "hq", filepath.Join(t.TempDir(), "hq.db"), b.URL(), billing)

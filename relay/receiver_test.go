@@ -238,7 +238,7 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 }
 
 // Only the process that holds the relay lock receives inputs.
-func TestReceiverRunsWhereTheLockIs(t *testing.T) {
+func TestOnlyTheLockHolderReceives(t *testing.T) {
 	t.Parallel()
 	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
 	first := db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})

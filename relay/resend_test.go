@@ -139,7 +139,7 @@ func (m *syncFixture) awaitVerified(c *consumer, what string, ok func(*fold.Veri
 
 // The fold converges to the node's lineages, whichever live records and replies the broker acknowledged and then dropped.
 // The test covers several tenants, runs and rewinds.
-func TestFoldComesToTheNodesLineageWhateverWasDropped(t *testing.T) {
+func TestFoldConvergesDespiteDroppedMessages(t *testing.T) {
 	t.Parallel()
 	for _, share := range []float64{0.05, 1} {
 		t.Run(fmt.Sprint(share), func(t *testing.T) {

@@ -119,7 +119,7 @@ func TestConsumersFollowARestoredNode(t *testing.T) {
 }
 
 // A rewind after the backup was published with a higher branch generation than the backup has. The restored branch still wins.
-func TestRestoredLineWinsOverALaterRewind(t *testing.T) {
+func TestRestoredBranchWinsOverALaterRewind(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
 	path := filepath.Join(t.TempDir(), "node.db")
@@ -190,7 +190,7 @@ func TestCopyOnAnotherMachineShipsNothing(t *testing.T) {
 
 // A directory that was copied while its node is running includes the epoch file. The copy must not replace the running node.
 // A copy does take over if the original has stopped, as after a move to another machine.
-func TestCopyOfTheFolderLeavesItsNodeAlone(t *testing.T) {
+func TestCopiedDirectoryDoesNotDisplaceTheRunningNode(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
 	n := w.open(filepath.Join(t.TempDir(), "node.db"))
@@ -268,7 +268,7 @@ func (w *restoreFixture) retainedState() (b record.Birth) {
 }
 
 // After a lost connection, the broker retains the node's will. The node still continues to ship.
-func TestNodeGoesOnAfterItsOwnWill(t *testing.T) {
+func TestNodeKeepsShippingAfterItsOwnWill(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t)
 	p := mqtttest.NewProxy(t, strings.TrimPrefix(w.broker, "tcp://"))

@@ -115,7 +115,7 @@ func TestRewindAfterAKilledRelay(t *testing.T) {
 
 // The window advances while acknowledgements wait to be committed, so more than one window of records can be beyond the
 // shipped mark. A rewind counts all of them as possibly sent.
-func TestRewindCountsWhatWaitsForItsAcknowledgement(t *testing.T) {
+func TestRewindCountsRecordsWithUncommittedAcks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, keys := newNodeWith(t, bulkStep), someRuns(1, 1)

@@ -66,7 +66,7 @@ func TestSessionIsKept(t *testing.T) {
 
 // A broker that has lost its sessions creates an empty one on CONNECT, and reports it as present on the next connection. If
 // the connection or the process ends in between, the node must still subscribe again, or it would receive nothing.
-func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
+func TestEmptySessionIsResubscribed(t *testing.T) {
 	t.Parallel()
 	for name, gone := range map[string]func(packet mqtttest.Packet, up bool) bool{
 		"before the SUBSCRIBE": func(packet mqtttest.Packet, up bool) bool { return up && packet.Type == mqtttest.Subscribe },
@@ -116,7 +116,7 @@ func TestEmptySessionIsNotTakenForSubscribed(t *testing.T) {
 }
 
 // A refused connection leaves the broker's session unchanged, so neither this process nor the next one subscribes again.
-func TestRefusedConnectionLeavesTheSession(t *testing.T) {
+func TestRefusedConnectionKeepsTheSession(t *testing.T) {
 	t.Parallel()
 	f, b, db := mqtttest.NewFake(t), startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
@@ -143,7 +143,7 @@ func TestRefusedConnectionLeavesTheSession(t *testing.T) {
 }
 
 // No process may rely on the session's filters before the SUBACK, which arrives after all the messages queued in the session.
-func TestSubscriptionIsOnRecordAfterItsSuback(t *testing.T) {
+func TestSubscriptionIsRecordedAfterItsSuback(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
 	v := db.receiver(b.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})

@@ -20,7 +20,7 @@ import (
 
 func (n *node) lockPath() string { return n.store.Path() + ".relay" }
 
-func TestSecondRelayIsRefusedNamesTheHolderAndTakesOver(t *testing.T) {
+func TestSecondRelayWaitsForTheLockAndTakesOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNodeWithBacklog(t)
@@ -112,7 +112,7 @@ type panickingConn struct{ *fakeConn }
 
 func (panickingConn) Err() error { panic("a bug in Err") }
 
-func TestPanicAboutALostConnectionEndsTheSessionOnly(t *testing.T) {
+func TestPanicInConnErrEndsTheSessionOnly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, reg := newNodeWithBacklog(t), prometheus.NewRegistry()

@@ -134,7 +134,7 @@ func TestStatusChangesArePrinted(t *testing.T) {
 	}
 }
 
-func TestListForms(t *testing.T) {
+func TestListOutputFormats(t *testing.T) {
 	for _, c := range []struct {
 		form, want string
 		values     []string
@@ -244,7 +244,7 @@ func TestHintsSurviveWrapping(t *testing.T) {
 	}
 }
 
-func TestFlagDefaultsAreThoseOfPackageNode(t *testing.T) {
+func TestFlagDefaultsMatchNodeDefaults(t *testing.T) {
 	want := node.Defaults()
 	check := func(flags ...string) {
 		t.Helper()

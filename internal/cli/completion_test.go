@@ -29,7 +29,7 @@ func completed(t *testing.T, words ...string) (offers []string, directive string
 	return lines[:len(lines)-1], lines[len(lines)-1]
 }
 
-func TestCompletionOffersWhatIsKnown(t *testing.T) {
+func TestCompletionOffersCommandsAndFlagValues(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("POSTRIDER_OUTPUT", "nonsense") // an invalid value must not affect completion
 	const noFile, files = ":4", ":0"
@@ -59,7 +59,7 @@ func TestCompletionOffersWhatIsKnown(t *testing.T) {
 }
 
 // Every value in choices is accepted by its flag, and a value outside the list is a usage error.
-func TestChoicesAreWhatIsTaken(t *testing.T) {
+func TestCompletionChoicesAreAcceptedByTheirFlags(t *testing.T) {
 	_, root, _ := tree(&bytes.Buffer{})
 	seen := map[string]bool{}
 	var walk func(c *cobra.Command)

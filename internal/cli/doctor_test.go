@@ -57,7 +57,7 @@ func TestDoctorClassifiesFindings(t *testing.T) {
 }
 
 // Text from a broker, an agent or a database is escaped in every output format. Any failed check fails the command.
-func TestDoctorEscapesWhatItFinds(t *testing.T) {
+func TestDoctorEscapesUntrustedText(t *testing.T) {
 	const evil = "\x1b[2Jgone\nx ok \u009b31m"
 	// The agent returns that text as its error. The broker check fails before it connects, on a file whose name contains the text.
 	script := filepath.Join(t.TempDir(), "refuse.sh")

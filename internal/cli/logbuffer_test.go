@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestWarningsAreHeldBack(t *testing.T) {
+func TestWarningsAreBufferedUntilFlush(t *testing.T) {
 	var out bytes.Buffer
 	log, flush := bufferWarnings(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestDueRefusesWhatIsNoTime(t *testing.T) {
+func TestDueRejectsInvalidTimes(t *testing.T) {
 	for _, c := range []struct {
 		in   time.Duration
 		at   string

@@ -10,7 +10,7 @@ import (
 	"postrider/executor/query"
 )
 
-func TestTraceparentIsTakenOrIgnored(t *testing.T) {
+func TestInvalidTraceparentIsIgnored(t *testing.T) {
 	const good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	for given, want := range map[string]string{
 		good: good, "": "", good + "-x": "", "00-0AF7651916CD43DD8448EB211C80319C-b7ad6b7169203331-01": "", good[:54]: "", "x" + good: "", good + "\n": "",
@@ -24,7 +24,7 @@ func TestTraceparentIsTakenOrIgnored(t *testing.T) {
 }
 
 // JSON output contains data either byte for byte or in base64, never in an altered form.
-func TestPayloadIsAsItCame(t *testing.T) {
+func TestPayloadIsPrintedUnchangedOrInBase64(t *testing.T) {
 	for data, want := range map[string]string{
 		`{"a": 9007199254740993, "b": 0.10}`: `{"data":{"a": 9007199254740993, "b": 0.10}}`, "ON": `{"data_base64":"T04="}`, "": `{"data_base64":""}`,
 		"\"\xff\"": `{"data_base64":"Iv8i"}`, `"\ud800"`: `{"data":"\ud800"}`,
@@ -38,7 +38,7 @@ func TestPayloadIsAsItCame(t *testing.T) {
 	}
 }
 
-func TestStuckSaysWhereAndWhy(t *testing.T) {
+func TestWaitTimeoutReportsStateAndReason(t *testing.T) {
 	for want, in := range map[string]query.InputInfo{
 		"x was not consumed within 1s: pending":                                                                                {State: query.InputPending},
 		"x was not consumed within 1s: pending, its run is paused at input 3":                                                  {State: query.InputPending, Reason: "its run is paused at input 3"},

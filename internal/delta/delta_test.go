@@ -47,7 +47,7 @@ func decode(t interface{ Fatalf(string, ...any) }, chain ...Stored) []byte {
 }
 
 // Every state in a chain of arbitrary edits and codecs is decoded byte for byte.
-func TestStatesComeBack(t *testing.T) {
+func TestStatesRoundTrip(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
@@ -91,7 +91,7 @@ func TestStatesComeBack(t *testing.T) {
 	})
 }
 
-func TestWhatIsNewIsStored(t *testing.T) {
+func TestEncodeStoresOnlyTheChanges(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	old, more := noise(r, 300_000), noise(r, 1_000)
@@ -139,7 +139,7 @@ func TestWhatIsNewIsStored(t *testing.T) {
 }
 
 // Applying a splice to the wrong base is detected, even if all its ranges are within bounds.
-func TestOtherBaseIsNoticed(t *testing.T) {
+func TestWrongBaseIsDetected(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	base := noise(r, 10_000)
@@ -159,7 +159,7 @@ func TestOtherBaseIsNoticed(t *testing.T) {
 }
 
 // A splice that would exceed MaxSize is rejected before the state is assembled.
-func TestNothingLongerThanMaxIsMade(t *testing.T) {
+func TestStateLargerThanMaxSizeIsRejected(t *testing.T) {
 	t.Parallel()
 	double := []byte{0, 0, 0, 0, 0} // checksum; insert nothing
 	double = binary.AppendUvarint(double, 1<<20)

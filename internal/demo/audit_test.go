@@ -26,7 +26,7 @@ func newestOfRun1(table, live string) string {
 	return fmt.Sprintf(`WHERE id = (SELECT o.id FROM %s o WHERE o.branch = (SELECT %s FROM run WHERE name = 'run-1') ORDER BY o.lsn DESC LIMIT 1)`, table, live)
 }
 
-func TestAuditFindsWhatIsWrong(t *testing.T) {
+func TestAuditFindsViolations(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	o := smallDemo(t, io.Discard)

@@ -74,7 +74,7 @@ func number(t testing.TB, digits string) int64 {
 	return n
 }
 
-func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
+func TestFiguresMatchTheDatabases(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	o := smallDemo(t, &out)
@@ -144,7 +144,7 @@ func TestFiguresAreThoseOfTheDatabases(t *testing.T) {
 	}
 }
 
-func TestJSONIsTheFiguresAlone(t *testing.T) {
+func TestJSONOutputHasOnlyTheFigures(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	o := smallDemo(t, &out)
@@ -169,7 +169,7 @@ func TestJSONIsTheFiguresAlone(t *testing.T) {
 }
 
 // The result comes from the databases, not from what the demo observed while it ran.
-func TestABrokenPromiseIsAnError(t *testing.T) {
+func TestViolatedGuaranteeIsAnError(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	o := smallDemo(t, &out)

@@ -43,7 +43,7 @@ func rows(t *testing.T, out string, columns int) []string {
 	return lines
 }
 
-func TestStatusLineIsRedrawnBelowWhatIsSaid(t *testing.T) {
+func TestStatusLineIsRedrawnBelowOtherOutput(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	s := terminal(&out, 40)
@@ -60,7 +60,7 @@ func TestStatusLineIsRedrawnBelowWhatIsSaid(t *testing.T) {
 	}
 }
 
-func TestWithoutATerminalStatusLinesAreFewAndWhole(t *testing.T) {
+func TestStatusLinesAreThrottledWithoutATerminal(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	s := newScreen(&out, func(string) string { return "xterm" }, false)
@@ -118,7 +118,7 @@ func TestFiguresFitTheTerminal(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotWrappedFitsSixtyColumns(t *testing.T) {
+func TestUnwrappedOutputFitsSixtyColumns(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	s := terminal(&out, 60)

@@ -154,7 +154,7 @@ func TestReaderThatLagsLosesNothing(t *testing.T) {
 	expect(t, s, 0, 40_000)
 }
 
-func TestNothingIsLostWhileASessionComesBack(t *testing.T) {
+func TestNothingIsLostWhileASubscriberReconnects(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	s := subscribe(t, b.URL(), "s")
@@ -256,7 +256,7 @@ func TestDownKeepsSessionsAndThePort(t *testing.T) {
 }
 
 // mochi's own Close races and panics while clients dial.
-func TestGoingDownWhileClientsComeAndGo(t *testing.T) {
+func TestDownWhileClientsConnectAndDisconnect(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	ctx, stop := context.WithCancel(context.Background())
@@ -307,7 +307,7 @@ func TestGoingDownWhileClientsComeAndGo(t *testing.T) {
 	}
 }
 
-func TestAReaderThatIsStuckHoldsUpNobody(t *testing.T) {
+func TestStuckReaderDoesNotBlockPublishersOrClose(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	p := mqtttest.NewProxy(t, b.Addr())
@@ -349,7 +349,7 @@ func TestAPortThatIsTakenIsAClearError(t *testing.T) {
 	}
 }
 
-func TestListensOnLoopbackUnlessToldOtherwise(t *testing.T) {
+func TestListensOnLoopbackByDefault(t *testing.T) {
 	t.Parallel()
 	b, err := devbroker.Start(":0", nil)
 	if err != nil {

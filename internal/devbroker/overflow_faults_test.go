@@ -12,7 +12,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-func TestWhatOnePacketIDSpaceCannotHoldIsDroppedAndCounted(t *testing.T) {
+func TestMessagesBeyondThePacketIDSpaceAreDroppedAndCounted(t *testing.T) {
 	t.Parallel()
 	var log testkit.Log
 	b, err := devbroker.Start("", log.Logger())

@@ -159,7 +159,7 @@ func TestBrokerWithTightLimits(t *testing.T) {
 }
 
 // A real broker is killed and loses its sessions and every message that it acknowledged. The node resends the events to the fold.
-func TestBrokerThatForgetsWhatItConfirmed(t *testing.T) {
+func TestFoldRecoversEventsLostByTheBroker(t *testing.T) {
 	t.Parallel()
 	bin, dir := binary(t), t.TempDir()
 	db, foldDB := filepath.Join(dir, "n.db"), filepath.Join(dir, "f.db")

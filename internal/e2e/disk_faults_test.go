@@ -75,7 +75,7 @@ func (d *devNode) get(path string) (code int, body string) {
 
 // A node's disk fills up, first past the free-space limit and then completely. The node refuses inputs on every transport.
 // Once space is free, every accepted input is processed. No record is shipped twice, and warnings are not repeated.
-func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
+func TestNodeRecoversFromAFullDisk(t *testing.T) {
 	dir, bin := tmpfs(t, 64), binary(t)
 	logged, logging := filepath.Join(t.TempDir(), "log"), filepath.Join(t.TempDir(), "logging")
 	if err := os.WriteFile(logging, fmt.Appendf(nil, "#!/bin/sh\nexec %s \"$@\" 2>>%s\n", bin, logged), 0o700); err != nil {
@@ -153,7 +153,7 @@ func TestNodeOnAFullDiskHealsByItself(t *testing.T) {
 
 // Writes fail as they do after a read-only remount or on a broken disk. The node accepts no input while they fail. When they
 // work again, it continues and consumes each input once.
-func TestNodeOutlivesADiskThatTakesNoWrites(t *testing.T) {
+func TestNodeSurvivesFailingWrites(t *testing.T) {
 	t.Parallel()
 	bin := binary(t)
 	for _, fault := range []string{"EROFS", "EIO"} {

@@ -83,7 +83,7 @@ func TestNothingShipsThatWasNotSynced(t *testing.T) {
 }
 
 // If its commit cannot be synced, postrider send prints no result and does not report success.
-func TestSenderIsNotAnsweredWithoutSync(t *testing.T) {
+func TestSendDoesNotSucceedWithoutFsync(t *testing.T) {
 	t.Parallel()
 	bin, broker, db := binary(t), mqtttest.NewFake(t), filepath.Join(t.TempDir(), "n.db")
 	serve := spawn(t, bin, "serve", "--node", "n", "--agent", "counter=go:counter", "--broker", broker.URL(), "--db", db)

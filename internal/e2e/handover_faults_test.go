@@ -111,7 +111,7 @@ func TestHandOverBetweenTwoNodes(t *testing.T) {
 
 // Three nodes each route an agent to the next, and none hosts it. An input circulates as a single copy until it reaches the
 // hop limit, and becomes one dead letter. Once a node hosts the agent, that node consumes new inputs.
-func TestRingOfThree(t *testing.T) {
+func TestRoutingLoopEndsInOneDeadLetter(t *testing.T) {
 	t.Parallel()
 	r := newRing(t)
 	next := map[string]string{"n1": "n2", "n2": "n3", "n3": "n1"}

@@ -85,7 +85,7 @@ func (f *stoppedRelay) relay() (p *process, logged func(what string) bool) {
 }
 
 // A hung relay keeps the lock. A second relay logs the holder and ships nothing until the first is killed.
-func TestStoppedRelayIsNamedAndReplaced(t *testing.T) {
+func TestSecondRelayReportsAndReplacesAHungRelay(t *testing.T) {
 	t.Parallel()
 	f := newStoppedRelay(t)
 	before := published(f.broker, "")
@@ -102,7 +102,7 @@ func TestStoppedRelayIsNamedAndReplaced(t *testing.T) {
 
 // A hung relay's lock file is removed, and a second relay ships the backlog. When the first relay resumes and receives its
 // late PUBACKs, it changes nothing in the store and waits for the lock.
-func TestStoppedRelayComesBackToAnotherAndChangesNothing(t *testing.T) {
+func TestResumedStaleRelayChangesNothing(t *testing.T) {
 	t.Parallel()
 	f := newStoppedRelay(t)
 	late := f.broker.Published()

@@ -20,8 +20,8 @@ import (
 	"postrider/internal/testkit"
 )
 
-// TestEveryAnswer checks the status and field of each kind of rejection, on a real store. No rejected input is stored.
-func TestEveryAnswer(t *testing.T) {
+// TestRejectedRequests checks the status and field of each kind of rejection, on a real store. No rejected input is stored.
+func TestRejectedRequests(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)

@@ -46,7 +46,7 @@ func TestLargestInput(t *testing.T) {
 }
 
 // A temporary failure of the node returns 503 with Retry-After. An internal error returns 500.
-func TestTryLater(t *testing.T) {
+func TestTemporaryFailuresReturnRetryAfter(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		err    error

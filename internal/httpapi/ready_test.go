@@ -48,7 +48,7 @@ func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
 }
 
 // Results are not cached: every request runs the checks again.
-func TestReadinessIsAskedEachTime(t *testing.T) {
+func TestReadinessIsNotCached(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
@@ -103,7 +103,7 @@ func TestCheckThatHangsIsFailing(t *testing.T) {
 	})
 }
 
-func TestCheckIsBounded(t *testing.T) {
+func TestCheckHasADeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		do := serveMonitoring(t, prometheus.NewRegistry(), Check{"a", func(ctx context.Context) (string, error) {

@@ -23,7 +23,7 @@ func (b failingCollector) Collect(ch chan<- prometheus.Metric) {
 }
 
 // A failing collector must not suppress the other metrics, which may explain the failure.
-func TestMetricsGoOnBesideAFailingCollector(t *testing.T) {
+func TestFailingCollectorDoesNotSuppressOtherMetrics(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
 	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: "good", Help: "It is."})
@@ -38,7 +38,7 @@ func TestMetricsGoOnBesideAFailingCollector(t *testing.T) {
 	}
 }
 
-func TestOnlyReading(t *testing.T) {
+func TestMonitoringRoutesAreReadOnly(t *testing.T) {
 	t.Parallel()
 	do := serveMonitoring(t, prometheus.NewRegistry())
 	for _, path := range []string{"/metrics", "/livez", "/readyz"} {

@@ -18,7 +18,7 @@ import (
 )
 
 // Every valid ID can be looked up, both at its Location and with every byte percent-encoded.
-func TestAnyIDHasAPath(t *testing.T) {
+func TestEveryValidIDCanBeLookedUp(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
 	addr := serveInputs(t, Inputs{Node: node}, nil)

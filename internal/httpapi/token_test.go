@@ -64,7 +64,7 @@ func TestReadToken(t *testing.T) {
 }
 
 // A request without the token gets 401, whether or not it is otherwise valid. The metrics and health endpoints need no token.
-func TestTokenIsDemanded(t *testing.T) {
+func TestTokenIsRequired(t *testing.T) {
 	t.Parallel()
 	node := newNode(t)
 	const secret = "0123456789abcdef"
@@ -99,7 +99,7 @@ func TestTokenIsDemanded(t *testing.T) {
 }
 
 // Run requires a token on a non-loopback address, even if the caller's own validation allowed the address.
-func TestOpenAddressTakesAToken(t *testing.T) {
+func TestNonLoopbackAddressRequiresAToken(t *testing.T) {
 	t.Parallel()
 	s, err := Listen("0.0.0.0:0", nil)
 	if err != nil {

@@ -57,7 +57,7 @@ func testCounter(t *testing.T, a agent.Agent) {
 	}
 }
 
-func TestRequestIsWrittenAroundTheBytes(t *testing.T) {
+func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 	t.Parallel()
 	s := step(`i"1`)
 	s.State = json.RawMessage("{\"n\": 9007199254740993,\r\n \"x\":\"\\ud800\\n<\", \"input\":0.10}")
@@ -96,7 +96,7 @@ func TestStateAndDataSurviveTheRoundTrip(t *testing.T) {
 	}
 }
 
-func TestTheAgentsOwnErrorsArriveAsTheyAre(t *testing.T) {
+func TestAgentErrorsAreReturnedUnchanged(t *testing.T) {
 	t.Parallel()
 	for reply, want := range map[string]agent.Error{
 		`"error":{"code":"terminal","message":"no such invoice"}`:           {Code: agent.Terminal, Message: "no such invoice"},
@@ -159,7 +159,7 @@ func TestARetryAfterSilenceSucceeds(t *testing.T) {
 	}
 }
 
-func TestAProcessThatNeverReadsIsSilent(t *testing.T) {
+func TestProcessThatNeverReadsTimesOut(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("deaf"), ExecOptions{StepTimeout: 20 * time.Millisecond})
 	s := step("x")
@@ -179,7 +179,7 @@ func TestAStoppedProcessIsKilled(t *testing.T) {
 
 // The agent stops itself with SIGSTOP and ignores SIGTERM. After the timeout, a helper in the same process group receives
 // the SIGTERM and resumes the agent, which then replies late.
-func TestALateAnswerOfAStoppedProcessChangesNothing(t *testing.T) {
+func TestLateReplyFromAStoppedProcessIsIgnored(t *testing.T) {
 	t.Parallel()
 	said := filepath.Join(t.TempDir(), "said")
 	command := `agent=$$; (trap "while kill -CONT $agent; do sleep 0.02; done; exit" TERM; echo "trap is set" >&2; exec 2>&-; ` +
@@ -260,7 +260,7 @@ func TestHeartbeatsDoNotMoveTheDeadline(t *testing.T) {
 	fifo.waitAllExited()
 }
 
-func TestACancelledStepLosesItsProcessAndNamesTheCause(t *testing.T) {
+func TestCancelledStepKillsItsProcessAndReportsTheCause(t *testing.T) {
 	t.Parallel()
 	fifo := newLivenessFIFO(t)
 	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{})
@@ -274,7 +274,7 @@ func TestACancelledStepLosesItsProcessAndNamesTheCause(t *testing.T) {
 	fifo.waitAllExited()
 }
 
-func TestAnythingElseOnStdoutIsAProtocolErrorThatQuotesIt(t *testing.T) {
+func TestNonJSONOnStdoutIsQuotedInAProtocolError(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("garbage"), ExecOptions{})
 	for range 2 { // the second step gets a new process
@@ -341,7 +341,7 @@ func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
 	}
 }
 
-func TestWhatHappensBetweenStepsCostsNoStepAnAttempt(t *testing.T) {
+func TestProcessFailureBetweenStepsFailsNoStep(t *testing.T) {
 	t.Parallel()
 	for after, seen := range map[string]string{
 		`echo garbage`:  "agent process will be replaced",
@@ -357,7 +357,7 @@ func TestWhatHappensBetweenStepsCostsNoStepAnAttempt(t *testing.T) {
 	}
 }
 
-func TestAnAgentMayServeOneStepAndLeave(t *testing.T) {
+func TestAgentMayExitAfterEachStep(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("once"), ExecOptions{})
 	seen := make(map[int]bool)
@@ -369,7 +369,7 @@ func TestAnAgentMayServeOneStepAndLeave(t *testing.T) {
 	}
 }
 
-func TestAnAnswerCountsThoughItsProcessIsGone(t *testing.T) {
+func TestReplyIsAcceptedAfterItsProcessExits(t *testing.T) {
 	t.Parallel()
 	p := &process{done: make(chan struct{})}
 	close(p.done)
@@ -392,7 +392,7 @@ func TestLongStderrLineIsTruncated(t *testing.T) {
 	h.waitLog("text="+strings.Repeat("e", maxLogLine)+"\n", 1)
 }
 
-func TestFloodsBlockNobody(t *testing.T) {
+func TestLogFloodDoesNotBlockSteps(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("floods"), ExecOptions{})
 	s := step("x")
@@ -547,7 +547,7 @@ func TestAClosedAgentStartsNoFreshProcess(t *testing.T) {
 	}
 }
 
-func TestAStepInFlightMayAnswerWhileClosing(t *testing.T) {
+func TestStepInFlightMayReplyDuringClose(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("last"), ExecOptions{CloseGrace: time.Hour})
 	done := make(chan error, 1)
@@ -613,7 +613,7 @@ func TestErrorsDoNotRepeatTheCommand(t *testing.T) {
 	}
 }
 
-func TestASimpleCommandBecomesItsProgram(t *testing.T) {
+func TestIsSimpleCommand(t *testing.T) {
 	t.Parallel()
 	for command, want := range map[string]bool{
 		"python3 agent.py":              true,
@@ -635,7 +635,7 @@ func TestASimpleCommandBecomesItsProgram(t *testing.T) {
 	}
 }
 
-func TestAReplyWithAWrongIDIsNamedWhenTheSilenceEnds(t *testing.T) {
+func TestTimeoutErrorMentionsAReplyWithTheWrongID(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 20 * time.Millisecond})
 	h.gateOnLog("text=replied", 1)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestFramesOfTheLimitPassAndLongerOnesDoNot(t *testing.T) {
+func TestFrameSizeLimit(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, program("echo"), ExecOptions{})
 	s := step("x")

@@ -50,7 +50,7 @@ func TestOnlyThePubackOfItsOwnMessageCompletesADelivery(t *testing.T) {
 	wantErr(t, outcome(t, first), mqtt.ErrClosed)
 }
 
-func TestCloseFailsWhatIsInFlight(t *testing.T) {
+func TestCloseFailsDeliveriesInFlight(t *testing.T) {
 	t.Parallel()
 	p := mqtttest.NewProxy(t, startBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
@@ -97,7 +97,7 @@ func TestTooManyInFlight(t *testing.T) {
 	}
 }
 
-func TestDialTellsRefusalsApart(t *testing.T) {
+func TestDialDistinguishesRefusals(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
 	for _, code := range []int{1, 2, 3, 4, 5, 7, 0x87} { // MQTT 3.1.1 does not define the last two; paho treats them as success
@@ -118,7 +118,7 @@ func TestDialTellsRefusalsApart(t *testing.T) {
 	wantErr(t, err, syscall.ECONNREFUSED)
 }
 
-func TestDialNoticesAPeerThatHangsUp(t *testing.T) {
+func TestDialNoticesAPeerThatDisconnects(t *testing.T) {
 	t.Parallel()
 	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr())
 	p.SetTarget(mqtttest.Port(t)) // the proxy accepts, then disconnects because its target is unreachable
@@ -126,7 +126,7 @@ func TestDialNoticesAPeerThatHangsUp(t *testing.T) {
 	wantErr(t, err, mqtt.ErrPeerClosed)
 }
 
-func TestErrTellsAPeerThatClosesFromATimeout(t *testing.T) {
+func TestErrDistinguishesPeerCloseFromTimeout(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
 	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Close })
@@ -143,7 +143,7 @@ func TestErrTellsAPeerThatClosesFromATimeout(t *testing.T) {
 	}
 }
 
-func TestNonsenseFromTheBrokerEndsTheConnection(t *testing.T) {
+func TestInvalidPacketFromTheBrokerClosesTheConnection(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
 	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })

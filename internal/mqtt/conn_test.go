@@ -104,7 +104,7 @@ func TestAdmitEndsWithTheConnection(t *testing.T) {
 }
 
 // A peer that reads slowly is making progress, even if no write completes within the timeout.
-func TestAWriteThatMovesDoesNotTimeOut(t *testing.T) {
+func TestWriteThatMakesProgressDoesNotTimeOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = time.Second
@@ -125,7 +125,7 @@ func TestAWriteThatMovesDoesNotTimeOut(t *testing.T) {
 	})
 }
 
-func TestTheFirstReasonWins(t *testing.T) {
+func TestConnKeepsItsFirstError(t *testing.T) {
 	t.Parallel()
 	c, peer, failed := tcpPair(t)
 	peer.Close()
@@ -172,7 +172,7 @@ func TestClassify(t *testing.T) {
 
 // paho must not see the text of net.ErrClosed. It would assume that its own Disconnect caused the error, and consider itself
 // connected forever.
-func TestPahoSeesEveryEnd(t *testing.T) {
+func TestPahoSeesAnAbortAsConnectionLoss(t *testing.T) {
 	t.Parallel()
 	c, _, _ := tcpPair(t)
 	time.AfterFunc(20*time.Millisecond, c.abort)

@@ -117,7 +117,7 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 }
 
 // Each certificate problem produces an error that explains it and that counts as an outage.
-func TestWhyTLSFails(t *testing.T) {
+func TestTLSErrorsExplainTheCause(t *testing.T) {
 	t.Parallel()
 	b, ca := startBroker(t), mqtttest.NewCA(t)
 	now := time.Now()

@@ -32,7 +32,7 @@ func TestTheConnectPacketCarriesOurKeepAlive(t *testing.T) {
 	}
 }
 
-func TestFramesAreFoundHoweverTheStreamIsCut(t *testing.T) {
+func TestPacketsAreFoundHoweverTheStreamIsSplit(t *testing.T) {
 	t.Parallel()
 	puback := []byte{packetPuback << 4, 2, 0, 7}
 	var stream []byte

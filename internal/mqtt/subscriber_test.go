@@ -12,7 +12,7 @@ import (
 	"postrider/internal/testkit"
 )
 
-func TestKeptSessionGetsWhatArrivedWhileOffline(t *testing.T) {
+func TestPersistentSessionGetsMessagesSentWhileOffline(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
@@ -34,7 +34,7 @@ func TestKeptSessionGetsWhatArrivedWhileOffline(t *testing.T) {
 	}
 }
 
-func TestUnacknowledgedMessagesComeAgain(t *testing.T) {
+func TestUnacknowledgedMessagesAreRedelivered(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())

@@ -90,7 +90,7 @@ func TestStalledPeerIsNoticedByWrite(t *testing.T) {
 }
 
 // The link never stops, but each message takes longer than every timeout, and so does the data queued before a ping.
-func TestSlowLinkDoesNotTrip(t *testing.T) {
+func TestSlowLinkDoesNotTimeOut(t *testing.T) {
 	t.Parallel()
 	for name, unknown := range map[string]bool{"send queue known": false, "send queue unknown": true} {
 		t.Run(name, func(t *testing.T) {

@@ -169,7 +169,7 @@ func TestProxyStallsAndDelays(t *testing.T) {
 	c.expectEnd()
 }
 
-func TestProxyTellsTheBrokerThatTheClientHasFinished(t *testing.T) {
+func TestProxyForwardsHalfClose(t *testing.T) {
 	t.Parallel()
 	p := mqtttest.NewProxy(t, mqtttest.NewFake(t).Addr())
 	c := connect(t, p.Addr())
@@ -253,7 +253,7 @@ func TestFakeFollowsItsScript(t *testing.T) {
 	c.expectEnd()
 }
 
-func TestSilentSaysNothing(t *testing.T) {
+func TestSilentSendsNothing(t *testing.T) {
 	t.Parallel()
 	connect(t, mqtttest.Silent(t)).expectNothing(50 * time.Millisecond)
 }

@@ -56,7 +56,7 @@ func TestDataSurvives(t *testing.T) {
 	}
 }
 
-func TestDataIsCutToItsFirstAndLastByte(t *testing.T) {
+func TestWhitespaceAroundDataIsTrimmed(t *testing.T) {
 	t.Parallel()
 	a, b := sample(), sample()
 	b.Data = []byte(" \t\r\n" + string(a.Data) + "\n ")
@@ -184,7 +184,7 @@ func TestParseCloudEventRefuses(t *testing.T) {
 	}
 }
 
-func TestParseCloudEventIgnoresWhatItDoesNotKnow(t *testing.T) {
+func TestParseCloudEventIgnoresUnknownAttributes(t *testing.T) {
 	t.Parallel()
 	want := full()
 	in := strings.Replace(string(want.AppendCloudEvent(nil)), `"step"`,
@@ -195,7 +195,7 @@ func TestParseCloudEventIgnoresWhatItDoesNotKnow(t *testing.T) {
 	}
 }
 
-func TestParseCloudEventTakesAnyOrderAndEscape(t *testing.T) {
+func TestParseCloudEventAcceptsAnyOrderAndEscape(t *testing.T) {
 	t.Parallel()
 	want := full()
 	var attributes map[string]json.RawMessage
@@ -220,7 +220,7 @@ func TestParseCloudEventTakesAnyOrderAndEscape(t *testing.T) {
 }
 
 // Appending to the parsed data must not overwrite the rest of the packet.
-func TestDataEndsWhereItsPacketGoesOn(t *testing.T) {
+func TestParsedDataHasNoSpareCapacity(t *testing.T) {
 	t.Parallel()
 	r := sample()
 	b := r.AppendCloudEvent(nil)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestControlDecodersIgnoreWhatMayFollow(t *testing.T) {
+func TestControlDecodersIgnoreUnknownFields(t *testing.T) {
 	t.Parallel()
 	for name, c := range controls() {
 		more := strings.Replace(string(c.bytes), "{", `{"later":{"x":[1]},`, 1)
@@ -97,7 +97,7 @@ func TestControlDecodersRefuse(t *testing.T) {
 	}
 }
 
-func TestHolesAreToldFromEvents(t *testing.T) {
+func TestHolesAreDistinguishedFromEvents(t *testing.T) {
 	t.Parallel()
 	for name := range events() {
 		if b, _ := os.ReadFile(filepath.Join(wireDir(t), name)); IsHole(b) || IsAnswered(b) {
@@ -155,7 +155,7 @@ func TestRuntimeEventDataRoundTrips(t *testing.T) {
 }
 
 // The custom encoders produce the same output as encoding/json, except that they do not escape HTML.
-func TestControlMessagesAreTheirStructs(t *testing.T) {
+func TestControlEncodersMatchEncodingJSON(t *testing.T) {
 	t.Parallel()
 	for name, c := range controls() {
 		if name == "hole.json" || name == "answered.json" { // these are wrapped in an outer object

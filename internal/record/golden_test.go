@@ -219,7 +219,7 @@ func TestCloudEventsSDKReadsTheWire(t *testing.T) {
 	}
 }
 
-func TestMarkStandsInItsRecordsPlace(t *testing.T) {
+func TestMarkHasItsRecordsPosition(t *testing.T) {
 	t.Parallel()
 	r := full()
 	r.Type = "x" + strings.Repeat("é", 1000)

@@ -26,7 +26,7 @@ func TestContentHashIsFixed(t *testing.T) {
 	}
 }
 
-func TestContentHashSeesContentAndNothingElse(t *testing.T) {
+func TestContentHashCoversOnlyContent(t *testing.T) {
 	t.Parallel()
 	com := command()
 	want := ContentHash(&com)

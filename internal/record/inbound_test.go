@@ -137,7 +137,7 @@ func TestDerivedRunNamesDifferByAgent(t *testing.T) {
 }
 
 // Without inputid, the input ID consists of the source and the id. Different pairs must never give the same ID.
-func TestInputIDTellsPairsApart(t *testing.T) {
+func TestInputIDIsUniquePerSourceAndID(t *testing.T) {
 	t.Parallel()
 	in := newIngress(t)
 	ids := map[string]string{}
@@ -267,7 +267,7 @@ func TestRawPayloadsSurvive(t *testing.T) {
 }
 
 // An oversized message is rejected as a whole, and its dead letter keeps only the start of the payload.
-func TestTooMuchIsRefused(t *testing.T) {
+func TestOversizedInboundIsRejected(t *testing.T) {
 	t.Parallel()
 	in := newIngress(t, "plant/+/temp=thermostat/{1}")
 	deep := strings.Repeat("[", maxDepth) + strings.Repeat("]", maxDepth)

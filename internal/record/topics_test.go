@@ -34,7 +34,7 @@ func TestPartitionsAreFixed(t *testing.T) {
 	})
 }
 
-func TestTopicsAreAsDesigned(t *testing.T) {
+func TestTopicLayout(t *testing.T) {
 	t.Parallel()
 	com, msg, event := command(), Record{Kind: Message, Topic: "a/b"}, sample()
 	com.ToNode = "hq"
@@ -76,7 +76,7 @@ func TestTopicsAreAsDesigned(t *testing.T) {
 	}
 }
 
-func TestFiltersTakeInTheirPartsOnly(t *testing.T) {
+func TestFiltersMatchOnlyTheirPartitions(t *testing.T) {
 	t.Parallel()
 	var s Topics
 	for _, c := range []struct {

@@ -42,7 +42,7 @@ type BackupInfo struct {
 	Bytes     int64  `json:"bytes"`
 }
 
-// fileOps are the operations that publish a backup. TestBackupIsOnDiskBeforeItsName replaces them.
+// fileOps are the operations that publish a backup. TestBackupIsSyncedBeforeItIsLinked replaces them.
 type fileOps struct {
 	sync func(path string) error // fsyncs a file or a directory
 	link func(from, to string) error

@@ -62,7 +62,7 @@ func actions(t *testing.T, path string) string {
 
 // A file with the backup's name is always complete and durable: the contents are fsynced before the file gets that name,
 // and the directory is fsynced afterwards.
-func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
+func TestBackupIsSyncedBeforeItIsLinked(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	writeAudit(t, mustOpenNode(t, path), "a") // the database stays open
@@ -134,7 +134,7 @@ func TestBackupIsOnDiskBeforeItsName(t *testing.T) {
 }
 
 // Each transaction writes two rows. Every backup has both rows or neither, and has all rows committed before it started.
-func TestBackupIsOneMomentOfABusyNode(t *testing.T) {
+func TestBackupOfABusyNodeIsConsistent(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	s := mustOpenNode(t, path)

@@ -62,7 +62,7 @@ func commitTimes(t *testing.T, s *Store) (m txTimes) {
 
 // Within a boot, steady time follows the uptime in every process, however the wall clock is adjusted. Across boots, it
 // advances by the elapsed wall clock time, if that is plausible.
-func TestSteadyTimeIsNotTheWallClocks(t *testing.T) {
+func TestSteadyTimeIgnoresWallClockAdjustments(t *testing.T) {
 	t.Parallel()
 	m, path := newFakeClocks(), newPath(t)
 	s := open(t, path, Options{Create: true, Clocks: m.clocks()})
@@ -189,7 +189,7 @@ func TestSkippedTime(t *testing.T) {
 }
 
 // A pause between reading the wall clock and the uptime is not mistaken for a wall clock adjustment.
-func TestClocksAreReadAsOfOneMoment(t *testing.T) {
+func TestClocksAreReadConsistently(t *testing.T) {
 	t.Parallel()
 	m := newFakeClocks()
 	c := m.clocks()
@@ -230,7 +230,7 @@ func TestWallTimeHasNoJitter(t *testing.T) {
 }
 
 // With the system clocks, steady time advances between transactions, and two processes agree on it.
-func TestSteadyTimeOfTheMachine(t *testing.T) {
+func TestSteadyTimeWithSystemClocks(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	s := open(t, path, Options{Create: true})
@@ -255,7 +255,7 @@ func TestSteadyTimeOfTheMachine(t *testing.T) {
 }
 
 // Without a boot ID, the time between processes is measured by the wall clock.
-func TestUnknownBootGoesByTheWallClock(t *testing.T) {
+func TestUnknownBootUsesTheWallClock(t *testing.T) {
 	t.Parallel()
 	m, path := newFakeClocks(), newPath(t)
 	m.boot = "no boot"

@@ -101,7 +101,7 @@ func checkAnswers(t *testing.T, path string, lines []string) (in, not int) {
 	return in, not
 }
 
-func TestAnswersAreTrueWhenTheDiskFails(t *testing.T) {
+func TestWriteResultsAreAccurateWhenTheDiskFails(t *testing.T) {
 	for _, c := range []struct{ name, inject string }{
 		{"fsync fails", "fdatasync:error=EIO:when=4+7"},
 		{"fsync fails three times in a row", "fdatasync:error=EIO:when=6..8"},
@@ -208,7 +208,7 @@ func checkOrder(t *testing.T, list []string) (answers int) {
 	return answers
 }
 
-func TestNothingIsAnsweredBeforeItsFsync(t *testing.T) {
+func TestNoWriteReturnsBeforeItsFsync(t *testing.T) {
 	for _, inject := range []string{"", "fdatasync:error=EIO:when=9..12", "fdatasync:error=EIO:when=5+6"} {
 		path := newDatabaseFile(t)
 		flags := []string{"-e", "trace=fdatasync,pwrite64,write"}
@@ -226,7 +226,7 @@ func TestNothingIsAnsweredBeforeItsFsync(t *testing.T) {
 
 // A process dies during an fsync or after a failed fsync, so the next process sees a row that may not be on disk. Open
 // checkpoints that row into the main file and fsyncs it before returning.
-func TestOpenMakesDurableWhatADeadProcessLeft(t *testing.T) {
+func TestOpenMakesADeadProcessWALDurable(t *testing.T) {
 	for _, c := range []struct{ name, killAt, inject string }{
 		{"killed inside an fsync", "", "fdatasync:signal=KILL:when=3"},
 		{"killed inside a later fsync", "", "fdatasync:signal=KILL:when=17"},
@@ -279,7 +279,7 @@ func TestEpochIsOnDiskBeforeTheDatabase(t *testing.T) {
 }
 
 // If the disk is too full to checkpoint a dead process's WAL, Open keeps the WAL and succeeds, so that users can free space.
-func TestFullDiskDoesNotKeepOpenFromWorking(t *testing.T) {
+func TestOpenSucceedsOnAFullDisk(t *testing.T) {
 	path := newDatabaseFile(t)
 	runWithStrace(t, "write", path, "", "-P", path+"-wal", "-e", "trace=fdatasync", "-e", "inject=fdatasync:signal=KILL:when=9")
 	lines, trace := runWithStrace(t, "open", path, "", "-P", path, "-e", "trace=pwrite64", "-e", "inject=pwrite64:error=ENOSPC:when=1+")

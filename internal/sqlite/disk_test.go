@@ -24,7 +24,7 @@ func TestFreeBytes(t *testing.T) {
 	}
 }
 
-func TestFileSystemsThatAreNotFit(t *testing.T) {
+func TestUnsuitableFileSystemsAreDetected(t *testing.T) {
 	t.Parallel()
 	for magic, want := range map[uint32]string{
 		0x6969: "NFS", 0xff534d42: "SMB", 0xfe534d42: "SMB", 0x517b: "SMB", 0x01021997: "9p", 0x65735546: "FUSE", 0x4d44: "FAT", 0x2011bab0: "FAT",

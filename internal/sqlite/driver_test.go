@@ -54,7 +54,7 @@ func TestSQLiteHasNoWALResetBug(t *testing.T) {
 }
 
 // The driver is transpiled for one exact libc version. Minimal version selection could silently choose a later one.
-func TestLibcIsTheDriversOwn(t *testing.T) {
+func TestLibcVersionMatchesTheDriver(t *testing.T) {
 	module := func(args ...string) (m struct {
 		Version, GoMod string
 		Replace        *struct{ Path string }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestExamineFindsWhatWasDoneToAFile(t *testing.T) {
+func TestExamineFindsChangesAndDamage(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	schema := NodeSchema("n1", path)

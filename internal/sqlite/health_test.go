@@ -63,7 +63,7 @@ func TestHealthNoticesThatTheFileIsGone(t *testing.T) {
 	}
 }
 
-func TestHealthOfAReaderIsThatItReads(t *testing.T) {
+func TestHealthOfReadOnlyStoreChecksReads(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	if err := open(t, path, Options{Create: true}).Health(t.Context()); err != nil {

@@ -28,7 +28,7 @@ func nodeOf(t *testing.T, path string) Node {
 	return n
 }
 
-func TestEpochNeverComesBack(t *testing.T) {
+func TestEpochIsNeverReused(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	start := time.Now().Unix()

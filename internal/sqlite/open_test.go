@@ -52,7 +52,7 @@ func withSQL(statements ...string) func(t *testing.T, path string) {
 	}
 }
 
-func TestOpenRefusesUntouched(t *testing.T) {
+func TestOpenRejectsUnusableFilesWithoutChangingThem(t *testing.T) {
 	t.Parallel()
 	ours := fmt.Sprintf("PRAGMA application_id = %d", rowsSchema.AppID)
 	for _, c := range []struct {
@@ -119,7 +119,7 @@ func snapshot(t *testing.T, dir string) string {
 	return b.String()
 }
 
-func TestOpenOfNothingMakesNothing(t *testing.T) {
+func TestOpenOfMissingDatabaseCreatesNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	exists := filepath.Join(dir, "empty.db")
@@ -148,7 +148,7 @@ func TestOpenOfNothingMakesNothing(t *testing.T) {
 	}
 }
 
-func TestOpenTakesAnyFileName(t *testing.T) {
+func TestOpenAcceptsAnyFileName(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{
 		"a b.db", "what?.db", "mode=ro&x?mode=memory", "#1.db", "100%.db", "%41.db", "a:b.db", "file:x.db", ":memory:", "-leading.db",
@@ -248,11 +248,11 @@ func TestKilledWhileCreatingIsCreatedAgain(t *testing.T) {
 	}
 }
 
-func TestProcessesThatCreateOneFileAtOnceAgree(t *testing.T) {
-	testProcessesThatCreateOneFileAtOnceAgree(t, 1)
+func TestConcurrentCreatorsGetTheSameNode(t *testing.T) {
+	testConcurrentCreatorsGetTheSameNode(t, 1)
 }
 
-func testProcessesThatCreateOneFileAtOnceAgree(t *testing.T, rounds int) {
+func testConcurrentCreatorsGetTheSameNode(t *testing.T, rounds int) {
 	for range rounds {
 		path := newPath(t)
 		const n = 6
@@ -277,7 +277,7 @@ func testProcessesThatCreateOneFileAtOnceAgree(t *testing.T, rounds int) {
 	}
 }
 
-func TestFileFilledByAnotherKindMeanwhileIsRefused(t *testing.T) {
+func TestFileInitializedConcurrentlyWithAnotherSchemaIsRejected(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	_, err := Open(t.Context(), path, rowsSchema, Options{Create: true, fault: func(point string) error {
@@ -295,7 +295,7 @@ func TestFileFilledByAnotherKindMeanwhileIsRefused(t *testing.T) {
 	}
 }
 
-func TestConnectionsAreAsTheyMustBe(t *testing.T) {
+func TestConnectionSettings(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
@@ -408,7 +408,7 @@ func TestCloseLeavesOneFile(t *testing.T) {
 
 // The locks survive when other code in this process opens and closes the file. An external program that uses SQLite before
 // 3.51 relies only on these locks to decide whether it has the last connection and may delete the WAL.
-func TestStrayCloseKeepsTheLocks(t *testing.T) {
+func TestClosingAnotherDescriptorKeepsTheLocks(t *testing.T) {
 	s := newStore(t, Options{})
 	if _, err := os.ReadFile(s.Path()); err != nil {
 		t.Fatal(err)
@@ -418,7 +418,7 @@ func TestStrayCloseKeepsTheLocks(t *testing.T) {
 	}
 }
 
-func TestOpenGivesUpWithItsContext(t *testing.T) {
+func TestOpenFailsWithCancelledContext(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -427,7 +427,7 @@ func TestOpenGivesUpWithItsContext(t *testing.T) {
 	}
 }
 
-func TestSchemaThatDoesNotFitFailsOpen(t *testing.T) {
+func TestInvalidSchemaFailsOpen(t *testing.T) {
 	t.Parallel()
 	bad := rowsSchema
 	bad.Text = "CREATE TABLE meta (id INTEGER PRIMARY KEY) STRICT"

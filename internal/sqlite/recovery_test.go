@@ -107,7 +107,7 @@ func TestFailedCommitIsResolved(t *testing.T) {
 	}
 }
 
-func TestRefusedUnitOfAFailedCommitKeepsItsAnswer(t *testing.T) {
+func TestFailedUnitKeepsItsErrorWhenCommitFails(t *testing.T) {
 	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
@@ -123,7 +123,7 @@ func TestRefusedUnitOfAFailedCommitKeepsItsAnswer(t *testing.T) {
 	}
 }
 
-func TestNobodyIsAnsweredWhileACommitIsUnknown(t *testing.T) {
+func TestWritesBlockWhileACommitIsUnknown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaults()
@@ -154,7 +154,7 @@ func TestNobodyIsAnsweredWhileACommitIsUnknown(t *testing.T) {
 	})
 }
 
-func TestCloseWhileACommitIsUnknownSaysSo(t *testing.T) {
+func TestCloseDuringUnknownCommitReportsErrCommitUnknown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaults()
@@ -219,7 +219,7 @@ func TestUnknownCommitThatSucceededWaitsForReaders(t *testing.T) {
 }
 
 // While a COMMIT's outcome is unknown, another process commits and advances the shared commit_seq past the number in doubt.
-func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
+func TestOtherProcessCommitIsNotMistakenForTheUnknownCommit(t *testing.T) {
 	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
@@ -242,7 +242,7 @@ func TestAnotherProcessesCommitIsNotTakenForTheUnknownOne(t *testing.T) {
 }
 
 // A COMMIT that took effect is recognized even if another process has since replaced the writer ID in meta.
-func TestUnknownCommitIsFoundBehindAnotherProcesses(t *testing.T) {
+func TestUnknownCommitIsFoundAfterAnotherProcessCommits(t *testing.T) {
 	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})
@@ -271,7 +271,7 @@ func TestBrokenConnectionIsReplaced(t *testing.T) {
 	}
 }
 
-func TestRowsOfWritersLongGoneAreSwept(t *testing.T) {
+func TestStaleWriterRowsAreDeleted(t *testing.T) {
 	t.Parallel()
 	wall := time.Now()
 	o := Options{Create: true, Clocks: Clocks{Wall: func() time.Time { return wall }}}

@@ -111,7 +111,7 @@ func TestRestoreBeginsANewEpoch(t *testing.T) {
 	}
 }
 
-func TestEpochOfARestoreIsAboveAllThatIsKnown(t *testing.T) {
+func TestRestoreEpochExceedsEveryKnownEpoch(t *testing.T) {
 	t.Parallel()
 	const far = 100_000_000
 	for name, knows := range map[string]func(path string, future int64, o *RestoreOptions){
@@ -224,7 +224,7 @@ func TestRestoreRefuses(t *testing.T) {
 }
 
 // Open fails during a restore, because writes to the old database would be lost.
-func TestNobodyOpensWhatARestoreReplaces(t *testing.T) {
+func TestOpenAndRestoreExcludeEachOther(t *testing.T) {
 	t.Parallel()
 	path, saved := newNodeWithBackup(t)
 	_, err := runRestore(t, saved, path, RestoreOptions{fault: func(point string) error {
@@ -300,7 +300,7 @@ func TestOlderCopyIsRecognised(t *testing.T) {
 }
 
 // A node's own database is never mistaken for an older copy.
-func TestOwnDatabaseIsNoOlderCopy(t *testing.T) {
+func TestOwnDatabaseIsNotAnOlderCopy(t *testing.T) {
 	t.Parallel()
 	path, _ := newNodeWithBackup(t)
 	first := nodeOf(t, path)

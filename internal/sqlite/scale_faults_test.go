@@ -14,10 +14,10 @@ func TestWriteRacingCloseReportsItsOutcomeFull(t *testing.T) {
 	testWriteRacingClose(t, 100)
 }
 
-func TestProcessesThatCreateOneFileAtOnceAgreeFull(t *testing.T) {
-	testProcessesThatCreateOneFileAtOnceAgree(t, 5)
+func TestConcurrentCreatorsGetTheSameNodeFull(t *testing.T) {
+	testConcurrentCreatorsGetTheSameNode(t, 5)
 }
 
-func TestWALStaysBoundedBesideReadersFull(t *testing.T) {
-	testWALStaysBoundedBesideReaders(t, 600)
+func TestWALStaysBoundedWithActiveReadersFull(t *testing.T) {
+	testWALStaysBoundedWithActiveReaders(t, 600)
 }

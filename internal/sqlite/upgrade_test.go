@@ -104,7 +104,7 @@ func version(t *testing.T, path string) int {
 }
 
 // An upgraded file has the schema of a new one, apart from comments and white space, and all its rows.
-func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
+func TestUpgradedSchemaMatchesANewFile(t *testing.T) {
 	t.Parallel()
 	for kind, schema := range schemas("") {
 		for old := range schema.Version - 1 {
@@ -161,7 +161,7 @@ func TestUpgradeGivesTheTextOfANewFile(t *testing.T) {
 
 // Steady time starts at the later of the last recorded time and the wall clock. This holds even within a boot whose recorded
 // time is ahead of the wall clock. Wall clock time since the last transaction counts as elapsed.
-func TestUpgradeBeginsSteadyTime(t *testing.T) {
+func TestUpgradeInitializesSteadyTime(t *testing.T) {
 	t.Parallel()
 	const last, boot = 1796058084173101, "25f12657-4222-46a0-87a5-e3619ce5e96b" // values in the old file
 	for _, c := range []struct {
@@ -304,7 +304,7 @@ func TestProcessesUpgradeAtOnce(t *testing.T) {
 }
 
 // A read-only Open does not upgrade or otherwise modify the file.
-func TestReaderRefusesAnOlderFileUntouched(t *testing.T) {
+func TestReadOnlyOpenRejectsAnOlderFileWithoutChangingIt(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	oldFile(t, path, "node", 1, true)
@@ -352,7 +352,7 @@ func TestUpgradeKeepsForeignTables(t *testing.T) {
 }
 
 // An upgrade waits for another process's transaction, and fails with ErrBusy after the busy timeout.
-func TestUpgradeWaitsForItsTurn(t *testing.T) {
+func TestUpgradeWaitsForTheWriteLock(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	oldFile(t, path, "node", 1, true)
@@ -479,7 +479,7 @@ func TestUpgradeKeepsProcessesOut(t *testing.T) {
 }
 
 // If another process, possibly of a later version, upgrades the file first, its result is left unchanged.
-func TestUpgradeFindsThatAnotherProcessWasQuicker(t *testing.T) {
+func TestUpgradeIsSkippedIfAnotherProcessUpgradedFirst(t *testing.T) {
 	t.Parallel()
 	for _, newer := range []bool{false, true} {
 		path := newPath(t)

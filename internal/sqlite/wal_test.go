@@ -72,11 +72,11 @@ func (r *overlappingReaders) rotate() error {
 // checkpoint always meets older snapshots and never restarts the WAL. They rotate between commits. The test does not depend
 // on timing: truncateWAL runs after every commit, and 80 consecutive attempts would have to fail for the WAL to exceed the
 // bound.
-func TestWALStaysBoundedBesideReaders(t *testing.T) {
-	testWALStaysBoundedBesideReaders(t, 250)
+func TestWALStaysBoundedWithActiveReaders(t *testing.T) {
+	testWALStaysBoundedWithActiveReaders(t, 250)
 }
 
-func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
+func testWALStaysBoundedWithActiveReaders(t *testing.T, commits int64) {
 	if testing.Short() {
 		t.Skip("hundreds of commits of 64 KiB")
 	}
@@ -131,7 +131,7 @@ func testWALStaysBoundedBesideReaders(t *testing.T, commits int64) {
 
 // While a long-running reader is active, each truncation attempt blocks writers for 50 ms, so attempts back off until one
 // succeeds. Truncation runs after Write returns. The next unit therefore checks its result and sets whether another is due.
-func TestWALTruncationBacksOffBesideALongReader(t *testing.T) {
+func TestWALTruncationBacksOffDuringALongRead(t *testing.T) {
 	t.Parallel()
 	f := newFaults()
 	s := newStore(t, Options{fault: f.at})

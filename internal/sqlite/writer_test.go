@@ -119,7 +119,7 @@ func TestWritesShareACommit(t *testing.T) {
 	}
 }
 
-func TestAnswersComeAfterTheCommit(t *testing.T) {
+func TestWriteReturnsAfterTheCommit(t *testing.T) {
 	t.Parallel()
 	var ran []int64
 	var committed sync.Map
@@ -222,7 +222,7 @@ func TestCancelledWriteInFlightWaitsForItsResult(t *testing.T) {
 	})
 }
 
-func TestCloseEndsTheGroupInFlightAndAnswersTheRest(t *testing.T) {
+func TestCloseFinishesTheGroupInFlightAndResolvesQueuedWrites(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
@@ -398,7 +398,7 @@ func TestCommitRefusedForOneUnitSparesTheOthers(t *testing.T) {
 	}
 }
 
-func TestRowsLeftOpenEndWithTheirUnit(t *testing.T) {
+func TestRowsLeftOpenAreClosedWithTheirUnit(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
 	for i := range int64(10) {
@@ -429,7 +429,7 @@ func TestRowsLeftOpenEndWithTheirUnit(t *testing.T) {
 	}
 }
 
-func TestUnitThatQueriesOftenKeepsNoRows(t *testing.T) {
+func TestClosedRowsDoNotAccumulateInAUnit(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, Options{})
 	err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
@@ -478,7 +478,7 @@ func TestFailedBeginChangesNothing(t *testing.T) {
 	}
 }
 
-func TestGoexitInAUnitEndsTheStore(t *testing.T) {
+func TestGoexitInAUnitClosesTheStore(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})

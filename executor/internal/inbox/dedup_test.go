@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 }
 
 // Each LSN of a sender is reported as new exactly once, in any order and with any repeats. Consecutive LSNs share a row.
-func TestNotedLSNsAreRanges(t *testing.T) {
+func TestRecordedLSNsAreStoredAsRanges(t *testing.T) {
 	t.Parallel()
 	store := testkit.NewStore(t, sqlite.Options{})
 	branch := 0

@@ -15,7 +15,7 @@ import (
 )
 
 // A run may be rewound between the planning of a prune and its transaction. The stale plan must then change nothing.
-func TestRewindBesideRetention(t *testing.T) {
+func TestRewindInvalidatesAPrunePlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		must := func(_ any, err error) {
 			t.Helper()
