@@ -17,6 +17,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 	"postrider/outbox"
 )
 
@@ -298,4 +299,47 @@ func TestRewindListsWhatWasSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	sent(5, 0, 4, certain...)
+}
+
+// A command without a receipt may have been executed, even if an operator has since dropped it.
+func TestRewindListsSentCommandsWithoutAReceipt(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	// The timer leaves through the run ~node, and the other command through the step's own branch.
+	n.send("a", "r", "m", `{"commands": [{"agent": "x@far", "run": "z", "type": "now"}, {"agent": "x@far", "run": "z", "type": "timer", "in": "1us"}]}`)
+	box := outbox.New(n.store, "n1")
+	var commands []outbox.Item
+	testkit.Eventually(t, "both commands are in the outbox", func() bool {
+		n.settle()
+		items, err := box.Drain(t.Context(), "", new(outbox.Cursor), 10)
+		commands = slices.DeleteFunc(items, func(it outbox.Item) bool { return it.Kind != record.Command })
+		return err == nil && len(commands) == 2
+	})
+	for _, c := range commands {
+		n.ship(c.Key.Branch, c.LSN)
+	}
+	listed := func(state string, want ...string) {
+		t.Helper()
+		var got []string
+		for _, s := range n.rewindWith(admin.Rewinding{Run: "r", To: 0, DryRun: true}).Sent {
+			got = append(got, s.Type)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s commands: the rewind lists %q, want %q", state, got, want)
+		}
+	}
+	n.exec("INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) SELECT branch, lsn, to_node, 0, 1, 0 FROM outbox WHERE kind = 2")
+	listed("unreceipted", "now", "timer")
+
+	records, _, err := box.List(t.Context(), outbox.Filter{States: []string{"unreceipted"}, Limit: 10})
+	if err != nil || len(records) != 2 {
+		t.Fatalf("got %d unreceipted records, want 2: %v", len(records), err)
+	}
+	if _, err := admin.DropRecords(t.Context(), n.store, admin.Selection{Rows: []int64{records[0].ID, records[1].ID}}, ""); err != nil {
+		t.Fatal(err)
+	}
+	listed("dropped", "now", "timer")
+
+	n.exec("UPDATE dead SET attempts = 3, first_error = 'connection closed'")
+	listed("rejected by the broker") // it never accepted them
 }

@@ -42,8 +42,13 @@ type Sent struct {
 
 const sentColumns = "SELECT v.branch, v.lsn, v.kind, v.type, v.destination, v.state = 'pending' "
 
-// SentOf lists the shipped and pending commands and messages among the records (lo, hi] of a branch, in LSN order. Pending
-// ones are reported as possibly sent.
+// maybeSent matches a record (outbox o, record_state v) that the broker has accepted or may still accept. Among dropped records,
+// these are the commands that ended in GiveUp. They have no first_error, unlike those that the broker rejected.
+const maybeSent = `(v.state IN ('shipped', 'pending', 'unreceipted')
+	OR v.state = 'dropped' AND EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn AND d.first_error IS NULL))`
+
+// SentOf lists the commands and messages among the records (lo, hi] of a branch that were shipped or are pending, in LSN
+// order. Pending ones are reported as possibly sent.
 func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, error) {
 	if lo >= hi {
 		return nil, nil
@@ -53,7 +58,7 @@ func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, e
 			(SELECT tail_id FROM branch WHERE id = ?1))
 		UNION ALL SELECT n.id, n.prev_id, n.lsn FROM walk w JOIN outbox n ON n.id = w.prev_id WHERE w.lsn > ?2 + 1)
 		`+sentColumns+`FROM walk w CROSS JOIN outbox o ON o.id = w.id CROSS JOIN record_state v ON v.id = o.id
-		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind <> 1 AND v.state IN ('shipped', 'pending')`, branch, lo, hi)
+		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind <> 1 AND `+maybeSent, branch, lo, hi)
 	slices.Reverse(list)
 	return list, err
 }
@@ -63,7 +68,7 @@ func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, e
 // sent. relaying is the result of Relaying.
 func WithholdCreated(ctx context.Context, tx *sqlite.Tx, branch, from, to int64, relaying bool) (withheld int64, sent []Sent, err error) {
 	sent, err = scanSent(ctx, tx, sentColumns+`FROM outbox o JOIN branch b ON b.id = o.branch JOIN record_state v ON v.id = o.id
-		WHERE o.creator_branch = ?1 AND o.creator_step > ?2 AND o.creator_step <= ?3 AND v.state IN ('shipped', 'pending')
+		WHERE o.creator_branch = ?1 AND o.creator_step > ?2 AND o.creator_step <= ?3 AND `+maybeSent+`
 		AND o.lsn <= b.shipped + iif(?4 OR b.deliveries > 0, ?5, 0) ORDER BY o.creator_step, o.id`, branch, from, to, relaying, InDoubt)
 	if err != nil {
 		return 0, nil, err
