@@ -78,6 +78,7 @@ func TestRejectedRequests(t *testing.T) {
 		{"year 10000 in UTC", request{path: run1 + "?at=9999-12-31T23:59:59-01:00", body: `1`}, 400, "at", "1970 to 9999"},
 		{"in and at", request{path: run1 + "?in=5m&at=2030-01-31T12:00:00Z", body: `1`}, 400, "at", "mutually exclusive"},
 		{"unknown parameter", request{path: run1 + "?typ=x", body: `1`}, 400, "typ", "unknown parameter"},
+		{"unknown parameter with a format verb", request{path: run1 + "?%25s=x", body: `1`}, 400, "%s", "%s: unknown parameter"},
 		{"unknown parameter with markup", request{path: run1 + "?%3Cscript%3E=x", body: `1`}, 400, "<script>", "unknown parameter"},
 		{"semicolon", request{path: run1 + "?in=5m;type=x", body: `1`}, 400, "", "query is malformed"},
 		{"broken escape in the query", request{path: run1 + "?type=%zz", body: `1`}, 400, "", "query is malformed"},

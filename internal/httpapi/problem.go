@@ -33,7 +33,7 @@ func newProblem(status int, format string, args ...any) *problem {
 
 // badField returns a 400 for one invalid field.
 func badField(field, format string, args ...any) *problem {
-	p := newProblem(http.StatusBadRequest, field+": "+format, args...)
+	p := newProblem(http.StatusBadRequest, "%s: %s", field, fmt.Sprintf(format, args...))
 	p.Field = field
 	return p
 }
