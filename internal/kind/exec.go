@@ -135,7 +135,7 @@ func (e *Exec) acquire() (*process, error) {
 	// Start under the lock, so that Close cannot miss a process that is still starting.
 	p, err := startProcess(e.command, e.o.KillGrace, e.log, &e.stale)
 	if err != nil {
-		return nil, fmt.Errorf("start %s: %w", quote([]byte(e.command)), err)
+		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
 	}
 	e.live[p] = struct{}{}
 	return p, nil

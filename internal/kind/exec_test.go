@@ -606,10 +606,11 @@ func TestStepsRunInParallel(t *testing.T) {
 // A command may contain a secret, and more people can see step errors than the node's command line.
 func TestErrorsDoNotRepeatTheCommand(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, "DBPASS=hunter2 sh -c 'exit 3'", ExecOptions{})
-	_, err := h.Step(t.Context(), step("x"))
-	if err == nil || strings.Contains(err.Error(), "hunter2") {
-		t.Errorf("error: %v", err)
+	for _, command := range []string{"DBPASS=hunter2 sh -c 'exit 3'", "DBPASS=hunter2 \x00"} { // the second cannot be started
+		_, err := newHost(t, command, ExecOptions{}).Step(t.Context(), step("x"))
+		if err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("got error %v, want one without the command", err)
+		}
 	}
 }
 
