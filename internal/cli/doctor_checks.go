@@ -116,7 +116,7 @@ func checkFile(db string, node sqlite.Node, x sqlite.Examination) finding {
 		f.state, f.detail, f.hint = stateFail, f.detail+", corrupt: "+x.Damage, restoreHint
 	case node.Older != "":
 		f.state, f.detail = stateFail, f.detail+", an outdated copy of the database, so its relay ships nothing: "+node.Older
-		f.hint = "stop the node, then run postrider restore " + db + " with the same --db to start a new epoch"
+		f.hint = fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s to start a new epoch", db)
 	case x.Partly:
 		f.detail += fmt.Sprintf(", no corruption found in the part checked within %s", integrityCheckTimeout)
 	default:
@@ -230,7 +230,7 @@ func checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node, db string
 		return failedCheck("broker", err)
 	case node.Epoch != 0 && epoch > node.Epoch:
 		return finding{"broker", stateFail, fmt.Sprintf("the broker has epoch %d for node %s, but this database has epoch %d; the database is an outdated copy, so its relay ships nothing", epoch, name, node.Epoch),
-			"stop the node, then run postrider restore " + db + " --broker URL with the same --db to start a new epoch"}
+			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s --broker URL to start a new epoch", db)}
 	}
 	return finding{"broker", stateOK, fmt.Sprintf("a test message on %s was received after %s", d.Topics.NodeState(name), time.Since(began).Truncate(time.Millisecond)+time.Millisecond), ""}
 }
