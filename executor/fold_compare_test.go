@@ -66,7 +66,7 @@ func TestCompareNamesEachDifference(t *testing.T) {
 				r := at(list, "r1", 1, 2)
 				*r = r.Mark(record.Dead{Attempts: 5, Reason: "lost"})
 				return list
-			}, `["6 same" "1 faults" "missing r1 2 a mark stands in its place"]`,
+			}, `["6 same" "1 faults" "missing r1 2 the fold has a mark instead of the event"]`,
 		}, {
 			"other data", func(list []fold.Arrived) []fold.Arrived { at(list, "r1", 1, 2).Data = []byte("0"); return list },
 			`["6 same" "1 faults" "content r1 2 data"]`,

@@ -252,7 +252,7 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 	case held.IsMark() && dead:
 		c.Marks++
 	case held.IsMark():
-		c.addDifference("missing", r.Key, r.LSN, "a mark stands in its place")
+		c.addDifference("missing", r.Key, r.LSN, "the fold has a mark instead of the event")
 	default:
 		c.addDifference("content", r.Key, r.LSN, differingField(held, r))
 	}

@@ -120,8 +120,13 @@ func (b binary) upgrade() binary {
 // expectHealthyFile runs doctor, whose other checks may warn about dead letters or this machine.
 func (b binary) expectHealthyFile() {
 	b.t.Helper()
+	b.expectDoctorPasses("file", "schema", "pragmas")
+}
+
+func (b binary) expectDoctorPasses(checks ...string) {
+	b.t.Helper()
 	r := b.try(strings.Fields("doctor -o jsonl"))
-	for _, check := range []string{"file", "schema", "pragmas"} {
+	for _, check := range checks {
 		if !strings.Contains(r.stdout, `"check":"`+check+`","state":"ok"`) {
 			b.t.Errorf("doctor's %s check did not pass:\n%s%s", check, r.stdout, r.stderr)
 		}

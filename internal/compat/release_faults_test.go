@@ -122,7 +122,10 @@ func TestVersionsContinueOnEachOthersDatabases(t *testing.T) {
 			node.stop()
 			history = append(history, online, offline)
 			b.run(fmt.Sprint("rewind r --to ", len(history)))
-			b.expectHealthyFile()
+			// The release's schema check also compares comments, so it accepts only a database that the release created.
+			first.expectHealthyFile()
+			current(t, b.dir).expectHealthyFile()
+			b.expectDoctorPasses("file", "pragmas")
 		}
 	})
 }

@@ -221,7 +221,7 @@ func TestExampleConsumerCountsOnce(t *testing.T) {
 		t.Errorf("the consumer received %d messages for %d records, want at least 12 duplicates", c.Delivered, v.Records)
 	}
 	for ; p.starts > 0; p.starts-- {
-		if log := p.log(); strings.Contains(log, "CONFLICT") || strings.Contains(log, "set aside") || strings.Contains(log, "Traceback") {
+		if log := p.log(); strings.Contains(log, "CONFLICT") || strings.Contains(log, "malformed message") || strings.Contains(log, "Traceback") {
 			t.Errorf("start %d of the consumer: %s", p.starts, log)
 		}
 	}

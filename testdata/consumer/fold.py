@@ -54,7 +54,7 @@ def fold(db, topic, payload):
     except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:  # not sqlite3.Error
         with db:
             db.execute("INSERT INTO odd VALUES (?, ?) ON CONFLICT DO NOTHING", (topic, payload))
-        return print(f"set aside: {topic}: {why!r}", file=sys.stderr)
+        return print(f"malformed message on {topic}: {why!r}", file=sys.stderr)
     contents, = db.execute("SELECT count(*) FROM record WHERE source = ? AND lsn = ? AND NOT mark", row[:2]).fetchone()
     if new and contents > 1 and not row[2]:
         print(f"CONFLICT: {contents} contents under {e['source']} {lsn}", file=sys.stderr)
