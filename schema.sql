@@ -47,13 +47,13 @@
 -- Every write transaction updates the clocks, commit_seq and writer. After a reboot, the difference between the wall clock
 -- and wall_us shows how long the machine was off.
 --
--- rewinds is incremented by every rewind, and when the input of a step in flight is withdrawn. The relay checks it before
--- each write to the broker, and the executor uses it to cancel steps that can no longer commit.
+-- rewinds is incremented by every rewind, and when the input of a step in flight is cancelled or dropped. The relay checks
+-- it before publishing each pending record, and the executor uses it to cancel steps that can no longer commit.
 CREATE TABLE meta (
   id          INTEGER PRIMARY KEY CHECK (id = 1),
   node        TEXT    NOT NULL,                       -- node name; unique in the fleet, and fixed for the life of the file
   epoch       INTEGER NOT NULL CHECK (epoch > 0),     -- incarnation of the database; a restore starts a higher epoch
-  client_id   TEXT    NOT NULL,                       -- MQTT client ID of the relay; fixed, so the broker closes an older session
+  client_id   TEXT    NOT NULL,                       -- the relay's default MQTT client ID; fixed, so the broker closes an older session
   boot        TEXT    NOT NULL,                       -- ID of the machine boot that clock_us and up_us belong to; '': none yet
   clock_us    INTEGER NOT NULL,                       -- recorded time of the last transaction
   up_us       INTEGER NOT NULL,                       -- the machine's uptime at that transaction, including time suspended
@@ -106,8 +106,10 @@ CREATE TABLE route (
 --   idle       Nothing is due or scheduled.
 --   ready      A step is due and waits for a worker.
 --   running    A worker has claimed a step.
---   waiting    Nothing is due before wake_us: the run waits for a timer, or for the retry of a failed step.
---   paused     The run reached the limit on failed attempts or on consecutive steps without input. An operator must act.
+--   waiting    Nothing is due before wake_us: the run waits for a timer, or for the retry of a failed step. From then on,
+--              a worker can claim the run directly, without a change to ready.
+--   paused     The run reached the limit on failed attempts or on consecutive steps without input, or a step without input
+--              failed with a terminal error. An operator must act.
 --   done       The agent finished the run.
 --   failed     The agent ended the run as failed.
 --   unhosted   The node does not currently host the run's agent.
@@ -187,6 +189,7 @@ CREATE INDEX removed_branch_ship ON removed_branch (tenant, ship_seq);
 -- One line of a run's history, with its head and its delivery progress.
 --
 -- A run starts on a root branch. A rewind or restore opens a child branch at a fork point and makes it the live branch.
+-- The node does the same for every run when it detects that the database was copied.
 -- The run's lineage is the live branch plus the part of each ancestor up to the fork. A branch's own LSNs start at
 -- fork_lsn + 1 and have no gaps. fork_lsn ≤ shipped always holds, and the LSNs divide into three ranges:
 --
@@ -209,7 +212,7 @@ CREATE TABLE branch (
   parent         INTEGER REFERENCES branch (id),      -- NULL: root branch
   fork_step      INTEGER NOT NULL,                    -- last step shared with the parent; 0 on a root branch
   fork_lsn       INTEGER NOT NULL,                    -- last LSN shared with the parent; 0 on a root branch
-  reason         TEXT,                                -- reason for the rewind or restore that opened the branch
+  reason         TEXT,                                -- why the branch was opened: a rewind's reason, "restore" or "copy"
   opened_us      INTEGER NOT NULL,
   head_step      INTEGER NOT NULL,                    -- last committed step
   head_lsn       INTEGER NOT NULL,                    -- last LSN assigned
@@ -279,9 +282,9 @@ CREATE UNIQUE INDEX checkpoint_mark ON checkpoint (branch, step) WHERE step % 16
 -- Shipping does not change or delete a row. Table branch tracks the progress, table dead holds the exceptions, and view
 -- record_state combines them. Retention deletes old records.
 --
--- A command that hands over an input is on a branch of the run ~node, not on the branch of the step that created the input.
--- creator_branch and creator_step identify that step, so that a rewind of it can withhold this one record by setting
--- withheld_us.
+-- A command that a step can send at once is on the step's own branch. An input that waited in the inbox is handed over by a
+-- command on a branch of the run ~node. creator_branch and creator_step then identify the step that created the input, if
+-- any, so that a rewind of that step can withhold this one record by setting withheld_us.
 CREATE TABLE outbox (
   id           INTEGER PRIMARY KEY AUTOINCREMENT,
   prev_id      INTEGER,                               -- the branch's previous record; NULL: this is its first
@@ -330,9 +333,9 @@ CREATE TABLE dead (
   deliveries   INTEGER NOT NULL DEFAULT 0,            -- sends without a PUBACK, for any reason
   attempts     INTEGER NOT NULL,                      -- failed deliveries among those sends; see branch
   first_error  TEXT,
-  first_us     INTEGER NOT NULL,                      -- time of first_error
+  first_us     INTEGER NOT NULL,                      -- time of first_error; if none, when it was skipped, or unreceipted.since_us
   last_error   TEXT,
-  last_us      INTEGER NOT NULL,                      -- time of last_error
+  last_us      INTEGER NOT NULL,                      -- time of last_error; if none, when the record was skipped as expired
   dropped_us   INTEGER,                               -- when an operator dropped the record; NULL: not dropped
   requeued_us  INTEGER,                               -- earliest time to resend the record, alone; NULL: not requeued
   PRIMARY KEY (branch, lsn)
@@ -415,8 +418,9 @@ CREATE TABLE unreceipted (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX unreceipted_next ON unreceipted (next_us);
 
--- Receipts: the outcomes that receiving nodes reported for commands, as LSN ranges per branch. If a receiver announces a
--- higher epoch, it may have lost these commands in a restore, so they move back to unreceipted and are resent.
+-- Receipts: the outcomes that receiving nodes reported for commands. A row can hold a range of LSNs, but the code writes and
+-- expects one row per command. If a receiver announces a higher epoch, it may have lost these commands in a restore, so
+-- they move back to unreceipted and are resent.
 CREATE TABLE receipt (
   branch      INTEGER NOT NULL,
   lsn         INTEGER NOT NULL,                       -- first LSN of the range
@@ -454,7 +458,7 @@ CREATE TABLE subscription (
 -- Inputs in order of arrival. A timer is an input with a due time in the future. A run consumes its inputs in the order
 -- (due_us, id). A consumed input is kept, because a rewind may make it pending again.
 --
--- An input is pending until a step consumes it, a step cancels it, or it ends with one of these outcomes:
+-- An input is pending until a step consumes it, a step cancels it, or it gets an outcome. The outcomes are:
 --
 --   dead          It is a dead letter, which an operator can requeue or drop.
 --   dropped       An operator discarded it.
@@ -512,8 +516,8 @@ CREATE INDEX inbox_stray ON inbox (tenant, run_name, due_us, id) WHERE run IS NU
 CREATE INDEX inbox_at ON inbox (id) WHERE at_us IS NOT NULL AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;
 
 -- Input IDs for deduplication: IDs that a sender chose, and IDs of inputs that were handed over. A second input with the
--- same ID is a duplicate if its content is the same, and a conflict otherwise. A row expires after the deduplication window,
--- unless its input is still pending.
+-- same ID in the same run is a duplicate if its content and target node are the same, and a conflict otherwise. A row
+-- expires after the deduplication window, unless its input is still pending.
 CREATE TABLE seen (
   tenant      TEXT    NOT NULL,
   run_name    TEXT    NOT NULL,

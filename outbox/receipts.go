@@ -151,7 +151,7 @@ func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err e
 			var branch int64
 			err := tx.Get(ctx, "SELECT b.id FROM branch b JOIN run r ON r.id = b.run WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?", []any{it.Branch, it.Tenant, it.Run}, &branch)
 			if errors.Is(err, sql.ErrNoRows) {
-				continue // the run was removed, or the branch belongs to another epoch of this node
+				continue // the run was removed, or a restore of this node lost the branch
 			}
 			for _, g := range it.Ranges {
 				if err == nil {

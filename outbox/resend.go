@@ -22,7 +22,8 @@ type Answer struct {
 const resendBatch = 4 * stride
 
 // Answer returns the first batch of shipped events in the range g. For the next batch, call it again with g.From set to
-// Upto + 1. A branch of a removed run is answered with a hole, and so is a range of an unknown branch.
+// Upto + 1. A branch of a removed run is answered with a hole, and so is a range of an unknown branch. If g.Mark is set,
+// every event is replaced by a mark.
 func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a Answer, err error) {
 	tx, err := snapshot(ctx, o.store) // retention may delete records concurrently
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"fmt"
 )
 
-// Watch detects rewinds. A relay checks it before each write to the broker. It holds one read connection until it is closed.
+// Watch detects rewinds. A relay checks it before publishing each pending or requeued record. It holds one read connection
+// until it is closed.
 type Watch struct {
 	conn        *sql.Conn
 	version     driver.Stmt // prepared on conn; used directly, because database/sql would account for a third of the time

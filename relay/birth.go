@@ -42,9 +42,9 @@ type Copy struct {
 // client ID, the broker disconnects this relay, whose next check then finds the other copy's state.
 //
 //	retained state                                   this database
-//	another instance, lower epoch                    takes over: it was restored or is new
-//	another instance, same or higher epoch           ships nothing: it is a copy, or uses another node's name
 //	Copy.Origin, offline, same epoch and not ahead   takes over: it was moved
+//	another instance, lower epoch                    takes over: it was restored or is new
+//	another instance, any other case                 ships nothing: it is a copy, or uses another node's name
 //	this instance, not ahead                         continues, even if the state is a will that arrived late
 //	this instance, ahead                             ships nothing: it is an older copy
 //
@@ -171,7 +171,7 @@ func (b *Birth) compare(retained []byte, stored outbox.Standing) error {
 		b.log.Warn("retained message is not a valid state of this node; replacing it", "topic", b.topic, "err", err)
 	case last.Instance == b.copy.Origin && !last.Online && last.Epoch == stored.Epoch && last.ShipSeq <= stored.ShipSeq:
 	case last.Instance != b.copy.Instance && last.Epoch >= stored.Epoch:
-		b.copy.Origin = "" // the origin is in use; if a later check finds it offline, that may be only temporary
+		b.copy.Origin = "" // another copy is in use; if a later check finds the origin offline, that may be only temporary
 		return fmt.Errorf("%w: the broker reports another database for node %s in epoch %d; this database is in epoch %d",
 			errStaleCopy, last.Node, last.Epoch, stored.Epoch)
 	case last.Instance == b.copy.Instance && (last.Epoch > stored.Epoch || last.Epoch == stored.Epoch && last.ShipSeq > stored.ShipSeq):

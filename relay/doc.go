@@ -14,14 +14,15 @@
 // after its PUBACK has arrived on the connection that sent it. The session then advances the branch's shipped mark, which
 // is the last shipped LSN.
 //
-// Any error or panic ends the session, and Run starts a new one after a backoff. The new session continues from the
-// shipped marks, so it may publish a record a second time. Folds discard such duplicates by (BranchKey, LSN). The outbox
-// is the only queue, and only Run reconnects: the MQTT client neither stores messages nor reconnects by itself.
+// Any error or panic while shipping records ends the session, and Run starts a new one after a backoff. The new session
+// continues from the shipped marks, so it may publish a record a second time. Folds discard such duplicates by
+// (BranchKey, LSN). The outbox is the only queue, and only Run reconnects: the MQTT client neither stores messages nor
+// reconnects by itself.
 //
 // # One relay per database
 //
 // Run holds an OS lock on a file next to the database, so a second relay waits. Each session also takes a lease with a
-// new fence number and passes that number with its writes. The outbox rejects writes with an old fence, so a relay that
+// new fence number and passes that number with its writes. The outbox rejects writes with an old fence, so a session that
 // has been replaced cannot change anything. [Birth] detects a copy of the database, which the lock cannot do.
 //
 // # Files

@@ -29,9 +29,10 @@ import (
 //	(*) only if the connection lasted longer before the record was sent than after
 //
 // Identifiers call a failed delivery a strike. After maxStrikes of them, the record becomes a dead letter and its branch
-// continues, unless Options.HoldPoison is set. Failed deliveries do not count until the broker has acknowledged a record of
-// the same kind since the relay started, because the node may lack permission to publish that kind. Such a record is
-// reported as rejected and stays pending. Requeued dead letters are also sent as trials, after all pending records.
+// continues, unless Options.HoldPoison is set or the record is one of the runtime's own events. Failed deliveries do not
+// count until the broker has acknowledged a record of the same kind since the relay started, because the node may lack
+// permission to publish that kind. Such a record is reported as rejected and stays pending. Requeued dead letters are also
+// sent as trials, after all pending records.
 
 const (
 	failuresBeforeProbation = 2

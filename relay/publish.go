@@ -162,7 +162,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		if !s.acquireWindow(ctx, size) {
 			return i, nil
 		}
-		// An acknowledgement advances the shipped mark past all lower LSNs, so a skipped record would be lost.
+		// An acknowledgement advances the shipped mark past all lower LSNs, so a record missing from the sequence would be lost.
 		if last, ok := s.lastPublished[it.Branch]; ok && it.LSN != last+1 {
 			<-s.slots
 			return i, fmt.Errorf("record %d of branch %s is out of sequence: the previous record was %d", it.LSN, it.Key.Branch, last)

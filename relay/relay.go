@@ -38,7 +38,7 @@ type Options struct {
 	AckTimeout time.Duration // time without any PUBACK that ends a session, extended on slow links; default 3 s
 	Grace      time.Duration // how long a stopping session waits for outstanding PUBACKs; default 1 s
 	// HoldPoison keeps a poison record pending, and its branch blocked, until an operator drops the record. By default, the
-	// record becomes a dead letter after three failed deliveries.
+	// record becomes a dead letter after three failed deliveries, unless it is one of the runtime's own events.
 	HoldPoison bool
 	// ReceiptTimeout is how long a command may go without a receipt before it is reported as unreceipted. The default is 24 h.
 	ReceiptTimeout time.Duration

@@ -13,7 +13,7 @@ import (
 //
 // When the broker rejects a burst, the rest of its range is queued behind the other requests and sent one event at a time.
 // An event that is also rejected in isolation is skipped. The fold counts that as a failed resend, and after several
-// failed resends it puts a mark in the event's place.
+// failed resends it requests a mark instead. The node then sends a mark in the event's place.
 
 const (
 	maxQueuedSyncs   = 256  // further requests are dropped
