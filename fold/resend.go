@@ -19,7 +19,8 @@ import (
 //  1. For each partition of each tenant, the fold asks what was shipped after its cursors. It does so every AskEvery, when
 //     a new tenant appears, and after a repair. Nodes that have shipped more reply with the head of each branch.
 //  2. If an event or a head refers to an event that has not arrived, the fold requests that range.
-//  3. After its live records, the node sends the events, a hole for those it has removed, and an "answered" message.
+//  3. The node sends the events, a hole for those it has removed, and an "answered" message. These replies have lower
+//     priority than the records that it is shipping.
 //
 // After maxFailedResends replies without the event, the fold requests a mark instead.
 

@@ -167,7 +167,8 @@ CREATE TABLE malformed (
 ) STRICT;
 
 -- The live branch of each run, or NULL if it has none. A branch of a lower epoch than its node's qualifies only if heads of
--- the node's current epoch list it. Otherwise a restore has discarded the branch, and its events no longer count.
+-- the node's current epoch list it. Otherwise a restore has ended the branch, and its events count only where they are
+-- in the lineage of a later branch.
 CREATE VIEW live AS
 SELECT r.id AS run,
        (SELECT b.id FROM branch b

@@ -1,8 +1,8 @@
 // Package httpapi serves the HTTP endpoints of a running process: metrics, health checks and the inputs API.
 //
-// Every process serves /metrics (for Prometheus), /livez (the process responds) and /readyz (the process is doing its work,
-// with details in JSON). The readiness checks run on each request, so they reflect current progress and not just a
-// successful start-up. These endpoints need no authentication and expose no secrets or payloads.
+// Every process with HTTP enabled serves /metrics (for Prometheus), /livez (the process responds) and /readyz (the process is
+// doing its work, with details in JSON). The readiness checks run on each request, so they reflect current progress and not
+// just a successful start-up. These endpoints need no authentication and expose no secrets or payloads.
 //
 // A node also accepts inputs under /v1/, as described in docs/http.md. A 202 response means that the input is durable. An
 // input that is repeated with the same ID counts once, and its JSON is stored byte for byte. Memory use is bounded, however

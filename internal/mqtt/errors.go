@@ -11,8 +11,8 @@ import (
 	"github.com/gorilla/websocket"
 )
 
-// Errors that end a connection or prevent it from opening. The relay depends on the difference between the first two: only
-// a connection that the broker closed can be blamed on a poison record. Every other failure is an outage.
+// Errors that end a connection or prevent it from opening. The relay depends on the difference between the first two: a
+// broker that closes the connection may be rejecting a poison record, whereas a timeout alone indicates an outage.
 var (
 	// ErrPeerClosed means that the broker closed or reset an open connection.
 	ErrPeerClosed = errors.New("broker closed the connection")

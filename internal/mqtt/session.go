@@ -101,7 +101,8 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	switch {
 	case err != nil:
 		s.conn.abort()
-		// A broker that closes without sending anything often gives no reason: the reset may arrive before a TLS alert.
+		// If the broker closed before sending any MQTT data, suggest a cause. The error often has none, because the reset
+		// may arrive before the TLS alert that gives the reason.
 		if errors.Is(err, ErrPeerClosed) && s.conn.lastRead.Load() == 0 {
 			hint := "this port requires TLS (tls://)"
 			if encrypted(u) {

@@ -26,7 +26,8 @@ func (e *externalEvent) fail(format string, args ...any) {
 	}
 }
 
-// scan reads the attributes of the JSON object in b. It returns an error only if b is not a JSON object.
+// scan reads the attributes of the JSON object in b. It returns an error only if b is not a JSON object, or if a value
+// nests deeper than maxDepth. Other problems are recorded in e.err.
 func (e *externalEvent) scan(b []byte) error {
 	i := skipSpace(b, 0)
 	if i >= len(b) || b[i] != '{' {

@@ -84,7 +84,7 @@ func (m *inboundMessage) ruleInput(r Rule) Inbound {
 			err = CheckName(run)
 		}
 		if err != nil {
-			return m.deadLetter(to, fmt.Errorf("run name %s from the topic %w", r.Run, err))
+			return m.deadLetter(to, fmt.Errorf("expand %s from the topic: run name %w", r.Run, err))
 		}
 		to.Run = run
 	}

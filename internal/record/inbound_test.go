@@ -194,7 +194,7 @@ func TestInboundFaults(t *testing.T) {
 		{"base64 that is not JSON", agentInbox, event(`,"datacontenttype":"application/json","data_base64":"AP/+"`), "not valid JSON"},
 		{"time", agentInbox, event(`,"expirytime":"tomorrow"`), "expirytime"},
 		{"long trace", agentInbox, event(`,"traceparent":"` + strings.Repeat("x", 513) + `"`), "traceparent has 513 bytes"},
-		{"level that is not a valid name", "plant/press 3/temp", `1`, "run name {1} from the topic"},
+		{"level that is not a valid name", "plant/press 3/temp", `1`, "expand {1} from the topic: run name"},
 		{"empty level", "plant//temp", `1`, "is empty"},
 		{"long level", "plant/" + strings.Repeat("x", 65) + "/temp", `1`, "longer than 64"},
 		{"topic that is not UTF-8", "plant/\xff/temp", `1`, "character other than"},
