@@ -27,9 +27,9 @@ func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason s
 }
 
 // Drop discards dead or live inputs. Their rows stay in state dropped, with the reason, and their IDs still count for
-// deduplication. A step in flight for a dropped input is fenced, and a run that is paused at it resumes. Selection.Run and
-// All select only dead letters. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed
-// over).
+// deduplication. Both last for at least the deduplication window, counted from the input's arrival. A step in flight for a
+// dropped input is fenced, and a run that is paused at it resumes. Selection.Run and All select only dead letters. Errors:
+// ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed over).
 func Drop(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, drop, deadInputs)
 }

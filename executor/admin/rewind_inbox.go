@@ -33,8 +33,8 @@ type Undone struct {
 	creator, consumer struct{ run, branch, step int64 }
 }
 
-// inboxRewind undoes the changes that abandoned steps made to this node's inbox, so that inputs that were pending at the
-// target step are pending again. The method outcome implements this table. All other inputs stay unchanged.
+// inboxRewind undoes the changes that abandoned steps made to this node's inbox, so that the run's own commands that were
+// pending at the target step are pending again. The method outcome implements this table. All other inputs stay unchanged.
 //
 //	created by                      and since then                          becomes
 //	------------------------------  --------------------------------------  ----------------------------------------

@@ -90,7 +90,7 @@ func completing(c *cobra.Command) bool {
 	return c.Name() == cobra.ShellCompRequestCmd || c.Name() == cobra.ShellCompNoDescRequestCmd
 }
 
-// completeRun completes a run name in the argument that follows before other arguments. If there is a preceding argument, it
+// completeRun completes a run name. before is the number of arguments that precede the name, 0 or 1. A preceding argument
 // names an agent, and only that agent's runs are offered.
 func (a *app) completeRun(before int) cobra.CompletionFunc {
 	return func(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {

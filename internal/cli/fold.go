@@ -25,7 +25,8 @@ not exist. Use --partitions to divide the work among several folds, and --tenant
 
 The fold asks the nodes to resend missing events, including the last events of an idle run and events shipped before
 the fold first started. A node can resend an event for as long as it keeps it (see --keep-shipped of serve). If an event
-still does not arrive after several resends, the fold stores a mark in its place: "acknowledged but not delivered".
+still does not arrive after several resends, the fold requests a mark from the node and stores it in the event's place.
+The mark's reason is "acknowledged but not delivered".
 
 ` + brokerHelp,
 		Example: "  postrider fold --broker tcp://broker:1883\n  postrider fold --broker tcp://broker:1883 --partitions 0-7 --name east --db east.db",

@@ -33,8 +33,8 @@ func (a *app) inboxDrop() *cobra.Command {
 letters. The node may be running.
 
 If a step is processing the input, its result is ignored. A run that is paused at the input continues with the next one.
-Dropped inputs are kept for the node's --dedup-window. Until then, postrider inbox ls --state dropped lists them, and
-their IDs still count for deduplication.`,
+A dropped input is kept for at least the node's --dedup-window, counted from its arrival and not from the drop. Until
+then, postrider inbox ls --state dropped lists it, and its ID still counts for deduplication.`,
 		"  postrider inbox drop 17 --reason 'ordered twice'\n  postrider inbox drop --run run-1\n  postrider inbox drop --all",
 		admin.Drop, a.completeInput(append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), true))
 }

@@ -23,14 +23,14 @@ func (a *app) rewindCommand() *cobra.Command {
 		Use:   "rewind RUN --to STEP",
 		Short: "Rewind a run to an earlier step",
 		Long: `Rewind a run by opening a new live branch at a step of its live lineage. Step 0 is the state before the first step. A
-step in flight is discarded, later records that were not yet shipped are withheld, and the timers and commands that
-were pending at the target step are pending again. Rewinding a paused run to its last step resumes it. The node may be
-running.
+step in flight is discarded, later records that were not yet shipped are withheld, and the run's own timers and
+commands that were pending at the target step are pending again. Rewinding a paused run to its last step resumes it. The
+node may be running.
 
-External inputs that the abandoned steps consumed are not redelivered unless you select them with --inputs. If the
-target step returned "continue", the run first takes that step without input. The --inject input comes next, then all
-other inputs. If the target step ended the run, the run stays ended: --inject is rejected, and pending inputs wait for
-postrider runs reopen.
+External inputs that the abandoned steps consumed, including commands from other runs, are not redelivered unless you
+select them with --inputs. If the target step returned "continue", the run first takes a step without input. The
+--inject input comes next, then all other inputs. If the target step ended the run, the run stays ended: --inject is
+rejected, and pending inputs wait for postrider runs reopen.
 
 The output lists what happens to each affected input, and the commands and messages that were already sent and cannot be
 recalled. Tables show at most 50 rows; -o json has them all. --dry-run prints the same report and changes nothing.

@@ -87,8 +87,8 @@ func (a *app) runsShow() *cobra.Command {
 consumed, and a "to" row for each output: a record to publish over MQTT, or an input for a run on this node. The table
 shows at most 20 outputs per step; -o json has them all.
 
-CORRELATION is shared by everything that descends from the same original input, on every node. CAUSATION is the direct
-cause: an input ID, or BRANCH/STEP for a step.`,
+CORRELATION is shared by everything that descends from the same original input, on every node. CAUSATION is the ID of
+the input that directly caused the row's record or input. An external input has one only if its sender set it.`,
 		Example:           "  postrider runs show run-1\n  postrider runs show run-1 -o json | jq .state",
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),

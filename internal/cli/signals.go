@@ -15,7 +15,8 @@ import (
 const shutdownTimeout = 10 * time.Second
 
 // untilSignal runs a command that needs a graceful shutdown. The first SIGINT, SIGTERM or SIGHUP cancels its context; a second
-// signal, or shutdownTimeout, exits the process. Other commands need no handler, because they write a single transaction.
+// signal, or shutdownTimeout, exits the process. Other commands die at the first signal. That is safe, because each of their
+// transactions leaves the database consistent.
 func untilSignal[T any](ctx context.Context, a *app, command func(context.Context, T) error, options T) error {
 	if a.intercept != nil {
 		return a.intercept(options)

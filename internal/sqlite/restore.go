@@ -22,7 +22,7 @@ import (
 // into place.
 var ErrUnfinished = errors.New("a restore was interrupted")
 
-// ErrOtherNode means that the database belongs to a different node than expected. Its text continues "FILE is ".
+// ErrOtherNode means that the database belongs to a different node than expected. Callers put "FILE is " before its text.
 var ErrOtherNode = errors.New("the database of another node")
 
 // ErrBackup marks an error that occurred while reading or copying the backup, as opposed to an error with the database

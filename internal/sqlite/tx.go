@@ -18,8 +18,8 @@ type Tx struct {
 	// the wall clock, but never decreases within one boot.
 	NowUS int64
 	// SteadyUS is the steady time in microseconds, which all scheduling uses. It advances with the machine's uptime, even
-	// while no process is running, and ignores wall clock adjustments. WallUS is the wall clock in microseconds since 1970,
-	// for comparison with times that users specify.
+	// while no process is running, and ignores wall clock adjustments. Only the time across a reboot is measured by the wall
+	// clock. WallUS is the wall clock in microseconds since 1970, for comparison with times that users specify.
 	SteadyUS, WallUS int64
 
 	conn            *sql.Conn

@@ -74,9 +74,9 @@ type walSizeCache struct {
 }
 
 // WAL returns the size of the write-ahead log in bytes. It measures at most once a second, because a stat slows the next
-// fsync. If the log is at least long bytes, a writable store first tries to truncate it without waiting. The writer truncates
-// only after a commit, and there may be no commits while inputs are rejected because of the log's size
-// (TestStalledReaderBoundsTheWAL).
+// fsync. long is a threshold in bytes: if the log has reached it, a writable store first tries to truncate the log without
+// waiting. The writer truncates only after a commit, and there may be no commits while inputs are rejected because of the log's
+// size (TestStalledReaderBoundsTheWAL).
 func (s *Store) WAL(ctx context.Context, long int64) int64 {
 	w := &s.wal
 	if !w.mu.TryLock() {
