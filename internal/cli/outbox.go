@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/query"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -86,7 +87,7 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	if err != nil {
 		return err
 	}
-	if len(records) == 0 && f.Run != "" && f.Tenant != "" { // distinguish an empty list from an unknown run
+	if len(records) == 0 && f.Run != "" && f.Run != record.NodeRun && f.Tenant != "" { // distinguish an empty list from an unknown run
 		if _, err := query.TailFrom(ctx, store, f.Tenant, f.Run, 0); err != nil {
 			return noRun(err)
 		}
