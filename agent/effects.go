@@ -81,7 +81,7 @@ func (r *Reply) check(seen map[string]bool) error {
 	case seen["heartbeat"] && (!r.Heartbeat || len(seen) > 2):
 		return errors.New("heartbeat: must be true, with no other field except id")
 	case seen["error"] && len(seen) > 2:
-		return errors.New("error: allows no other field except id")
+		return errors.New("error: must be the only field besides id")
 	}
 	return nil
 }

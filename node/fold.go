@@ -21,7 +21,7 @@ type FoldOptions struct {
 	TopicRoot  string
 	Tenant     string // the only tenant to store; default all
 	Partitions []int  // from 0 to 15; nil means all
-	RetryMarks bool   // request again the events that were marked as undeliverable
+	RetryMarks bool   // request again every event for which the fold holds a mark
 	Listen     string // metrics and health only
 	Logger     *slog.Logger
 }

@@ -51,7 +51,7 @@ type relayHealth struct {
 // sessions.
 const (
 	flappingThreshold = 3
-	flappingMessage   = "the broker keeps closing new connections: another client uses the same client ID, or the broker keeps restarting"
+	flappingMessage   = "the broker keeps closing new connections: another client uses the same client ID, the broker denies a topic, or it keeps restarting"
 )
 
 // countShortSession counts an ended session and reports whether the connection is flapping. A session does not count if a

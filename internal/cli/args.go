@@ -7,13 +7,18 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// commandName returns the path of a subcommand without the program's name, with which every error line already starts.
+func commandName(c *cobra.Command) string {
+	return strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ")
+}
+
 // noArgs rejects positional arguments. If the command has subcommands, it reports the argument as an unknown subcommand.
 func (a *app) noArgs(c *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:
 		return nil
 	case !c.HasSubCommands():
-		return usagef("%s: unexpected argument %q", c.CommandPath(), args[0])
+		return usagef("%s: unexpected argument %q", commandName(c), args[0])
 	}
 	err := usagef("%s has no command %q", c.CommandPath(), args[0])
 	c.SuggestionsMinimumDistance = 2
@@ -30,7 +35,7 @@ func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.Posi
 	return func(c *cobra.Command, given []string) error {
 		for _, name := range flags {
 			if c.Flags().Changed(name) {
-				return usagef("%s does not accept --%s", c.CommandPath(), name)
+				return usagef("%s does not accept --%s", commandName(c), name)
 			}
 		}
 		a.ignoredFlags = flags
@@ -44,11 +49,11 @@ func args(least int, names ...string) cobra.PositionalArgs {
 		var err error
 		switch {
 		case len(given) < least:
-			err = usagef("%s: %s is required", c.CommandPath(), names[len(given)])
+			err = usagef("%s: %s is required", commandName(c), names[len(given)])
 		case len(given) > len(names):
-			err = usagef("%s: unexpected argument %q", c.CommandPath(), given[len(names)])
+			err = usagef("%s: unexpected argument %q", commandName(c), given[len(names)])
 		case slices.Contains(given, ""): // usually an unset shell variable
-			err = usagef("%s: %s must not be empty", c.CommandPath(), names[slices.Index(given, "")])
+			err = usagef("%s: %s must not be empty", commandName(c), names[slices.Index(given, "")])
 		default:
 			return nil
 		}
@@ -64,7 +69,7 @@ func (a *app) group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command
 		for _, sub := range commands {
 			names = append(names, sub.Name())
 		}
-		return usagef("%s: a subcommand is required: %s", c.CommandPath(), strings.Join(names, ", "))
+		return usagef("%s: a subcommand is required: %s", commandName(c), strings.Join(names, ", "))
 	}
 	c.AddCommand(commands...)
 	return c

@@ -49,7 +49,8 @@ the node is rejecting inputs because it has reached a limit.
 With --broker, also check the broker by publishing a test message on the node's own topic and waiting to receive it.
 
 With --agent, which has the same format as for serve, also start each agent and invoke it for one step of a nonexistent
-run named doctor-…. The reply is discarded, but the agent's own side effects, such as calling a model, do happen.
+run named doctor-…, with an input whose data is null. The reply is discarded, but the agent's own side effects, such as
+calling a model, do happen.
 
 Each check reports ok, warn, fail, or skip if there is nothing to check. The exit code is 1 if any check failed and 0
 otherwise. The command does not change or create a database. The node may be running.`,

@@ -95,7 +95,7 @@ func (a *app) operation(name, short, long, example string,
 		case len(given) > 0 && (which.Run != "" || which.All), which.Run != "" && which.All:
 			return usage("numbers, --run and --all are mutually exclusive")
 		case len(given) == 0 && which.Run == "" && !which.All:
-			return usage("%s: no %s specified", c.CommandPath(), listed[group])
+			return usage("%s: no %s specified", commandName(c), listed[group])
 		}
 		for _, arg := range given {
 			n, err := strconv.ParseInt(arg, 10, 64)

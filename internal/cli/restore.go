@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,8 +28,8 @@ func (a *app) restoreCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Restore a node's database from a backup or a copy",
-		Long: `Restore the database at --db from the backup FILE. If FILE is that database itself, start a new epoch in place. Do this
-after you have copied or restored the database file by other means.
+		Long: `Restore the database at --db from the backup FILE. If FILE and --db are the same file, start a new epoch in place. Do
+this after you have copied or restored the database file by other means.
 
 Stop the node and its relay first; otherwise the exit code is 4. A replaced database is kept under another name. The
 database of a different node is never replaced (exit code 4).
@@ -37,7 +40,7 @@ already sent cannot be recalled. Inputs that the node received after the backup 
 
 The new epoch must be higher than all earlier ones. A correct system clock ensures this. With --broker, restore also
 reads the node's last epoch from the broker.`,
-		Example: "  postrider restore /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider restore postrider.db --broker tcp://broker:1883",
+		Example: "  postrider restore /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider restore line-1.db --db line-1.db --broker tcp://broker:1883",
 		Args:    a.rejectFlags(args(1, "FILE"), "tenant"),
 	}
 	brokerFlags(c.Flags(), &broker, "; used to look up the node's last epoch")
@@ -67,17 +70,21 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		o.LookUpEpoch = func(ctx context.Context, node string) (int64, error) {
 			epoch, err := r.Known(ctx, node)
 			if err != nil {
-				err = withHint(fmt.Errorf("read the epoch of node %s from the broker: %w", node, err), "omit --broker if this machine's clock is correct")
+				hints := slices.DeleteFunc([]string{diagnosticHint(err), "omit --broker if this machine's clock is correct"}, func(s string) bool { return s == "" })
+				err = withHint(fmt.Errorf("read the epoch of node %s from the broker: %w", node, err), "%s", strings.Join(hints, "; or "))
 			}
 			return epoch, err
 		}
 	}
 	out, err := sqlite.Restore(ctx, r.File, a.db, executor.Renew, o)
+	_, backupErr := os.Stat(r.File)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return errors.New("restore interrupted; nothing was changed")
 	case errors.Is(err, sqlite.ErrOtherNode):
 		return withHint(err, "set --db to the database of the backup's node, or to a new file")
+	case errors.Is(err, sqlite.ErrNotFound) && backupErr == nil:
+		return withHint(err, "create the directory of --db first")
 	case errors.Is(err, sqlite.ErrNotFound),
 		errors.Is(err, sqlite.ErrBackup) && errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess):
 		return withHint(err, "create a backup with postrider backup FILE")

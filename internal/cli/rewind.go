@@ -134,10 +134,10 @@ func (a *app) printRewound(out *admin.Rewound) error {
 		in := &out.Inputs[i]
 		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, truncate(in.ID, 120), in.Type})
 	}
-	if err := a.printLimited([]string{"NOT TAKEN BACK", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
+	if err := a.printLimited([]string{"CANNOT BE RECALLED", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
 		return err
 	}
-	return a.printLimited([]string{"INPUT IS", "N", "RUN", "ID", "TYPE"}, inputs)
+	return a.printLimited([]string{"INPUT OUTCOME", "N", "RUN", "ID", "TYPE"}, inputs)
 }
 
 // printLimited prints a blank line and a table of at most rewoundRows rows. It prints nothing if rows is empty.

@@ -135,7 +135,7 @@ the input that directly caused the row's record or input. An external input has 
 				if err := a.blank(); err != nil {
 					return err
 				}
-				return a.table([]string{"STEP", "IN OR TO", "LSN", "KIND", "TYPE", "ID", "FROM OR TO", "STATE", "CORRELATION", "CAUSATION"}, chainRows(links))
+				return a.table([]string{"STEP", "DIRECTION", "LSN", "KIND", "TYPE", "ID", "FROM OR TO", "STATE", "CORRELATION", "CAUSATION"}, chainRows(links))
 			})
 		},
 	}
