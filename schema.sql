@@ -52,8 +52,10 @@
 CREATE TABLE meta (
   id          INTEGER PRIMARY KEY CHECK (id = 1),
   node        TEXT    NOT NULL,                       -- node name; unique in the fleet, and fixed for the life of the file
-  epoch       INTEGER NOT NULL CHECK (epoch > 0),     -- incarnation of the database; a restore starts a higher epoch
-  client_id   TEXT    NOT NULL,                       -- the relay's default MQTT client ID; fixed, so the broker closes an older session
+  epoch       INTEGER NOT NULL CHECK (epoch > 0),     -- a restore starts a higher epoch
+  first_epoch INTEGER NOT NULL DEFAULT 0,             -- epoch at creation; of two databases with one node name, the lower is older
+  backup_epoch INTEGER NOT NULL DEFAULT 0,            -- epoch of the backup that was last restored; 0: none or unknown
+  client_id   TEXT    NOT NULL,                       -- the relay's default MQTT client ID; fixed, and its hash is the database ID
   boot        TEXT    NOT NULL,                       -- ID of the machine boot that clock_us and up_us belong to; '': none yet
   clock_us    INTEGER NOT NULL,                       -- recorded time of the last transaction
   up_us       INTEGER NOT NULL,                       -- the machine's uptime at that transaction, including time suspended

@@ -24,17 +24,20 @@ const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b
 	ORDER BY seq`
 
 // Heads reports how far the branches in one partition of a tenant were shipped. It lists the branches whose last shipment
-// is after the consumer's cursor, oldest shipment first. The zero cursor, or a cursor from another epoch, starts at the
-// beginning. Heads never reports a record that is still pending.
+// is after the consumer's cursor, oldest shipment first. The zero cursor, or a cursor from another epoch or database,
+// starts at the beginning. Heads never reports a record that is still pending.
 //
 // If more is true, call Heads again with a cursor at h.Seq. h is nil if there is nothing to report.
 func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after record.Cursor) (h *record.Heads, more bool, err error) {
 	h = &record.Heads{Node: o.node}
+	if h.DB, err = o.DB(ctx); err != nil {
+		return nil, false, err
+	}
 	// Read the last shipment number first. The answer may then include later shipments, but cannot miss an earlier one.
 	if err := o.store.Get(ctx, "SELECT epoch, ("+lastShipmentQuery+") FROM meta WHERE id = 1", nil, &h.Epoch, &h.Seq); err != nil {
 		return nil, false, fmt.Errorf("read last shipment number: %w", err)
 	}
-	known := after.Epoch == h.Epoch && after.Seq <= h.Seq
+	known := (after.DB == "" || after.DB == h.DB) && after.Epoch == h.Epoch && after.Seq <= h.Seq
 	if known {
 		h.After = after.Seq
 	}

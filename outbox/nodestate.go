@@ -3,6 +3,8 @@ package outbox
 import (
 	"context"
 	"fmt"
+
+	"postrider/internal/record"
 )
 
 // Standing is the stored part of the node state. Epoch and ShipSeq show which of several copies of a database is the newest.
@@ -10,10 +12,14 @@ type Standing struct {
 	Epoch   int64
 	ShipSeq int64    // number of the last shipment, even if retention has deleted its log entry
 	Tenants []string // up to 500 tenants that have or had runs
+
+	DB          string // see Outbox.DB
+	FirstEpoch  int64  // epoch at creation
+	BackupEpoch int64  // epoch of the backup that was last restored; 0 if there was none or it is unknown
 }
 
 const (
-	nodeStateQuery = "SELECT epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1"
+	nodeStateQuery = "SELECT epoch, first_epoch, backup_epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1"
 	// tenantsQuery needs only one lookup per tenant in the run name indexes of run and tombstone.
 	tenantsQuery = `WITH RECURSIVE t (tenant) AS (SELECT min(tenant) FROM run
 		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL LIMIT 500),
@@ -25,8 +31,11 @@ const (
 
 // Standing reads the node state from the database.
 func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
-	if err := o.store.Get(ctx, nodeStateQuery, nil, &s.Epoch, &s.ShipSeq); err != nil {
+	if err := o.store.Get(ctx, nodeStateQuery, nil, &s.Epoch, &s.FirstEpoch, &s.BackupEpoch, &s.ShipSeq); err != nil {
 		return Standing{}, fmt.Errorf("read node state: %w", err)
+	}
+	if s.DB, err = o.DB(ctx); err != nil {
+		return Standing{}, err
 	}
 	rows, err := o.store.Query(ctx, tenantsQuery)
 	if err != nil {
@@ -45,6 +54,20 @@ func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
 
 // Node returns the name of the node that owns the outbox.
 func (o *Outbox) Node() string { return o.node }
+
+// DB returns the database ID. It survives backup and restore, and distinguishes databases that use the same node name.
+func (o *Outbox) DB(ctx context.Context) (string, error) {
+	if id := o.db.Load(); id != nil {
+		return *id, nil
+	}
+	var clientID string
+	if err := o.store.Get(ctx, "SELECT client_id FROM meta WHERE id = 1", nil, &clientID); err != nil {
+		return "", fmt.Errorf("read database ID: %w", err)
+	}
+	id := record.DatabaseID(clientID)
+	o.db.Store(&id)
+	return id, nil
+}
 
 // Epoch returns the database's current epoch.
 func (o *Outbox) Epoch(ctx context.Context) (epoch int64, err error) {

@@ -16,6 +16,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -32,6 +33,7 @@ var ErrNotNow = errors.New("the database is temporarily not writable")
 type Outbox struct {
 	store *sqlite.Store
 	node  string
+	db    atomic.Pointer[string] // see DB
 }
 
 // New returns the outbox of the database in store. node is the name of the node that owns the database.

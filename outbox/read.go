@@ -77,6 +77,10 @@ func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, fro
 	if ctx.Err() != nil {
 		return nil, false, context.Cause(ctx)
 	}
+	db, err := o.DB(ctx)
+	if err != nil {
+		return nil, false, err
+	}
 	// The query is short, so it ignores cancellation. Watching ctx would cost the driver about 10% more per row.
 	rows, err := o.store.Query(context.WithoutCancel(ctx), walkQuery, start, from.lsn, hi, from.bytes+budget, c.id)
 	if err != nil {
@@ -84,7 +88,7 @@ func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, fro
 	}
 	defer rows.Close()
 	var more bool
-	it := Item{Branch: c.id, Record: record.Record{Kind: record.Event, Node: o.node, Key: record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid}, Gen: c.gen, Epoch: c.epoch}}
+	it := Item{Branch: c.id, Record: record.Record{Kind: record.Event, Node: o.node, DB: db, Key: record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid}, Gen: c.gen, Epoch: c.epoch}}
 	fields := []any{&it.ID, &it.LSN, &it.Step, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
 		&it.Correlation, &it.Causation, &it.Trace, &it.Data, &more}
 	items = make([]Item, 0, min(max(hi-from.lsn, 0), quantum))
@@ -115,6 +119,9 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 		if err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
 			&it.Expires, &it.Withheld, &strikes, &dead.FirstError, &dead.LastError); err != nil {
 			return err
+		}
+		if it.Kind != record.Event {
+			it.DB = ""
 		}
 		switch {
 		case !strikes.Valid || keepDead:

@@ -23,14 +23,18 @@ const resendBatch = 4 * stride
 
 // Answer returns the first batch of shipped events in the range g. For the next batch, call it again with g.From set to
 // Upto + 1. A branch of a removed run is answered with a hole, and so is a range of an unknown branch. If g.Mark is set,
-// every event is replaced by a mark.
+// every event is replaced by a mark. A range that names another database gets an empty answer that is not Complete.
 func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a Answer, err error) {
+	db, err := o.DB(ctx)
+	if err != nil || g.DB != "" && g.DB != db {
+		return Answer{Upto: g.To}, err
+	}
 	tx, err := snapshot(ctx, o.store) // retention may delete records concurrently
 	if err != nil {
 		return Answer{}, fmt.Errorf("read records to resend: %w", err)
 	}
 	defer func() { err = errors.Join(err, tx.Rollback()) }()
-	b := record.Hole{Branch: g.Branch}
+	b := record.Hole{Branch: g.Branch, DB: db}
 	var id, shipped, gone, head, tail int64
 	err = tx.QueryRowContext(ctx, `SELECT b.id, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, min(b.shipped, b.exportable), max(b.gone_lsn, b.fork_lsn), b.head_lsn, b.tail_id
 		FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent WHERE b.ulid = ?1 AND b.tenant = ?2 AND r.name = ?3
@@ -38,7 +42,7 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 		g.Branch, tenant, g.Run).
 		Scan(&id, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &shipped, &gone, &head, &tail)
 	if errors.Is(err, sql.ErrNoRows) {
-		return Answer{Hole: &record.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To}, Upto: g.To, Complete: true}, nil
+		return Answer{Hole: &record.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To, DB: db}, Upto: g.To, Complete: true}, nil
 	}
 	if err != nil {
 		return Answer{}, fmt.Errorf("find branch %s: %w", g.Branch, err)
@@ -57,8 +61,15 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	if err != nil {
 		return Answer{}, fmt.Errorf("read branch %s after %d: %w", g.Branch, from, err)
 	}
+	var confirmed int64
+	if g.Confirm {
+		if err := tx.QueryRowContext(ctx, "SELECT epoch FROM meta WHERE id = 1").Scan(&confirmed); err != nil {
+			return Answer{}, fmt.Errorf("read epoch: %w", err)
+		}
+	}
 	for i := range a.Events {
 		e := &a.Events[i]
+		e.DB, e.Confirmed = db, confirmed
 		e.Node, e.Key, e.Gen, e.Epoch = o.node, record.BranchKey{Tenant: tenant, Run: g.Run, Branch: g.Branch}, b.Gen, b.Epoch
 		if g.Mark && !e.IsMark() {
 			*e = e.Mark(record.Dead{Reason: record.Undelivered})

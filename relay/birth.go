@@ -182,7 +182,8 @@ func (b *Birth) compare(retained []byte, stored outbox.Standing) error {
 }
 
 func (b *Birth) message(stored outbox.Standing, online bool) []byte {
-	m := record.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: stored.Epoch, ShipSeq: stored.ShipSeq, Online: online}
+	m := record.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: stored.Epoch, ShipSeq: stored.ShipSeq, Online: online,
+		DB: stored.DB, FirstEpoch: stored.FirstEpoch, BackupEpoch: stored.BackupEpoch}
 	if online {
 		m.Tenants, m.Public = stored.Tenants, b.public
 	}

@@ -58,8 +58,12 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 	if err != nil {
 		return err
 	}
+	db, err := v.box.DB(ctx)
+	if err != nil {
+		return err
+	}
 	for node, m := range all {
-		m.From, m.Epoch = v.box.Node(), epoch
+		m.From, m.Epoch, m.DB = v.box.Node(), epoch, db
 		if err := conn.PublishQoS0(v.ingress.Topics.Receipts(node), m.Append(nil)); err != nil {
 			return err
 		}

@@ -16,6 +16,8 @@ const (
 	aPrevlsn
 	aBranchgen
 	aNodeepoch
+	aNodedb
+	aConfirmedepoch
 	aStep
 	aCorrelationid
 	aCausationid
@@ -33,8 +35,8 @@ const (
 
 var attrNames = [numAttrs]string{
 	"specversion", "id", "source", "type", "subject", "time", "datacontenttype", "sequence", "partitionkey", "prevlsn",
-	"branchgen", "nodeepoch", "step", "correlationid", "causationid", "traceparent", "recordedtime", "toagent", "torun",
-	"inputid", "hops", "expirytime", "data_base64", "data",
+	"branchgen", "nodeepoch", "nodedb", "confirmedepoch", "step", "correlationid", "causationid", "traceparent",
+	"recordedtime", "toagent", "torun", "inputid", "hops", "expirytime", "data_base64", "data",
 }
 
 func attrOf(name []byte) (attr, bool) {
@@ -63,6 +65,10 @@ func attrOf(name []byte) (attr, bool) {
 		return aBranchgen, true
 	case "nodeepoch":
 		return aNodeepoch, true
+	case "nodedb":
+		return aNodedb, true
+	case "confirmedepoch":
+		return aConfirmedepoch, true
 	case "step":
 		return aStep, true
 	case "correlationid":

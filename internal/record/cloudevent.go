@@ -39,6 +39,10 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 	dst = appendNumber(dst, `","nodeepoch":"`, r.Epoch)
 	dst = appendNumber(dst, `","step":"`, r.Step)
 	dst = append(dst, '"')
+	dst = appendOptional(dst, `,"nodedb":`, r.DB)
+	if r.Confirmed != 0 {
+		dst = append(appendNumber(dst, `,"confirmedepoch":"`, r.Confirmed), '"')
+	}
 	dst = appendOptional(dst, `,"correlationid":`, r.Correlation)
 	dst = appendOptional(dst, `,"causationid":`, r.Causation)
 	dst = appendOptional(dst, `,"traceparent":`, r.Trace)
@@ -176,12 +180,16 @@ func (e *envelope) record() (Record, error) {
 		PrevLSN:     e.number(aPrevlsn),
 		Gen:         e.number(aBranchgen),
 		Epoch:       e.number(aNodeepoch),
+		DB:          e.optional(aNodedb),
 		Step:        e.number(aStep),
 		Correlation: e.optional(aCorrelationid),
 		Causation:   e.optional(aCausationid),
 		Trace:       e.optional(aTraceparent),
 		Recorded:    e.time(aRecordedtime),
 		Data:        e.data,
+	}
+	if e.text[aConfirmedepoch] != nil {
+		r.Confirmed = e.number(aConfirmedepoch)
 	}
 	var ok bool
 	source := string(e.required(aSource))

@@ -7,7 +7,7 @@ import (
 )
 
 // Control messages are JSON. Their parsers validate every name and number, and ignore unknown fields so that later versions
-// can add more.
+// can add more. A field named DB holds a DatabaseID, and is empty in the messages of earlier versions.
 
 // Birth is the retained message that announces a node as online. With Online false, it is the node's MQTT will.
 type Birth struct {
@@ -18,6 +18,10 @@ type Birth struct {
 	Online   bool     `json:"online"`
 	Tenants  []string `json:"tenants"`
 	Public   []string `json:"public"` // agents that accept inputs from any publisher
+
+	DB          string `json:"db,omitempty"`
+	FirstEpoch  int64  `json:"first_epoch,omitempty"`  // shows which of two databases is older; 0 from earlier versions
+	BackupEpoch int64  `json:"backup_epoch,omitempty"` // epoch of the backup that was last restored; 0 if there was none or it is unknown
 }
 
 // Append appends the message to dst as JSON.
@@ -29,6 +33,9 @@ func (m *Birth) Append(dst []byte) []byte {
 	dst = appendBool(dst, `,"online":`, m.Online)
 	dst = appendList(dst, `,"tenants":`, m.Tenants, appendString)
 	dst = appendList(dst, `,"public":`, m.Public, appendString)
+	dst = appendOptional(dst, `,"db":`, m.DB)
+	dst = appendNonzero(dst, `,"first_epoch":`, m.FirstEpoch)
+	dst = appendNonzero(dst, `,"backup_epoch":`, m.BackupEpoch)
 	return append(dst, '}')
 }
 
@@ -40,6 +47,9 @@ func ParseBirth(b []byte) (Birth, error) {
 	c.text("instance", m.Instance)
 	c.atLeast("epoch", m.Epoch, 0)
 	c.atLeast("ship_seq", m.ShipSeq, 0)
+	c.database("db", m.DB)
+	c.atLeast("first_epoch", m.FirstEpoch, 0)
+	c.atLeast("backup_epoch", m.BackupEpoch, 0)
 	for _, s := range m.Tenants {
 		c.name("tenants", s)
 	}
@@ -54,6 +64,7 @@ type Cursor struct {
 	Node  string `json:"node"`
 	Epoch int64  `json:"epoch"`
 	Seq   int64  `json:"seq"`
+	DB    string `json:"db,omitempty"`
 }
 
 // Range is an inclusive range of LSNs on one branch that a fold asks a node to resend.
@@ -64,6 +75,10 @@ type Range struct {
 	From   int64  `json:"from"`
 	To     int64  `json:"to"`
 	Mark   bool   `json:"mark"` // send marks instead of the events, because several resends have failed
+	// Confirm asks the node to set Record.Confirmed on the events. A fold uses it to resolve conflicts after a restore.
+	Confirm bool `json:"confirm,omitempty"`
+	// DB, if it is set, makes any other database with the node's name ignore the range.
+	DB string `json:"db,omitempty"`
 }
 
 // Sync is a sync request, which a fold sends to all nodes of a tenant. The topic names the tenant and the partition.
@@ -86,7 +101,8 @@ func (m *Sync) Append(dst []byte) []byte {
 		dst = appendList(dst, `,"after":`, m.After, func(dst []byte, c Cursor) []byte {
 			dst = appendField(dst, `{"node":`, c.Node)
 			dst = appendNumber(dst, `,"epoch":`, c.Epoch)
-			return append(appendNumber(dst, `,"seq":`, c.Seq), '}')
+			dst = appendNumber(dst, `,"seq":`, c.Seq)
+			return append(appendOptional(dst, `,"db":`, c.DB), '}')
 		})
 	}
 	dst = appendList(dst, `,"ranges":`, m.Ranges, func(dst []byte, g Range) []byte {
@@ -95,7 +111,11 @@ func (m *Sync) Append(dst []byte) []byte {
 		dst = appendField(dst, `,"branch":`, g.Branch)
 		dst = appendNumber(dst, `,"from":`, g.From)
 		dst = appendNumber(dst, `,"to":`, g.To)
-		return append(appendBool(dst, `,"mark":`, g.Mark), '}')
+		dst = appendBool(dst, `,"mark":`, g.Mark)
+		if g.Confirm {
+			dst = append(dst, `,"confirm":true`...)
+		}
+		return append(appendOptional(dst, `,"db":`, g.DB), '}')
 	})
 	return append(dst, '}')
 }
@@ -109,12 +129,14 @@ func ParseSync(b []byte) (Sync, error) {
 		c.name("after.node", a.Node)
 		c.atLeast("after.epoch", a.Epoch, 0)
 		c.atLeast("after.seq", a.Seq, 0)
+		c.database("after.db", a.DB)
 	}
 	for _, g := range m.Ranges {
 		c.name("ranges.node", g.Node)
 		c.run("ranges.run", g.Run)
 		c.branch("ranges.branch", g.Branch)
 		c.lsnRange("ranges", g.From, g.To)
+		c.database("ranges.db", g.DB)
 	}
 	return m, c.err
 }
@@ -142,6 +164,7 @@ type Heads struct {
 	After int64  `json:"after"` // exclusive; 0 means from the beginning
 	Seq   int64  `json:"seq"`   // inclusive
 	Runs  []Head `json:"runs"`
+	DB    string `json:"db,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -161,7 +184,7 @@ func (m *Heads) Append(dst []byte) []byte {
 		dst = appendNumber(dst, `,"event_lsn":`, h.EventLSN)
 		return append(appendNumber(dst, `,"requeue_seq":`, h.RequeueSeq), '}')
 	})
-	return append(dst, '}')
+	return append(appendOptional(dst, `,"db":`, m.DB), '}')
 }
 
 // ParseHeads parses and validates a heads message.
@@ -172,6 +195,7 @@ func ParseHeads(b []byte) (Heads, error) {
 	c.atLeast("epoch", m.Epoch, 0)
 	c.atLeast("after", m.After, 0)
 	c.atLeast("seq", m.Seq, m.After)
+	c.database("db", m.DB)
 	for _, h := range m.Runs {
 		c.run("runs.run", h.Run)
 		c.lineage("runs", h.Branch, h.Gen, h.Epoch, h.Parent, h.ForkLSN)
@@ -191,6 +215,7 @@ type Hole struct {
 	ForkLSN int64  `json:"fork_lsn"` // 0 for a run's first branch
 	From    int64  `json:"from"`
 	To      int64  `json:"to"`
+	DB      string `json:"db,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -201,7 +226,8 @@ func (m *Hole) Append(dst []byte) []byte {
 	dst = appendField(dst, `,"parent":`, m.Parent)
 	dst = appendNumber(dst, `,"fork_lsn":`, m.ForkLSN)
 	dst = appendNumber(dst, `,"from":`, m.From)
-	return append(appendNumber(dst, `,"to":`, m.To), `}}`...)
+	dst = appendNumber(dst, `,"to":`, m.To)
+	return append(appendOptional(dst, `,"db":`, m.DB), `}}`...)
 }
 
 // ParseHole parses and validates a hole message.
@@ -217,6 +243,7 @@ func ParseHole(b []byte) (Hole, error) {
 	m := *w.Hole
 	c.lineage("hole", m.Branch, m.Gen, m.Epoch, m.Parent, m.ForkLSN)
 	c.lsnRange("hole", m.From, m.To)
+	c.database("hole.db", m.DB)
 	if m.From <= m.ForkLSN {
 		c.fail("hole.from", fmt.Errorf("%d is not after the fork", m.From))
 	}
@@ -280,6 +307,7 @@ type Receipt struct {
 	From  string        `json:"from"`  // the receiving node
 	Epoch int64         `json:"epoch"` // the receiver's epoch; after a restore to a later epoch, it may have lost the commands
 	Items []ReceiptItem `json:"items"`
+	DB    string        `json:"db,omitempty"` // of the receiver
 }
 
 // ReceiptItem is the shared outcome of some commands from one branch. Each range holds a first and a last LSN, inclusive.
@@ -304,7 +332,7 @@ func (m *Receipt) Append(dst []byte) []byte {
 		})
 		return append(appendField(dst, `,"outcome":`, string(it.Outcome)), '}')
 	})
-	return append(dst, '}')
+	return append(appendOptional(dst, `,"db":`, m.DB), '}')
 }
 
 // ParseReceipt parses and validates a receipt.
@@ -313,13 +341,15 @@ func ParseReceipt(b []byte) (Receipt, error) {
 	var w struct {
 		From  string `json:"from"`
 		Epoch int64  `json:"epoch"`
+		DB    string `json:"db,omitempty"`
 		Items []struct {
 			ReceiptItem
 			Ranges [][]int64 `json:"ranges"`
 		} `json:"items"`
 	}
 	c := unmarshal("receipt", b, &w)
-	m := Receipt{From: w.From, Epoch: w.Epoch}
+	m := Receipt{From: w.From, Epoch: w.Epoch, DB: w.DB}
+	c.database("db", m.DB)
 	c.name("from", m.From)
 	c.atLeast("epoch", m.Epoch, 0)
 	for _, it := range w.Items {
@@ -345,6 +375,14 @@ func ParseReceipt(b []byte) (Receipt, error) {
 	return m, c.err
 }
 
+// appendNonzero is like appendNumber, but omits the field if n is 0.
+func appendNonzero(dst []byte, before string, n int64) []byte {
+	if n == 0 {
+		return dst
+	}
+	return appendNumber(dst, before, n)
+}
+
 // checker validates the fields of a control message and keeps the first error.
 type checker struct {
 	what string
@@ -368,6 +406,8 @@ func (c *checker) fail(field string, err error) {
 func (c *checker) name(field, s string)   { c.fail(field, CheckName(s)) }
 func (c *checker) run(field, s string)    { c.fail(field, CheckRun(s)) }
 func (c *checker) branch(field, s string) { c.fail(field, CheckBranch(s)) }
+
+func (c *checker) database(field, s string) { c.fail(field, checkDatabaseID(s)) }
 
 func (c *checker) text(field, s string) {
 	c.fail(field, CheckText(s))

@@ -28,12 +28,15 @@ type BranchKey struct{ Tenant, Run, Branch string }
 // Record is one row of the outbox. Its identity is (Key, LSN).
 type Record struct {
 	Node    string // the sending node
+	DB      string // events only: the DatabaseID of the sender; empty from earlier versions
 	Key     BranchKey
 	LSN     int64 // position in the branch; consecutive and ascending
 	PrevLSN int64 // LSN of the previous event of the lineage; 0 only for the run's first event
 	Gen     int64 // generation of the branch within its run: 1, 2, …
 	Epoch   int64 // epoch of the sender's database; a restore raises it
 	Step    int64
+	// Confirmed is set only in the reply to a Range with Confirm. It is the sender's current epoch.
+	Confirmed int64
 
 	Kind    Kind
 	Type    string // events and commands only
@@ -111,6 +114,9 @@ func (r *Record) checkFields() error {
 	if err := CheckBranch(r.Key.Branch); err != nil {
 		return fmt.Errorf("source: branch %w", err)
 	}
+	if err := checkDatabaseID(r.DB); err != nil {
+		return fmt.Errorf("nodedb %w", err)
+	}
 	switch {
 	case r.LSN < 1:
 		return fmt.Errorf("id %d is not a positive number", r.LSN)
@@ -120,6 +126,8 @@ func (r *Record) checkFields() error {
 		return fmt.Errorf("branchgen %d is not a positive number", r.Gen)
 	case r.Epoch < 0:
 		return fmt.Errorf("nodeepoch %d is negative", r.Epoch)
+	case r.Confirmed != 0 && r.Confirmed < r.Epoch:
+		return fmt.Errorf("confirmedepoch %d is below nodeepoch %d", r.Confirmed, r.Epoch)
 	case r.Step < 0:
 		return fmt.Errorf("step %d is negative", r.Step)
 	case r.Type == "":

@@ -129,7 +129,7 @@ func ParseDead(data []byte) (Dead, error) {
 func (r *Record) Mark(d Dead) Record {
 	d.Type = r.Type
 	return Record{
-		Node: r.Node, Key: r.Key, LSN: r.LSN, PrevLSN: r.PrevLSN, Gen: r.Gen, Epoch: r.Epoch, Step: r.Step,
+		Node: r.Node, DB: r.DB, Key: r.Key, LSN: r.LSN, PrevLSN: r.PrevLSN, Gen: r.Gen, Epoch: r.Epoch, Step: r.Step, Confirmed: r.Confirmed,
 		Kind: Event, Type: TypeRecordDead, Data: d.AppendData(nil),
 		Occurred: r.Occurred, Recorded: r.Recorded,
 	}

@@ -9,7 +9,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 3          // version of schema.sql
+	nodeVersion = 4          // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -20,6 +20,7 @@ var nodeUpgrades = map[int]Fill{
 	// Finding each branch's last entry in ship_log could take a long time. Consumers have no cursor yet, so any position in
 	// the log is valid.
 	2: {"branch.ship_seq": "iif(shipped > fork_lsn, min(id, (SELECT max(seq) FROM ship_log)), 0)"},
+	3: {"meta.first_epoch": "min(epoch, coalesce((SELECT min(b.epoch) FROM branch b), epoch))"},
 }
 
 // Node is the identity of a node's database.
@@ -57,8 +58,8 @@ func NodeSchema(node, path string) Schema {
 			if err != nil {
 				return err
 			}
-			_, _, err = tx.Exec(ctx, `INSERT INTO meta (id, node, epoch, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq)
-				VALUES (1, ?, ?, ?, '', ?, 0, ?, ?, 0)`, node, epoch, "postrider-"+node+"-"+rand.Text()[:10], tx.NowUS, tx.WallUS, tx.SteadyUS)
+			_, _, err = tx.Exec(ctx, `INSERT INTO meta (id, node, epoch, first_epoch, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq)
+				VALUES (1, ?, ?, ?, ?, '', ?, 0, ?, ?, 0)`, node, epoch, epoch, "postrider-"+node+"-"+rand.Text()[:10], tx.NowUS, tx.WallUS, tx.SteadyUS)
 			return err
 		})}
 }
