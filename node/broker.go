@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"errors"
+	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
@@ -18,11 +19,23 @@ type Broker struct {
 	CAFile       string // CA certificate in PEM format; default the system's
 	CertFile     string // client certificate in PEM format
 	KeyFile      string // its private key; mode 0600 or 0640
+	ALPN         string // TLS application protocol, such as "x-amzn-mqtt-ca" for AWS IoT Core on port 443; default none
+
+	// Timeout is how long the broker may take to answer. The default is 10 s for each step of connecting, and then 2 to 3 s.
+	// On a link with a long round trip, either value is extended.
+	Timeout time.Duration
+
+	// These limits apply to each connection, and to every message that is published on it.
+	MaxInFlight      int // unacknowledged messages; by default, a node has up to 1024 records in flight
+	MaxInFlightBytes int // size of the unacknowledged messages; a larger message is sent alone; by default, 8 MiB of records
+	MaxRate          int // messages per second; default no limit
 }
 
 func (b Broker) clientOptions() mqtt.Options {
 	return mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
-		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile}
+		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile, ALPN: b.ALPN,
+		ConnectTimeout: b.Timeout, PingTimeout: b.Timeout, WriteTimeout: b.Timeout,
+		Limits: mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate}}
 }
 
 // validate rejects settings with which no connection could succeed. It does not connect.
@@ -33,6 +46,10 @@ func (b Broker) validate() error {
 	return cmp.Or(
 		optionError("Broker.User", record.CheckText(b.User)),
 		optionError("Broker.ClientID", record.CheckText(b.ClientID)),
+		atLeast("Broker.Timeout", b.Timeout, 0),
+		atLeast("Broker.MaxInFlight", b.MaxInFlight, 0),
+		atLeast("Broker.MaxInFlightBytes", b.MaxInFlightBytes, 0),
+		atLeast("Broker.MaxRate", b.MaxRate, 0),
 		optionError("Broker", b.clientOptions().Check()),
 	)
 }

@@ -26,7 +26,15 @@ func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
 	f.StringVar(&b.KeyFile, "broker-key", "", "private key `FILE` for --broker-cert; mode 0600 or 0640")
 	f.StringVar(&b.ClientID, "broker-client-id", "",
 		"MQTT client `ID`, unique on the broker; a node also connects as ID-in and ID-look (default: an ID stored in the database)")
-	setFlagGroup(f, groupBroker, "broker", "broker-user", "broker-password-file", "broker-ca", "broker-cert", "broker-key", "broker-client-id")
+	f.StringVar(&b.ALPN, "broker-alpn", "", "TLS application protocol `NAME`, such as x-amzn-mqtt-ca for AWS IoT Core on port 443")
+	f.DurationVar(&b.Timeout, "broker-timeout", 0,
+		"wait `DURATION` for each answer from the broker, or longer on a slow link (default: 10s while connecting, then 2s to 3s)")
+	f.IntVar(&b.MaxInFlight, "broker-max-inflight", 0, "keep at most `N` unacknowledged messages on a connection (default: 1024 records)")
+	f.IntVar(&b.MaxInFlightBytes, "broker-max-inflight-bytes", 0,
+		"keep at most `BYTES` unacknowledged on a connection; a larger message is sent alone (default: 8 MiB of records)")
+	f.IntVar(&b.MaxRate, "broker-max-rate", 0, "publish at most `N` messages per second on a connection (default: no limit)")
+	setFlagGroup(f, groupBroker, "broker", "broker-user", "broker-password-file", "broker-ca", "broker-cert", "broker-key", "broker-client-id",
+		"broker-alpn", "broker-timeout", "broker-max-inflight", "broker-max-inflight-bytes", "broker-max-rate")
 }
 
 func checkBrokerFlags(b node.Broker) error {
@@ -42,6 +50,14 @@ func checkBrokerFlags(b node.Broker) error {
 	if err := record.CheckText(b.ClientID); err != nil {
 		return usagef("--broker-client-id: %w", err)
 	}
+	for _, limit := range []struct {
+		flag     string
+		negative bool
+	}{{"timeout", b.Timeout < 0}, {"max-inflight", b.MaxInFlight < 0}, {"max-inflight-bytes", b.MaxInFlightBytes < 0}, {"max-rate", b.MaxRate < 0}} {
+		if limit.negative {
+			return usagef("--broker-%s: must not be negative", limit.flag)
+		}
+	}
 	return nil
 }
 
@@ -49,7 +65,9 @@ func checkBrokerFlags(b node.Broker) error {
 // that a command fails before it creates a database.
 func brokerOptions(b node.Broker) (mqtt.Options, error) {
 	o := mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
-		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile}
+		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile, ALPN: b.ALPN,
+		ConnectTimeout: b.Timeout, PingTimeout: b.Timeout, WriteTimeout: b.Timeout,
+		Limits: mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate}}
 	err := o.Check()
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		err = &usageError{Err: err}

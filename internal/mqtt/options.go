@@ -25,6 +25,10 @@ type Options struct {
 	CertFile     string // client certificate in PEM format
 	KeyFile      string // private key for CertFile; must not be world-readable
 
+	ALPN string // application protocol to request in the TLS handshake; default none
+
+	Limits Limits
+
 	tls   *tls.Config // built from the files
 	hooks *testHooks  // nil outside this package's tests
 
@@ -34,6 +38,13 @@ type Options struct {
 	WriteTimeout   time.Duration // how long a write may make no progress; default 2 s; cannot be disabled
 
 	Will *Will
+}
+
+// Limits restrict what a connection publishes. A zero field means no limit.
+type Limits struct {
+	InFlight      int // messages that await their PUBACK
+	InFlightBytes int // total size of those messages; a larger message is sent alone
+	Rate          int // messages in any one second
 }
 
 // testHooks replaces the network and the timeout that has no option. Zero fields keep the defaults.
@@ -77,6 +88,15 @@ func (o *Options) prepare() (*url.URL, error) {
 	}
 	if err := o.loadCredentials(u); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCredentials, err)
+	}
+	if o.ALPN != "" {
+		if !encrypted(u) {
+			return nil, fmt.Errorf("ALPN requires tls:// or wss://; %s:// is not encrypted", u.Scheme)
+		}
+		if len(o.ALPN) > 255 {
+			return nil, errors.New("the ALPN protocol name is longer than 255 bytes")
+		}
+		o.tls.NextProtos = []string{o.ALPN}
 	}
 	if o.Password != "" && o.Username == "" {
 		return nil, errors.New("a broker password needs a user name")
