@@ -130,6 +130,9 @@ func (b *fixture) bulk(branch int64, n int64) {
 		if err != nil {
 			return err
 		}
+		if _, _, err := tx.Exec(ctx, "UPDATE meta SET unchecked_id = ?", last); err != nil { // they have no checksums
+			return err
+		}
 		b.heads[branch] = Head{Branch: branch, LSN: n, EventLSN: n, TailID: last, Bytes: 2 * n}
 		_, _, err = tx.Exec(ctx, `UPDATE branch SET head_lsn = ?2, event_lsn = ?2, tail_id = ?3, head_bytes = 2 * ?2, exportable = ?2,
 			export_bytes = 2 * ?2, backlog_id = ?4 WHERE id = ?1`, branch, n, last, base+1)

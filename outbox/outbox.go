@@ -56,8 +56,8 @@ type Head struct {
 // the fewest columns.
 const (
 	insertColumns = `INSERT INTO outbox (prev_id, branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type,
-		subject, correlation, causation, trace, data`
-	insertValues  = "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"
+		subject, correlation, causation, trace, data, checksum`
+	insertValues  = "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"
 	eventInsert   = insertColumns + ") " + insertValues + ")"
 	commandInsert = insertColumns + ", to_node, to_agent, to_run, input_id, hops, expires_us) " + insertValues + ", ?, ?, ?, ?, ?, ?)"
 	messageInsert = insertColumns + ", topic, retain, expires_us) " + insertValues + ", ?, ?, ?)"
@@ -67,8 +67,9 @@ const (
 // transaction of the step that created the records, and the caller must store the new head in the same transaction.
 //
 // Append stores each record's Kind, Type, Subject, Data, Occurred, correlation fields, destination and expiry (in steady
-// time). It sets LSN, PrevLSN, Step and Recorded in the elements of records.
+// time), with a checksum. It sets LSN, PrevLSN, Step and Recorded in the elements of records.
 func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records []record.Record) (Head, error) {
+	var checksums checksummer
 	for i := range records {
 		r := &records[i]
 		var prev any
@@ -82,7 +83,8 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 		}
 		head.Bytes += size(r)
 		query, args := eventInsert, []any{prev, head.Branch, r.LSN, step, int64(r.Kind), r.PrevLSN, head.Bytes, r.Occurred, r.Recorded, r.Type,
-			sqlite.NullIfZero(r.Subject), sqlite.NullIfZero(r.Correlation), sqlite.NullIfZero(r.Causation), sqlite.NullIfZero(r.Trace), data}
+			sqlite.NullIfZero(r.Subject), sqlite.NullIfZero(r.Correlation), sqlite.NullIfZero(r.Causation), sqlite.NullIfZero(r.Trace), data,
+			checksums.sum(head.Branch, r)}
 		switch r.Kind {
 		case record.Command:
 			query, args = commandInsert, append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops, sqlite.NullIfZero(r.Expires))

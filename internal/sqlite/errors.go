@@ -30,6 +30,8 @@ var (
 	ErrClosed = errors.New("store is closed")
 	// ErrGone means that the file was removed or replaced while it was open.
 	ErrGone = errors.New("the open database was removed or replaced")
+	// ErrDamaged means that stored data is not what was written, although SQLite could read it. See IsDamage.
+	ErrDamaged = errors.New("damaged data")
 	// ErrCommitUnknown means that a COMMIT failed and the store was closed before it could determine the outcome. The unit
 	// may or may not be durable.
 	ErrCommitUnknown = errors.New("commit outcome is unknown")
@@ -57,6 +59,13 @@ func IsOutage(err error) bool {
 		return true
 	}
 	return errors.Is(err, ErrFull) || errors.Is(err, ErrBusy) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// IsDamage reports whether err means that the database file is damaged: SQLite found a malformed or unreadable page, or err
+// wraps ErrDamaged. Other parts of the file may still work.
+func IsDamage(err error) bool {
+	code := resultCode(err) & 0xff
+	return code == lib.SQLITE_CORRUPT || errors.Is(err, ErrDamaged)
 }
 
 // IsConstraint reports whether err is a constraint violation, such as UNIQUE, CHECK or PRIMARY KEY. Such an error rolls back

@@ -20,7 +20,10 @@ var nodeUpgrades = map[int]Fill{
 	// Finding each branch's last entry in ship_log could take a long time. Consumers have no cursor yet, so any position in
 	// the log is valid.
 	2: {"branch.ship_seq": "iif(shipped > fork_lsn, min(id, (SELECT max(seq) FROM ship_log)), 0)"},
-	3: {"meta.first_epoch": "min(epoch, coalesce((SELECT min(b.epoch) FROM branch b), epoch))"},
+	3: {
+		"meta.first_epoch":  "min(epoch, coalesce((SELECT min(b.epoch) FROM branch b), epoch))",
+		"meta.unchecked_id": "coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)",
+	},
 }
 
 // Node is the identity of a node's database.

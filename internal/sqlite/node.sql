@@ -11,7 +11,7 @@
 --   Node        meta, writer, agent, route, audit
 --   History     run, branch, checkpoint, tombstone, removed_branch
 --   Inputs      inbox, seen, seen_lsn, subscription
---   Delivery    outbox, dead, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
+--   Delivery    outbox, dead, damage, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
 --   Retention   age, remains
 --   Unused      resend, resend_vain
 --
@@ -65,6 +65,7 @@ CREATE TABLE meta (
   commit_seq  INTEGER NOT NULL,                       -- number of the last transaction; shows whether a COMMIT in doubt succeeded
   writer      TEXT    NOT NULL DEFAULT '',            -- ID of the process that wrote the last transaction, as in writer.id
   rewinds     INTEGER NOT NULL DEFAULT 0,             -- change counter; see above
+  unchecked_id INTEGER NOT NULL DEFAULT 0,            -- highest outbox.id from before schema version 4; those have no checksum
   receipt_timeout INTEGER NOT NULL DEFAULT 86400,     -- seconds, as last configured for the relay; see view overdue
   -- Limits as last configured for the node. They are stored here so that every process that accepts inputs applies them.
   max_record  INTEGER NOT NULL DEFAULT 262144,        -- maximum bytes of data in one record
@@ -315,6 +316,7 @@ CREATE TABLE outbox (
   creator_step   INTEGER,
   withheld_us  INTEGER,                               -- when a rewind withheld this handed-over input
   data         BLOB    NOT NULL,
+  checksum     INTEGER,                               -- see outbox.Checksum; after data, so that the upgrade copies no rows
   CHECK (kind <> 2 OR (to_node IS NOT NULL AND to_agent IS NOT NULL AND to_run IS NOT NULL AND input_id IS NOT NULL AND hops IS NOT NULL)),
   CHECK (kind <> 3 OR (topic IS NOT NULL AND retain IS NOT NULL))
 ) STRICT;
@@ -344,6 +346,16 @@ CREATE TABLE dead (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dead_letter ON dead (record) WHERE reason = 'poison' AND dropped_us IS NULL;
 CREATE INDEX dead_requeued ON dead (requeued_us) WHERE requeued_us IS NOT NULL;
+
+-- Records and steps that could not be read or stored because the database is damaged. The table lets every process report
+-- them. A row counts while its record is needed and unreadable, or while cause is the last error of its run.
+CREATE TABLE damage (
+  branch       INTEGER NOT NULL,
+  lsn          INTEGER NOT NULL,                      -- the record; 0: the run's next step
+  cause        TEXT    NOT NULL,
+  found_us     INTEGER NOT NULL,
+  PRIMARY KEY (branch, lsn)
+) STRICT, WITHOUT ROWID;
 
 -- Unused; kept for compatibility. Nothing inserts rows. The table was meant for LSN ranges to resend after the pending
 -- records.

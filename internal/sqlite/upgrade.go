@@ -55,8 +55,9 @@ func (s Schema) upgradesFrom(version int) (list []Fill) {
 // upgrades the file first, this call changes nothing.
 //
 // A table is rebuilt with its rows if its definition differs from the schema text in more than comments and white space,
-// or if a Fill sets one of its columns. Indexes, triggers and views are dropped and created to match the text. Tables that
-// the text does not define are kept. ErrLocked means that a process, necessarily of an older version, is using the file.
+// or if a Fill sets one of its columns. A table that only gains a last column without constraints keeps its rows in place.
+// Indexes, triggers and views are dropped and created to match the text. Tables that the text does not define are kept.
+// ErrLocked means that a process, necessarily of an older version, is using the file.
 func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 	want, err := expectedObjects(ctx, schema.Text)
 	if err != nil {
@@ -147,7 +148,13 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 			u.exec(ctx, o.sql)
 			continue
 		}
-		if err := u.rebuildTable(ctx, o, fill); err != nil {
+		var err error
+		if !fill.covers(o.name) && slices.ContainsFunc(existing, o.addsColumnTo) {
+			err = u.redefineTable(ctx, o)
+		} else {
+			err = u.rebuildTable(ctx, o, fill)
+		}
+		if err != nil {
 			return fmt.Errorf("upgrade table %s: %w", o.name, err)
 		}
 	}
@@ -171,6 +178,38 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 		return nil
 	}
 	return cmp.Or(err, fmt.Errorf("upgrade: foreign key violation in table %s", table))
+}
+
+// addsColumnTo reports whether table o is table old with one more column at the end, which has only a name and a type.
+func (o schemaObject) addsColumnTo(old schemaObject) bool {
+	if old.kind != "table" || old.name != o.name {
+		return false
+	}
+	now, before := sqlTokens(o.sql), sqlTokens(old.sql)
+	for i := range len(now) - 3 {
+		if now[i] != "," || !slices.Contains([]string{"INTEGER", "TEXT", "BLOB"}, now[i+2]) {
+			continue
+		}
+		last := now[i+3] == ")" || now[i+3] == "," && slices.Contains([]string{"CHECK", "PRIMARY", "UNIQUE", "FOREIGN"}, now[i+4])
+		if last && slices.Equal(slices.Concat(now[:i], now[i+3:]), before) {
+			return true
+		}
+	}
+	return false
+}
+
+// redefineTable replaces the text of a table that gains a last column. SQLite reads that column as NULL in existing rows.
+// ALTER TABLE ADD COLUMN has the same result, but it scans a STRICT table, which is slow and fails at a damaged page.
+func (u *upgrader) redefineTable(ctx context.Context, table schemaObject) error {
+	var version int64
+	if err := u.conn.QueryRowContext(ctx, "PRAGMA schema_version").Scan(&version); err != nil {
+		return err
+	}
+	u.exec(ctx, "PRAGMA writable_schema = ON")
+	u.exec(ctx, "UPDATE sqlite_master SET sql = ? WHERE type = 'table' AND name = ?", table.sql, table.name)
+	u.exec(ctx, fmt.Sprintf("PRAGMA schema_version = %d", version+1)) // makes other connections reload the schema
+	u.exec(ctx, "PRAGMA writable_schema = RESET")
+	return u.err
 }
 
 // rebuildTable recreates a table and copies its rows. It keeps the AUTOINCREMENT counter, so that no ID is reused.
