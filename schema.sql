@@ -55,6 +55,7 @@ CREATE TABLE meta (
   epoch       INTEGER NOT NULL CHECK (epoch > 0),     -- a restore starts a higher epoch
   first_epoch INTEGER NOT NULL DEFAULT 0,             -- epoch at creation; of two databases with one node name, the lower is older
   backup_epoch INTEGER NOT NULL DEFAULT 0,            -- epoch of the backup that was last restored; 0: none or unknown
+  outdated    TEXT    NOT NULL DEFAULT '',            -- evidence from the broker that this is an older copy; a restore clears it
   client_id   TEXT    NOT NULL,                       -- the relay's default MQTT client ID; fixed, and its hash is the database ID
   boot        TEXT    NOT NULL,                       -- ID of the machine boot that clock_us and up_us belong to; '': none yet
   clock_us    INTEGER NOT NULL,                       -- recorded time of the last transaction
@@ -433,8 +434,8 @@ CREATE TABLE unreceipted (
 CREATE INDEX unreceipted_next ON unreceipted (next_us);
 
 -- Receipts: the outcomes that receiving nodes reported for commands. A row can hold a range of LSNs, but the code writes and
--- expects one row per command. If a receiver announces a higher epoch, it may have lost these commands in a restore, so
--- they move back to unreceipted and are resent.
+-- expects one row per command. If the database that sent a receipt announces a higher epoch, it may have lost the command
+-- in a restore, so the command moves back to unreceipted and is resent.
 CREATE TABLE receipt (
   branch      INTEGER NOT NULL,
   lsn         INTEGER NOT NULL,                       -- first LSN of the range
@@ -443,6 +444,8 @@ CREATE TABLE receipt (
   outcome     TEXT    NOT NULL CHECK (outcome IN ('stored','duplicate','conflict','dead')),
   epoch       INTEGER NOT NULL,                       -- the receiver's epoch when it sent the receipt
   at_us       INTEGER NOT NULL,
+  db          TEXT    NOT NULL DEFAULT '',            -- the receiver's database ID; '': unknown, as for an earlier version
+  instance    TEXT    NOT NULL DEFAULT '',            -- if db is unknown, the instance that announced this epoch; '': unknown
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;
 

@@ -29,6 +29,13 @@ type Options struct {
 
 	Limits Limits
 
+	// KeepSession makes Dial and Observe connect without the clean session flag. It protects the persistent session of a
+	// Subscriber at a broker that gives both connections the same client ID. See SharesClientID.
+	KeepSession bool
+	// Prompt asserts that the broker sends a retained message before any later one and has no quota for retained messages,
+	// as the embedded broker does. Callers then need not wait for either.
+	Prompt bool
+
 	tls   *tls.Config // built from the files
 	hooks *testHooks  // nil outside this package's tests
 

@@ -43,7 +43,7 @@ func dial(ctx context.Context, o Options, clean bool, connecting func(context.Co
 	if err != nil {
 		return nil, err
 	}
-	s, err := connect(ctx, u, o.withDefaults(), clean, connecting, deliver)
+	s, err := connect(ctx, u, o.withDefaults(), clean && !o.KeepSession, connecting, deliver)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", u.Host, err)
 	}

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	_ "embed"
@@ -33,7 +34,7 @@ type Node struct {
 	ClientID string // MQTT client ID of the publishing relay
 	Instance string // random ID from the epoch file that distinguishes copies; empty if that file is unreadable
 	Origin   string // Instance of the original, if the database was copied together with its epoch file; otherwise empty
-	Older    string // evidence that the file is an older copy of the database; empty if there is none
+	Older    string // evidence, from the epoch file or the broker, that the file is an older copy; empty if there is none
 }
 
 // nodeSQL is a copy of the repository's schema.sql, because go:embed cannot reach a parent directory. Edit the original
@@ -70,12 +71,12 @@ func NodeSchema(node, path string) Schema {
 // ReadNode reads the identity of an open node database.
 func ReadNode(ctx context.Context, s *Store) (Node, error) {
 	var n Node
-	err := s.read.QueryRowContext(ctx, "SELECT node, epoch, client_id FROM meta WHERE id = 1").Scan(&n.Name, &n.Epoch, &n.ClientID)
+	err := s.read.QueryRowContext(ctx, "SELECT node, epoch, client_id, outdated FROM meta WHERE id = 1").Scan(&n.Name, &n.Epoch, &n.ClientID, &n.Older)
 	if err != nil {
 		return Node{}, fmt.Errorf("read node of %s: %w", s.path, err)
 	}
 	if sidecar, err := readEpoch(s.path); err == nil { // another user's process may not be allowed to read the epoch file
-		n.Instance, n.Origin, n.Older = sidecar.Instance, sidecar.Origin, sidecar.Older
+		n.Instance, n.Origin, n.Older = sidecar.Instance, sidecar.Origin, cmp.Or(sidecar.Older, n.Older)
 	}
 	return n, nil
 }

@@ -224,7 +224,7 @@ func (r *restore) beginEpoch(ctx context.Context, s *Store, old int64) (out Rest
 	out = Restored{Node: n.Name, BackupEpoch: n.Epoch, Epoch: max(n.Epoch, last.Epoch, old, r.knownEpoch, time.Now().Unix()) + 1}
 	sidecar = epochFile{Epoch: out.Epoch, Instance: cmp.Or(last.Instance, rand.Text())}
 	err = s.Write(ctx, func(ctx context.Context, tx *Tx) error {
-		err := tx.Get(ctx, "UPDATE meta SET backup_epoch = epoch, epoch = ? WHERE id = 1 RETURNING commit_seq", []any{out.Epoch}, &sidecar.CommitSeq)
+		err := tx.Get(ctx, "UPDATE meta SET backup_epoch = epoch, outdated = '', epoch = ? WHERE id = 1 RETURNING commit_seq", []any{out.Epoch}, &sidecar.CommitSeq)
 		if err != nil {
 			return fmt.Errorf("begin epoch %d: %w", out.Epoch, err)
 		}
