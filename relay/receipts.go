@@ -64,8 +64,10 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 	}
 	for node, m := range all {
 		m.From, m.Epoch, m.DB = v.box.Node(), epoch, db
-		if err := conn.PublishQoS0(v.ingress.Topics.Receipts(node), m.Append(nil)); err != nil {
-			return err
+		for _, part := range m.Split() {
+			if err := conn.PublishQoS0(v.ingress.Topics.Receipts(node), part.Append(nil)); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -90,6 +90,11 @@ type Sync struct {
 	Fold   string   `json:"fold"`
 	After  []Cursor `json:"after"`
 	Ranges []Range  `json:"ranges"`
+
+	// Nodes, if it is set, makes this a request for the heads of these nodes only. Ranges is then a placeholder; see Split.
+	Nodes *NameSpan `json:"nodes,omitempty"`
+	// Paged asks each node for one page of heads. The fold requests the next page when it has stored this one.
+	Paged bool `json:"paged,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -117,6 +122,13 @@ func (m *Sync) Append(dst []byte) []byte {
 		}
 		return append(appendOptional(dst, `,"db":`, g.DB), '}')
 	})
+	if m.Nodes != nil {
+		dst = appendField(dst, `,"nodes":{"from":`, m.Nodes.From)
+		dst = append(appendField(dst, `,"before":`, m.Nodes.Before), '}')
+	}
+	if m.Paged {
+		dst = append(dst, `,"paged":true`...)
+	}
 	return append(dst, '}')
 }
 
@@ -153,6 +165,8 @@ type Head struct {
 	EventLSN int64  `json:"event_lsn"` // LSN of the last shipped event; 0 if none
 	// RequeueSeq is the sequence number of the last shipment in which a requeued event replaced its mark; 0 if none.
 	RequeueSeq int64 `json:"requeue_seq"`
+	// ShipSeq is the sequence number of the branch's last shipment. It is not sent; Heads.Split needs it.
+	ShipSeq int64 `json:"-"`
 }
 
 // Heads is a node's reply to a sync request, or a self-contained part of that reply. It lists every branch whose latest
@@ -164,6 +178,7 @@ type Heads struct {
 	After int64  `json:"after"` // exclusive; 0 means from the beginning
 	Seq   int64  `json:"seq"`   // inclusive
 	Runs  []Head `json:"runs"`
+	More  bool   `json:"more,omitempty"` // this message ends a page, and the node has more heads after Seq
 	DB    string `json:"db,omitempty"`
 }
 
@@ -184,6 +199,9 @@ func (m *Heads) Append(dst []byte) []byte {
 		dst = appendNumber(dst, `,"event_lsn":`, h.EventLSN)
 		return append(appendNumber(dst, `,"requeue_seq":`, h.RequeueSeq), '}')
 	})
+	if m.More {
+		dst = append(dst, `,"more":true`...)
+	}
 	return append(appendOptional(dst, `,"db":`, m.DB), '}')
 }
 

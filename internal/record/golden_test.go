@@ -87,6 +87,11 @@ func controls() map[string]control {
 			{Run: "order-9", Branch: ulid1, Gen: 1, Epoch: 1767225600, EventLSN: 5},
 			{Run: "order-9", Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, Live: true, EventLSN: 4, RequeueSeq: 811},
 		}}, ParseHeads),
+		"sync-span.json": controlCase(&Sync{Fold: "wall", After: []Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}},
+			Ranges: []Range{placeholderRange("default", 12)}, Nodes: &NameSpan{"edge-1", "edge-5"}, Paged: true}, ParseSync),
+		"heads-more.json": controlCase(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 805, More: true, Runs: []Head{
+			{Run: "order-9", Branch: ulid1, Gen: 1, Epoch: 1767225600, Live: true, EventLSN: 5},
+		}}, ParseHeads),
 		"answered.json": controlCase(&Answered{Branch: ulid2, From: 3, To: 9}, ParseAnswered),
 		"hole.json":     controlCase(&Hole{Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, From: 3, To: 9}, ParseHole),
 		"receipt.json": controlCase(&Receipt{From: "hq", Epoch: 1767225700, Items: []ReceiptItem{
