@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 )
 
 const (
@@ -28,6 +29,8 @@ type Item struct {
 	// Only Suspect sets these fields.
 	Requeued   bool  // the record is a requeued dead letter
 	Deliveries int64 // sends without a PUBACK so far
+
+	checksum sql.NullInt64 // see storedChecksum
 }
 
 // Cursor is a relay session's position in the outbox. For each branch it tracks the records that Drain has returned and that
@@ -36,7 +39,8 @@ type Item struct {
 type Cursor struct {
 	branches map[int64]position
 	tenants  map[string]*roundRobin
-	tenant   string // the tenant served last
+	tenant   string          // the tenant served last
+	damaged  map[int64]int64 // by branch: the steady time at which to read its damaged record again
 }
 
 type position struct{ lsn, bytes int64 }
@@ -86,7 +90,7 @@ func (c *candidate) fields() []any {
 //
 // Records ascend by LSN within a branch. Branches are served in turn, but a newly backlogged branch goes first for one turn
 // of up to 64 records. A child branch is served only after Drain has returned the records that its parent keeps in the
-// lineage.
+// lineage. A branch is not served beyond a damaged record.
 //
 // Drain returns fewer than limit records if no more are available, or if they reach about 1 MiB. After an error it returns
 // no records, and the cursor has not moved past any.
@@ -242,7 +246,7 @@ func sizeOf(items []Item) (n int64) {
 // ring; later ones count as new.
 func (o *Outbox) roundRobinOf(ctx context.Context, tenant string, after *Cursor) (*roundRobin, error) {
 	if after.branches == nil {
-		after.branches = map[int64]position{}
+		after.branches, after.damaged = map[int64]position{}, map[int64]int64{}
 	}
 	if after.tenants == nil {
 		after.tenants = map[string]*roundRobin{}
@@ -301,6 +305,9 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 	if c.parent.Valid && max(c.parentShipped.Int64, after.branches[c.parent.Int64].lsn) < c.parentExportable.Int64 {
 		return nil, nil // the parent's records up to the fork go first
 	}
+	if retryUS, held := after.damaged[c.id]; held && o.store.SteadyUS() < retryUS {
+		return nil, nil
+	}
 	hi := from.lsn + int64(limit)
 	if aligned := hi / stride * stride; hi >= c.exportable {
 		hi = c.exportable
@@ -311,6 +318,10 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		o.GiveWay()
 	}
 	items, err := o.readRecords(ctx, c, from, hi, budget, false)
+	if sqlite.IsDamage(err) {
+		after.damaged[c.id] = o.store.SteadyUS() + damageRetry.Microseconds()
+		return nil, nil
+	}
 	if n := len(items); n > 0 {
 		after.branches[c.id] = position{items[n-1].LSN, items[n-1].Bytes}
 	}

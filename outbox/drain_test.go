@@ -324,21 +324,22 @@ func TestHeldBranchWaitsAndNothingOvertakesIt(t *testing.T) {
 }
 
 // After an error, the cursor must not have passed any record that the caller did not receive.
-func TestDrainReportsAHoleInABranch(t *testing.T) {
+func TestDrainLosesNothingAfterAnError(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	good, holed := b.root("t"), b.root("u")
+	good, broken := b.root("t"), b.root("u")
 	b.fill(good, 10)
-	b.fill(holed, 10)
-	b.exec("UPDATE outbox SET lsn = 500 WHERE branch = ? AND lsn = 5", holed)
+	b.fill(broken, 10)
+	b.exec("ALTER TABLE dead RENAME COLUMN attempts TO renamed") // only the read of a command needs it
+	b.add(broken, command("r"))
 	c := new(Cursor)
 	if items, err := b.Drain(context.Background(), "", c, 100); err == nil {
-		t.Errorf("drained %v despite a missing record, want an error", lsns(items, holed))
+		t.Errorf("drained %v despite a failing query, want an error", lsns(items, broken))
 	}
-	b.exec("UPDATE outbox SET lsn = 5 WHERE lsn = 500")
+	b.exec("ALTER TABLE dead RENAME COLUMN renamed TO attempts")
 	items := b.drainAll(c, 100)
-	for _, id := range []int64{good, holed} {
-		if got := lsns(items, id); !slices.Equal(got, upTo(1, 10)) {
+	for id, last := range map[int64]int64{good: 10, broken: 11} {
+		if got := lsns(items, id); !slices.Equal(got, upTo(1, last)) {
 			t.Errorf("branch %d after an error: %v, want all", id, got)
 		}
 	}

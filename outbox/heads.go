@@ -2,11 +2,11 @@ package outbox
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 )
 
 const (
@@ -16,10 +16,10 @@ const (
 
 // headsQuery includes the branches of removed runs. Such a branch is not live if a later run has the same name.
 const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, r.live = b.id, b.event_lsn,
-	min(b.shipped, b.exportable), b.head_lsn, b.tail_id, b.ship_seq AS seq, r.name, b.requeue_seq
+	min(b.shipped, b.exportable), b.head_lsn, b.ship_seq AS seq, r.name, b.requeue_seq
 	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
 	WHERE b.tenant = ?1 AND b.ship_seq > 0 AND b.ship_seq > ?2
-	UNION ALL SELECT 0, g.ulid, g.gen, g.epoch, g.parent, g.fork_lsn, g.event_lsn > 0 AND r.id IS NULL, g.event_lsn, 0, 0, 0, g.ship_seq, g.run_name, 0
+	UNION ALL SELECT 0, g.ulid, g.gen, g.epoch, g.parent, g.fork_lsn, g.event_lsn > 0 AND r.id IS NULL, g.event_lsn, 0, 0, g.ship_seq, g.run_name, 0
 	FROM removed_branch g LEFT JOIN run r ON r.tenant = g.tenant AND r.name = g.run_name WHERE g.tenant = ?1 AND g.ship_seq > ?2
 	ORDER BY seq`
 
@@ -46,14 +46,14 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 		return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
 	}
 	defer rows.Close()
-	type place struct{ branch, upto, head, tail int64 }
+	type place struct{ branch, upto, head int64 }
 	var behind map[int]place // by index in h.Runs: branches whose last shipped event may not be their last event
 	last, found := int64(0), false
 	for rows.Next() {
 		var b record.Head
 		var p place
 		var seq int64
-		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &p.head, &p.tail, &seq, &b.Run, &b.RequeueSeq); err != nil {
+		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &p.head, &seq, &b.Run, &b.RequeueSeq); err != nil {
 			return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
 		}
 		if len(h.Runs) >= maxHeads && seq != last {
@@ -79,31 +79,31 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 		return nil, false, nil
 	}
 	for i, p := range behind {
-		if h.Runs[i].EventLSN, err = o.lastEvent(ctx, p.branch, p.upto, p.head, p.tail); err != nil {
+		if h.Runs[i].EventLSN, err = o.lastEvent(ctx, p.branch, p.upto); err != nil {
 			return nil, false, err
 		}
 	}
 	return h, more, nil
 }
 
-// lastEvent returns the LSN of the last event at or before upto, which is the prevlsn of the following record. The branch's
-// head must be beyond upto.
-func (o *Outbox) lastEvent(ctx context.Context, branch, upto, head, tail int64) (lsn int64, err error) {
-	start := tail
-	if mark := (upto/stride + 1) * stride; mark <= head {
-		err = o.store.Get(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", []any{branch, mark}, &start)
-	}
+// lastEvent returns the LSN of the last event at or before upto, which is the prevlsn of the following record. If that record
+// is damaged, the record at upto gives the answer. lastEvent returns 0 if both are deleted or damaged.
+func (o *Outbox) lastEvent(ctx context.Context, branch, upto int64) (int64, error) {
+	v := verifier{store: o.store}
+	stored, err := v.read(ctx, branch, upto, upto+1)
 	if err == nil {
-		err = o.store.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn, prevlsn) AS (
-			SELECT id, prev_id, lsn, prevlsn FROM outbox WHERE id = ?1
-			UNION ALL SELECT o.id, o.prev_id, o.lsn, o.prevlsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2)
-			SELECT prevlsn FROM walk WHERE lsn = ?2`, []any{start, upto + 1}, &lsn)
+		return stored[0].PrevLSN, nil
 	}
-	if errors.Is(err, sql.ErrNoRows) {
-		return 0, nil // the following record was withheld and has since been deleted
+	if sqlite.IsDamage(err) {
+		stored, err = v.read(ctx, branch, upto-1, upto)
 	}
-	if err != nil {
+	switch {
+	case sqlite.IsDamage(err):
+		return 0, nil
+	case err != nil:
 		return 0, fmt.Errorf("find last event up to %d of branch %d: %w", upto, branch, err)
+	case stored[0].Kind == record.Event:
+		return upto, nil
 	}
-	return lsn, nil
+	return stored[0].PrevLSN, nil
 }

@@ -15,11 +15,12 @@ var (
 	descWithheld    = prometheus.NewDesc("postrider_outbox_withheld_records", "Records withheld from shipping by a rewind.", nil, nil)
 	descExpired     = prometheus.NewDesc("postrider_outbox_expired_records", "Records that expired before they were sent.", nil, nil)
 	descUnreceipted = prometheus.NewDesc("postrider_outbox_unreceipted_records", "Commands that have awaited a receipt for longer than the receipt timeout.", nil, nil)
+	descDamaged     = prometheus.NewDesc("postrider_damaged_branches", "Branches with a damaged record, or whose run cannot take a step because the database is damaged.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
 func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descPending, descOldest, descBytes, descDead, descWithheld, descExpired, descUnreceipted} {
+	for _, d := range []*prometheus.Desc{descPending, descOldest, descBytes, descDead, descWithheld, descExpired, descUnreceipted, descDamaged} {
 		ch <- d
 	}
 }
@@ -28,6 +29,15 @@ func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
 func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+	if damage, err := o.Damaged(ctx); err != nil {
+		ch <- prometheus.NewInvalidMetric(descDamaged, err)
+	} else {
+		branches := map[string]bool{}
+		for _, d := range damage {
+			branches[d.Branch] = true
+		}
+		ch <- prometheus.MustNewConstMetric(descDamaged, prometheus.GaugeValue, float64(len(branches)))
+	}
 	all, err := o.statsByTenant(ctx)
 	if err != nil {
 		ch <- prometheus.NewInvalidMetric(descPending, err)

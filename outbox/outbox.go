@@ -8,6 +8,8 @@
 // A record is pending while shipped < LSN ≤ exportable on its branch. A rewind lowers exportable, and the unshipped records
 // beyond it are withheld.
 //
+// Every read for publishing verifies the record's checksum. A damaged record holds only its own branch; see damage.go.
+//
 // A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a send.
 // Once a newer lease exists, those methods change nothing and return ErrFenced.
 package outbox
@@ -16,6 +18,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"postrider/internal/record"
@@ -34,6 +38,9 @@ type Outbox struct {
 	store *sqlite.Store
 	node  string
 	db    atomic.Pointer[string] // see DB
+
+	log      atomic.Pointer[slog.Logger] // see LogTo
+	reported sync.Map                    // damaged records that are stored in table damage, by [2]int64{branch, LSN}
 }
 
 // New returns the outbox of the database in store. node is the name of the node that owns the database.

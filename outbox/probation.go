@@ -37,7 +37,7 @@ const (
 )
 
 // Suspect returns the next record that is due to be sent alone, or nil if there is none. Records on probation come first.
-// If all is set, Suspect also returns requeued dead letters.
+// If all is set, Suspect also returns requeued dead letters. A damaged record is postponed instead.
 func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 	var c candidate
 	var lsn, deliveries int64
@@ -56,7 +56,12 @@ func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 		return nil, fmt.Errorf("find records on probation: %w", err)
 	}
 	items, err := o.readRecords(ctx, c, position{lsn: lsn - 1}, lsn, math.MaxInt64, requeued)
-	if err != nil {
+	switch {
+	case sqlite.IsDamage(err) && requeued:
+		return nil, o.postpone(ctx, "UPDATE dead SET requeued_us = ? WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL", c.id, lsn)
+	case sqlite.IsDamage(err):
+		return nil, o.postpone(ctx, "UPDATE branch SET hold_us = ? WHERE id = ? AND shipped + 1 = ? AND hold_us IS NOT NULL", c.id, lsn)
+	case err != nil || len(items) == 0:
 		return nil, err
 	}
 	it := &items[0]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -16,27 +17,14 @@ func snapshot(ctx context.Context, store *sqlite.Store) (*sql.Tx, error) {
 	return store.Reader().BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 }
 
-// chain locates a branch's records, which are linked backwards by prev_id.
-type chain struct{ branch, head, tail int64 }
-
-// walkStart returns the row from which a backward walk reaches lsn: the next indexed record, or the tail.
-func (p chain) walkStart(ctx context.Context, tx *sql.Tx, lsn int64) (id int64, err error) {
-	mark := (lsn + stride - 1) / stride * stride
-	if mark > p.head {
-		return p.tail, nil
-	}
-	err = tx.QueryRowContext(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", p.branch, mark).Scan(&id)
-	return id, err
-}
-
 // Every column read takes time, and most records are events that are neither dead nor withheld. walkQuery therefore reads
 // only the columns of such events. detailsQuery reads the other columns in a second walk, if any record needs them.
 const (
 	walkCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 		SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
-		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1) `
+		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1) `
 	walkQuery = walkCTE + `SELECT o.id, o.lsn, o.step, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
-		COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), o.data,
+		COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), o.data, ` + storedChecksum + `,
 		o.kind <> 1 OR o.withheld_us IS NOT NULL OR EXISTS (SELECT 1 FROM dead WHERE branch = ?5 AND lsn > ?2 AND lsn <= ?3)
 		FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
 	detailsQuery = walkCTE + `SELECT o.kind, COALESCE(o.topic, ''), COALESCE(o.retain, 0), COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''),
@@ -45,31 +33,54 @@ const (
 		FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'`
 )
 
-// readRecords returns the records (from, hi] of a branch in ascending order, within the byte budget. It walks backwards
-// from the next indexed record or the tail. Unless keepDead is set, a dead event is replaced by its mark, and a dead
-// command or message is flagged as withheld.
+// readRecords returns the records (from, hi] of a branch in ascending order, within the byte budget. Unless keepDead is set, a
+// dead event is replaced by its mark, and a dead command or message is flagged as withheld.
+//
+// It stops before a damaged record. If that is the first, the error satisfies sqlite.IsDamage.
 func (o *Outbox) readRecords(ctx context.Context, c candidate, from position, hi, budget int64, keepDead bool) ([]Item, error) {
-	start := c.tail
-	if mark := (hi + stride - 1) / stride * stride; mark <= c.head {
-		err := o.store.Get(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", []any{c.id, mark}, &start)
-		if err != nil {
-			return nil, fmt.Errorf("find record %d of branch %s: %w", mark, c.ulid, err)
-		}
-	}
-	items, needDetails, err := o.readAsEvents(ctx, c, start, from, hi, budget)
-	if err == nil && needDetails {
-		err = o.readDetails(ctx, items, keepDead)
+	items, err := o.walkRecords(ctx, c, from, hi, budget, keepDead)
+	if sqlite.IsDamage(err) || errors.Is(err, sql.ErrNoRows) {
+		items, err = o.readUntilDamage(ctx, c, from.lsn, hi, budget, keepDead)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read branch %s after %d: %w", c.ulid, from.lsn, err)
 	}
-	slices.Reverse(items)
-	for i := range items {
-		if want := from.lsn + 1 + int64(i); items[i].LSN != want {
-			return nil, fmt.Errorf("branch %s has LSN %d where LSN %d was expected", c.ulid, items[i].LSN, want)
+	return items, nil
+}
+
+// walkRecords is the fast path of readRecords. It walks backwards from the next indexed record or the tail, without a
+// snapshot. It returns sql.ErrNoRows if a record is missing.
+func (o *Outbox) walkRecords(ctx context.Context, c candidate, from position, hi, budget int64, keepDead bool) ([]Item, error) {
+	start := c.tail
+	if mark := (hi + stride - 1) / stride * stride; mark <= c.head {
+		err := o.store.Get(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", []any{c.id, mark}, &start)
+		if err != nil {
+			return nil, err
 		}
 	}
-	return items, nil
+	items, needDetails, err := o.readAsEvents(ctx, c, start, from, hi, budget)
+	if err != nil {
+		return nil, err
+	}
+	if n := int64(len(items)); n == 0 || items[n-1].LSN != from.lsn+1 || items[0].LSN != from.lsn+n {
+		return nil, sql.ErrNoRows
+	}
+	if needDetails {
+		err = o.readDetails(ctx, items, keepDead)
+	} else {
+		var checksums checksummer
+		for i := 0; i < len(items) && err == nil; i++ {
+			err = items[i].verify(&checksums)
+		}
+	}
+	slices.Reverse(items)
+	return items, err
+}
+
+// emptyItem returns an event with the fields that all records of a branch share.
+func (o *Outbox) emptyItem(ctx context.Context, c candidate) (Item, error) {
+	db, err := o.DB(ctx)
+	return Item{Branch: c.id, Record: record.Record{Kind: record.Event, Node: o.node, DB: db, Key: record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid}, Gen: c.gen, Epoch: c.epoch}}, err
 }
 
 // readAsEvents reads only the columns of plain events, newest first, and reports whether any record needs readDetails.
@@ -77,7 +88,7 @@ func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, fro
 	if ctx.Err() != nil {
 		return nil, false, context.Cause(ctx)
 	}
-	db, err := o.DB(ctx)
+	it, err := o.emptyItem(ctx, c)
 	if err != nil {
 		return nil, false, err
 	}
@@ -88,13 +99,12 @@ func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, fro
 	}
 	defer rows.Close()
 	var more bool
-	it := Item{Branch: c.id, Record: record.Record{Kind: record.Event, Node: o.node, DB: db, Key: record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid}, Gen: c.gen, Epoch: c.epoch}}
 	fields := []any{&it.ID, &it.LSN, &it.Step, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
-		&it.Correlation, &it.Causation, &it.Trace, &it.Data, &more}
+		&it.Correlation, &it.Causation, &it.Trace, &it.Data, &it.checksum, &more}
 	items = make([]Item, 0, min(max(hi-from.lsn, 0), quantum))
 	for rows.Next() {
 		if err := rows.Scan(fields...); err != nil {
-			return nil, false, err
+			return nil, false, scanDamage(ctx, err)
 		}
 		items, needDetails = append(items, it), needDetails || more
 		if len(items)%stride == 0 {
@@ -104,13 +114,14 @@ func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, fro
 	return items, needDetails, rows.Err()
 }
 
-// readDetails adds the kind, destination and delivery state to the items from readAsEvents.
+// readDetails adds the kind, destination and delivery state to the items from readAsEvents, and verifies them.
 func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) error {
 	rows, err := o.store.Query(ctx, detailsQuery, items[0].ID, items[len(items)-1].LSN-1)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+	var checksums checksummer
 	for i := range items {
 		it, dead, strikes := &items[i], record.Dead{Reason: "poison"}, sql.NullInt64{}
 		if !rows.Next() {
@@ -118,22 +129,33 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 		}
 		if err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
 			&it.Expires, &it.Withheld, &strikes, &dead.FirstError, &dead.LastError); err != nil {
+			return scanDamage(ctx, err)
+		}
+		if err := it.verify(&checksums); err != nil {
 			return err
 		}
-		if it.Kind != record.Event {
-			it.DB = ""
+		var poison *record.Dead
+		if strikes.Valid {
+			dead.Attempts, poison = strikes.Int64, &dead
 		}
-		switch {
-		case !strikes.Valid || keepDead:
-		case it.Kind == record.Event:
-			dead.Attempts = strikes.Int64
-			it.Record = it.Mark(dead)
-		default:
-			it.Withheld = true
-		}
-		if it.Expires != 0 {
-			it.Expires = o.store.Wall(it.Expires)
-		}
+		o.prepare(it, poison, keepDead)
 	}
 	return rows.Err()
+}
+
+// prepare turns a verified row into the item to publish. poison is set for a dead letter.
+func (o *Outbox) prepare(it *Item, poison *record.Dead, keepDead bool) {
+	if it.Kind != record.Event {
+		it.DB = ""
+	}
+	switch {
+	case poison == nil || keepDead:
+	case it.Kind == record.Event:
+		it.Record = it.Mark(*poison)
+	default:
+		it.Withheld = true
+	}
+	if it.Expires != 0 {
+		it.Expires = o.store.Wall(it.Expires)
+	}
 }

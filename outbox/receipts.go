@@ -42,64 +42,70 @@ type Unreceipted struct {
 	Over bool
 }
 
-// Unreceipted returns up to limit commands that await a receipt and are due to be resent, earliest first.
+// Unreceipted returns up to limit commands that await a receipt and are due to be resent, earliest first. A damaged
+// command is postponed instead, and keeps waiting for its receipt.
 func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted, err error) {
 	tx, err := snapshot(ctx, o.store)
 	if err != nil {
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
 	defer func() { err = errors.Join(err, tx.Rollback()) }()
-	rows, err := tx.QueryContext(ctx, `SELECT u.branch, u.lsn, u.sends, b.ulid, b.gen, b.epoch, b.tenant, r.name, b.exportable, b.head_lsn, b.tail_id
+	rows, err := tx.QueryContext(ctx, `SELECT u.branch, u.lsn, u.sends, b.ulid, b.gen, b.epoch, b.tenant, r.name, b.exportable
 		FROM unreceipted u JOIN branch b ON b.id = u.branch JOIN run r ON r.id = b.run WHERE u.next_us <= ? ORDER BY u.next_us LIMIT ?`, o.store.SteadyUS(), limit)
 	if err != nil {
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
 	defer rows.Close()
-	var places []chain
+	var due []Unreceipted
 	for rows.Next() {
 		u := Unreceipted{Record: record.Record{Node: o.node}}
-		var p chain
 		var exportable int64
-		if err := rows.Scan(&u.Branch, &u.LSN, &u.Sends, &u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable, &p.head, &p.tail); err != nil {
+		if err := rows.Scan(&u.Branch, &u.LSN, &u.Sends, &u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable); err != nil {
 			return nil, fmt.Errorf("list commands without a receipt: %w", err)
 		}
-		p.branch, u.Over = u.Branch, u.LSN > exportable
-		list, places = append(list, u), append(places, p)
+		u.Over = u.LSN > exportable
+		due = append(due, u)
 	}
 	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
-	for i := range list {
-		if u := &list[i]; !u.Over {
-			if err := o.readCommand(ctx, tx, places[i], u); err != nil {
-				return nil, fmt.Errorf("read command %d of branch %s: %w", u.LSN, u.Key.Branch, err)
-			}
+	v := verifier{tx: tx}
+	for _, u := range due {
+		var err error
+		if !u.Over {
+			err = o.readCommand(ctx, &v, &u)
+		}
+		if sqlite.IsDamage(err) {
+			o.report(ctx, u.Key.Tenant, u.Key.Run, u.Key.Branch, &damagedRecord{u.Branch, u.LSN, err})
+			err = o.postpone(ctx, "UPDATE unreceipted SET next_us = ? WHERE branch = ? AND lsn = ?", u.Branch, u.LSN)
+		} else {
+			list = append(list, u)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read command %d of branch %s: %w", u.LSN, u.Key.Branch, err)
 		}
 	}
 	return list, nil
 }
 
-const commandQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2)
-	SELECT o.step, o.kind, o.prevlsn, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''), COALESCE(o.correlation, ''), COALESCE(o.causation, ''),
-		COALESCE(o.trace, ''), o.to_node, o.to_agent, o.to_run, o.input_id, o.hops, COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL, o.data
-	FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?2 AND o.kind = 2`
-
-func (o *Outbox) readCommand(ctx context.Context, tx *sql.Tx, p chain, u *Unreceipted) error {
-	start, err := p.walkStart(ctx, tx, u.LSN)
-	if err == nil {
-		err = tx.QueryRowContext(ctx, commandQuery, start, u.LSN).Scan(&u.Step, &u.Kind, &u.PrevLSN, &u.Occurred, &u.Recorded, &u.Type, &u.Subject,
-			&u.Correlation, &u.Causation, &u.Trace, &u.ToNode, &u.ToAgent, &u.ToRun, &u.InputID, &u.Hops, &u.Expires, &u.Over, &u.Data)
+func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) error {
+	stored, err := v.read(ctx, u.Branch, u.LSN-1, u.LSN)
+	if errors.Is(err, errMissing) { // retention may have deleted it before a receiver's restore made it due again
+		if gerr := v.tx.QueryRowContext(ctx, "SELECT gone_lsn >= ? FROM branch WHERE id = ?", u.LSN, u.Branch).Scan(&u.Over); gerr != nil || u.Over {
+			return gerr
+		}
 	}
-	if errors.Is(err, sql.ErrNoRows) {
-		u.Over, err = true, nil
+	if err != nil {
+		return err
 	}
+	r := stored[0].Record
+	r.Node, r.Key, r.Gen, r.Epoch = u.Node, u.Key, u.Gen, u.Epoch
+	u.Record, u.Over = r, stored[0].Withheld || r.Kind != record.Command
 	if u.Expires != 0 {
 		u.Expires = o.store.Wall(u.Expires)
 		u.Over = u.Over || o.Expired(&u.Record)
 	}
-	return err
+	return nil
 }
 
 // SetReceiptTimeout stores how long a command may await its receipt before it is shown as unreceipted. The value is rounded
@@ -132,8 +138,9 @@ func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted)
 				_, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn = ?", u.Branch, u.LSN)
 			} else {
 				wait := receiptBackoff.Limit(u.Sends)
-				_, _, err = tx.Exec(ctx, "UPDATE unreceipted SET sends = sends + 1, next_us = ? WHERE branch = ? AND lsn = ?",
-					tx.SteadyUS+wait.Microseconds(), u.Branch, u.LSN)
+				// since_us is in the future if the clock was set back, and the command would then never be overdue.
+				_, _, err = tx.Exec(ctx, "UPDATE unreceipted SET sends = sends + 1, next_us = ?, since_us = min(since_us, ?) WHERE branch = ? AND lsn = ?",
+					tx.SteadyUS+wait.Microseconds(), tx.NowUS, u.Branch, u.LSN)
 			}
 			if err != nil {
 				return fmt.Errorf("record resend of command %d of branch %d: %w", u.LSN, u.Branch, err)

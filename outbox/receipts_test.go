@@ -108,6 +108,7 @@ func TestUnreceiptedCommands(t *testing.T) {
 
 	// Expired and rewound commands are not resent.
 	b.exec("UPDATE outbox SET expires_us = 1000000 WHERE lsn = 4")
+	b.exec("UPDATE meta SET unchecked_id = 4") // the edit would otherwise count as damage
 	b.rewind(root, 5)
 	soon()
 	if got, over := due(); !slices.Equal(got, []int64{4, 5, 6}) || !slices.Equal(over, []int64{4, 6}) {

@@ -15,6 +15,7 @@ type Answer struct {
 	Hole   *record.Hole    // deleted records that precede Events; nil if no record in the range was deleted
 	Upto   int64           // last LSN of the range that this batch covers
 	// Complete means that the whole requested range was shipped. Withheld and pending records are never resent.
+	// It is also false if the batch lacks a damaged record, so that the consumer does not blame the broker.
 	Complete bool
 }
 
@@ -35,12 +36,12 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	}
 	defer func() { err = errors.Join(err, tx.Rollback()) }()
 	b := record.Hole{Branch: g.Branch, DB: db}
-	var id, shipped, gone, head, tail int64
-	err = tx.QueryRowContext(ctx, `SELECT b.id, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, min(b.shipped, b.exportable), max(b.gone_lsn, b.fork_lsn), b.head_lsn, b.tail_id
+	var id, shipped, gone int64
+	err = tx.QueryRowContext(ctx, `SELECT b.id, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, min(b.shipped, b.exportable), max(b.gone_lsn, b.fork_lsn)
 		FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent WHERE b.ulid = ?1 AND b.tenant = ?2 AND r.name = ?3
-		UNION ALL SELECT 0, gen, epoch, parent, fork_lsn, shipped, shipped, 0, 0 FROM removed_branch WHERE ulid = ?1 AND tenant = ?2 AND run_name = ?3`,
+		UNION ALL SELECT 0, gen, epoch, parent, fork_lsn, shipped, shipped FROM removed_branch WHERE ulid = ?1 AND tenant = ?2 AND run_name = ?3`,
 		g.Branch, tenant, g.Run).
-		Scan(&id, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &shipped, &gone, &head, &tail)
+		Scan(&id, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &shipped, &gone)
 	if errors.Is(err, sql.ErrNoRows) {
 		return Answer{Hole: &record.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To, DB: db}, Upto: g.To, Complete: true}, nil
 	}
@@ -57,9 +58,14 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 		a.Upto = g.To
 		return a, nil
 	}
-	a.Events, err = o.readEvents(ctx, tx, chain{id, head, tail}, from, a.Upto)
+	var damaged *damagedRecord
+	a.Events, damaged, err = readEvents(ctx, &verifier{tx: tx}, id, from, a.Upto)
 	if err != nil {
 		return Answer{}, fmt.Errorf("read branch %s after %d: %w", g.Branch, from, err)
+	}
+	if damaged != nil {
+		a.Complete = false
+		o.report(ctx, tenant, g.Run, g.Branch, damaged)
 	}
 	var confirmed int64
 	if g.Confirm {
@@ -78,37 +84,18 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	return a, nil
 }
 
-// eventRangeQuery reads the events (?2, ?3] of a branch, walking backwards from the record with ID ?1.
-const eventRangeQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)
-	SELECT o.lsn, o.step, o.kind, o.prevlsn, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''), COALESCE(o.correlation, ''),
-		COALESCE(o.causation, ''), COALESCE(o.trace, ''), o.data, d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, '')
-	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison' AND d.requeued_us IS NULL
-	WHERE w.lsn <= ?3 AND o.kind = 1 ORDER BY w.lsn`
-
-func (o *Outbox) readEvents(ctx context.Context, tx *sql.Tx, p chain, from, to int64) (list []record.Record, err error) {
-	start, err := p.walkStart(ctx, tx, to)
-	if err != nil {
-		return nil, err
-	}
-	rows, err := tx.QueryContext(ctx, eventRangeQuery, start, from, to)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var r record.Record
-		dead, strikes := record.Dead{Reason: "poison"}, sql.NullInt64{}
-		if err := rows.Scan(&r.LSN, &r.Step, &r.Kind, &r.PrevLSN, &r.Occurred, &r.Recorded, &r.Type, &r.Subject, &r.Correlation,
-			&r.Causation, &r.Trace, &r.Data, &strikes, &dead.FirstError, &dead.LastError); err != nil {
-			return nil, err
+// readEvents returns the intact events among the records (from, to] of a branch, and the first damaged record. A dead event
+// is replaced by its mark.
+func readEvents(ctx context.Context, v *verifier, branch, from, to int64) (list []record.Record, damaged *damagedRecord, err error) {
+	stored, damaged, err := v.readIntact(ctx, branch, from, to)
+	for i := range stored {
+		switch s := &stored[i]; {
+		case s.Kind != record.Event:
+		case s.poison != nil && !s.requeued:
+			list = append(list, s.Mark(*s.poison))
+		default:
+			list = append(list, s.Record)
 		}
-		if strikes.Valid {
-			dead.Attempts = strikes.Int64
-			r = r.Mark(dead)
-		}
-		list = append(list, r)
 	}
-	return list, rows.Err()
+	return list, damaged, err
 }

@@ -3,7 +3,9 @@ package outbox
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
+	"math"
 	"slices"
 
 	"postrider/internal/sqlite"
@@ -75,24 +77,21 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 		return nil, fmt.Errorf("count records: %w", err)
 	}
 	// Records that retention kept for a dead letter or a missing receipt lie at or below gone_lsn, so they are not counted yet.
-	rows, err = tx.QueryContext(ctx, `SELECT b.tenant, sum(o.lsn - r.low) FROM remains r JOIN outbox o ON o.id = r.row JOIN branch b ON b.id = o.branch
-		WHERE r.what = 4 GROUP BY b.tenant`)
-	if err != nil {
-		return nil, fmt.Errorf("count records kept past retention: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
+	// This query and the one for hand-overs read records. If one is damaged, the counts go without the correction.
+	err = sqlite.EachRow(ctx, snapshotQuerier{tx}, "count records kept past retention", `SELECT b.tenant, sum(o.lsn - r.low)
+		FROM remains r JOIN outbox o ON o.id = r.row JOIN branch b ON b.id = o.branch WHERE r.what = 4 GROUP BY b.tenant`, nil, func(rows *sql.Rows) error {
 		var tenant string
 		var n int64
 		if err := rows.Scan(&tenant, &n); err != nil {
-			return nil, fmt.Errorf("count records kept past retention: %w", err)
+			return err
 		}
 		s := all[tenant]
 		s.Shipped += n
 		all[tenant] = s
-	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("count records kept past retention: %w", err)
+		return nil
+	})
+	if err != nil && !sqlite.IsDamage(err) {
+		return nil, err
 	}
 	// Dead, dropped and expired records lie at or below the shipped LSN, so they were counted as shipped above.
 	rows, err = tx.QueryContext(ctx, `SELECT b.tenant, iif(d.dropped_us IS NULL, d.reason, 'dropped') AS state, count(*) FROM dead d JOIN branch b ON b.id = d.branch
@@ -141,75 +140,84 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 		return nil, fmt.Errorf("count commands without a receipt: %w", err)
 	}
 	// A rewind withholds handed-over inputs individually, so they were counted as pending or shipped above.
-	rows, err = tx.QueryContext(ctx, `SELECT b.tenant, sum(o.lsn > b.shipped), sum(o.lsn <= b.shipped), sum(iif(o.lsn > b.shipped, length(o.data) + length(CAST(o.type AS BLOB)), 0))
+	err = sqlite.EachRow(ctx, snapshotQuerier{tx}, "count withheld hand-overs", `SELECT b.tenant, sum(o.lsn > b.shipped), sum(o.lsn <= b.shipped),
+		sum(iif(o.lsn > b.shipped, length(o.data) + length(CAST(o.type AS BLOB)), 0))
 		FROM outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL
-		AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn) GROUP BY b.tenant`)
-	if err != nil {
-		return nil, fmt.Errorf("count withheld hand-overs: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
+		AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn) GROUP BY b.tenant`, nil, func(rows *sql.Rows) error {
 		var tenant string
 		var ahead, passed, bytes int64
 		if err := rows.Scan(&tenant, &ahead, &passed, &bytes); err != nil {
-			return nil, fmt.Errorf("count withheld hand-overs: %w", err)
+			return err
 		}
 		s := all[tenant]
 		s.Pending, s.PendingBytes, s.Shipped, s.Withheld = s.Pending-ahead, s.PendingBytes-bytes, s.Shipped-passed, s.Withheld+ahead+passed
 		all[tenant] = s
+		return nil
+	})
+	if err != nil && !sqlite.IsDamage(err) {
+		return nil, err
 	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("count withheld hand-overs: %w", err)
-	}
-	rows, err = tx.QueryContext(ctx, `SELECT tenant, id, shipped, head_lsn, tail_id, shipped_us, backlog_id FROM branch WHERE shipped < exportable`)
-	if err != nil {
+	if err := o.findOldest(ctx, tx, all); err != nil {
 		return nil, fmt.Errorf("find oldest pending record: %w", err)
 	}
-	defer rows.Close()
+	return all, nil
+}
+
+// snapshotQuerier adapts a snapshot to sqlite.Querier.
+type snapshotQuerier struct{ tx *sql.Tx }
+
+func (q snapshotQuerier) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	return q.tx.QueryContext(ctx, query, args...)
+}
+
+// findOldest sets OldestUS for each tenant that has pending records.
+func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stats) error {
 	type backlog struct {
-		tenant                                          string
-		id, shipped, head, tail, notBeforeUS, notBefore int64
+		tenant                              string
+		id, shipped, notBeforeUS, notBefore int64
 	}
 	var list []backlog
-	for rows.Next() {
-		var b backlog
-		if err := rows.Scan(&b.tenant, &b.id, &b.shipped, &b.head, &b.tail, &b.notBeforeUS, &b.notBefore); err != nil {
-			return nil, fmt.Errorf("find oldest pending record: %w", err)
-		}
-		list = append(list, b)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("find oldest pending record: %w", err)
+	err := sqlite.EachRow(ctx, snapshotQuerier{tx}, "list backlogged branches", "SELECT tenant, id, shipped, shipped_us, backlog_id FROM branch WHERE shipped < exportable",
+		nil, func(rows *sql.Rows) error {
+			list = append(list, backlog{})
+			b := &list[len(list)-1]
+			return rows.Scan(&b.tenant, &b.id, &b.shipped, &b.notBeforeUS, &b.notBefore)
+		})
+	if err != nil {
+		return err
 	}
 	// No pending record is older than its branch's last shipped record, or than the record that began the backlog, and IDs
-	// ascend with time. These bounds rule out most branches without reading their records.
+	// ascend with time. These bounds rule out most branches without reading their records. A time in the future is from
+	// before the clock was set back, and bounds nothing.
+	now := o.store.NowUS()
+	for i := range list {
+		if list[i].notBeforeUS > now {
+			list[i].notBeforeUS = 0
+		}
+	}
 	slices.SortFunc(list, func(a, b backlog) int { return cmp.Compare(a.notBeforeUS, b.notBeforeUS) })
 	oldest := map[string]int64{} // outbox.id by tenant
+	v := verifier{tx: tx}
 	for _, b := range list {
 		s := all[b.tenant]
 		if s.OldestUS != 0 && (b.notBeforeUS >= s.OldestUS || b.notBefore > oldest[b.tenant]) {
 			continue
 		}
-		start := b.tail
-		if mark := (b.shipped + stride) / stride * stride; mark <= b.head {
-			if err := tx.QueryRowContext(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", b.id, mark).Scan(&start); err != nil {
-				return nil, fmt.Errorf("find oldest pending record: %w", err)
-			}
+		id, at := int64(math.MaxInt64), cmp.Or(b.notBeforeUS, math.MaxInt64) // for a damaged record, the bound has to do
+		if first, err := v.read(ctx, b.id, b.shipped, b.shipped+1); err == nil {
+			id, at = first[0].ID, first[0].Recorded
+		} else if !sqlite.IsDamage(err) {
+			return err
 		}
-		var id, at int64
-		err := tx.QueryRowContext(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
-			UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)
-			SELECT o.id, o.recorded_us FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?2 + 1`, start, b.shipped).Scan(&id, &at)
-		if err != nil {
-			return nil, fmt.Errorf("find oldest pending record: %w", err)
+		if at > now { // otherwise a stuck backlog would have a negative age
+			id, at = math.MaxInt64, o.store.ClockSinceUS()
 		}
 		if s.OldestUS == 0 || at < s.OldestUS {
 			s.OldestUS = at
 			all[b.tenant], oldest[b.tenant] = s, id
 		}
 	}
-	return all, nil
+	return nil
 }
 
 // Backlog returns the number of pending records for each tenant that has any. It reads one row per backlogged branch. A

@@ -79,10 +79,10 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 		n, keys := newNode(t), someRuns(1, 20)
 		n.feed(keys, 40, "go")
 		n.awaitStatus(keys, "idle")
-		// Break the prev_id chain of a branch in the middle of the second batch.
-		id := n.count("SELECT o.id FROM outbox o WHERE o.lsn = 40 AND o.branch = (SELECT id FROM branch ORDER BY backlog_id LIMIT 1 OFFSET 11)")
-		prev := n.count(fmt.Sprintf("SELECT prev_id FROM outbox WHERE id = %d", id))
-		n.write("UPDATE outbox SET prev_id = NULL WHERE id = ?", id)
+		// Make the read of one branch, in the middle of the second batch, fail with an integer overflow.
+		n.write(`INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) SELECT id, 40, 'expired', 0, 0, 0 FROM branch ORDER BY backlog_id LIMIT 1 OFFSET 11`)
+		n.write("ALTER TABLE dead RENAME TO hidden")
+		n.write("CREATE VIEW dead AS SELECT * FROM hidden WHERE abs(-9223372036854775807 - 1 + attempts) > 0")
 		arrived, release := make(chan struct{}), make(chan struct{})
 		conn := newFakeConn(func(i int, _ string, _ []byte) error {
 			if i == 500 {
@@ -95,7 +95,7 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 		n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{AckTimeout: time.Hour, Metrics: reg}))
 		testkit.Receive(t, "the relay reaches the gate", arrived)
 		synctest.Wait() // the next batch has been read
-		n.write("UPDATE outbox SET prev_id = ? WHERE id = ?", prev, id)
+		n.write("DELETE FROM hidden")
 		n.write("UPDATE meta SET rewinds = rewinds + 1")
 		close(release)
 		n.awaitShipped()

@@ -106,6 +106,7 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 	r := &Relay{box: box, topics: topics, dial: dial, o: o, log: o.Logger.With("component", "relay"),
 		metrics: newMetrics(o.Metrics), wake: make(chan struct{}, 1), ackTimeout: o.AckTimeout, unacked: map[int64]int64{},
 		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: make(chan syncRequest, maxQueuedSyncs)}
+	box.LogTo(r.log)
 	if o.Receiver != nil {
 		o.Receiver.onSync = r.handleSync
 	}

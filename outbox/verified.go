@@ -1,0 +1,145 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+var errMissing = fmt.Errorf("%w: the record cannot be found", sqlite.ErrDamaged)
+
+// storedRecord is an outbox row with its row in table dead. The record's node, key, generation and epoch are not set, and
+// its expiry is in steady time.
+type storedRecord struct {
+	Item
+	poison   *record.Dead // set for a dead letter
+	requeued bool
+}
+
+// verify compares a record that was read for it.Branch with its stored checksum. It first clears the columns that the
+// record's kind does not use, because the checksum does not cover them.
+func (it *Item) verify(c *checksummer) error {
+	if it.Kind != record.Command {
+		it.ToNode, it.ToAgent, it.ToRun, it.InputID, it.Hops, it.Withheld = "", "", "", "", 0, false
+	}
+	if it.Kind != record.Message {
+		it.Topic, it.Retain = "", false
+	}
+	if it.Kind == record.Event {
+		it.Expires = 0
+	}
+	if it.checksum.Valid && it.checksum.Int64 != c.sum(it.Branch, &it.Record) {
+		return fmt.Errorf("%w: the record does not match its checksum", sqlite.ErrDamaged)
+	}
+	return nil
+}
+
+// scanDamage classifies an error from Rows.Scan. The tables are STRICT, so a value of the wrong type is damage.
+func scanDamage(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return fmt.Errorf("%w: %w", sqlite.ErrDamaged, err)
+}
+
+// rowColumns are the columns of record o that scanRow reads.
+const rowColumns = `o.id, o.lsn, o.step, o.kind, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
+	COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), COALESCE(o.topic, ''), COALESCE(o.retain, 0),
+	COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0),
+	COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL, o.data, ` + storedChecksum
+
+// scanRow reads rowColumns into it, and the following columns into more.
+func scanRow(ctx context.Context, rows *sql.Rows, it *Item, more ...any) error {
+	err := rows.Scan(append([]any{&it.ID, &it.LSN, &it.Step, &it.Kind, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
+		&it.Correlation, &it.Causation, &it.Trace, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
+		&it.Expires, &it.Withheld, &it.Data, &it.checksum}, more...)...)
+	if err != nil {
+		return scanDamage(ctx, err)
+	}
+	return nil
+}
+
+// rangeQuery reads the records (?2, ?3] of branch ?1, newest first. It walks back from the next indexed record or the tail.
+// The walk ends where the LSNs do not descend by one, so a damaged prev_id cannot make it loop.
+const rangeQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+	SELECT id, prev_id, lsn FROM outbox WHERE id = (SELECT iif(head_lsn < (?3 + 15) / 16 * 16, tail_id,
+		(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0)) FROM branch WHERE id = ?1)
+	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1)
+	SELECT ` + rowColumns + `, d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, ''), d.requeued_us IS NOT NULL
+	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = ?1 AND d.lsn = w.lsn AND d.reason = 'poison' WHERE w.lsn <= ?3`
+
+// verifier reads records and verifies them. Set either tx or store.
+type verifier struct {
+	tx        *sql.Tx       // a snapshot; ending it releases stmt
+	store     *sqlite.Store // without a snapshot, a record that retention has just deleted looks damaged
+	stmt      *sql.Stmt
+	checksums checksummer
+}
+
+func (v *verifier) query(ctx context.Context, args ...any) (_ *sql.Rows, err error) {
+	if v.tx == nil {
+		return v.store.Query(ctx, rangeQuery, args...)
+	}
+	if v.stmt == nil {
+		if v.stmt, err = v.tx.PrepareContext(ctx, rangeQuery); err != nil {
+			return nil, err
+		}
+	}
+	return v.stmt.QueryContext(ctx, args...)
+}
+
+// read returns the records (from, to] of a branch in ascending order. If one is missing, unreadable or changed, the error
+// satisfies sqlite.IsDamage.
+func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []storedRecord, err error) {
+	rows, err := v.query(ctx, branch, from, to)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for to > from && rows.Next() {
+		s := storedRecord{Item: Item{Branch: branch}}
+		dead, strikes := record.Dead{Reason: "poison"}, sql.NullInt64{}
+		if err := scanRow(ctx, rows, &s.Item, &strikes, &dead.FirstError, &dead.LastError, &s.requeued); err != nil {
+			return nil, err
+		}
+		if s.LSN != to {
+			break
+		}
+		if err := s.verify(&v.checksums); err != nil {
+			return nil, err
+		}
+		if strikes.Valid {
+			dead.Attempts, s.poison = strikes.Int64, &dead
+		}
+		list, to = append(list, s), to-1
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	if to > from {
+		return nil, errMissing
+	}
+	slices.Reverse(list)
+	return list, nil
+}
+
+// readIntact is like read, but leaves out the damaged records, and returns the first of them separately.
+func (v *verifier) readIntact(ctx context.Context, branch, from, to int64) (list []storedRecord, first *damagedRecord, err error) {
+	if list, err = v.read(ctx, branch, from, to); !sqlite.IsDamage(err) {
+		return list, nil, err
+	}
+	for lsn := from + 1; lsn <= to; lsn++ {
+		one, err := v.read(ctx, branch, lsn-1, lsn)
+		if err != nil && !sqlite.IsDamage(err) {
+			return nil, nil, err
+		}
+		if list = append(list, one...); err != nil && first == nil {
+			first = &damagedRecord{branch, lsn, err}
+		}
+	}
+	return list, first, nil
+}
