@@ -56,16 +56,22 @@ func gettime(clock int32) time.Duration {
 	return time.Duration(t.Nano())
 }
 
+// maxLeadUS is how far recorded time may be ahead of the wall clock: two hours. A greater lead means that a wrong clock was
+// corrected, and recorded time then follows the correction.
+const maxLeadUS = 7_200_000_000
+
 // These expressions compute a transaction's times from those of the previous transaction, which are stored in meta.
 // ?1 is the boot ID, ?2 the wall clock and ?3 the uptime.
 //
 // Within one boot, steady time and recorded time advance with the uptime, which all processes share. Across a reboot, only
 // the wall clock can measure the elapsed time. It is used if its previous reading was plausible and it has moved forward.
+// Recorded time absorbs a backward step of the wall clock, up to maxLeadUS.
 const (
 	elapsedSQL = `CASE WHEN boot = ?1 THEN max(0, ?3 - up_us)
 		WHEN wall_us >= 1735689600000000 THEN max(0, ?2 - wall_us) ELSE 0 END` // 2025-01-01, which predates this program
-	recordedNowSQL = "CASE WHEN boot = ?1 THEN max(?2, clock_us + max(0, ?3 - up_us)) ELSE ?2 END"
-	steadyNowSQL   = "steady_us + " + elapsedSQL
+	recordedNowSQL = `CASE WHEN boot = ?1 AND clock_us + max(0, ?3 - up_us) - ?2 BETWEEN 0 AND 7200000000
+		THEN clock_us + max(0, ?3 - up_us) ELSE ?2 END` // maxLeadUS
+	steadyNowSQL = "steady_us + " + elapsedSQL
 
 	readTimes = "SELECT " + recordedNowSQL + ", " + steadyNowSQL + ", steady_us FROM meta WHERE id = 1"
 )
@@ -80,7 +86,11 @@ type timestamps struct{ recorded, steady, up int64 }
 // at computes recordedNowSQL and steadyNowSQL within one boot.
 func (t timestamps) at(wall, up int64) timestamps {
 	since := max(0, up-t.up)
-	return timestamps{max(wall, t.recorded+since), t.steady + since, up}
+	recorded := t.recorded + since
+	if recorded < wall || recorded-wall > maxLeadUS {
+		recorded = wall
+	}
+	return timestamps{recorded, t.steady + since, up}
 }
 
 // clock extrapolates the current times from the last transaction known to this process.
@@ -88,9 +98,10 @@ type clock struct {
 	Clocks
 	steadyAtOpen int64 // steady time of the last transaction before this process
 
-	mu     sync.Mutex
-	last   timestamps
-	offset int64 // wall clock minus steady time, in microseconds
+	mu      sync.Mutex
+	last    timestamps
+	sinceUp int64 // uptime at which the store was opened, or recorded time last went back
+	offset  int64 // wall clock minus steady time, in microseconds
 }
 
 // load initializes the clock from the last transaction's times in meta.
@@ -102,13 +113,16 @@ func (c *clock) load(ctx context.Context, from interface {
 	if err := from.QueryRowContext(ctx, readTimes, c.Boot, wall, up).Scan(&recorded, &steady, &c.steadyAtOpen); err != nil {
 		return err
 	}
-	c.update(timestamps{recorded, steady, up})
+	c.last, c.sinceUp = timestamps{recorded, steady, up}, up
 	return nil
 }
 
 func (c *clock) update(t timestamps) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if t.recorded < c.last.recorded {
+		c.sinceUp = t.up
+	}
 	c.last = t
 }
 
@@ -138,6 +152,15 @@ func (c *clock) wallAt(steadyUS int64) int64 {
 func (s *Store) NowUS() int64 {
 	recorded, _, _ := s.clock.now()
 	return recorded
+}
+
+// ClockSinceUS returns the recorded time at which this store was opened or, if later, at which recorded time went back. A row
+// with a time in the future was written no later than that.
+func (s *Store) ClockSinceUS() int64 {
+	wall, up := s.clock.read()
+	s.clock.mu.Lock()
+	defer s.clock.mu.Unlock()
+	return s.clock.last.at(wall, up).recorded - max(0, up-s.clock.sinceUp)
 }
 
 // SteadyUS returns the Tx.SteadyUS that a transaction would get if it began now.

@@ -122,9 +122,18 @@ func TestSteadyTimeIgnoresWallClockAdjustments(t *testing.T) {
 	reopen()
 	check("set ahead by years, another process")
 	m.wall.Store(noon + hour)
+	recorded = m.wall.Load()
 	check("set back again")
 	reopen()
 	check("set back again, another process")
+
+	m.wall.Add(year)
+	recorded = m.wall.Load()
+	check("set ahead by a year")
+	m.wall.Add(-year)
+	recorded = m.wall.Load()
+	reopen()
+	check("corrected while no process was running")
 
 	m.reboot("second", m.wall.Load()+2*hour)
 	steady, recorded = steady+2*hour, m.wall.Load()

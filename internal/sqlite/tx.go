@@ -15,7 +15,7 @@ import (
 // cancellation, because interrupting a statement would also roll back the other units in the transaction.
 type Tx struct {
 	// NowUS is the recorded time, which timestamps everything that this unit writes, in microseconds since 1970. It follows
-	// the wall clock, but never decreases within one boot.
+	// the wall clock, and absorbs backward steps of up to two hours within one boot. Never order or schedule by it.
 	NowUS int64
 	// SteadyUS is the steady time in microseconds, which all scheduling uses. It advances with the machine's uptime, even
 	// while no process is running, and ignores wall clock adjustments. Only the time across a reboot is measured by the wall
