@@ -7,10 +7,10 @@ import (
 	"strconv"
 )
 
-// Branches holds all stored events of a run, including abandoned and parked events.
+// Branches holds all stored events under a run name, including abandoned and parked events and all histories.
 type Branches struct {
 	Tenant, Node, Run string
-	Branches          []Branch // sorted by (Epoch, Gen, Branch), the order that selects the live branch
+	Branches          []Branch // sorted by (Epoch, Gen, Branch)
 }
 
 // Branch is one line of a run's history.
@@ -19,7 +19,7 @@ type Branch struct {
 	Gen      int64  // 0 if the branch has only been named as another branch's parent
 	Epoch    int64  // 0 in the same case
 	Known    bool   // its start is known from LSN 1, branch.opened, heads or a hole; otherwise it cannot be placed in the run
-	Live     bool   // the lineage that Show returns ends on this branch
+	Live     bool   // a history ends on this branch
 	Parent   string // empty for a root or unknown branch
 	ForkStep int64
 	ForkLSN  int64
@@ -87,12 +87,20 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 			return err
 		}
 		all.Node = s.Node
-		segments, err := s.readLineage(ctx, tx, id)
+		list, err := lineages(ctx, tx, id)
 		if err != nil {
 			return err
 		}
-		rows, err := tx.QueryContext(ctx, `SELECT b.id, b.ulid, b.gen, b.epoch, b.known, coalesce(p.ulid, ''), coalesce(b.fork_step, 0), b.fork_lsn,
-				b.id IN (SELECT u.branch FROM unplaced u WHERE u.run = b.run)
+		shownUpto := make([]int64, len(list)) // stays 0 for an unplaced branch
+		for i, l := range list {
+			if part := (Shown{}); l.known {
+				if err := part.readLineage(ctx, tx, l.segments); err != nil {
+					return err
+				}
+				shownUpto[i] = part.LSN
+			}
+		}
+		rows, err := tx.QueryContext(ctx, `SELECT b.id, b.ulid, b.gen, b.epoch, b.known, coalesce(p.ulid, ''), coalesce(b.fork_step, 0), b.fork_lsn
 			FROM branch b LEFT JOIN branch p ON p.id = b.parent WHERE b.run = ? ORDER BY b.epoch, b.gen, b.ulid`, id)
 		if err != nil {
 			return err
@@ -100,26 +108,27 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 		defer rows.Close()
 		for rows.Next() {
 			var branch int64
-			var unplaced bool
 			var b Branch
-			if err := rows.Scan(&branch, &b.Branch, &b.Gen, &b.Epoch, &b.Known, &b.Parent, &b.ForkStep, &b.ForkLSN, &unplaced); err != nil {
+			if err := rows.Scan(&branch, &b.Branch, &b.Gen, &b.Epoch, &b.Known, &b.Parent, &b.ForkStep, &b.ForkLSN); err != nil {
 				return err
 			}
-			b.Live = b.Branch == s.Branch
-			own := segment{lo: 0, hi: 0} // this branch's part of the live lineage, if any
-			for _, p := range segments {
-				if p.branch == branch {
-					own = p
+			own, upto := segment{}, int64(0) // this branch's part of a lineage, if any
+			for i, l := range list {
+				for _, p := range l.segments {
+					if p.branch == branch {
+						own, upto = p, shownUpto[i]
+					}
 				}
+				b.Live = b.Live || l.known && l.head().branch == branch
 			}
 			err := b.read(ctx, tx, branch, func(lsn int64) string {
 				switch {
-				case lsn > own.lo && lsn <= min(own.hi, s.LSN):
+				case lsn <= own.lo || lsn > own.hi:
+					return "abandoned"
+				case lsn <= upto:
 					return "shown"
-				case lsn > own.lo && lsn <= own.hi, unplaced:
-					return "parked"
 				}
-				return "abandoned"
+				return "parked"
 			})
 			if err != nil {
 				return err

@@ -20,6 +20,7 @@ type Comparison struct {
 	Withheld    int64        `json:"withheld"`    // events that the node will not ship because of a rewind
 	Removed     int64        `json:"removed"`     // events that the node has since deleted, by retention or with their run
 	Undone      int64        `json:"undone"`      // events from an earlier epoch of the node that a restore has undone
+	Other       int64        `json:"other"`       // events from another database with the same node name
 	Faults      int64        `json:"faults"`      // all other differences
 	Differences []Difference `json:"differences"` // the first 1,000 faults
 }
@@ -66,6 +67,8 @@ type Comparer struct {
 	includes func(tenant, run string) bool
 	tx       *sql.Tx
 	epoch    int64         // the node's epoch
+	db       string        // its database ID
+	epochs   [2]int64      // earlier epochs that it is known to have had
 	removed  record.Branch // the most recently reported removed run
 
 	// The fold's side of the merge. branch and event are the next unread rows, or nil when no rows are left.
@@ -79,9 +82,15 @@ type Comparer struct {
 }
 
 type storedBranch struct {
-	id     int64
-	known  bool
-	record record.Branch // the fields that only the node knows are zero
+	id      int64
+	known   bool
+	foreign bool          // belongs to another database
+	record  record.Branch // the fields that only the node knows are zero
+}
+
+// Identify implements outbox.Identifier.
+func (c *Comparer) Identify(db string, firstEpoch, backupEpoch int64) {
+	c.db, c.epochs = db, [2]int64{firstEpoch, backupEpoch}
 }
 
 // Begin starts reading a snapshot of the events that the fold has stored for node.
@@ -94,9 +103,13 @@ func (c *Comparer) Begin(node string, epoch int64) (err error) {
 	// A branch with epoch 0 has only been named as a parent and has no stored events.
 	//nolint:rowserrcheck // nextBranch checks Err
 	c.branches, err = c.tx.QueryContext(c.ctx, `SELECT b.id, b.known, r.tenant, r.name, b.ulid, b.gen, b.epoch, coalesce(p.ulid, ''), b.fork_lsn,
-			coalesce(b.id = (SELECT v.branch FROM live v WHERE v.run = r.id), 0)
-		FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent
-		WHERE r.node = (SELECT id FROM node WHERE name = ?) AND b.epoch > 0 ORDER BY r.tenant, r.name, b.ulid`, node)
+			b.known AND EXISTS (SELECT 1 FROM head h WHERE h.branch = b.id),
+			e.owner <> ?2 AND NOT EXISTS (SELECT 1 FROM epoch o WHERE o.node = e.node AND o.owner = e.owner AND o.epoch IN (?3, ?4, ?5)
+				AND (?2 = '' OR o.owner LIKE '`+unnamedOwner+`%'))
+		FROM run r JOIN branch b ON b.run = r.id CROSS JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
+		LEFT JOIN branch p ON p.id = b.parent
+		WHERE r.node = (SELECT id FROM node WHERE name = ?1) AND b.epoch > 0 ORDER BY r.tenant, r.name, b.ulid`,
+		node, c.db, epoch, c.epochs[0], c.epochs[1])
 	if err != nil {
 		return err
 	}
@@ -124,7 +137,7 @@ func (c *Comparer) nextBranch() error {
 	h := &storedBranch{}
 	c.branch = h
 	b := &h.record
-	return c.branches.Scan(&h.id, &h.known, &b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live)
+	return c.branches.Scan(&h.id, &h.known, &b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &h.foreign)
 }
 
 func (c *Comparer) nextEvent() error {
@@ -155,6 +168,9 @@ func (c *Comparer) skipBranches(before func(record.BranchKey) bool) error {
 	}
 	for c.branch != nil && before(c.branch.record.Key) {
 		h, err := c.enterBranch()
+		for ; err == nil && h.foreign && c.event != nil; err = c.nextEvent() {
+			c.Other++
+		}
 		if err == nil {
 			err = c.skipEvents(&h.record, 0)
 		}

@@ -8,15 +8,14 @@ import (
 )
 
 // applyControl stores the contents of a control message.
-func applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessage) error {
+func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessage) error {
 	switch {
 	case t.birth != nil:
-		_, err := upsertNode(ctx, tx, t.birth.Node, t.birth.Epoch)
-		return err
+		return b.applyBirth(ctx, tx, t.birth)
 	case t.heads != nil:
-		return applyHeads(ctx, tx, t.topic, t.heads)
+		return b.applyHeads(ctx, tx, t.topic, t.heads)
 	case t.hole != nil:
-		return applyHole(ctx, tx, t.topic, t.hole)
+		return b.applyHole(ctx, tx, t.topic, t.hole)
 	case t.answered != nil:
 		return countFailedResend(ctx, tx, t.topic, t.answered)
 	}
@@ -25,9 +24,12 @@ func applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessage) error {
 
 // applyHeads records which branches a node has shipped, and how far. Every fold receives the reply to any fold's request,
 // so the cursor advances only if the reply starts at or before it.
-func applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Heads) error {
+func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Heads) error {
 	node, err := upsertNode(ctx, tx, h.Node, h.Epoch)
 	if err != nil {
+		return err
+	}
+	if err := b.addEpoch(ctx, tx, node, h.DB, h.Epoch); err != nil {
 		return err
 	}
 	for _, head := range h.Runs {
@@ -35,27 +37,33 @@ func applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *recor
 		if err != nil {
 			return err
 		}
-		id, err := linkBranchFromHead(ctx, tx, run, head)
+		id, err := b.linkBranchFromHead(ctx, tx, node, run, h.DB, head)
 		if err != nil {
 			return err
 		}
 		if err := applyHead(ctx, tx, id, h, head); err != nil {
 			return err
 		}
+		if err := b.addRestore(ctx, tx, node, h.Epoch, head.Epoch); err != nil {
+			return err
+		}
 		var held bool
 		if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)", []any{id, head.EventLSN}, &held); err != nil {
 			return err
 		}
-		if !held && head.EventLSN > 0 {
+		// Runs that a restore had ended were not checked for gaps.
+		if !held && head.EventLSN > 0 || head.Epoch < h.Epoch {
 			if err := queueGapCheck(ctx, tx, run); err != nil {
 				return err
 			}
 		}
 	}
-	_, _, err = tx.Exec(ctx, `INSERT INTO cursor (tenant, part, node, epoch, seq) SELECT ?1, ?2, ?3, ?4, ?5 WHERE ?6 = 0
-			OR EXISTS (SELECT 1 FROM cursor WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND seq >= ?6)
-		ON CONFLICT DO UPDATE SET epoch = excluded.epoch, seq = excluded.seq WHERE (excluded.epoch, excluded.seq) > (epoch, seq)`,
-		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After)
+	// The cursor follows the database that replied last, because only one database ships under a name at a time.
+	_, _, err = tx.Exec(ctx, `INSERT INTO cursor (tenant, part, node, epoch, seq, db) SELECT ?1, ?2, ?3, ?4, ?5, ?7 WHERE ?6 = 0
+			OR EXISTS (SELECT 1 FROM cursor WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND db = ?7 AND seq >= ?6)
+		ON CONFLICT DO UPDATE SET epoch = excluded.epoch, seq = excluded.seq, db = excluded.db
+			WHERE (excluded.epoch, excluded.seq) > (epoch, seq) OR excluded.db <> db OR db = '' AND excluded.epoch <> epoch`,
+		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB)
 	return err
 }
 
@@ -75,7 +83,7 @@ func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads
 }
 
 // applyHole records which events of a branch will never arrive. A hole only grows.
-func applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Hole) error {
+func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Hole) error {
 	node, err := upsertNode(ctx, tx, where.Node, 0)
 	if err != nil {
 		return err
@@ -84,7 +92,18 @@ func applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record
 	if err != nil {
 		return err
 	}
-	branch, err := linkBranchFromHead(ctx, tx, run, record.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
+	db := h.DB
+	if h.Epoch == 0 { // the node does not know the branch, which is no news if it may belong to another database
+		var foreign bool
+		err := tx.Get(ctx, `SELECT EXISTS (SELECT 1 FROM branch b JOIN epoch e ON e.node = ?1 AND e.db = b.db AND e.epoch = b.epoch
+			WHERE b.run = ?2 AND b.ulid = ?3 AND iif(?4 = '', b.db <> '' OR e.latest < (SELECT epoch FROM node WHERE id = ?1), e.owner <> ?4))`,
+			[]any{node, run, h.Branch, h.DB}, &foreign)
+		if err != nil || foreign {
+			return err
+		}
+		db = ""
+	}
+	branch, err := b.linkBranchFromHead(ctx, tx, node, run, db, record.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
 	}

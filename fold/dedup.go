@@ -1,6 +1,8 @@
 package fold
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 
 	"postrider/internal/record"
@@ -8,8 +10,11 @@ import (
 )
 
 // insert stores a record unless it is a duplicate. The common case, a new key, takes one statement and no hashing.
-func (b *batch) insert(ctx context.Context, tx *sqlite.Tx, branch int64, r *record.Record) (added bool, err error) {
-	n, _, err := tx.Exec(ctx, insertRecord+" ON CONFLICT (branch, lsn) WHERE shown = 1 DO NOTHING", columns(tx, branch, r, true)...)
+func (b *batch) insert(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) (added bool, err error) {
+	if _, confirmed := b.f.confirmedBranches.Load(branch.id); confirmed { // the event may be superseded
+		return b.insertVersion(ctx, tx, branch, r)
+	}
+	n, _, err := tx.Exec(ctx, insertRecord+" ON CONFLICT (branch, lsn) WHERE shown = 1 DO NOTHING", columns(tx, branch.id, r, true)...)
 	if err != nil {
 		return false, err
 	}
@@ -48,72 +53,68 @@ type rank struct {
 	prevLSN int64
 }
 
-func (s rank) before(t rank) bool {
-	if s.mark != t.mark {
-		return t.mark
-	}
-	if s.hash != t.hash {
-		return string(s.hash[:]) < string(t.hash[:])
-	}
-	return s.prevLSN < t.prevLSN
+func (s rank) compare(t rank) int {
+	return cmp.Or(cmp.Compare(bit(s.mark), bit(t.mark)), bytes.Compare(s.hash[:], t.hash[:]), cmp.Compare(s.prevLSN, t.prevLSN))
 }
 
 func rankOf(r *record.Record) rank {
 	return rank{r.IsMark(), record.ContentHash(r), r.PrevLSN}
 }
 
-// insertVersion handles a key that already exists. A duplicate adds nothing. Any other version is stored, and the one with
-// the lowest rank is shown.
-func (b *batch) insertVersion(ctx context.Context, tx *sqlite.Tx, branch int64, r *record.Record) (added bool, err error) {
-	stored, shownID, err := storedRanks(ctx, tx, branch, r.LSN)
+// insertVersion handles a key that may already exist. A duplicate adds nothing. Any other version is stored, and reselect
+// decides which one is shown.
+func (b *batch) insertVersion(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) (added bool, err error) {
+	stored, err := storedVersions(ctx, tx, branch.id, r.LSN-1, r.LSN)
 	if err != nil {
 		return false, err
 	}
-	own := rankOf(r)
-	first, records := true, 0
-	for _, s := range stored {
-		if s == own {
+	own, records := rankOf(r), 0
+	for _, v := range stored {
+		if v.rank == own {
 			b.result.Duplicates++
 			return false, nil
 		}
-		first = first && own.before(s)
-		records += int(1 - bit(s.mark))
+		records += int(1 - bit(v.mark))
 	}
-	if first {
-		if _, _, err := tx.Exec(ctx, "UPDATE record SET shown = 0 WHERE id = ?", shownID); err != nil {
+	if _, _, err := tx.Exec(ctx, insertRecord, columns(tx, branch.id, r, false)...); err != nil {
+		return false, err
+	}
+	switch {
+	case len(stored) == 0:
+		b.result.Stored++
+	case own.mark || records == 0:
+		b.result.Marks++
+	default:
+		b.result.Conflicts++
+		b.conflicts = append(b.conflicts, conflict{branchName{r.Node, r.Key}, r.LSN})
+		if err := queueGapCheck(ctx, tx, branch.run); err != nil { // the node may be able to settle the conflict
 			return false, err
 		}
 	}
-	if _, _, err := tx.Exec(ctx, insertRecord, columns(tx, branch, r, first)...); err != nil {
-		return false, err
-	}
-	if own.mark || records == 0 {
-		b.result.Marks++
-		return true, nil
-	}
-	b.result.Conflicts++
-	b.conflicts = append(b.conflicts, conflict{branchName{r.Node, r.Key}, r.LSN})
-	return true, nil
+	return true, reselect(ctx, tx, branch.id, r.LSN-1, r.LSN)
 }
 
-// storedRanks returns the ranks of all versions stored under one key.
-func storedRanks(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (list []rank, shownID int64, err error) {
-	rows, err := tx.Query(ctx, `SELECT id, shown, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ?1 AND lsn = ?2 AND shown = 1
-		UNION ALL SELECT id, shown, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ?1 AND lsn = ?2 AND shown = 0`, branch, lsn)
+// version is a row of table record.
+type version struct {
+	rank
+	id, lsn, occurred int64
+}
+
+// storedVersions returns all versions of the keys (lo, hi] of a branch.
+func storedVersions(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (list []version, err error) {
+	const query = "SELECT id, lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND shown = "
+	rows, err := tx.Query(ctx, query+"1 UNION ALL "+query+"0", branch, lo, hi)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	defer rows.Close()
 	for rows.Next() {
 		r := record.Record{Kind: record.Event}
-		var id, shown int64
-		if err := rows.Scan(&id, &shown, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data); err != nil {
-			return nil, 0, err
+		var id int64
+		if err := rows.Scan(&id, &r.LSN, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data); err != nil {
+			return nil, err
 		}
-		if shown == 1 {
-			shownID = id
-		}
-		list = append(list, rankOf(&r))
+		list = append(list, version{rankOf(&r), id, r.LSN, r.Occurred})
 	}
-	return list, shownID, rows.Err()
+	return list, rows.Err()
 }

@@ -41,8 +41,12 @@ type Fold struct {
 	metrics  *metrics
 	throttle retry.Throttle
 
-	mu     sync.Mutex
-	cached map[branchName]branchRow // holds committed rows only
+	// confirmedBranches has the row ID of every branch with rows in table confirmed. It may also have others.
+	confirmedBranches sync.Map
+
+	mu          sync.Mutex
+	cached      map[branchName]branchRow // holds committed rows only
+	sharedNames map[string]int           // number of databases, for each node name that has several
 }
 
 // Open opens the fold database at path, and creates it if Options.Store.Create is set. The error wraps ErrOtherName if
@@ -71,6 +75,9 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 	if err == nil {
 		f.metrics, err = newMetrics(o.Metrics)
 	}
+	if err == nil {
+		err = errors.Join(f.loadConfirmedBranches(ctx), f.reportSharedNames(ctx))
+	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open fold %s: %w", path, err), store.Close())
 	}
@@ -79,8 +86,9 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 
 func schema(name string) sqlite.Schema {
 	return sqlite.Schema{
-		Name: "Postrider fold", AppID: 0x50534644, Version: 3, Text: schemaText,
-		Upgrades: map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}}, Locks: []string{".fold"},
+		Name: "Postrider fold", AppID: 0x50534644, Version: 4, Text: schemaText,
+		Upgrades: map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {}}, Backfills: map[int]string{3: backfillIdentitySQL},
+		Locks: []string{".fold"},
 		Init: func(ctx context.Context, tx *sqlite.Tx) error {
 			suffix := strings.ToLower(rand.Text()[:8])
 			host := name

@@ -18,6 +18,7 @@ const (
 type missingRange struct {
 	tenant string
 	branch int64 // row id
+	latest int64 // the latest epoch of the branch's database
 	record.Range
 }
 
@@ -25,21 +26,6 @@ type missingRange struct {
 type gapCheck struct {
 	run, times         int64
 	tenant, node, name string
-}
-
-// backfillGapChecks queues a gap check, once, for the runs stored before the doubt table existed.
-func (f *Fold) backfillGapChecks(ctx context.Context) error {
-	var done bool
-	if err := f.store.Get(ctx, "SELECT doubted FROM meta WHERE id = 1", nil, &done); done || err != nil {
-		return err
-	}
-	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "INSERT INTO doubt (run, times) SELECT id, 1 FROM run WHERE true ON CONFLICT DO NOTHING")
-		if err == nil {
-			_, _, err = tx.Exec(ctx, "UPDATE meta SET doubted = 1 WHERE id = 1")
-		}
-		return err
-	})
 }
 
 // scanGaps checks one page of queued runs and returns their missing ranges. The page starts after the row ID after, and
@@ -103,72 +89,79 @@ func listGapChecks(ctx context.Context, tx *sql.Tx, after int64) (list []gapChec
 
 // findMissing evaluates the gap view for one run, and returns the ranges to request.
 func (d *gapCheck) findMissing(ctx context.Context, tx *sql.Tx) (list []missingRange, err error) {
-	add := func(branch int64, ulid string, from, to int64) {
-		list = append(list, missingRange{tenant: d.tenant, branch: branch, Range: record.Range{Node: d.node, Run: d.name, Branch: ulid, From: from, To: to}})
+	all, err := lineages(ctx, tx, d.run)
+	for i := 0; i < len(all) && err == nil; i++ {
+		l := &all[i]
+		add := func(confirm bool) func(segment, int64, int64) {
+			return func(p segment, from, to int64) {
+				list = append(list, missingRange{tenant: d.tenant, branch: p.branch, latest: l.latest,
+					Range: record.Range{Node: d.node, DB: databaseID(l.owner), Run: d.name, Branch: p.ulid, From: from, To: to, Confirm: confirm}})
+			}
+		}
+		if !l.known {
+			err = l.segments[0].findMissingStart(ctx, tx, add(false))
+			continue
+		}
+		var skipped int64
+		if skipped, err = l.findMissing(ctx, tx, add(false)); err == nil {
+			err = l.findDisputed(ctx, tx, skipped, add(true))
+		}
 	}
-	segments, err := lineage(ctx, tx, d.run)
-	if err != nil {
-		return nil, err
-	}
+	return list, err
+}
+
+// findMissing calls add for each missing range of a live lineage. skipped is the first stored event that the next event's
+// prevlsn skips, or 0 if there is none.
+func (l *lineage) findMissing(ctx context.Context, tx *sql.Tx, add func(p segment, from, to int64)) (skipped int64, err error) {
 	last := int64(0)
-	for _, p := range segments {
+	for _, p := range l.segments {
 		gaps, err := p.gaps(ctx, tx, last)
 		if err != nil {
-			return nil, err
+			return 0, err
 		}
 		for _, g := range gaps {
-			if in, err := inHole(ctx, tx, segments, g.missing); err != nil {
-				return nil, err
+			if in, err := inHole(ctx, tx, l.segments, g.missing); err != nil {
+				return 0, err
 			} else if in {
 				continue
 			}
-			for _, q := range segments {
+			if g.missing < g.after && skipped == 0 {
+				skipped = g.after
+			}
+			for _, q := range l.segments {
 				if from := max(g.after, q.lo) + 1; g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
-					add(q.branch, q.ulid, from, g.missing)
+					add(q, from, g.missing)
 				}
 			}
 		}
 		var newest int64
 		if err := tx.QueryRowContext(ctx, "SELECT coalesce(max(lsn), 0) FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?", p.branch, p.lo, p.hi).Scan(&newest); err != nil {
-			return nil, err
+			return 0, err
 		}
 		last = max(last, newest)
 	}
-	if len(segments) > 0 {
-		// A missing tail may still be in flight, so request only its last event. That event arrives after everything queued at
-		// the broker, and its prevlsn then reveals whether earlier events are really missing.
-		live := segments[len(segments)-1]
-		var end int64
-		if err := tx.QueryRowContext(ctx, "SELECT coalesce(heads_lsn, 0) FROM branch WHERE id = ?", live.branch).Scan(&end); err != nil {
-			return nil, err
-		}
-		in, err := inHole(ctx, tx, segments, end)
-		if err != nil {
-			return nil, err
-		}
-		if end > max(last, live.lo) && !in {
-			add(live.branch, live.ulid, end, end)
-		}
+	// A missing tail may still be in flight, so request only its last event. That event arrives after everything queued at
+	// the broker, and its prevlsn then reveals whether earlier events are really missing.
+	live := l.head()
+	var end int64
+	if err := tx.QueryRowContext(ctx, "SELECT coalesce(heads_lsn, 0) FROM branch WHERE id = ?", live.branch).Scan(&end); err != nil {
+		return 0, err
 	}
-	// An unplaced branch is missing its first events.
-	rows, err := tx.QueryContext(ctx, `SELECT b.id, b.ulid, (SELECT r.prevlsn FROM record r WHERE r.branch = b.id AND r.shown = 1 ORDER BY r.lsn LIMIT 1)
-		FROM unplaced u JOIN branch b ON b.id = u.branch WHERE u.run = ?`, d.run)
-	if err != nil {
-		return nil, err
+	in, err := inHole(ctx, tx, l.segments, end)
+	if err == nil && end > max(last, live.lo) && !in {
+		add(live, end, end)
 	}
-	defer rows.Close()
-	for rows.Next() {
-		var branch int64
-		var ulid string
-		var to sql.NullInt64
-		if err := rows.Scan(&branch, &ulid, &to); err != nil {
-			return nil, err
-		}
-		if to.Int64 > 0 {
-			add(branch, ulid, 1, to.Int64)
-		}
+	return skipped, err
+}
+
+// findMissingStart calls add for the events before the first stored event of an unplaced branch.
+func (p *segment) findMissingStart(ctx context.Context, tx *sql.Tx, add func(p segment, from, to int64)) error {
+	var to int64
+	err := tx.QueryRowContext(ctx, "SELECT coalesce((SELECT prevlsn FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn LIMIT 1), 0)", p.branch).Scan(&to)
+	if err == nil && to > 0 {
+		add(*p, 1, to)
 	}
-	return list, rows.Err()
+	return err
 }
 
 type gap struct{ after, missing int64 }

@@ -60,10 +60,11 @@ func (f *Fold) failedResends(ctx context.Context, branch, lsn int64) (times int,
 // listMarkRetries classifies the scheduled retries of marks. A retry is open while the mark can still be replaced. It is
 // finished once the event has arrived, or if it never will because the node deleted it or a rewind undid it.
 func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingRange, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT r.tenant, b.id, n.name, r.name, b.ulid, v.lsn, v.lsn, r.id,
+	rows, err := tx.QueryContext(ctx, `SELECT r.tenant, b.id, n.name, r.name, b.ulid, v.lsn, v.lsn, r.id, p.owner, p.latest,
 			e.mark AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND v.lsn BETWEEN o.lo AND o.hi)
 		FROM vain v JOIN record e ON e.branch = v.branch AND e.lsn = v.lsn AND e.shown = 1
 		JOIN branch b ON b.id = v.branch JOIN run r ON r.id = b.run JOIN node n ON n.id = r.node
+		JOIN epoch p ON p.node = n.id AND p.db = b.db AND p.epoch = b.epoch
 		WHERE e.mark = 0 OR v.times < ? LIMIT ?`, maxFailedResends, scanLimit)
 	if err != nil {
 		return nil, nil, err
@@ -72,16 +73,19 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 	for rows.Next() {
 		var m missingRange
 		var run int64
+		var owner string
 		var wanted bool
-		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From, &m.To, &run, &wanted); err != nil {
+		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From, &m.To, &run, &owner, &m.latest, &wanted); err != nil {
 			return nil, nil, err
 		}
-		segments, err := lineage(ctx, tx, run)
+		m.DB = databaseID(owner)
+		all, err := lineages(ctx, tx, run)
 		if err != nil {
 			return nil, nil, err
 		}
 		// A run has no lineage while the events of a restore are still arriving, so the retry stays open.
-		if wanted && (len(segments) == 0 || slices.ContainsFunc(segments, func(p segment) bool { return p.branch == m.branch && m.To <= p.hi })) {
+		all = slices.DeleteFunc(all, func(l lineage) bool { return !l.known || l.owner != owner })
+		if wanted && (len(all) == 0 || slices.ContainsFunc(all, func(l lineage) bool { return l.contains(m.branch, m.To) })) {
 			open = append(open, m)
 		} else {
 			finished = append(finished, m)

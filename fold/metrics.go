@@ -4,7 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 type metrics struct {
 	records, duplicates, conflicts, malformed prometheus.Counter
-	connected                                 prometheus.Gauge
+	connected, sharedNames                    prometheus.Gauge
 }
 
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
@@ -17,11 +17,13 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		conflicts:  counter("conflicts_total", "Records whose key was already stored with different content."),
 		malformed:  counter("malformed_total", "Messages that were not a valid event or control message for their topic."),
 		connected:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_fold_connected", Help: "1 while the fold is subscribed at the broker, otherwise 0."}),
+		sharedNames: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_fold_shared_node_names",
+			Help: "Node names that more than one database has used."}),
 	}
 	if reg == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.connected} {
+	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.connected, m.sharedNames} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}

@@ -17,7 +17,7 @@ func (p *presenceTable) update(b *record.Birth) {
 	defer p.mu.Unlock()
 	old := p.nodes[b.Node]
 	now := presence{*b, old.connects}
-	if b.Online && (!old.Online || old.Epoch != b.Epoch || old.Instance != b.Instance) {
+	if b.Online && (!old.Online || old.Epoch != b.Epoch || old.Instance != b.Instance || old.DB != b.DB) {
 		now.connects++
 	}
 	if p.nodes == nil {
@@ -45,4 +45,13 @@ func (p *presenceTable) tenants() (list []string) {
 type presence struct {
 	record.Birth
 	connects int // how often the node has come online
+}
+
+// canResend reports whether the database that has the range is online. If another database with the node's name is an earlier
+// version, it would reply that the events are gone.
+func (p *presence) canResend(m missingRange) bool {
+	if p.DB == "" {
+		return p.Online && p.Epoch == m.latest
+	}
+	return p.Online && p.DB == m.DB
 }

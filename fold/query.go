@@ -40,6 +40,11 @@ type Shown struct {
 	LSN               int64  // LSN of the last record; 0 if there are no records
 	Records           []ShownRecord
 	Holes             [][2]int64 // first and last LSN of each range the node had deleted when it was requested; not in the JSON
+
+	// Histories lists all runs that have had this name on the node, and History is the number of the one shown. Both are set
+	// only if there are several.
+	Histories []History
+	History   int
 }
 
 // ShownRecord is one event of a lineage.
@@ -58,14 +63,22 @@ func (r *ShownRecord) AppendJSON(dst []byte) []byte {
 	return append(append(append(dst, `,"data":`...), r.Data...), '}')
 }
 
-// AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]} to dst. Shown does not implement MarshalJSON,
-// because encoding/json would reformat the event data.
+// AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]} to dst, with "history" and "histories" if there
+// are several. Shown does not implement MarshalJSON, because encoding/json would reformat the event data.
 func (s *Shown) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"tenant":`...), s.Tenant)
 	dst = appendString(append(dst, `,"node":`...), s.Node)
 	dst = appendString(append(dst, `,"run":`...), s.Run)
 	dst = appendString(append(dst, `,"branch":`...), s.Branch)
 	dst = strconv.AppendInt(append(dst, `,"lsn":`...), s.LSN, 10)
+	if len(s.Histories) > 0 {
+		dst = strconv.AppendInt(append(dst, `,"history":`...), int64(s.History), 10)
+		separator := `,"histories":[`
+		for i := range s.Histories {
+			dst, separator = s.Histories[i].AppendJSON(append(dst, separator...)), ","
+		}
+		dst = append(dst, ']')
+	}
 	dst = append(dst, `,"records":[`...)
 	for i := range s.Records {
 		if i > 0 {
@@ -103,14 +116,24 @@ func appendString(dst []byte, s string) []byte {
 
 // Show returns a run's live lineage up to its first gap. If node is empty and several nodes have a run with that name, the
 // error wraps an *AmbiguousError. If the fold has received nothing about the run, the error wraps ErrNotFound.
+//
+// If the name was used more than once on the node, Show returns the history with the newest event; see Shown.Histories.
 func (f *Fold) Show(ctx context.Context, tenant, run, node string) (*Shown, error) {
+	return f.ShowHistory(ctx, tenant, run, node, 0)
+}
+
+// ShowHistory is like Show, but selects a history by its History.Number. The number 0 selects the same history as Show.
+func (f *Fold) ShowHistory(ctx context.Context, tenant, run, node string, number int) (*Shown, error) {
 	s := &Shown{Tenant: tenant, Run: run}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
 		id, err := findRun(ctx, tx, s, node)
 		if err != nil {
 			return err
 		}
-		segments, err := s.readLineage(ctx, tx, id)
+		segments, err := s.selectHistory(ctx, tx, id, number)
+		if err == nil {
+			err = s.readLineage(ctx, tx, segments)
+		}
 		for i := 0; i < len(segments) && err == nil; i++ {
 			err = s.readHoles(ctx, tx, segments[i])
 		}
@@ -122,19 +145,15 @@ func (f *Fold) Show(ctx context.Context, tenant, run, node string) (*Shown, erro
 	return s, nil
 }
 
-// readLineage fills s with the run's events up to the first gap. It returns all segments of the live lineage, root first.
-func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, run int64) ([]segment, error) {
-	segments, err := lineage(ctx, tx, run)
-	if err != nil || len(segments) == 0 {
-		return nil, err
-	}
-	s.Branch = segments[len(segments)-1].ulid
+// readLineage fills s with the events of a lineage up to the first gap.
+func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, segments []segment) error {
 	for i := range segments {
+		s.Branch = segments[len(segments)-1].ulid
 		if more, err := s.readSegment(ctx, tx, segments, i); err != nil || !more {
-			return segments, err
+			return err
 		}
 	}
-	return segments, nil
+	return nil
 }
 
 // RunNames returns up to limit distinct names of a tenant's runs that start with prefix, in ascending order.

@@ -125,8 +125,8 @@ func (r *requester) requestHeads(ctx context.Context) error {
 
 // listCursors calls visit for every cursor, and returns the tenants that have runs.
 func (f *Fold) listCursors(ctx context.Context, visit func(tenant string, part int, c record.Cursor)) (list []string, err error) {
-	rows, err := f.store.Query(ctx, `SELECT c.tenant, c.part, n.name, c.epoch, c.seq FROM cursor c JOIN node n ON n.id = c.node
-		UNION ALL SELECT tenant, -1, '', 0, 0 FROM (SELECT DISTINCT tenant FROM run)`)
+	rows, err := f.store.Query(ctx, `SELECT c.tenant, c.part, n.name, c.epoch, c.seq, c.db FROM cursor c JOIN node n ON n.id = c.node
+		UNION ALL SELECT tenant, -1, '', 0, 0, '' FROM (SELECT DISTINCT tenant FROM run)`)
 	if err != nil {
 		return nil, fmt.Errorf("list cursors: %w", err)
 	}
@@ -135,7 +135,7 @@ func (f *Fold) listCursors(ctx context.Context, visit func(tenant string, part i
 		var tenant string
 		var part int
 		var c record.Cursor
-		if err := rows.Scan(&tenant, &part, &c.Node, &c.Epoch, &c.Seq); err != nil {
+		if err := rows.Scan(&tenant, &part, &c.Node, &c.Epoch, &c.Seq, &c.DB); err != nil {
 			return nil, fmt.Errorf("list cursors: %w", err)
 		}
 		if part < 0 {
@@ -178,7 +178,7 @@ func (r *requester) requestMissing(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			m.Mark = times >= maxFailedResends
+			m.Mark = times >= maxFailedResends && !m.Confirm
 			if err := requests.add(m); err != nil {
 				return err
 			}
@@ -195,7 +195,7 @@ func (r *requester) requestMissing(ctx context.Context) error {
 }
 
 // due reports whether to request m now, and if so schedules the next request. It skips the first scan, because the event
-// may be in flight, and waits while the node is offline.
+// may be in flight, and waits while the event's database is offline.
 func (r *requester) due(m missingRange) bool {
 	node, known := r.s.presence.get(m.Node)
 	key, now := eventKey{m.branch, m.To}, time.Now()
@@ -208,7 +208,7 @@ func (r *requester) due(m missingRange) bool {
 	if state.from != m.From { // the range changed, so a reply is still arriving
 		state.from, state.notBefore = m.From, now.Add(r.s.o.AskEvery)
 	}
-	if now.Before(state.notBefore) || known && !node.Online {
+	if now.Before(state.notBefore) || known && !node.canResend(m) {
 		return false
 	}
 	backoff := retry.Backoff{Min: r.s.o.AskEvery, Max: maxDelayFactor * r.s.o.AskEvery}

@@ -27,6 +27,17 @@ func conflicting(r record.Record) record.Record {
 	return r
 }
 
+// db sets a database ID that consists of one repeated hexadecimal digit.
+func db(digit string) func(*record.Record) {
+	return func(r *record.Record) { r.DB = strings.Repeat(digit, 12) }
+}
+
+// restored turns r into the postrider.node.restored event of its epoch.
+func restored(r record.Record, backupEpoch int64) record.Record {
+	r.Type, r.Data = record.TypeNodeRestored, (&record.NodeRestored{Epoch: r.Epoch, BackupEpoch: backupEpoch}).AppendData(nil)
+	return r
+}
+
 // TestRule covers each clause of the fold rule. Every case is applied once as a single batch and once in reverse order, one
 // record at a time. Both must give the same result.
 func TestRule(t *testing.T) {
@@ -115,9 +126,49 @@ func TestRule(t *testing.T) {
 			[]record.Record{started, opened("C", "A", 1, 1, gen(2, 1)), opened("B", "A", 1, 1, gen(2, 1))},
 			"C 2: A.1 C.2", counts{abandoned: 1},
 		}, {
-			"higher epoch on any run abandons runs that it does not continue",
-			[]record.Record{started, ev("A", 2, 1), ev("R", 1, 0, run("r2"), gen(1, 2))},
+			"higher epoch of the same database abandons runs that it does not continue",
+			[]record.Record{ev("A", 1, 0, db("a")), ev("A", 2, 1, db("a")), ev("R", 1, 0, run("r2"), gen(1, 2), db("a"))},
 			" 0:", counts{abandoned: 2},
+		}, {
+			"higher epoch of another database abandons nothing",
+			[]record.Record{ev("A", 1, 0, db("a")), ev("A", 2, 1, db("a")), ev("R", 1, 0, run("r2"), gen(1, 2), db("b"))},
+			"A 2: A.1 A.2", counts{},
+		}, {
+			"restore of another database with the same first epoch abandons nothing",
+			[]record.Record{ev("A", 1, 0, db("b")), ev("R", 1, 0, run("r2"), db("a")), opened("S", "R", 1, 1, run("r2"), gen(2, 2), db("a"))},
+			"A 1: A.1", counts{},
+		}, {
+			"higher epoch without an ID or evidence of a restore abandons nothing",
+			[]record.Record{started, ev("A", 2, 1), ev("R", 1, 0, run("r2"), gen(1, 2))},
+			"A 2: A.1 A.2", counts{},
+		}, {
+			"branch with a parent of a lower epoch proves a restore",
+			[]record.Record{started, ev("R", 1, 0, run("r2")), opened("S", "R", 1, 1, run("r2"), gen(2, 2))},
+			" 0:", counts{abandoned: 1},
+		}, {
+			"node.restored proves a restore",
+			[]record.Record{started, opened("S", "R", 1, 1, run("r2"), gen(2, 2)), restored(ev("S", 3, 2, run("r2"), gen(2, 2)), 1)},
+			" 0:", counts{gaps: 1, parked: 2, abandoned: 1},
+		}, {
+			"events without an ID join the database that has their epoch",
+			[]record.Record{started, ev("R", 1, 0, run("r2"), db("a")), ev("T", 1, 0, run("r3"), gen(1, 2), db("a"))},
+			" 0:", counts{abandoned: 2},
+		}, {
+			"an event that is resent with an ID is a duplicate",
+			[]record.Record{started, ev("A", 2, 1), ev("A", 2, 1, db("a")), ev("A", 3, 2, db("a"))},
+			"A 3: A.1 A.2 A.3", counts{},
+		}, {
+			"a reused name keeps the earlier run and its rewind",
+			[]record.Record{started, ev("A", 2, 1), opened("B", "A", 1, 1, gen(2, 1)), ev("C", 1, 0, gen(3, 1))},
+			"C 1: C.1", counts{abandoned: 1},
+		}, {
+			"an earlier run of the name is checked for gaps",
+			[]record.Record{started, ev("A", 3, 2), ev("C", 1, 0, gen(2, 1))},
+			"C 1: C.1", counts{gaps: 1, parked: 1},
+		}, {
+			"a conflict that a restore has undone is not reported",
+			[]record.Record{started, ev("A", 2, 1), conflicting(ev("A", 2, 1)), opened("B", "A", 1, 1, gen(2, 2))},
+			"B 2: A.1 B.2", counts{abandoned: 1},
 		}, {
 			"lineage of a branch in the higher epoch is kept",
 			[]record.Record{started, ev("A", 2, 1), ev("A", 3, 2), opened("B", "A", 2, 2, gen(2, 2)), ev("R", 1, 0, run("r2"), gen(1, 2))},
@@ -339,7 +390,7 @@ func TestHoleClosesTheGapItCovers(t *testing.T) {
 func TestHeadsKeepALowerEpochAndRevealALostTail(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
-	apply(t, f, ev("A", 1, 0), ev("A", 2, 1), ev("R", 1, 0, run("r2"), gen(1, 2)))
+	apply(t, f, ev("A", 1, 0, db("a")), ev("A", 2, 1), ev("R", 1, 0, run("r2"), gen(1, 2), db("a")))
 	set := func(assign string) {
 		if err := f.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, "UPDATE branch SET "+assign+" WHERE ulid = ?", ulid("A"))

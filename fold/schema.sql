@@ -3,8 +3,8 @@
 -- Nodes publish events, and the broker may deliver them twice, late or out of order. The fold stores each event under its
 -- key, (BranchKey, LSN). A BranchKey names a branch, which is one line of a run's history. The LSN is the event's position
 -- in that branch. The views at the end of this file derive each run's history from the stored events, so the order of
--- arrival cannot affect the result. The few derived columns (branch.epoch, gen, known and parent, and node.epoch) do not
--- depend on the order either: each is a maximum, a minimum or a fact that never changes once it is set.
+-- arrival cannot affect the result. The few derived columns (such as branch.known and epoch.owner) do not depend on the
+-- order either: each is a maximum, a minimum, a fact that never changes once it is set, or is recomputed from such facts.
 --
 -- The fold rule:
 --
@@ -12,14 +12,15 @@
 --  2. Any other event under an existing key is stored as another version, and exactly one version is shown (table record).
 --     A mark is a placeholder that a node sends for an event it could not deliver. A real event is shown in preference to
 --     a mark. Otherwise the smallest (content hash, prevlsn) wins. Two real events under one key are a conflict
---     (view conflict).
+--     (view conflict). After a restore, the node can confirm which version it has (table confirmed).
 --  3. A branch is known once the fold knows where it starts: from its event with LSN 1 (a root branch), its
 --     postrider.branch.opened event, a heads message or a hole (table branch).
---  4. Restoring a node from a backup raises its epoch. A branch of a lower epoch than the node's cannot be live, unless a
---     heads message of the node's current epoch lists it. Among the other known branches of a run, the one with the greatest
---     (epoch, gen, ulid) is the live branch (view live).
---  5. The lineage of a run is its live branch, then the parent up to the fork LSN, and so on to the root (view lineage).
---     Events outside the lineage were undone by a rewind or a restore (view abandoned).
+--  4. Every branch belongs to one database of its node (table epoch). Restoring a database from a backup raises its epoch.
+--     That ends its branches of lower epochs, unless a heads message of the latest epoch lists them (view surviving).
+--     Sort the surviving known branches of one database and run name by (epoch, gen, ulid). A branch is live if it is the
+--     last, or if the next is a root branch: then the run was removed, and its name was used again (view live).
+--  5. The lineage of a live branch is that branch, then its parent up to the fork LSN, and so on to the root (view lineage).
+--     Events outside every lineage were undone by a rewind or a restore (view abandoned).
 --  6. The lineage is shown in LSN order for as long as each event's prevlsn is the LSN of the event before it, or points
 --     into a hole: a range that the node has deleted. Any other prevlsn is a gap (view gap). LSNs alone do not reveal gaps,
 --     because commands and raw messages use LSNs too and are not sent to the fold.
@@ -42,7 +43,7 @@ CREATE TABLE meta (
   skip_us     INTEGER NOT NULL DEFAULT 0,             -- total time by which pauses between transactions exceeded one day
   commit_seq  INTEGER NOT NULL,                       -- set by every transaction; shows whether a failed COMMIT took effect
   writer      TEXT    NOT NULL DEFAULT '',            -- ID of the store that committed the last transaction
-  doubted     INTEGER NOT NULL DEFAULT 0 CHECK (doubted IN (0, 1)), -- 1 once runs from before schema 3 are queued in doubt
+  doubted     INTEGER NOT NULL DEFAULT 0 CHECK (doubted IN (0, 1)), -- unused since schema 4
   duplicates  INTEGER NOT NULL DEFAULT 0              -- number of redeliveries; the only value that a duplicate event changes
 ) STRICT;
 
@@ -57,8 +58,29 @@ CREATE TABLE writer (
 CREATE TABLE node (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   name        TEXT    NOT NULL UNIQUE,
-  epoch       INTEGER NOT NULL DEFAULT 0              -- greatest epoch seen in an event, the node state or a heads message
+  epoch       INTEGER NOT NULL DEFAULT 0              -- greatest epoch seen under this name, from any database
 ) STRICT;
+
+-- The epochs in which each node has been seen. Several databases may have used one node name, and epochs are compared only
+-- within one database: the owner. Earlier versions send no database ID. Their epochs are grouped by the rows of table restore.
+-- Such a group belongs to the database ID that was seen with one of its epochs, or else is named after its first epoch.
+CREATE TABLE epoch (
+  node        INTEGER NOT NULL REFERENCES node (id),
+  db          TEXT    NOT NULL,                       -- the database ID in the message; '': none
+  epoch       INTEGER NOT NULL,
+  owner       TEXT    NOT NULL,                       -- derived: a database ID, or 'epoch-' and a number
+  latest      INTEGER NOT NULL,                       -- derived: the owner's greatest epoch
+  PRIMARY KEY (node, db, epoch)
+) STRICT, WITHOUT ROWID;
+
+-- Evidence that two epochs of a node belong to the same database, because the later was restored from the earlier. It comes
+-- from postrider.node.restored, a node's birth, a branch with a parent of a lower epoch, or heads that list such a branch.
+CREATE TABLE restore (
+  node         INTEGER NOT NULL REFERENCES node (id),
+  epoch        INTEGER NOT NULL,
+  backup_epoch INTEGER NOT NULL CHECK (backup_epoch < epoch),
+  PRIMARY KEY (node, epoch, backup_epoch)
+) STRICT, WITHOUT ROWID;
 
 -- The fold's position in each node's heads, per tenant and partition. A heads message reports how far the node has shipped
 -- each branch. The fold has applied all heads up to (epoch, seq), where seq is the node's ship sequence number.
@@ -68,10 +90,11 @@ CREATE TABLE cursor (
   node        INTEGER NOT NULL REFERENCES node (id),
   epoch       INTEGER NOT NULL,
   seq         INTEGER NOT NULL,
+  db          TEXT    NOT NULL DEFAULT '',            -- database ID in those heads; '': none
   PRIMARY KEY (tenant, part, node)
 ) STRICT, WITHOUT ROWID;
 
--- The runs that the fold has seen. Runs with the same name on different nodes are different runs.
+-- The run names that the fold has seen on each node. A name that was used again has several live branches.
 CREATE TABLE run (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   tenant      TEXT    NOT NULL,
@@ -99,15 +122,17 @@ CREATE TABLE branch (
   heads_live  INTEGER CHECK (heads_live IN (0, 1)),   -- whether that message reports the branch as live
   heads_lsn   INTEGER,                                -- LSN of the last shipped event, according to that message
   requeue_seq INTEGER NOT NULL DEFAULT 0,             -- ship sequence number of the last requeued event, from heads; 0: none
+  db          TEXT    NOT NULL DEFAULT '',            -- database ID, if any message about the branch had one
   UNIQUE (run, ulid),
   CHECK ((opened_lsn IS NULL) = (opened_hash IS NULL))
 ) STRICT;
 CREATE INDEX branch_rank ON branch (run, epoch, gen, ulid) WHERE known = 1;
 CREATE INDEX branch_unknown ON branch (run) WHERE known = 0;
 
--- Every distinct event that has arrived. Of the versions under one (branch, lsn), exactly one has shown = 1: a real event
--- in preference to a mark, then the smallest (content hash, prevlsn). The other versions are kept with shown = 0. Two real
--- events under one key are a conflict. shown only selects the version: the event may still be parked or abandoned.
+-- Every distinct event that has arrived. Of the versions under one (branch, lsn), one has shown = 1, unless all are
+-- superseded: a real event in preference to a mark, then the smallest (content hash, prevlsn). The other versions are kept
+-- with shown = 0. Two real events under one key are a conflict. shown only selects the version: the event may still be
+-- parked or abandoned.
 CREATE TABLE record (
   id          INTEGER PRIMARY KEY,
   branch      INTEGER NOT NULL REFERENCES branch (id),
@@ -129,6 +154,23 @@ CREATE TABLE record (
 CREATE UNIQUE INDEX record_key ON record (branch, lsn) WHERE shown = 1;
 CREATE INDEX record_beside ON record (branch, lsn) WHERE shown = 0;
 CREATE INDEX record_mark ON record (branch, lsn) WHERE mark = 1 AND shown = 1;
+
+-- What a restored node has stated about disputed keys: in this epoch, it has no event between lo and hi, exclusive, and the
+-- given event at hi. If several rows cover an LSN, the one with the greatest epoch counts.
+CREATE TABLE confirmed (
+  branch      INTEGER NOT NULL REFERENCES branch (id),
+  hi          INTEGER NOT NULL,
+  epoch       INTEGER NOT NULL,
+  lo          INTEGER NOT NULL CHECK (lo < hi),
+  occurred_us INTEGER,                                -- time of the event at hi; NULL: there is none
+  hash        BLOB,                                   -- its content hash; NULL: there is none, or the node sent a mark
+  PRIMARY KEY (branch, hi, epoch)
+) STRICT, WITHOUT ROWID;
+
+-- The versions that contradict table confirmed. They come from a history that the node lost when it was rolled back.
+CREATE TABLE superseded (
+  record      INTEGER PRIMARY KEY REFERENCES record (id)
+) STRICT;
 
 -- Ranges of LSNs, lo to hi inclusive, that will never arrive because retention deleted them at the node.
 CREATE TABLE hole (
@@ -166,31 +208,41 @@ CREATE TABLE malformed (
   payload     BLOB    NOT NULL
 ) STRICT;
 
--- The live branch of each run, or NULL if it has none. A branch of a lower epoch than its node's qualifies only if heads of
--- the node's current epoch list it. Otherwise a restore has ended the branch, and its events count only where they are
--- in the lineage of a later branch.
+-- The branches that no restore has ended. The events of an ended branch count only where they are in the lineage of a later
+-- branch. A branch also survives if the backup had a later run of the same name and epoch: earlier versions list only the
+-- last removed run of a name in their heads.
+CREATE VIEW surviving AS
+SELECT b.run, b.id AS branch, r.node, e.owner, e.latest, b.epoch, b.gen, b.ulid, b.known, b.parent, b.fork_lsn
+FROM branch b CROSS JOIN run r ON r.id = b.run CROSS JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
+WHERE b.epoch = e.latest OR b.kept_epoch = e.latest
+   OR EXISTS (SELECT 1 FROM branch k WHERE k.run = b.run AND k.known = 1 AND k.epoch = b.epoch AND k.gen > b.gen
+                AND k.parent IS NULL AND k.kept_epoch = e.latest AND k.db IN (b.db, e.owner));
+
+-- The branches on which a history ends: the next known branch of the same database and run name is a root, or there is none.
+-- A head is live if it is known, and unplaced otherwise.
+CREATE VIEW head AS
+SELECT s.run, s.branch, s.node, s.owner, s.latest, s.known, s.fork_lsn
+FROM surviving s
+WHERE coalesce((SELECT n.parent IS NULL FROM surviving n
+                WHERE n.run = s.run AND n.known = 1 AND n.owner = s.owner AND (n.epoch, n.gen, n.ulid) > (s.epoch, s.gen, s.ulid)
+                ORDER BY n.epoch, n.gen, n.ulid LIMIT 1), 1);
+
+-- The live branches of each run name, or one row with NULL if it has none. There are several if the name was used again,
+-- after its run was removed or by another database.
 CREATE VIEW live AS
-SELECT r.id AS run,
-       (SELECT b.id FROM branch b
-        WHERE b.run = r.id AND b.known = 1 AND (b.epoch = n.epoch OR b.kept_epoch = n.epoch)
-        ORDER BY b.epoch DESC, b.gen DESC, b.ulid DESC LIMIT 1) AS branch
-FROM run r JOIN node n ON n.id = r.node;
+SELECT r.id AS run, b.id AS branch
+FROM run r LEFT JOIN branch b ON b.run = r.id AND b.known = 1 AND EXISTS (SELECT 1 FROM head h WHERE h.branch = b.id);
 
 -- Branches that would be live if they were known: their branch.opened event (or LSN 1 of a root) is missing. This is
 -- treated like any other loss. The first stored event of such a branch follows a gap, and all of its events are parked.
 CREATE VIEW unplaced AS
-SELECT b.run, b.id AS branch
-FROM branch b JOIN run r ON r.id = b.run JOIN node n ON n.id = r.node JOIN live v ON v.run = b.run
-LEFT JOIN branch l ON l.id = v.branch
-WHERE b.known = 0 AND b.epoch = n.epoch AND (l.id IS NULL OR (b.epoch, b.gen, b.ulid) > (l.epoch, l.gen, l.ulid));
+SELECT run, branch FROM head WHERE known = 0;
 
--- The segments (lo, hi] that make up the history of each head: the head itself, then each ancestor cut off at the fork. A
--- head here is a live or unplaced branch. The chain stops before a parent whose gen is not lower than its child's, which
--- rules out cycles.
+-- The segments (lo, hi] that make up the history of each head: the head itself, then each ancestor cut off at the fork. The
+-- chain stops before a parent whose gen is not lower than its child's, which rules out cycles.
 CREATE VIEW lineage AS
 WITH RECURSIVE chain (run, head, branch, lo, hi) AS (
-  SELECT h.run, b.id, b.id, b.fork_lsn, 9223372036854775807
-  FROM (SELECT run, branch FROM live UNION ALL SELECT run, branch FROM unplaced) h JOIN branch b ON b.id = h.branch
+  SELECT run, branch, branch, fork_lsn, 9223372036854775807 FROM head
   UNION ALL
   SELECT c.run, c.head, p.id, p.fork_lsn, min(c.lo, c.hi)
   FROM chain c JOIN branch b ON b.id = c.branch JOIN branch p ON p.id = b.parent AND p.gen < b.gen
@@ -217,7 +269,7 @@ WHERE l.prevlsn <> l.before
                   WHERE l.prevlsn BETWEEN o.lo AND o.hi AND l.prevlsn > c.lo AND l.prevlsn <= c.hi)
 UNION ALL
 SELECT b.run, b.id, b.id, coalesce((SELECT max(r.lsn) FROM record r WHERE r.branch = b.id AND r.shown = 1), 0) AS last, b.heads_lsn, NULL
-FROM live v JOIN branch b ON b.id = v.branch
+FROM head v JOIN branch b ON b.id = v.branch
 WHERE b.heads_lsn > last AND b.heads_lsn > b.fork_lsn
   AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND b.heads_lsn BETWEEN o.lo AND o.hi);
 
@@ -235,9 +287,12 @@ FROM record r JOIN branch b ON b.id = r.branch
 WHERE r.shown = 1
   AND NOT EXISTS (SELECT 1 FROM lineage c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi);
 
--- The keys under which different real events have arrived. Column contents is the number of versions, not counting marks.
+-- The keys under which different real events have arrived. Column contents is the number of versions, not counting marks
+-- and superseded versions. Keys that a restore has undone are left out, because the node can no longer settle them.
 CREATE VIEW conflict AS
 SELECT b.run, r.branch, r.lsn, count(*) + 1 AS contents
-FROM record r JOIN branch b ON b.id = r.branch
-WHERE r.shown = 0 AND r.mark = 0
+FROM record r CROSS JOIN branch b ON b.id = r.branch CROSS JOIN run u ON u.id = b.run
+LEFT JOIN epoch e ON e.node = u.node AND e.db = b.db AND e.epoch = b.epoch
+WHERE r.shown = 0 AND r.mark = 0 AND r.id NOT IN (SELECT record FROM superseded)
+  AND (b.epoch = e.latest OR EXISTS (SELECT 1 FROM lineage c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi))
 GROUP BY r.branch, r.lsn;

@@ -24,10 +24,11 @@ type branchName struct {
 	key  record.BranchKey
 }
 
-// branchRow caches a branch, so that a record with no higher epoch or generation can be stored without updating the branch.
+// branchRow caches a branch, so that a record with nothing new about its branch can be stored without updating it.
 type branchRow struct {
 	id, epoch, gen int64
-	run            int64
+	db             string
+	node, run      int64
 	last           int64 // LSN of a stored event on the branch, usually the newest
 }
 
@@ -53,6 +54,8 @@ type batch struct {
 	f         *Fold
 	result    Result
 	branches  map[branchName]*branchRow
+	epochs    map[epochKey]bool // rows that table epoch is known to have
+	regrouped bool              // the databases of a node may have changed
 	conflicts []conflict
 	topic     string // topic of the first malformed message
 	reason    error
@@ -66,7 +69,7 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	}
 	var b *batch
 	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		b = &batch{f: f, branches: map[branchName]*branchRow{}}
+		b = &batch{f: f, branches: map[branchName]*branchRow{}, epochs: map[epochKey]bool{}}
 		return b.apply(ctx, tx, arrived)
 	})
 	if err != nil {
@@ -84,6 +87,11 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 		f.log.Warn("skipped malformed messages", "malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
 	}
 	f.metrics.count(b.result)
+	if b.regrouped {
+		if err := f.reportSharedNames(ctx); err != nil && ctx.Err() == nil {
+			f.log.Warn("cannot count the databases of each node", "err", err)
+		}
+	}
 	for i, c := range b.conflicts[:min(len(b.conflicts), maxConflictLines)] {
 		f.log.Error("conflicting content for one record; keeping both versions and showing the smaller hash", "node", c.at.node,
 			"tenant", c.at.key.Tenant, "run", c.at.key.Run, "branch", c.at.key.Branch, "lsn", c.lsn, "conflict", i+1, "of", len(b.conflicts))
@@ -97,7 +105,7 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 		var opened record.BranchOpened
 		err := a.Err
 		if err == nil && a.control != nil {
-			if err := applyControl(ctx, tx, a.control); err != nil {
+			if err := b.applyControl(ctx, tx, a.control); err != nil {
 				return fmt.Errorf("apply control message on %s: %w", a.Topic, err)
 			}
 			b.result.Told++
@@ -128,15 +136,24 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, r *record.Record, open
 	if err != nil {
 		return err
 	}
-	added, err := b.insert(ctx, tx, branch.id, r)
+	added, err := b.insert(ctx, tx, branch, r)
+	if err == nil && r.Confirmed > r.Epoch { // only a restored node may supersede events
+		err = b.confirm(ctx, tx, branch, r, opened)
+	}
 	if err != nil || !added {
 		return err
 	}
 	switch {
 	case r.LSN == 1:
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ?", branch.id)
+		if _, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ?", branch.id); err == nil {
+			err = b.placed(ctx, tx, branch)
+		}
 	case opened.Parent != "":
-		err = linkBranchFromEvent(ctx, tx, branch.id, r, opened)
+		err = b.linkBranchFromEvent(ctx, tx, branch, r, opened)
+	case r.Type == record.TypeNodeRestored:
+		if restored, invalid := record.ParseNodeRestored(r.Data); invalid == nil {
+			err = b.addRestore(ctx, tx, branch.node, r.Epoch, restored.BackupEpoch)
+		}
 	}
 	if err == nil && r.IsMark() {
 		err = retryLateMark(ctx, tx, branch.id, r.LSN)
@@ -163,8 +180,8 @@ func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *bra
 	return queueGapCheck(ctx, tx, branch.run)
 }
 
-// branch finds or creates the row of a record's branch. It raises the branch's epoch and generation, and the node's epoch,
-// to the record's values.
+// branch finds or creates the row of a record's branch. It raises the branch's database ID, epoch and generation, and
+// the node's epoch, to the record's values.
 func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record) (*branchRow, error) {
 	name := branchName{r.Node, r.Key}
 	row := b.branches[name]
@@ -174,18 +191,21 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record) (*b
 		b.f.mu.Unlock()
 		row = &known
 	}
-	if row.id == 0 || r.Epoch > row.epoch || r.Gen > row.gen {
-		node, err := upsertNode(ctx, tx, r.Node, r.Epoch)
-		if err != nil {
+	if row.id == 0 || r.DB > row.db || r.Epoch > row.epoch || r.Gen > row.gen {
+		var err error
+		if row.node, err = upsertNode(ctx, tx, r.Node, r.Epoch); err != nil {
 			return nil, err
 		}
-		if row.run, err = upsertRun(ctx, tx, r.Key.Tenant, r.Key.Run, node); err != nil {
+		if row.run, err = upsertRun(ctx, tx, r.Key.Tenant, r.Key.Run, row.node); err != nil {
 			return nil, err
 		}
-		if row.id, err = upsertBranch(ctx, tx, row.run, r.Key.Branch, r.Epoch, r.Gen); err != nil {
+		row.db, row.epoch, row.gen = r.DB, r.Epoch, r.Gen
+		if err := b.upsertBranch(ctx, tx, row, r.Key.Branch); err != nil {
 			return nil, err
 		}
-		row.epoch, row.gen = max(row.epoch, r.Epoch), max(row.gen, r.Gen)
+		if err := b.addEpoch(ctx, tx, row.node, row.db, row.epoch); err != nil {
+			return nil, err
+		}
 	}
 	b.branches[name] = row
 	return row, nil

@@ -164,9 +164,6 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	defer s.fold.metrics.connected.Set(0)
 	s.log.Info("subscribed", "client_id", s.o.Broker.ClientID, "session_kept", conn.SessionPresent())
 	s.health.connected()
-	if err := s.fold.backfillGapChecks(ctx); err != nil {
-		return &internalError{err}
-	}
 	requestCtx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.runRequester(requestCtx, conn) })

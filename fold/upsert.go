@@ -21,43 +21,78 @@ func upsertRun(ctx context.Context, tx *sqlite.Tx, tenant, name string, node int
 	return id, err
 }
 
-// upsertBranch finds or creates the row of a branch, and raises its epoch and generation.
-func upsertBranch(ctx context.Context, tx *sqlite.Tx, run int64, ulid string, epoch, gen int64) (id int64, err error) {
-	err = tx.Get(ctx, `INSERT INTO branch (run, ulid, epoch, gen) VALUES (?, ?, ?, ?)
-		ON CONFLICT (run, ulid) DO UPDATE SET epoch = max(epoch, excluded.epoch), gen = max(gen, excluded.gen) RETURNING id`,
-		[]any{run, ulid, epoch, gen}, &id)
+// upsertBranch finds or creates the row of a branch in row.run, and raises its database ID, epoch and generation to those
+// in row. It then sets row to the stored values.
+func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow, ulid string) error {
+	var related bool
+	err := tx.Get(ctx, `INSERT INTO branch (run, ulid, db, epoch, gen) VALUES (?1, ?2, ?3, ?4, ?5)
+		ON CONFLICT (run, ulid) DO UPDATE SET db = max(db, excluded.db), epoch = max(epoch, excluded.epoch), gen = max(gen, excluded.gen)
+		RETURNING id, db, epoch, gen, EXISTS (SELECT 1 FROM branch o WHERE o.run = ?1 AND o.ulid <> ?2)`,
+		[]any{row.run, ulid, row.db, row.epoch, row.gen}, &row.id, &row.db, &row.epoch, &row.gen, &related)
+	if err == nil && related {
+		err = b.addForkRestores(ctx, tx, row.node, row.run, row.id)
+	}
+	return err
+}
+
+// upsertParent finds or creates the row of a branch that is only named as a parent.
+func upsertParent(ctx context.Context, tx *sqlite.Tx, run int64, ulid string) (id int64, err error) {
+	err = tx.Get(ctx, "INSERT INTO branch (run, ulid) VALUES (?, ?) ON CONFLICT (run, ulid) DO UPDATE SET ulid = excluded.ulid RETURNING id",
+		[]any{run, ulid}, &id)
 	return id, err
 }
 
 // linkBranchFromHead makes a branch known and sets its parent and fork point from a control message, unless its
-// branch.opened event has already set them.
-func linkBranchFromHead(ctx context.Context, tx *sqlite.Tx, run int64, h record.Head) (id int64, err error) {
-	var parent any
-	if h.Parent != "" {
-		var p int64
-		if p, err = upsertBranch(ctx, tx, run, h.Parent, 0, 0); err != nil {
+// branch.opened event has already set them. db is the message's database ID.
+func (b *batch) linkBranchFromHead(ctx context.Context, tx *sqlite.Tx, node, run int64, db string, h record.Head) (id int64, err error) {
+	row := branchRow{node: node, run: run, db: db, epoch: h.Epoch, gen: h.Gen}
+	if err := b.upsertBranch(ctx, tx, &row, h.Branch); err != nil {
+		return 0, err
+	}
+	if row.epoch > 0 { // otherwise the node has only said that it does not know the branch
+		if err := b.addEpoch(ctx, tx, node, row.db, row.epoch); err != nil {
 			return 0, err
 		}
-		parent = p
 	}
-	if id, err = upsertBranch(ctx, tx, run, h.Branch, h.Epoch, h.Gen); err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1, parent = COALESCE(parent, ?), fork_lsn = ? WHERE id = ? AND opened_lsn IS NULL", parent, h.ForkLSN, id)
+	var parent any
+	if h.Parent != "" {
+		if parent, err = upsertParent(ctx, tx, run, h.Parent); err != nil {
+			return 0, err
+		}
 	}
-	return id, err
+	n, _, err := tx.Exec(ctx, `UPDATE branch SET known = 1, parent = COALESCE(parent, ?1), fork_lsn = ?2
+		WHERE id = ?3 AND opened_lsn IS NULL AND (known = 0 OR parent IS NULL AND ?1 IS NOT NULL OR fork_lsn <> ?2)`, parent, h.ForkLSN, row.id)
+	if err != nil || n == 0 {
+		return row.id, err
+	}
+	return row.id, b.placed(ctx, tx, &row)
 }
 
 // linkBranchFromEvent sets a branch's parent and fork point from its branch.opened event. If there are several, the
 // smallest (LSN, content hash) wins.
-func linkBranchFromEvent(ctx context.Context, tx *sqlite.Tx, branch int64, r *record.Record, o record.BranchOpened) error {
-	var parent int64
-	if err := tx.Get(ctx, `INSERT INTO branch (run, ulid) SELECT run, ? FROM branch WHERE id = ?
-		ON CONFLICT (run, ulid) DO UPDATE SET ulid = excluded.ulid RETURNING id`,
-		[]any{o.Parent, branch}, &parent); err != nil {
+func (b *batch) linkBranchFromEvent(ctx context.Context, tx *sqlite.Tx, row *branchRow, r *record.Record, o record.BranchOpened) error {
+	parent, err := upsertParent(ctx, tx, row.run, o.Parent)
+	if err != nil {
 		return err
 	}
 	hash := record.ContentHash(r)
-	_, _, err := tx.Exec(ctx, `UPDATE branch SET known = 1, parent = ?, fork_step = ?, fork_lsn = ?, opened_lsn = ?, opened_hash = ?
+	_, _, err = tx.Exec(ctx, `UPDATE branch SET known = 1, parent = ?, fork_step = ?, fork_lsn = ?, opened_lsn = ?, opened_hash = ?
 		WHERE id = ? AND (opened_lsn IS NULL OR (opened_lsn, opened_hash) > (?, ?))`,
-		parent, o.ForkStep, o.ForkLSN, r.LSN, hash[:], branch, r.LSN, hash[:])
-	return err
+		parent, o.ForkStep, o.ForkLSN, r.LSN, hash[:], row.id, r.LSN, hash[:])
+	if err != nil {
+		return err
+	}
+	return b.placed(ctx, tx, row)
+}
+
+// placed must be called when a branch has become known. Unless it is the first branch of its run, it may prove a restore,
+// and it may change which branches are live.
+func (b *batch) placed(ctx context.Context, tx *sqlite.Tx, row *branchRow) error {
+	if row.gen == 1 {
+		return nil
+	}
+	if err := b.addForkRestores(ctx, tx, row.node, row.run, row.id); err != nil {
+		return err
+	}
+	return queueGapCheck(ctx, tx, row.run)
 }

@@ -9,7 +9,7 @@ import (
 // Verification is the result of Verify. Its JSON form is the output of `postrider fold verify -o json`.
 // Records is the sum of the shown, parked and abandoned events.
 type Verification struct {
-	Runs       int64 `json:"runs"`
+	Runs       int64 `json:"runs"`       // a name that was used again counts once for each history
 	Records    int64 `json:"records"`    // distinct stored keys
 	Duplicates int64 `json:"duplicates"` // redeliveries of records that were already stored
 	Gaps       int64 `json:"gaps"`
@@ -19,6 +19,11 @@ type Verification struct {
 	Abandoned  int64 `json:"abandoned"` // events undone by a rewind or a restore
 	Marks      int64 `json:"marks"`     // keys for which only a mark is stored; included in Records
 	Malformed  int64 `json:"malformed"` // invalid messages; they belong to no run and do not affect OK
+
+	// Superseded counts the versions that a restored node has disowned. They are not included in Records.
+	Superseded int64 `json:"superseded"`
+	// Databases lists up to 1,000 databases that have used the same node name as another. They do not affect OK.
+	Databases []Database `json:"databases,omitempty"`
 
 	// Findings lists up to 1,000 gaps, followed by up to 1,000 conflicts. Each group is sorted by tenant, run and node.
 	Findings []Finding `json:"-"`
@@ -87,16 +92,19 @@ const maxFindings = 1000
 func (f *Fold) Verify(ctx context.Context) (*Verification, error) {
 	v := &Verification{}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
-		err := tx.QueryRowContext(ctx, `SELECT (SELECT count(*) FROM run), count(*), coalesce(sum(mark), 0),
+		err := tx.QueryRowContext(ctx, `SELECT (SELECT count(*) FROM live), (SELECT count(*) FROM superseded), count(*), coalesce(sum(mark), 0),
 			(SELECT duplicates FROM meta WHERE id = 1), (SELECT count(*) FROM conflict), (SELECT count(*) FROM hole),
 			(SELECT coalesce(max(id), 0) FROM malformed),
 			(SELECT count(*) FROM lineage c JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi)
 			FROM record WHERE shown = 1`).
-			Scan(&v.Runs, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts, &v.Holes, &v.Malformed, &v.Abandoned)
+			Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts, &v.Holes, &v.Malformed, &v.Abandoned)
 		if err != nil {
 			return err
 		}
 		v.Abandoned = v.Records - v.Abandoned
+		if v.Databases, err = sharedDatabases(ctx, tx); err != nil {
+			return err
+		}
 		if err := v.gaps(ctx, tx); err != nil {
 			return err
 		}

@@ -24,6 +24,11 @@ type Witness interface {
 	Event(r *record.Record, dead bool) error
 }
 
+// Identifier is an optional interface of a Witness. History calls Identify before Begin, with the values of Standing.
+type Identifier interface {
+	Identify(db string, firstEpoch, backupEpoch int64)
+}
+
 // History streams to w all branches and events that the node still stores. It stops at the first error from w and returns it.
 func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 	shipped, err := snapshot(ctx, store)
@@ -31,11 +36,16 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 		return fmt.Errorf("read shipped LSNs: %w", err)
 	}
 	defer shipped.Rollback()
-	var node string
-	var epoch int64
+	var node, clientID string
+	var epoch, firstEpoch, backupEpoch int64
 	// The first read starts the snapshot.
-	if err := shipped.QueryRowContext(ctx, "SELECT node, epoch FROM meta WHERE id = 1").Scan(&node, &epoch); err != nil {
+	err = shipped.QueryRowContext(ctx, "SELECT node, client_id, epoch, first_epoch, backup_epoch FROM meta WHERE id = 1").
+		Scan(&node, &clientID, &epoch, &firstEpoch, &backupEpoch)
+	if err != nil {
 		return fmt.Errorf("read shipped LSNs: %w", err)
+	}
+	if w, ok := w.(Identifier); ok {
+		w.Identify(record.DatabaseID(clientID), firstEpoch, backupEpoch)
 	}
 	if err := w.Begin(node, epoch); err != nil {
 		return err

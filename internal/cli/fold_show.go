@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,12 +15,16 @@ import (
 func (a *app) foldShow() *cobra.Command {
 	var node string
 	var branches bool
+	var history int
 	c := &cobra.Command{
 		Use:   "show RUN",
 		Short: "Show the events of a run's live lineage, in order, up to the first gap",
 		Long: `Show the events of a run's live lineage that the fold has received, in order, up to the first gap. Events undone by a
 rewind or a restore are left out. Table output also lists holes: ranges of events that the node deleted (see
 --keep-shipped) before the fold received them.
+
+A run name has several histories if it was used again on its node: after runs rm, or by another database with the same
+node name. The command shows the one with the newest event, and lists the others. Select one with --history.
 
 With --branches, show every branch of the run instead: where it forked, whether it is live, and how many of its events
 are shown, parked behind a gap or abandoned. JSON output also includes the events themselves.`,
@@ -28,11 +34,17 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 	}
 	c.Flags().StringVar(&node, "node", "", "`NAME` of the run's node; required if several nodes have a run with this name")
 	c.Flags().BoolVar(&branches, "branches", false, "show all branches, including abandoned events and events parked behind a gap")
+	c.Flags().IntVar(&history, "history", 0, "`NUMBER` of the history to show, from 1 for the oldest (default: the one with the newest event)")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
 		}
-		show := a.showLineage
+		if c.Flags().Changed("history") && (history < 1 || branches) {
+			return usagef("--history must be at least 1, and cannot be used with --branches")
+		}
+		show := func(ctx context.Context, f *fold.Fold, run, node string) error {
+			return a.showLineage(ctx, f, run, node, history)
+		}
 		if branches {
 			show = a.showBranches
 		}
@@ -40,6 +52,9 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 			err := show(ctx, f, given[0], node)
 			if _, ok := errors.AsType[*fold.AmbiguousError](err); ok {
 				return withHint(&usageError{err}, "select a node with --node NAME")
+			}
+			if _, ok := errors.AsType[*fold.NoHistoryError](err); ok {
+				return withHint(err, "omit --history to list the histories")
 			}
 			if errors.Is(err, fold.ErrNotFound) && node != "" {
 				return foldLookupError(ctx, f, a.tenant, given[0], err)
@@ -53,10 +68,14 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 	return c
 }
 
-func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string) error {
-	s, err := f.Show(ctx, a.tenant, run, node)
+func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, history int) error {
+	s, err := f.ShowHistory(ctx, a.tenant, run, node, history)
 	if err != nil {
 		return err
+	}
+	which := fmt.Sprintf("%d of %d with this name; select another with --history NUMBER", s.History, len(s.Histories))
+	if len(s.Histories) > 0 && history == 0 && a.output != "table" {
+		fmt.Fprintln(a.Stderr, "hint: this is history "+which)
 	}
 	switch a.output {
 	case "json":
@@ -78,10 +97,10 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string) e
 	if len(holes) > 0 {
 		fields = append(fields, "holes", "LSN "+strings.Join(holes, ", ")+": deleted on the node before this fold requested them")
 	}
-	if err := a.fields(fields...); err != nil {
-		return err
+	if len(s.Histories) > 0 {
+		fields = append(fields, "history", which)
 	}
-	if err := a.blank(); err != nil {
+	if err := errors.Join(a.fields(fields...), a.blank(), a.histories(s.Histories)); err != nil {
 		return err
 	}
 	rows := make([][]string, len(s.Records))
@@ -89,6 +108,21 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string) e
 		rows[i] = []string{number(r.LSN), r.Branch, r.Type, truncate(string(r.Data), 200)}
 	}
 	return a.table([]string{"LSN", "BRANCH", "TYPE", "DATA"}, rows)
+}
+
+// histories prints the histories of a run name, if there are several.
+func (a *app) histories(list []fold.History) error {
+	if len(list) == 0 {
+		return nil
+	}
+	rows := make([][]string, len(list))
+	for i, h := range list {
+		rows[i] = []string{number(int64(h.Number)), h.DB, h.Branch, ""}
+		if !h.Newest.IsZero() {
+			rows[i][3] = h.Newest.Format(time.RFC3339)
+		}
+	}
+	return errors.Join(a.table([]string{"HISTORY", "DATABASE", "BRANCH", "NEWEST EVENT"}, rows), a.blank())
 }
 
 func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) error {

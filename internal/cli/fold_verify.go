@@ -36,8 +36,9 @@ With --against, also compare the fold with a node's database, event by event. Th
   content   the event has different content on the two sides
   lineage   the two sides disagree about the run's lineage
 
-Events that the node has not shipped yet, that a rewind or a restore undid, or that the node has deleted are counted but
-are not differences. Events still in transit are reported as missing; run the command again after they arrive.
+Events that the node has not shipped yet, that a rewind or a restore undid, that the node has deleted, or that come from
+another database with the same node name are counted but are not differences. Events still in transit are reported as
+missing; run the command again after they arrive.
 
 --tenant and --partitions require --against. Use them to limit the comparison to the events that this fold consumes.`,
 		Example: "  postrider fold verify -o json\n  postrider fold verify --against postrider.db\n  postrider fold verify --against postrider.db --partitions 0-7",
@@ -112,7 +113,15 @@ func (a *app) compare(ctx context.Context, f *fold.Fold, file string, includes f
 func (a *app) verification(v verified) error {
 	err := a.fields("runs", number(v.Runs), "records", number(v.Records), "duplicates", number(v.Duplicates), "gaps", number(v.Gaps),
 		"parked", number(v.Parked), "conflicts", number(v.Conflicts), "holes", number(v.Holes), "abandoned", number(v.Abandoned),
-		"marks", number(v.Marks), "malformed", number(v.Malformed))
+		"marks", number(v.Marks), "malformed", number(v.Malformed), "superseded", number(v.Superseded))
+	if err == nil && len(v.Databases) > 0 {
+		rows := make([][]string, len(v.Databases))
+		for i, d := range v.Databases {
+			rows[i] = []string{d.Node, d.ID, number(d.Epoch), number(d.Runs)}
+		}
+		err = errors.Join(a.blank(), a.fields("note", "more than one database has used these node names; the fold keeps all their histories"),
+			a.table([]string{"NODE", "DATABASE", "EPOCH", "RUNS"}, rows))
+	}
 	if err == nil && len(v.Findings) > 0 {
 		rows := make([][]string, len(v.Findings))
 		for i, w := range v.Findings {
@@ -129,7 +138,7 @@ func (a *app) verification(v verified) error {
 	}
 	w := v.Against
 	err = errors.Join(a.blank(), a.fields("against", w.Node, "same", number(w.Same), "marks", number(w.Marks), "pending", number(w.Pending),
-		"withheld", number(w.Withheld), "removed", number(w.Removed), "undone", number(w.Undone), "faults", number(w.Faults)))
+		"withheld", number(w.Withheld), "removed", number(w.Removed), "undone", number(w.Undone), "other", number(w.Other), "faults", number(w.Faults)))
 	if err != nil || w.Faults == 0 {
 		return err
 	}

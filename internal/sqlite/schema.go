@@ -18,6 +18,9 @@ type Schema struct {
 	// Upgrades maps each older version to the step that upgrades it to the next version. A file can be upgraded only if
 	// every step from its version on has an entry, which may be empty.
 	Upgrades map[int]Fill
+	// Backfills maps an older version to SQL statements that fill the tables which its upgrade step adds. They run in the
+	// upgrade's transaction, after all tables have their current form.
+	Backfills map[int]string
 	// Locks lists the suffixes of the lock files that long-running processes hold next to the database. An upgrade fails
 	// with ErrLocked if any of them is held, because that process would keep using the old schema.
 	Locks []string

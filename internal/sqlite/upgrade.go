@@ -94,6 +94,11 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 			}
 		}
 		err = up.applySchema(ctx, want, fill)
+		for v := from; v < schema.Version && err == nil; v++ {
+			if statements := schema.Backfills[v]; statements != "" {
+				up.exec(ctx, statements)
+			}
+		}
 		up.exec(ctx, fmt.Sprintf("PRAGMA user_version = %d", schema.Version))
 		err = cmp.Or(err, up.err)
 	}
