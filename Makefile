@@ -9,7 +9,7 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer
 
-.PHONY: all build docs test stress race vet lint lint-python bench bars test-faults test-nats ci
+.PHONY: all build docs test stress race vet lint lint-python bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud ci
 
 all: build test
 
@@ -66,9 +66,19 @@ test-faults:
 	go test -tags faults -count 1 -p 1 -parallel 4 -timeout 15m -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
 		$(sort $(dir $(FAULTS)))
 
-test-nats: # builds nats-server and runs the real-broker tests against it; not part of ci
-	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && \
-		POSTRIDER_TEST_NATS=$$dir/nats-server go test -tags faults -count 1 -timeout 15m \
-		-run '^Test(EverythingArrivesThroughARealBroker|FoldRecoversEventsLostByTheBroker|HandOverBetweenTwoNodes|RoutingLoopEndsInOneDeadLetter|StormOfKills)$$' ./internal/e2e
+# The contract suite on the brokers other than Mosquitto, which test-faults covers. Not part of ci.
+E2E = go test -tags faults -count 1 -parallel 4 -timeout 15m ./internal/e2e -run
+
+test-brokers: test-nats test-rabbitmq test-cloud
+
+test-nats: # builds nats-server; also runs the kill and hand-over tests against it
+	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && PATH=$$dir:$$PATH POSTRIDER_TEST_BROKER=nats $(E2E) \
+		'^Test(Contract|EverythingArrivesThroughARealBroker|FoldRecoversEventsLostByTheBroker|HandOverBetweenTwoNodes|RoutingLoopEndsInOneDeadLetter|StormOfKills)$$'
+
+test-rabbitmq: # starts a private instance of Debian's rabbitmq-server
+	POSTRIDER_TEST_BROKER=rabbitmq $(E2E) '^TestContract$$'
+
+test-cloud: # Mosquitto behind a proxy that enforces the limits of AWS IoT Core and Azure Event Grid
+	POSTRIDER_TEST_BROKER=cloud $(E2E) '^TestContract$$'
 
 ci: lint lint-python vet build test race test-faults

@@ -33,33 +33,27 @@ func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *process) {
 	if err := os.WriteFile(conf, []byte("listener "+port+" 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\n"+strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	path, err := exec.LookPath("mosquitto")
-	if err != nil {
-		path = "/usr/sbin/mosquitto" // Debian's location, which is not in a normal user's PATH
-	}
+	path := tool(t, "apt-get install mosquitto", "mosquitto", "/usr/sbin/mosquitto") // not in a normal user's PATH on Debian
 	return listening(t, spawn(t, path, "-c", conf), addr)
 }
 
-// anyBroker starts a broker for tests that need no special configuration. It runs mosquitto, or the nats-server at
-// POSTRIDER_TEST_NATS if that is set (make test-nats).
+// anyBroker starts a broker for tests that need no special configuration. It runs mosquitto, or nats-server under
+// make test-nats.
 func anyBroker(t *testing.T) (broker *process, url string) {
 	t.Helper()
-	path := os.Getenv("POSTRIDER_TEST_NATS")
-	if path == "" {
+	if os.Getenv(brokerVariable) != "nats" {
 		return mosquitto(t)
 	}
-	addr, dir := mqtttest.Port(t), t.TempDir()
-	conf := filepath.Join(dir, "nats.conf")
-	text := fmt.Appendf(nil, "server_name: test\nhost: 127.0.0.1\nport: -1\njetstream { store_dir: %q }\nmqtt { listen: %q }\n", dir, addr)
-	if err := os.WriteFile(conf, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return listening(t, spawn(t, path, "-c", conf), addr), "tcp://" + addr
+	addr := mqtttest.Port(t)
+	return natsAt(t, addr)(), "tcp://" + addr
 }
 
 func listening(t *testing.T, broker *process, addr string) *process {
 	t.Helper()
 	testkit.Eventually(t, "the broker listens", func() bool {
+		if broker.exited() {
+			t.Fatalf("%s exited: %v\n%s", broker.Path, broker.err, &broker.stdout)
+		}
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
 			return false

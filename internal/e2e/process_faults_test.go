@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"debug/buildinfo"
 	"encoding/json"
 	"net/http"
@@ -76,7 +77,8 @@ func spawnCmd(t *testing.T, cmd *exec.Cmd) *process {
 	t.Helper()
 	s := &process{Cmd: cmd, done: make(chan struct{})}
 	s.Stdout = &s.stdout
-	s.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that a signal reaches both strace and its child
+	s.SysProcAttr = cmp.Or(s.SysProcAttr, &syscall.SysProcAttr{})
+	s.SysProcAttr.Setpgid = true // so that a signal reaches both strace and its child
 	s.WaitDelay = 5 * time.Second
 	if err := s.Start(); err != nil {
 		t.Fatal(err)

@@ -1,5 +1,6 @@
 // Package mqtttest simulates the faults that an MQTT client must survive. It provides a [Proxy] that disrupts connections to
-// any broker, a scripted [Fake] broker, a [Silent] broker, and a [TLS] proxy with a [CA] that issues certificates.
+// any broker, a scripted [Fake] broker, a [Silent] broker, a [Cloud] proxy that enforces the limits of cloud brokers, and a
+// [TLS] proxy with a [CA] that issues certificates.
 //
 // Each server belongs to a test and stops, with all its goroutines, when the test ends. A Proxy or Fake may be reconfigured
 // while connections are open.
