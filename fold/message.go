@@ -58,6 +58,9 @@ func parseControl(where record.Topic, payload []byte) (t *controlMessage, err er
 		}
 	case where.Kind == record.HeadsTopic:
 		h, err := record.ParseHeads(payload)
+		if err == nil {
+			err = where.CheckWriter(h.Node)
+		}
 		for _, b := range h.Runs {
 			if err == nil && record.Partition(where.Tenant, b.Run) != where.Part {
 				err = fmt.Errorf("heads: run %s is not in partition %d", b.Run, where.Part)

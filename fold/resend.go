@@ -90,7 +90,7 @@ func (r *requester) hasNewTenants() bool {
 }
 
 func (r *requester) send(tenant string, part int, m record.Sync) error {
-	m.Fold = r.s.fold.name
+	m.Fold, m.Topics = r.s.fold.name, r.s.readsTopics()
 	return r.conn.PublishQoS0(r.s.o.Topics.Sync(tenant, part), m.Append(nil))
 }
 

@@ -85,7 +85,7 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 		fold: f, o: o, log: log, backoff: retry.Backoff{Min: o.MinBackoff, Max: o.MaxBackoff},
 		sub: mqtt.Subscription{
 			Filters:     append(o.Topics.EventsFilters(o.Tenant, o.Partitions), o.Topics.ResendFilters(o.Tenant, f.name, o.Partitions)...),
-			QoS0Filters: append(o.Topics.HeadsFilters(o.Tenant, o.Partitions), o.Topics.NodeStateFilter()),
+			QoS0Filters: append(headsFilters(o), o.Topics.NodeStateFilter()),
 			Buffer:      2 * maxBatch,
 		},
 	}, nil
@@ -167,10 +167,11 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	requestCtx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.runRequester(requestCtx, conn) })
+	tasks.Go(func() { s.unsubscribeLegacy(requestCtx, conn) })
 	defer func() { cancel(); tasks.Wait() }()
 	heartbeat := time.NewTicker(time.Second)
 	defer heartbeat.Stop()
-	b := receiveBatch{topics: s.o.Topics}
+	b := receiveBatch{topics: s.o.Topics, filter: &messageFilter{s: s}}
 	for {
 		select {
 		case <-heartbeat.C:
@@ -200,6 +201,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 // receiveBatch holds received messages and their pending acknowledgements.
 type receiveBatch struct {
 	topics  record.Topics
+	filter  *messageFilter
 	arrived []Arrived
 	acks    []func()
 	bytes   int
@@ -214,6 +216,9 @@ func (b *receiveBatch) start(m mqtt.Message) {
 
 func (b *receiveBatch) add(m mqtt.Message) {
 	b.arrived = append(b.arrived, Arrive(b.topics, m.Topic, m.Payload))
+	if a := &b.arrived[len(b.arrived)-1]; b.filter.drops(a) {
+		*a = Arrived{control: &controlMessage{}} // keeps its place, so that it is acknowledged in order
+	}
 	b.acks = append(b.acks, m.Ack)
 	b.bytes += len(m.Payload)
 }

@@ -24,6 +24,8 @@ type FoldOptions struct {
 	RetryMarks bool   // request again every event for which the fold holds a mark
 	Listen     string // metrics and health only
 	Logger     *slog.Logger
+
+	NoLegacyTopics bool
 }
 
 // RunFold subscribes to the events of all nodes and stores each exactly once in the fold database at path, until ctx ends.
@@ -45,7 +47,11 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.close()) }()
-	subscriber, err := fold.NewSubscriber(f.Fold, fold.SubscriberOptions{Broker: o.Broker.clientOptions(), Topics: record.Topics{Root: root},
+	topics := record.Topics{Root: root, NoLegacy: o.NoLegacyTopics}
+	if err := topics.CheckCloudLimits(o.Tenant, f.Name(), ""); err != nil {
+		log.Warn("some brokers would refuse this fold's topics", "err", err)
+	}
+	subscriber, err := fold.NewSubscriber(f.Fold, fold.SubscriberOptions{Broker: o.Broker.clientOptions(), Topics: topics,
 		Partitions: o.Partitions, Tenant: o.Tenant, Logger: log.With("broker", o.Broker.redactedURL())})
 	if err != nil {
 		return err

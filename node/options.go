@@ -26,6 +26,10 @@ type Options struct {
 	// Broker is where records are published. Without a URL the node runs no relay, and records wait in the outbox.
 	Broker Broker
 
+	// NoLegacyTopics turns off the topics for heads, commands and receipts that do not name their writer. Nodes and folds
+	// of earlier versions need those topics.
+	NoLegacyTopics bool
+
 	TopicRoot string // prefix of all topics, the same for nodes and folds; default "postrider"
 	Messaging Messaging
 	Steps     Steps
@@ -105,7 +109,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func (o *Options) topics() record.Topics { return record.Topics{Root: o.TopicRoot} }
+func (o *Options) topics() record.Topics {
+	return record.Topics{Root: o.TopicRoot, NoLegacy: o.NoLegacyTopics}
+}
 
 // executorOptions converts options that have their defaults. In the executor, zero turns a limit off.
 func (o *Options) executorOptions() executor.Options {

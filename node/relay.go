@@ -22,12 +22,14 @@ type RelayOptions struct {
 	Messaging Messaging
 	Listen    string // metrics and health only
 	Logger    *slog.Logger
+
+	NoLegacyTopics bool
 }
 
 // RunRelay publishes the records of the existing node database at path and receives its MQTT inputs, until ctx ends. The node
 // may be stopped, or running without a broker. Of several relays on one database, one works and the others wait.
 func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
-	o := Options{Broker: r.Broker, TopicRoot: r.TopicRoot, Messaging: r.Messaging, Logger: r.Logger}.withDefaults()
+	o := Options{Broker: r.Broker, TopicRoot: r.TopicRoot, NoLegacyTopics: r.NoLegacyTopics, Messaging: r.Messaging, Logger: r.Logger}.withDefaults()
 	if err := cmp.Or(o.Broker.validate(), o.validateRelay()); err != nil {
 		return err
 	}

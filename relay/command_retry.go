@@ -59,11 +59,12 @@ func (s *session) retryDueCommands(ctx context.Context) error {
 		}
 		var messages []message
 		for i := range list {
+			before := len(messages)
 			if u := &list[i]; !u.Over {
-				messages = append(messages, message{s.r.topics.Of(&u.Record), u.AppendCloudEvent(nil)})
+				messages = append(messages, s.r.commandMessages(ctx, &u.Record, u.Sends, u.AppendCloudEvent(nil))...)
 			}
-			if n := burstLen(messages); n < len(messages) {
-				list, messages = list[:i], messages[:n]
+			if before > 0 && burstLen(messages) < len(messages) {
+				list, messages = list[:i], messages[:before]
 				break
 			}
 		}

@@ -44,4 +44,7 @@
 //	outofband.go      sends the previous three kinds of traffic outside the window
 //	receiver*.go      subscribes to inputs, commits them and acknowledges them
 //	receipts.go       sends and applies command receipts
+//	topic_choice.go   chooses the named or the legacy topic for heads and commands
+//	topic_access.go   finds out which of those topics the broker allows
+//	queued_syncs.go   detects a broker that queues sync requests for an offline node
 package relay

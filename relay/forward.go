@@ -66,5 +66,5 @@ func (s *session) forwardLoop(ctx context.Context) error {
 
 // sendCommand publishes a command and waits for its PUBACK.
 func (s *session) sendCommand(ctx context.Context, r *record.Record) error {
-	return s.sendBurst(ctx, message{s.r.topics.Of(r), r.AppendCloudEvent(make([]byte, 0, len(r.Data)+768))})
+	return s.sendBurst(ctx, s.r.commandMessages(ctx, r, 0, r.AppendCloudEvent(make([]byte, 0, len(r.Data)+768)))...)
 }

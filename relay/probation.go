@@ -142,8 +142,8 @@ func (s *session) probe(ctx context.Context) (mqtt.Delivery, error) {
 func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	one := outboundBatch{items: []outbox.Item{*t.Item}}
 	one.encode(s.r.topics)
-	w := one.messages[0]
-	sent := s.conn.Publish(w.topic, t.Kind == record.Message && t.Retain, w.payload)
+	messages := s.r.recordMessages(ctx, &t.Record, one.messages)
+	sent := s.publishRecord(&t.Record, messages)
 	s.r.metrics.published.Inc()
 	probe, err := s.probe(ctx)
 	if err != nil {
@@ -153,7 +153,7 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	if probe != nil {
 		after = probe.Done()
 	}
-	limit := time.After(s.r.o.AckTimeout + time.Duration(len(w.payload))*time.Second/minLinkRate)
+	limit := time.After(s.r.o.AckTimeout + time.Duration(wireSize(messages))*time.Second/minLinkRate)
 	for err == nil {
 		select {
 		case <-sent.Done():

@@ -153,8 +153,9 @@ func (d *outboundBatch) encode(topics record.Topics) {
 // a rewind has been committed. At most one record, the one being published at that moment, is sent despite a rewind.
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
 	for i := range batch.items {
-		it, topic, payload := &batch.items[i], batch.messages[i].topic, batch.messages[i].payload
-		size := int64(len(payload) + len(topic))
+		it := &batch.items[i]
+		messages := s.r.recordMessages(ctx, &it.Record, batch.messages[i:i+1])
+		size := wireSize(messages)
 		if i%16 == 15 {
 			s.r.box.GiveWay() // otherwise paho and this loop keep the processor between them, and steps are delayed
 		}
@@ -192,7 +193,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		case s.r.box.Expired(&it.Record):
 			f.shipped.Expired, f.delivery = []int64{it.LSN}, skippedDelivery{}
 		default:
-			f.delivery = s.conn.Publish(topic, it.Kind == record.Message && it.Retain, payload)
+			f.delivery = s.publishRecord(&it.Record, messages)
 			if it.Kind == record.Command {
 				f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
 			}

@@ -7,20 +7,30 @@ import (
 	"postrider/internal/record"
 )
 
-// receipts collects the outcomes of other nodes' commands, by sending node.
-type receipts map[string]*record.Receipt
+// receipts collects the outcomes of other nodes' commands, by destination.
+type receipts map[receiptDestination]*record.Receipt
 
-// commandSource identifies a command and the node that awaits its receipt.
-type commandSource struct {
+// receiptDestination is the node that awaits a receipt, and the form of topic on which its command arrived.
+type receiptDestination struct {
 	node string
-	key  record.BranchKey
-	lsn  int64
+	form topicForm
+}
+
+// commandSource identifies a command and the destination of its receipt.
+type commandSource struct {
+	to  receiptDestination
+	key record.BranchKey
+	lsn int64
 }
 
 func commandSources(in []record.Inbound) []commandSource {
 	list := make([]commandSource, len(in))
 	for i := range in {
-		list[i] = commandSource{in[i].FromNode, in[i].From, in[i].LSN}
+		to := receiptDestination{in[i].FromNode, legacyForm}
+		if in[i].Named {
+			to.form = namedForm
+		}
+		list[i] = commandSource{to, in[i].From, in[i].LSN}
 	}
 	return list
 }
@@ -29,10 +39,10 @@ func (r receipts) add(s commandSource, outcome record.Outcome) {
 	if s.lsn == 0 {
 		return
 	}
-	m := r[s.node]
+	m := r[s.to]
 	if m == nil {
 		m = &record.Receipt{}
-		r[s.node] = m
+		r[s.to] = m
 	}
 	if n := len(m.Items); n > 0 {
 		last := &m.Items[n-1]
@@ -62,10 +72,10 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 	if err != nil {
 		return err
 	}
-	for node, m := range all {
+	for to, m := range all {
 		m.From, m.Epoch, m.DB = v.box.Node(), epoch, db
 		for _, part := range m.Split() {
-			if err := conn.PublishQoS0(v.ingress.Topics.Receipts(node), part.Append(nil)); err != nil {
+			if err := conn.PublishQoS0(to.form.of(v.ingress.Topics.Receipts(to.node), m.From), part.Append(nil)); err != nil {
 				return err
 			}
 		}
@@ -80,7 +90,7 @@ func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload
 	switch topic.Kind {
 	case record.ReceiptsTopic:
 		var m record.Receipt
-		if m, err = record.ParseReceipt(payload); err == nil {
+		if m, err = record.ParseReceipt(payload); err == nil && v.acceptsReceipt(topic, &m) {
 			_, err = v.box.Receipted(ctx, &m)
 		}
 	case record.NodeStateTopic:

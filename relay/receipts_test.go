@@ -75,13 +75,13 @@ func TestCommandsAreResentUntilReceipted(t *testing.T) {
 	edge := openPeer(t, "edge", filepath.Join(t.TempDir(), "edge.db"), b.URL(), orders)
 	var commands, receipts atomic.Int64
 	edge.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-		if strings.HasSuffix(p.Topic(), "/inbox") && commands.Add(1) <= 6 {
+		if strings.Contains(p.Topic(), "/hq/inbox") && commands.Add(1) <= 6 {
 			return mqtttest.AckAndDrop
 		}
 		return mqtttest.Pass
 	})
 	hq.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-		if strings.HasSuffix(p.Topic(), "/receipts") && receipts.Add(1) <= 2 {
+		if strings.Contains(p.Topic(), "/edge/receipts") && receipts.Add(1) <= 2 {
 			return mqtttest.AckAndDrop
 		}
 		return mqtttest.Pass

@@ -60,12 +60,17 @@ type Receiver struct {
 	filtersLoaded bool                                     // staleFilters has been read from the database
 	onSync        func(topic record.Topic, payload []byte) // passes a fold's request to the Relay
 	peerEpochs    map[string]int64                         // last known epoch of each node, by name
+	access        *topicAccess
+	peers         peerTable
+	queuedSyncs   queuedSyncs
 	throttle      retry.Throttle
 	health        receiverHealth
 
 	connected prometheus.Gauge
 	messages  *prometheus.CounterVec
 	unmatched prometheus.Counter
+
+	refusedReceipts prometheus.Counter
 }
 
 // NewReceiver returns a receiver that subscribes to the topics of ingress and passes the inputs to receive. ingress must
@@ -95,7 +100,7 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 		box:        box, ingress: ingress, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
 		sub: mqtt.Subscription{
 			Filters:     ingress.Filters(),
-			QoS0Filters: []string{ingress.Topics.SyncFilter(""), ingress.Topics.Receipts(box.Node()), ingress.Topics.NodeStateFilter()},
+			QoS0Filters: append(ingress.Topics.Accepted(ingress.Topics.Receipts(box.Node())), ingress.Topics.SyncFilter(""), ingress.Topics.NodeStateFilter()),
 			Buffer:      inboundBuffer,
 		},
 		peerEpochs: map[string]int64{},
@@ -105,7 +110,10 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 			Name: "postrider_inbound_messages_total",
 			Help: "Inputs received over MQTT, one per message and target agent, by outcome; unmatched counts dropped messages.",
 		}, []string{"outcome"}),
+		refusedReceipts: prometheus.NewCounter(prometheus.CounterOpts{Name: "postrider_inbound_refused_receipts_total",
+			Help: "Receipts refused because their topic names another writer, or is a legacy topic while those are turned off."}),
 	}
+	v.access = newTopicAccess(ingress.Topics, box.Node(), v.log)
 	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
 		v.messages.WithLabelValues(string(outcome))
 	}
@@ -115,7 +123,7 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 	}
 	v.unmatched = v.messages.WithLabelValues("unmatched")
 	if o.Metrics != nil {
-		o.Metrics.MustRegister(v.connected, v.messages)
+		o.Metrics.MustRegister(v.connected, v.messages, v.refusedReceipts)
 	}
 	return v
 }
@@ -193,10 +201,15 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	}
 	v.log.Info("subscribed to inputs", "client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
 
+	v.queuedSyncs.start()
 	var g run.Group
 	{ // consumer
 		ctx, cancel := context.WithCancel(ctx)
 		g.Add(recovering(func() error { return v.consume(ctx, conn, progress) }), func(error) { cancel() })
+	}
+	{ // access probes
+		ctx, cancel := context.WithCancel(ctx)
+		g.Add(recovering(func() error { v.access.probeLoop(ctx, conn); return context.Cause(ctx) }), func(error) { cancel() })
 	}
 	{ // removes stale filters; the UNSUBACK queues behind messages, so the consumer must run meanwhile
 		ctx, cancel := context.WithCancel(ctx)

@@ -78,11 +78,15 @@ type controlMessage struct {
 }
 
 func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
-	if topic, err := v.ingress.Topics.Parse(m.Topic); err == nil {
-		switch topic.Kind {
-		case record.SyncTopic:
+	if topic, err := v.ingress.Topics.ParseReceived(m.Topic, m.Payload); err == nil {
+		switch {
+		case topic.Kind != record.AgentInboxTopic && record.IsAccessProbe(m.Payload):
+			v.receiveAccessProbe(topic, m.Payload)
+		case topic.Kind == record.SyncTopic:
+			v.queuedSyncs.add(topic, m.Payload, v.box.Node())
 			v.onSync(topic, m.Payload)
-		case record.ReceiptsTopic, record.NodeStateTopic:
+		case topic.Kind == record.ReceiptsTopic, topic.Kind == record.NodeStateTopic:
+			v.peers.observe(topic, m.Payload)
 			b.control = append(b.control, controlMessage{topic, m.Payload})
 		default:
 			topic.Kind = 0

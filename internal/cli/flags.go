@@ -108,6 +108,27 @@ func topicRootFlag(f *pflag.FlagSet, root *string) {
 	setFlagGroup(f, groupBroker, "topic-root")
 }
 
+// legacyTopicsFlag defines --legacy-topics, which is true by default, and stores its inverse in off.
+func legacyTopicsFlag(f *pflag.FlagSet, off *bool) {
+	f.VarPF((*invertedBool)(off), "legacy-topics", "",
+		"also use the topics that do not name their writer, which earlier versions need; turn off with --legacy-topics=false").NoOptDefVal = "true"
+	setFlagGroup(f, groupBroker, "legacy-topics")
+}
+
+// invertedBool is a boolean flag that stores the opposite of its value.
+type invertedBool bool
+
+func (b *invertedBool) Type() string   { return "bool" }
+func (b *invertedBool) String() string { return strconv.FormatBool(!bool(*b)) }
+
+func (b *invertedBool) Set(s string) error {
+	on, err := strconv.ParseBool(s)
+	if err == nil {
+		*b = invertedBool(!on)
+	}
+	return err
+}
+
 func listenFlag(f *pflag.FlagSet, addr *string, ownDefault string) {
 	f.StringVar(addr, "listen", ownDefault, "serve metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
 	setFlagGroup(f, groupHTTP, "listen")

@@ -41,6 +41,7 @@ The mark's reason is "acknowledged but not delivered".
 	setFlagGroup(c.PersistentFlags(), groupFold, "db")
 	setFlagGroup(c.Flags(), groupFold, "name", "partitions", "tenant", "retry-marks")
 	topicRootFlag(c.Flags(), &o.TopicRoot)
+	legacyTopicsFlag(c.Flags(), &o.NoLegacyTopics)
 	listenFlag(c.Flags(), &o.Listen, "127.0.0.1:8422")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Partitions, err = record.ParsePartitions(partitions); err != nil {

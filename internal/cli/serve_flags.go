@@ -50,6 +50,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	ingressFlags(f, &n.Messaging)
 	receiptTimeoutFlag(f, &n.Messaging.ReceiptTimeout)
 	topicRootFlag(f, &n.TopicRoot)
+	legacyTopicsFlag(f, &n.NoLegacyTopics)
 	f.StringVar(&n.Listen, "listen", "127.0.0.1:8420",
 		"serve inputs, metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
 	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the bearer token for HTTP inputs; required unless --listen is a loopback address")

@@ -95,6 +95,8 @@ type Sync struct {
 	Nodes *NameSpan `json:"nodes,omitempty"`
 	// Paged asks each node for one page of heads. The fold requests the next page when it has stored this one.
 	Paged bool `json:"paged,omitempty"`
+	// Topics says on which topics the fold reads heads: ReadsNamed, ReadsBoth, or only the legacy ones if it is empty.
+	Topics string `json:"topics,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -129,6 +131,7 @@ func (m *Sync) Append(dst []byte) []byte {
 	if m.Paged {
 		dst = append(dst, `,"paged":true`...)
 	}
+	dst = appendOptional(dst, `,"topics":`, m.Topics)
 	return append(dst, '}')
 }
 

@@ -307,7 +307,7 @@ func TestTopicsMatchRules(t *testing.T) {
 			t.Errorf("%q was routed to %v, want %s", topic, got, want)
 		}
 	}
-	if got, want := strings.Join(newIngress(t, "a=x", "a=y", "b=x").Filters(), " "), "postrider/v1/+/nodes/edge-1/inbox postrider/v1/+/agents/counter/inbox a b"; got != want {
+	if got, want := strings.Join(newIngress(t, "a=x", "a=y", "b=x").Filters(), " "), "postrider/v1/+/nodes/edge-1/inbox postrider/v1/+/nodes/edge-1/inbox/+ postrider/v1/+/agents/counter/inbox a b"; got != want {
 		t.Errorf("filters %s", got)
 	}
 }

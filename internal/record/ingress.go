@@ -12,7 +12,7 @@ import (
 // Messages arrive in three ways:
 //
 //   - The node inbox accepts only CloudEvents that have toagent: commands from other nodes, and events in the same form from
-//     any other publisher.
+//     any other publisher. On the named topic, a command must come from the node that the topic names.
 //   - The inbox of a public agent accepts any payload. Its topic names the tenant and the agent.
 //   - A Rule accepts any payload on third-party topics. The rule names the agent and, optionally, the run.
 //
@@ -79,7 +79,7 @@ func (in *Ingress) Check() error {
 // Filters returns the topic filters to subscribe to, without duplicates: the node inbox and the inboxes of the public agents
 // for every tenant, and the filters of the rules.
 func (in *Ingress) Filters() []string {
-	filters := []string{in.Topics.NodeInboxFilter("", in.Node)}
+	filters := in.Topics.Accepted(in.Topics.NodeInboxFilter("", in.Node))
 	for _, agent := range in.Public {
 		filters = append(filters, in.Topics.AgentInboxFilter("", agent))
 	}
@@ -99,7 +99,7 @@ func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound
 	if strings.ContainsAny(topic, "+#") { // not a valid topic; filterMatches would treat these as wildcards
 		return nil
 	}
-	if filterMatches(in.Topics.NodeInboxFilter("", in.Node), topic) {
+	if inbox := in.Topics.NodeInboxFilter("", in.Node); filterMatches(inbox, topic) || filterMatches(Named(inbox, "+"), topic) {
 		return []Inbound{in.fromNodeInbox(&m)}
 	}
 	for _, agent := range in.Public {
@@ -123,6 +123,9 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		return m.deadLetter(to, err)
 	}
 	to.Tenant = p.Tenant
+	if in.Topics.NoLegacy && p.Legacy() { // no receipt is sent, so a sending node retries the command
+		return m.deadLetter(to, ErrLegacyTopic)
+	}
 	if !m.isEvent() {
 		return m.deadLetter(to, fmt.Errorf("not a CloudEvent: %w", m.parseErr))
 	}
@@ -137,12 +140,13 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		if err := checkInput(r.Type, r.InputID, r.Data); err != nil {
 			dead := m.deadLetter(to, err)
 			dead.FromNode, dead.From, dead.LSN = r.Node, r.Key, r.LSN // the sender is waiting for a receipt
+			dead.Named = !p.Legacy()
 			return dead
 		}
 		return Inbound{
 			Tenant: p.Tenant, Agent: r.ToAgent, Run: r.ToRun, ID: r.InputID, Type: r.Type, Source: r.Source(), Data: r.Data,
 			Correlation: r.Correlation, Causation: r.Causation, Trace: r.Trace, Hops: r.Hops, Expires: r.Expires,
-			FromNode: r.Node, From: r.Key, LSN: r.LSN,
+			FromNode: r.Node, From: r.Key, LSN: r.LSN, Named: !p.Legacy(),
 		}
 	}
 	if to.Agent, err = m.event.name(aToagent); err == nil && to.Agent == "" {

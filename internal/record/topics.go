@@ -12,7 +12,12 @@ const DefaultRoot = "postrider"
 
 // Topics builds and parses the MQTT topics under one root. The zero value uses DefaultRoot. Name arguments must have passed
 // CheckName. In the methods that return filters, an empty tenant matches every tenant.
-type Topics struct{ Root string }
+//
+// Heads, NodeInbox and Receipts return legacy topics. Named adds the writer's name to them.
+type Topics struct {
+	Root     string
+	NoLegacy bool // neither publish to the legacy topics nor accept messages from them
+}
 
 func (t Topics) base() string {
 	if t.Root == "" {
@@ -57,7 +62,7 @@ func (t Topics) Resend(tenant, fold, node, run string) string {
 	return t.base() + tenant + "/resend/" + fold + "/" + strconv.Itoa(Partition(tenant, run)) + "/" + node + "/" + run
 }
 
-// Of returns the topic that r is published to.
+// Of returns the topic that r is published to. For a command, that is the legacy topic.
 func (t Topics) Of(r *Record) string {
 	switch r.Kind {
 	case Command:
@@ -74,9 +79,17 @@ func (t Topics) EventsFilters(tenant string, parts []int) []string {
 	return t.partFilters(tenant, "/events/", "/#", parts)
 }
 
-// HeadsFilters returns the filters for the heads of the given partitions.
+// HeadsFilters returns the filters for the legacy heads topics of the given partitions.
 func (t Topics) HeadsFilters(tenant string, parts []int) []string {
 	return t.partFilters(tenant, "/heads/", "", parts)
+}
+
+// NamedHeadsFilter returns the filter for the named heads topics of all partitions.
+//
+// A filter per partition would take a fold beyond the 50 subscriptions that cloud brokers allow, because its session may
+// already have 49. heads/<part>/# cannot serve both forms either: AWS IoT Core does not match it with heads/<part>.
+func (t Topics) NamedHeadsFilter(tenant string) string {
+	return t.base() + orAny(tenant) + "/heads/+/+"
 }
 
 // ResendFilters returns the filters for a fold's resend topics in the given partitions.
@@ -90,7 +103,7 @@ func (t Topics) ResendFilters(tenant, fold string, parts []int) []string {
 // SyncFilter returns the filter for the sync requests sent to a tenant's nodes.
 func (t Topics) SyncFilter(tenant string) string { return t.base() + orAny(tenant) + "/sync/+" }
 
-// NodeInboxFilter returns the filter for the commands sent to node.
+// NodeInboxFilter returns the filter for the commands sent to node on the legacy topic.
 func (t Topics) NodeInboxFilter(tenant, node string) string { return t.NodeInbox(orAny(tenant), node) }
 
 // AgentInboxFilter returns the filter for the inputs sent to a public agent.
@@ -156,11 +169,15 @@ const (
 type Topic struct {
 	Kind                           TopicKind
 	Tenant, Node, Run, Agent, Fold string
+	Writer                         string // the last level of a named topic
 	Part                           int
 }
 
 // Parse parses the topic of a received message. It rejects invalid names. It also rejects a partition that does not match the
 // run, so that a consumer never accepts a run from another partition.
+//
+// The receipts that a node named "inbox" sends to a node named "nodes" or "agents" share their topic with an inbox of the
+// tenant "nodes". Parse returns the inbox. ParseReceived tells them apart.
 func (t Topics) Parse(s string) (Topic, error) {
 	rest, ok := strings.CutPrefix(s, t.base())
 	if !ok {
@@ -177,6 +194,7 @@ func (t Topics) Parse(s string) (Topic, error) {
 
 	var p Topic
 	var part string
+	var named bool
 	switch {
 	// These two cases come first. They are safe for a tenant named "nodes", because a partition is never "state" or "receipts".
 	case len(l) == 3 && l[0] == "nodes" && l[2] == "state":
@@ -191,6 +209,13 @@ func (t Topics) Parse(s string) (Topic, error) {
 		p = Topic{Kind: NodeInboxTopic, Tenant: l[0], Node: l[2]}
 	case len(l) == 4 && l[1] == "agents" && l[3] == "inbox":
 		p = Topic{Kind: AgentInboxTopic, Tenant: l[0], Agent: l[2]}
+	// This case precedes the next one, because a node may be named "heads" but a partition is never "receipts".
+	case len(l) == 4 && l[0] == "nodes" && l[2] == "receipts":
+		p, named = Topic{Kind: ReceiptsTopic, Node: l[1]}, true
+	case len(l) == 4 && l[1] == "heads":
+		p, part, named = Topic{Kind: HeadsTopic, Tenant: l[0]}, l[2], true
+	case len(l) == 5 && l[1] == "nodes" && l[3] == "inbox":
+		p, named = Topic{Kind: NodeInboxTopic, Tenant: l[0], Node: l[2]}, true
 	case len(l) == 5 && l[1] == "events":
 		p, part = Topic{Kind: EventsTopic, Tenant: l[0], Node: l[3], Run: l[4]}, l[2]
 	case len(l) == 6 && l[1] == "resend":
@@ -198,7 +223,10 @@ func (t Topics) Parse(s string) (Topic, error) {
 	default:
 		return Topic{}, fmt.Errorf("topic %.80q is not a Postrider topic", s)
 	}
-	if err := p.check(part); err != nil {
+	if named {
+		p.Writer = l[len(l)-1]
+	}
+	if err := p.check(part, named); err != nil {
 		return Topic{}, fmt.Errorf("topic %.80q: %w", s, err)
 	}
 	if part != "" {
@@ -207,7 +235,7 @@ func (t Topics) Parse(s string) (Topic, error) {
 	return p, nil
 }
 
-func (p *Topic) check(part string) error {
+func (p *Topic) check(part string, named bool) error {
 	hasTenant := p.Kind != NodeStateTopic && p.Kind != ReceiptsTopic
 	hasPartition := p.Kind == SyncTopic || p.Kind == HeadsTopic
 	hasRun := p.Kind == EventsTopic || p.Kind == ResendTopic
@@ -219,6 +247,7 @@ func (p *Topic) check(part string) error {
 		{!hasPartition && p.Kind != AgentInboxTopic, "node", p.Node},
 		{p.Kind == AgentInboxTopic, "agent", p.Agent},
 		{p.Kind == ResendTopic, "fold", p.Fold},
+		{named, "writer", p.Writer},
 	} {
 		if !level.has {
 			continue
@@ -259,5 +288,5 @@ func (p *Topic) Carries(r *Record) error {
 		return fmt.Errorf("%s LSN %d does not belong on this topic (tenant %q, node %q, run %q)",
 			r.Source(), r.LSN, p.Tenant, p.Node, p.Run)
 	}
-	return nil
+	return p.CheckWriter(r.Node)
 }

@@ -1,0 +1,61 @@
+package relay
+
+import "postrider/internal/record"
+
+const (
+	// staleSyncRepeats is how many queued heads requests of one fold for one partition show that the broker queues QoS 0.
+	staleSyncRepeats = 3
+	maxCountedSyncs  = 4096 // distinct requests that are counted per connection
+)
+
+// queuedSyncs detects a broker that queues QoS 0 messages for offline clients. Such a broker fills the node's queue with
+// sync requests, and then drops inputs. The requests that arrive before a connection's first access probe were queued.
+type queuedSyncs struct {
+	counts map[syncSource]int // nil once the probe has arrived
+	total  int
+	stale  bool
+}
+
+type syncSource struct {
+	topic record.Topic
+	fold  string
+}
+
+// start begins a count for a new connection.
+func (q *queuedSyncs) start() { *q = queuedSyncs{counts: map[syncSource]int{}} }
+
+func (q *queuedSyncs) add(topic record.Topic, payload []byte, node string) {
+	if q.counts == nil {
+		return
+	}
+	q.total++
+	if q.stale || len(q.counts) >= maxCountedSyncs {
+		return
+	}
+	if m, err := record.ParseSync(payload); err == nil && m.WantsHeads(node) {
+		source := syncSource{topic, m.Fold}
+		q.counts[source]++
+		q.stale = q.counts[source] >= staleSyncRepeats
+	}
+}
+
+// finish ends the count. It returns the number of queued requests, or 0 if they may all be recent.
+func (q *queuedSyncs) finish() (n int) {
+	if q.stale {
+		n = q.total
+	}
+	*q = queuedSyncs{}
+	return n
+}
+
+// receiveAccessProbe handles a probe of this node or of doctor.
+func (v *Receiver) receiveAccessProbe(topic record.Topic, payload []byte) {
+	if topic.Kind != record.ReceiptsTopic {
+		return
+	}
+	v.access.received(topic, payload)
+	if n := v.queuedSyncs.finish(); n > 0 && v.throttle.Allow("queued syncs") {
+		v.log.Warn("the broker queues QoS 0 messages while the node is offline, so sync requests can displace inputs; turn that off at the broker",
+			"requests", n)
+	}
+}

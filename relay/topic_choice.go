@@ -1,0 +1,168 @@
+package relay
+
+import (
+	"context"
+	"sync"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+)
+
+// A node sends heads, commands and receipts on the named topics if their reader and the broker's ACL allow it, and
+// otherwise on the legacy topics. When in doubt it sends on both, because readers discard duplicates.
+//
+//	heads     the fold's request says which topics it reads
+//	command   the receiver's state or an earlier named message shows its version
+//	receipt   uses the form on which its command arrived
+
+// doubtAfterSends is the number of unreceipted sends after which the receiver's version counts as unknown.
+const doubtAfterSends = 2
+
+// peer is what this process knows about another node. The zero value means nothing is known.
+type peer struct {
+	known      bool // readsNamed is valid
+	readsNamed bool
+	offline    bool
+	sentLegacy bool // a command was sent on the legacy topic since the peer's last named receipt
+}
+
+// peerTable holds the peers by name.
+type peerTable struct {
+	mu    sync.Mutex
+	peers map[string]peer
+}
+
+func (t *peerTable) get(node string) peer {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.peers[node]
+}
+
+func (t *peerTable) update(node string, change func(*peer)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.peers == nil {
+		t.peers = map[string]peer{}
+	}
+	p := t.peers[node]
+	change(&p)
+	t.peers[node] = p
+}
+
+// observe learns a peer's version from its state, or from a receipt that it sent on a named topic.
+func (t *peerTable) observe(topic record.Topic, payload []byte) {
+	switch {
+	case topic.Kind == record.NodeStateTopic:
+		if b, err := record.ParseBirth(payload); err == nil && b.Node == topic.Node {
+			t.update(b.Node, func(p *peer) { p.known, p.readsNamed, p.offline = true, b.DB != "", !b.Online })
+		}
+	case topic.Kind == record.ReceiptsTopic && !topic.Legacy():
+		t.update(topic.Writer, func(p *peer) { *p = peer{known: true, readsNamed: true} })
+	}
+}
+
+// publishedTo is a set of topic forms.
+type publishedTo struct{ named, legacy bool }
+
+// messages returns one message per form. The named one is first, in case the broker disconnects at the legacy one.
+func (to publishedTo) messages(legacy, writer string, payload []byte) (list []message) {
+	if to.named {
+		list = append(list, message{record.Named(legacy, writer), payload})
+	}
+	if to.legacy {
+		list = append(list, message{legacy, payload})
+	}
+	return list
+}
+
+// headsMessages returns the messages that deliver heads to the fold that sent q. There are none if that fold reads only
+// the legacy topics and they are turned off.
+func (r *Relay) headsMessages(ctx context.Context, q syncRequest, payload []byte) []message {
+	to := publishedTo{named: true}
+	switch {
+	case q.Topics == "" && r.topics.NoLegacy:
+		if r.throttle.Allow("legacy fold") {
+			r.log.Warn("cannot send heads to a fold of an earlier version, because legacy topics are turned off", "fold", q.Fold)
+		}
+		return nil
+	case q.Topics == "":
+		to = publishedTo{legacy: true}
+	case q.Topics == record.ReadsBoth && !r.topics.NoLegacy:
+		named := r.o.Receiver.access.verdict(ctx, namedForm)
+		to = publishedTo{named: named != denied, legacy: named != allowed}
+	}
+	return to.messages(r.topics.Heads(q.tenant, q.part), r.box.Node(), payload)
+}
+
+// commandMessages returns the one or two messages that deliver a command which has already been sent the given number of times.
+func (r *Relay) commandMessages(ctx context.Context, c *record.Record, sends int, payload []byte) []message {
+	to := r.commandForms(ctx, c.ToNode, sends)
+	if to.named && to.legacy && sends > 0 && 2*len(payload) > burstBytes { // retries of a large command alternate, to spare a slow link
+		to = publishedTo{named: sends%2 == 0, legacy: sends%2 == 1}
+	}
+	if v := r.o.Receiver; v != nil && to.legacy {
+		v.peers.update(c.ToNode, func(p *peer) { p.sentLegacy = true })
+	}
+	return to.messages(r.topics.Of(c), c.Node, payload)
+}
+
+func (r *Relay) commandForms(ctx context.Context, receiver string, sends int) publishedTo {
+	v := r.o.Receiver
+	if r.topics.NoLegacy || v == nil { // without a receiver, the relay learns nothing about the broker or other nodes
+		return publishedTo{named: r.topics.NoLegacy, legacy: !r.topics.NoLegacy}
+	}
+	named := v.access.verdict(ctx, namedForm) // first, because the retained states of the peers arrive before the probe
+	p := v.peers.get(receiver)
+	certain := p.known && (sends < doubtAfterSends || p.offline)
+	switch {
+	case named == denied, certain && !p.readsNamed:
+		return publishedTo{legacy: true}
+	case named == undecided:
+		return publishedTo{named: true, legacy: true}
+	case certain:
+		return publishedTo{named: true}
+	}
+	return publishedTo{named: true, legacy: v.access.verdict(ctx, legacyForm) != denied}
+}
+
+// recordMessages returns the messages that deliver a record from the outbox. encoded holds the one message from encode.
+func (r *Relay) recordMessages(ctx context.Context, rec *record.Record, encoded []message) []message {
+	if rec.Kind != record.Command {
+		return encoded
+	}
+	return r.commandMessages(ctx, rec, 0, encoded[0].payload)
+}
+
+// publishRecord publishes the messages of a record. If there are two, it returns the delivery of the second. That is
+// enough, because a command is retried until it has a receipt.
+func (s *session) publishRecord(rec *record.Record, messages []message) (d mqtt.Delivery) {
+	for _, m := range messages {
+		d = s.conn.Publish(m.topic, rec.Kind == record.Message && rec.Retain, m.payload)
+	}
+	return d
+}
+
+func wireSize(messages []message) (n int64) {
+	for _, m := range messages {
+		n += int64(len(m.topic) + len(m.payload))
+	}
+	return n
+}
+
+// acceptsReceipt reports whether a receipt may be applied. Refusing one is always safe, because its commands are retried.
+func (v *Receiver) acceptsReceipt(topic record.Topic, m *record.Receipt) bool {
+	err := topic.CheckWriter(m.From)
+	if topic.Legacy() && v.ingress.Topics.NoLegacy {
+		err = record.ErrLegacyTopic
+	}
+	if err != nil {
+		v.refusedReceipts.Inc()
+		if v.throttle.Allow("refused receipt") {
+			v.log.Warn("refused a receipt", "from", m.From, "err", err)
+		}
+		return false
+	}
+	// A peer that got only named commands sends only named receipts.
+	p := v.peers.get(m.From)
+	return topic.Node == v.box.Node() && (!topic.Legacy() || !p.readsNamed || p.sentLegacy)
+}
