@@ -75,6 +75,14 @@ func brokerOptions(b node.Broker) (mqtt.Options, error) {
 	return o, err
 }
 
+// lookupClientID returns the client ID for a brief connection on behalf of a node. The node's own ID would disconnect it.
+func lookupClientID(configured, node string) string {
+	if configured == "" {
+		return fmt.Sprintf("postrider-ask-%s-%d", node, os.Getpid())
+	}
+	return configured + "-look"
+}
+
 // epochLookup validates the broker settings and returns a function that reads a node's epoch from the broker, or 0 if it has
 // none. The lookup connects, publishes and receives, so it also tests the broker.
 func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Context, node string) (int64, error), error) {
@@ -84,11 +92,7 @@ func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Con
 	}
 	return func(ctx context.Context, node string) (int64, error) {
 		o := o
-		if o.ClientID == "" {
-			o.ClientID = fmt.Sprintf("postrider-ask-%s-%d", node, os.Getpid())
-		} else {
-			o.ClientID += "-look" // the node's own ID would disconnect a copy of the node that is shipping
-		}
+		o.ClientID = lookupClientID(o.ClientID, node)
 		payload, err := mqtt.Retained(ctx, o, topics.NodeState(node))
 		if err != nil || len(payload) == 0 {
 			return 0, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -31,7 +32,7 @@ const (
 	stateOK   = "ok"
 	stateWarn = "warn"
 	stateFail = "fail"
-	stateSkip = "skip" // there is nothing to check
+	stateSkip = "skip" // nothing could be checked
 )
 
 // errChecksFailed reports that at least one check failed.
@@ -47,12 +48,14 @@ that need an operator: paused runs, dead letters, held branches and unreceipted 
 the node is rejecting inputs because it has reached a limit.
 
 With --broker, also check the broker by publishing a test message on the node's own topic and waiting to receive it.
+Then test whether the broker allows the node's topics for events, resends, heads, commands, receipts and sync requests.
+Use the node's credentials. Nodes and folds ignore the test messages.
 
 With --agent, which has the same format as for serve, also start each agent and invoke it for one step of a nonexistent
 run named doctor-…, with an input whose data is null. The reply is discarded, but the agent's own side effects, such as
 calling a model, do happen.
 
-Each check reports ok, warn, fail, or skip if there is nothing to check. The exit code is 1 if any check failed and 0
+Each check reports ok, warn, fail, or skip if it could not check anything. The exit code is 1 if any check failed and 0
 otherwise. The command does not change or create a database. The node may be running.`,
 		Example: "  postrider doctor\n  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n  postrider doctor --db /var/lib/postrider/line-1.db -o json",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
@@ -63,6 +66,7 @@ otherwise. The command does not change or create a database. The node may be run
 	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, as `NAME=KIND:SPEC`; may be repeated")
 	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "maximum `DURATION` of an agent's test step")
 	topicRootFlag(f, &d.Topics.Root)
+	legacyTopicsFlag(f, &d.Topics.NoLegacy)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if d.Node != "" {
 			if err := record.CheckName(d.Node); err != nil {
@@ -93,7 +97,12 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	}
 	rest := make([]finding, 1+len(d.Agents)) // the broker and agent checks can be slow, so they run concurrently
 	var each sync.WaitGroup
-	each.Go(func() { rest[0] = checkBroker(ctx, d, node, a.db) })
+	var topics []finding
+	each.Go(func() {
+		if rest[0] = checkBroker(ctx, d, node, a.db); rest[0].state == stateOK || rest[0].state == stateWarn {
+			topics = a.checkTopics(ctx, d, node)
+		}
+	})
 	for i, agent := range d.Agents {
 		each.Go(func() { rest[1+i] = checkAgent(ctx, d, agent) })
 	}
@@ -104,7 +113,7 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	if len(d.Agents) == 0 {
 		rest = append(rest, finding{"agents", stateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
-	all = append(all, rest...)
+	all = slices.Concat(all, rest[:1], topics, rest[1:])
 	if err := a.printFindings(all); err != nil {
 		return err
 	}

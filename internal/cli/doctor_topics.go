@@ -1,0 +1,209 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// probeLevel stands for the partition, run or fold in a test topic. An ACL has wildcards there, while a fold subscribes to
+// numbered partitions.
+const probeLevel = "probe"
+
+// maxTestedTenants limits the duration of the check. Further tenants are reported as not verified.
+const maxTestedTenants = 20
+
+const aclHint = "compare the broker's ACL with docs/brokers.md"
+
+// topicCheck tests the topics that one node uses.
+type topicCheck struct {
+	tester *mqtt.AccessTester
+	topics record.Topics
+	node   string
+	// current is true if the node's database has the current schema, so that no earlier version is running on it.
+	current bool
+
+	legacy      bool // the broker allows only the legacy topics, so the node uses those
+	denied      []string
+	unverified  []string
+	syncUnknown bool
+	err         error // ends the tests
+}
+
+// checkTopics returns the findings "topics" and "sync", and "topic size" if there is a problem with that.
+func (a *app) checkTopics(ctx context.Context, d doctorFlags, node sqlite.Node) []finding {
+	o, err := brokerOptions(d.Broker)
+	if err != nil {
+		return []finding{failedCheck("topics", err)}
+	}
+	c := topicCheck{topics: d.Topics, node: cmp.Or(node.Name, "doctor"), current: node.ClientID != ""}
+	o.ClientID = lookupClientID(o.ClientID, c.node)
+	c.tester = mqtt.NewAccessTester(o)
+	defer c.tester.Close()
+	tenants := []string{record.DefaultTenant}
+	if c.current {
+		if tenants, err = a.nodeTenants(ctx, node.Name); err != nil {
+			return []finding{failedCheck("topics", err)}
+		}
+	}
+	c.testReceipts(ctx)
+	for _, tenant := range tenants[:min(len(tenants), maxTestedTenants)] {
+		c.testTenant(ctx, tenant)
+	}
+	if n := len(tenants) - maxTestedTenants; n > 0 {
+		c.unverified = append(c.unverified, fmt.Sprintf("the topics of %d more tenants", n))
+	}
+	all := c.findings(tenants)
+	longest := slices.MaxFunc(tenants, func(a, b string) int { return len(a) - len(b) })
+	if err := d.Topics.CheckCloudLimits(longest, "", c.node); err != nil {
+		all = append(all, finding{"topic size", stateWarn, err.Error(), "on those brokers, use a short --topic-root of one level, and shorter names"})
+	}
+	return all
+}
+
+// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet.
+func (a *app) nodeTenants(ctx context.Context, node string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	defer cancel()
+	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	standing, err := outbox.New(store, node).Standing(ctx)
+	if len(standing.Tenants) == 0 {
+		return []string{record.DefaultTenant}, err
+	}
+	return standing.Tenants, err
+}
+
+// testReceipts also selects the named or the legacy topics for the other tests, in the same way as the node does.
+func (c *topicCheck) testReceipts(ctx context.Context) {
+	legacy := c.topics.Receipts(c.node)
+	named := record.Named(legacy, c.node)
+	access := c.receive(ctx, record.Named(legacy, "+"), named)
+	if access != mqtt.AccessAllowed && !c.topics.NoLegacy && c.receive(ctx, legacy, legacy) == mqtt.AccessAllowed {
+		c.legacy = true
+		return
+	}
+	c.noteRoundTrip(access, named)
+}
+
+func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
+	for _, topic := range []string{
+		c.topics.Probe(tenant, "events", probeLevel, c.node, probeLevel),
+		c.topics.Probe(tenant, "resend", probeLevel, probeLevel, c.node, probeLevel),
+		c.form(c.topics.Probe(tenant, "heads", probeLevel), c.node),
+	} {
+		c.notePublish(c.publish(ctx, topic), topic)
+	}
+
+	inbox := c.topics.NodeInbox(tenant, c.node)
+	if c.legacy && !c.current { // a running node of an earlier version would store the probe as a dead letter
+		other := c.topics.NodeInbox(tenant, probeLevel+"-"+rand.Text())
+		c.notePublish(c.publish(ctx, other), c.topics.NodeInbox(tenant, "+"))
+		c.unverified = append(c.unverified, "reading "+inbox)
+	} else {
+		topic := c.form(inbox, c.node)
+		c.noteRoundTrip(c.receive(ctx, c.form(c.topics.NodeInboxFilter("", c.node), "+"), topic), topic)
+	}
+
+	switch c.receive(ctx, c.topics.SyncFilter(""), c.topics.Sync(tenant, 0)) {
+	case mqtt.AccessAllowed:
+	case mqtt.SubscribeDenied, mqtt.DeliveryDenied:
+		c.denied = append(c.denied, "reading "+c.topics.SyncFilter(tenant))
+	default: // only folds need the right to publish there
+		c.syncUnknown = true
+	}
+}
+
+// form returns the form of a legacy topic that the node uses.
+func (c *topicCheck) form(legacy, writer string) string {
+	if c.legacy {
+		return legacy
+	}
+	return record.Named(legacy, writer)
+}
+
+func (c *topicCheck) publish(ctx context.Context, topic string) (access mqtt.Access) {
+	if c.err == nil {
+		if access, c.err = c.tester.Publish(ctx, topic, record.CompatibleAccessProbe(rand.Text())); c.err != nil {
+			c.err = fmt.Errorf("test %s: %w", topic, c.err)
+		}
+	}
+	return access
+}
+
+func (c *topicCheck) receive(ctx context.Context, filter, topic string) (access mqtt.Access) {
+	if c.err == nil {
+		if access, c.err = c.tester.Receive(ctx, filter, topic, record.CompatibleAccessProbe(rand.Text())); c.err != nil {
+			c.err = fmt.Errorf("test %s: %w", topic, c.err)
+		}
+	}
+	return access
+}
+
+// notePublish records the result for a topic that the node must be able to write, but need not be able to read.
+func (c *topicCheck) notePublish(access mqtt.Access, topic string) {
+	levels := strings.Split(topic, "/")
+	for i, level := range levels {
+		if level == probeLevel {
+			levels[i] = "+"
+		}
+	}
+	topic = strings.Join(levels, "/")
+	switch access {
+	case mqtt.AccessAllowed:
+	case mqtt.AccessUnknown:
+		c.unverified = append(c.unverified, "writing "+topic)
+	default:
+		c.denied = append(c.denied, "writing "+topic)
+	}
+}
+
+// noteRoundTrip records the result for a topic that the node must be able to write and read.
+func (c *topicCheck) noteRoundTrip(access mqtt.Access, topic string) {
+	switch access {
+	case mqtt.AccessAllowed:
+	case mqtt.AccessUnknown:
+		c.denied = append(c.denied, "writing or reading "+topic)
+	case mqtt.PublishDenied:
+		c.denied = append(c.denied, "writing "+topic)
+	default:
+		c.denied = append(c.denied, "reading "+topic)
+	}
+}
+
+func (c *topicCheck) findings(tenants []string) []finding {
+	if c.err != nil {
+		return []finding{failedCheck("topics", c.err)}
+	}
+	topics := finding{"topics", stateOK, "the broker allows the events, resend, heads, inbox and receipts topics for the tenants: " + strings.Join(tenants, ", "), ""}
+	switch {
+	case len(c.denied) > 0:
+		topics = finding{"topics", stateFail, "the broker denies " + strings.Join(c.denied, ", "), aclHint}
+	case len(c.unverified) > 0:
+		topics = finding{"topics", stateWarn, "nothing was refused, but doctor could not verify " + strings.Join(c.unverified, ", "),
+			"check that events arrive with postrider fold verify --against FILE"}
+	case c.legacy:
+		topics.state, topics.hint = stateWarn, aclHint
+		topics.detail += "; it allows only the legacy topics, on which any node can write in another's name"
+	}
+	sync := finding{"sync", stateOK, "a test request on " + c.topics.SyncFilter("") + " was received", ""}
+	if c.syncUnknown {
+		sync = finding{"sync", stateSkip, "reading " + c.topics.SyncFilter("") + " was not verified, because that needs the right to send a fold's request",
+			"a fold reports a node that does not answer"}
+	}
+	if len(c.denied) > 0 && !c.syncUnknown {
+		return []finding{topics}
+	}
+	return []finding{topics, sync}
+}
