@@ -67,7 +67,7 @@ func sources(t *testing.T) map[string]*source {
 // missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/presence", "internal/record", "internal/sqlite"},
 	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/record", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"internal/e2e":                {},
@@ -78,7 +78,8 @@ var arrows = map[string][]string{
 	"executor/internal/inbox":     {"executor/internal/history", "executor/internal/validate", "outbox", "internal/record", "internal/sqlite"},
 	"executor/internal/history":   {"executor/internal/validate", "outbox", "internal/delta", "internal/record", "internal/sqlite"},
 	"executor/internal/validate":  {"internal/record"},
-	"relay":                       {"outbox", "internal/record", "internal/mqtt"},
+	"relay":                       {"outbox", "internal/record", "internal/mqtt", "internal/presence"},
+	"internal/presence":           {"internal/record", "internal/mqtt"},
 	"outbox":                      {"internal/record", "internal/sqlite"},
 	"fold":                        {"internal/record", "internal/mqtt", "internal/sqlite"},
 	"internal/kind":               {"agent"},

@@ -1,0 +1,134 @@
+package presence
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"postrider/internal/record"
+)
+
+var (
+	// ErrOutdated means that another copy of this database is shipping, or has shipped records unknown to this one.
+	// Consumers may already hold different records under this database's next LSNs.
+	ErrOutdated = errors.New("this is not the newest copy of the node's database (run postrider restore to start a new epoch)")
+	// ErrNameInUse means that a different database is online under the node's name and takes precedence.
+	ErrNameInUse = errors.New("another database is online under this node's name")
+)
+
+// Self describes the database on whose behalf the broker is read.
+type Self struct {
+	record.Birth
+	Origin string // instance that the database was copied from together with its epoch file; empty if none is known
+	New    bool   // it has never shipped, and never subscribed to inputs
+}
+
+// Verdict is the result of Judge.
+type Verdict struct {
+	Err error // why the database must neither ship nor receive; wraps ErrOutdated or ErrNameInUse
+	// Behind is set if the broker knows of a later point in this database's history. No later check can undo that evidence.
+	Behind string
+	// FirstEpoch is the first epoch that the database must store. It exceeds Self.FirstEpoch if a wrong clock would make a
+	// database that has never shipped look older than one that was there first.
+	FirstEpoch int64
+	// Senior is the state of an older database that has used the name since this one last did, or nil. That database has
+	// taken the node's inputs.
+	Senior *State
+}
+
+// Judge decides whether the database may ship and receive. Epochs and ship sequences are compared only among the copies of
+// one database:
+//
+//	state of a copy                    this database
+//	ahead                              ships nothing: it was rolled back or left behind
+//	this instance                      continues, even if the state is a will that arrived late
+//	Origin, offline                    takes over: it was moved
+//	another instance, lower epoch      takes over: it was restored
+//	another instance, same epoch       ships nothing: it is a second copy
+//
+// A state is ahead if it has a higher epoch than this database, or the same epoch and a higher ship sequence.
+//
+// A different database blocks this one only while it is live. Of two databases, one that has shipped precedes one that has
+// not, and otherwise the older precedes the newer. A new database yields to any live one.
+func (s Self) Judge(r Report) Verdict {
+	var v Verdict
+	var outdated, inUse error
+	if p := r.Progress; p != nil && p.DB == s.DB {
+		v.Behind = s.behind(*p)
+	}
+	for _, other := range r.States {
+		if s.IsCopy(other.Birth) {
+			v.Behind = cmp.Or(v.Behind, s.behind(other.Birth))
+			moved := other.Instance == s.Origin && !other.Online
+			if other.Instance != s.Instance && other.Epoch == s.Epoch && !moved {
+				outdated = fmt.Errorf("%w: the broker reports another copy of the database of node %s in epoch %d", ErrOutdated, other.Node, other.Epoch)
+			}
+			continue
+		}
+		if s.New || other.Live && s.ShipSeq == 0 && hasShipped(other.Birth) {
+			s.FirstEpoch = max(s.FirstEpoch, firstEpoch(other.Birth)+1)
+		}
+		if older(other.Birth, s.Birth) && (!other.Live || precedes(other.Birth, s.Birth)) {
+			v.Senior = &other
+		}
+		if other.Live && precedes(other.Birth, s.Birth) {
+			inUse = s.nameInUse(other)
+		}
+	}
+	for _, claim := range r.Claims {
+		if inUse == nil && !s.IsCopy(claim) && precedes(claim, s.Birth) {
+			inUse = s.nameInUse(State{Birth: claim})
+		}
+	}
+	if v.Behind != "" {
+		outdated = fmt.Errorf("%w: %s", ErrOutdated, v.Behind)
+	}
+	v.Err, v.FirstEpoch = cmp.Or(outdated, inUse), s.FirstEpoch
+	return v
+}
+
+// IsCopy reports whether a state comes from this database or from a copy of it. The state of an earlier version has no
+// database ID, but its instance or its epoch may show that it is from before this database was upgraded.
+func (s Self) IsCopy(b record.Birth) bool {
+	if b.DB != "" {
+		return b.DB == s.DB
+	}
+	return b.Instance == s.Instance || b.Instance == s.Origin || b.Epoch == s.BackupEpoch || b.Epoch == s.Epoch && s.ShipSeq > 0
+}
+
+// behind returns the evidence that a copy of this database has come further, or "" if b is not ahead.
+func (s Self) behind(b record.Birth) string {
+	if b.Epoch < s.Epoch || b.Epoch == s.Epoch && b.ShipSeq <= s.ShipSeq {
+		return ""
+	}
+	return fmt.Sprintf("the broker reports ship sequence %d in epoch %d; this database is at %d in epoch %d", b.ShipSeq, b.Epoch, s.ShipSeq, s.Epoch)
+}
+
+func (s Self) nameInUse(other State) error {
+	who := "database " + other.DB
+	switch {
+	case other.Assumed:
+		who = "the retained state of an earlier version, which the broker's access rules do not allow to verify"
+	case other.DB == "":
+		who = "a database of an earlier version"
+	}
+	return fmt.Errorf("%w %s (%s); this database (%s) ships nothing and takes no MQTT inputs until the other is offline", ErrNameInUse, s.Node, who, s.DB)
+}
+
+// precedes reports whether database a keeps the name if both are live. Both sides reach the same result.
+func precedes(a, b record.Birth) bool {
+	if hasShipped(a) != hasShipped(b) {
+		return hasShipped(a)
+	}
+	return older(a, b)
+}
+
+func older(a, b record.Birth) bool {
+	return cmp.Or(cmp.Compare(firstEpoch(a), firstEpoch(b)), cmp.Compare(a.DB, b.DB)) < 0
+}
+
+// hasShipped assumes that an earlier version has shipped, because its state can be a minute old.
+func hasShipped(b record.Birth) bool { return b.ShipSeq > 0 || b.DB == "" }
+
+// firstEpoch falls back to the current epoch for an earlier version, which announces no other.
+func firstEpoch(b record.Birth) int64 { return cmp.Or(b.FirstEpoch, b.Epoch) }

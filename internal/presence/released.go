@@ -1,0 +1,63 @@
+package presence
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"time"
+
+	"postrider/internal/record"
+)
+
+// A node of an earlier version ignores probes. It does answer a fold's request for a range of an unknown branch, with a hole
+// on that fold's resend topic. No consumer subscribes to the resend topics of probeFold.
+const (
+	probeFold   = "postrider-probe"
+	probeRun    = "probe"
+	probeBranch = "00000000000000000000000000"
+)
+
+// confirmReleased asks the node of an earlier version whose state is s whether it is online. An ACL may reserve the topics
+// for folds. If the request or a test message on the resend topic does not come back, the retained state is trusted.
+func (l *lookup) confirmReleased(ctx context.Context, s *State) {
+	s.Live, s.Assumed = true, true
+	tenant := record.DefaultTenant
+	if len(s.Tenants) > 0 {
+		tenant = s.Tenants[0]
+	}
+	sync, resend := l.Topics.Sync(tenant, record.Partition(tenant, probeRun)), l.Topics.Resend(tenant, probeFold, s.Node, probeRun)
+	if l.conn.Subscribe(ctx, sync) != nil || l.conn.Subscribe(ctx, resend) != nil {
+		return
+	}
+	request := (&record.Sync{Fold: probeFold, Ranges: []record.Range{{Node: s.Node, Run: probeRun, Branch: probeBranch, From: 1, To: 1}}}).Append(nil)
+	test := Probe{ID: rand.Text()}.Payload()
+	ask := func() {
+		l.conn.Publish(resend, false, test)
+		l.conn.Publish(sync, false, request)
+	}
+	ask()
+	tick, limit := time.NewTicker(time.Second), time.NewTimer(answerTimeout+4*l.roundTrip)
+	defer tick.Stop()
+	defer limit.Stop()
+	for canAsk, canHear := false, false; ; {
+		select {
+		case m := <-l.conn.C():
+			if hole, err := record.ParseHole(m.Payload); err == nil && m.Topic == resend && hole.DB == "" {
+				s.Assumed = false
+				return
+			}
+			canAsk, canHear = canAsk || bytes.Equal(m.Payload, request), canHear || bytes.Equal(m.Payload, test)
+		case <-tick.C:
+			ask()
+		case <-limit.C:
+			if canAsk && canHear {
+				s.Live, s.Assumed = false, false
+			}
+			return
+		case <-l.conn.Lost():
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
