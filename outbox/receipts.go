@@ -152,6 +152,11 @@ func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted)
 
 // Receipted stores a receipt for commands that this node sent. It returns the number of commands that were awaiting it.
 func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err error) {
+	return o.ReceiptedBy(ctx, r, "")
+}
+
+// ReceiptedBy is like Receipted, and also stores the receiver's instance, for a receipt that has no database ID.
+func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance string) (n int, err error) {
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		n = 0
 		for _, it := range r.Items {
@@ -162,9 +167,9 @@ func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err e
 			}
 			for _, g := range it.Ranges {
 				if err == nil {
-					_, _, err = tx.Exec(ctx, `INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us)
-						SELECT branch, lsn, lsn, receiver, ?, ?, ? FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ? ON CONFLICT DO NOTHING`,
-						string(it.Outcome), r.Epoch, tx.NowUS, branch, g[0], g[1], r.From)
+					_, _, err = tx.Exec(ctx, `INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us, db, instance)
+						SELECT branch, lsn, lsn, receiver, ?, ?, ?, ?, ? FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ? ON CONFLICT DO NOTHING`,
+						string(it.Outcome), r.Epoch, tx.NowUS, r.DB, instance, branch, g[0], g[1], r.From)
 				}
 				if err == nil {
 					var gone int64
@@ -179,28 +184,6 @@ func (o *Outbox) Receipted(ctx context.Context, r *record.Receipt) (n int, err e
 		return nil
 	})
 	return n, err
-}
-
-// Reborn handles a receiver's announcement of its epoch. It schedules a resend of the stored commands that the receiver
-// confirmed in an earlier epoch, because a restore may have lost them. The receiver recognizes duplicates by their LSNs.
-// Reborn returns the number of commands scheduled.
-func (o *Outbox) Reborn(ctx context.Context, receiver string, epoch int64) (n int64, err error) {
-	var some bool
-	err = o.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM receipt WHERE receiver = ? AND epoch < ?)", []any{receiver, epoch}, &some)
-	if err == nil && some {
-		err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-			n, _, err = tx.Exec(ctx, `INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us)
-				SELECT branch, lsn, receiver, ?, 0, ? FROM receipt WHERE receiver = ? AND epoch < ? ON CONFLICT DO NOTHING`, tx.NowUS, tx.SteadyUS, receiver, epoch)
-			if err == nil {
-				_, _, err = tx.Exec(ctx, "DELETE FROM receipt WHERE receiver = ? AND epoch < ?", receiver, epoch)
-			}
-			return err
-		})
-	}
-	if err != nil {
-		return 0, fmt.Errorf("schedule resend of commands to node %s: %w", receiver, err)
-	}
-	return n, nil
 }
 
 // GiveUp ends the wait for a command's receipt. The command is not resent, and is listed as dropped with why as its last

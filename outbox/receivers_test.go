@@ -1,0 +1,63 @@
+package outbox
+
+import (
+	"slices"
+	"testing"
+
+	"postrider/internal/record"
+)
+
+func TestCommandsAreRepeatedOnlyAfterARestoreOfTheirReceiver(t *testing.T) {
+	t.Parallel()
+	a, other := record.DatabaseID("a"), record.DatabaseID("other")
+	state := func(db, instance string, epoch, backup int64) record.Birth {
+		return record.Birth{Node: "n2", DB: db, Instance: instance, Epoch: epoch, BackupEpoch: backup, Online: true}
+	}
+	for name, c := range map[string]struct {
+		db, instance    string // of the receipt, which is from epoch 7
+		states          []record.Birth
+		again, doubtful int64 // after the last state
+	}{
+		"same epoch":                     {a, "", []record.Birth{state(a, "i", 7, 0)}, 0, 0},
+		"restored on another machine":    {a, "", []record.Birth{state(a, "j", 9, 5)}, 1, 0},
+		"new database":                   {a, "", []record.Birth{state(other, "j", 9, 0)}, 0, 0},
+		"new database, restored":         {a, "", []record.Birth{state(other, "j", 9, 7)}, 0, 0},
+		"new database, then the restore": {a, "", []record.Birth{state(other, "j", 10, 0), state(a, "i", 9, 7)}, 1, 0},
+		"new database, released":         {a, "", []record.Birth{state("", "j", 9, 0)}, 0, 0},
+		"upgraded, then restored":        {"", "", []record.Birth{state(a, "i", 7, 0), state(a, "j", 9, 5)}, 1, 0},
+		"upgraded by the restore":        {"", "", []record.Birth{state(a, "j", 9, 7)}, 1, 0},
+		"upgraded, same instance":        {"", "i", []record.Birth{state(a, "i", 9, 5)}, 1, 0},
+		"released, then a new database":  {"", "i", []record.Birth{state(other, "j", 9, 0)}, 0, 1},
+		"released, restored":             {"", "i", []record.Birth{state("", "i", 9, 0)}, 1, 0},
+		"released, instance learned":     {"", "", []record.Birth{state("", "i", 7, 0), state("", "i", 9, 0)}, 1, 0},
+		"released, another instance":     {"", "i", []record.Birth{state("", "j", 9, 0)}, 0, 1},
+		"released, no evidence":          {"", "", []record.Birth{state("", "i", 9, 0)}, 0, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newFixture(t)
+			b.add(b.root("a"), command("r"))
+			b.shipAll(t, b.lease())
+			item := record.ReceiptItem{Tenant: "a", Run: "r0", Ranges: [][2]int64{{1, 1}}, Outcome: record.Stored}
+			if err := b.store.Get(t.Context(), "SELECT ulid FROM branch", nil, &item.Branch); err != nil {
+				t.Fatal(err)
+			}
+			if n, err := b.ReceiptedBy(t.Context(), &record.Receipt{From: "n2", Epoch: 7, DB: c.db, Items: []record.ReceiptItem{item}}, c.instance); n != 1 || err != nil {
+				t.Fatalf("%d commands receipted, error %v", n, err)
+			}
+			if list, err := b.Receivers(t.Context()); !slices.Equal(list, []Receiver{{"n2", c.db != ""}}) || err != nil {
+				t.Errorf("receivers: %v, %v", list, err)
+			}
+			var again, doubtful int64
+			for _, s := range c.states {
+				var err error
+				if again, doubtful, err = b.ReceiverAnnounced(t.Context(), &s); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if due := b.queryInt("SELECT count(*) FROM unreceipted"); again != c.again || due != c.again || doubtful != c.doubtful {
+				t.Errorf("%d scheduled, %d due, %d doubtful; want %d scheduled and %d doubtful", again, due, doubtful, c.again, c.doubtful)
+			}
+		})
+	}
+}
