@@ -14,15 +14,15 @@ import (
 // the output of `postrider fold verify --against FILE -o json`.
 type Comparison struct {
 	Node        string       `json:"node"`
-	Same        int64        `json:"same"`        // events with the same content and position on both sides
-	Marks       int64        `json:"marks"`       // marks in the fold for events that the node dead-lettered
-	Pending     int64        `json:"pending"`     // events that the node has not shipped yet
-	Withheld    int64        `json:"withheld"`    // events that the node will not ship because of a rewind
-	Removed     int64        `json:"removed"`     // events that the node has since deleted, by retention or with their run
-	Undone      int64        `json:"undone"`      // events from an earlier epoch of the node that a restore has undone
-	Other       int64        `json:"other"`       // events from another database with the same node name
-	Faults      int64        `json:"faults"`      // all other differences
-	Differences []Difference `json:"differences"` // the first 1,000 faults
+	Same        int64        `json:"same"`            // events with the same content and position on both sides
+	Marks       int64        `json:"marks"`           // marks in the fold for events that the node dead-lettered
+	Pending     int64        `json:"pending"`         // events that the node has not shipped yet
+	Withheld    int64        `json:"withheld"`        // events that the node will not ship because of a rewind
+	Removed     int64        `json:"removed"`         // events that the node has since deleted, by retention or with their run
+	Undone      int64        `json:"undone"`          // events from an earlier epoch of the node that a restore has undone
+	Other       int64        `json:"other,omitempty"` // events from another database with the same node name
+	Faults      int64        `json:"faults"`          // all other differences
+	Differences []Difference `json:"differences"`     // the first 1,000 faults
 }
 
 // Difference is one fault found by Compare. Kind is one of:

@@ -21,7 +21,7 @@ type Verification struct {
 	Malformed  int64 `json:"malformed"` // invalid messages; they belong to no run and do not affect OK
 
 	// Superseded counts the versions that a restored node has disowned. They are not included in Records.
-	Superseded int64 `json:"superseded"`
+	Superseded int64 `json:"superseded,omitempty"`
 	// Databases lists up to 1,000 databases that have used the same node name as another. They do not affect OK.
 	Databases []Database `json:"databases,omitempty"`
 

@@ -105,7 +105,6 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		`INSERT INTO tombstone (tenant, name, gens, removed_us, run, input) SELECT r.tenant, r.name, r.gens, m.clock_us, r.id, COALESCE((SELECT max(id) FROM inbox), 0)
 			FROM run r JOIN meta m ON m.id = 1 WHERE r.id = ?
 			ON CONFLICT DO UPDATE SET gens = excluded.gens, removed_us = excluded.removed_us, run = excluded.run, input = excluded.input`,
-		"DELETE FROM removed_branch WHERE (tenant, run_name) = (SELECT tenant, name FROM run WHERE id = ?)",
 		`INSERT INTO removed_branch (tenant, run_name, ulid, gen, epoch, parent, fork_lsn, shipped, event_lsn, ship_seq)
 			SELECT r.tenant, r.name, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, b.exportable, iif(b.id = r.live, b.event_lsn, 0), b.ship_seq
 			FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent WHERE r.id = ? AND b.exportable > b.fork_lsn`,

@@ -110,10 +110,18 @@ func (a *app) compare(ctx context.Context, f *fold.Fold, file string, includes f
 	return c, errors.Join(err, store.Close())
 }
 
+// appendCount appends a field that is shown only if it is not zero.
+func appendCount(fields []string, name string, n int64) []string {
+	if n == 0 {
+		return fields
+	}
+	return append(fields, name, number(n))
+}
+
 func (a *app) verification(v verified) error {
-	err := a.fields("runs", number(v.Runs), "records", number(v.Records), "duplicates", number(v.Duplicates), "gaps", number(v.Gaps),
+	err := a.fields(appendCount([]string{"runs", number(v.Runs), "records", number(v.Records), "duplicates", number(v.Duplicates), "gaps", number(v.Gaps),
 		"parked", number(v.Parked), "conflicts", number(v.Conflicts), "holes", number(v.Holes), "abandoned", number(v.Abandoned),
-		"marks", number(v.Marks), "malformed", number(v.Malformed), "superseded", number(v.Superseded))
+		"marks", number(v.Marks), "malformed", number(v.Malformed)}, "superseded", v.Superseded)...)
 	if err == nil && len(v.Databases) > 0 {
 		rows := make([][]string, len(v.Databases))
 		for i, d := range v.Databases {
@@ -137,8 +145,8 @@ func (a *app) verification(v verified) error {
 		return err
 	}
 	w := v.Against
-	err = errors.Join(a.blank(), a.fields("against", w.Node, "same", number(w.Same), "marks", number(w.Marks), "pending", number(w.Pending),
-		"withheld", number(w.Withheld), "removed", number(w.Removed), "undone", number(w.Undone), "other", number(w.Other), "faults", number(w.Faults)))
+	err = errors.Join(a.blank(), a.fields(appendCount([]string{"against", w.Node, "same", number(w.Same), "marks", number(w.Marks), "pending", number(w.Pending),
+		"withheld", number(w.Withheld), "removed", number(w.Removed), "undone", number(w.Undone), "faults", number(w.Faults)}, "other", w.Other)...))
 	if err != nil || w.Faults == 0 {
 		return err
 	}
