@@ -126,7 +126,7 @@ func awaitRecords(t testing.TB, f *Fold, n int64) {
 // clientOptions returns options with timeouts that are long enough for a busy machine.
 func clientOptions(url, clientID string) mqtt.Options {
 	const long = testkit.Timeout
-	return mqtt.Options{Broker: url, ClientID: clientID, ConnectTimeout: long, KeepAlive: long, PingTimeout: long, WriteTimeout: long}
+	return mqtt.Options{Broker: url, ClientID: clientID, SubscribeRate: 1000, ConnectTimeout: long, KeepAlive: long, PingTimeout: long, WriteTimeout: long}
 }
 
 // subscriberOptions returns options for a subscriber that sends no resend requests, since no node would answer them.
@@ -209,7 +209,7 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 			proxy := mqtttest.NewProxy(t, before.Addr())
 			f := openNew(t, Options{})
 			subscribe(t, f, subscriberOptions(proxy.URL()))
-			proxy.Await("the control topics are subscribed too", func(c mqtttest.Counts) bool { return c.Subacks == 2 })
+			testkit.Eventually(t, "all topics are subscribed", func() bool { return connected(f) })
 			var cut atomic.Bool
 			proxy.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Action {
 				if gone(packet, up) && cut.CompareAndSwap(false, true) {

@@ -47,7 +47,9 @@ func (d *devServices) openFold(ctx context.Context, o *Options, db *database, me
 	if d.fold, err = openFold(ctx, DevFoldPath(db.path), "", o.Logger, metrics, nil); err != nil {
 		return err
 	}
-	d.subscriber, err = fold.NewSubscriber(d.fold.Fold, fold.SubscriberOptions{Broker: o.Broker.clientOptions(), Topics: o.topics()})
+	client := o.Broker.clientOptions()
+	client.SubscribeRate = devbroker.SubscribeRate
+	d.subscriber, err = fold.NewSubscriber(d.fold.Fold, fold.SubscriberOptions{Broker: client, Topics: o.topics()})
 	if err != nil {
 		return err
 	}

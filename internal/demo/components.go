@@ -67,7 +67,7 @@ func startComponents(ctx context.Context, o Options, db, foldDB string, fail fun
 		return nil, err
 	}
 	p.closers = append(p.closers, p.fold.Close)
-	p.sub, err = fold.NewSubscriber(p.fold, fold.SubscriberOptions{Broker: mqtt.Options{Broker: p.broker.URL()},
+	p.sub, err = fold.NewSubscriber(p.fold, fold.SubscriberOptions{Broker: mqtt.Options{Broker: p.broker.URL(), SubscribeRate: devbroker.SubscribeRate},
 		MinBackoff: 50 * time.Millisecond, MaxBackoff: 200 * time.Millisecond})
 	if err != nil {
 		return nil, err

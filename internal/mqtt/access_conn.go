@@ -46,9 +46,9 @@ type accessPacket struct {
 }
 
 func dialAccess(ctx context.Context, u *url.URL, o Options, version byte) (*accessConn, error) {
-	dialing, cancel := context.WithTimeout(ctx, o.ConnectTimeout)
-	defer cancel()
-	link, err := openTransport(dialing, u, o)
+	o.handshake = startHandshake(ctx, o.ConnectTimeout)
+	defer o.handshake.stop()
+	link, err := openTransport(o.handshake.ctx, u, o)
 	if err != nil {
 		return nil, err
 	}

@@ -11,11 +11,11 @@ import (
 // Client publishes on one connection with a clean session. Its methods may be called from any goroutine.
 type Client struct{ *session }
 
-// Dial connects and waits for the CONNACK, until Options.ConnectTimeout elapses or ctx is done. Invalid options return the
-// same errors as Options.Check. Connection errors wrap ErrUnreachable, ErrTimeout, ErrPeerClosed, a *RefusedError or the
-// cause of ctx.
+// Dial connects and waits for the CONNACK, until it times out (see Options.ConnectTimeout) or ctx is done. Invalid options
+// return the same errors as Options.Check. Connection errors wrap ErrUnreachable, ErrTimeout, ErrPeerClosed, ErrProtocol, a
+// *RefusedError or the cause of ctx.
 func Dial(ctx context.Context, o Options) (*Client, error) {
-	s, err := dial(ctx, o, true, nil, func(*session, paho.Message) {})
+	s, err := dial(ctx, o, true, nil, func(*session, Message) {})
 	if err != nil {
 		return nil, err
 	}
@@ -32,8 +32,8 @@ type Delivery interface {
 	Error() error
 }
 
-// Publish sends a message at QoS 1 without waiting for its PUBACK. It blocks while more than 256 KiB are waiting to be
-// written to the network. If the connection breaks during the call, Publish returns within WriteTimeout.
+// Publish sends a message at QoS 1 without waiting for its PUBACK. It blocks while the connection's Limits are reached, or
+// more than 256 KiB are waiting to be written to the network. It returns when the connection ends.
 //
 // The payload is not copied and must not be modified until the Delivery is done. The caller must limit the number of
 // messages in flight; the 65,536th fails with ErrNoPacketID. Only the length of the topic is validated.
@@ -44,7 +44,12 @@ func (c *Client) Publish(topic string, retain bool, payload []byte) Delivery {
 	if len(topic)+len(payload) > maxPacket {
 		return failedDelivery{fmt.Errorf("publish: payload of %d bytes exceeds the maximum MQTT packet size", len(payload))}
 	}
-	if err := c.conn.admit(); err != nil {
+	size := publishSize(topic, payload)
+	err := c.conn.reserve(size)
+	if err == nil {
+		err = c.conn.admit()
+	}
+	if err != nil {
 		if reason := c.Err(); reason != nil {
 			err = reason
 		}
@@ -52,7 +57,7 @@ func (c *Client) Publish(topic string, retain bool, payload []byte) Delivery {
 	}
 	d := &delivery{c.session, c.paho.Publish(topic, 1, retain, payload)}
 	if err := d.token.Error(); err != nil {
-		c.conn.cancelAdmit()
+		c.conn.cancelAdmit(size)
 	}
 	return d
 }

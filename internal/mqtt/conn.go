@@ -20,7 +20,8 @@ const (
 )
 
 // conn is the connection that paho reads and writes. It buffers reads and coalesces writes, because paho makes three reads
-// and one write per packet. It also takes over the timeouts that paho handles badly:
+// and one write per packet. It checks every incoming packet (see Read). It also takes over the timeouts that paho handles
+// badly:
 //
 //   - Write never blocks, so no paho goroutine waits to write to the network. Instead, admit blocks the publisher and the
 //     flusher detects a stall. (In paho, a blocked write also blocks the ping that should detect it.)
@@ -32,9 +33,11 @@ type conn struct {
 	*transport
 	o         Options
 	onFailure func(error)
+	deliver   func(Message) // called by the reader, which it may block
+	roundTrip time.Duration // set once, after the CONNACK
 	in        *bufio.Reader
 	done      chan struct{}  // closed when the connection ends
-	tasks     sync.WaitGroup // the flusher, the pinger and the wait for a SUBACK
+	tasks     sync.WaitGroup // the flusher, the pinger and the subscribing goroutine
 
 	mu          sync.Mutex
 	hasData     *sync.Cond // the flusher waits here for data to write
@@ -48,16 +51,24 @@ type conn struct {
 	lastSend    time.Time // when paho or the pinger last wrote
 	lastFlush   time.Time // when the flusher last wrote
 	inFlight    inFlightPackets
+	requests    map[uint16]expectedReply // SUBSCRIBE and UNSUBSCRIBE packets in flight, by packet ID
+	window      window
 
 	started      time.Time
-	lastRead     atomic.Int64  // time of the last network read, in nanoseconds since started
-	readingSince atomic.Int64  // start of paho's blocked network read, in the same unit; 0 if paho is not reading
-	connack      atomic.Int32  // the CONNACK return code plus 1; 0 before the CONNACK
-	scanner      packetScanner // used by the reader only
+	lastRead     atomic.Int64 // time of the last network read, in nanoseconds since started
+	readingSince atomic.Int64 // start of paho's blocked network read, in the same unit; 0 if paho is not reading
+	connack      atomic.Int32 // the CONNACK return code plus 1; 0 before the CONNACK
+	received     atomic.Int64 // bytes read
+
+	// used by the reader only
+	reply       []byte // the part of a checked packet that paho has not read yet
+	replyBuffer [3 + maxReply]byte
 }
 
 func newConn(l *transport, o Options, failed func(error)) *conn {
-	c := &conn{transport: l, o: o, onFailure: failed, done: make(chan struct{})}
+	c := &conn{transport: l, o: o, onFailure: failed, done: make(chan struct{}), requests: map[uint16]expectedReply{},
+		inFlight: inFlightPackets{packets: map[uint16]sentPacket{}},
+		window:   window{next: o.Throttle.resumeAt(), turn: make(chan struct{}, 1), freed: make(chan struct{}, 1)}}
 	c.hasData, c.hasCapacity = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
 	c.in = bufio.NewReaderSize(networkReader{c}, readBuffer)
 	c.started = time.Now()
@@ -67,16 +78,9 @@ func newConn(l *transport, o Options, failed func(error)) *conn {
 	return c
 }
 
-// Read serves paho's reader from the buffer.
-func (c *conn) Read(p []byte) (int, error) {
-	n, err := c.in.Read(p)
-	if err != nil {
-		err = c.end(classify("read", err), true)
-	}
-	return n, err
-}
+func (c *conn) lastReadTime() time.Time { return c.started.Add(time.Duration(c.lastRead.Load())) }
 
-// networkReader reads from the network to fill the read buffer. It records read times and counts PUBACKs.
+// networkReader reads from the network to fill the read buffer. It records when and how much it reads.
 type networkReader struct{ c *conn }
 
 func (s networkReader) Read(p []byte) (int, error) {
@@ -85,10 +89,7 @@ func (s networkReader) Read(p []byte) (int, error) {
 	s.c.readingSince.Store(0)
 	if n > 0 {
 		s.c.lastRead.Store(int64(time.Since(s.c.started)))
-		pubacks := s.c.scanner.scan(p[:n], &s.c.connack)
-		s.c.mu.Lock()
-		s.c.inFlight.acked(pubacks)
-		s.c.mu.Unlock()
+		s.c.received.Add(int64(n))
 	}
 	return n, err
 }
@@ -108,9 +109,14 @@ func (c *conn) Write(p []byte) (int, error) {
 	switch p[0] >> 4 {
 	case packetConnect:
 		setKeepAlive(c.buf[start:], c.o.KeepAlive)
+	case packetSubscribe, packetUnsubscribe:
+		id, want := parseRequest(p)
+		c.requests[id] = want
+	case packetPingreq:
+		c.inFlight.pingSent()
 	case packetPublish:
 		if p[0]&6 != 0 { // at QoS 0 there is no PUBACK
-			c.inFlight.sent(len(p))
+			c.inFlight.sent(publishID(p), len(p))
 		}
 		c.admitted--
 		c.hasCapacity.Broadcast()
@@ -137,10 +143,11 @@ func (c *conn) admit() error {
 	return c.err
 }
 
-// cancelAdmit undoes admit for a message that paho rejected.
-func (c *conn) cancelAdmit() {
+// cancelAdmit undoes reserve and admit for a message that paho rejected.
+func (c *conn) cancelAdmit(size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.window.release(size)
 	c.admitted--
 	c.hasCapacity.Broadcast()
 }
@@ -155,7 +162,7 @@ func (c *conn) flush() {
 		}
 		// With several messages in flight, more are likely to follow, so wait briefly for them. A write(2) for every few
 		// messages costs a tenth of the relay's throughput.
-		if len(c.inFlight.sizes) >= lingerInFlight && len(c.buf) < writeChunk && c.err == nil && !c.draining {
+		if len(c.inFlight.packets) >= lingerInFlight && len(c.buf) < writeChunk && c.err == nil && !c.draining {
 			limit := time.AfterFunc(lingerDelay, func() { c.mu.Lock(); c.hasData.Signal(); c.mu.Unlock() })
 			c.hasData.Wait()
 			limit.Stop()

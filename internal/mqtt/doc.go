@@ -7,4 +7,7 @@
 // A [Client] publishes with a clean session. A [Subscriber] receives with a persistent session and acknowledges a message
 // only when its consumer calls Ack. The two must not share a client ID, because the packet IDs of the two directions would
 // collide in the broker.
+//
+// Timeouts adapt to the round trip that is measured while connecting. A malformed packet from the broker ends the connection
+// with [ErrProtocol], and never reaches paho. Memory use does not depend on what the broker sends; see [MaxPayload].
 package mqtt

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 
 	"github.com/gorilla/websocket"
@@ -60,7 +61,11 @@ func (e *SubscribeError) Error() string {
 	if e.Code == 0 {
 		return fmt.Sprintf("broker granted only QoS 0 for the subscription to %q", e.Filter)
 	}
-	return fmt.Sprintf("broker refused the subscription to %q (SUBACK code 0x%02x)", e.Filter, e.Code)
+	hint := ""
+	if strings.Contains(e.Filter, ".") {
+		hint = "; some brokers, such as nats-server 2.9, do not allow a dot in a topic"
+	}
+	return fmt.Sprintf("broker refused the subscription to %q (SUBACK code 0x%02x)%s", e.Filter, e.Code, hint)
 }
 
 // classify maps an I/O error on an open connection to ErrPeerClosed, ErrTimeout or ErrClosed where one applies. The result
@@ -70,7 +75,7 @@ func classify(op string, err error) error {
 	var timeout net.Error
 	var alert *net.OpError // a TLS alert; a client certificate may be rejected after the handshake
 	switch {
-	case errors.Is(err, ErrTimeout), errors.Is(err, ErrClosed), errors.Is(err, ErrPeerClosed):
+	case errors.Is(err, ErrTimeout), errors.Is(err, ErrClosed), errors.Is(err, ErrPeerClosed), errors.Is(err, ErrProtocol):
 		return err
 	case errors.Is(err, net.ErrClosed):
 		return ErrClosed

@@ -17,6 +17,7 @@ func WithTestTimeouts(o Options) Options {
 	for _, d := range []*time.Duration{&o.ConnectTimeout, &o.KeepAlive, &o.PingTimeout, &o.WriteTimeout} {
 		*d = cmp.Or(*d, long)
 	}
+	o.SubscribeRate = cmp.Or(o.SubscribeRate, 1000)
 	o.hooks = &testHooks{closeTimeout: long}
 	return o
 }

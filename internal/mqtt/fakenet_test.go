@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,10 +24,12 @@ const (
 // FakeNetwork connects clients to a fake broker in memory, for tests of timeouts inside a synctest bubble.
 type FakeNetwork struct {
 	Broker      *mqtttest.Fake
-	Stalled     atomic.Bool  // nothing is transmitted
-	Rate        int          // bytes per second in each direction; 0: unlimited
-	NoSendQueue bool         // sockets cannot report their send queue, as on systems other than Linux
-	Pings       atomic.Int64 // writes that ended with a PINGREQ
+	Stalled     atomic.Bool             // nothing is transmitted
+	Rate        int                     // bytes per second in each direction; 0: unlimited
+	Latency     time.Duration           // added in each direction
+	Wrap        func(net.Conn) net.Conn // adds a layer, such as TLS, to the broker's end; may be nil
+	NoSendQueue bool                    // sockets cannot report their send queue, as on systems other than Linux
+	Pings       atomic.Int64            // writes that ended with a PINGREQ
 }
 
 func NewFakeNetwork(t *testing.T) *FakeNetwork {
@@ -38,7 +41,11 @@ func (n *FakeNetwork) Options(o Options) Options {
 	o.Broker = cmp.Or(o.Broker, "127.0.0.1")
 	o.hooks = &testHooks{dial: func() socket {
 		client, server := net.Pipe()
-		n.Broker.Serve(n.newSocket(server))
+		server = n.newSocket(server)
+		if n.Wrap != nil {
+			server = n.Wrap(server)
+		}
+		n.Broker.Serve(server)
 		return n.newSocket(client)
 	}}
 	return o
@@ -52,9 +59,15 @@ type fakeSocket struct {
 	cancel   context.CancelFunc
 	deadline time.Time // for writes; used by the one writer only
 
-	mu    sync.Mutex
-	queue []byte
-	full  bool
+	mu      sync.Mutex
+	queue   []byte
+	full    bool
+	delayed []delayedWrite // the end of queue, which Latency holds back
+}
+
+type delayedWrite struct {
+	size  int
+	until time.Time
 }
 
 func (n *FakeNetwork) newSocket(c net.Conn) *fakeSocket {
@@ -70,6 +83,10 @@ func (s *fakeSocket) transmit() {
 	for {
 		s.mu.Lock()
 		next := s.queue
+		s.delayed = slices.DeleteFunc(s.delayed, func(w delayedWrite) bool { return !time.Now().Before(w.until) })
+		for _, w := range s.delayed {
+			next = next[:len(next)-w.size]
+		}
 		s.mu.Unlock()
 		if !retry.Sleep(s.ctx, fakeTick) {
 			return
@@ -112,6 +129,7 @@ func (s *fakeSocket) enqueue(p []byte) bool {
 		return false
 	}
 	s.queue = append(s.queue, p...)
+	s.delayed = append(s.delayed, delayedWrite{len(p), time.Now().Add(s.network.Latency)})
 	s.full = len(s.queue) >= fakeSendBuffer
 	return true
 }

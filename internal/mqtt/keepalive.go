@@ -5,8 +5,26 @@ import (
 	"time"
 )
 
-// startKeepAlive is called once, after the CONNACK.
-func (c *conn) startKeepAlive() {
+const (
+	roundTrips      = 4               // no timeout of an open connection is shorter than this many round trips
+	minReplyTimeout = 3 * time.Second // for a PUBACK or an expected message
+)
+
+// ReplyTimeout returns how long to wait for the broker to acknowledge or deliver a small message. It allows for the round
+// trip that was measured while connecting.
+func (s *session) ReplyTimeout() time.Duration { return s.conn.replyTimeout() }
+
+// RoundTrip returns how long the broker took to answer the CONNECT.
+func (s *session) RoundTrip() time.Duration { return s.conn.roundTrip }
+
+func (c *conn) replyTimeout() time.Duration { return max(minReplyTimeout, c.pingTimeout()) }
+
+func (c *conn) pingTimeout() time.Duration { return max(c.o.PingTimeout, roundTrips*c.roundTrip) }
+
+// startKeepAlive is called once, with the time that the CONNACK took.
+func (c *conn) startKeepAlive(roundTrip time.Duration) {
+	c.roundTrip = roundTrip
+	c.tcp.minTimeout.Store(int64(roundTrips * roundTrip))
 	c.tasks.Add(1)
 	go c.keepAlive()
 }
@@ -18,13 +36,20 @@ func (c *conn) keepAlive() {
 	defer tick.Stop()
 	var pingSent, confirmed time.Time // when the unanswered ping was sent; when the peer last acknowledged bytes in TCP
 	queue := -1
+	var discards discardWatch
+	if c.o.Throttle != nil {
+		defer c.finishDiscards(&discards)
+	}
 	for {
 		select {
 		case <-c.done:
 			return
 		case <-tick.C:
 		}
-		now, received := time.Now(), c.started.Add(time.Duration(c.lastRead.Load()))
+		if c.o.Throttle != nil {
+			c.checkDiscards(&discards)
+		}
+		now, received := time.Now(), c.lastReadTime()
 		if received.After(pingSent) {
 			pingSent = time.Time{} // any received data shows that the broker is alive
 		}
@@ -52,8 +77,8 @@ func (c *conn) keepAlive() {
 			continue // no ping to time out, or the write timeout applies
 		}
 		silence := now.Sub(latest(pingSent, lastProgress, confirmed, c.started.Add(time.Duration(reading))))
-		if limit := c.o.PingTimeout + time.Duration(inFlight)*time.Second/minLinkRate; silence >= limit {
-			c.end(fmt.Errorf("%w: no ping response for %s", ErrTimeout, limit), true)
+		if limit := c.pingTimeout() + time.Duration(inFlight)*time.Second/minLinkRate; silence >= limit {
+			c.end(fmt.Errorf("%w: no ping response for %s", ErrTimeout, limit.Round(time.Millisecond)), true)
 			return
 		}
 	}
@@ -66,23 +91,4 @@ func latest(first time.Time, more ...time.Time) time.Time {
 		}
 	}
 	return first
-}
-
-// inFlightPackets sums the sizes of the PUBLISH packets that await a PUBACK. Brokers acknowledge in order; if one does
-// not, only the ping timeout is affected.
-type inFlightPackets struct {
-	sizes []int
-	bytes int
-}
-
-func (f *inFlightPackets) sent(n int) {
-	f.sizes = append(f.sizes, n)
-	f.bytes += n
-}
-
-func (f *inFlightPackets) acked(n int) {
-	for _, size := range f.sizes[:min(n, len(f.sizes))] {
-		f.bytes -= size
-	}
-	f.sizes = f.sizes[min(n, len(f.sizes)):]
 }

@@ -30,12 +30,13 @@ func Observe(ctx context.Context, o Options) (*Observer, error) {
 }
 
 // deliver ignores other topics. They come from a session that Options.KeepSession has resumed, and stay unacknowledged.
-func (v *Observer) deliver(s *session, m paho.Message) {
-	if _, ok := v.topics.Load(m.Topic()); !ok {
+func (v *Observer) deliver(s *session, m Message) {
+	if _, ok := v.topics.Load(m.Topic); !ok {
 		return
 	}
+	m.Ack = func() {}
 	select {
-	case v.c <- Message{Topic: m.Topic(), Payload: m.Payload(), Retained: m.Retained(), Ack: func() {}}:
+	case v.c <- m:
 	case <-s.lost:
 	}
 }

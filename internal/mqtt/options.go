@@ -27,7 +27,9 @@ type Options struct {
 
 	ALPN string // application protocol to request in the TLS handshake; default none
 
-	Limits Limits
+	Limits        Limits
+	Throttle      *Throttle // lowers Limits if the broker discards messages; pass the same one to each new connection; may be nil
+	SubscribeRate int       // SUBSCRIBE and UNSUBSCRIBE requests per second; default 5, the limit of Azure Event Grid
 
 	// KeepSession makes Dial and Observe connect without the clean session flag. It protects the persistent session of a
 	// Subscriber at a broker that gives both connections the same client ID. See SharesClientID.
@@ -36,22 +38,19 @@ type Options struct {
 	// as the embedded broker does. Callers then need not wait for either.
 	Prompt bool
 
-	tls   *tls.Config // built from the files
-	hooks *testHooks  // nil outside this package's tests
+	tls       *tls.Config // built from the files
+	handshake *handshake  // set while connecting
+	hooks     *testHooks  // nil outside this package's tests
 
-	ConnectTimeout time.Duration // limit for dial, handshakes and CONNACK together, and again for a SUBACK; default 3 s
+	// ConnectTimeout is how long the broker may stay silent while connecting or subscribing; default 10 s. Connecting takes
+	// several round trips, and fails after three times this limit in any case.
+	ConnectTimeout time.Duration
 	KeepAlive      time.Duration // ping when either direction is idle this long; default 5 s; the CONNECT rounds it up to seconds
-	PingTimeout    time.Duration // how long an otherwise idle broker has to respond to a ping; default 2 s
-	WriteTimeout   time.Duration // how long a write may make no progress; default 2 s; cannot be disabled
+	// These two timeouts are extended to four times the round trip of the CONNECT.
+	PingTimeout  time.Duration // how long an otherwise idle broker has to respond to a ping; default 2 s
+	WriteTimeout time.Duration // how long a write may make no progress; default 2 s; cannot be disabled
 
 	Will *Will
-}
-
-// Limits restrict what a connection publishes. A zero field means no limit.
-type Limits struct {
-	InFlight      int // messages that await their PUBACK
-	InFlightBytes int // total size of those messages; a larger message is sent alone
-	Rate          int // messages in any one second
 }
 
 // testHooks replaces the network and the timeout that has no option. Zero fields keep the defaults.
@@ -68,7 +67,8 @@ type Will struct {
 }
 
 func (o Options) withDefaults() Options {
-	o.ConnectTimeout = cmp.Or(max(o.ConnectTimeout, 0), 3*time.Second)
+	o.ConnectTimeout = cmp.Or(max(o.ConnectTimeout, 0), 10*time.Second)
+	o.SubscribeRate = cmp.Or(max(o.SubscribeRate, 0), 5)
 	o.KeepAlive = cmp.Or(max(o.KeepAlive, 0), 5*time.Second)
 	o.PingTimeout = cmp.Or(max(o.PingTimeout, 0), 2*time.Second)
 	o.WriteTimeout = cmp.Or(max(o.WriteTimeout, 0), 2*time.Second)

@@ -2,17 +2,22 @@ package mqtt
 
 import (
 	"encoding/binary"
-	"sync/atomic"
+	"math/bits"
 	"time"
 )
 
 const (
-	packetConnect    = 1
-	packetConnack    = 2
-	packetPublish    = 3
-	packetPuback     = 4
-	packetPingreq    = 12
-	packetDisconnect = 14
+	packetConnect     = 1
+	packetConnack     = 2
+	packetPublish     = 3
+	packetPuback      = 4
+	packetSubscribe   = 8
+	packetSuback      = 9
+	packetUnsubscribe = 10
+	packetUnsuback    = 11
+	packetPingreq     = 12
+	packetPingresp    = 13
+	packetDisconnect  = 14
 )
 
 // setKeepAlive writes the keepalive interval into a CONNECT packet, rounded up to whole seconds. paho is configured without
@@ -24,44 +29,39 @@ func setKeepAlive(connect []byte, interval time.Duration) {
 	binary.BigEndian.PutUint16(connect[at:], uint16(min((interval+time.Second-1)/time.Second, 65535)))
 }
 
-// packetScanner finds the packet boundaries in a byte stream.
-type packetScanner struct {
-	kind   byte // type of the current packet; 0 between packets
-	shift  uint // bit offset while reading the remaining length, then bodyState
-	length int
-	at     int
+// packetBody returns what follows the fixed header of a packet.
+func packetBody(packet []byte) []byte {
+	_, n := binary.Uvarint(packet[1:])
+	return packet[1+n:]
 }
 
-// scan returns the number of PUBACKs that end in p. If it sees a CONNACK, it stores the return code plus 1 in connack.
-func (f *packetScanner) scan(p []byte, connack *atomic.Int32) (pubacks int) {
-	for len(p) > 0 {
-		switch {
-		case f.kind == 0:
-			*f = packetScanner{kind: max(p[0]>>4, 1)}
-			p = p[1:]
-			continue
-		case f.shift != bodyState:
-			f.length |= int(p[0]&0x7f) << f.shift
-			if f.shift += 7; p[0]&0x80 == 0 || f.shift > 21 {
-				f.shift = bodyState
-			}
-			p = p[1:]
-		default:
-			n := min(len(p), f.length-f.at)
-			if f.kind == packetConnack && f.at <= 1 && f.at+n > 1 {
-				connack.Store(int32(p[1-f.at]) + 1)
-			}
-			f.at += n
-			p = p[n:]
-		}
-		if f.shift == bodyState && f.at == f.length {
-			if f.kind == packetPuback {
-				pubacks++
-			}
-			f.kind = 0
-		}
+// publishID returns the packet ID of a PUBLISH at QoS 1.
+func publishID(packet []byte) uint16 {
+	body := packetBody(packet)
+	return binary.BigEndian.Uint16(body[2+int(binary.BigEndian.Uint16(body)):])
+}
+
+// publishSize returns the size of a PUBLISH packet at QoS 1.
+func publishSize(topic string, payload []byte) int {
+	length := 2 + len(topic) + 2 + len(payload)
+	return 1 + (bits.Len(uint(length))+6)/7 + length
+}
+
+// expectedReply describes the reply to a SUBSCRIBE or UNSUBSCRIBE.
+type expectedReply struct {
+	reply byte // packet type
+	codes int  // number of return codes
+}
+
+// parseRequest returns the packet ID of a SUBSCRIBE or UNSUBSCRIBE, and the reply that it calls for.
+func parseRequest(packet []byte) (uint16, expectedReply) {
+	body := packetBody(packet)
+	if packet[0]>>4 == packetUnsubscribe {
+		return binary.BigEndian.Uint16(body), expectedReply{reply: packetUnsuback}
 	}
-	return pubacks
+	want := expectedReply{reply: packetSuback}
+	for rest := body[2:]; len(rest) > 0; want.codes++ {
+		rest = rest[2+int(binary.BigEndian.Uint16(rest))+1:] // length, filter, QoS
+	}
+	return binary.BigEndian.Uint16(body), want
 }
-
-const bodyState = 99

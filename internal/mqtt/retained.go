@@ -29,9 +29,9 @@ const probe = `{"probe":`
 func Retained(ctx context.Context, o Options, topic string) (payload []byte, err error) {
 	o.Will = nil
 	received := make(chan []byte, 16)
-	s, err := dial(ctx, o, true, nil, func(s *session, m paho.Message) {
+	s, err := dial(ctx, o, true, nil, func(s *session, m Message) {
 		select {
-		case received <- m.Payload():
+		case received <- m.Payload:
 		case <-s.lost:
 		}
 	})
@@ -39,7 +39,7 @@ func Retained(ctx context.Context, o Options, topic string) (payload []byte, err
 		return nil, err
 	}
 	defer s.Close()
-	timeout := o.withDefaults().ConnectTimeout
+	timeout := s.ReplyTimeout()
 	limit, cancel := context.WithTimeoutCause(ctx, 3*timeout, ErrTimeout) // for the SUBACK, the PUBACK and the probe's arrival
 	defer cancel()
 	fail := func(err error) ([]byte, error) { return nil, fmt.Errorf("read %s at %s: %w", topic, s.host, err) }

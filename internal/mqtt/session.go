@@ -17,6 +17,7 @@ import (
 const (
 	closeTimeout    = 300 * time.Millisecond // to send the DISCONNECT and for the broker to close the connection
 	pahoStopTimeout = 200 * time.Millisecond // for paho's goroutines to exit after the socket is closed
+	pahoSendTimeout = 2 * time.Second        // for paho to accept a packet; it waits this long if the connection has just ended
 	maxString       = 65535                  // bytes; paho truncates a longer string and would publish on the wrong topic
 )
 
@@ -35,10 +36,9 @@ type session struct {
 	lost chan struct{}
 }
 
-// dial connects and waits for the CONNACK. deliver is paho's only message handler, because messages that the broker had
-// queued arrive right after the CONNACK, before another handler could be registered. connecting, if not nil, is called
-// before the CONNECT is sent.
-func dial(ctx context.Context, o Options, clean bool, connecting func(context.Context) error, deliver func(*session, paho.Message)) (*session, error) {
+// dial connects and waits for the CONNACK. deliver receives the messages, which may start to arrive before dial returns.
+// connecting, if not nil, is called before the CONNECT is sent.
+func dial(ctx context.Context, o Options, clean bool, connecting func(context.Context) error, deliver func(*session, Message)) (*session, error) {
 	u, err := o.prepare()
 	if err != nil {
 		return nil, err
@@ -51,16 +51,17 @@ func dial(ctx context.Context, o Options, clean bool, connecting func(context.Co
 }
 
 func connect(parent context.Context, u *url.URL, o Options, clean bool, connecting func(context.Context) error,
-	deliver func(*session, paho.Message)) (*session, error) {
-	ctx, cancel := context.WithTimeout(parent, o.ConnectTimeout)
-	defer cancel()
+	deliver func(*session, Message)) (*session, error) {
+	o.handshake = startHandshake(parent, o.ConnectTimeout)
+	defer o.handshake.stop()
+	ctx := o.handshake.ctx
 	// explain returns the caller's cancellation cause or the timeout, if either applies, instead of the resulting I/O error.
 	explain := func(err error) error {
 		switch {
 		case parent.Err() != nil:
 			return context.Cause(parent)
 		case ctx.Err() != nil:
-			return fmt.Errorf("%w (%s)", ErrTimeout, o.ConnectTimeout)
+			return context.Cause(ctx)
 		}
 		return err
 	}
@@ -81,7 +82,10 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	}
 	s := &session{host: u.Host, stopped: make(chan struct{}), lost: make(chan struct{})}
 	s.conn = newConn(l, o, s.fail)
-	s.paho = paho.NewClient(s.pahoOptions(u, o, clean, deliver))
+	s.conn.deliver = func(m Message) { deliver(s, m) }
+	s.paho = paho.NewClient(s.pahoOptions(u, o, clean))
+	o.handshake.progress()
+	start := time.Now()
 	token := s.paho.Connect().(*paho.ConnectToken)
 	select {
 	case <-token.Done():
@@ -116,12 +120,12 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 		return nil, explain(ErrTimeout)
 	}
 	s.present = token.SessionPresent()
-	s.conn.startKeepAlive()
+	s.conn.startKeepAlive(time.Since(start))
 	return s, nil
 }
 
 // pahoOptions configures paho. Each setting was measured: other values lose data or hang.
-func (s *session) pahoOptions(u *url.URL, o Options, clean bool, deliver func(*session, paho.Message)) *paho.ClientOptions {
+func (s *session) pahoOptions(u *url.URL, o Options, clean bool) *paho.ClientOptions {
 	p := paho.NewClientOptions()
 	p.Servers = []*url.URL{u}
 	p.SetClientID(o.ClientID).SetUsername(o.Username).SetPassword(o.Password)
@@ -129,17 +133,14 @@ func (s *session) pahoOptions(u *url.URL, o Options, clean bool, deliver func(*s
 	p.SetCleanSession(clean)
 	// With reconnects or a store, a token can succeed although no PUBACK arrived (TestDeliveryNeedsPuback).
 	p.SetAutoReconnect(false).SetConnectRetry(false).SetResumeSubs(false).SetStore(noStore{})
-	p.SetOrderMatters(true)                   // otherwise each message gets a goroutine, and a fifth of them arrive out of order
-	p.SetAutoAckDisabled(true)                // the consumer acknowledges, after its commit
-	p.SetKeepAlive(0)                         // conn sends the pings
-	p.SetWriteTimeout(o.WriteTimeout)         // limits Publish if the connection breaks during the call; the default is 30 s
-	p.SetConnectTimeout(2 * o.ConnectTimeout) // longer than the context's timeout, so that the context expires first
+	p.SetKeepAlive(0)                                               // conn sends the pings
+	p.SetWriteTimeout(pahoSendTimeout)                              // the default is 30 s
+	p.SetConnectTimeout((handshakeTimeouts + 1) * o.ConnectTimeout) // the context must expire first
 	p.SetCustomOpenConnectionFn(func(*url.URL, paho.ClientOptions) (net.Conn, error) { return s.conn, nil })
 	p.SetConnectionLostHandler(func(_ paho.Client, reason error) { // runs after paho has stopped and failed its tokens
 		s.fail(fmt.Errorf("%w: %w", ErrProtocol, reason)) // no-op if conn has already reported a reason
 		close(s.stopped)
 	})
-	p.SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) { deliver(s, m) })
 	if w := o.Will; w != nil {
 		p.SetBinaryWill(w.Topic, w.Payload, 1, w.Retain)
 	}

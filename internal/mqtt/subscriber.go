@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
-
-	paho "github.com/eclipse/paho.mqtt.golang"
 )
 
 // Subscription configures a Subscriber.
@@ -16,8 +16,8 @@ type Subscription struct {
 	Filters []string
 	// QoS0Filters are additional filters for messages that are useless if delivered late. They use QoS 0, so the broker does
 	// not queue their messages while the client is offline, which leaves the session's capacity to the other messages. They
-	// are subscribed on every connection, regardless of Resume, so their retained messages arrive each time. Subscribe does
-	// not wait for their SUBACK, and a refusal is not an error.
+	// are subscribed on every connection, regardless of Resume, so their retained messages arrive each time. A refusal does
+	// not end the connection; Subscriber.Refused reports it.
 	QoS0Filters []string
 	// Resume asserts that the broker's session, if it still exists, was created with exactly these filters. Subscribe then
 	// does not subscribe again, which would make the broker resend all retained messages. Without Resume, Subscribe always
@@ -39,29 +39,44 @@ type Subscription struct {
 type Message struct {
 	Topic     string
 	Payload   []byte // the consumer may keep it
+	Size      int    // size of the payload as sent; see Truncated
 	Retained  bool   // a retained message, sent because of a new subscription
 	Duplicate bool   // the broker has already sent this message to this session
 	// Ack acknowledges the message. Until then the broker keeps the message and resends it on the next connection. Ack does
 	// not block and may be called from any goroutine, more than once. It does nothing after the connection is lost.
-	// Acknowledge messages in arrival order, after committing them.
+	// Acknowledge messages in arrival order, after committing them. Also call Ack for a message at QoS 0: reading pauses
+	// while 8 MiB of payloads are unacknowledged.
 	Ack func()
 }
+
+// Truncated reports whether the payload was larger than MaxPayload, so that Payload holds only its first 64 KiB.
+func (m Message) Truncated() bool { return m.Size > len(m.Payload) }
+
+// maxUnackedBytes limits the payloads that have been delivered and not acknowledged. A larger message is delivered alone.
+const maxUnackedBytes = 8 << 20
 
 // Subscriber receives messages on one connection with a persistent session. The broker queues messages that arrive while
 // the subscriber is offline, up to its own limits; many brokers drop the excess.
 type Subscriber struct {
 	*session
-	c         chan Message
-	full      chan struct{} // closed the first time the buffer is full
-	once      sync.Once
-	confirmed atomic.Bool
+	c       chan Message
+	unacked atomic.Int64  // payload bytes
+	freed   chan struct{} // signalled when unacked falls
+	blocked atomic.Bool   // the reader is waiting for the consumer
+	full    chan struct{} // closed the first time that it does
+	once    sync.Once
+
+	quota      requestQuota
+	confirmed  atomic.Bool
+	subscribed chan struct{}
+	refused    []*SubscribeError // set before subscribed is closed
 }
 
-// Subscribe connects and subscribes at QoS 1, allowing Options.ConnectTimeout for each of the two steps. It returns the
-// errors of Dial or a *SubscribeError.
+// Subscribe connects, subscribes and waits for the SUBACKs. It returns the errors of Dial or a *SubscribeError.
 //
-// Messages that the broker had queued may fill the buffer before the SUBACK arrives. In that case Subscribe returns early.
-// If the broker then refuses the subscription, the connection ends and Err reports the refusal.
+// Messages that the broker had queued may fill the buffer before the SUBACKs arrive. In that case Subscribe returns early.
+// If the broker then refuses a subscription at QoS 1, the connection ends and Err reports the refusal. Subscribe also returns
+// early if it resumes a session. See Subscribed.
 //
 // The client ID identifies the persistent session. No Client may use the same ID.
 func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, error) {
@@ -72,38 +87,35 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	if size <= 0 {
 		size = 1024
 	}
-	s := &Subscriber{c: make(chan Message, size), full: make(chan struct{})}
+	s := &Subscriber{c: make(chan Message, size), freed: make(chan struct{}, 1), full: make(chan struct{}),
+		quota: requestQuota{turn: make(chan struct{}, 1)}, subscribed: make(chan struct{})}
 	session, err := dial(ctx, o, false, sub.BeforeConnect, s.deliver)
 	if err != nil {
 		return nil, err
 	}
 	s.session = session
-	if len(sub.QoS0Filters) > 0 {
-		defer func() {
-			if err == nil {
-				session.paho.SubscribeMultiple(qos(0, sub.QoS0Filters), nil)
-			}
-		}()
-	}
+	filters := sub.Filters
 	if sub.Resume && session.present {
 		s.confirmed.Store(true)
-		return s, nil
+		filters = nil
 	}
-	token := session.paho.SubscribeMultiple(qos(1, sub.Filters), nil).(*paho.SubscribeToken)
 	granted := make(chan error, 1)
 	session.conn.tasks.Go(func() {
-		err := session.awaitSuback(token)
-		s.confirmed.Store(err == nil)
+		err := s.subscribe(filters, sub.QoS0Filters)
+		if err == nil {
+			s.confirmed.Store(true)
+			close(s.subscribed)
+		}
 		granted <- err
 	})
-	limit, cancel := context.WithTimeoutCause(ctx, o.withDefaults().ConnectTimeout, fmt.Errorf("%w: no SUBACK", ErrTimeout))
-	defer cancel()
+	if filters == nil {
+		return s, nil // a failure from here on must not cost the caller its Resume flag
+	}
 	select {
 	case err = <-granted:
-	case <-s.full: // the messages ahead of the SUBACK must be consumed first
-		return s, nil
-	case <-limit.Done():
-		err = context.Cause(limit)
+	case <-s.full: // the messages ahead of the SUBACKs must be consumed first
+	case <-ctx.Done():
+		err = context.Cause(ctx)
 	}
 	if err != nil {
 		s.Kill()
@@ -112,70 +124,43 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	return s, nil
 }
 
-// Unsubscribe removes filters from the broker's session and waits for the UNSUBACK. The caller must keep reading from C
-// meanwhile, because the UNSUBACK arrives after any queued messages. If the connection ends or ctx is done first,
-// Unsubscribe returns an error, and the filters may or may not have been removed.
-func (s *Subscriber) Unsubscribe(ctx context.Context, filters ...string) error {
-	if len(filters) == 0 {
+// Subscribed returns a channel that is closed when the last SUBACK has arrived. That may be after Subscribe has returned,
+// or never if the connection ends.
+func (s *Subscriber) Subscribed() <-chan struct{} { return s.subscribed }
+
+// Refused returns an error that names the QoS 0 filters that the broker refused. It returns nil if there are none, and
+// until Subscribed is closed.
+func (s *Subscriber) Refused() error {
+	select {
+	case <-s.subscribed:
+	default:
 		return nil
 	}
-	token := s.paho.Unsubscribe(filters...)
-	select {
-	case <-token.Done():
-	case <-s.lost:
-		return fmt.Errorf("unsubscribe at %s: %w", s.host, s.Err())
-	case <-ctx.Done():
-		return fmt.Errorf("unsubscribe at %s: %w", s.host, context.Cause(ctx))
+	switch n := len(s.refused); n {
+	case 0:
+		return nil
+	case 1:
+		return s.refused[0]
 	}
-	err := token.Error()
-	if reason := s.Err(); err != nil && reason != nil {
-		err = reason
+	var others []string
+	for _, e := range s.refused[1:] {
+		others = append(others, strconv.Quote(e.Filter))
 	}
-	if err != nil {
-		return fmt.Errorf("unsubscribe at %s: %w", s.host, err)
-	}
-	return nil
-}
-
-func qos(level byte, filters []string) map[string]byte {
-	levels := make(map[string]byte, len(filters))
-	for _, f := range filters {
-		levels[f] = level
-	}
-	return levels
+	return fmt.Errorf("%w; it also refused %s", s.refused[0], strings.Join(others, ", "))
 }
 
 // PublishQoS0 publishes a message once at QoS 0, with no confirmation that it arrives. A persistent session must not
-// publish messages that have a packet ID, because brokers mistake them for acknowledgements of other messages.
+// publish messages that have a packet ID, because brokers mistake them for acknowledgements of other messages. It blocks
+// like Client.Publish.
 func (s *Subscriber) PublishQoS0(topic string, payload []byte) error {
-	if err := s.conn.admit(); err != nil {
+	err := s.conn.reserve(0)
+	if err == nil {
+		err = s.conn.admit()
+	}
+	if err != nil {
 		return fmt.Errorf("publish: %w", err)
 	}
 	s.paho.Publish(topic, 0, false, payload)
-	return nil
-}
-
-// awaitSuback waits for the SUBACK and ends the connection unless every filter is granted at QoS 1.
-func (s *session) awaitSuback(token *paho.SubscribeToken) error {
-	select {
-	case <-token.Done():
-	case <-s.lost:
-		return s.Err()
-	}
-	err := token.Error()
-	if err == nil {
-		for filter, code := range token.Result() {
-			if code != 1 {
-				err = &SubscribeError{Filter: filter, Code: code}
-			}
-		}
-	} else {
-		err = fmt.Errorf("subscribe: %w", err)
-	}
-	if err != nil {
-		s.conn.end(err, true)
-		return s.Err()
-	}
 	return nil
 }
 
@@ -192,31 +177,43 @@ func (s *Subscriber) SessionPresent() bool { return s.present }
 // Subscription.BeforeConnect.
 func (s *Subscriber) Confirmed() bool { return s.confirmed.Load() }
 
-// deliver passes a message to the consumer. It runs on paho's goroutine, so it only sends on the channel.
-func (s *Subscriber) deliver(session *session, m paho.Message) {
-	msg := Message{Topic: m.Topic(), Payload: m.Payload(), Retained: m.Retained(), Duplicate: m.Duplicate(), Ack: func() {}}
-	if m.Qos() == 1 {
-		msg.Ack = acknowledge(session.conn, m.MessageID())
+// deliver passes a message to the consumer. It blocks the reader while the consumer is too far behind.
+func (s *Subscriber) deliver(session *session, m Message) {
+	size, ack := int64(len(m.Payload)), m.Ack
+	var acked atomic.Bool
+	m.Ack = func() {
+		if acked.CompareAndSwap(false, true) {
+			ack()
+			s.unacked.Add(-size)
+			select {
+			case s.freed <- struct{}{}:
+			default:
+			}
+		}
 	}
+	defer s.blocked.Store(false)
+	for n := s.unacked.Load(); n > 0 && n+size > maxUnackedBytes; n = s.unacked.Load() {
+		s.block()
+		select {
+		case <-s.freed:
+		case <-session.lost:
+			return
+		}
+	}
+	s.unacked.Add(size)
 	select {
-	case s.c <- msg:
+	case s.c <- m:
 		return
 	default:
-		s.once.Do(func() { close(s.full) })
+		s.block()
 	}
 	select {
-	case s.c <- msg:
+	case s.c <- m:
 	case <-session.lost:
 	}
 }
 
-// acknowledge returns a function that writes the PUBACK directly, because paho's Ack waits for two of paho's goroutines.
-// The function sends the PUBACK only once: the broker reuses the packet ID, so a second would acknowledge another message.
-func acknowledge(c *conn, id uint16) func() {
-	var acked atomic.Bool
-	return func() {
-		if acked.CompareAndSwap(false, true) {
-			_, _ = c.Write([]byte{packetPuback << 4, 2, byte(id >> 8), byte(id)})
-		}
-	}
+func (s *Subscriber) block() {
+	s.blocked.Store(true)
+	s.once.Do(func() { close(s.full) })
 }

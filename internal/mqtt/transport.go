@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"sync/atomic"
 	"time"
 )
 
@@ -40,13 +41,15 @@ func openTransport(ctx context.Context, u *url.URL, o Options) (*transport, erro
 
 func dialTCP(ctx context.Context, addr string, o Options) (*stallConn, error) {
 	if o.hooks != nil && o.hooks.dial != nil {
-		return &stallConn{socket: o.hooks.dial(), timeout: o.WriteTimeout}, nil
+		return &stallConn{socket: o.hooks.dial(), timeout: o.WriteTimeout, handshake: o.handshake}, nil
 	}
-	c, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", addr)
+	// The dialer divides its timeout among the host's addresses.
+	c, err := (&net.Dialer{KeepAlive: -1, Timeout: o.ConnectTimeout}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	return &stallConn{socket: tcpSocket{c.(*net.TCPConn)}, timeout: o.WriteTimeout}, nil
+	o.handshake.progress()
+	return &stallConn{socket: tcpSocket{c.(*net.TCPConn)}, timeout: o.WriteTimeout, handshake: o.handshake}, nil
 }
 
 // socket is a TCP connection, or an in-memory one in tests.
@@ -66,11 +69,22 @@ type tcpSocket struct{ *net.TCPConn }
 // write that timed out.
 type stallConn struct {
 	socket
-	timeout time.Duration
+	timeout    time.Duration
+	minTimeout atomic.Int64 // a lower limit for timeout, in nanoseconds; set once the round trip is known
+	handshake  *handshake
+}
+
+func (c *stallConn) Read(p []byte) (int, error) {
+	n, err := c.socket.Read(p)
+	if n > 0 {
+		c.handshake.progress()
+	}
+	return n, err
 }
 
 func (c *stallConn) Write(p []byte) (int, error) {
 	lastProgress, queue, done := time.Now(), -1, 0
+	timeout := max(c.timeout, time.Duration(c.minTimeout.Load()))
 	for {
 		// Write with several short deadlines, because a blocked write does not report what the kernel sends meanwhile.
 		if err := c.socket.SetWriteDeadline(time.Now().Add(c.timeout / 4)); err != nil {
@@ -86,8 +100,8 @@ func (c *stallConn) Write(p []byte) (int, error) {
 			lastProgress = time.Now()
 		}
 		queue = q
-		if time.Since(lastProgress) >= c.timeout {
-			return done, fmt.Errorf("%w: a write made no progress for %s", ErrTimeout, c.timeout)
+		if time.Since(lastProgress) >= timeout {
+			return done, fmt.Errorf("%w: a write made no progress for %s", ErrTimeout, timeout.Round(time.Millisecond))
 		}
 	}
 }

@@ -1,0 +1,136 @@
+package mqtt
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	paho "github.com/eclipse/paho.mqtt.golang"
+)
+
+const (
+	maxFilters = 8        // per SUBSCRIBE or UNSUBSCRIBE; AWS IoT Core closes the connection if there are more
+	busyBytes  = 16 << 10 // a reply is not overdue while this much other data arrives per timeout
+)
+
+// requestQuota limits the SUBSCRIBE and UNSUBSCRIBE requests of a connection to Options.SubscribeRate per second.
+type requestQuota struct {
+	turn      chan struct{} // held while requests are in flight; guards the other fields
+	used      int           // requests since the last pause
+	lastReply time.Time
+}
+
+// subscribe subscribes to all filters. It ends the connection unless every QoS 1 filter is granted at QoS 1.
+func (s *Subscriber) subscribe(qos1, qos0 []string) error {
+	codes := map[string]byte{}
+	err := s.request(context.Background(), append(s.subscribeRequests(1, qos1), s.subscribeRequests(0, qos0)...), func(t paho.Token) error {
+		for filter, code := range t.(*paho.SubscribeToken).Result() {
+			if codes[filter] = code; code != 1 && slices.Contains(qos1, filter) {
+				return &SubscribeError{Filter: filter, Code: code}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		s.conn.end(err, true)
+		return err
+	}
+	for _, filter := range qos0 {
+		if code := codes[filter]; code > 2 {
+			s.refused = append(s.refused, &SubscribeError{Filter: filter, Code: code})
+		}
+	}
+	return nil
+}
+
+func (s *Subscriber) subscribeRequests(qos byte, filters []string) (requests []func() paho.Token) {
+	for chunk := range slices.Chunk(filters, maxFilters) {
+		wanted := map[string]byte{}
+		for _, f := range chunk {
+			wanted[f] = qos
+		}
+		requests = append(requests, func() paho.Token { return s.paho.SubscribeMultiple(wanted, nil) })
+	}
+	return requests
+}
+
+// Unsubscribe removes filters from the broker's session and waits for the UNSUBACKs. The caller must keep reading from C
+// meanwhile, because an UNSUBACK arrives after any queued messages. If the connection ends or ctx is done first,
+// Unsubscribe returns an error, and the filters may or may not have been removed.
+func (s *Subscriber) Unsubscribe(ctx context.Context, filters ...string) error {
+	var requests []func() paho.Token
+	for chunk := range slices.Chunk(filters, maxFilters) {
+		requests = append(requests, func() paho.Token { return s.paho.Unsubscribe(chunk...) })
+	}
+	if err := s.request(ctx, requests, func(paho.Token) error { return nil }); err != nil {
+		return fmt.Errorf("unsubscribe at %s: %w", s.host, err)
+	}
+	return nil
+}
+
+// request sends requests as fast as the quota allows, and passes each reply to check. A pause starts at the last reply, so
+// that network delays cannot bring two groups of requests closer together.
+func (s *Subscriber) request(ctx context.Context, requests []func() paho.Token, check func(paho.Token) error) error {
+	q, rate := &s.quota, s.conn.o.SubscribeRate
+	select {
+	case q.turn <- struct{}{}:
+		defer func() { <-q.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	for len(requests) > 0 {
+		if q.used == rate {
+			select {
+			case <-time.After(time.Until(q.lastReply.Add(time.Second))):
+				q.used = 0
+			case <-s.lost:
+				return s.Err()
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		}
+		var tokens []paho.Token
+		for ; len(requests) > 0 && q.used < rate && s.Err() == nil; requests = requests[1:] {
+			tokens = append(tokens, requests[0]())
+			q.used++
+		}
+		if len(tokens) == 0 {
+			return s.Err()
+		}
+		for _, t := range tokens {
+			err := s.awaitReply(ctx, t)
+			if q.lastReply = time.Now(); err == nil {
+				err = check(t)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// awaitReply waits for a SUBACK or UNSUBACK. The reply may be queued behind messages, so the timeout starts again while
+// the link or the consumer is busy.
+func (s *Subscriber) awaitReply(ctx context.Context, t paho.Token) error {
+	limit := max(s.conn.o.ConnectTimeout, s.conn.replyTimeout())
+	for {
+		received, blocked := s.conn.received.Load(), s.blocked.Load()
+		select {
+		case <-t.Done():
+			if reason := s.Err(); t.Error() != nil && reason != nil {
+				return reason
+			}
+			return t.Error()
+		case <-s.lost:
+			return s.Err()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(limit):
+		}
+		if s.conn.received.Load()-received < busyBytes && !blocked && !s.blocked.Load() {
+			return fmt.Errorf("%w: no SUBACK or UNSUBACK for %s", ErrTimeout, limit.Round(time.Millisecond))
+		}
+	}
+}

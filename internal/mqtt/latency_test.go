@@ -1,0 +1,66 @@
+package mqtt_test
+
+import (
+	"crypto/tls"
+	"net"
+	"testing"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
+)
+
+func TestLongRoundTripWorksWithDefaultOptions(t *testing.T) {
+	t.Parallel()
+	for _, roundTrip := range []time.Duration{1100 * time.Millisecond, 3 * time.Second, 6 * time.Second} {
+		inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {
+			ca := mqtttest.NewCA(t)
+			cert, err := tls.LoadX509KeyPair(ca.Issue("127.0.0.1", time.Now().Add(-time.Hour), time.Now().Add(time.Hour)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			network.Latency = roundTrip / 2
+			network.Wrap = func(c net.Conn) net.Conn { // TLS 1.2 takes two round trips
+				return tls.Server(c, &tls.Config{Certificates: []tls.Certificate{cert}, MaxVersion: tls.VersionTLS12, NextProtos: []string{"x-mqtt"},
+					VerifyConnection: func(s tls.ConnectionState) error {
+						if s.NegotiatedProtocol != "x-mqtt" {
+							t.Errorf("ALPN %q", s.NegotiatedProtocol)
+						}
+						return nil
+					}})
+			}
+			o := network.Options(mqtt.Options{Broker: "tls://127.0.0.1", ClientID: "c", CAFile: ca.File, ALPN: "x-mqtt"})
+			if _, err := mqtt.Retained(t.Context(), o, "t/state"); err != nil {
+				t.Fatal(err)
+			}
+			c, s := dial(t, o), subscribe(t, o, mqtt.Subscription{Filters: []string{"t"}})
+			<-time.After(30 * time.Second)
+			publishAll(t, c, "t", 0, 10)
+			if err := s.PublishQoS0("t", nil); err != nil {
+				t.Fatal(err)
+			}
+			receive(t, s)
+
+			network.Stalled.Store(true)
+			start := time.Now()
+			awaitLost(t, c.Lost())
+			wantErr(t, c.Err(), mqtt.ErrTimeout)
+			wantElapsed(t, start, 0, 7*time.Second+5*roundTrip)
+		})
+	}
+}
+
+func TestHandshakeThatTricklesTimesOut(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {
+		network.Rate = 200
+		network.Broker.OnConnect(func(int) int {
+			network.Broker.Send(1, append([]byte{mqtttest.Connack << 4, 0x80, 0x08}, make([]byte, 1024)...)...)
+			return mqtttest.NoConnack
+		})
+		start := time.Now()
+		_, err := tryDial(t, network.Options(mqtt.Options{ClientID: "c", ConnectTimeout: time.Second}))
+		wantErr(t, err, mqtt.ErrTimeout)
+		wantElapsed(t, start, 3*time.Second, 3*time.Second)
+	})
+}
