@@ -2,25 +2,36 @@ package outbox
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
+	"slices"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
 const (
-	maxHeads   = 256    // branches per answer, at about 200 bytes each
+	maxHeads   = 128    // branches per page, at about 200 bytes each
 	maxIdleLag = 10_000 // shipments that an idle partition's cursor may lag before it gets an answer with only a new Seq
 )
 
-// headsQuery includes the branches of removed runs. Such a branch is not live if a later run has the same name.
+// shippedQuery lists the run of each branch that was last shipped after ?2. The partition is not stored, so a page of heads
+// passes over the branches of all partitions, and reads as little of them as possible. The bound ?2 must come first: SQLite
+// starts the index scan at the first bound, and "> 0" only selects the partial index. See TestHeadsPageSeeksToItsCursor.
+const shippedQuery = `SELECT b.ship_seq AS seq, r.name FROM branch b JOIN run r ON r.id = b.run
+	WHERE b.tenant = ?1 AND b.ship_seq > ?2 AND b.ship_seq > 0
+	UNION ALL SELECT ship_seq, run_name FROM removed_branch WHERE tenant = ?1 AND ship_seq > ?2
+	ORDER BY seq`
+
+// headsQuery reads the branches whose last shipments are in the JSON array ?2. It includes the branches of removed runs.
+// Such a branch is not live if a later run has the same name.
 const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, r.live = b.id, b.event_lsn,
 	min(b.shipped, b.exportable), b.head_lsn, b.ship_seq AS seq, r.name, b.requeue_seq
 	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
-	WHERE b.tenant = ?1 AND b.ship_seq > 0 AND b.ship_seq > ?2
+	WHERE b.tenant = ?1 AND b.ship_seq IN (SELECT value FROM json_each(?2)) AND b.ship_seq > 0
 	UNION ALL SELECT 0, g.ulid, g.gen, g.epoch, g.parent, g.fork_lsn, g.event_lsn > 0 AND r.id IS NULL, g.event_lsn, 0, 0, g.ship_seq, g.run_name, 0
-	FROM removed_branch g LEFT JOIN run r ON r.tenant = g.tenant AND r.name = g.run_name WHERE g.tenant = ?1 AND g.ship_seq > ?2
+	FROM removed_branch g LEFT JOIN run r ON r.tenant = g.tenant AND r.name = g.run_name
+	WHERE g.tenant = ?1 AND g.ship_seq IN (SELECT value FROM json_each(?2))
 	ORDER BY seq`
 
 // Heads reports how far the branches in one partition of a tenant were shipped. It lists the branches whose last shipment
@@ -33,49 +44,36 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 	if h.DB, err = o.DB(ctx); err != nil {
 		return nil, false, err
 	}
-	// Read the last shipment number first. The answer may then include later shipments, but cannot miss an earlier one.
-	if err := o.store.Get(ctx, "SELECT epoch, ("+lastShipmentQuery+") FROM meta WHERE id = 1", nil, &h.Epoch, &h.Seq); err != nil {
-		return nil, false, fmt.Errorf("read last shipment number: %w", err)
-	}
-	known := (after.DB == "" || after.DB == h.DB) && after.Epoch == h.Epoch && after.Seq <= h.Seq
-	if known {
-		h.After = after.Seq
-	}
-	rows, err := o.store.Query(ctx, headsQuery, tenant, h.After)
+	var behind map[int]headPlace
+	var news bool
+	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		if err := tx.QueryRowContext(ctx, "SELECT epoch, ("+lastShipmentQuery+") FROM meta WHERE id = 1").Scan(&h.Epoch, &h.Seq); err != nil {
+			return err
+		}
+		known := (after.DB == "" || after.DB == h.DB) && after.Epoch == h.Epoch && after.Seq <= h.Seq
+		if known {
+			h.After = after.Seq
+		}
+		var page []int64
+		err := eachShipped(ctx, tx, tenant, h.After, func(seq int64, partition int) bool {
+			if more = len(page) >= maxHeads && seq != page[len(page)-1]; more {
+				h.Seq = page[len(page)-1]
+			} else if partition == part {
+				page = append(page, seq)
+			}
+			news = !known // a consumer without a cursor gets one
+			return !more
+		})
+		news = news || len(page) > 0 || known && h.Seq >= h.After+maxIdleLag
+		if err == nil && len(page) > 0 {
+			h.Runs, behind, err = readHeads(ctx, tx, tenant, part, page)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
 	}
-	defer rows.Close()
-	type place struct{ branch, upto, head int64 }
-	var behind map[int]place // by index in h.Runs: branches whose last shipped event may not be their last event
-	last, found := int64(0), false
-	for rows.Next() {
-		var b record.Head
-		var p place
-		var seq int64
-		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &p.head, &seq, &b.Run, &b.RequeueSeq); err != nil {
-			return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
-		}
-		if len(h.Runs) >= maxHeads && seq != last {
-			h.Seq, more = last, true
-			break
-		}
-		last, found = seq, true
-		if record.Partition(tenant, b.Run) != part {
-			continue
-		}
-		if p.upto < p.head {
-			if behind == nil {
-				behind = map[int]place{}
-			}
-			behind[len(h.Runs)] = p
-		}
-		h.Runs = append(h.Runs, b)
-	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
-		return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
-	}
-	if !found && !known || len(h.Runs) == 0 && known && h.Seq < h.After+maxIdleLag {
+	if !news {
 		return nil, false, nil
 	}
 	for i, p := range behind {
@@ -84,6 +82,73 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 		}
 	}
 	return h, more, nil
+}
+
+// ShippedPartitions returns the partitions of a tenant in which a branch was shipped after the given ship sequence number.
+func (o *Outbox) ShippedPartitions(ctx context.Context, tenant string, after int64) (parts []int, err error) {
+	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		return eachShipped(ctx, tx, tenant, after, func(_ int64, part int) bool {
+			if !slices.Contains(parts, part) {
+				parts = append(parts, part)
+			}
+			return len(parts) < record.Partitions
+		})
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
+	}
+	return parts, nil
+}
+
+// eachShipped visits the branches whose last shipment is after the given one, oldest first, until visit returns false.
+func eachShipped(ctx context.Context, tx *sqlite.Snapshot, tenant string, after int64, visit func(seq int64, part int) bool) error {
+	rows, err := tx.QueryContext(ctx, shippedQuery, tenant, after)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var seq int64
+	var run string
+	for rows.Next() {
+		if err := rows.Scan(&seq, &run); err != nil || !visit(seq, record.Partition(tenant, run)) {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
+// headPlace is a branch and its last shipped LSN.
+type headPlace struct{ branch, upto int64 }
+
+// readHeads reads the heads with the given last shipments. behind lists, by index in heads, the branches whose last shipped
+// event may not be their last event.
+func readHeads(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, seqs []int64) (heads []record.Head, behind map[int]headPlace, err error) {
+	list, err := json.Marshal(seqs)
+	if err != nil {
+		return nil, nil, err
+	}
+	rows, err := tx.QueryContext(ctx, headsQuery, tenant, string(list))
+	if err != nil {
+		return nil, nil, err
+	}
+	defer rows.Close()
+	behind = map[int]headPlace{}
+	for rows.Next() {
+		var b record.Head
+		var p headPlace
+		var last int64
+		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &last, &b.ShipSeq, &b.Run, &b.RequeueSeq); err != nil {
+			return nil, nil, err
+		}
+		if record.Partition(tenant, b.Run) != part { // in an upgraded database, branches can share a shipment
+			continue
+		}
+		if p.upto < last {
+			behind[len(heads)] = p
+		}
+		heads = append(heads, b)
+	}
+	return heads, behind, rows.Err()
 }
 
 // lastEvent returns the LSN of the last event at or before upto, which is the prevlsn of the following record. If that record

@@ -2,8 +2,11 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"postrider/internal/record"
@@ -132,5 +135,29 @@ func TestHeadsArePaginated(t *testing.T) {
 	heads, at, pages := allHeads(t, b, "a", record.Cursor{})
 	if len(slices.Compact(heads)) != runs || at.Seq != runs {
 		t.Errorf("%d heads on %d pages up to %d", len(heads), pages, at.Seq)
+	}
+}
+
+// A page that scanned from the first branch, or sorted all later ones, would make listing all heads quadratic.
+func TestHeadsPageSeeksToItsCursor(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	// The added condition raises an error if it is evaluated for a branch before the cursor.
+	b.fill(b.root("a"), 1)
+	b.ship()
+	probe := strings.Replace(shippedQuery, "WHERE b.tenant = ?1", "WHERE iif(b.ship_seq <= ?2, json(b.tenant), 1) AND b.tenant = ?1", 1)
+	if err := b.store.Get(t.Context(), probe, []any{"a", 1}, new(int64), new(string)); !errors.Is(err, sql.ErrNoRows) {
+		t.Errorf("the scan visited a branch before the cursor: %v", err)
+	}
+	err := sqlite.EachRow(t.Context(), b.store, "explain", "EXPLAIN QUERY PLAN "+shippedQuery, []any{"a", 1}, func(rows *sql.Rows) error {
+		var step string
+		err := rows.Scan(new(int), new(int), new(int), &step)
+		if strings.Contains(step, "SCAN") || strings.Contains(step, "TEMP B-TREE") {
+			t.Errorf("query plan: %s", step)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 )
 
 // Answer is one batch of the response to a consumer's resend request.
@@ -30,11 +31,17 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	if err != nil || g.DB != "" && g.DB != db {
 		return Answer{Upto: g.To}, err
 	}
-	tx, err := snapshot(ctx, o.store) // retention may delete records concurrently
+	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) { // retention may delete records concurrently
+		a, err = o.answer(ctx, tx, db, tenant, g)
+		return err
+	})
 	if err != nil {
 		return Answer{}, fmt.Errorf("read records to resend: %w", err)
 	}
-	defer func() { err = errors.Join(err, tx.Rollback()) }()
+	return a, nil
+}
+
+func (o *Outbox) answer(ctx context.Context, tx *sqlite.Snapshot, db, tenant string, g record.Range) (a Answer, err error) {
 	b := record.Hole{Branch: g.Branch, DB: db}
 	var id, shipped, gone int64
 	err = tx.QueryRowContext(ctx, `SELECT b.id, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, min(b.shipped, b.exportable), max(b.gone_lsn, b.fork_lsn)
@@ -59,7 +66,7 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 		return a, nil
 	}
 	var damaged *damagedRecord
-	a.Events, damaged, err = readEvents(ctx, &verifier{tx: tx}, id, from, a.Upto)
+	a.Events, damaged, err = readEvents(ctx, &verifier{snapshot: tx}, id, from, a.Upto)
 	if err != nil {
 		return Answer{}, fmt.Errorf("read branch %s after %d: %w", g.Branch, from, err)
 	}

@@ -72,15 +72,19 @@ const rangeQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT ` + rowColumns + `, d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, ''), d.requeued_us IS NOT NULL
 	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = ?1 AND d.lsn = w.lsn AND d.reason = 'poison' WHERE w.lsn <= ?3`
 
-// verifier reads records and verifies them. Set either tx or store.
+// verifier reads records and verifies them. Set one of tx, snapshot and store.
 type verifier struct {
-	tx        *sql.Tx       // a snapshot; ending it releases stmt
+	tx        *sql.Tx // a snapshot; ending it releases stmt
+	snapshot  *sqlite.Snapshot
 	store     *sqlite.Store // without a snapshot, a record that retention has just deleted looks damaged
 	stmt      *sql.Stmt
 	checksums checksummer
 }
 
 func (v *verifier) query(ctx context.Context, args ...any) (_ *sql.Rows, err error) {
+	if v.snapshot != nil {
+		return v.snapshot.QueryContext(ctx, rangeQuery, args...)
+	}
 	if v.tx == nil {
 		return v.store.Query(ctx, rangeQuery, args...)
 	}

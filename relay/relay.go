@@ -67,10 +67,12 @@ type Relay struct {
 	forward    forwardState
 	health     relayHealth
 
-	syncRequests    chan syncRequest // requests from folds that await a reply
-	resendPause     cooldown         // pauses resends and command retries after a disconnect during one, so live records ship
-	headsPause      cooldown         // no heads are sent after the broker rejected some
-	isolateCommands cooldown         // commands are retried one at a time after the broker rejected a burst
+	syncRequests    *syncQueue // requests from folds that await a reply
+	resendPause     cooldown   // pauses resends and command retries after a disconnect during one, so live records ship
+	headsPause      cooldown   // no heads are sent after the broker rejected some
+	announcePause   cooldown   // the same for heads that no fold requested
+	headsSent       sentHeads
+	isolateCommands cooldown // commands are retried one at a time after the broker rejected a burst
 }
 
 // New returns a relay that publishes the records in box. The relay calls dial once per session to connect to the broker.
@@ -105,7 +107,7 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 	}
 	r := &Relay{box: box, topics: topics, dial: dial, o: o, log: o.Logger.With("component", "relay"),
 		metrics: newMetrics(o.Metrics), wake: make(chan struct{}, 1), ackTimeout: o.AckTimeout, unacked: map[int64]int64{},
-		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: make(chan syncRequest, maxQueuedSyncs)}
+		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: newSyncQueue()}
 	box.LogTo(r.log)
 	if o.Receiver != nil {
 		o.Receiver.onSync = r.handleSync

@@ -1,0 +1,97 @@
+package relay
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"postrider/internal/record"
+)
+
+// No later event reveals that the broker dropped the last event of a run, and folds ask for heads only once a minute. A node
+// therefore sends the heads of what it has shipped without being asked. An idle node sends nothing.
+
+const (
+	announceHeadsInterval = 20 * time.Second
+	rejectedHeadsPause    = time.Hour // no heads are announced for this long after the broker disconnected at some
+)
+
+// sentHeads holds, for each partition, where the last heads ended. Folds that received them have their cursors there.
+type sentHeads struct {
+	mu      sync.Mutex
+	cursors map[syncKey]record.Cursor
+
+	announced *record.Cursor // covers every partition; owned by announceHeadsLoop
+}
+
+// set records the end of the last heads. The zero cursor means that they were incomplete.
+func (s *sentHeads) set(tenant string, part int, c record.Cursor) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cursors == nil {
+		s.cursors = map[syncKey]record.Cursor{}
+	}
+	s.cursors[syncKey{tenant: tenant, part: part}] = c
+}
+
+func (s *sentHeads) get(tenant string, part int) record.Cursor {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cursors[syncKey{tenant: tenant, part: part}]
+}
+
+// startAnnouncingHeads notes where announcements begin. It must be called before a session ships anything.
+func (r *Relay) startAnnouncingHeads(ctx context.Context) error {
+	if r.headsSent.announced != nil {
+		return nil
+	}
+	stored, err := r.box.Standing(ctx)
+	if err == nil {
+		r.headsSent.announced = &record.Cursor{Node: r.box.Node(), Epoch: stored.Epoch, Seq: stored.ShipSeq, DB: stored.DB}
+	}
+	return err
+}
+
+// announceHeadsLoop runs until ctx ends. Its errors do not end the session.
+func (r *Relay) announceHeadsLoop(ctx context.Context) error {
+	tick := time.NewTicker(announceHeadsInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		if r.announcePause.remaining() > 0 {
+			continue
+		}
+		if err := r.announceHeads(ctx); err != nil && ctx.Err() == nil && r.throttle.Allow("announce heads") {
+			r.log.Warn("cannot announce heads; will retry", "err", err)
+		}
+	}
+}
+
+// announceHeads queues one page of heads for each partition in which something was shipped since the last call. A fold whose
+// cursor is before that page, or that sees that more follow, requests the others.
+func (r *Relay) announceHeads(ctx context.Context) error {
+	since := r.headsSent.announced
+	stored, err := r.box.Standing(ctx)
+	if err != nil || stored.ShipSeq == since.Seq {
+		return err
+	}
+	for _, tenant := range stored.Tenants {
+		shipped, err := r.box.ShippedPartitions(ctx, tenant, since.Seq)
+		if err != nil {
+			return err
+		}
+		for _, part := range shipped {
+			after := r.headsSent.get(tenant, part)
+			if after.Seq == 0 {
+				after = *since
+			}
+			r.enqueueSync(syncRequest{tenant: tenant, part: part, unrequested: true, Sync: record.Sync{After: []record.Cursor{after}, Paged: true}})
+		}
+	}
+	since.Epoch, since.Seq = stored.Epoch, stored.ShipSeq
+	return nil
+}

@@ -1,0 +1,195 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/retry"
+)
+
+// maxTurn is how long replies may keep retried commands and forwarded inputs waiting.
+const maxTurn = 250 * time.Millisecond
+
+// replySender publishes the replies to sync requests. It keeps up to burstBytes in flight and sends more with each PUBACK.
+// Waiting for all PUBACKs of a reply would cost a round trip per request, plus 40 ms at a broker that uses Nagle's algorithm.
+// While live records are in flight, it yields to them after each burstBytes.
+//
+// When the broker rejects a message, the unacknowledged requests are queued again and sent one event at a time. An event that
+// is also rejected in isolation is skipped. The fold counts that as a failed resend, and after several failed resends it
+// requests a mark instead.
+type replySender struct {
+	s        *session
+	current  *reply // partly published; nil if there is none
+	next     int    // index of the next message of current
+	inFlight []sentReply
+	bytes    int // payload size of inFlight
+}
+
+// sentReply is a message of a reply that awaits its PUBACK.
+type sentReply struct {
+	reply    *reply
+	index    int
+	delivery mqtt.Delivery
+	at       time.Time
+}
+
+// syncLoop replies to sync requests until ctx ends. Its errors and panics do not end the session.
+func (s *session) syncLoop(ctx context.Context) error {
+	retry.Sleep(ctx, s.r.resendPause.remaining())
+	w := replySender{s: s}
+	for ctx.Err() == nil && s.conn.Err() == nil { // otherwise, leave the queued requests to the next session
+		if w.current == nil && s.r.syncRequests.empty() {
+			select {
+			case <-ctx.Done():
+			case <-s.r.syncRequests.added:
+			}
+			continue
+		}
+		s.yield(ctx)
+		err := recovering(func() error { return w.turn(ctx) })()
+		if err == nil || ctx.Err() != nil && s.conn.Err() == nil {
+			continue
+		}
+		if possiblyRejected(err) {
+			w.isolate()
+		}
+		w = replySender{s: s}
+		if s.conn.Err() != nil {
+			s.r.resendPause.start(stableSessionAge)
+		}
+		s.r.warnReplyFailed(err)
+	}
+	<-ctx.Done()
+	return nil
+}
+
+func (r *Relay) warnReplyFailed(err error, attrs ...any) {
+	if r.throttle.Allow("answer") {
+		r.log.With(attrs...).Warn("reply to a sync request failed; the fold will retry", "err", err)
+	}
+}
+
+// turn publishes replies until there are none or other traffic should go first, and then waits for their PUBACKs.
+func (w *replySender) turn(ctx context.Context) error {
+	s := w.s
+	s.outOfBand.Lock()
+	defer s.outOfBand.Unlock()
+	defer s.burstAt.Store(nil)
+	for began, sent := time.Now(), 0; ; {
+		open := ctx.Err() == nil && s.conn.Err() == nil && time.Since(began) < maxTurn
+		var wake <-chan struct{}
+		switch {
+		case !open:
+		case w.current == nil && s.r.syncRequests.empty():
+			wake = s.r.syncRequests.added
+		case w.current == nil:
+			w.read(ctx)
+			continue
+		default:
+			size := len(w.current.messages[w.next].payload)
+			if yield := sent > 0 && sent+size > burstBytes && s.inFlightBytes.Load() > 0; !yield && w.hasRoom(size) {
+				w.publish()
+				sent += size
+				continue
+			}
+		}
+		if len(w.inFlight) == 0 {
+			return nil
+		}
+		if err := w.awaitOldest(ctx, wake); err != nil {
+			return err
+		}
+	}
+}
+
+// read takes the next request from the queue and makes its reply the current one, unless that is empty.
+func (w *replySender) read(ctx context.Context) {
+	r := w.s.r
+	q := r.syncRequests.pop()
+	switch p, err := r.readReply(ctx, q); {
+	case err != nil && ctx.Err() == nil:
+		r.warnReplyFailed(err, "fold", q.Fold, "tenant", q.tenant)
+	case err != nil:
+	case len(p.messages) > 0:
+		w.current, w.next = p, 0
+	case p.rest != nil:
+		r.enqueueSync(*p.rest)
+	}
+}
+
+func (w *replySender) hasRoom(size int) bool {
+	return len(w.inFlight) == 0 || w.bytes+size <= burstBytes && !w.current.request.isolated && !w.inFlight[0].reply.request.isolated
+}
+
+func (w *replySender) publish() {
+	m, now := w.current.messages[w.next], time.Now()
+	if q := w.current.request; w.next == len(w.current.messages)-1 && len(q.Ranges) > 0 {
+		w.s.r.syncRequests.cancel(q)
+	}
+	if len(w.inFlight) == 0 {
+		w.s.burstAt.Store(&now)
+	}
+	w.inFlight = append(w.inFlight, sentReply{w.current, w.next, w.s.conn.Publish(m.topic, false, m.payload), now})
+	w.bytes += len(m.payload)
+	if w.next++; w.next == len(w.current.messages) {
+		w.current = nil
+	}
+}
+
+// awaitOldest waits for the PUBACK of the oldest message in flight. It returns early if wake receives a value.
+func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) error {
+	s, oldest := w.s, w.inFlight[0]
+	timeout := s.r.ackTimeout + time.Duration((s.inFlightBytes.Load()+int64(w.bytes))/minLinkRate)*time.Second
+	if wake != nil {
+		select {
+		case <-wake:
+			return nil
+		case <-oldest.delivery.Done():
+		case <-time.After(maxTurn):
+		}
+	}
+	if err := s.awaitPuback(ctx, oldest.delivery, timeout); err != nil {
+		return err
+	}
+	p := oldest.reply
+	w.bytes -= len(p.messages[oldest.index].payload)
+	w.inFlight[0], w.inFlight = sentReply{}, w.inFlight[1:]
+	if len(w.inFlight) > 0 {
+		s.burstAt.Store(new(w.inFlight[0].at))
+	} else {
+		s.burstAt.Store(nil)
+	}
+	if oldest.index == len(p.messages)-1 && p.rest != nil { // behind the other requests, so that a long one does not delay them
+		s.r.enqueueSync(*p.rest)
+	}
+	return nil
+}
+
+// isolate queues the unacknowledged part of each range again, after the broker may have rejected a message. The oldest is the
+// most likely cause, so it goes last.
+func (w *replySender) isolate() {
+	r := w.s.r
+	if w.current != nil && !slices.ContainsFunc(w.inFlight, func(m sentReply) bool { return m.reply == w.current }) {
+		r.enqueueSync(*w.current.request)
+	}
+	firsts := slices.CompactFunc(w.inFlight, func(a, b sentReply) bool { return a.reply == b.reply })
+	for _, m := range slices.Backward(firsts) {
+		q, lsn := *m.reply.request, m.reply.lsns[m.index]
+		switch {
+		case q.unrequested: // there may be no fold, and an ACL that forbids heads
+			r.announcePause.start(rejectedHeadsPause)
+			continue
+		case len(q.Ranges) == 0: // requests for the other partitions are queued too, and each would cost a connection
+			r.headsPause.start(2 * stableSessionAge)
+			continue
+		case q.isolated && lsn == 0:
+			continue
+		case q.isolated:
+			q.skipLSN = lsn
+		}
+		q.isolated, q.Ranges[0].From = true, max(q.Ranges[0].From, lsn)
+		r.enqueueSync(q)
+	}
+}
