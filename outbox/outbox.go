@@ -38,6 +38,7 @@ type Outbox struct {
 	store *sqlite.Store
 	node  string
 	db    atomic.Pointer[string] // see DB
+	early earlyReceipts
 
 	log      atomic.Pointer[slog.Logger] // see LogTo
 	reported sync.Map                    // damaged records that are stored in table damage, by [2]int64{branch, LSN}
@@ -175,6 +176,9 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 			if err := awaitReceipts(ctx, tx, s.Branch, s.Commands); err != nil {
 				return err
 			}
+			if err := o.early.apply(ctx, tx, &s); err != nil {
+				return err
+			}
 			seq++
 			if _, _, err := tx.Exec(ctx, "INSERT INTO ship_log (seq, branch, upto, at_us) VALUES (?, ?, ?, ?)", seq, s.Branch, s.LSN, tx.NowUS); err != nil {
 				return fmt.Errorf("log shipment of branch %d: %w", s.Branch, err)
@@ -182,6 +186,9 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 		}
 		return nil
 	})
+	if err == nil {
+		o.early.forgetShipped(shipped)
+	}
 	if sqlite.IsOutage(err) {
 		return fmt.Errorf("%w: %w", ErrNotNow, err)
 	}

@@ -160,30 +160,51 @@ func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance st
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		n = 0
 		for _, it := range r.Items {
-			var branch int64
-			err := tx.Get(ctx, "SELECT b.id FROM branch b JOIN run r ON r.id = b.run WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?", []any{it.Branch, it.Tenant, it.Run}, &branch)
+			var branch, shipped, head int64
+			err := tx.Get(ctx, "SELECT b.id, b.shipped, b.head_lsn FROM branch b JOIN run r ON r.id = b.run WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?",
+				[]any{it.Branch, it.Tenant, it.Run}, &branch, &shipped, &head)
 			if errors.Is(err, sql.ErrNoRows) {
 				continue // the run was removed, or a restore of this node lost the branch
 			}
-			for _, g := range it.Ranges {
-				if err == nil {
-					_, _, err = tx.Exec(ctx, `INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us, db, instance)
-						SELECT branch, lsn, lsn, receiver, ?, ?, ?, ?, ? FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ? ON CONFLICT DO NOTHING`,
-						string(it.Outcome), r.Epoch, tx.NowUS, r.DB, instance, branch, g[0], g[1], r.From)
-				}
-				if err == nil {
-					var gone int64
-					gone, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?", branch, g[0], g[1], r.From)
-					n += int(gone)
-				}
-			}
 			if err != nil {
 				return fmt.Errorf("store receipt from node %s: %w", r.From, err)
+			}
+			for _, g := range it.Ranges {
+				part := receiptRange{branch: branch, lo: g[0], hi: min(g[1], head), outcome: it.Outcome, from: r.From, db: r.DB, instance: instance, epoch: r.Epoch}
+				stored, err := part.store(ctx, tx)
+				if err != nil {
+					return err
+				}
+				if n += int(stored); part.hi > shipped {
+					o.early.add(part)
+				}
 			}
 		}
 		return nil
 	})
 	return n, err
+}
+
+// receiptRange is a receipt for consecutive LSNs of one branch.
+type receiptRange struct {
+	branch, lo, hi     int64
+	outcome            record.Outcome
+	from, db, instance string
+	epoch              int64
+}
+
+// store ends the wait of the commands in the range that were sent to r.from, and returns their number.
+func (r receiptRange) store(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
+	_, _, err = tx.Exec(ctx, `INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us, db, instance)
+		SELECT branch, lsn, lsn, receiver, ?, ?, ?, ?, ? FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ? ON CONFLICT DO NOTHING`,
+		string(r.outcome), r.epoch, tx.NowUS, r.db, r.instance, r.branch, r.lo, r.hi, r.from)
+	if err == nil {
+		n, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?", r.branch, r.lo, r.hi, r.from)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("store receipt from node %s: %w", r.from, err)
+	}
+	return n, nil
 }
 
 // GiveUp ends the wait for a command's receipt. The command is not resent, and is listed as dropped with why as its last

@@ -46,6 +46,7 @@ func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
 //
 // again is the number of commands scheduled. doubtful counts the receipts from earlier epochs whose database stays unknown.
 func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *record.Birth) (again, doubtful int64, err error) {
+	o.early.forgetBefore(b.Node, b.Epoch)
 	var affected bool
 	err = o.store.Get(ctx, `SELECT EXISTS (SELECT 1 FROM receipt WHERE receiver = ?1 AND epoch <= ?2
 		AND (db IN ('', ?3) AND epoch < ?2 OR db = '' AND (?3 <> '' OR instance = '')))`, []any{b.Node, b.Epoch, b.DB}, &affected)
@@ -80,6 +81,7 @@ func identifyReceipts(ctx context.Context, tx *sqlite.Tx, b *record.Birth) (err 
 // Reborn schedules a resend of all stored commands that the receiver confirmed in an earlier epoch, whichever database did.
 // It is for a caller that knows of a restore; ReceiverAnnounced looks for evidence. It returns the number of commands.
 func (o *Outbox) Reborn(ctx context.Context, receiver string, epoch int64) (n int64, err error) {
+	o.early.forgetBefore(receiver, epoch)
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		n, err = resendReceipted(ctx, tx, "receiver = ?1 AND epoch < ?2", receiver, epoch)
 		return err
