@@ -24,10 +24,14 @@ var configureDriver = sync.OnceFunc(func() {
 	enableStablePlans()
 })
 
+// fullSync makes SQLite flush the drive's cache on macOS, where a plain fsync does not. Other systems ignore these pragmas.
+// Read-only connections get them too, because VACUUM INTO writes a backup through one.
+const fullSync = "&_pragma=fullfsync(1)&_pragma=checkpoint_fullfsync(1)"
+
 // dsn returns the data source name as a file URI. With a plain path, SQLite would ignore mode.
 func dsn(abs, mode, params string) string {
 	u := url.URL{Scheme: "file", Path: abs}
-	return u.String() + "?mode=" + mode + params
+	return u.String() + "?mode=" + mode + fullSync + params
 }
 
 func openPool(dsn string, n int) *sql.DB {
