@@ -17,10 +17,12 @@ const heartbeatTimeout = time.Minute
 // healthState is the state of a Subscriber that Health reports.
 type healthState struct {
 	lastHeartbeat atomic.Pointer[time.Time] // nil until Run is called
+	connecting    atomic.Bool               // connecting has its own timeouts, and may take longer than heartbeatTimeout
 
 	mu      sync.Mutex
-	up      bool  // subscribed
-	lastErr error // why the last session ended
+	up      bool         // subscribed
+	refused func() error // reports the subscriptions that the broker refused on this connection
+	lastErr error        // why the last session ended
 	since   time.Time
 	next    time.Time // when the next session starts
 }
@@ -30,10 +32,10 @@ func (c *healthState) heartbeat() {
 	c.lastHeartbeat.Store(&now)
 }
 
-func (c *healthState) connected() {
+func (c *healthState) connected(refused func() error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.up = true
+	c.up, c.refused = true, refused
 }
 
 // disconnected records why a session ended. A session that subscribed or made progress starts a new outage.
@@ -55,13 +57,16 @@ func (s *Subscriber) Health() (trouble string, err error) {
 	if at == nil {
 		return "", errors.New("the fold has not started yet")
 	}
-	if age := time.Since(*at); age > heartbeatTimeout {
+	if age := time.Since(*at); age > heartbeatTimeout && !s.health.connecting.Load() {
 		return "", fmt.Errorf("the fold has been stalled for %s", age.Round(time.Second))
 	}
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
 	switch {
 	case s.health.up:
+		if err := s.health.refused(); err != nil {
+			return "missing events may go unnoticed: " + err.Error(), nil
+		}
 		return "", nil
 	case s.health.lastErr == nil:
 		return "not subscribed yet", nil

@@ -66,7 +66,7 @@ func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 		if degraded, err := s.Health(); err != nil || degraded != want {
 			t.Errorf("%q, %v", degraded, err)
 		}
-		s.health.connected()
+		s.health.connected(func() error { return nil })
 		<-time.After(heartbeatTimeout) // synctest's fake time
 		if degraded, err := s.Health(); err != nil || degraded != "" {
 			t.Errorf("%q, %v", degraded, err)

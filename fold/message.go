@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/internal/mqtt"
 	"postrider/internal/record"
 )
 
@@ -12,9 +13,10 @@ type Arrived struct {
 	Record  record.Record   // the event, as returned by record.ParseCloudEvent; Kind must be record.Event
 	control *controlMessage // set instead of Record for a control message
 	// Err is the reason why the message is malformed. If it is set, Apply stores Topic and the start of Payload.
-	Err     error
-	Topic   string
-	Payload []byte
+	Err       error
+	Topic     string
+	Payload   []byte
+	discarded int // bytes that were cut off the end of Payload
 }
 
 // Arrive parses one MQTT message for Fold.Apply. It reports a malformed message in Arrived.Err.
@@ -36,6 +38,13 @@ func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 	}
 	a.Err = err
 	return a
+}
+
+// arriveOversized describes a message that was too large to be received whole. It cannot be an event of a node
+// (TestLargestEventIsReceivedWhole).
+func arriveOversized(m mqtt.Message) Arrived {
+	return Arrived{Topic: m.Topic, Payload: m.Payload, discarded: m.Size - len(m.Payload),
+		Err: fmt.Errorf("payload has %d bytes; at most %d are allowed", m.Size, mqtt.MaxPayload)}
 }
 
 // controlMessage is a node's message about its records or its state. At most one of the pointers is set.

@@ -150,7 +150,10 @@ func (s *Subscriber) recoverSession(ctx context.Context) (progress bool, err err
 // session receives and stores messages on one connection. It acknowledges a message only after its commit, so after an
 // error the broker redelivers the whole batch on the next connection.
 func (s *Subscriber) session(ctx context.Context, progress *bool) error {
+	s.health.connecting.Store(true)
 	conn, err := mqtt.Subscribe(ctx, s.o.Broker, s.sub)
+	s.health.heartbeat()
+	s.health.connecting.Store(false)
 	if err != nil {
 		// The broker may have lost the session and created an empty one for this failed attempt, so subscribe again next time.
 		// That causes no redelivery, because events are not retained.
@@ -163,12 +166,22 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	s.fold.metrics.connected.Set(1)
 	defer s.fold.metrics.connected.Set(0)
 	s.log.Info("subscribed", "client_id", s.o.Broker.ClientID, "session_kept", conn.SessionPresent())
-	s.health.connected()
+	s.health.connected(conn.Refused)
 	requestCtx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.runRequester(requestCtx, conn) })
+	tasks.Go(func() {
+		select {
+		case <-conn.Subscribed(): // the replies to an earlier request would be lost
+		case <-requestCtx.Done():
+			return
+		}
+		if err := conn.Refused(); err != nil {
+			s.log.Warn("a subscription was refused; missing events may go unnoticed", "err", err)
+		}
+		s.runRequester(requestCtx, conn)
+	})
 	tasks.Go(func() { s.unsubscribeLegacy(requestCtx, conn) })
-	defer func() { cancel(); tasks.Wait() }()
+	defer func() { cancel(); conn.Close(); tasks.Wait() }() // closing ends a publish that is blocked
 	heartbeat := time.NewTicker(time.Second)
 	defer heartbeat.Stop()
 	b := receiveBatch{topics: s.o.Topics, filter: &messageFilter{s: s}}
@@ -215,10 +228,13 @@ func (b *receiveBatch) start(m mqtt.Message) {
 }
 
 func (b *receiveBatch) add(m mqtt.Message) {
-	b.arrived = append(b.arrived, Arrive(b.topics, m.Topic, m.Payload))
-	if a := &b.arrived[len(b.arrived)-1]; b.filter.drops(a) {
-		*a = Arrived{control: &controlMessage{}} // keeps its place, so that it is acknowledged in order
+	var a Arrived
+	if m.Truncated() {
+		a = arriveOversized(m)
+	} else if a = Arrive(b.topics, m.Topic, m.Payload); b.filter.drops(&a) {
+		a = Arrived{control: &controlMessage{}} // keeps its place, so that it is acknowledged in order
 	}
+	b.arrived = append(b.arrived, a)
 	b.acks = append(b.acks, m.Ack)
 	b.bytes += len(m.Payload)
 }
