@@ -5,6 +5,7 @@ package fold
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
 	"os"
@@ -124,6 +125,28 @@ func onWire(records ...record.Record) []message {
 	return list
 }
 
+// everyHistory returns the expected output of the example: one line for each history of a run name.
+func everyHistory(t fatal, f *Fold, tenant, run, node string) string {
+	t.Helper()
+	s, err := f.Show(context.Background(), tenant, run, node)
+	if err != nil {
+		t.Fatalf("%v", err)
+	}
+	if len(s.Histories) == 0 {
+		return string(s.AppendJSON(nil))
+	}
+	var lines []string
+	for _, h := range s.Histories {
+		one, err := f.ShowHistory(context.Background(), tenant, run, node, h.Number)
+		if err != nil {
+			t.Fatalf("%v", err)
+		}
+		one.Histories = nil
+		lines = append(lines, string(one.AppendJSON(nil)))
+	}
+	return strings.Join(lines, "\n")
+}
+
 // compare applies the messages in order to a Fold and to the example, one transaction per message, and compares the results.
 // Each element of runs has the form /<node>/<tenant>/<run>.
 func compare(t *testing.T, x *example, messages []message, runs ...string) outcome {
@@ -142,11 +165,7 @@ func compare(t *testing.T, x *example, messages []message, runs ...string) outco
 	want.Records, want.Malformed = v.Records, v.Malformed
 	for _, run := range runs {
 		part := strings.Split(run, "/")
-		s, err := f.Show(t.Context(), part[2], part[3], part[1])
-		if err != nil {
-			t.Fatal(err)
-		}
-		want.Shown = append(want.Shown, string(s.AppendJSON(nil)))
+		want.Shown = append(want.Shown, everyHistory(t, f, part[2], part[3], part[1]))
 	}
 	got := x.fold(t, messages, runs)
 	if !slices.Equal(got.Shown, want.Shown) {
@@ -172,6 +191,10 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 	}{
 		{"duplicates", []record.Record{started, second, started, second, second}, `"lsn":2,"records"`, 0},
 		{"out of order", []record.Record{ev("A", 3, 2), second, started}, `"lsn":3,"records"`, 0},
+		{"two databases", []record.Record{ev("A", 1, 0, db("a")), ev("B", 1, 0, db("b"), gen(1, 2))}, "}\n{", 0},
+		{"a higher epoch without evidence", []record.Record{started, ev("B", 1, 0, gen(1, 2))}, "}\n{", 0},
+		{"a reused name", []record.Record{started, opened("B", "A", 1, 1, gen(2, 1)), ev("C", 1, 0, gen(3, 1))}, "}\n{", 0},
+		{"an upgrade and a restore", []record.Record{started, ev("R", 1, 0, run("r2"), db("a")), ev("S", 1, 0, run("r3"), db("a"), gen(1, 2))}, `"lsn":0,`, 0},
 		{"a gap", []record.Record{started, ev("A", 3, 2)}, `"lsn":1,"records"`, 0},
 		{
 			"event before its branch.opened, which abandons a stored record",
@@ -181,7 +204,7 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 		{"missing branch.opened", []record.Record{ev("B", 4, 3, gen(2, 1)), started, second}, `"branch":"` + ulid("A") + `"`, 0},
 		{"generations are numbers", []record.Record{started, opened("C", "A", 1, 1, gen(9, 1)), opened("B", "A", 1, 1, gen(10, 1))}, `"branch":"` + ulid("B") + `"`, 0},
 		{"epochs are numbers", []record.Record{started, opened("C", "A", 1, 1, gen(2, 9)), opened("B", "A", 1, 1, gen(2, 10))}, `"branch":"` + ulid("B") + `"`, 0},
-		{"restore seen on another run", []record.Record{started, second, ev("R", 1, 0, run("r2"), gen(1, 2))}, `"branch":"","lsn":0,"records":[]`, 0},
+		{"restore seen on another run", []record.Record{started, second, ev("R", 1, 0, run("r2")), opened("S", "R", 1, 1, run("r2"), gen(2, 2))}, `"branch":"","lsn":0,"records":[]`, 0},
 		{"a mark alone", []record.Record{started, poison, ev("A", 3, 2)}, `"type":"postrider.record.dead"`, 0},
 		{"a mark, then its record", []record.Record{started, poison, second}, `"lsn":2,"type":"counted"`, 0},
 		{"a record, then its mark", []record.Record{started, second, poison}, `"lsn":2,"type":"counted"`, 0},
@@ -275,8 +298,8 @@ func TestExampleConsumerMatchesTheFold(t *testing.T) {
 		f.apply(t, list)
 		runs, want := []string{}, []string{}
 		for _, name := range []string{"r1", "r2"} {
-			if s, err := f.Show(t.Context(), "acme", name, "n1"); err == nil {
-				runs, want = append(runs, "/n1/acme/"+name), append(want, string(s.AppendJSON(nil)))
+			if _, err := f.Show(t.Context(), "acme", name, "n1"); err == nil {
+				runs, want = append(runs, "/n1/acme/"+name), append(want, everyHistory(t, f.Fold, "acme", name, "n1"))
 			}
 		}
 		got := x.fold(t, onWire(list...), runs)

@@ -20,6 +20,7 @@ func dumpOf(t interface {
 	var b strings.Builder
 	for _, q := range []string{
 		"SELECT name, epoch FROM node ORDER BY 1",
+		"SELECT DISTINCT n.name, e.epoch, e.owner, e.latest FROM epoch e JOIN node n ON n.id = e.node ORDER BY 1, 2, 3",
 		"SELECT r.tenant, r.name, n.name FROM run r JOIN node n ON n.id = r.node ORDER BY 1, 2, 3",
 		`SELECT n.name, r.tenant, r.name, b.ulid, b.epoch, b.gen, b.known, p.ulid, b.fork_step, b.fork_lsn, b.opened_lsn, hex(b.opened_hash)
 			FROM branch b JOIN run r ON r.id = b.run JOIN node n ON n.id = r.node LEFT JOIN branch p ON p.id = b.parent ORDER BY 1, 2, 3, 4`,
@@ -27,7 +28,7 @@ func dumpOf(t interface {
 			FROM record e JOIN branch b ON b.id = e.branch JOIN run r ON r.id = b.run JOIN node n ON n.id = r.node
 			ORDER BY 1, 2, 3, 4, 5, 6, 8, 12, 14`,
 		`SELECT 'live', n.name, r.tenant, r.name, b.ulid FROM live v JOIN run r ON r.id = v.run JOIN node n ON n.id = r.node
-			LEFT JOIN branch b ON b.id = v.branch ORDER BY 2, 3, 4`,
+			LEFT JOIN branch b ON b.id = v.branch ORDER BY 2, 3, 4, 5`,
 		`SELECT 'lineage', n.name, r.tenant, r.name, h.ulid, b.ulid, c.lo, c.hi FROM lineage c JOIN run r ON r.id = c.run
 			JOIN node n ON n.id = r.node JOIN branch h ON h.id = c.head JOIN branch b ON b.id = c.branch ORDER BY 2, 3, 4, 5, 7, 8`,
 		`SELECT 'gap', n.name, r.tenant, r.name, h.ulid, b.ulid, g.after, g.missing, g.next FROM gap g JOIN run r ON r.id = g.run

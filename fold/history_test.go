@@ -2,6 +2,7 @@ package fold
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"pgregory.net/rapid"
@@ -18,6 +19,9 @@ type history struct {
 	all    []*historyBranch    // every branch ever opened, including those that a restore discarded
 	runs   map[string]runState // the runs of the current epoch
 	backup map[string]runState
+
+	db                     string     // the ID that the database sends once it has been upgraded
+	removed, backupRemoved []runState // runs whose names are free again, oldest first
 }
 
 func (h *history) draw(n int, what string) int { return rapid.IntRange(0, n-1).Draw(h.t, what) }
@@ -51,8 +55,14 @@ func (h *history) open(run string, parent *historyBranch, fork checkpoint, gens 
 func (h *history) step(name string) {
 	r, ok := h.runs[name]
 	if !ok {
-		l := h.branch(name, 1, nil, checkpoint{})
-		r = runState{l, h.event(l, checkpoint{}, record.TypeRunStarted, "null"), 1}
+		gen := int64(1)
+		for _, old := range h.removed {
+			if old.live.key.Run == name {
+				gen = old.gens + 1
+			}
+		}
+		l := h.branch(name, gen, nil, checkpoint{})
+		r = runState{l, h.event(l, checkpoint{}, record.TypeRunStarted, "null"), gen}
 		l.checkpoints = append(l.checkpoints, r.head)
 	}
 	for range h.draw(4, "records") {
@@ -90,18 +100,23 @@ func (h *history) restore() {
 		return
 	}
 	h.epoch += int64(1 + h.draw(12, "epoch"))
-	h.runs = map[string]runState{}
+	h.runs, h.removed = map[string]runState{}, slices.Clone(h.backupRemoved)
 	for _, name := range sortedKeys(h.backup) {
 		b := h.backup[name]
 		h.runs[name] = h.open(name, b.live, b.head, b.gens)
 	}
 }
 
+// visible returns the runs that the fold must show.
+func (h *history) visible() []runState {
+	return slices.AppendSeq(slices.Clone(h.removed), maps.Values(h.runs))
+}
+
 // sent returns the events that the node sent: all of each live lineage, and a random prefix of each undone branch. If a
 // branch has sent events, its parent's events up to the fork are included.
 func (h *history) sent() (list []record.Record) {
 	upto := map[*historyBranch]int64{}
-	for _, r := range h.runs {
+	for _, r := range h.visible() {
 		upto[r.live] = r.head.lsn
 	}
 	for _, l := range slices.Backward(h.all) {
@@ -167,19 +182,25 @@ type historyBranch struct {
 }
 
 func newHistory(t *rapid.T, node string) *history {
-	h := &history{t: t, node: node, epoch: 7, runs: map[string]runState{}}
-	for range rapid.IntRange(1, 14).Draw(t, "actions") {
+	return (&history{t: t, node: node, epoch: 7}).generate(false)
+}
+
+// generate performs random actions. With remove, they include runs rm.
+func (h *history) generate(remove bool) *history {
+	h.runs = map[string]runState{}
+	for range rapid.IntRange(1, 14).Draw(h.t, "actions") {
 		name := []string{"r1", "r2"}[h.draw(2, "run")]
+		if r, ok := h.runs[name]; ok && remove && h.draw(4, "remove") == 0 {
+			h.removed = append(h.removed, r)
+			delete(h.runs, name)
+		}
 		switch h.draw(10, "action") {
 		case 0, 1:
 			h.rewind(name)
 		case 2:
 			h.restore()
 		case 3:
-			h.backup = map[string]runState{}
-			for k, v := range h.runs {
-				h.backup[k] = v
-			}
+			h.backup, h.backupRemoved = maps.Clone(h.runs), slices.Clone(h.removed)
 		default:
 			h.step(name)
 		}

@@ -3,8 +3,8 @@ package fold
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"pgregory.net/rapid"
@@ -12,7 +12,8 @@ import (
 	"postrider/internal/record"
 )
 
-// The model is a second, simple implementation of the fold rule over the delivered records.
+// The model is a second, simple implementation of the fold rule over the delivered records. It covers records
+// without a database ID, and no reuse of run names; TestEveryHistoryStaysVisible covers the rest.
 
 type modelBranch struct {
 	ulid       string
@@ -38,11 +39,9 @@ func shown(list []record.Record) record.Record {
 
 func checkModel(t *rapid.T, f *Fold, delivered []record.Record) {
 	type runKey struct{ node, run string }
-	epochs := map[string]int64{}
 	runs := map[runKey]map[string]*modelBranch{}
 	total, conflicts, marks := 0, 0, 0
 	for _, r := range delivered {
-		epochs[r.Node] = max(epochs[r.Node], r.Epoch)
 		k := runKey{r.Node, r.Key.Run}
 		if runs[k] == nil {
 			runs[k] = map[string]*modelBranch{}
@@ -68,20 +67,75 @@ func checkModel(t *rapid.T, f *Fold, delivered []record.Record) {
 			b.keys[r.LSN] = append(b.keys[r.LSN], r)
 		}
 	}
-	var gaps, parked, showing int
+	// Epochs belong to the same database if a fork connects them. Each group is named after its latest epoch.
+	latest := map[string]map[int64]int64{}
+	for _, r := range delivered {
+		if latest[r.Node] == nil {
+			latest[r.Node] = map[int64]int64{}
+		}
+		latest[r.Node][r.Epoch] = r.Epoch
+	}
 	for k, branches := range runs {
-		var live *modelBranch
 		for _, b := range branches {
-			if b.known && b.epoch == epochs[k.node] && (live == nil || b.rank(live) > 0) {
-				live = b
+			if p := branches[b.parent]; p != nil {
+				groups := latest[k.node]
+				x, y := groups[b.epoch], groups[p.epoch]
+				for epoch, group := range groups {
+					if group == x || group == y {
+						groups[epoch] = max(x, y)
+					}
+				}
 			}
+		}
+	}
+	var histories, gaps, parked, showing int
+	for k, branches := range runs {
+		var want []string // each history
+		inLineage := map[string]bool{}
+		for _, b := range slices.SortedFunc(maps.Values(branches), (*modelBranch).rank) {
+			superseded := slices.ContainsFunc(slices.Collect(maps.Values(branches)), func(o *modelBranch) bool {
+				return o.known && o.epoch == b.epoch && o.rank(b) > 0
+			})
+			if superseded || b.epoch != latest[k.node][b.epoch] {
+				continue
+			}
+			var events []record.Record
+			cut := int64(1 << 62)
+			for p := b; p != nil; p = branches[p.parent] {
+				for lsn, list := range p.keys {
+					if lsn > p.fork && lsn <= cut {
+						events = append(events, shown(list))
+						inLineage[keyOf(list[0])] = true
+					}
+				}
+				cut = min(cut, p.fork)
+			}
+			slices.SortFunc(events, func(a, b record.Record) int { return cmp.Compare(a.LSN, b.LSN) })
+			text, last, whole := b.ulid, bit(b.known)-1, true
+			for _, e := range events {
+				if e.PrevLSN != last {
+					gaps++
+					whole = false
+				}
+				if last = e.LSN; whole {
+					text += fmt.Sprint(" ", e.Key.Branch, e.LSN, e.Type, string(e.Data))
+					showing++
+				} else {
+					parked++
+				}
+			}
+			if b.known {
+				want = append(want, text)
+			}
+		}
+		for _, b := range branches {
 			total += len(b.keys)
 			for _, list := range b.keys {
 				records := 0
 				for _, r := range list {
 					records += int(1 - bit(r.IsMark()))
 				}
-				if records > 1 {
+				if records > 1 && (inLineage[keyOf(list[0])] || b.epoch == latest[k.node][b.epoch]) {
 					conflicts++
 				}
 				if records == 0 {
@@ -89,67 +143,24 @@ func checkModel(t *rapid.T, f *Fold, delivered []record.Record) {
 				}
 			}
 		}
-		var want []string // branch and LSN of each shown event
-		if live != nil {
-			var events []record.Record
-			cut := int64(1 << 62)
-			for b := live; b != nil; b = branches[b.parent] {
-				for lsn, list := range b.keys {
-					if lsn > b.fork && lsn <= cut {
-						events = append(events, shown(list))
-					}
-				}
-				cut = min(cut, b.fork)
-			}
-			slices.SortFunc(events, func(a, b record.Record) int { return cmp.Compare(a.LSN, b.LSN) })
-			last, whole := int64(0), true
-			for _, e := range events {
-				if e.PrevLSN != last {
-					gaps++
-					whole = false
-				}
-				if last = e.LSN; whole {
-					want = append(want, fmt.Sprint(e.Key.Branch, e.LSN, e.Type, string(e.Data)))
-				} else {
-					parked++
-				}
-			}
-		}
-		for _, b := range branches {
-			if !b.known && b.epoch == epochs[k.node] && (live == nil || b.rank(live) > 0) {
-				last := int64(-1)
-				for _, lsn := range slices.Sorted(func(yield func(int64) bool) {
-					for lsn := range b.keys {
-						if !yield(lsn) {
-							return
-						}
-					}
-				}) {
-					if shown(b.keys[lsn]).PrevLSN != last {
-						gaps++
-					}
-					last = lsn
-					parked++
-				}
-			}
-		}
-		showing += len(want)
-		s, err := f.Show(context.Background(), "acme", k.run, k.node)
-		if err != nil {
-			t.Fatal(err)
-		}
+		histories += max(len(want), 1)
 		var got []string
-		for _, r := range s.Records {
-			got = append(got, fmt.Sprint(r.Branch, r.LSN, r.Type, string(r.Data)))
+		for _, s := range showAll(t, f, k.run, k.node) {
+			text := s.Branch
+			for _, r := range s.Records {
+				text += fmt.Sprint(" ", r.Branch, r.LSN, r.Type, string(r.Data))
+			}
+			got = append(got, text)
 		}
-		if !slices.Equal(got, want) {
+		slices.Sort(got)
+		if slices.Sort(want); !slices.Equal(got, want) {
 			t.Fatalf("run %s on node %s shows\n%q, want (from the model)\n%q", k.run, k.node, got, want)
 		}
 	}
 	v := verifyRapid(t, f)
 	want := Verification{
-		Runs: int64(len(runs)), Records: int64(total), Duplicates: v.Duplicates, Gaps: int64(gaps), Parked: int64(parked),
-		Conflicts: int64(conflicts), Abandoned: int64(total - parked - showing), Marks: int64(marks), Findings: v.Findings,
+		Runs: int64(histories), Records: int64(total), Duplicates: v.Duplicates, Gaps: int64(gaps), Parked: int64(parked),
+		Conflicts: int64(conflicts), Abandoned: int64(total - parked - showing), Marks: int64(marks), Findings: v.Findings, Databases: v.Databases,
 	}
 	if fmt.Sprint(v) != fmt.Sprint(want) {
 		t.Fatalf("Verify returned\n%+v, want (from the model)\n%+v", v, want)

@@ -2,6 +2,7 @@ package fold
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -27,7 +28,18 @@ func TestOrderNeverMatters(t *testing.T) {
 		for _, h := range nodes {
 			sent = append(sent, h.sent()...)
 		}
-		list, conflicts := addMarksAndConflicts(t, sent)
+		list, conflicting := addMarksAndConflicts(t, sent)
+		var conflicts int64 // those on keys that no restore has undone
+		for _, h := range nodes {
+			for _, r := range h.visible() {
+				for _, e := range r.events() {
+					conflicts += bit(conflicting[keyOf(e)] && e.Epoch < h.epoch)
+				}
+			}
+			for _, e := range sent {
+				conflicts += bit(conflicting[keyOf(e)] && e.Node == h.node && e.Epoch == h.epoch)
+			}
+		}
 
 		inOrder := tempFold(t, dir)
 		defer inOrder.remove()
@@ -38,8 +50,8 @@ func TestOrderNeverMatters(t *testing.T) {
 			inOrder.checkTruth(t, h)
 		}
 		v := verifyRapid(t, inOrder.Fold)
-		if v.Gaps != 0 || v.Parked != 0 || v.Conflicts != int64(len(conflicts)) || v.Duplicates != 0 {
-			t.Fatalf("in order: %+v, want %d conflicts", v, len(conflicts))
+		if v.Gaps != 0 || v.Parked != 0 || v.Conflicts != conflicts || v.Duplicates != 0 {
+			t.Fatalf("in order: %+v, want %d conflicts", v, conflicts)
 		}
 
 		shuffled := rapid.Permutation(withDuplicates(t, list)).Draw(t, "order")
@@ -118,14 +130,17 @@ func (f *rapidFold) dump(t *rapid.T) string {
 	var records, parked, abandoned int64
 	for _, node := range []string{"n1", "n2"} {
 		for _, run := range []string{"r1", "r2"} {
-			s, err := f.Show(context.Background(), "acme", run, node)
-			if err != nil {
+			all, err := f.Branches(context.Background(), "acme", run, node)
+			if errors.Is(err, ErrNotFound) {
 				continue // no event of this run has arrived
 			}
-			b.Write(s.AppendJSON(nil))
-			all, err := f.Branches(context.Background(), "acme", run, node)
 			if err != nil {
 				t.Fatal(err)
+			}
+			var inLineages int64
+			for _, s := range showAll(t, f.Fold, run, node) {
+				b.Write(s.AppendJSON(nil))
+				inLineages += int64(len(s.Records))
 			}
 			b.Write(all.AppendJSON(nil))
 			var shown int64
@@ -135,8 +150,8 @@ func (f *rapidFold) dump(t *rapid.T) string {
 				abandoned += l.Abandoned
 				records += int64(len(l.Records))
 			}
-			if shown != int64(len(s.Records)) {
-				t.Fatalf("run %s on node %s: the branches show %d records, but the lineage has %d", run, node, shown, len(s.Records))
+			if shown != inLineages {
+				t.Fatalf("run %s on node %s: the branches show %d records, but the lineages have %d", run, node, shown, inLineages)
 			}
 		}
 	}

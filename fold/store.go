@@ -137,7 +137,8 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, r *record.Record, open
 		return err
 	}
 	added, err := b.insert(ctx, tx, branch, r)
-	if err == nil && r.Confirmed > r.Epoch { // only a restored node may supersede events
+	// Only a restored node may supersede events. A branch.opened event confirms the end of its parent, which is older.
+	if err == nil && (r.Confirmed > r.Epoch || r.Confirmed > 0 && opened.Parent != "") {
 		err = b.confirm(ctx, tx, branch, r, opened)
 	}
 	if err != nil || !added {

@@ -3,38 +3,67 @@ package fold
 import (
 	"database/sql"
 	"errors"
-	"os"
+	"fmt"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"postrider/internal/sqlite"
 )
 
-// A fold database of schema 1 keeps its records and counts when it is upgraded.
-func TestUpgradeKeepsRecordsAndCounts(t *testing.T) {
+// Earlier versions took any higher epoch for a restore. The upgrade keeps only the retractions for which there is evidence.
+func TestUpgradeShowsHiddenHistories(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "fold.db")
+	path := oldDatabase(t, 3, readRepositoryFile(t, "testdata/schema/fold-3.sql"), `
+		INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted) VALUES (1, 'f', 'c', '', 0, 0, 0, 0, 0, 1);
+		INSERT INTO node VALUES (1, 'n1', 9);
+		INSERT INTO run VALUES (1, 'acme', 'restored', 1), (2, 'acme', 'undone', 1), (3, 'acme', 'reused', 1), (4, 'acme', 'stray', 1);
+		INSERT INTO branch (id, run, ulid, epoch, gen, known, parent, fork_lsn) VALUES (1, 1, 'A', 1, 1, 1, NULL, 0), (2, 1, 'B', 2, 2, 1, 1, 1),
+			(3, 2, 'C', 1, 1, 1, NULL, 0), (4, 3, 'D', 2, 1, 1, NULL, 0), (5, 3, 'E', 2, 2, 1, NULL, 0), (6, 4, 'F', 9, 1, 1, NULL, 0);
+		INSERT INTO record SELECT id, id, fork_lsn + 1, fork_lsn, 1, 0, 0, 0, 0, 0, 't', '', '', '', '', CAST('1' AS BLOB) FROM branch;
+		INSERT INTO record VALUES (7, 4, 3, 2, 1, 0, 0, 0, 0, 0, 't', '', '', '', '', CAST('1' AS BLOB))`)
+	f := openAt(t, path, Options{})
+	defer f.Close()
+	var got []string
+	for _, run := range []string{"restored", "undone", "reused", "stray"} {
+		for _, s := range showAll(t, f, run, "") {
+			got = append(got, s.short())
+		}
+	}
+	if want := []string{"B 2: A.1 B.2", "D 1: D.1", "E 1: E.1", "F 1: F.1"}; !slices.Equal(got, want) {
+		t.Errorf("shown %q, want %q", got, want)
+	}
+	if v := verify(t, f); v.Abandoned != 1 || len(v.Databases) != 2 {
+		t.Errorf("%+v", v)
+	}
+	missing, _, err := f.scanGaps(t.Context(), 0, func(string, string) bool { return true })
+	if err != nil || len(missing) != 1 || missing[0].Branch != "D" {
+		t.Errorf("the gap in a history that was hidden is not requested: %+v, %v", missing, err)
+	}
+}
+
+// oldDatabase creates a fold database of an older schema version from SQL text.
+func oldDatabase(t *testing.T, version int, texts ...string) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "fold.db")
 	db, err := sql.Open("sqlite", path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"fold-1.sql", "fold-1-rows.sql"} {
-		text, err := os.ReadFile(filepath.Join("..", "testdata", "schema", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := db.ExecContext(t.Context(), string(text)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if _, err := db.ExecContext(t.Context(), "PRAGMA application_id = 0x50534644; PRAGMA user_version = 1; PRAGMA journal_mode = WAL"); err != nil {
+	texts = append(texts, fmt.Sprintf("PRAGMA application_id = 0x50534644; PRAGMA user_version = %d; PRAGMA journal_mode = WAL", version))
+	_, err = db.ExecContext(t.Context(), strings.Join(texts, ";\n"))
+	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if err := db.Close(); err != nil {
-		t.Fatal(err)
-	}
+	return path
+}
+
+// A fold database of schema 1 keeps its records and counts when it is upgraded.
+func TestUpgradeKeepsRecordsAndCounts(t *testing.T) {
+	t.Parallel()
+	path := oldDatabase(t, 1, readRepositoryFile(t, "testdata/schema/fold-1.sql"), readRepositoryFile(t, "testdata/schema/fold-1-rows.sql"))
 	if _, err := Open(t.Context(), path, Options{Store: sqlite.Options{ReadOnly: true}}); !errors.Is(err, sqlite.ErrOlder) {
 		t.Errorf("open for reading: %v", err)
 	}

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """Implements the fold rule in docs/consuming.md: stores each Postrider event once in SQLite and derives each run's history.
 
-    fold.py DB /NODE/TENANT/RUN      prints a run from consumer.py's database, like `postrider fold show RUN -o json`
+    fold.py DB /NODE/TENANT/RUN      prints a run from consumer.py's database, like `postrider fold show RUN -o json`;
+                                     if the name was used more than once, prints one line for each history
 """
 import hashlib, json, re, sqlite3, sys
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 SCHEMA = """PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
@@ -13,9 +15,23 @@ CREATE TABLE IF NOT EXISTS record (source TEXT, lsn INTEGER, mark INTEGER, hash 
 -- The version that counts for each key: a real event in preference to a mark, then the smaller hash.
 CREATE VIEW IF NOT EXISTS event AS SELECT * FROM (
   SELECT *, row_number() OVER (PARTITION BY source, lsn ORDER BY mark, hash, prevlsn) AS place FROM record) WHERE place = 1;
+-- The database that each branch belongs to. Earlier versions of Postrider do not send it.
+CREATE TABLE IF NOT EXISTS origin (source TEXT PRIMARY KEY, db TEXT);
 -- Malformed messages. They are acknowledged like the others, because a redelivery would fail in the same way.
 CREATE TABLE IF NOT EXISTS odd (topic TEXT, payload BLOB, PRIMARY KEY (topic, payload))"""
 SPACE, VALUE = re.compile(r"[ \t\r\n]*").match, json.JSONDecoder(parse_int=str, parse_float=str).raw_decode
+
+
+@dataclass(order=True)
+class Branch:
+    """What is known about one branch. Later branches of a run sort last."""
+    epoch: int
+    gen: int
+    source: str
+    db: str  # the database that it belongs to
+    known: bool  # its first event has arrived
+    parent: str = ""  # source of the parent branch
+    fork_lsn: int = 0
 
 
 def connect(path):
@@ -51,6 +67,8 @@ def fold(db, topic, payload):
         row = e["source"], lsn, e["type"] == "postrider.record.dead", hashed, prevlsn, epoch, gen, e["type"], e["data"]
         with db:  # one transaction
             new = db.execute("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", row).rowcount
+            if e.get("nodedb"):
+                db.execute("INSERT INTO origin VALUES (?, ?) ON CONFLICT DO NOTHING", (e["source"], e["nodedb"]))
     except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:  # not sqlite3.Error
         with db:
             db.execute("INSERT INTO odd VALUES (?, ?) ON CONFLICT DO NOTHING", (topic, payload))
@@ -60,54 +78,74 @@ def fold(db, topic, payload):
         print(f"CONFLICT: {contents} contents under {e['source']} {lsn}", file=sys.stderr)
 
 
-def lineage(db, run):
-    """Returns the live branch ("" if there is none) and (source, lsn, type, data) for each event up to the first gap."""
-    def select(columns, where, *values):
-        return db.execute(f"SELECT {columns} FROM {where}", values).fetchall()
-
-    node, all_of_it = f"/{run.split('/')[1]}/*", f"{run}/*"
-    (newest,), = select("max(epoch)", "record WHERE source GLOB ?", node)
-    branches = {source: rest for source, *rest in
-                select("source, max(epoch), max(gen), min(lsn)", "record WHERE source GLOB ? GROUP BY source", all_of_it)}
+def read_branches(db: sqlite3.Connection, node: str) -> dict[str, Branch]:
+    """Returns all branches of a node by source."""
+    prefix = f"/{node}/*"
+    branches = {source: Branch(epoch, gen, source, owner or "", first == 1) for source, epoch, gen, owner, first in db.execute(
+        "SELECT source, max(epoch), max(gen), db, min(lsn) FROM record LEFT JOIN origin USING (source) WHERE source GLOB ? GROUP BY source", (prefix,))}
+    restores = []  # pairs of epochs that belong to the same database
     # If a branch has several branch.opened events, the smallest (lsn, hash) wins. It sorts last and overwrites the others.
-    opened = {source: json.loads(data) for source, data in select(
-        "source, data", "record WHERE source GLOB ? AND type = 'postrider.branch.opened' ORDER BY lsn DESC, hash DESC", all_of_it)}
-    known = [(epoch, gen, source) for source, (epoch, gen, first) in branches.items() if first == 1 or source in opened]
-    known = [branch for branch in known if branch[0] == newest]  # after a restore, only the new epoch's branches can be live
-    live = source = max(known)[2] if known else ""
+    for source, kind, data in db.execute("""SELECT source, type, data FROM record WHERE source GLOB ?
+            AND type IN ('postrider.branch.opened', 'postrider.node.restored') ORDER BY lsn DESC, hash DESC""", (prefix,)):
+        b, fields = branches[source], json.loads(data)
+        if kind == "postrider.node.restored":
+            restores.append((b.epoch, fields["backup_epoch"]))
+            continue
+        b.known, b.parent, b.fork_lsn = True, f"{source.rpartition('/')[0]}/{fields['parent']}", fields["fork_lsn"]
+        if b.parent in branches and branches[b.parent].epoch < b.epoch:
+            restores.append((b.epoch, branches[b.parent].epoch))
 
-    pieces, end = [], 1 << 62  # the LSN range (start, end] of each branch in the lineage, root first
-    while source:
-        fork = opened.get(source, {"fork_lsn": 0})
-        pieces.insert(0, (source, fork["fork_lsn"], end))
-        end, parent = min(end, fork["fork_lsn"]), f"{run}/{fork.get('parent')}"
-        source = parent if parent in branches and branches[parent][1] < branches[source][1] else ""
+    # A branch without a database ID belongs to the database that has one of the epochs that restores connect with its own.
+    owners = {(b.epoch, b.db) for b in branches.values() if b.db}
+    for b in (b for b in branches.values() if not b.db):
+        group = {b.epoch}
+        while more := {epoch for pair in restores if group.intersection(pair) for epoch in pair} - group:
+            group |= more
+        b.db = min((owner for epoch, owner in owners if epoch in group), default=f"epoch-{min(group)}")
+    return branches
 
-    shown, last = [], 0
+
+def live_branches(branches: dict[str, Branch], run: str) -> list[Branch]:
+    """Returns the last branch of each history of a run name, oldest first."""
+    latest = {b.db: b.epoch for b in sorted(branches.values())}  # after a restore, only the new epoch's branches can be live
+    known = sorted(b for b in branches.values() if b.source.startswith(run + "/") and b.known and b.epoch == latest[b.db])
+    return [b for b in known if next((not later.parent for later in known if later > b and later.db == b.db), True)]
+
+
+def lineage(db: sqlite3.Connection, branches: dict[str, Branch], live: Branch) -> list[tuple[str, int, str, str]]:
+    """Returns (source, lsn, type, data) for each event of a history up to the first gap."""
+    b, pieces = live, [(live.source, live.fork_lsn, 1 << 62)]  # the LSN range (start, end] of each branch, root first
+    while b.parent in branches and branches[b.parent].gen < b.gen:
+        b = branches[b.parent]
+        pieces.insert(0, (b.source, b.fork_lsn, min(pieces[0][1:])))
+
+    shown: list[tuple[str, int, str, str]] = []
     for piece in pieces:
-        for lsn, prevlsn, kind, data in select(
-                "lsn, prevlsn, type, data", "event WHERE source = ? AND lsn > ? AND lsn <= ? ORDER BY lsn", *piece):
-            if prevlsn != last:
-                return live, shown  # a gap: later events are parked
+        for lsn, prevlsn, kind, data in db.execute(
+                "SELECT lsn, prevlsn, type, data FROM event WHERE source = ? AND lsn > ? AND lsn <= ? ORDER BY lsn", piece):
+            if prevlsn != (shown[-1][1] if shown else 0):
+                return shown  # a gap: later events are parked
             shown.append((piece[0], lsn, kind, data))
-            last = lsn
-    return live, shown
+    return shown
 
 
-def show(db, run):
-    """Returns the run as one line of JSON, with the data of each event copied byte for byte."""
+def show(db: sqlite3.Connection, run: str) -> str:
+    """Returns each history of a run name as one line of JSON, with the data of each event copied byte for byte."""
     def text(s: str) -> str:
         return json.dumps(s, ensure_ascii=False)
 
     def branch(source: str) -> str:
         return text(source.rpartition("/")[2])
 
-    live, events = lineage(db, run)
-    records = ",".join(f'{{"branch":{branch(source)},"lsn":{lsn},"type":{text(kind)},"data":{data}}}'
-                       for source, lsn, kind, data in events)
-    _, node, tenant, name = map(text, run.split("/"))
-    return (f'{{"tenant":{tenant},"node":{node},"run":{name},"branch":{branch(live)},'
-            f'"lsn":{events[-1][1] if events else 0},"records":[{records}]}}')
+    _, node, tenant, name = run.split("/")
+    branches, lines = read_branches(db, node), []
+    for live in live_branches(branches, run) or [Branch(0, 0, "", "", False)]:
+        events = lineage(db, branches, live)
+        records = ",".join(f'{{"branch":{branch(source)},"lsn":{lsn},"type":{text(kind)},"data":{data}}}'
+                           for source, lsn, kind, data in events)
+        lines.append(f'{{"tenant":{text(tenant)},"node":{text(node)},"run":{text(name)},"branch":{branch(live.source)},'
+                     f'"lsn":{events[-1][1] if events else 0},"records":[{records}]}}')
+    return "\n".join(lines)
 
 
 if __name__ == "__main__":
