@@ -220,7 +220,7 @@ func (b *batch) storeMalformed(ctx context.Context, tx *sqlite.Tx, a *Arrived, r
 	}
 	head := append([]byte{}, a.Payload[:min(len(a.Payload), maxMalformedPayload)]...)
 	_, id, err := tx.Exec(ctx, "INSERT INTO malformed (topic, reason, at_us, size, payload) VALUES (?, ?, ?, ?, ?)",
-		a.Topic, reason.Error(), tx.NowUS, len(a.Payload), head)
+		a.Topic, reason.Error(), tx.NowUS, len(a.Payload)+a.discarded, head)
 	if err != nil {
 		return err
 	}
