@@ -86,6 +86,7 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 		sub: mqtt.Subscription{
 			Filters:     append(o.Topics.EventsFilters(o.Tenant, o.Partitions), o.Topics.ResendFilters(o.Tenant, f.name, o.Partitions)...),
 			QoS0Filters: append(headsFilters(o), o.Topics.NodeStateFilter()),
+			Either:      headsAlternatives(o),
 			Buffer:      2 * maxBatch,
 		},
 	}, nil

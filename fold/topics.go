@@ -9,13 +9,21 @@ import (
 	"postrider/internal/retry"
 )
 
-// headsFilters returns the filters for heads. With all partitions, they bring a fold to exactly 50 subscriptions.
+// headsFilters returns the filters for heads, the named one first. With all partitions, they bring a fold to exactly 50 subscriptions.
 func headsFilters(o SubscriberOptions) []string {
 	filters := []string{o.Topics.NamedHeadsFilter(o.Tenant)}
 	if !o.Topics.NoLegacy {
 		filters = append(filters, o.Topics.HeadsFilters(o.Tenant, o.Partitions)...)
 	}
 	return filters
+}
+
+// headsAlternatives returns the named and the legacy heads filters, of which a broker's ACL need allow only one set.
+func headsAlternatives(o SubscriberOptions) (either [2][]string) {
+	if filters := headsFilters(o); len(filters) > 1 {
+		either = [2][]string{filters[:1], filters[1:]}
+	}
+	return either
 }
 
 // readsTopics returns the value of record.Sync.Topics for this fold.

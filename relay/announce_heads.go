@@ -89,7 +89,8 @@ func (r *Relay) announceHeads(ctx context.Context) error {
 			if after.Seq == 0 {
 				after = *since
 			}
-			r.enqueueSync(syncRequest{tenant: tenant, part: part, unrequested: true, Sync: record.Sync{After: []record.Cursor{after}, Paged: true}})
+			r.enqueueSync(syncRequest{tenant: tenant, part: part, unrequested: true,
+				Sync: record.Sync{After: []record.Cursor{after}, Paged: true, Topics: record.ReadsBoth}})
 		}
 	}
 	since.Epoch, since.Seq = stored.Epoch, stored.ShipSeq

@@ -96,7 +96,7 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	}
 	r.headsSent.set(q.tenant, q.part, end)
 	for _, part := range h.Split() {
-		p.add(0, message{r.topics.Heads(q.tenant, q.part), part.Append(nil)})
+		p.add(0, r.headsMessages(ctx, *q, part.Append(nil))...)
 	}
 	return p, nil
 }

@@ -158,6 +158,11 @@ func (a *topicAccess) received(topic record.Topic, payload []byte) {
 
 // probeLoop probes on one connection until ctx ends.
 func (a *topicAccess) probeLoop(ctx context.Context, conn *mqtt.Subscriber) {
+	select {
+	case <-conn.Subscribed():
+	case <-ctx.Done():
+		return
+	}
 	if a.topics.NoLegacy { // there is no choice to make, but the probe also marks the end of the broker's queue
 		a.probe(ctx, conn, namedForm, 0)
 		<-ctx.Done()

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,12 +23,21 @@ type requestQuota struct {
 }
 
 // subscribe subscribes to all filters. It ends the connection unless every QoS 1 filter is granted at QoS 1.
-func (s *Subscriber) subscribe(qos1, qos0 []string) error {
+func (s *Subscriber) subscribe(qos1, qos0 []string, either [2][]string) error {
 	codes := map[string]byte{}
+	refused := func(filter string) bool {
+		code, sent := codes[filter]
+		return sent && (code > 2 || code != 1 && slices.Contains(qos1, filter))
+	}
+	waived := func(filter string) bool {
+		return slices.Contains(either[0], filter) && !slices.ContainsFunc(either[1], refused) ||
+			slices.Contains(either[1], filter) && !slices.ContainsFunc(either[0], refused)
+	}
 	err := s.request(context.Background(), append(s.subscribeRequests(1, qos1), s.subscribeRequests(0, qos0)...), func(t paho.Token) error {
-		for filter, code := range t.(*paho.SubscribeToken).Result() {
-			if codes[filter] = code; code != 1 && slices.Contains(qos1, filter) {
-				return &SubscribeError{Filter: filter, Code: code}
+		maps.Copy(codes, t.(*paho.SubscribeToken).Result())
+		for _, filter := range qos1 {
+			if refused(filter) && !waived(filter) {
+				return &SubscribeError{Filter: filter, Code: codes[filter]}
 			}
 		}
 		return nil
@@ -36,9 +46,14 @@ func (s *Subscriber) subscribe(qos1, qos0 []string) error {
 		s.conn.end(err, true)
 		return err
 	}
+	for _, filter := range qos1 {
+		if refused(filter) {
+			s.waived = append(s.waived, filter)
+		}
+	}
 	for _, filter := range qos0 {
-		if code := codes[filter]; code > 2 {
-			s.refused = append(s.refused, &SubscribeError{Filter: filter, Code: code})
+		if refused(filter) && !waived(filter) {
+			s.refused = append(s.refused, &SubscribeError{Filter: filter, Code: codes[filter]})
 		}
 	}
 	return nil

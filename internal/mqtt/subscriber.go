@@ -24,6 +24,11 @@ type Subscription struct {
 	// subscribes. That is the safe choice for a process's first connection, because the filters may have changed since the
 	// session was created. Filters that are no longer listed stay in the broker's session until Unsubscribe removes them.
 	Resume bool
+	// Added lists the Filters that Resume does not cover. Only these are subscribed if the session is resumed.
+	Added []string
+	// Either holds two sets of the Filters and QoS0Filters, one of which is enough. If the broker grants all of one set,
+	// refusals in the other are ignored.
+	Either [2][]string
 	// BeforeConnect, if not nil, is called after the network connection opens and before the CONNECT is sent. If it returns
 	// an error, Subscribe fails. It is not called if the network connection cannot be opened.
 	//
@@ -70,6 +75,7 @@ type Subscriber struct {
 	confirmed  atomic.Bool
 	subscribed chan struct{}
 	refused    []*SubscribeError // set before subscribed is closed
+	waived     []string          // set before confirmed; see Waived
 }
 
 // Subscribe connects, subscribes and waits for the SUBACKs. It returns the errors of Dial or a *SubscribeError.
@@ -96,19 +102,19 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	s.session = session
 	filters := sub.Filters
 	if sub.Resume && session.present {
-		s.confirmed.Store(true)
-		filters = nil
+		filters = sub.Added
+		s.confirmed.Store(len(filters) == 0)
 	}
 	granted := make(chan error, 1)
 	session.conn.tasks.Go(func() {
-		err := s.subscribe(filters, sub.QoS0Filters)
+		err := s.subscribe(filters, sub.QoS0Filters, sub.Either)
 		if err == nil {
 			s.confirmed.Store(true)
 			close(s.subscribed)
 		}
 		granted <- err
 	})
-	if filters == nil {
+	if len(filters) == 0 {
 		return s, nil // a failure from here on must not cost the caller its Resume flag
 	}
 	select {
@@ -127,6 +133,10 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 // Subscribed returns a channel that is closed when the last SUBACK has arrived. That may be after Subscribe has returned,
 // or never if the connection ends.
 func (s *Subscriber) Subscribed() <-chan struct{} { return s.subscribed }
+
+// Waived returns the QoS 1 filters that the broker refused and that Subscription.Either made unnecessary. Call it only
+// after Confirmed has reported true.
+func (s *Subscriber) Waived() []string { return s.waived }
 
 // Refused returns an error that names the QoS 0 filters that the broker refused. It returns nil if there are none, and
 // until Subscribed is closed.
