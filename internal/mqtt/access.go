@@ -58,7 +58,7 @@ func (t *AccessTester) Publish(ctx context.Context, topic string, payload []byte
 	access, err := t.Receive(ctx, topic, topic, payload)
 	if access == SubscribeDenied && err == nil { // the right to read is not under test, but a disconnect would still be telling
 		if access, err = t.askBroker(ctx, topic, payload); access == AccessAllowed {
-			access = AccessUnknown
+			return t.failed(AccessUnknown, nil)
 		}
 	}
 	return access, err
@@ -95,7 +95,7 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 	if err == nil && !arrived && t.version == version5 {
 		var accepted bool
 		if accepted, err = t.conn.publish(ctx, topic, payload, t.conn.maxQoS); err == nil && !accepted {
-			return PublishDenied, nil
+			return t.failed(PublishDenied, nil)
 		}
 		missing = DeliveryDenied
 	}
@@ -126,11 +126,10 @@ func (t *AccessTester) askBroker(ctx context.Context, topic string, payload []by
 	return AccessAllowed, nil
 }
 
-// failed returns denial if the broker refused a request (err is nil) or closed the connection, and otherwise err.
+// failed returns denial if the broker refused a request (err is nil) or closed the connection, and otherwise err. It also
+// disconnects, because a broker may do so just after a refusal, which would look like a denial of the next request.
 func (t *AccessTester) failed(denial Access, err error) (Access, error) {
-	if err != nil {
-		t.Close()
-	}
+	t.Close()
 	if err == nil || errors.Is(err, ErrPeerClosed) {
 		return denial, nil
 	}
