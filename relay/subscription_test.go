@@ -254,7 +254,7 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 		return list
 	}
 	testkit.Eventually(t, "the dropped filter is deleted", func() bool { return !slices.Contains(filters(), "b/#") })
-	if got := filters(); !slices.Equal(got, []string{"a/+", "postrider/v1/+/agents/counter/inbox", "postrider/v1/+/nodes/n1/inbox"}) {
+	if got := filters(); !slices.Equal(got, []string{"a/+", "postrider/v1/+/agents/counter/inbox", "postrider/v1/+/nodes/n1/inbox", "postrider/v1/+/nodes/n1/inbox/+"}) {
 		t.Errorf("stored subscriptions: %v", got)
 	}
 	delivered := proxy.Counts().Delivered

@@ -112,7 +112,8 @@ func checkRoundTrip[T any](t *testing.T, in []byte, parse func([]byte) (T, error
 
 func FuzzParseTopic(f *testing.F) {
 	var s Topics
-	for _, topic := range []string{s.Events("acme", "n", "a"), s.Resend("acme", "f", "n", "a"), s.NodeState("n"), s.Sync("acme", 3), s.NodeInbox("a", "n")} {
+	for _, topic := range []string{s.Events("acme", "n", "a"), s.Resend("acme", "f", "n", "a"), s.NodeState("n"), s.Sync("acme", 3), s.NodeInbox("a", "n"),
+		Named(s.NodeInbox("a", "n"), "w"), Named(s.Receipts("n"), "w"), Named(s.Heads("a", 3), "w")} {
 		f.Add(topic)
 	}
 	f.Fuzz(func(t *testing.T, topic string) {
@@ -138,6 +139,9 @@ func FuzzParseTopic(f *testing.F) {
 			back = s.Heads(p.Tenant, p.Part)
 		case ResendTopic:
 			back = s.Resend(p.Tenant, p.Fold, p.Node, p.Run)
+		}
+		if p.Writer != "" {
+			back = Named(back, p.Writer)
 		}
 		if back != topic {
 			t.Fatalf("topic %s was rebuilt as %s", topic, back)

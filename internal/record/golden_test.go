@@ -92,8 +92,9 @@ func controls() map[string]control {
 		"heads-more.json": controlCase(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 805, More: true, Runs: []Head{
 			{Run: "order-9", Branch: ulid1, Gen: 1, Epoch: 1767225600, Live: true, EventLSN: 5},
 		}}, ParseHeads),
-		"answered.json": controlCase(&Answered{Branch: ulid2, From: 3, To: 9}, ParseAnswered),
-		"hole.json":     controlCase(&Hole{Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, From: 3, To: 9}, ParseHole),
+		"sync-topics.json": controlCase(&Sync{Fold: "wall", After: []Cursor{}, Ranges: []Range{}, Topics: ReadsBoth}, ParseSync),
+		"answered.json":    controlCase(&Answered{Branch: ulid2, From: 3, To: 9}, ParseAnswered),
+		"hole.json":        controlCase(&Hole{Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, From: 3, To: 9}, ParseHole),
 		"receipt.json": controlCase(&Receipt{From: "hq", Epoch: 1767225700, Items: []ReceiptItem{
 			{Tenant: "default", Run: "order-9", Branch: ulid1, Ranges: [][2]int64{{4, 4}, {7, 9}}, Outcome: Stored},
 			{Tenant: "default", Run: NodeRun, Branch: ulid2, Ranges: [][2]int64{{1, 1}}, Outcome: Conflict},

@@ -1,0 +1,96 @@
+//go:build faults
+
+package compat
+
+import (
+	"strings"
+	"testing"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/testkit"
+)
+
+const (
+	serveSender   = "serve --node n1 --agent a=exec:agent.sh --route counter=n2 --route fast=n2,best-effort --broker "
+	serveReceiver = "serve --node n2 --agent counter=go:counter --agent fast=go:counter --broker "
+)
+
+// The receiver is offline and has no retained state, so the sender cannot know its version. The sender stops before the
+// receiver returns, so no retry can help.
+func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, sender, receiver binary) {
+		receiver.dir = t.TempDir()
+		broker := startBroker(t)
+		receiver.start(serveReceiver + broker).stop()
+		c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "test", ConnectTimeout: testkit.Timeout})
+		must(t, err)
+		defer c.Close()
+		testkit.Receive(t, "the PUBACK", c.Publish(record.Topics{}.NodeState("n2"), true, nil).Done())
+
+		sending := sender.start(serveSender + broker)
+		sender.run("send counter durable --wait")
+		sender.run("send fast direct --wait")
+		sender.awaitShipped()
+		sending.stop()
+		receiver.start(serveReceiver + broker)
+		receiver.awaitStep("durable", 1)
+		receiver.awaitStep("direct", 1)
+		receiver.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
+	})
+}
+
+// The release's session has a command queued on the legacy topic when the node is upgraded and turns those topics off.
+func TestQueuedLegacyCommandBecomesADeadLetter(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	sender, receiver := current(t, t.TempDir()), current(t, dir)
+	release(t, dir).start(serveReceiver + broker).stop()
+	sender.start(serveSender + broker)
+	sender.run("send counter r --wait")
+	sender.awaitShipped()
+
+	p := receiver.start(serveReceiver + broker + " --legacy-topics=false")
+	p.awaitOutput("removed subscriptions")
+	receiver.awaitSQL(`SELECT count(*) = 1 AND min(outcome) = 'dead' FROM inbox`)
+	receiver.expect("inbox dead -o jsonl", "legacy topics are turned off")
+	// The command has no receipt, so it is retried, now on the named topic.
+	p.await("the retry", func() bool {
+		sender.execSQL(nodeDB, `UPDATE unreceipted SET next_us = 0`)
+		return strings.Contains(receiver.run("runs ls -o jsonl"), `"step":1`)
+	})
+}
+
+// A node answers each fold on the topics that this fold reads.
+func TestLateFoldsOfBothVersions(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	node := current(t, dir)
+	node.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+	node.emit("r", "one")
+	node.awaitShipped()
+	for flags, fold := range map[string]binary{"": release(t, t.TempDir()), " --legacy-topics=false": current(t, t.TempDir())} {
+		p := fold.start("fold --broker " + broker + flags)
+		p.await("the event", func() bool {
+			return strings.Contains(fold.try(strings.Fields("fold show r -o jsonl")).stdout, `"data":"one"`)
+		})
+	}
+}
+
+func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	old := release(t, dir)
+	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
+	current(t, t.TempDir()).expect("doctor -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
+	old.emit("r", "one")
+	old.verifyFold()
+	old.expect("fold verify -o json", `"malformed":0`, `"duplicates":0`)
+	old.awaitSQL(`SELECT count(*) = 1 FROM inbox`)
+	for _, p := range []*process{fold, node} {
+		if out := p.output.String(); strings.Contains(out, "dropped a message") || strings.Contains(out, "invalid sync") || strings.Contains(out, "malformed") {
+			t.Errorf("the release reacted to a probe:\n%s", out)
+		}
+	}
+}

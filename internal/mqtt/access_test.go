@@ -1,0 +1,55 @@
+package mqtt
+
+import (
+	"bytes"
+	"testing"
+
+	"postrider/internal/devbroker"
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
+)
+
+// Without MQTT 5, a message counts as accepted only if it comes back.
+func TestAccessTesterWithoutMQTT5(t *testing.T) {
+	t.Parallel()
+	broker, err := devbroker.Start(mqtttest.Port(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	proxy := mqtttest.NewProxy(t, broker.Addr())
+	proxy.OnPacket(func(p mqtttest.Packet, up bool) mqtttest.Action {
+		switch {
+		case !up:
+		case p.Type == mqtttest.Connect && bytes.Contains(p.Raw, []byte("MQTT\x05")), p.Type == mqtttest.Publish && p.Topic() == "cut":
+			return mqtttest.CutBefore
+		case p.Type == mqtttest.Publish && p.Topic() == "dropped":
+			return mqtttest.Drop
+		}
+		return mqtttest.Pass
+	})
+	tester := NewAccessTester(Options{Broker: proxy.URL(), ClientID: "tester", ConnectTimeout: testkit.Timeout})
+	defer tester.Close()
+	for topic, want := range map[string]Access{"cut": PublishDenied, "open": AccessAllowed, "dropped": AccessUnknown} {
+		if got, err := tester.Publish(t.Context(), topic, []byte("probe")); got != want || err != nil {
+			t.Errorf("%s: got %d, %v; want %d", topic, got, err, want)
+		}
+	}
+}
+
+func FuzzConnackProperties(f *testing.F) {
+	f.Add([]byte{0x22, 0, 10, 0x26, 0, 1, 'k', 0, 1, 'v', 0x12, 0, 1, 'x', 0x24, 1, 0x21, 0, 5})
+	f.Fuzz(func(_ *testing.T, b []byte) {
+		(&accessConn{}).readLimits(b)
+		cutProperties(b)
+	})
+}
+
+func TestConnackLimitsAreFoundAmongOtherProperties(t *testing.T) {
+	t.Parallel()
+	c := accessConn{maxQoS: 2}
+	c.readLimits([]byte{0x22, 0, 10, 0x26, 0, 1, 'k', 0, 1, 'v', 0x12, 0, 1, 'x', 0x27, 0, 0, 1, 0, 0x24, 1, 0x21, 0, 5})
+	if c.maxQoS != 1 || c.quota != 5 {
+		t.Errorf("got QoS %d and quota %d, want 1 and 5", c.maxQoS, c.quota)
+	}
+}
