@@ -115,7 +115,14 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 		first = own[n]
 	default: // all steps of this branch are pruned
 		n = len(own)
-		next, err := ownSteps(ctx, store, child, last+1, last+1)
+		var holder int64 // not always the child: a branch that a restore opened may have no steps
+		if err := store.Get(ctx, stepBranchQuery, []any{p.live, last + 1}, &holder, new(int64), new(int64), new(int64)); err != nil {
+			if errors.Is(err, sql.ErrNoRows) {
+				return nil
+			}
+			return err
+		}
+		next, err := ownSteps(ctx, store, holder, last+1, last+1)
 		if err != nil || len(next) == 0 {
 			return err
 		}
