@@ -193,7 +193,8 @@ CREATE INDEX removed_branch_ship ON removed_branch (tenant, ship_seq);
 -- One line of a run's history, with its head and its delivery progress.
 --
 -- A run starts on a root branch. A rewind or restore opens a child branch at a fork point and makes it the live branch.
--- The node does the same for every run when it detects that the database was copied.
+-- The node does the same for every run when it detects that the database was copied. After a possible rollback, a restore
+-- forks before the pending records and moves them, with their steps, to new branches (see history.Rekey).
 -- The run's lineage is the live branch plus the part of each ancestor up to the fork. A branch's own LSNs start at
 -- fork_lsn + 1 and have no gaps. fork_lsn ≤ shipped always holds, and the LSNs divide into three ranges:
 --
@@ -544,6 +545,7 @@ CREATE TABLE seen (
   hops        INTEGER NOT NULL DEFAULT 0,             -- inbox.hops of the input
   outcome     TEXT    CHECK (outcome IN ('handed-over')), -- if set, the ID is accepted again with more hops
   at_us       INTEGER NOT NULL,                       -- observed time at which the window began
+  created_us  INTEGER,                                -- time attribute of a command with an automatic ID; see record.QualifyID
   PRIMARY KEY (tenant, run_name, input_id)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX seen_age ON seen (at_us);

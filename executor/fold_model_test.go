@@ -28,6 +28,9 @@ type pipeline struct {
 	backup  map[string][][]int // decided at the time of the last backup; nil: no backup
 	saved   int                // number of backups
 
+	epoch      int64 // highest epoch of any restore
+	rolledBack bool  // the relay has detected a rollback, and ships nothing until a restore
+
 	fence   int64
 	cursor  *outbox.Cursor
 	out     []outbox.Item // drained but not acknowledged, in order
@@ -149,10 +152,7 @@ func (j *pipeline) takeBackup(t *testing.T) {
 // restore replaces the database with the last backup.
 func (j *pipeline) restore(t *testing.T) {
 	t.Helper()
-	j.crash(t, func() error {
-		_, err := sqlite.Restore(t.Context(), fmt.Sprint(j.path, j.saved), j.path, Renew, sqlite.RestoreOptions{})
-		return err
-	})
+	j.restoreFrom(t, fmt.Sprint(j.path, j.saved))
 	j.decided = maps.Clone(j.backup)
 }
 
@@ -261,8 +261,8 @@ func (j *pipeline) dumpFold(f *fold.Fold) string {
 	return text
 }
 
-// After any mix of steps, rewinds, resends, lost sessions and restores, and with any order and duplication of records, the
-// fold matches the node once all records have arrived.
+// After any mix of steps, rewinds, resends, lost sessions, detected rollbacks and restores, and with any order and
+// duplication of records, the fold matches the node once all records have arrived.
 func TestNodeAndFoldAgree(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t1 *rapid.T) {
@@ -278,6 +278,12 @@ func TestNodeAndFoldAgree(t *testing.T) {
 			}
 		}()
 		taken := 0
+		var snapshot *folder
+		repair := func() {
+			if j.rolledBack {
+				j.restoreFrom(t, j.path)
+			}
+		}
 		some := func(t *rapid.T, what string, least, most int) int { return rapid.IntRange(least, most).Draw(t, what) }
 		run := func(t *rapid.T) string { return rapid.SampledFrom([]string{"r1", "r2"}).Draw(t, "run") }
 		step := func(t *rapid.T) {
@@ -293,8 +299,21 @@ func TestNodeAndFoldAgree(t *testing.T) {
 					j.rewindTo(name, some(t, "to", oldest, len(steps)))
 				}
 			},
-			"drain": func(t *rapid.T) { j.drain(some(t, "records", 1, 10)) },
-			"ack":   func(t *rapid.T) { j.ack(some(t, "acknowledged", 0, len(j.out))) },
+			"snapshot": func(*rapid.T) { snapshot = j.takeSnapshot(t) },
+			"roll back": func(t2 *rapid.T) {
+				if snapshot != nil {
+					j.rollBack(t, snapshot, rapid.Bool().Draw(t2, "new files"))
+					j.exec("UPDATE meta SET outdated = 'the broker is ahead'")
+					step(t2)
+				}
+			},
+			"restore in place": func(*rapid.T) { j.restoreFrom(t, j.path) },
+			"drain": func(t *rapid.T) {
+				if !j.rolledBack {
+					j.drain(some(t, "records", 1, 10))
+				}
+			},
+			"ack": func(t *rapid.T) { j.ack(some(t, "acknowledged", 0, len(j.out))) },
 			"lose acks": func(t *rapid.T) {
 				j.arrive(j.out[:some(t, "arrived", 0, len(j.out))]...)
 				j.session()
@@ -313,17 +332,19 @@ func TestNodeAndFoldAgree(t *testing.T) {
 			"sync fold partly": func(t *rapid.T) {
 				j.apply(f, j.arrived[taken:])
 				taken = len(j.arrived)
-				if c := j.compare(f); c.Faults > 0 {
+				if c := j.compare(f); c.Faults > 0 && !j.rolledBack {
 					t.Fatalf("the fold differs from the node: %+v", c)
 				}
 			},
 			"sync fold fully": func(*rapid.T) {
+				repair()
 				j.ship()
 				j.apply(f, j.arrived[taken:])
 				taken = len(j.arrived)
 				j.mustAgree(f)
 			},
 		})
+		repair()
 		j.ship()
 		j.apply(f, j.arrived[taken:])
 		j.mustAgree(f)

@@ -5,19 +5,27 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
-// Renew updates the runs after a restore, in the transaction that starts the new epoch. backupEpoch is the epoch of the backup.
-// Consumers may already have seen records under the next LSNs, so every run continues on a new branch. Steps that were in
-// flight did not commit, and are released without counting an attempt.
-func Renew(ctx context.Context, tx *sqlite.Tx, epoch, backupEpoch int64) error {
-	restored := record.NodeRestored{Epoch: epoch, BackupEpoch: backupEpoch}
-	if err := history.ForkAll(ctx, tx, "restore", record.Record{Kind: record.Event, Type: record.TypeNodeRestored, Data: restored.AppendData(nil), Occurred: tx.NowUS}); err != nil {
+// Renew updates the runs after a restore, in the transaction that starts the new epoch. Consumers may already have seen
+// records under the next LSNs, so every run continues on a new branch. After a possible rollback that also applies to the
+// pending records and to the IDs of their commands. Steps that were in flight did not commit, and are released without
+// counting an attempt.
+func Renew(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err error) {
+	data := record.NodeRestored{Epoch: r.Epoch, BackupEpoch: r.BackupEpoch}
+	restored := record.Record{Kind: record.Event, Type: record.TypeNodeRestored, Data: data.AppendData(nil), Occurred: tx.NowUS}
+	if !r.MaybeRolledBack {
+		err = history.ForkAll(ctx, tx, "restore", restored)
+	} else if r.NewIDs, err = inbox.QualifyCommands(ctx, tx); err == nil {
+		r.NewKeys, err = history.Rekey(ctx, tx, "restore", restored)
+	}
+	if err != nil {
 		return err
 	}
-	_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, claim_alone = NULL,
+	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, claim_alone = NULL,
 		claim_boot = NULL, updated_us = ? WHERE status = 'running'`, tx.SteadyUS, tx.NowUS)
 	if err == nil { // the broker session's subscriptions may have changed since the backup
 		_, _, err = tx.Exec(ctx, "UPDATE subscription SET granted = 0")

@@ -98,6 +98,7 @@ func TestRestoredRunsContinueFromTheBackup(t *testing.T) {
 	submit("late", "t", "{}")
 	n.settle()
 
+	n.ackPending(1000, nil) // records that were shipped since the backup keep their keys
 	out := n.restore(t, saved, singleAgent(scripted), o)
 	after := n.runSummaries()
 	for i, s := range before {

@@ -318,8 +318,8 @@ func (k *retentionModel) checkFullCleanup() {
 	}
 }
 
-// After any mix of steps, shipping, rewinds, clock changes and interrupted retention passes, the retained data matches a
-// node that keeps everything, and expired data is deleted.
+// After any mix of steps, shipping, rewinds, restores, clock changes and interrupted retention passes, the retained data
+// matches a node that keeps everything, and expired data is deleted.
 func TestRetentionAgreesWithItsModel(t *testing.T) {
 	t.Parallel()
 	agents := singleAgent(agent.Func(scripted))
@@ -381,6 +381,19 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 					t.Fatalf("got rewind result %s, want %s", has, want)
 				}
 				k.settle()
+			},
+			"restore in place": func(*rapid.T) {
+				before := map[string][]position{}
+				for _, run := range retentionRuns {
+					before[run], _ = k.lineage(run)
+				}
+				k.both((*node).renewAfterRollback)
+				for _, run := range retentionRuns { // a step that has moved to another branch keeps its age
+					after, _ := k.lineage(run)
+					for i, p := range after {
+						k.steps[p] = k.steps[before[run][i]]
+					}
+				}
 			},
 			"drop dead letters": func(*rapid.T) {
 				k.both(func(n *node) { n.exec("UPDATE dead SET dropped_us = 1") })

@@ -29,7 +29,7 @@ func (a *app) restoreCommand() *cobra.Command {
 		Use:   "restore FILE",
 		Short: "Restore a node's database from a backup or a copy",
 		Long: `Restore the database at --db from the backup FILE. If FILE and --db are the same file, start a new epoch in place. Do
-this after you have copied or restored the database file by other means.
+this after you have rolled back a snapshot, or copied or restored the database file by other means.
 
 Stop the node and its relay first; otherwise the exit code is 4. A replaced database is kept under another name. The
 database of a different node is never replaced (exit code 4).
@@ -37,6 +37,9 @@ database of a different node is never replaced (exit code 4).
 A restore undoes everything after the backup, as a rewind does. Every run continues from its state in the backup, on a
 new branch and in a new epoch, and folds abandon the events that are not in the backup. Commands and messages that were
 already sent cannot be recalled. Inputs that the node received after the backup must be sent again.
+
+A restore in place keeps all steps, including those taken after a rollback. Records that are not shipped yet move to the
+new branch, because their keys may have been used before the rollback. The records of an ordinary backup keep their keys.
 
 The new epoch must be higher than all earlier ones. A correct system clock ensures this. With --broker, restore also
 reads the node's last epoch from the broker.`,
@@ -79,6 +82,10 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	out, err := sqlite.Restore(ctx, r.File, a.db, executor.Renew, o)
 	_, backupErr := os.Stat(r.File)
 	switch {
+	case errors.Is(err, sqlite.ErrUnfinished):
+		return err
+	case errors.Is(err, sqlite.ErrCommitUnknown):
+		return withHint(err, "run the same postrider restore again")
 	case err != nil && ctx.Err() != nil:
 		return errors.New("restore interrupted; nothing was changed")
 	case errors.Is(err, sqlite.ErrOtherNode):
@@ -93,11 +100,21 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	}
 	flush()
 	if a.output != "table" {
-		return a.printJSON(object("db", a.db, "node", out.Node, "epoch", out.Epoch, "backup_epoch", out.BackupEpoch, "kept", out.OldPath))
+		pairs := []any{"db", a.db, "node", out.Node, "epoch", out.Epoch, "backup_epoch", out.BackupEpoch, "kept", out.OldPath}
+		if out.NewKeys+out.NewIDs > 0 {
+			pairs = append(pairs, "new_keys", out.NewKeys, "new_ids", out.NewIDs)
+		}
+		return a.printJSON(object(pairs...))
 	}
 	fields := []string{"db", a.db, "node", out.Node, "epoch", number(out.Epoch), "epoch before", number(out.BackupEpoch)}
 	if out.OldPath != "" {
 		fields = append(fields, "old database", out.OldPath)
+	}
+	if out.NewKeys > 0 {
+		fields = append(fields, "records with new keys", number(out.NewKeys))
+	}
+	if out.NewIDs > 0 {
+		fields = append(fields, "commands with new IDs", number(out.NewIDs)+"; a receiver of an earlier version executes one again if it already got it")
 	}
 	return a.fields(append(fields, "next", "start the node, then resend the inputs that it received after the backup")...)
 }

@@ -28,6 +28,7 @@ type Inbound struct {
 	FromNode string
 	From     BranchKey
 	LSN      int64 // 0 if the sender is not a node
+	Occurred int64 // time attribute of the command, in microseconds since 1970; see OtherID
 	Named    bool  // the command arrived on the named inbox topic, so its receipt uses the named topic too
 
 	Fault string // why the message is a dead letter; empty for a valid input

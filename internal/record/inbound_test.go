@@ -54,7 +54,7 @@ func TestInboundFromNodes(t *testing.T) {
 	r.Key.Tenant, r.Correlation, r.Causation, r.Trace = "acme", "c", "d", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	want := Inbound{
 		Tenant: "acme", Agent: "billing", Run: "inv-7", ID: "pr:edge-1/default/order-9/c-1", Type: "charge", Source: r.Source(), Data: r.Data,
-		Correlation: r.Correlation, Causation: r.Causation, Trace: r.Trace, Hops: 1, Expires: r.Expires, FromNode: r.Node, From: r.Key, LSN: r.LSN,
+		Correlation: r.Correlation, Causation: r.Causation, Trace: r.Trace, Hops: 1, Expires: r.Expires, FromNode: r.Node, From: r.Key, LSN: r.LSN, Occurred: r.Occurred,
 	}
 	if got := decodeOne(t, in, nodeInbox, string(r.AppendCloudEvent(nil))); !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

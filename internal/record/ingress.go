@@ -146,7 +146,7 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		return Inbound{
 			Tenant: p.Tenant, Agent: r.ToAgent, Run: r.ToRun, ID: r.InputID, Type: r.Type, Source: r.Source(), Data: r.Data,
 			Correlation: r.Correlation, Causation: r.Causation, Trace: r.Trace, Hops: r.Hops, Expires: r.Expires,
-			FromNode: r.Node, From: r.Key, LSN: r.LSN, Named: !p.Legacy(),
+			FromNode: r.Node, From: r.Key, LSN: r.LSN, Occurred: r.Occurred, Named: !p.Legacy(),
 		}
 	}
 	if to.Agent, err = m.event.name(aToagent); err == nil && to.Agent == "" {

@@ -88,6 +88,9 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	err = copyDatabase(ctx, s.path, part)
 	stop()
 	if err == nil {
+		err = markBackup(ctx, s, part)
+	}
+	if err == nil {
 		err = d.sync(part)
 	}
 	if err == nil {

@@ -18,8 +18,8 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// ErrUnfinished means that a restore was killed after it renamed the old database and before it moved the new database
-// into place.
+// ErrUnfinished means that a restore was killed or failed after it renamed the old database and before it moved the new
+// database into place.
 var ErrUnfinished = errors.New("a restore was interrupted")
 
 // ErrOtherNode means that the database belongs to a different node than expected. Callers put "FILE is " before its text.
@@ -44,10 +44,14 @@ type Restored struct {
 	Epoch       int64  // the new epoch
 	BackupEpoch int64  // the epoch stored in the backup
 	OldPath     string // new path of the replaced database; empty if there was none or the restore was in place
+
+	MaybeRolledBack bool  // the keys of the pending records may have been used before; false only for an ordinary backup
+	NewKeys         int64 // pending records that got a new key; set by Renew
+	NewIDs          int64 // commands that got a new input ID; set by Renew
 }
 
-// Renew updates the restored data in the transaction that starts the new epoch. backupEpoch is the epoch stored in the backup.
-type Renew func(ctx context.Context, tx *Tx, epoch, backupEpoch int64) error
+// Renew updates the restored data in the transaction that starts the new epoch. It may give up if ctx ends.
+type Renew func(ctx context.Context, tx *Tx, r *Restored) error
 
 // Restore creates the node database at path from the backup in file, and starts a new epoch. If file and path are the same
 // file, it starts the new epoch in place; otherwise it only reads the backup. The new epoch is greater than the current Unix
@@ -56,6 +60,9 @@ type Renew func(ctx context.Context, tx *Tx, epoch, backupEpoch int64) error
 // Restore builds the new database in the directory path.restoring, renames the old database to path.before-EPOCH, and moves
 // the new database into place. An interrupted restore can always be repeated. It leaves either the old or the new database
 // at path, unless it is killed between the two renames; Open then fails with ErrUnfinished.
+//
+// Once the new epoch is in place, Restore succeeds and only logs further failures. An error therefore means that the data at
+// path is unchanged, except for ErrCommitUnknown in place and for ErrUnfinished.
 //
 // Restore fails with ErrLocked if a node or relay is running on the database, and with ErrBusy if another process has the
 // database to be replaced open. A missing backup or directory is ErrNotFound. An unusable backup is ErrBackup, which wraps
@@ -97,10 +104,13 @@ func Restore(ctx context.Context, file, path string, renew Renew, o RestoreOptio
 			return Restored{}, err
 		}
 	}
+	var out Restored
 	if sameFile(from, abs) {
-		return r.inPlace(ctx)
+		out, err = r.inPlace(ctx)
+	} else {
+		out, err = r.replace(ctx, from)
 	}
-	return r.replace(ctx, from)
+	return out, r.warnIfDone(err)
 }
 
 func nodeName(ctx context.Context, db string) (node string, err error) {
@@ -117,6 +127,18 @@ type restore struct {
 	renew      Renew
 	node       string // node name stored in the backup
 	knownEpoch int64  // result of LookUpEpoch
+
+	maybeRolledBack bool
+	done            bool // the new epoch is in place
+}
+
+// warnIfDone returns err, unless the restore has taken effect. The caller must not be told otherwise, so err is then logged.
+func (r *restore) warnIfDone(err error) error {
+	if !r.done || err == nil {
+		return err
+	}
+	r.Logger.Warn("the database was restored, but a final step failed", "component", "store", "err", err)
+	return nil
 }
 
 // lock keeps nodes and relays from starting until unlock is called.
@@ -135,6 +157,9 @@ func (r *restore) inPlace(ctx context.Context) (out Restored, err error) {
 		return Restored{}, err
 	}
 	defer func() { err = errors.Join(err, unlock()) }()
+	if r.maybeRolledBack, err = mayBeRolledBack(ctx, r.abs, ""); err != nil {
+		return Restored{}, err
+	}
 	schema := r.schema
 	schema.Locks = nil // this process holds the locks, and an upgrade would mistake it for a node of an older version
 	s, err := Open(ctx, r.path, schema, Options{Logger: r.Logger})
@@ -142,10 +167,11 @@ func (r *restore) inPlace(ctx context.Context) (out Restored, err error) {
 		return Restored{}, err
 	}
 	out, sidecar, err := r.beginEpoch(ctx, s, 0)
-	if err = errors.Join(err, s.Close()); err != nil {
-		return Restored{}, err
+	if err != nil {
+		return Restored{}, errors.Join(err, s.Close())
 	}
-	return out, errors.Join(r.fault("begun"), sidecar.write(r.abs))
+	r.done = true
+	return out, errors.Join(s.Close(), r.fault("begun"), sidecar.write(r.abs))
 }
 
 func (r *restore) replace(ctx context.Context, from string) (out Restored, err error) {
@@ -164,6 +190,13 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 	if err != nil {
 		return Restored{}, err
 	}
+	var replaced string
+	if readable {
+		replaced = r.abs
+	}
+	if r.maybeRolledBack, err = mayBeRolledBack(ctx, from, replaced); err != nil {
+		return Restored{}, err
+	}
 	cleanup, err := r.createWorkDir()
 	if err != nil {
 		return Restored{}, fmt.Errorf("restore %s: %w", r.path, err)
@@ -174,13 +207,12 @@ func (r *restore) replace(ctx context.Context, from string) (out Restored, err e
 	if err == nil {
 		out.OldPath, err = r.swap(ctx, next, fmt.Sprintf("%s.before-%d", r.abs, out.Epoch), readable)
 	}
-	if err == nil {
-		err = errors.Join(r.fault("replaced"), sidecar.write(r.abs)) // after a crash here, detectCopy writes the epoch file
-	}
 	if err != nil {
-		return Restored{}, errors.Join(err, cleanup())
+		return Restored{}, errors.Join(err, cleanup(errors.Is(err, ErrUnfinished)))
 	}
-	return out, cleanup()
+	r.done = true
+	// If the epoch file is not written here, detectCopy writes it.
+	return out, errors.Join(syncFile(filepath.Dir(r.abs)), r.fault("replaced"), sidecar.write(r.abs), cleanup(false))
 }
 
 // prepare builds the complete new database at next from the backup.
@@ -218,17 +250,21 @@ func (r *restore) beginEpoch(ctx context.Context, s *Store, old int64) (out Rest
 		return Restored{}, epochFile{}, err
 	}
 	last, err := readEpoch(r.abs)
-	if err != nil {
+	if unreadable := new(fs.PathError); errors.As(err, &unreadable) {
 		return Restored{}, epochFile{}, err
 	}
-	out = Restored{Node: n.Name, BackupEpoch: n.Epoch, Epoch: max(n.Epoch, last.Epoch, old, r.knownEpoch, time.Now().Unix()) + 1}
+	if err != nil {
+		r.Logger.Warn("replacing an invalid epoch file", "component", "store", "err", err)
+	}
+	out = Restored{Node: n.Name, BackupEpoch: n.Epoch, Epoch: max(n.Epoch, last.Epoch, old, r.knownEpoch, time.Now().Unix()) + 1,
+		MaybeRolledBack: r.maybeRolledBack}
 	sidecar = epochFile{Epoch: out.Epoch, Instance: cmp.Or(last.Instance, rand.Text())}
-	err = s.Write(ctx, func(ctx context.Context, tx *Tx) error {
+	err = s.Write(ctx, func(_ context.Context, tx *Tx) error { // the caller's context lets a signal stop a long transaction
 		err := tx.Get(ctx, "UPDATE meta SET backup_epoch = epoch, outdated = '', epoch = ? WHERE id = 1 RETURNING commit_seq", []any{out.Epoch}, &sidecar.CommitSeq)
 		if err != nil {
 			return fmt.Errorf("begin epoch %d: %w", out.Epoch, err)
 		}
-		return r.renew(ctx, tx, out.Epoch, out.BackupEpoch)
+		return r.renew(ctx, tx, &out)
 	})
 	return out, sidecar, err
 }
@@ -296,11 +332,14 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 			continue
 		}
 		for _, m := range slices.Backward(moves[:i]) {
-			_ = os.Rename(m[1], m[0]) // some of the files may not exist
+			undoErr := r.fault("undo")
+			if undoErr == nil {
+				undoErr = os.Rename(m[1], m[0])
+			}
+			if undoErr != nil && !errors.Is(undoErr, fs.ErrNotExist) { // some of the files may not exist
+				return fail(fmt.Errorf("%w: the old database is now %s: %w", ErrUnfinished, kept, errors.Join(err, undoErr)))
+			}
 		}
-		return fail(err)
-	}
-	if err := syncFile(filepath.Dir(r.abs)); err != nil {
 		return fail(err)
 	}
 	if !exists {
@@ -315,7 +354,8 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 const workDirSuffix = ".restoring"
 
 // createWorkDir creates and locks the work directory. It replaces any work directory left by a killed restore.
-func (r *restore) createWorkDir() (cleanup func() error, err error) {
+// cleanup unlocks the directory, and removes it unless it must stay as the sign of an unfinished restore.
+func (r *restore) createWorkDir() (cleanup func(unfinished bool) error, err error) {
 	dir, prefix := filepath.Dir(r.abs), "."+filepath.Base(r.abs)+workDirSuffix+"." // locked under a temporary name, then renamed
 	list, err := os.ReadDir(dir)
 	for _, entry := range list {
@@ -337,7 +377,12 @@ func (r *restore) createWorkDir() (cleanup func() error, err error) {
 	if err := errors.Join(os.RemoveAll(r.abs+workDirSuffix), os.Rename(tmp, r.abs+workDirSuffix)); err != nil {
 		return nil, errors.Join(err, l.Release(), os.RemoveAll(tmp))
 	}
-	return func() error { return errors.Join(os.RemoveAll(r.abs+workDirSuffix), l.Release()) }, nil
+	return func(unfinished bool) error {
+		if unfinished {
+			return l.Release()
+		}
+		return errors.Join(os.RemoveAll(r.abs+workDirSuffix), l.Release())
+	}, nil
 }
 
 // checkNoRestore fails with ErrBusy while a restore is replacing the database at abs, and with ErrUnfinished if a restore

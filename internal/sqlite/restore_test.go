@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-func auditRestore(ctx context.Context, tx *Tx, epoch, backupEpoch int64) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject) VALUES (?, 'renewed', ?)", tx.NowUS, fmt.Sprint(epoch, backupEpoch))
+func auditRestore(ctx context.Context, tx *Tx, r *Restored) error {
+	_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject) VALUES (?, 'renewed', ?)", tx.NowUS, fmt.Sprint(r.Epoch, r.BackupEpoch))
 	return err
 }
 

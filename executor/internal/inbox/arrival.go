@@ -25,6 +25,7 @@ type Arrival struct {
 	Trace              string
 	CreatedBranch      int64 // branch of the step that created it; 0: an outside input
 	CreatedStep        int64
+	CreatedUS          int64 // when a step here or on another node created the command; 0: unknown or not needed
 	CommandID          string
 	Routed             bool // a step's command that may have to go to another node
 }

@@ -51,10 +51,10 @@ func RememberID(ctx context.Context, tx *sqlite.Tx, a Arrival, row int64, outcom
 	if !a.ExplicitID && outcome == "" {
 		return nil // a generated ID cannot be repeated
 	}
-	_, _, err := tx.Exec(ctx, `INSERT INTO seen (tenant, run_name, input_id, hash, input, hops, outcome, at_us)
-		VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8 - (SELECT skip_us FROM meta WHERE id = 1))
+	_, _, err := tx.Exec(ctx, `INSERT INTO seen (tenant, run_name, input_id, hash, input, hops, outcome, at_us, created_us)
+		VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8 - (SELECT skip_us FROM meta WHERE id = 1), ?9)
 		ON CONFLICT DO UPDATE SET input = ?5, hops = ?6, outcome = ?7, at_us = excluded.at_us WHERE hash = ?4`,
-		a.Tenant, a.Run, a.ID, a.Hash(), row, a.Hops, sqlite.NullIfZero(outcome), tx.SteadyUS)
+		a.Tenant, a.Run, a.ID, a.Hash(), row, a.Hops, sqlite.NullIfZero(outcome), tx.SteadyUS, sqlite.NullIfZero(a.CreatedUS))
 	if err != nil {
 		return fmt.Errorf("remember input %s: %w", a.ID, err)
 	}

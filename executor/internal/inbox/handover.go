@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -156,7 +157,7 @@ func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort b
 	case len(in.Data) > to.limit:
 		return nil, nil, markDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
 	}
-	r := CommandRecord(in.Arrival, to.node, tx.NowUS)
+	r := CommandRecord(in.Arrival, to.node, cmp.Or(in.CreatedUS, tx.NowUS)) // a repeated hand-over after a restore has the same time
 	r.Key.Tenant = in.Tenant
 	return in, &r, nil
 }

@@ -70,6 +70,12 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 		_, err := Insert(ctx, tx, 0, a, validate.Truncate(fault, 1024))
 		return record.DeadInput, err
 	}
+	if other, ok := record.OtherID(in.ID, in.Occurred); ok {
+		a.CreatedUS = in.Occurred
+		if seen, err := seenUnderOtherID(ctx, tx, &a, other); err != nil || seen {
+			return record.Duplicate, err
+		}
+	}
 	if !a.ExplicitID {
 		a.ID = ulid.Make().String()
 	}

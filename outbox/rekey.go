@@ -1,0 +1,194 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// This file gives unshipped records new keys and command IDs during a restore. It holds one record in memory at a time. No
+// relay may be running.
+
+// Move moves the records of a branch after lsn to the end of another branch, and returns the new heads of both. The caller
+// must store them in the same transaction. The records keep their order, steps, times and dead letters, but get new row
+// IDs, because IDs ascend with LSNs within a branch. If ctx ends, Move fails.
+func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (rest, moved Head, err error) {
+	rest, shift := from, to.LSN-lsn
+	err = eachAfter(ctx, tx, from.Branch, lsn, from.LSN, func(id int64) error {
+		old, err := readForRekey(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		if old.LSN == lsn+1 {
+			rest = Head{Branch: from.Branch, LSN: lsn, EventLSN: old.PrevLSN, TailID: old.prevID, Bytes: old.bytes - size(&old.Record)}
+		}
+		r := old.Record
+		r.LSN, r.PrevLSN = to.LSN+1, to.EventLSN
+		to.Bytes += size(&r)
+		_, to.TailID, err = tx.Exec(ctx, `INSERT INTO outbox (prev_id, branch, lsn, prevlsn, bytes, checksum, `+unmovedColumns+`)
+			SELECT ?, ?, ?, ?, ?, ?, `+unmovedColumns+` FROM outbox WHERE id = ?`,
+			sqlite.NullIfZero(to.TailID), to.Branch, r.LSN, r.PrevLSN, to.Bytes, old.checksumAs(to.Branch, &r), id)
+		if err == nil {
+			_, _, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", id)
+		}
+		if err == nil {
+			_, _, err = tx.Exec(ctx, "UPDATE dead SET branch = ?, lsn = ?, record = ? WHERE branch = ? AND lsn = ?", to.Branch, r.LSN, to.TailID, from.Branch, old.LSN)
+		}
+		if to.LSN = r.LSN; r.Kind == record.Event {
+			to.EventLSN = r.LSN
+		}
+		return err
+	})
+	if err == nil {
+		_, _, err = tx.Exec(ctx, "UPDATE damage SET branch = ?, lsn = lsn + ? WHERE branch = ? AND lsn > ?", to.Branch, shift, from.Branch, lsn)
+	}
+	// Only a record that Reship has made pending again has these rows. It gets new ones when it is shipped.
+	for _, query := range []string{"DELETE FROM unreceipted WHERE branch = ? AND lsn > ?", "DELETE FROM receipt WHERE branch = ? AND lsn > ?"} {
+		if err == nil {
+			_, _, err = tx.Exec(ctx, query, from.Branch, lsn)
+		}
+	}
+	if err != nil {
+		return Head{}, Head{}, fmt.Errorf("move the records of branch %d after %d: %w", from.Branch, lsn, err)
+	}
+	return rest, to, nil
+}
+
+// unmovedColumns are the columns of table outbox that Move copies unchanged.
+const unmovedColumns = `step, kind, occurred_us, recorded_us, type, subject, correlation, causation, trace, topic, retain, to_node, to_agent, to_run,
+	input_id, hops, expires_us, creator_branch, creator_step, withheld_us, data`
+
+// QualifyCommands qualifies the automatic IDs of a branch's pending commands (see record.QualifyID), and returns their
+// number. It skips the commands of steps that are older than a shipped record, and those that came from other nodes.
+func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64, err error) {
+	var shipped, exportable int64
+	var handOvers bool
+	err = tx.Get(ctx, "SELECT b.shipped, b.exportable, r.name = ? FROM branch b JOIN run r ON r.id = b.run WHERE b.id = ?", []any{record.NodeRun, branch},
+		&shipped, &exportable, &handOvers)
+	if err != nil {
+		return 0, fmt.Errorf("read branch %d: %w", branch, err)
+	}
+	err = eachAfter(ctx, tx, branch, shipped, exportable, func(id int64) error {
+		var creator Creator
+		err := tx.Get(ctx, `SELECT COALESCE(creator_branch, branch), COALESCE(creator_step, step) FROM outbox
+			WHERE id = ? AND kind = 2 AND withheld_us IS NULL AND (creator_branch IS NOT NULL OR NOT ?)`, []any{id, handOvers}, &creator.Branch, &creator.Step)
+		if errors.Is(err, sql.ErrNoRows) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if settled, err := ShippedStep(ctx, tx, creator.Branch); err != nil || creator.Step <= settled {
+			return err
+		}
+		old, err := readForRekey(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		r, ok := old.Record, false
+		if r.InputID, ok = record.QualifyID(r.InputID, r.Occurred); ok {
+			n++
+			_, _, err = tx.Exec(ctx, "UPDATE outbox SET input_id = ?, checksum = ? WHERE id = ?", r.InputID, old.checksumAs(branch, &r), id)
+		}
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("qualify the command IDs of branch %d: %w", branch, err)
+	}
+	return n, nil
+}
+
+// ShippedStep returns the step of a branch's last shipped record, or -1 if the branch has none or no longer keeps it.
+func ShippedStep(ctx context.Context, tx *sqlite.Tx, branch int64) (step int64, err error) {
+	var shipped int64
+	var last record.Record
+	if err = tx.Get(ctx, "SELECT shipped FROM branch WHERE id = ?", []any{branch}, &shipped); err == nil {
+		last, err = RecordAt(ctx, tx, branch, shipped)
+	}
+	if errors.Is(err, sql.ErrNoRows) {
+		return -1, nil
+	}
+	return last.Step, err
+}
+
+// RecordAt reads the Kind, Type, Step and PrevLSN of a record. The error wraps sql.ErrNoRows if the record is not stored.
+func RecordAt(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (r record.Record, err error) {
+	err = tx.Get(ctx, blockCTE+"SELECT o.kind, o.type, o.step, o.prevlsn FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?3", []any{branch, lsn - 1, lsn},
+		&r.Kind, &r.Type, &r.Step, &r.PrevLSN)
+	if err != nil {
+		return record.Record{}, fmt.Errorf("read record %d of branch %d: %w", lsn, branch, err)
+	}
+	return r, nil
+}
+
+// ResetAttempts forgets the failed deliveries of a branch's first pending record.
+func ResetAttempts(ctx context.Context, tx *sqlite.Tx, branch int64) error {
+	_, _, err := tx.Exec(ctx, "UPDATE branch SET "+resetAttempts+" WHERE id = ?", branch)
+	return err
+}
+
+// blockCTE walks branch ?1 backwards to LSN ?2 + 1, from the first indexed record at or after ?3 or from the newest record.
+const blockCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
+		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16))
+	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1) `
+
+// eachAfter calls visit with the row IDs of a branch's records (lo, hi], in LSN order. visit may delete its record.
+func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit func(id int64) error) error {
+	for lo < hi {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		end := min(hi, (lo+quantum)/stride*stride)
+		ids, err := sqlite.RowIDs(ctx, tx, "list records", blockCTE+"SELECT id FROM walk WHERE lsn > ?2 AND lsn <= ?3 ORDER BY lsn", branch, lo, end)
+		if err != nil {
+			return err
+		}
+		if int64(len(ids)) != end-lo {
+			return fmt.Errorf("the database is damaged: found %d of the records %d to %d", len(ids), lo+1, end)
+		}
+		for _, id := range ids {
+			if err := visit(id); err != nil {
+				return err
+			}
+		}
+		lo = end
+	}
+	return nil
+}
+
+// rekeyedRow is a record as it is stored before it gets a new key or ID.
+type rekeyedRow struct {
+	record.Record
+	prevID, bytes int64
+	damage        int64 // bits in which the stored checksum is wrong
+}
+
+func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, err error) {
+	var branch int64
+	var stored sql.NullInt64
+	err = tx.Get(ctx, `SELECT branch, COALESCE(prev_id, 0), bytes, lsn, step, kind, prevlsn, occurred_us, recorded_us, type, COALESCE(subject, ''),
+		COALESCE(correlation, ''), COALESCE(causation, ''), COALESCE(trace, ''), COALESCE(topic, ''), COALESCE(retain, 0), COALESCE(to_node, ''),
+		COALESCE(to_agent, ''), COALESCE(to_run, ''), COALESCE(input_id, ''), COALESCE(hops, 0), COALESCE(expires_us, 0), data, `+storedChecksum+`
+		FROM outbox o WHERE id = ?`, []any{id},
+		&branch, &r.prevID, &r.bytes, &r.LSN, &r.Step, &r.Kind, &r.PrevLSN, &r.Occurred, &r.Recorded, &r.Type, &r.Subject,
+		&r.Correlation, &r.Causation, &r.Trace, &r.Topic, &r.Retain, &r.ToNode,
+		&r.ToAgent, &r.ToRun, &r.InputID, &r.Hops, &r.Expires, &r.Data, &stored)
+	if err != nil {
+		return rekeyedRow{}, fmt.Errorf("read record %d: %w", id, err)
+	}
+	if stored.Valid {
+		r.damage = stored.Int64 ^ Checksum(branch, &r.Record)
+	}
+	return r, nil
+}
+
+// checksumAs returns the checksum for the changed record. It is wrong if the stored checksum was wrong, so that a damaged
+// record is still never shipped.
+func (r *rekeyedRow) checksumAs(branch int64, changed *record.Record) int64 {
+	return Checksum(branch, changed) ^ r.damage
+}
