@@ -142,7 +142,7 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 	// A rewind withholds handed-over inputs individually, so they were counted as pending or shipped above.
 	err = sqlite.EachRow(ctx, snapshotQuerier{tx}, "count withheld hand-overs", `SELECT b.tenant, sum(o.lsn > b.shipped), sum(o.lsn <= b.shipped),
 		sum(iif(o.lsn > b.shipped, length(o.data) + length(CAST(o.type AS BLOB)), 0))
-		FROM outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL
+		FROM main.outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL
 		AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn) GROUP BY b.tenant`, nil, func(rows *sql.Rows) error {
 		var tenant string
 		var ahead, passed, bytes int64

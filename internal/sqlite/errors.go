@@ -22,7 +22,7 @@ var (
 	ErrFull = errors.New("the disk is full")
 	// ErrNewer means that the file has a newer schema version than this program supports.
 	ErrNewer = errors.New("database is from a newer version")
-	// ErrOlder means that the file has an older schema version and was opened read-only. Opening it for writing upgrades it.
+	// ErrOlder means that the file is too old to be read without an upgrade. Opening it for writing upgrades it.
 	ErrOlder = errors.New("database is from an older version")
 	// ErrBusy means that another process held the write lock for too long, or is restoring the database. Nothing was changed.
 	ErrBusy = errors.New("database is locked by another process")

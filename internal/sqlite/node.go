@@ -55,8 +55,8 @@ func NodeSchema(node, path string) Schema {
 			return do(ctx, tx, real)
 		}
 	}
-	return Schema{Name: "Postrider node", AppID: nodeAppID, Version: nodeVersion, Text: nodeSQL, Upgrades: nodeUpgrades, Locks: []string{".node", ".relay"},
-		Begin: at(detectCopy),
+	return Schema{Name: "Postrider node", AppID: nodeAppID, Version: nodeVersion, Text: nodeSQL, Upgrades: nodeUpgrades, OldestReadable: 3,
+		Locks: []string{".node", ".relay"}, Begin: at(detectCopy),
 		Init: at(func(ctx context.Context, tx *Tx, path string) error {
 			epoch, err := nextEpoch(path)
 			if err != nil {

@@ -19,9 +19,9 @@ import (
 // Open opens the database at path. The caller must call Close, which stops the writer's goroutine.
 //
 // Open fails without modifying the file if the file is missing (ErrNotFound), is not a database of this schema (ErrForeign),
-// or has a newer schema version (ErrNewer). It upgrades a file with an older schema version, unless o.ReadOnly is set
-// (ErrOlder) or a process of the older version is using the file (ErrLocked). It fails with ErrBusy while a restore is
-// replacing the file, and with ErrUnfinished if an interrupted restore left no database at path.
+// or has a newer schema version (ErrNewer). It upgrades a file with an older schema version, unless a process of the older
+// version is using the file (ErrLocked). With o.ReadOnly, it reads such a file as it is, or fails with ErrOlder. It fails with
+// ErrBusy while a restore is replacing the file, and with ErrUnfinished if an interrupted restore left no database at path.
 //
 // A writable store commits a transaction before Open returns. A process that was killed during an fsync can leave rows
 // that are readable but not yet durable, and this commit makes them durable before any caller acts on them.
@@ -42,9 +42,12 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 	if err != nil {
 		return nil, err
 	}
+	var read *sql.DB
 	switch {
 	case found == fileOutdated && o.ReadOnly:
-		return nil, fmt.Errorf("%w: %s", ErrOlder, path)
+		if read, err = openOlder(ctx, path, abs, schema); err != nil {
+			return nil, err
+		}
 	case found == fileOutdated:
 		err := upgrade(ctx, abs, schema, o)
 		if errors.Is(err, ErrLocked) {
@@ -70,7 +73,10 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 	default:
 		return nil, fmt.Errorf("%w: %s is empty, not a %s database", ErrForeign, path, schema.Name)
 	}
-	s := &Store{path: abs, disk: o.Disk, clock: &clock{Clocks: o.Clocks}, read: openPool(dsn(abs, "ro", "&_busy_timeout=5000&_query_only=on&_dqs=0"), 8)}
+	if read == nil {
+		read = openPool(dsn(abs, "ro", "&_busy_timeout=5000&_query_only=on&_dqs=0"), readConnections)
+	}
+	s := &Store{path: abs, disk: o.Disk, clock: &clock{Clocks: o.Clocks}, read: read}
 	s.read.SetConnMaxLifetime(time.Minute)
 	if s.file, err = os.Stat(abs); err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), s.read.Close())
@@ -104,6 +110,9 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 	}
 	return s, nil
 }
+
+// readConnections is the size of a store's read pool.
+const readConnections = 8
 
 type fileState int
 

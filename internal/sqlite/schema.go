@@ -19,8 +19,10 @@ type Schema struct {
 	// every step from its version on has an entry, which may be empty.
 	Upgrades map[int]Fill
 	// Backfills maps an older version to SQL statements that fill the tables which its upgrade step adds. They run in the
-	// upgrade's transaction, after all tables have their current form.
+	// upgrade's transaction, after all tables have their current form. They must not write to other tables.
 	Backfills map[int]string
+	// OldestReadable is the oldest version that a read-only store can read without an upgrade. Zero means only Version.
+	OldestReadable int
 	// Locks lists the suffixes of the lock files that long-running processes hold next to the database. An upgrade fails
 	// with ErrLocked if any of them is held, because that process would keep using the old schema.
 	Locks []string
