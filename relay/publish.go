@@ -186,7 +186,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		}
 		s.inFlightBytes.Add(size)
 		s.lastPublished[it.Branch] = it.LSN
-		f := inFlightRecord{shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}, kind: it.Kind, key: it.Key, size: size, sentAt: time.Now()}
+		f := inFlightRecord{shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}, kind: it.Kind, key: it.Key, size: size}
 		switch {
 		case it.Withheld:
 			f.delivery = skippedDelivery{}
@@ -199,7 +199,8 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 			}
 			s.r.metrics.published.Inc()
 		}
-		s.inFlight <- f // never blocks: its capacity equals that of slots
+		f.sentAt = time.Now() // after Publish, which may have waited for the connection's limits
+		s.inFlight <- f       // never blocks: its capacity equals that of slots
 	}
 	return len(batch.items), nil
 }

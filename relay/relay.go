@@ -16,7 +16,7 @@ import (
 // Conn is one connection to a broker. *mqtt.Client implements it, and tests use fakes.
 type Conn interface {
 	// Publish sends a message at QoS 1 without waiting for the PUBACK. The connection owns the payload until the PUBACK
-	// arrives.
+	// arrives. Publish may block until the connection has capacity or ends.
 	Publish(topic string, retain bool, payload []byte) mqtt.Delivery
 	// Lost returns a channel that is closed when the connection has ended.
 	Lost() <-chan struct{}
@@ -53,19 +53,20 @@ type Options struct {
 
 // Relay publishes the outbox of one database to a broker.
 type Relay struct {
-	box        *outbox.Outbox
-	topics     record.Topics
-	dial       func(context.Context) (Conn, error)
-	o          Options
-	log        *slog.Logger
-	metrics    *metrics
-	wake       chan struct{}
-	ackTimeout time.Duration   // current PUBACK timeout; doubles after each session that times out without progress
-	unacked    map[int64]int64 // per branch, the highest LSN that earlier sessions published but did not acknowledge
-	probation  probation
-	throttle   retry.Throttle
-	forward    forwardState
-	health     relayHealth
+	box           *outbox.Outbox
+	topics        record.Topics
+	dial          func(context.Context) (Conn, error)
+	o             Options
+	log           *slog.Logger
+	metrics       *metrics
+	wake          chan struct{}
+	ackTimeout    time.Duration   // current PUBACK timeout; doubles after each session that times out without progress
+	minAckTimeout time.Duration   // Options.AckTimeout, extended for the round trip of the current connection
+	unacked       map[int64]int64 // per branch, the highest LSN that earlier sessions published but did not acknowledge
+	probation     probation
+	throttle      retry.Throttle
+	forward       forwardState
+	health        relayHealth
 
 	syncRequests    *syncQueue // requests from folds that await a reply
 	resendPause     cooldown   // pauses resends and command retries after a disconnect during one, so live records ship
@@ -105,10 +106,11 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	r := &Relay{box: box, topics: topics, dial: dial, o: o, log: o.Logger.With("component", "relay"),
+	r := &Relay{box: box, topics: topics, o: o, log: o.Logger.With("component", "relay"),
 		metrics: newMetrics(o.Metrics), wake: make(chan struct{}, 1), ackTimeout: o.AckTimeout, unacked: map[int64]int64{},
 		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: newSyncQueue()}
 	box.LogTo(r.log)
+	r.dial = r.adaptDial(dial)
 	if o.Receiver != nil {
 		o.Receiver.onSync = r.handleSync
 	}

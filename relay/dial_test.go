@@ -1,0 +1,64 @@
+package relay_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/testkit"
+	"postrider/relay"
+)
+
+// distantConn acknowledges each message after a round trip of five seconds.
+type distantConn struct{ *fakeConn }
+
+func (distantConn) RoundTrip() time.Duration { return 5 * time.Second }
+
+func (c distantConn) Publish(string, bool, []byte) mqtt.Delivery {
+	d := &fakeDelivery{done: make(chan struct{})}
+	time.AfterFunc(c.RoundTrip(), func() { close(d.done) })
+	return d
+}
+
+func TestPubackTimeoutAllowsForTheRoundTrip(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNodeWithBacklog(t)
+		var dials atomic.Int64
+		n.runRelay(newFakeRelay(n, func(context.Context) (relay.Conn, error) {
+			dials.Add(1)
+			return distantConn{newFakeConn(ack)}, nil
+		}, relay.Options{}))
+		n.awaitShipped()
+		if n := dials.Load(); n != 1 {
+			t.Errorf("%d connections, want 1", n)
+		}
+	})
+}
+
+// fullConn blocks every Publish until the connection ends.
+type fullConn struct {
+	*fakeConn
+	blocked atomic.Bool
+}
+
+func (c *fullConn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
+	c.blocked.Store(true)
+	<-c.Lost()
+	return c.fakeConn.Publish(topic, retain, payload)
+}
+
+func TestShutdownDoesNotWaitForABlockedPublish(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, conn := newNodeWithBacklog(t), &fullConn{fakeConn: newFakeConn(withhold)}
+		stop := n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{}))
+		testkit.Eventually(t, "Publish blocks", conn.blocked.Load)
+		limit := time.AfterFunc(2*time.Second, func() { t.Error("the relay is still running"); conn.Kill() })
+		defer limit.Stop()
+		stop()
+	})
+}
