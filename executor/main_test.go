@@ -380,7 +380,7 @@ func dump(t tester, s *sqlite.Store, plain bool) map[string]string {
 	for _, table := range list("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT IN ('writer', 'meta') ORDER BY name") {
 		var columns []string
 		for _, c := range list("SELECT name FROM pragma_table_info(?) ORDER BY cid", table) {
-			if !plain || !strings.HasSuffix(c, "_us") && c != "hash" && c != "epoch" {
+			if !plain || !strings.HasSuffix(c, "_us") && c != "hash" && c != "checksum" && c != "epoch" {
 				columns = append(columns, "quote(iif(typeof("+c+") = 'blob', CAST("+c+" AS TEXT), "+c+"))")
 			}
 		}

@@ -186,7 +186,7 @@ func (l *bareLoop) step(r *bareRun, now int64) {
 	l.exec(l.stmts[consume], r.branch, r.step, r.input, r.id)
 	for i, e := range l.effects.Events {
 		r.lsn, r.bytes = r.lsn+1, r.bytes+int64(len(e.Data)+len(e.Type))
-		r.tail = l.exec(l.stmts[firstRecord+i], r.tail, r.branch, r.lsn, r.step, 1, r.lsn-1, r.bytes, now, now, e.Type, nil, someULID, someULID, nil, []byte(e.Data))
+		r.tail = l.exec(l.stmts[firstRecord+i], r.tail, r.branch, r.lsn, r.step, 1, r.lsn-1, r.bytes, now, now, e.Type, nil, someULID, someULID, nil, []byte(e.Data), int64(1<<31))
 	}
 	r.checkpoint = l.exec(l.stmts[checkpoint], r.branch, r.step, r.checkpoint, "wait", r.input, r.lsn, r.lsn, r.bytes, now, now, 1, nil, []byte(l.effects.State))
 	l.exec(l.stmts[moveHead], r.branch, r.step, r.lsn, r.lsn, r.checkpoint, r.tail, r.bytes, r.tail-1, r.lsn-2)

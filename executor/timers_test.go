@@ -226,9 +226,13 @@ func clockIsSet(t *testing.T, dir, mode string, wall time.Time, set, again func(
 		t.Errorf("the message expires in %s µs, want about 19m30s", got)
 	}
 	if mode == "running" || mode == "restarted later" {
-		if got := n.value("SELECT count(*) FROM checkpoint a JOIN checkpoint b ON b.id = a.id + 1 WHERE b.committed_us < a.committed_us"); got != "0" {
-			t.Errorf("recorded time went back %s times within one boot", got)
+		if got := n.value("SELECT count(*) FROM checkpoint a JOIN checkpoint b ON b.id = a.id + 1 WHERE a.committed_us - b.committed_us BETWEEN 1 AND 7200e6"); got != "0" {
+			t.Errorf("recorded time followed a small backward step %s times within one boot", got)
 		}
+	}
+	n.send("a", "dated", "", "{}")
+	if got := n.value("SELECT min(occurred_us, recorded_us) >= ?1 - 1e6 AND max(occurred_us, recorded_us) <= ?1 + 7200e6 FROM outbox ORDER BY id DESC LIMIT 1", w.now().UnixMicro()); got != "1" {
+		t.Error("a new event does not have the time of the wall clock")
 	}
 }
 
