@@ -64,10 +64,11 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 	c := claim{run: run, claimInfo: info}
 	var next string
 	var checkpointBranch int64
+	// The checkpoint is missing only if the database is damaged. The claim then has no state, and loadState reports that.
 	err := tx.Get(ctx, `SELECT r.tenant, r.name, r.agent, r.claim + 1, r.attempts + 1, r.continues, COALESCE(r.last_error, ''), r.status = 'running',
 		COALESCE(r.wake_us, 0), b.id, b.ulid, b.head_step + 1, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, b.head_id,
-		c.branch, c.next, iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL)
-		FROM run r JOIN branch b ON b.id = r.live JOIN checkpoint c ON c.id = b.head_id
+		COALESCE(c.branch, 0), COALESCE(c.next, ''), iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL)
+		FROM run r JOIN branch b ON b.id = r.live LEFT JOIN checkpoint c ON c.id = b.head_id
 		WHERE r.id = ? AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`,
 		[]any{run, tx.SteadyUS}, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated,
 		&c.readyUS, &c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
@@ -141,7 +142,7 @@ func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (re
 // lastCause returns the cause of the newest step that had an input, searching back from a checkpoint within its branch.
 func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, err error) {
 	err = tx.Get(ctx, `WITH RECURSIVE walk (prev_id, input) AS (SELECT prev_id, input FROM checkpoint WHERE id = ?
-		UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.input IS NULL)
+		UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id AND COALESCE(c.prev_id, 0) < c.id WHERE w.input IS NULL)
 		SELECT COALESCE(i.correlation, i.input_id), i.input_id, COALESCE(i.trace, '') FROM walk w JOIN inbox i ON i.id = w.input`,
 		[]any{checkpoint}, &c.correlation, &c.causation, &c.trace)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {

@@ -12,4 +12,5 @@
 //	worker.go    invokes the agent
 //	effects.go   validates what the agent returned
 //	commit.go    commits the step; or failure.go records a failed attempt
+//	damage.go    stops the run if the database is damaged
 package executor

@@ -36,12 +36,23 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 		c, err = claimStep(ctx, tx, run, e.hosted, e.claimInfo())
 		return err
 	})
-	if err == nil && c != nil && c.state == nil {
-		err = e.loadState(ctx, c)
+	if err != nil {
+		c = nil // the claim was not committed
 	}
-	for err == nil && c != nil {
+	if c != nil {
+		if c.state == nil {
+			err = e.loadState(ctx, c)
+		}
+		err = history.Intact(c.state, err)
+	}
+	unreadable := sqlite.IsDamage(err)
+	for next := c; err == nil && next != nil; {
+		c = next
 		w.branch.Store(c.head.Branch)
-		c, err = e.step(ctx, c, w)
+		next, err = e.step(ctx, c, w)
+	}
+	if sqlite.IsDamage(err) {
+		err = e.stopDamagedRun(ctx, run, c, unreadable, err)
 	}
 	switch {
 	case err == nil, errors.Is(err, sqlite.ErrClosed), errors.Is(err, errStopped):

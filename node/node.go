@@ -91,6 +91,7 @@ func (n *Node) wire() {
 	n.http.metrics.MustRegister(n.executor, outbox.New(store, n.Name()))
 	n.http.require("executor", func(context.Context) error { return n.executor.Health() })
 	n.http.check("inputs", func(ctx context.Context) (string, error) { return executor.Intake(ctx, store, "") })
+	n.http.check("damage", damageCheck(n.db))
 	if n.dev != nil {
 		n.http.check("fold", n.dev.health)
 	}

@@ -92,7 +92,7 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}
 	defer tx.Rollback()
-	rows, err := tx.QueryContext(ctx, `SELECT b.id, b.tenant, r.name, b.ulid, g.lsn, g.lsn > b.shipped, g.cause
+	rows, err := tx.QueryContext(ctx, `SELECT b.id, b.tenant, r.name, iif(g.lsn = 0, (SELECT ulid FROM branch WHERE id = r.live), b.ulid), g.lsn, g.lsn > b.shipped, g.cause
 		FROM damage g CROSS JOIN branch b ON b.id = g.branch CROSS JOIN run r ON r.id = b.run
 		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL("g.lsn")+`) ORDER BY b.id, g.lsn <= b.shipped, g.lsn`)
 	if err != nil {

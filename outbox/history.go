@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -29,7 +30,7 @@ type Identifier interface {
 	Identify(db string, firstEpoch, backupEpoch int64)
 }
 
-// History streams to w all branches and events that the node still stores. It stops at the first error from w and returns it.
+// History streams to w all branches and events that the node still stores. It stops at the first damaged record or error from w.
 func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 	shipped, err := snapshot(ctx, store)
 	if err != nil {
@@ -55,36 +56,25 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 		return fmt.Errorf("read history: %w", err)
 	}
 	defer committed.Rollback()
-	h := historyReader{witness: w}
+	h := historyReader{witness: w, records: verifier{tx: committed}}
 	if h.shipped, err = shipped.PrepareContext(ctx, "SELECT shipped FROM branch WHERE id = ?"); err != nil {
 		return fmt.Errorf("read shipped LSNs: %w", err)
 	}
 	defer h.shipped.Close()
-	if h.events, err = committed.PrepareContext(ctx, eventsQuery); err != nil {
-		return fmt.Errorf("read history: %w", err)
-	}
-	defer h.events.Close()
 	return h.visitBranches(ctx, committed)
 }
 
 type historyReader struct {
 	witness Witness
 	shipped *sql.Stmt // reads a branch's shipped LSN from the older snapshot
-	events  *sql.Stmt
+	records verifier
 }
 
-const historyQuery = `SELECT tenant, name, '' AS ulid, gens, 0, '', 0, 0, 0, 0, 0, 0, 0, 0 FROM tombstone
+const historyQuery = `SELECT tenant, name, '' AS ulid, gens, 0, '', 0, 0, 0, 0, 0, 0, 0 FROM tombstone
 	UNION ALL SELECT r.tenant, r.name, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, b.gone_lsn, b.head_lsn,
-		b.exportable, b.id = r.live, b.id <> r.live AND r.oldest > 0 AND b.head_lsn <= max(b.shipped, b.exportable), b.id, b.tail_id
+		b.exportable, b.id = r.live, b.id <> r.live AND r.oldest > 0 AND b.head_lsn <= max(b.shipped, b.exportable), b.id
 		FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent
 	ORDER BY 1, 2, 3`
-
-// eventsQuery walks a branch from its newest record (?1) down to LSN ?2.
-const eventsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2)
-	SELECT o.lsn, o.prevlsn, o.occurred_us, o.type, COALESCE(o.subject, ''), o.data, d.lsn IS NOT NULL
-	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn WHERE o.kind = 1 AND w.lsn >= ?2`
 
 func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) error {
 	rows, err := committed.QueryContext(ctx, historyQuery)
@@ -94,9 +84,9 @@ func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) er
 	defer rows.Close()
 	for rows.Next() {
 		var b record.Branch
-		var id, tail int64
+		var id int64
 		if err := rows.Scan(&b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Gone, &b.HeadLSN,
-			&b.Exportable, &b.Live, &b.Cut, &id, &tail); err != nil {
+			&b.Exportable, &b.Live, &b.Cut, &id); err != nil {
 			return fmt.Errorf("read history: %w", err)
 		}
 		err := h.shipped.QueryRowContext(ctx, id).Scan(&b.Shipped)
@@ -109,30 +99,33 @@ func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) er
 		if err := h.witness.Branch(&b); err != nil {
 			return err
 		}
-		if from := max(b.ForkLSN, b.Gone) + 1; from <= b.HeadLSN {
-			if err := h.visitEvents(ctx, tail, from, b.Key); err != nil {
-				return err
-			}
+		if err := h.visitEvents(ctx, id, max(b.ForkLSN, b.Gone), b.HeadLSN, b.Key); err != nil {
+			return err
 		}
 	}
 	return rows.Err()
 }
 
-func (h *historyReader) visitEvents(ctx context.Context, tail, from int64, key record.BranchKey) error {
-	rows, err := h.events.QueryContext(ctx, tail, from)
-	if err != nil {
-		return fmt.Errorf("read branch %s: %w", key.Branch, err)
-	}
-	defer rows.Close()
-	r := record.Record{Key: key, Kind: record.Event}
-	for rows.Next() {
-		var dead bool
-		if err := rows.Scan(&r.LSN, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data, &dead); err != nil {
-			return fmt.Errorf("read branch %s: %w", key.Branch, err)
+// visitEvents passes the events among the records (from, to] of a branch to the witness, newest first.
+func (h *historyReader) visitEvents(ctx context.Context, branch, from, to int64, key record.BranchKey) error {
+	for to > from {
+		lo := max(from, ((to-1)/stride-3)*stride)
+		list, damaged, err := h.records.readIntact(ctx, branch, lo, to)
+		if damaged != nil {
+			err = fmt.Errorf("LSN %d: %w", damaged.lsn, damaged.err)
 		}
-		if err := h.witness.Event(&r, dead); err != nil {
-			return err
+		if err != nil {
+			return fmt.Errorf("read run %s/%s branch %s: %w", key.Tenant, key.Run, key.Branch, err)
 		}
+		for _, s := range slices.Backward(list) {
+			if s.Key = key; s.Kind != record.Event {
+				continue
+			}
+			if err := h.witness.Event(&s.Record, s.poison != nil); err != nil {
+				return err
+			}
+		}
+		to = lo
 	}
-	return rows.Err()
+	return nil
 }

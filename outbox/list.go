@@ -211,7 +211,7 @@ const skipQuery = "SELECT COALESCE(max(lsn), ?2) FROM outbox WHERE branch = ?1 A
 const chunkOfSpan = `(WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?7 AND lsn = (?9 + 15) / 16 * 16 AND lsn % 16 = 0),
 		(SELECT tail_id FROM branch WHERE id = ?7 AND head_lsn < (?9 + 15) / 16 * 16))
-	UNION ALL SELECT n.id, n.prev_id, n.lsn FROM walk w JOIN outbox n ON n.id = w.prev_id WHERE w.lsn > ?8 + 1)
+	UNION ALL SELECT n.id, n.prev_id, n.lsn FROM walk w JOIN outbox n ON n.id = w.prev_id AND n.lsn = w.lsn - 1 WHERE w.lsn > ?8 + 1)
 	SELECT id FROM walk WHERE lsn > ?8 AND lsn <= ?9) w CROSS JOIN outbox o ON o.id = w.id`
 
 // listQuery returns the query that lists records. from is a FROM clause that ends with table outbox as o. View record_state

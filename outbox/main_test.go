@@ -32,7 +32,10 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	store := testkit.NewStore(t, sqlite.Options{})
+	return newFixtureOn(t, testkit.NewStore(t, sqlite.Options{}))
+}
+
+func newFixtureOn(t *testing.T, store *sqlite.Store) *fixture {
 	return &fixture{Outbox: New(store, "n1"), t: t, store: store, heads: map[int64]Head{}}
 }
 

@@ -56,7 +56,7 @@ func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, e
 	list, err := scanSent(ctx, tx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 		SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
 			(SELECT tail_id FROM branch WHERE id = ?1))
-		UNION ALL SELECT n.id, n.prev_id, n.lsn FROM walk w JOIN outbox n ON n.id = w.prev_id WHERE w.lsn > ?2 + 1)
+		UNION ALL SELECT n.id, n.prev_id, n.lsn FROM walk w JOIN outbox n ON n.id = w.prev_id AND n.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1)
 		`+sentColumns+`FROM walk w CROSS JOIN outbox o ON o.id = w.id CROSS JOIN record_state v ON v.id = o.id
 		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind <> 1 AND `+maybeSent, branch, lo, hi)
 	slices.Reverse(list)

@@ -219,7 +219,8 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 	if aborted := w.tx.abortErr; aborted != nil && err == nil { // the unit ignored the error
 		err = aborted
 	}
-	if err != nil && (!savepoint || w.tx.abortErr != nil) {
+	// After it has met a malformed page, SQLite fails every write of the transaction, including those of other units.
+	if err != nil && (!savepoint || w.tx.abortErr != nil || IsDamage(err)) {
 		return &abortedError{err}
 	}
 	if !savepoint {

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -32,7 +33,7 @@ type Base struct{ ID, Step, Size int64 }
 // WithBases defines the CTE base, which lists checkpoint ?1 and all checkpoints that its state is built from. They must be
 // kept as long as ?1 is.
 const WithBases = `WITH RECURSIVE base (id, base_id) AS (SELECT id, base_id FROM checkpoint WHERE id = ?1
-	UNION ALL SELECT c.id, c.base_id FROM base b JOIN checkpoint c ON c.id = b.base_id) `
+	UNION ALL SELECT c.id, c.base_id FROM base b JOIN checkpoint c ON c.id = b.base_id AND c.id < b.id) `
 
 // StateQuery selects the rows that ReadState needs for checkpoint ?1, oldest first.
 const StateQuery = WithBases + "SELECT id, step, codec, COALESCE(base_id, 0), state FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id"
@@ -40,7 +41,8 @@ const StateQuery = WithBases + "SELECT id, step, codec, COALESCE(base_id, 0), st
 // ErrPruned means that a checkpoint or one of its bases was deleted.
 var ErrPruned = errors.New("the state is no longer kept")
 
-// ReadState rebuilds a state from the result of StateQuery, and closes rows:
+// ReadState rebuilds a state from the result of StateQuery, and closes rows. If the stored bytes do not decode, the
+// error satisfies sqlite.IsDamage.
 //
 //	ReadState(tx.QueryContext(ctx, StateQuery, checkpoint))
 func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) {
@@ -56,7 +58,7 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 		var codec delta.Codec
 		var stored []byte
 		if err := rows.Scan(&b.ID, &b.Step, &codec, &on, &stored); err != nil {
-			return nil, nil, err
+			return nil, nil, cmp.Or(rows.Err(), fmt.Errorf("%w: %w", sqlite.ErrDamaged, err))
 		}
 		if !found && on != 0 {
 			return nil, nil, ErrPruned
@@ -64,7 +66,7 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 		found = true
 		size, err := s.Apply(codec, stored)
 		if err != nil {
-			return nil, nil, fmt.Errorf("checkpoint %d: %w", b.ID, err)
+			return nil, nil, fmt.Errorf("%w: checkpoint of step %d: %w", sqlite.ErrDamaged, b.Step, err)
 		}
 		if codec != delta.Unchanged {
 			b.Size = int64(size)
@@ -77,8 +79,10 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 	if !found {
 		return nil, nil, ErrPruned
 	}
-	state, err = s.Bytes()
-	return state, bases, err
+	if state, err = s.Bytes(); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", sqlite.ErrDamaged, err)
+	}
+	return state, bases, nil
 }
 
 // Encoded is a state in the form that a checkpoint stores.

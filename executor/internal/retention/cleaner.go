@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
 
@@ -20,6 +21,8 @@ type Cleaner struct {
 	policy Policy
 	log    *slog.Logger
 	pass   passState
+
+	throttle retry.Throttle
 }
 
 // passState is the progress of one pass through all stages.
@@ -29,6 +32,7 @@ type passState struct {
 	took    time.Duration // work so far
 	removed int           // rows so far
 	run     int64         // last run examined for old steps
+	skipped pendingDelete // last pending delete that was skipped because of damage
 	input   int64         // last ended input deleted
 }
 
@@ -57,6 +61,13 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	}
 	*p = passState{next: time.Now().Add(max(min(time.Minute, c.shortestWindow()/8), 20*p.took))}
 	return false, err
+}
+
+// warnOfDamage logs that rows stay in the database because err kept them from being read or deleted.
+func (c *Cleaner) warnOfDamage(err error) {
+	if c.throttle.Allow("damage") {
+		c.log.Warn("retention skips rows because the database is damaged; run postrider doctor", "err", err)
+	}
 }
 
 // shortestWindow returns the shortest retention period of the policy.

@@ -57,14 +57,22 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 			break
 		}
 	}
-	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	remove := func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, s := range list {
 			if moved, err := s.remove(ctx, tx); moved || err != nil {
 				return err
 			}
 		}
 		return nil
-	})
+	}
+	if err = c.store.Write(ctx, remove); sqlite.IsDamage(err) {
+		// Rows on or next to a damaged page cannot be deleted. They stay in the file, so that the log can advance.
+		c.warnOfDamage(err)
+		for _, s := range list {
+			s.records = nil
+		}
+		err = c.store.Write(ctx, remove)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -81,7 +89,7 @@ const nextIndexed = "(?3 + 15) / 16 * 16"
 const recordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = ` + nextIndexed + ` AND lsn % 16 = 0),
 		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < ` + nextIndexed + `))
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)
+	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1)
 	SELECT o.id, o.lsn, length(o.data) FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn > ?2 AND w.lsn <= ?3 ORDER BY w.lsn`
 
 // UndeliveredSQL is true for a row d of table dead whose record may still be requeued.
@@ -134,8 +142,11 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) 
 		}
 		return nil
 	})
+	if sqlite.IsDamage(err) {
+		err = nil
+	}
 	if err == nil && !full {
-		s.to = hi // also skips missing records, which cannot be repaired here
+		s.to = hi // also skips missing and unreadable records, which cannot be repaired here
 	}
 	return full, err
 }

@@ -53,7 +53,10 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 	next := list[len(list)-1].run
 	var plans []*prunePlan
 	for _, p := range list {
-		if err := p.plan(ctx, c.store, old.checkpoint); err != nil {
+		if err := p.plan(ctx, c.store, old.checkpoint); sqlite.IsDamage(err) {
+			c.warnOfDamage(err)
+			continue
+		} else if err != nil {
 			return false, fmt.Errorf("find old steps of run %d: %w", p.run, err)
 		}
 		if p.to == p.oldest && len(p.truncate) == 0 {
@@ -73,7 +76,10 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 			}
 			return nil
 		})
-		if err != nil {
+		if sqlite.IsDamage(err) {
+			c.warnOfDamage(err)
+			next = plans[len(plans)-1].run
+		} else if err != nil {
 			return false, err
 		}
 	}
@@ -196,7 +202,7 @@ type checkpoint struct{ id, step, lsn int64 }
 const ownStepsQuery = `WITH RECURSIVE walk (id, prev_id, step, lsn) AS (
 	SELECT id, prev_id, step, lsn FROM checkpoint WHERE branch = ?1 AND id = COALESCE((SELECT id FROM checkpoint WHERE branch = ?1 AND step = ` + nextIndexed + ` AND step % 16 = 0),
 		(SELECT head_id FROM branch WHERE id = ?1 AND head_step < ` + nextIndexed + `))
-	UNION ALL SELECT c.id, c.prev_id, c.step, c.lsn FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
+	UNION ALL SELECT c.id, c.prev_id, c.step, c.lsn FROM walk w JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step WHERE w.step > ?2)
 	SELECT id, step, lsn FROM walk WHERE step >= ?2 AND step <= ?3 ORDER BY step`
 
 func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int64) (list []checkpoint, err error) {
@@ -241,7 +247,7 @@ func (tr truncation) apply(ctx context.Context, tx *sqlite.Tx) error {
 		var before, event int64
 		err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 			SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = `+nextIndexed+` AND lsn % 16 = 0), ?2)
-			UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?3)
+			UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn WHERE w.lsn > ?3)
 			SELECT COALESCE(o.prev_id, 0), o.prevlsn FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?3`, []any{tr.branch, tail, end + 1}, &before, &event)
 		if err != nil {
 			return fmt.Errorf("find record %d: %w", end+1, err)
@@ -259,7 +265,7 @@ func (tr truncation) apply(ctx context.Context, tx *sqlite.Tx) error {
 		var before int64
 		err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, step) AS (
 			SELECT id, prev_id, step FROM checkpoint WHERE id = COALESCE((SELECT id FROM checkpoint WHERE branch = ?1 AND step = `+nextIndexed+` AND step % 16 = 0), ?2)
-			UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?3)
+			UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step WHERE w.step > ?3)
 			SELECT COALESCE(prev_id, 0) FROM walk WHERE step = ?3`, []any{tr.branch, head, tr.keep + 1}, &before)
 		if err != nil {
 			return fmt.Errorf("find step %d: %w", tr.keep+1, err)

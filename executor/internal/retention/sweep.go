@@ -73,28 +73,45 @@ func QueueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error
 	return nil
 }
 
+// sweepAll executes one batch of pending deletes. An entry whose rows are on or next to a damaged page cannot be executed, and
+// is skipped until the next pass.
 func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
-	worked, removed, err := Sweep(ctx, c.store, 0, math.MaxInt64)
+	first, removed, err := sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, batchRows)
+	if sqlite.IsDamage(err) && first != nil { // any entry of the batch may be the cause, so try the first one alone
+		if first, removed, err = sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, 1); sqlite.IsDamage(err) && first != nil {
+			c.warnOfDamage(err)
+			c.pass.skipped = *first
+			return true, nil
+		}
+	}
 	c.pass.removed += removed
-	return worked, err
+	return first != nil && err == nil, err
 }
 
 // Sweep executes one batch of pending deletes for the runs with IDs from first to last. worked is false if there were none.
 func Sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked bool, removed int, err error) {
+	entry, removed, err := sweep(ctx, store, pendingDelete{run: first}, last, batchRows)
+	return entry != nil && err == nil, removed, err
+}
+
+// sweep executes up to limit pending deletes that follow after, up to the run with ID last. It returns the first of them, even
+// with an error, or nil if there is none.
+func sweep(ctx context.Context, store *sqlite.Store, after pendingDelete, last int64, limit int) (first *pendingDelete, removed int, err error) {
 	var list []*pendingDelete
-	err = sqlite.EachRow(ctx, store, "list pending deletes", "SELECT run, what, row, low FROM remains WHERE run >= ? AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?",
-		[]any{first, last, batchRows}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, store, "list pending deletes", `SELECT run, what, row, low FROM remains
+		WHERE (run, what, row) > (?, ?, ?) AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?`,
+		[]any{after.run, after.kind, after.row, last, limit}, func(rows *sql.Rows) error {
 			d := &pendingDelete{}
 			list = append(list, d)
 			return rows.Scan(&d.run, &d.kind, &d.row, &d.low)
 		})
 	if err != nil || len(list) == 0 {
-		return false, 0, err
+		return nil, 0, err
 	}
 	left := fullBudget
 	for i, d := range list {
 		if err := d.read(ctx, store, &left); err != nil {
-			return false, 0, err
+			return list[0], 0, err
 		}
 		removed += len(d.rows)
 		if d.next != 0 {
@@ -110,17 +127,17 @@ func Sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked 
 		}
 		return nil
 	})
-	return err == nil, removed, err
+	return list[0], removed, err
 }
 
 const (
 	// Rows are deleted from newest to oldest, so the rows reached from an indexed row exist as long as it does.
 	sweepStepsQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (SELECT id, prev_id, step FROM checkpoint WHERE id = ?1 AND step > ?2
-		UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE c.step > ?2)
+		UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step WHERE c.step > ?2)
 		SELECT c.id, COALESCE(length(c.state), 0) + COALESCE((SELECT length(data) FROM inbox WHERE id = c.input), 0)
 			+ COALESCE((SELECT sum(length(data)) FROM inbox WHERE cancelled_branch = c.branch AND cancelled_step = c.step), 0) FROM walk w CROSS JOIN checkpoint c ON c.id = w.id LIMIT ?3`
 	sweepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (SELECT id, prev_id, lsn FROM outbox WHERE id = ?1 AND lsn > ?2
-		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE o.lsn > ?2)
+		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn WHERE o.lsn > ?2)
 		SELECT o.id, length(o.data) FROM walk w CROSS JOIN outbox o ON o.id = w.id LIMIT ?3`
 	sweepInputsQuery = `SELECT id, length(data) FROM inbox WHERE id IN (
 		SELECT id FROM inbox WHERE run = ?1 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL

@@ -1,0 +1,66 @@
+package sqlite
+
+import (
+	"context"
+	"os"
+	"testing"
+)
+
+// zeroLeaf zeroes a leaf page in the middle of a table, in a closed database.
+func zeroLeaf(t *testing.T, path, table string) {
+	t.Helper()
+	db := openPool(dsn(path, "rw", ""), 1)
+	var offset, size int64
+	err := db.QueryRowContext(t.Context(), "SELECT (pageno - 1) * pgsize, pgsize FROM dbstat WHERE name = ? AND pagetype = 'leaf' ORDER BY path LIMIT 1 OFFSET 2", table).Scan(&offset, &size)
+	if cerr := db.Close(); err != nil || cerr != nil {
+		t.Fatal(err, cerr)
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(make([]byte, size), offset); err != nil {
+		t.Fatal(err)
+	}
+}
+
+const tenPagesOfRecords = `WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10)
+	INSERT INTO outbox (branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type, data) SELECT 99, i, 1, 1, 0, 0, 0, 0, 'e', zeroblob(3000) FROM n`
+
+// The upgrade neither copies nor scans the outbox, so it takes no longer with many records, and survives a damaged page.
+func TestUpgradeDoesNotReadTheOutbox(t *testing.T) {
+	t.Parallel()
+	path := newPath(t)
+	oldFile(t, path, "node", 3, true)
+	withSQL(tenPagesOfRecords)(t, path)
+	zeroLeaf(t, path, "outbox")
+	s, err := Open(t.Context(), path, NodeSchema("n1", path), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if n := queryInt(t, s, "SELECT count(*) FROM outbox WHERE id = (SELECT unchecked_id FROM meta) AND branch = 99 AND lsn = 10 AND checksum IS NULL"); n != 1 {
+		t.Error("meta.unchecked_id is not the last record from before the upgrade")
+	}
+}
+
+// SQLite fails all further writes of a transaction that has met a malformed page.
+func TestDamageInOneUnitSparesTheOthers(t *testing.T) {
+	t.Parallel()
+	path := newPath(t)
+	if err := open(t, path, Options{Create: true}).Close(); err != nil {
+		t.Fatal(err)
+	}
+	withSQL("CREATE TABLE big (b BLOB)", "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10) INSERT INTO big SELECT zeroblob(3000) FROM n")(t, path)
+	zeroLeaf(t, path, "big")
+	s := open(t, path, Options{})
+	read := func(ctx context.Context, tx *Tx) error {
+		_, err := RowIDs(ctx, tx, "read", "SELECT length(b) FROM big")
+		return err
+	}
+	wantAnswers(t, writeGroup(t, s, insert(1), read, insert(2)), isNil, IsDamage, isNil)
+	if err := s.Health(t.Context()); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,33 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"postrider/outbox"
+)
+
+// maxDamageListed limits the entries in the detail of the readiness check "damage". It exceeds the number of records that
+// fit into one page.
+const maxDamageListed = 100
+
+// damageCheck returns the readiness check that names the damaged branches. They make the process degraded and not failing,
+// because all other runs still work.
+func damageCheck(db *database) func(context.Context) (degraded string, err error) {
+	box := outbox.New(db.store, db.id.Name)
+	return func(ctx context.Context) (string, error) {
+		damage, err := box.Damaged(ctx)
+		if err != nil || len(damage) == 0 {
+			return "", err
+		}
+		var lines []string
+		for _, d := range damage[:min(len(damage), maxDamageListed)] {
+			lines = append(lines, d.String())
+		}
+		if more := len(damage) - len(lines); more > 0 {
+			lines = append(lines, fmt.Sprintf("and %d more", more))
+		}
+		return strings.Join(lines, "; ") + "; run postrider doctor for the steps to recover", nil
+	}
+}
