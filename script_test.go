@@ -37,6 +37,8 @@ func TestMain(m *testing.M) {
 //	foreign FILE             creates an SQLite database that is not a Postrider database
 //	newer FILE               marks FILE as written by a later version
 //	sql FILE STATEMENT       executes STATEMENT on a database that no process is using
+//	damage FILE TABLE PERCENT
+//	                         zeroes the leaf page at that position in a table, in a database that no process is using
 //	fetch CODE RE URL [JSON [HEADER…]]
 //	                         repeats a GET of URL, or a POST of JSON, until the status is CODE and the body matches RE.
 //	                         The body is saved in $WORK/body. JSON '' sends a GET. A HEADER is 'Name: value'.
@@ -58,7 +60,7 @@ func TestScript(t *testing.T) {
 			return err
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-			"exits": exits, "eventually": eventually, "free": free, "taken": taken, "foreign": foreign, "newer": newer, "fetch": fetch, "publish": publish, "terminate": terminate,
+			"exits": exits, "damage": damage, "eventually": eventually, "free": free, "taken": taken, "foreign": foreign, "newer": newer, "fetch": fetch, "publish": publish, "terminate": terminate,
 			"signal": func(ts *testscript.TestScript, _ bool, args []string) {
 				signalAll(ts, map[string]syscall.Signal{"STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT}[args[0]])
 			},
@@ -117,6 +119,12 @@ func alter(ts *testscript.TestScript, file, statement string) {
 	ts.Check(err)
 	_, err = db.Exec(statement)
 	ts.Check(errors.Join(err, db.Close()))
+}
+
+func damage(ts *testscript.TestScript, _ bool, args []string) {
+	percent, err := strconv.Atoi(args[2])
+	ts.Check(err)
+	ts.Check(testkit.DamagePage(ts.MkAbs(args[0]), testkit.Page{Of: args[1], Type: "leaf", Percent: percent}))
 }
 
 func publish(ts *testscript.TestScript, _ bool, args []string) {

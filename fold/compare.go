@@ -15,10 +15,10 @@ import (
 type Comparison struct {
 	Node        string       `json:"node"`
 	Same        int64        `json:"same"`            // events with the same content and position on both sides
-	Marks       int64        `json:"marks"`           // marks in the fold for events that the node dead-lettered
+	Marks       int64        `json:"marks"`           // marks in the fold for events that the node dead-lettered or lost
 	Pending     int64        `json:"pending"`         // events that the node has not shipped yet
 	Withheld    int64        `json:"withheld"`        // events that the node will not ship because of a rewind
-	Removed     int64        `json:"removed"`         // events that the node has since deleted, by retention or with their run
+	Removed     int64        `json:"removed"`         // events that the node has since deleted, by retention, with their run or through damage
 	Undone      int64        `json:"undone"`          // events from an earlier epoch of the node that a restore has undone
 	Other       int64        `json:"other,omitempty"` // events from another database with the same node name
 	Faults      int64        `json:"faults"`          // all other differences
@@ -261,6 +261,10 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 	}
 	held := c.event
 	switch {
+	case r.IsMark() && !held.IsMark(): // the node lost the event in a damaged database after it had shipped it
+		c.Removed++
+	case r.IsMark():
+		c.Marks++
 	case held.PrevLSN != r.PrevLSN:
 		c.addDifference("lineage", r.Key, r.LSN, "prevlsn")
 	case record.ContentHash(held) == record.ContentHash(r):

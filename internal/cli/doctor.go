@@ -45,7 +45,8 @@ func (a *app) doctorCommand() *cobra.Command {
 		Short: "Check the database, disk, clock, broker and agents, and suggest fixes",
 		Long: `Check a node's database, the processes that use it, its disk and the system clock. Across all tenants, count the items
 that need an operator: paused runs, dead letters, held branches and unreceipted commands. The inputs check fails while
-the node is rejecting inputs because it has reached a limit.
+the node is rejecting inputs because it has reached a limit. The damage check verifies records and run states, and
+has one line for each damaged branch.
 
 With --broker, also check the broker by publishing a test message on the node's own topic and waiting to receive it.
 Then test whether the broker allows the node's topics for events, resends, heads, commands, receipts and sync requests.
@@ -91,7 +92,7 @@ otherwise. The command does not change or create a database. The node may be run
 
 func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	all, node, wallUS := a.checkStore(ctx)
-	all = append(all, a.checkLocks(), a.checkDisk(), checkClock(time.Now(), wallUS))
+	all = append(all, a.checkLocks(), a.checkDisk(), checkEpoch(checkClock(time.Now(), wallUS), time.Now(), node.Epoch))
 	if node.Name == "" {
 		node.Name = d.Node
 	}
@@ -119,7 +120,7 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	}
 	var failed []string
 	for _, f := range all {
-		if f.state == stateFail {
+		if f.state == stateFail && !slices.Contains(failed, f.check) {
 			failed = append(failed, f.check)
 		}
 	}

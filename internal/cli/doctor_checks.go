@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -73,7 +74,7 @@ func (a *app) checkStore(ctx context.Context) (all []finding, node sqlite.Node, 
 		return all, node, 0
 	}
 	all = append(all, checkFile(a.db, node, x), checkSchema(x), checkPragmas(x), checkInputs(ctx, store))
-	return append(all, checkStuck(ctx, store)...), node, x.WallUS
+	return slices.Concat(all, checkStuck(ctx, store), checkDamage(ctx, store)), node, x.WallUS
 }
 
 func checkInputs(ctx context.Context, store *sqlite.Store) finding {
@@ -113,7 +114,7 @@ func checkFile(db string, node sqlite.Node, x sqlite.Examination) finding {
 	f := finding{"file", stateOK, fmt.Sprintf("%s: node %s, epoch %d, %s", db, node.Name, node.Epoch, size(float64(x.Bytes))), ""}
 	switch {
 	case x.Damage != "":
-		f.state, f.detail, f.hint = stateFail, f.detail+", corrupt: "+x.Damage, restoreHint
+		f.state, f.detail, f.hint = stateFail, f.detail+", corrupt: "+x.Damage, salvageHint
 	case node.Older != "":
 		f.state, f.detail = stateFail, f.detail+", an outdated copy of the database, so its relay ships nothing: "+node.Older
 		f.hint = fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s to start a new epoch", db)
@@ -194,7 +195,7 @@ func diskFinding(d sqlite.Disk) finding {
 	return f
 }
 
-// checkClock compares now with lastUS, the wall-clock time of the last transaction in Unix microseconds, or 0 if unknown.
+// checkClock compares now with lastUS, the time of the last transaction in Unix microseconds, or 0 if unknown.
 func checkClock(now time.Time, lastUS int64) finding {
 	f := finding{"clock", stateOK, timestamp(now.UnixMicro()), ""}
 	const set = "set the clock, for example with NTP; certificates, epochs and timers with an absolute time depend on it"
@@ -203,12 +204,25 @@ func checkClock(now time.Time, lastUS int64) finding {
 	switch elapsed := now.Sub(last); {
 	case !sqlite.PlausibleClock(now):
 		f.state, f.detail, f.hint = stateFail, f.detail+" is earlier than this program was written", set
+	case known && elapsed < -24*time.Hour:
+		f.state, f.detail = stateFail, fmt.Sprintf("%s is %.0f days before the last transaction (%s)", f.detail, -elapsed.Hours()/24, timestamp(lastUS))
+		f.hint = "set the clock if this time is wrong; otherwise start or restart the node, and new events get the correct time"
 	case known && elapsed < -time.Minute:
 		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %s before the last transaction (%s)", f.detail, -elapsed.Round(time.Second), timestamp(lastUS)), set
 	case known && elapsed > 365*24*time.Hour:
 		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %.0f days after the last transaction", f.detail, elapsed.Hours()/24), "set the clock if this time is wrong"
 	}
 	return f
+}
+
+// checkEpoch adds a warning to the clock's finding if the epoch was chosen while the clock was ahead. A restore takes its epoch
+// from the clock, so on another machine it could choose one that folds ignore.
+func checkEpoch(clock finding, now time.Time, epoch int64) finding {
+	if clock.state == stateOK && epoch > now.Add(time.Hour).Unix() {
+		clock.state, clock.hint = stateWarn, "take a new backup, and give --broker URL to every restore"
+		clock.detail += fmt.Sprintf("; epoch %d was chosen while the clock was ahead (%s)", epoch, timestamp(epoch*1e6))
+	}
+	return clock
 }
 
 func checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node, db string) finding {

@@ -70,6 +70,9 @@ func exitStatus(err error) (code int, hint string) {
 			return e.code, e.hint
 		}
 	}
+	if sqlite.IsDamage(err) {
+		return exitFailure, "the database is damaged; for a node, run postrider doctor for the steps to recover"
+	}
 	if sqlite.IsOutage(err) {
 		return exitTryLater, "check whether the disk is failing or read-only, and retry when it accepts writes"
 	}

@@ -91,6 +91,9 @@ type Dead struct {
 // deliver it to that fold.
 const Undelivered = "acknowledged but not delivered"
 
+// Damaged is the Reason of a mark for an event that was lost in a damaged database. The mark's Type is empty.
+const Damaged = "damaged"
+
 // maxMarkText limits each string in a mark, in bytes. A mark must be deliverable even if its event was rejected for its size.
 const maxMarkText = 256
 

@@ -42,10 +42,11 @@ type BackupInfo struct {
 	Bytes     int64  `json:"bytes"`
 }
 
-// fileOps are the operations that publish a backup. TestBackupIsSyncedBeforeItIsLinked replaces them.
+// fileOps are the operations that write and publish a backup. TestBackupIsSyncedBeforeItIsLinked replaces them.
 type fileOps struct {
 	sync func(path string) error // fsyncs a file or a directory
 	link func(from, to string) error
+	copy func(ctx context.Context, from, to string) error // nil: copyDatabase
 }
 
 // Backup writes a consistent snapshot of the node database at path to the new file named by to. Other processes may write
@@ -57,7 +58,7 @@ type fileOps struct {
 // If progress is not nil, Backup calls it every second with the number of bytes written and the estimated total.
 // Backup can fail with ErrExists, ErrSideFile, ErrFull or any error of a read-only Open.
 func Backup(ctx context.Context, path, to string, progress func(done, total int64)) (BackupInfo, error) {
-	return backup(ctx, path, to, progress, fileOps{syncFile, os.Link})
+	return backup(ctx, path, to, progress, fileOps{sync: syncFile, link: os.Link})
 }
 
 func backup(ctx context.Context, path, to string, progress func(done, total int64), d fileOps) (c BackupInfo, err error) {
@@ -85,7 +86,10 @@ func backup(ctx context.Context, path, to string, progress func(done, total int6
 	part := f.Name()
 	defer func() { _ = os.Remove(part) }() // on success, the file has its final name by then
 	stop := s.reportProgress(ctx, part, progress)
-	err = copyDatabase(ctx, s.path, part)
+	if d.copy == nil {
+		d.copy = copyDatabase
+	}
+	err = d.copy(ctx, s.path, part)
 	stop()
 	if err == nil {
 		err = markBackup(ctx, s, part)

@@ -18,7 +18,7 @@ type Examination struct {
 	JournalMode string   // "wal", unless another program changed it
 	Synchronous int      // PRAGMA synchronous on a connection with the writer's settings; 2 is FULL
 	ForeignKeys bool     // PRAGMA foreign_keys on the same connection
-	WallUS      int64    // wall clock at the last transaction, in microseconds since 1970
+	WallUS      int64    // wall clock or, if later, recorded time of the last transaction, in microseconds since 1970
 }
 
 // Examine compares the database with schema and checks its integrity. If the context reading is done first, the integrity
@@ -30,7 +30,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 			err = fmt.Errorf("examine %s: %w", s.path, err)
 		}
 	}()
-	err = s.read.QueryRowContext(ctx, `SELECT wall_us, (SELECT page_size FROM pragma_page_size) * (SELECT page_count FROM pragma_page_count),
+	err = s.read.QueryRowContext(ctx, `SELECT max(wall_us, clock_us), (SELECT page_size FROM pragma_page_size) * (SELECT page_count FROM pragma_page_count),
 		(SELECT user_version FROM pragma_user_version) FROM meta WHERE id = 1`).Scan(&x.WallUS, &x.Bytes, &x.Version)
 	if err != nil {
 		return x, err

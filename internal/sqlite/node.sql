@@ -19,8 +19,8 @@
 --
 -- Columns named *_us hold microseconds since 1970, UTC, by one of these clocks:
 --
---   recorded time   Follows the wall clock, but never goes back within one boot of the machine (meta.clock_us). This is
---                   the clock of every column that is not listed below.
+--   recorded time   Follows the wall clock, but absorbs backward steps of up to two hours within one boot of the machine
+--                   (meta.clock_us). This is the clock of every column that is not listed below.
 --   steady time     Advances with the machine's uptime, even if the wall clock is set (meta.steady_us). Scheduling uses
 --                   it: due_us, wake_us, hold_us, requeued_us, expires_us, alone_us, and next_us except in relay_lease.
 --   observed time   Steady time minus meta.skip_us, so that a long downtime counts as one day. Retention and

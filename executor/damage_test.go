@@ -1,0 +1,301 @@
+package executor
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"postrider/executor/admin"
+	"postrider/executor/query"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+	"postrider/outbox"
+)
+
+// damagePage restarts the node with one damaged page.
+func (n *node) damagePage(t *testing.T, p testkit.Page) {
+	t.Helper()
+	if err := errors.Join(n.store.Close(), testkit.DamagePage(n.path, p)); err != nil {
+		t.Fatal(err)
+	}
+	n.open(t, n.agents, n.o)
+}
+
+// damagedRuns lists the runs that the health checks name.
+func (n *node) damagedRuns(t *testing.T) (runs []string) {
+	t.Helper()
+	list, err := outbox.New(n.store, "n1").Damaged(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range list {
+		runs = append(runs, d.Run)
+	}
+	return runs
+}
+
+// salvage follows the documented steps: it salvages the database and restores the result.
+func (n *node) salvage(t *testing.T) admin.Salvaged {
+	t.Helper()
+	if err := n.store.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s, err := admin.Salvage(t.Context(), n.path, n.path+".salvaged", nil)
+	if err == nil {
+		_, err = sqlite.Restore(t.Context(), n.path+".salvaged", n.path, Renew, sqlite.RestoreOptions{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.open(t, n.agents, n.o)
+	return s
+}
+
+// mixedSteps gives the runs r0, r1 and so on steps with two events each. Every third also sends a message.
+func (n *node) mixedSteps(t *testing.T, runs, from, to int) {
+	t.Helper()
+	var batch []record.Inbound
+	for step := from; step <= to; step++ {
+		effects := fmt.Sprintf(`{"state": "%d %s", "events": [{"type": "a"}, {"type": "b"}]`, step, strings.Repeat("s", 200))
+		if step%3 == 0 {
+			effects += `, "messages": [{"topic": "lamp", "text": "on"}]`
+		}
+		for r := range runs {
+			batch = append(batch, mqttInput("a", fmt.Sprint("r", r), fmt.Sprint(step), effects+"}"))
+		}
+	}
+	n.receive(batch...)
+	n.settle()
+}
+
+func TestDamagedStatePausesItsRun(t *testing.T) {
+	t.Parallel()
+	for name, damage := range map[string]string{
+		"not JSON":     "UPDATE checkpoint SET state = CAST('{x' AS BLOB) WHERE id = ?",
+		"bad delta":    "UPDATE checkpoint SET codec = 2, base_id = prev_id, state = x'ff' WHERE id = ?",
+		"missing base": "UPDATE checkpoint SET codec = 0, base_id = -1, state = NULL WHERE id = ?",
+		"its own base": "UPDATE checkpoint SET codec = 0, base_id = id, state = NULL WHERE id = ?",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var log testkit.Log
+			o := noBackoff
+			o.Logger = log.Logger()
+			n := newNode(t, singleAgent(scripted), o)
+			n.steps("r", 1, 3)
+			n.exec(damage, n.value("SELECT head_id FROM branch"))
+			n.steps("r", 4, 4)
+			n.steps("other", 1, 1)
+			n.mustBe("other", "idle", "1")
+			if status := n.value("SELECT status FROM run WHERE name = 'r'"); status != "paused" || !slices.Equal(n.damagedRuns(t), []string{"r"}) {
+				t.Errorf("the run is %s, and %v are reported", status, n.damagedRuns(t))
+			}
+			if log.Count("stopped by damage") != 1 || !strings.Contains(log.String(), "tenant=d run=r branch=") {
+				t.Errorf("log:\n%s", log.String())
+			}
+			if runs, err := query.DamagedRuns(t.Context(), n.store); err != nil || len(runs) != 1 || runs[0].Readable != 2 {
+				t.Errorf("DamagedRuns: %+v, error %v; want step 2 as the last readable one", runs, err)
+			}
+			n.rewindWith(admin.Rewinding{Run: "r", To: 2, AllInputs: true})
+			n.settle()
+			n.mustBe("r", "idle", "4")
+			if runs := n.damagedRuns(t); runs != nil {
+				t.Errorf("%v are still reported", runs)
+			}
+		})
+	}
+}
+
+func TestMissingCheckpointPausesItsRun(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.steps("r", 1, 1)
+	n.exec("DELETE FROM checkpoint WHERE step = 1")
+	n.steps("r", 2, 2)
+	if status := n.value("SELECT status FROM run"); status != "paused" || len(n.damagedRuns(t)) != 1 {
+		t.Errorf("the run is %s, and %v are reported", status, n.damagedRuns(t))
+	}
+}
+
+// No step can commit if the last page of the outbox is damaged. The runs are reported, and are not retried in a loop.
+func TestDamagedLastPageMakesRunsWait(t *testing.T) {
+	t.Parallel()
+	var clock testkit.Clock
+	n := emptyDatabase.clone(t)
+	n.clocks = clock.Clocks()
+	n.open(t, singleAgent(scripted), noBackoff)
+	n.mixedSteps(t, 1, 1, 40)
+	n.damagePage(t, testkit.Page{Of: "outbox", Type: "leaf", Percent: 100})
+	n.steps("r0", 41, 41)
+	if status := n.value("SELECT status FROM run"); status != "waiting" || !slices.Equal(n.damagedRuns(t), []string{"r0"}) {
+		t.Errorf("the run is %s, and %v are reported", status, n.damagedRuns(t))
+	}
+	n.salvage(t)
+	n.exec("UPDATE run SET wake_us = 0 WHERE status = 'waiting'")
+	n.settle()
+	if d := n.show("r0"); d.Step != 41 || n.damagedRuns(t) != nil {
+		t.Errorf("after the salvage, the run is at step %d, and %v are reported", d.Step, n.damagedRuns(t))
+	}
+}
+
+func TestRetentionPassesADamagedPage(t *testing.T) {
+	t.Parallel()
+	for _, table := range []string{"outbox", "checkpoint"} {
+		t.Run(table, func(t *testing.T) {
+			t.Parallel()
+			var clock testkit.Clock
+			n := emptyDatabase.clone(t)
+			n.clocks = clock.Clocks()
+			n.open(t, singleAgent(scripted), noBackoff)
+			n.mixedSteps(t, 6, 1, 40)
+			n.ackPending(10_000, nil)
+			n.damagePage(t, testkit.Page{Of: table, Type: "leaf", Percent: 20})
+			n.o.KeepShipped, n.o.KeepSteps = day, 1
+			n.runRetention()
+			clock.Advance(day)
+			n.runRetention()
+			if left := n.value("SELECT count(*) FROM ship_log"); left != "0" {
+				t.Errorf("%s shipments are left", left)
+			}
+			// The rows on the damaged page and on its neighbors stay, and so do the steps of a run that cannot be pruned.
+			if few := n.value("SELECT (SELECT count(*) FROM "+table+" WHERE id > seq / 2) < seq / 6 FROM sqlite_sequence WHERE name = ?", table); few != "1" {
+				t.Error("the rows after the damaged page are left")
+			}
+		})
+	}
+}
+
+func TestSalvageOfAnIntactDatabaseLosesNothing(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.mixedSteps(t, 3, 1, 20)
+	n.rewind("r0", 10)
+	n.rewind("r1", 20)
+	n.mixedSteps(t, 3, 21, 25)
+	n.rewind("r0", 5)
+	n.ackPending(100, nil)
+	n.o.KeepSteps = 8
+	n.runRetention()
+	before := dump(t, n.store, false)
+	if err := n.store.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s, err := admin.Salvage(t.Context(), n.path, n.path+".salvaged", nil)
+	if err != nil || s.Lost != nil || s.Ended != nil {
+		t.Fatalf("%+v, error %v", s, err)
+	}
+	after := dump(t, testkit.OpenStore(t, n.path+".salvaged", "n1", sqlite.Options{ReadOnly: true}), false)
+	for _, table := range []string{"meta", "writer", "checkpoint"} { // prev_id no longer refers to pruned checkpoints
+		delete(before, table)
+		delete(after, table)
+	}
+	mustEqual(t, "the salvaged copy", after, before)
+}
+
+// After a salvage, every record ships with its original content or as a mark, and the events form an unbroken chain.
+func TestSalvageReplacesLostRecords(t *testing.T) {
+	t.Parallel()
+	for _, page := range []testkit.Page{{Percent: 0}, {Percent: 30, Garbage: true}, {Percent: 80}, {Percent: 100}} {
+		t.Run(fmt.Sprint(page.Percent), func(t *testing.T) {
+			t.Parallel()
+			n := newNode(t, singleAgent(scripted), noBackoff)
+			n.mixedSteps(t, 3, 1, 20)
+			n.rewind("r0", 18)
+			n.mixedSteps(t, 3, 21, 26)
+			type key struct {
+				run string
+				lsn int64
+			}
+			original := map[key]outbox.Item{}
+			for _, it := range n.pending() {
+				original[key{it.Key.Run, it.LSN}] = it
+			}
+			n.exec("UPDATE outbox SET type = 'changed' WHERE type = ?", record.TypeBranchOpened)
+			page.Of, page.Type = "outbox", "leaf"
+			n.damagePage(t, page)
+			var unshipped, replaced int64
+			for _, l := range n.salvage(t).Lost {
+				unshipped += l.Unshipped
+			}
+			// Read the salvaged file, because the restore gives pending records new keys.
+			salvaged := testkit.OpenStore(t, n.path+".salvaged", "n1", sqlite.Options{ReadOnly: true})
+			items, err := outbox.New(salvaged, "n1").Drain(t.Context(), "", new(outbox.Cursor), 1000)
+			if err != nil || len(n.pending()) <= len(items) {
+				t.Errorf("%d records are pending after the salvage, and %d after the restore; error %v", len(items), len(n.pending()), err)
+			}
+			lastEvent := map[string]int64{}
+			for _, it := range items {
+				was, existed := original[key{it.Key.Run, it.LSN}]
+				delete(original, key{it.Key.Run, it.LSN})
+				switch {
+				case it.IsMark() || it.Withheld:
+					replaced++
+					if it.IsMark() != (was.Kind == record.Event) || it.Step != was.Step {
+						t.Errorf("%+v replaces %+v", it, was)
+					}
+				case existed && record.ContentHash(&it.Record) != record.ContentHash(&was.Record):
+					t.Errorf("record %d of %s has changed", it.LSN, it.Key.Run)
+				}
+				if it.Kind == record.Event {
+					if it.PrevLSN != lastEvent[it.Key.Run] {
+						t.Errorf("event %d of %s has prevlsn %d, want %d", it.LSN, it.Key.Run, it.PrevLSN, lastEvent[it.Key.Run])
+					}
+					lastEvent[it.Key.Run] = it.LSN
+				}
+			}
+			if len(original) > 0 || replaced == 0 || replaced != unshipped-1 { // postrider.branch.opened is rebuilt
+				t.Errorf("%d records did not ship, %d were replaced, and %d were reported", len(original), replaced, unshipped)
+			}
+			if bad := n.value("SELECT count(*) FROM outbox WHERE prev_id >= id"); bad != "0" {
+				t.Errorf("%s IDs are out of order", bad)
+			}
+		})
+	}
+}
+
+func TestSalvageLetsRunsRewindPastLostCheckpoints(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	const runs, steps = 9, 6
+	n.mixedSteps(t, runs, 1, steps)
+	n.damagePage(t, testkit.Page{Of: "checkpoint", Type: "leaf", Percent: 50})
+	n.mixedSteps(t, runs, steps+1, steps+1)
+	paused := n.damagedRuns(t)
+	if len(paused) == 0 || len(paused) == runs {
+		t.Fatalf("%v are reported, want some of the runs", paused)
+	}
+	n.salvage(t)
+	damaged, err := query.DamagedRuns(t.Context(), n.store)
+	if err != nil || len(damaged) != len(paused) || !slices.Equal(n.damagedRuns(t), paused) {
+		t.Fatalf("after the salvage, %+v are damaged and %v are reported, want %v; error %v", damaged, n.damagedRuns(t), paused, err)
+	}
+	for _, r := range damaged {
+		n.rewindWith(admin.Rewinding{Run: r.Run, To: r.Readable, AllInputs: true})
+	}
+	n.settle()
+	for r := range runs {
+		if d := n.show(fmt.Sprint("r", r)); d.Step != steps+1 || d.Status != "idle" {
+			t.Errorf("run %s is %s at step %d", d.Run, d.Status, d.Step)
+		}
+	}
+}
+
+func TestSalvageEndsARunWithoutAnyState(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.steps("r", 1, 3)
+	n.ackPending(100, nil)
+	n.o.KeepSteps = 1
+	n.runRetention()
+	n.exec("DELETE FROM checkpoint")
+	if s := n.salvage(t); !slices.Equal(s.Ended, []string{"d/r"}) {
+		t.Errorf("%+v", s)
+	}
+	n.ackPending(100, nil)
+	if _, err := admin.RemoveRun(t.Context(), n.store, "d", "r", ""); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,128 @@
+// Package salvage makes a salvaged copy of a node database consistent again. sqlite.Salvage has left out the records and
+// checkpoints that were unreadable. This package puts a placeholder at each of their positions, so that LSNs and steps have
+// no gaps, and reports the losses.
+package salvage
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// Loss is a range of records or steps that could not be salvaged.
+type Loss struct {
+	Tenant    string `json:"tenant"`
+	Run       string `json:"run"`
+	Branch    string `json:"branch"`
+	What      string `json:"what"` // records, or steps for their checkpoints
+	From      int64  `json:"from"` // first LSN or step
+	To        int64  `json:"to"`
+	Unshipped int64  `json:"unshipped"` // how many of the records were pending
+}
+
+// gap is a range of missing rows of a branch.
+type gap struct {
+	Loss
+	branch int64
+	after  int64   // ID of the branch's previous row, or 0
+	ids    []int64 // the IDs of the placeholders
+}
+
+// Repair replaces the missing and changed rows. It returns the losses, and the runs that it ended because none of their
+// states is left, as tenant/run.
+func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, err error) {
+	if err := outbox.DeleteChanged(ctx, tx); err != nil {
+		return nil, nil, err
+	}
+	err = execAll(ctx, tx,
+		"CREATE INDEX salvage_record ON outbox (branch, lsn)",
+		"CREATE INDEX salvage_step ON checkpoint (branch, step)",
+		"CREATE INDEX salvage_step_lsn ON checkpoint (branch, lsn, step)",
+		"CREATE INDEX salvage_input ON inbox (consumed_branch, consumed_step)",
+		// Placeholders reuse free IDs, so no reference to a missing row may remain.
+		`DELETE FROM remains WHERE what IN (3, 4) AND row NOT IN (SELECT id FROM outbox) OR what IN (1, 2, 6) AND row NOT IN (SELECT id FROM checkpoint)`,
+		"UPDATE checkpoint SET codec = 3, base_id = NULL, state = "+lostState+" WHERE base_id NOT IN (SELECT id FROM checkpoint)",
+		"DELETE FROM damage WHERE lsn <> 0")
+	if err != nil {
+		return nil, nil, err
+	}
+	records, err := replaceRecords(ctx, tx)
+	if err != nil {
+		return nil, nil, err
+	}
+	steps, err := replaceCheckpoints(ctx, tx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if ended, err = endStatelessRuns(ctx, tx); err != nil {
+		return nil, nil, err
+	}
+	for _, g := range append(records, steps...) {
+		lost = append(lost, g.Loss)
+		_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, 'salvage', ?, ?)",
+			tx.NowUS, g.Tenant+"/"+g.Run, fmt.Sprintf("lost %s %d to %d of branch %s", g.What, g.From, g.To, g.Branch))
+		if err != nil {
+			return nil, nil, fmt.Errorf("audit salvage: %w", err)
+		}
+	}
+	return lost, ended, execAll(ctx, tx, "DROP INDEX salvage_record", "DROP INDEX salvage_step", "DROP INDEX salvage_step_lsn", "DROP INDEX salvage_input")
+}
+
+func execAll(ctx context.Context, tx *sqlite.Tx, statements ...string) error {
+	for _, s := range statements {
+		if _, _, err := tx.Exec(ctx, s); err != nil {
+			return fmt.Errorf("repair salvaged database: %w", err)
+		}
+	}
+	return nil
+}
+
+// findGaps lists the missing rows of a table, with parents before their children. column is a row's position in its branch.
+// wanted is a query for the ranges (lo, hi] of positions that must exist, as (branch, lo, hi).
+func findGaps(ctx context.Context, tx *sqlite.Tx, table, column, wanted string) (gaps []gap, err error) {
+	query := fmt.Sprintf(`WITH wanted (branch, lo, hi) AS (%[3]s),
+		short AS MATERIALIZED (SELECT * FROM wanted w WHERE hi - lo > (SELECT count(DISTINCT %[2]s) FROM %[1]s WHERE branch = w.branch AND %[2]s > w.lo AND %[2]s <= w.hi)),
+		have (branch, lo, pos, id) AS (SELECT w.branch, w.lo, t.%[2]s, t.id FROM short w JOIN %[1]s t ON t.branch = w.branch AND t.%[2]s > w.lo AND t.%[2]s <= w.hi
+			UNION ALL SELECT branch, lo, lo, 0 FROM short UNION ALL SELECT branch, lo, hi + 1, 1 << 62 FROM short)
+		SELECT b.id, b.tenant, r.name, b.ulid, g.first, g.last, g.after
+		FROM (SELECT branch, lag(pos) OVER p + 1 AS first, pos - 1 AS last, lag(id) OVER p AS after, id FROM have WINDOW p AS (PARTITION BY branch, lo ORDER BY pos)) g
+		JOIN branch b ON b.id = g.branch JOIN run r ON r.id = b.run WHERE g.first <= g.last ORDER BY g.id`, table, column, wanted)
+	err = sqlite.EachRow(ctx, tx, "find missing rows of table "+table, query, nil, func(rows *sql.Rows) error {
+		var g gap
+		err := rows.Scan(&g.branch, &g.Tenant, &g.Run, &g.Branch, &g.From, &g.To, &g.after)
+		gaps = append(gaps, g)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	// IDs must ascend within a branch. The lost rows' own IDs are free, so a solution exists, and it is found by serving the
+	// gap with the lowest following ID first.
+	nextFree := fmt.Sprintf(`SELECT iif(?1 + 1 NOT IN (SELECT id FROM %[1]s), ?1 + 1,
+		(SELECT t.id + 1 FROM %[1]s t WHERE t.id > ?1 AND t.id + 1 NOT IN (SELECT id FROM %[1]s) ORDER BY t.id LIMIT 1))`, table)
+	used := map[int64]bool{}
+	for i := range gaps {
+		g := &gaps[i]
+		for id := g.after; int64(len(g.ids)) <= g.To-g.From; {
+			if err := tx.Get(ctx, nextFree, []any{id}, &id); err != nil {
+				return nil, fmt.Errorf("find a free ID in table %s: %w", table, err)
+			}
+			if !used[id] {
+				used[id], g.ids = true, append(g.ids, id)
+			}
+		}
+	}
+	slices.SortFunc(gaps, func(a, b gap) int { return cmp.Or(cmp.Compare(a.branch, b.branch), cmp.Compare(a.From, b.From)) })
+	return gaps, nil
+}
+
+// relink returns the statement that recomputes prev_id in a table.
+func relink(table, column string) string {
+	previous := fmt.Sprintf("(SELECT p.id FROM %[1]s p WHERE p.branch = %[1]s.branch AND p.%[2]s = %[1]s.%[2]s - 1)", table, column)
+	return "UPDATE " + table + " SET prev_id = " + previous + " WHERE prev_id IS NOT " + previous
+}

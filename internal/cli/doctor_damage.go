@@ -1,0 +1,78 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"postrider/executor/query"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+const salvageHint = "stop the node, then restore a backup, or keep what is readable with postrider backup --salvage FILE and postrider restore FILE; " +
+	"see docs/troubleshooting.md#the-database-is-damaged"
+
+// checkDamage verifies the records and the states of the runs, each for a limited time, and adds the damage that the node has
+// reported. It returns one finding per damaged branch or run, so that none is cut off, or a single one if there is no damage.
+func checkDamage(ctx context.Context, store *sqlite.Store) (all []finding) {
+	box := outbox.New(store, "")
+	damage, err := box.Damaged(ctx)
+	if err != nil {
+		return []finding{failedCheck("damage", err)}
+	}
+	partly := false
+	limited := func(check func(ctx context.Context) error) {
+		limit, cancel := context.WithTimeout(ctx, integrityCheckTimeout)
+		defer cancel()
+		if err := check(limit); err != nil && limit.Err() != nil {
+			partly = true
+		} else if err != nil {
+			all = append(all, failedCheck("damage", err))
+		}
+	}
+	var runs []query.DamagedRun
+	limited(func(ctx context.Context) (err error) {
+		runs, err = query.DamagedRuns(ctx, store)
+		return err
+	})
+	limited(func(ctx context.Context) error {
+		found, err := box.Verify(ctx)
+		for _, d := range found {
+			if !slices.ContainsFunc(damage, func(known outbox.Damage) bool { return known.Branch == d.Branch && known.LSN != 0 }) {
+				damage = append(damage, d)
+			}
+		}
+		return err
+	})
+	for _, d := range damage {
+		if d.LSN != 0 {
+			all = append(all, finding{"damage", stateFail, d.String(), ""})
+		} else if !slices.ContainsFunc(runs, func(r query.DamagedRun) bool { return r.Tenant == d.Tenant && r.Run == d.Run }) {
+			all = append(all, finding{"damage", stateFail, d.String(), ""})
+		}
+	}
+	if n := len(all); n > 0 {
+		all[n-1].hint = cmp.Or(all[n-1].hint, salvageHint)
+	}
+	for _, r := range runs {
+		all = append(all, finding{"damage", stateFail, fmt.Sprintf("run %s/%s branch %s has an unreadable state at step %d: %s", r.Tenant, r.Run, r.Branch, r.Step, r.Cause), rewindHint(r)})
+	}
+	switch {
+	case len(all) > 0:
+		return all
+	case partly:
+		return []finding{{"damage", stateOK, fmt.Sprintf("no damaged record or state in the part checked within %s", integrityCheckTimeout), "postrider backup checks all records"}}
+	}
+	return []finding{{"damage", stateOK, "no damaged record or state", ""}}
+}
+
+func rewindHint(r query.DamagedRun) string {
+	if r.Readable < 0 {
+		return salvageHint
+	}
+	command := strings.Join([]string{"postrider rewind", r.Run, "--tenant", r.Tenant, "--to", number(r.Readable)}, " ")
+	return "salvage the database first if the file check fails, then run " + command
+}
