@@ -55,6 +55,7 @@ const inputPrefix = "pr:"
 type inboundMessage struct {
 	topic    string
 	payload  []byte
+	size     int // of the whole payload; larger than len(payload) if only a prefix was kept
 	retained bool
 	parsed   bool
 	event    *externalEvent // nil if the payload is not a CloudEvent
@@ -71,11 +72,15 @@ func (m *inboundMessage) deadLetter(to Inbound, err error) Inbound {
 		return c
 	}, strings.ToValidUTF8(m.topic, "\ufffd"))
 	f := Inbound{Tenant: to.Tenant, Agent: to.Agent, Run: to.Run, Type: TypeRaw, Source: "mqtt:" + topic, Data: m.payload, Fault: err.Error()}
-	if n := len(m.payload); n > MaxInput {
-		f.Data = slices.Clone(m.payload[:maxOversizePrefix]) // copy, so that the full payload can be freed
-		f.Fault += fmt.Sprintf(" (the first %d of %d bytes are kept)", maxOversizePrefix, n)
+	if m.size > MaxInput {
+		f.Data = slices.Clone(m.payload[:min(len(m.payload), maxOversizePrefix)]) // copy, so that the full payload can be freed
+		f.Fault += fmt.Sprintf(" (the first %d of %d bytes are kept)", len(f.Data), m.size)
 	}
 	return f
+}
+
+func (m *inboundMessage) oversized(to Inbound) Inbound {
+	return m.deadLetter(to, fmt.Errorf("payload has %d bytes; at most %d are allowed", m.size, MaxInput))
 }
 
 func (m *inboundMessage) ruleInput(r Rule) Inbound {
@@ -186,8 +191,8 @@ func checkAttribute(s string, least, most int) error {
 
 // rawInput converts a payload that is not a CloudEvent.
 func (m *inboundMessage) rawInput(to Inbound) Inbound {
-	if len(m.payload) > MaxInput {
-		return m.deadLetter(to, fmt.Errorf("payload has %d bytes; at most %d are allowed", len(m.payload), MaxInput))
+	if m.size > MaxInput {
+		return m.oversized(to)
 	}
 	if err := CheckText(m.topic); err != nil {
 		return m.deadLetter(to, fmt.Errorf("topic %w", err))
@@ -217,7 +222,7 @@ func (m *inboundMessage) rawInput(to Inbound) Inbound {
 
 // isEvent reports whether the payload has the structure of a CloudEvent. Any other defect is recorded in m.event.err.
 func (m *inboundMessage) isEvent() bool {
-	if m.parsed {
+	if m.parsed || m.size > len(m.payload) { // a prefix could look like a whole event
 		return m.event != nil
 	}
 	m.parsed = true

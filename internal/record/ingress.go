@@ -69,7 +69,7 @@ func (in *Ingress) Check() error {
 		if slices.Contains(in.Rules[:i], r) {
 			return fmt.Errorf("subscription to %.80q for %s is given twice", r.Filter, r.Agent)
 		}
-		if r.Filter == root || strings.HasPrefix(r.Filter, root+"/") || filtersOverlap(r.Filter, root+"/v1/+/+/+/#") {
+		if r.Filter == root || strings.HasPrefix(r.Filter, root+"/") || in.reserved(r.Filter) {
 			return fmt.Errorf("subscription to %.80q matches topics under %s, which are reserved for Postrider", r.Filter, root)
 		}
 	}
@@ -77,25 +77,26 @@ func (in *Ingress) Check() error {
 }
 
 // Filters returns the topic filters to subscribe to, without duplicates: the node inbox and the inboxes of the public agents
-// for every tenant, and the filters of the rules.
+// for every tenant, and filters that cover the rules without overlapping.
 func (in *Ingress) Filters() []string {
 	filters := in.Topics.Accepted(in.Topics.NodeInboxFilter("", in.Node))
 	for _, agent := range in.Public {
 		filters = append(filters, in.Topics.AgentInboxFilter("", agent))
 	}
-	for _, r := range in.Rules {
-		if !slices.Contains(filters, r.Filter) {
-			filters = append(filters, r.Filter)
-		}
-	}
-	return filters
+	return append(filters, in.ruleFilters()...)
 }
 
 // Decode converts a message to inputs, one for each inbox or rule that matches its topic. The result may be empty. Decode
 // never fails: an invalid message yields an Inbound with Fault set. Data may be a subslice of payload, so payload must not be
 // modified while the inputs are in use.
 func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound {
-	m := inboundMessage{topic: topic, payload: payload, retained: retained}
+	return in.DecodePrefix(topic, payload, len(payload), retained)
+}
+
+// DecodePrefix is Decode for a payload of size bytes, of which only a prefix may have been kept. An incomplete payload
+// yields dead letters.
+func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained bool) []Inbound {
+	m := inboundMessage{topic: topic, payload: prefix, size: size, retained: retained}
 	if strings.ContainsAny(topic, "+#") { // not a valid topic; filterMatches would treat these as wildcards
 		return nil
 	}
@@ -125,6 +126,9 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 	to.Tenant = p.Tenant
 	if in.Topics.NoLegacy && p.Legacy() { // no receipt is sent, so a sending node retries the command
 		return m.deadLetter(to, ErrLegacyTopic)
+	}
+	if m.size > len(m.payload) {
+		return m.oversized(to)
 	}
 	if !m.isEvent() {
 		return m.deadLetter(to, fmt.Errorf("not a CloudEvent: %w", m.parseErr))
