@@ -234,7 +234,9 @@ func (c *Comparer) Branch(b *record.Branch) error {
 		}
 	}
 	// The first record of a branch is an event that makes the branch live, so once it is shipped the fold must agree.
-	if b.Live && b.Shipped > b.ForkLSN && !held.Live {
+	// Only the first branch of NodeRun starts with a command, so the fold may not know that branch yet.
+	unknownNodeRun := b.Key.Run == record.NodeRun && b.Parent == "" && held.Key != b.Key
+	if b.Live && b.Shipped > b.ForkLSN && !held.Live && !unknownNodeRun {
 		c.addDifference("lineage", b.Key, 0, "another branch is live")
 	}
 	return nil
