@@ -21,6 +21,9 @@ const probeLevel = "probe"
 // maxTestedTenants limits the duration of the check. Further tenants are reported as not verified.
 const maxTestedTenants = 20
 
+// firstProbeSchema is the first schema version of nodes that ignore a probe in their inbox.
+const firstProbeSchema = 4
+
 const aclHint = "compare the broker's ACL with docs/brokers.md"
 
 // topicCheck tests the topics that one node uses.
@@ -28,7 +31,7 @@ type topicCheck struct {
 	tester *mqtt.AccessTester
 	topics record.Topics
 	node   string
-	// current is true if the node's database has the current schema, so that no earlier version is running on it.
+	// current is true if the node's database shows that no earlier version can be running on it.
 	current bool
 
 	legacy      bool // the broker allows only the legacy topics, so the node uses those
@@ -44,13 +47,13 @@ func (a *app) checkTopics(ctx context.Context, d doctorFlags, node sqlite.Node) 
 	if err != nil {
 		return []finding{failedCheck("topics", err)}
 	}
-	c := topicCheck{topics: d.Topics, node: cmp.Or(node.Name, "doctor"), current: node.ClientID != ""}
+	c := topicCheck{topics: d.Topics, node: cmp.Or(node.Name, "doctor")}
 	o.ClientID = lookupClientID(o.ClientID, c.node)
 	c.tester = mqtt.NewAccessTester(o)
 	defer c.tester.Close()
 	tenants := []string{record.DefaultTenant}
-	if c.current {
-		if tenants, err = a.nodeTenants(ctx, node.Name); err != nil {
+	if node.ClientID != "" { // there is a readable database
+		if tenants, c.current, err = a.nodeTenants(ctx, node.Name); err != nil {
 			return []finding{failedCheck("topics", err)}
 		}
 	}
@@ -69,20 +72,24 @@ func (a *app) checkTopics(ctx context.Context, d doctorFlags, node sqlite.Node) 
 	return all
 }
 
-// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet.
-func (a *app) nodeTenants(ctx context.Context, node string) ([]string, error) {
+// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet. See topicCheck for current.
+func (a *app) nodeTenants(ctx context.Context, node string) (tenants []string, current bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
 	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer store.Close()
+	var version int
+	if err := store.Get(ctx, "PRAGMA user_version", nil, &version); err != nil {
+		return nil, false, err
+	}
 	standing, err := outbox.New(store, node).Standing(ctx)
 	if len(standing.Tenants) == 0 {
-		return []string{record.DefaultTenant}, err
+		standing.Tenants = []string{record.DefaultTenant}
 	}
-	return standing.Tenants, err
+	return standing.Tenants, version >= firstProbeSchema, err
 }
 
 // testReceipts also selects the named or the legacy topics for the other tests, in the same way as the node does.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/mqtttest"
 	"postrider/internal/record"
 	"postrider/internal/testkit"
 )
@@ -81,9 +82,17 @@ func TestLateFoldsOfBothVersions(t *testing.T) {
 func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)
+	legacyOnly := mqtttest.NewProxy(t, broker)
+	legacyOnly.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+		if topic, err := (record.Topics{}).Parse(p.Topic()); err == nil && topic.Writer != "" {
+			return mqtttest.CutBefore
+		}
+		return mqtttest.Pass
+	})
 	old := release(t, dir)
 	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
 	current(t, t.TempDir()).expect("doctor -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
+	current(t, dir).expect("doctor -o jsonl --broker "+legacyOnly.Addr(), "could not verify reading postrider/v1/default/nodes/n1/inbox")
 	old.emit("r", "one")
 	old.verifyFold()
 	old.expect("fold verify -o json", `"malformed":0`, `"duplicates":0`)
