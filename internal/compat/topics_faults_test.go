@@ -92,7 +92,10 @@ func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 	old := release(t, dir)
 	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
 	current(t, t.TempDir()).expect("doctor -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
-	current(t, dir).expect("doctor -o jsonl --broker "+legacyOnly.Addr(), "could not verify reading postrider/v1/default/nodes/n1/inbox")
+	out := current(t, dir).try([]string{"doctor", "--broker", legacyOnly.Addr()}).stdout
+	if !strings.Contains(out, "could not verify reading postrider/v1/default/nodes/n1/inbox") {
+		t.Errorf("doctor on the release's database:\n%s", out)
+	}
 	old.emit("r", "one")
 	old.verifyFold()
 	old.expect("fold verify -o json", `"malformed":0`, `"duplicates":0`)
