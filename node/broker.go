@@ -21,6 +21,10 @@ type Broker struct {
 	KeyFile      string // its private key; mode 0600 or 0640
 	ALPN         string // TLS application protocol, such as "x-amzn-mqtt-ca" for AWS IoT Core on port 443; default none
 
+	// Inbound replaces the credentials of the connection that receives a node's inputs. A broker that derives the client ID
+	// from the credentials needs it.
+	Inbound Credentials
+
 	// Timeout is how long the broker may take to answer. The default is 10 s for each step of connecting, and then 2 to 3 s.
 	// On a link with a long round trip, either value is extended.
 	Timeout time.Duration
@@ -29,6 +33,26 @@ type Broker struct {
 	MaxInFlight      int // unacknowledged messages; by default, a node has up to 1024 records in flight
 	MaxInFlightBytes int // size of the unacknowledged messages; a larger message is sent alone; by default, 8 MiB of records
 	MaxRate          int // messages per second; default no limit
+}
+
+// Credentials are a login, a client certificate, or both. The fields mean the same as in Broker.
+type Credentials struct {
+	User         string
+	PasswordFile string
+	CertFile     string
+	KeyFile      string
+}
+
+// ForInbound returns the settings of the connection that receives inputs. A login or a certificate that Inbound lacks stays
+// the same.
+func (b Broker) ForInbound() Broker {
+	if b.Inbound.User != "" {
+		b.User, b.PasswordFile = b.Inbound.User, b.Inbound.PasswordFile
+	}
+	if b.Inbound.CertFile != "" {
+		b.CertFile, b.KeyFile = b.Inbound.CertFile, b.Inbound.KeyFile
+	}
+	return b
 }
 
 func (b Broker) clientOptions() mqtt.Options {
@@ -43,7 +67,14 @@ func (b Broker) validate() error {
 	if (b.CertFile == "") != (b.KeyFile == "") {
 		return optionError("Broker", errors.New("CertFile and KeyFile must be set together"))
 	}
+	if (b.Inbound.CertFile == "") != (b.Inbound.KeyFile == "") {
+		return optionError("Broker.Inbound", errors.New("CertFile and KeyFile must be set together"))
+	}
+	if b.Inbound.PasswordFile != "" && b.Inbound.User == "" {
+		return optionError("Broker.Inbound", errors.New("PasswordFile needs a User"))
+	}
 	return cmp.Or(
+		optionError("Broker.Inbound.User", record.CheckText(b.Inbound.User)),
 		optionError("Broker.User", record.CheckText(b.User)),
 		optionError("Broker.ClientID", record.CheckText(b.ClientID)),
 		atLeast("Broker.Timeout", b.Timeout, 0),
@@ -51,6 +82,7 @@ func (b Broker) validate() error {
 		atLeast("Broker.MaxInFlightBytes", b.MaxInFlightBytes, 0),
 		atLeast("Broker.MaxRate", b.MaxRate, 0),
 		optionError("Broker", b.clientOptions().Check()),
+		optionError("Broker.Inbound", b.ForInbound().clientOptions().Check()),
 	)
 }
 

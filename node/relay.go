@@ -72,20 +72,21 @@ func receiveOnceRegistered(store *Store) relay.Receive {
 // newRelay builds a relay with its three connections: one publishes, one receives inputs, and one reads the node's retained
 // state. It registers the relay's metrics and health checks with http.
 func newRelay(db *database, o *Options, receive relay.Receive, http *httpServer) *relay.Relay {
-	client := func(suffix string) mqtt.Options {
-		c := o.Broker.clientOptions()
+	client := func(b Broker, suffix string) mqtt.Options {
+		c := b.clientOptions()
 		c.ClientID = cmp.Or(c.ClientID, db.id.ClientID) + suffix
+		c.Prompt = o.Dev != nil
 		return c
 	}
 	log := o.Logger.With("broker", o.Broker.redactedURL())
 	box := outbox.New(db.store, db.id.Name)
-	birth := relay.NewBirth(box, o.topics(), client("-look"),
+	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"),
 		relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}, o.Messaging.Public, log)
-	receiver := relay.NewReceiver(box, o.ingress(db.id.Name), client("-in"), receive,
+	receiver := relay.NewReceiver(box, o.ingress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
 		relay.ReceiverOptions{Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth})
 	dial := func(ctx context.Context) (relay.Conn, error) {
-		publisher := client("")
-		publisher.Will = birth.Will()
+		publisher := client(o.Broker, "")
+		publisher.Will, publisher.KeepSession = birth.Will(), birth.KeepSession()
 		c, err := mqtt.Dial(ctx, publisher)
 		if err != nil {
 			return nil, err // not c: a nil *mqtt.Client would make a non-nil Conn

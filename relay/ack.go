@@ -151,6 +151,7 @@ func (b *ackBatch) flush(ctx context.Context) error {
 		return err
 	}
 	b.s.acked.Store(true)
+	b.s.r.o.Birth.shipped()
 	b.s.r.metrics.acked.Add(float64(n))
 	b.s.r.metrics.lastAck.SetToCurrentTime()
 	b.s.mu.Lock()

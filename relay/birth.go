@@ -2,29 +2,25 @@ package relay
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/oklog/run"
+
 	"postrider/internal/mqtt"
+	"postrider/internal/presence"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
-// errStaleCopy means that another database with this node's name is shipping, or has shipped records unknown to this one.
-// Consumers may already hold different records under this database's next LSNs.
-var errStaleCopy = errors.New("this is not the newest copy of the node's database (run postrider restore to start a new epoch)")
-
 const (
-	announceInterval   = time.Minute     // how often the node announces a changed ship sequence
-	tenantPollInterval = 2 * time.Second // how often it checks for a new tenant to announce, so that folds request its events
+	announceInterval   = time.Minute            // how often the node announces a changed ship sequence
+	tenantPollInterval = 2 * time.Second        // how often it checks for a new tenant to announce, so that folds request its events
+	retainInterval     = time.Second            // minimum time between retained messages on one topic; cloud brokers have a quota
+	answerInterval     = 500 * time.Millisecond // minimum time between answers to probes and to requests for the birth
 )
-
-// maxCheckFailures is the number of consecutive failed state checks after which a session starts without the check.
-const maxCheckFailures = 3
 
 // Copy identifies one copy of a node's database. Its values come from the epoch file next to the database.
 type Copy struct {
@@ -33,168 +29,87 @@ type Copy struct {
 	Older    string // evidence that this database is an older copy; empty if there is none
 }
 
-// Birth maintains the node's state as a retained message at the broker, and uses it to detect stale copies of the database.
-// The state holds the instance of the database that is shipping, its epoch, and its ship sequence, which grows as records
+// Birth maintains the node's state at the broker, and ensures that only one database ships and receives under the node's
+// name. The state holds the ID and the instance of that database, its epoch, and its ship sequence, which grows as records
 // are shipped.
 //
-// Before each session, the relay reads the retained state over a separate connection. If the state shows a newer copy, the
-// relay ships nothing. Otherwise it connects and publishes its own state. If another copy later connects with the same
-// client ID, the broker disconnects this relay, whose next check then finds the other copy's state.
+// Before each session, the relay reads the state over a separate connection. It ships nothing if it finds a newer copy of its
+// database, or a live database that takes precedence; package presence has the rules. Otherwise it connects and publishes its
+// own state. During the session, the Receiver passes on the messages of the state topic, so that the node answers probes and
+// yields to an older database that returns.
 //
-//	retained state                                   this database
-//	Copy.Origin, offline, same epoch and not ahead   takes over: it was moved
-//	another instance, lower epoch                    takes over: it was restored or is new
-//	another instance, any other case                 ships nothing: it is a copy, or uses another node's name
-//	this instance, not ahead                         continues, even if the state is a will that arrived late
-//	this instance, ahead                             ships nothing: it is an older copy
-//
-// A state is ahead if it has a higher epoch than this database, or the same epoch and a higher ship sequence. After an
-// unclean disconnect, the retained state is the will, which holds the ship sequence from the start of its session.
+// After an unclean disconnect, the retained state is the will, which holds the ship sequence from the start of its session.
+// The node therefore also retains its current ship sequence on the progress topic.
 type Birth struct {
 	box    *outbox.Outbox
+	topics record.Topics
 	topic  string
 	broker mqtt.Options
 	copy   Copy
 	public []string
 	log    *slog.Logger
 
-	readRetained func(context.Context, mqtt.Options, string) ([]byte, error) // mqtt.Retained, except in tests
+	look func(context.Context, presence.Query) (presence.Report, error) // presence.Look, except in tests
 
-	will          *mqtt.Will // for the next session; nil if the state topic is unusable
-	checkFailures int        // consecutive failed checks
-	topicErr      error      // why the state topic is unusable
-	warned        bool
+	// These fields are set between sessions.
+	will           *mqtt.Will  // for the next session
+	features       features    // what the broker accepted in the last session
+	progressUsable bool        // the broker permits the progress topic
+	checkFailures  int         // consecutive failed checks
+	topicErr       error       // why the state topic is unusable; nil if it is usable
+	warned         bool        // about topicErr
+	lastSenior     seniorState // see judge
 
-	firstCheck       sync.Once
-	announcedSeq     atomic.Int64          // ship sequence in the last announcement
-	announcedTenants atomic.Int64          // number of tenants in the last announcement
-	checked          chan struct{}         // closed after the first check
-	copyErr          atomic.Pointer[error] // result of the last conclusive check; nil if there is no newer copy
+	inbound   *mqtt.Options // of the Receiver; nil if there is none
+	admission admission
+	contested atomic.Bool // another database has been seen since the last session began
+	sharedID  atomic.Bool // the broker gives all of the node's connections one client ID
+
+	retainedAt       cooldown     // until the next retained state may be published
+	progressAt       cooldown     // the same for the progress topic
+	announcedSeq     atomic.Int64 // ship sequence in the last retained state
+	announcedTenants atomic.Int64 // number of tenants in it
+
+	asked, replaced, advanced signal     // somebody asked for the state; it was overwritten; the ship sequence has grown
+	yielded                   chan error // ends the session, because another database takes precedence
 }
 
 // NewBirth returns the Birth for the node that owns box. public lists the agents that accept inputs from any MQTT client.
 // broker configures the connection that reads the retained state; it must have its own client ID.
 func NewBirth(box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger) *Birth {
-	return &Birth{box: box, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
-		log: log.With("component", "relay"), readRetained: mqtt.Retained, checked: make(chan struct{})}
+	b := &Birth{box: box, topics: topics, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
+		log: log.With("component", "relay"), look: presence.Look,
+		asked: newSignal(), replaced: newSignal(), advanced: newSignal(), yielded: make(chan error, 1)}
+	b.admission.set(errNotChecked)
+	return b
 }
 
-// Will returns the MQTT will for the next session, which marks the node as offline. It returns nil if the node's state
-// cannot be stored at the broker.
+// Will returns the MQTT will for the next session, which marks the node as offline. It returns nil if the broker does not
+// accept one.
 func (b *Birth) Will() *mqtt.Will { return b.will }
 
-// check reads the retained state and returns errStaleCopy if this database must not ship. A broker that forbids the state
-// topic does not stop shipping; only copies that share the epoch file are detected then.
-func (b *Birth) check(ctx context.Context) (err error) {
-	defer func() {
-		if found := err; errors.Is(found, errStaleCopy) {
-			b.copyErr.Store(&found)
-		} else if found == nil {
-			b.copyErr.Store(nil)
-		}
-		b.firstCheck.Do(func() { close(b.checked) })
-	}()
-	b.will, b.topicErr = nil, nil
-	if b.copy.Older != "" {
-		return fmt.Errorf("%w: %s", errStaleCopy, b.copy.Older)
-	}
-	if b.copy.Instance == "" {
-		b.topicErr = errors.New("the epoch file beside the database cannot be read")
-		return nil
-	}
-	retained, err := b.readRetained(ctx, b.broker, b.topic)
-	var refused *mqtt.RefusedError
-	switch {
-	case err == nil:
-	case ctx.Err() != nil, errors.Is(err, mqtt.ErrUnreachable), errors.Is(err, mqtt.ErrCredentials):
-		return err
-	case errors.As(err, &refused) && (refused.Code == 3 || refused.Code == 4): // server unavailable or bad password: the session would fail too
-		return err
-	default: // a forbidden client ID, subscription or message; some brokers disconnect, others stay silent
-		b.checkFailures++
-		if b.checkFailures < maxCheckFailures && !errors.Is(err, mqtt.ErrNotDelivered) {
-			return err
-		}
-		b.topicErr = err
-		return nil
-	}
-	b.checkFailures = 0
-	stored, err := b.box.Standing(ctx)
-	if err == nil {
-		err = b.compare(retained, stored)
-	}
-	if err != nil {
-		return err
-	}
-	b.will = &mqtt.Will{Topic: b.topic, Payload: b.message(stored, false), Retain: true}
-	return nil
-}
+// KeepSession reports whether the next session must connect with mqtt.Options.KeepSession, because a clean connection would
+// discard the inputs that are queued for the Receiver.
+func (b *Birth) KeepSession() bool { return b.sharedID.Load() }
 
-// awaitCheck waits a limited time for the first check. It returns errStaleCopy while a newer copy exists, because that
-// copy must receive the node's inputs.
-func (b *Birth) awaitCheck(ctx context.Context) error {
-	limit := time.NewTimer(stableSessionAge)
-	defer limit.Stop()
-	select {
-	case <-b.checked:
-	case <-limit.C:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	if err := b.copyErr.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
-
-// warnUnchecked logs once that the node ships without the state check. It is called only after a session has connected:
-// until then the cause may be a wrong password instead of the topic.
-func (b *Birth) warnUnchecked() {
-	if !b.warned {
-		b.log.Warn("node state cannot be stored at the broker; a second copy of the database would not be detected",
-			"topic", b.topic, "err", b.topicErr)
-	}
-	b.warned = true
-}
-
-// compare returns errStaleCopy if the retained state shows a newer copy of the database. See the table at Birth.
-func (b *Birth) compare(retained []byte, stored outbox.Standing) error {
-	if len(retained) == 0 {
-		return nil
-	}
-	last, err := record.ParseBirth(retained)
-	if err == nil && last.Node != b.box.Node() {
-		err = fmt.Errorf("state belongs to node %s", last.Node)
-	}
-	switch {
-	case err != nil:
-		b.log.Warn("retained message is not a valid state of this node; replacing it", "topic", b.topic, "err", err)
-	case last.Instance == b.copy.Origin && !last.Online && last.Epoch == stored.Epoch && last.ShipSeq <= stored.ShipSeq:
-	case last.Instance != b.copy.Instance && last.Epoch >= stored.Epoch:
-		b.copy.Origin = "" // another copy is in use; if a later check finds the origin offline, that may be only temporary
-		return fmt.Errorf("%w: the broker reports another database for node %s in epoch %d; this database is in epoch %d",
-			errStaleCopy, last.Node, last.Epoch, stored.Epoch)
-	case last.Instance == b.copy.Instance && (last.Epoch > stored.Epoch || last.Epoch == stored.Epoch && last.ShipSeq > stored.ShipSeq):
-		return fmt.Errorf("%w: the broker reports ship sequence %d in epoch %d; this database is at %d in epoch %d",
-			errStaleCopy, last.ShipSeq, last.Epoch, stored.ShipSeq, stored.Epoch)
-	}
-	return nil
-}
-
-func (b *Birth) message(stored outbox.Standing, online bool) []byte {
-	m := record.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: stored.Epoch, ShipSeq: stored.ShipSeq, Online: online,
-		DB: stored.DB, FirstEpoch: stored.FirstEpoch, BackupEpoch: stored.BackupEpoch}
+// state returns the node's state message. A will and a progress message carry no tenants.
+func (b *Birth) state(stored outbox.Standing, online bool) *record.Birth {
+	m := &record.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: stored.Epoch, ShipSeq: stored.ShipSeq, Online: online,
+		DB: stored.DB, FirstEpoch: stored.FirstEpoch, BackupEpoch: stored.BackupEpoch, Session: sessionHash(b.inbound)}
 	if online {
 		m.Tenants, m.Public = stored.Tenants, b.public
 	}
-	return m.Append(nil)
+	return m
 }
 
-// announce publishes the node's current state as a retained message. The delivery is nil if the state topic is unusable.
-func (b *Birth) announce(ctx context.Context, conn Conn, online bool) (mqtt.Delivery, error) {
-	if b.will == nil {
-		b.warnUnchecked()
+// publishState publishes the node's current state, retained if the broker accepts that. It waits for retainInterval if necessary.
+// The delivery is nil if the state topic is unusable.
+func (b *Birth) publishState(ctx context.Context, conn Conn, online bool) (mqtt.Delivery, error) {
+	if b.topicErr != nil {
 		return nil, nil
+	}
+	if !b.features.noRetain && !b.awaitQuota(ctx, &b.retainedAt) {
+		return nil, context.Cause(ctx)
 	}
 	stored, err := b.box.Standing(ctx)
 	if err != nil {
@@ -202,36 +117,127 @@ func (b *Birth) announce(ctx context.Context, conn Conn, online bool) (mqtt.Deli
 	}
 	b.announcedSeq.Store(stored.ShipSeq)
 	b.announcedTenants.Store(int64(len(stored.Tenants)))
-	return conn.Publish(b.topic, true, b.message(stored, online)), nil
+	defer b.retainedAt.start(retainInterval)
+	return conn.Publish(b.topic, !b.features.noRetain, b.state(stored, online).Append(nil)), nil
 }
 
-// announceLoop announces the state when a tenant is added, and periodically while records are shipped, until ctx ends.
-func (b *Birth) announceLoop(ctx context.Context, conn Conn) error {
+// awaitQuota waits until the next retained message may be published, and reports false if ctx ends first.
+func (b *Birth) awaitQuota(ctx context.Context, next *cooldown) bool {
+	wait := next.remaining()
+	return wait == 0 || b.broker.Prompt || retry.Sleep(ctx, wait)
+}
+
+// confirm publishes the node's current state without retaining it. The delivery is nil if the state topic is unusable.
+func (b *Birth) confirm(ctx context.Context, conn Conn) (mqtt.Delivery, error) {
+	if b.topicErr != nil {
+		return nil, nil
+	}
+	stored, err := b.box.Standing(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return conn.Publish(b.topic, false, b.state(stored, true).Append(nil)), nil
+}
+
+// run keeps the node's state current during a session. It returns nil when ctx ends, and an error if the session must end.
+func (b *Birth) run(ctx context.Context, conn Conn) error {
+	if b.topicErr != nil {
+		return b.recheckLoop(ctx)
+	}
+	var g run.Group
+	for _, loop := range []func(context.Context, Conn) error{b.retainLoop, b.answerLoop, b.progressLoop} {
+		ctx, cancel := context.WithCancel(ctx)
+		g.Add(recovering(func() error { return loop(ctx, conn) }), func(error) { cancel() })
+	}
+	if err := g.Run(); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// retainLoop announces the state when it was overwritten, when a tenant is added, and periodically while records are shipped.
+func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 	tick := time.NewTicker(tenantPollInterval)
 	defer tick.Stop()
-	for announcedAt := time.Now(); ; {
+	for start, announcedAt := time.Now(), time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return nil
+		case err := <-b.yielded:
+			return err
+		case <-b.replaced:
 		case <-tick.C:
+			if time.Since(start) > sharedIDExpiry {
+				b.sharedID.Store(false)
+			}
+			stored, err := b.box.Standing(ctx)
+			if err != nil {
+				return err
+			}
+			shipped := stored.ShipSeq != b.announcedSeq.Load() && time.Since(announcedAt) >= announceInterval
+			if !shipped && int64(len(stored.Tenants)) == b.announcedTenants.Load() {
+				continue
+			}
 		}
-		stored, err := b.box.Standing(ctx)
-		if err == nil && (int64(len(stored.Tenants)) != b.announcedTenants.Load() || stored.ShipSeq != b.announcedSeq.Load() && time.Since(announcedAt) >= announceInterval) {
+		if b.awaitQuota(ctx, &b.retainedAt) && len(b.yielded) == 0 { // after yielding, the state belongs to the other database
 			announcedAt = time.Now()
-			_, err = b.announce(ctx, conn, true)
+			if _, err := b.publishState(ctx, conn, true); err != nil {
+				return err
+			}
 		}
-		if err != nil && ctx.Err() == nil {
+	}
+}
+
+// answerLoop confirms the state on request. Requests that arrive within answerInterval share one answer.
+func (b *Birth) answerLoop(ctx context.Context, conn Conn) error {
+	for b.asked.wait(ctx) {
+		if _, err := b.confirm(ctx, conn); err != nil {
 			return err
 		}
+		retry.Sleep(ctx, answerInterval)
+	}
+	return nil
+}
+
+// progressLoop retains the ship sequence whenever it has grown.
+func (b *Birth) progressLoop(ctx context.Context, conn Conn) error {
+	for b.advanced.wait(ctx) && retry.Sleep(ctx, b.progressAt.remaining()) {
+		if !b.progressUsable || b.features.noRetain {
+			continue
+		}
+		stored, err := b.box.Standing(ctx)
+		if err != nil {
+			return err
+		}
+		conn.Publish(b.topics.NodeProgress(b.box.Node()), true, b.state(stored, false).Append(nil))
+		b.progressAt.start(retainInterval)
+	}
+	return nil
+}
+
+// announceAgain notes that another node or a fold has asked for the state. b may be nil.
+func (b *Birth) announceAgain() {
+	if b != nil {
+		b.asked.raise()
+	}
+}
+
+// shipped notes that the ship sequence has grown. b may be nil.
+func (b *Birth) shipped() {
+	if b != nil {
+		b.advanced.raise()
 	}
 }
 
 // announceOffline publishes the offline state, like the last will but with the current ship sequence. With waitForAck it
 // waits for the PUBACK, at most for limit.
 func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool, limit time.Duration) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	if len(b.yielded) > 0 || isBlocked(b.admission.err()) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.retainedAt.remaining()+limit)
 	defer cancel()
-	d, err := b.announce(ctx, conn, false)
+	d, err := b.publishState(ctx, conn, false)
 	if err != nil {
 		b.log.Warn("offline state could not be published", "err", err)
 	}
@@ -243,4 +249,32 @@ func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool,
 	case <-conn.Lost():
 	case <-ctx.Done():
 	}
+}
+
+// signal wakes one goroutine. Signals that are raised before it waits are merged.
+type signal chan struct{}
+
+func newSignal() signal { return make(signal, 1) }
+
+func (s signal) raise() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+func (s signal) clear() {
+	select {
+	case <-s:
+	default:
+	}
+}
+
+// wait reports false if ctx ends first.
+func (s signal) wait(ctx context.Context) bool {
+	select {
+	case <-s:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }

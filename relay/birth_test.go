@@ -4,12 +4,17 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
+	"postrider/internal/presence"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 	"postrider/outbox"
@@ -21,38 +26,158 @@ func newBirth(t *testing.T, broker string, known Copy) (*Birth, *testkit.Log) {
 	return NewBirth(box, record.Topics{}, MQTTOptions(broker, "check"), known, []string{"a"}, log.Logger()), log
 }
 
-// A node ships unless the retained state shows that another copy of its database is ahead.
-func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
-	t.Parallel()
-	b, _ := newBirth(t, mqtttest.Port(t), Copy{Instance: "own"})
-	own := outbox.Standing{Epoch: 7, ShipSeq: 100}
-	birth := func(instance string, epoch, seq int64, online bool) string {
-		return string((&record.Birth{Node: "n1", Instance: instance, Epoch: epoch, ShipSeq: seq, Online: online}).Append(nil))
+// fakeDialer stands in for the broker of a session. It records the wills.
+type fakeDialer struct {
+	b     *Birth
+	wills []*mqtt.Will
+	then  func() // called after each dial
+}
+
+func (d *fakeDialer) dial(context.Context) (Conn, error) {
+	d.wills = append(d.wills, d.b.Will())
+	if d.then != nil {
+		d.then()
 	}
-	for name, c := range map[string]struct {
-		retained string
-		refuse   bool
-	}{
-		"no state: new node, deleted state, or broker without retention":     {"", false},
-		"own birth, after a clean restart or a killed relay":                 {birth("own", 7, 100, true), false},
-		"own earlier birth, because the latest was lost":                     {birth("own", 7, 10, true), false},
-		"own will, with a lower ship sequence":                               {birth("own", 7, 40, false), false},
-		"own birth from an earlier epoch":                                    {birth("own", 6, 500, true), false},
-		"other instance, earlier epoch":                                      {birth("other", 6, 500, true), false},
-		"payload is not a node state":                                        {"offline", false},
-		"state of another node":                                              {strings.Replace(birth("other", 9, 1, true), "n1", "n2", 1), false},
-		"own instance, higher ship sequence: this database is an older copy": {birth("own", 7, 101, false), true},
-		"own instance, later epoch: this database predates a restore":        {birth("own", 8, 1, true), true},
-		"other instance, same epoch, online":                                 {birth("other", 7, 1, true), true},
-		"other instance, same epoch, offline":                                {birth("other", 7, 1, false), true},
-		"other instance, later epoch":                                        {birth("other", 8, 1, false), true},
-		"origin of this copy is offline: the database was moved":             {birth("origin", 7, 100, false), false},
-		"origin of this copy is still online":                                {birth("origin", 7, 10, true), true},
-		"origin of this copy is offline but shipped more":                    {birth("origin", 7, 101, false), true},
-	} {
-		b.copy.Origin = "origin"
-		if err := b.compare([]byte(c.retained), own); errors.Is(err, errStaleCopy) != c.refuse || (err == nil) == c.refuse {
-			t.Errorf("%s: %v", name, err)
+	return &idleConn{}, nil
+}
+
+// idleConn acknowledges and records every message.
+type idleConn struct {
+	Conn
+	mu       sync.Mutex
+	retained map[string][]time.Time // by topic
+	plain    int
+}
+
+func (c *idleConn) Publish(topic string, retain bool, _ []byte) mqtt.Delivery {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.retained == nil {
+		c.retained = map[string][]time.Time{}
+	}
+	if retain {
+		c.retained[topic] = append(c.retained[topic], time.Now())
+	} else {
+		c.plain++
+	}
+	return acknowledged{}
+}
+
+func (*idleConn) Lost() <-chan struct{} { return nil }
+func (*idleConn) Close()                {}
+
+type acknowledged struct{}
+
+func (acknowledged) Done() <-chan struct{} { c := make(chan struct{}); close(c); return c }
+func (acknowledged) Error() error          { return nil }
+
+// An outage fails the check like a forbidden topic does. If the link returns between the last check and the session, the node
+// must still be announced.
+func TestOutageDuringTheCheckLeavesNoSessionWithoutABirth(t *testing.T) {
+	t.Parallel()
+	b, log := newBirth(t, "", Copy{Instance: "own"})
+	outage := error(mqtt.ErrTimeout)
+	b.look = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, outage }
+	d := &fakeDialer{b: b, then: func() { outage = nil }}
+	var conn Conn
+	for failed := 0; conn == nil; failed++ {
+		if failed == maxCheckFailures || b.admission.err() == nil {
+			t.Fatalf("after %d failed checks there is no session, and the receiver's admission is %v", failed, b.admission.err())
+		}
+		conn, _ = b.connect(t.Context(), d.dial)
+	}
+	if len(conn.(*idleConn).retained[b.topic]) != 1 || d.wills[len(d.wills)-1] == nil || log.String() != "" {
+		t.Errorf("the session has no birth or no will:\n%s", log)
+	}
+}
+
+func TestUncheckedSessionEndsWhenTheStateCanBeRead(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := newBirth(t, "", Copy{Instance: "own"})
+		allowedAt := time.Now().Add(time.Minute)
+		b.look = func(context.Context, presence.Query) (presence.Report, error) {
+			if time.Now().Before(allowedAt) {
+				return presence.Report{}, mqtt.ErrNotDelivered
+			}
+			return presence.Report{}, nil
+		}
+		conn, err := b.connect(t.Context(), (&fakeDialer{b: b}).dial)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := b.run(t.Context(), conn); !errors.Is(err, errStateUsable) || time.Now().Before(allowedAt) {
+			t.Errorf("%v, %s before the topic was allowed", err, time.Until(allowedAt))
+		}
+	})
+}
+
+// However often the state is overwritten or requested, and records are shipped, the node keeps the quota of retained messages.
+// An idle session publishes nothing.
+func TestAtMostOneRetainedMessageASecond(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := newBirth(t, "", Copy{Instance: "own"})
+		b.broker.Prompt = false
+		b.look = func(context.Context, presence.Query) (presence.Report, error) {
+			return presence.Report{ProgressUsable: true}, nil
+		}
+		conn := &idleConn{}
+		for range 2 {
+			if _, err := b.connect(t.Context(), func(context.Context) (Conn, error) { return conn, nil }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		go func() {
+			for range 100 {
+				b.replaced.raise()
+				b.announceAgain()
+				b.shipped()
+				retry.Sleep(ctx, 50*time.Millisecond)
+			}
+		}()
+		if err := b.run(ctx, conn); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			b.announceOffline(ctx, conn, true, time.Second)
+		}
+		for topic, times := range conn.retained {
+			for i := 1; i < len(times); i++ {
+				if gap := times[i].Sub(times[i-1]); gap < time.Second {
+					t.Errorf("%s: retained again after %s", topic, gap)
+				}
+			}
+			if len(times) < 5 || len(times) > 11 {
+				t.Errorf("%s: %d retained messages", topic, len(times))
+			}
+		}
+		if len(conn.retained) != 2 || conn.plain < 5 || conn.plain > 12 {
+			t.Errorf("%d retained topics and %d answers", len(conn.retained), conn.plain)
+		}
+	})
+}
+
+func TestInvalidStateIsReplaced(t *testing.T) {
+	t.Parallel()
+	for _, payload := range []string{"offline", `{"node":"n2","instance":"other","epoch":9999999999,"ship_seq":1,"online":true}`} {
+		broker, err := devbroker.Start(mqtttest.Port(t), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(broker.Close)
+		b, log := newBirth(t, broker.URL(), Copy{Instance: "own"})
+		c, err := mqtt.Dial(t.Context(), MQTTOptions(broker.URL(), "test"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		c.Publish(b.topic, true, []byte(payload))
+		testkit.Receive(t, "a PUBACK", c.Publish("barrier", false, nil).Done())
+		if err := b.checkState(t.Context()); err != nil || log.Count("not a valid state") != 1 {
+			t.Errorf("%s: %v\n%s", payload, err, log)
 		}
 	}
 }
@@ -61,21 +186,17 @@ func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 func TestStaleCopyReceivesNothing(t *testing.T) {
 	t.Parallel()
 	b, _ := newBirth(t, mqtttest.NewFake(t).URL(), Copy{Instance: "own"})
-	first := make(chan error, 1)
-	go func() { first <- b.awaitCheck(t.Context()) }()
-	if err := b.check(t.Context()); err != nil {
-		t.Fatal(err)
+	if b.admission.err() == nil {
+		t.Error("the receiver is admitted before the first check")
 	}
-	if err := <-first; err != nil {
-		t.Errorf("healthy node: got %v, want no error", err)
-	}
-	b.copy.Older = "it has fewer commits"
-	if err := b.check(t.Context()); !errors.Is(err, errStaleCopy) || !errors.Is(b.awaitCheck(t.Context()), errStaleCopy) {
-		t.Errorf("older copy: got %v and %v, want errStaleCopy from both", err, b.awaitCheck(t.Context()))
-	}
-	b.copy.Older = ""
-	if err := errors.Join(b.check(t.Context()), b.awaitCheck(t.Context())); err != nil {
-		t.Errorf("healthy again: %v", err)
+	for _, older := range []string{"", "it has fewer commits", ""} {
+		b.copy.Older = older
+		_, err := b.connect(t.Context(), (&fakeDialer{b: b}).dial)
+		for _, err := range []error{err, b.admission.err()} {
+			if errors.Is(err, presence.ErrOutdated) != (older != "") || (err == nil) != (older == "") {
+				t.Errorf("evidence %q: %v", older, err)
+			}
+		}
 	}
 }
 
@@ -97,22 +218,27 @@ func TestForbiddenStateTopicDoesNotStopShipping(t *testing.T) {
 			forbid(f)
 			b, log := newBirth(t, f.URL(), Copy{Instance: "own"})
 			if name == "swallows" { // only a timeout reveals this
-				b.broker.ConnectTimeout = 200 * time.Millisecond
+				b.broker.PingTimeout = 200 * time.Millisecond
 			}
-			failed, started := 0, false
+			failed, d := 0, &fakeDialer{b: b}
+			d.then = func() {
+				if strings.Contains(log.String(), "would not") && len(d.wills) == 1 { // until a session connects, the cause may be a wrong password
+					t.Error("warning logged before a session connected")
+				}
+			}
 			for range 2 { // two sessions start
-				for b.check(t.Context()) != nil {
+				conn, err := b.connect(t.Context(), d.dial)
+				for ; err != nil; conn, err = b.connect(t.Context(), d.dial) {
 					if failed++; failed == maxCheckFailures {
 						t.Fatalf("no session after %d checks", failed)
 					}
 				}
-				if strings.Contains(log.String(), "would not") && !started { // until a session connects, the cause may be a wrong password
-					t.Error("warning logged before a session connected")
-				}
-				if d, err := b.announce(t.Context(), nil, true); b.Will() != nil || d != nil || err != nil {
+				if d, err := b.publishState(t.Context(), nil, true); b.Will() != nil || d != nil || err != nil || conn.(*idleConn).retained != nil {
 					t.Errorf("the forbidden state topic was used (error: %v)", err)
 				}
-				started = true
+				if err := b.admission.err(); err != nil {
+					t.Errorf("the receiver is not admitted: %v", err)
+				}
 			}
 			if n := log.Count("would not be detected"); n != 1 {
 				t.Errorf("%d warnings:\n%s", n, log)
@@ -121,7 +247,7 @@ func TestForbiddenStateTopicDoesNotStopShipping(t *testing.T) {
 	}
 	b, _ := newBirth(t, mqtttest.Port(t), Copy{Instance: "own"})
 	for range 2 * maxCheckFailures { // the broker is unreachable, so the check is inconclusive
-		if err := b.check(t.Context()); !errors.Is(err, mqtt.ErrUnreachable) {
+		if err := b.checkState(t.Context()); !errors.Is(err, mqtt.ErrUnreachable) {
 			t.Fatalf("no broker: %v", err)
 		}
 	}
@@ -129,24 +255,24 @@ func TestForbiddenStateTopicDoesNotStopShipping(t *testing.T) {
 	f.OnConnect(func(int) int { return 4 })
 	b, _ = newBirth(t, f.URL(), Copy{Instance: "own"})
 	for range 2 * maxCheckFailures { // the cause may be fixed before the session connects, so the check must not be skipped
-		if err := b.check(t.Context()); !errors.As(err, new(*mqtt.RefusedError)) {
+		if err := b.checkState(t.Context()); !errors.As(err, new(*mqtt.RefusedError)) {
 			t.Fatalf("a wrong password: %v", err)
 		}
 	}
 	b.broker.PasswordFile = "none"
 	for range 2 * maxCheckFailures {
-		if err := b.check(t.Context()); !errors.Is(err, mqtt.ErrCredentials) {
+		if err := b.checkState(t.Context()); !errors.Is(err, mqtt.ErrCredentials) {
 			t.Fatalf("missing password file: got %v, want ErrCredentials", err)
 		}
 	}
 	b, _ = newBirth(t, mqtttest.Port(t), Copy{}) // as if the epoch file belonged to another user
-	if err := b.check(t.Context()); err != nil {
+	if err := b.checkState(t.Context()); err != nil {
 		t.Errorf("no instance: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	b, _ = newBirth(t, mqtttest.NewFake(t).URL(), Copy{Instance: "own"})
-	if err := b.check(ctx); !errors.Is(err, context.Canceled) {
+	if err := b.checkState(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled context: got %v, want context.Canceled", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/presence"
 	"postrider/outbox"
 )
 
@@ -47,8 +48,12 @@ func restartReason(err error) string {
 		return "locked"
 	case errors.Is(err, outbox.ErrFenced):
 		return "fenced"
-	case errors.Is(err, errStaleCopy):
+	case errors.Is(err, presence.ErrOutdated):
 		return "copy"
+	case errors.Is(err, presence.ErrNameInUse), errors.Is(err, errInputsTaken):
+		return "name_in_use"
+	case errors.Is(err, errStateUsable):
+		return "recheck"
 	case errors.Is(err, mqtt.ErrCredentials):
 		return "credentials"
 	case errors.Is(err, mqtt.ErrUnreachable):

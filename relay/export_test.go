@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/presence"
 	"postrider/internal/record"
 	"postrider/internal/testkit"
 )
@@ -16,12 +17,12 @@ func (r *Relay) HandleSync(tenant string, part int, m record.Sync) {
 
 // AssumeNothingRetained makes the state check succeed without a socket, so that it can run in a synctest bubble.
 func (b *Birth) AssumeNothingRetained() {
-	b.readRetained = func(context.Context, mqtt.Options, string) ([]byte, error) { return nil, nil }
+	b.look = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, nil }
 }
 
 // MQTTOptions returns connection options whose timeouts a stalled test process does not trigger. The write timeout is
 // the shortest, because Publish can block for that long when a test cuts its connection.
 func MQTTOptions(broker, clientID string) mqtt.Options {
-	return mqtt.Options{Broker: broker, ClientID: clientID,
+	return mqtt.Options{Broker: broker, ClientID: clientID, Prompt: true,
 		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: 10 * time.Second}
 }

@@ -109,6 +109,9 @@ func (r *Relay) Health() (trouble string, err error) {
 	if idle > stallTimeout {
 		return "", fmt.Errorf("the relay has been stalled for %s", idle.Round(time.Second))
 	}
+	if r.o.Birth != nil && r.o.Birth.sharedID.Load() {
+		return sharedIDMessage, nil
+	}
 	if r.health.shortSessions >= flappingThreshold && (s == nil || time.Since(s.connectedAt) <= stableSessionAge) {
 		return flappingMessage, nil
 	}

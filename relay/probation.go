@@ -17,7 +17,7 @@ import (
 // puts it on probation: its branch is held while the other branches keep shipping, and the record is retried periodically.
 //
 // Each retry is a trial. With nothing else in flight, the relay publishes a probe, the record, and a second probe. A probe
-// is the node's state message, which the broker retains anyway. The PUBACKs decide the result:
+// is the node's state message, without the retain flag. The PUBACKs decide the result:
 //
 //	first probe    record                    second probe   result
 //	no PUBACK      –                         –              outage
@@ -123,6 +123,7 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 	}
 	if err == nil {
 		s.acked.Store(true)
+		s.r.o.Birth.shipped()
 		s.r.metrics.acked.Inc()
 		s.r.metrics.lastAck.SetToCurrentTime()
 	}
@@ -135,7 +136,7 @@ func (s *session) probe(ctx context.Context) (mqtt.Delivery, error) {
 	if s.r.o.Birth == nil {
 		return nil, nil
 	}
-	return s.r.o.Birth.announce(ctx, s.conn, true)
+	return s.r.o.Birth.confirm(ctx, s.conn)
 }
 
 // sendIsolated publishes the trial's record and the second probe. It returns nil only if the broker acknowledges the record.

@@ -83,27 +83,23 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 	return nil
 }
 
-// applyControl applies a receipt or another node's state. A node in a new epoch may have lost commands that it sent
-// receipts for, so those commands are queued again.
-func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload []byte) {
+// applyControl applies a receipt or a message from a state topic.
+func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload []byte, retained bool) {
 	var err error
 	switch topic.Kind {
 	case record.ReceiptsTopic:
 		var m record.Receipt
-		if m, err = record.ParseReceipt(payload); err == nil && v.acceptsReceipt(topic, &m) {
-			_, err = v.box.Receipted(ctx, &m)
+		if m, err = record.ParseReceipt(payload); err == nil && m.Announce {
+			v.o.Birth.announceAgain()
+		} else if err == nil && v.acceptsReceipt(topic, &m) {
+			err = v.applyReceipt(ctx, &m)
 		}
 	case record.NodeStateTopic:
-		b, parseErr := record.ParseBirth(payload)
-		if parseErr != nil || b.Node != topic.Node || !b.Online || v.peerEpochs[b.Node] >= b.Epoch {
-			return
+		if topic.Node == v.box.Node() && v.o.Birth != nil {
+			err = v.o.Birth.observe(ctx, payload, retained)
 		}
-		var again int64
-		if again, err = v.box.Reborn(ctx, b.Node, b.Epoch); err == nil {
-			v.peerEpochs[b.Node] = b.Epoch
-		}
-		if again > 0 {
-			v.log.Info("receiving node started a new epoch; resending its commands", "receiver", b.Node, "epoch", b.Epoch, "commands", again)
+		if b, parseErr := record.ParseBirth(payload); err == nil && parseErr == nil && b.Node == topic.Node {
+			err = v.applyPeerState(ctx, &b)
 		}
 	}
 	if err != nil && v.throttle.Allow("receipt") {

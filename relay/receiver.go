@@ -32,8 +32,8 @@ type ReceiverOptions struct {
 	Session string
 	Logger  *slog.Logger          // nil discards the log
 	Metrics prometheus.Registerer // nil leaves the metrics unregistered
-	// Birth is the Relay's Birth. The receiver does not connect while Birth reports a newer copy of the database. If Birth is
-	// nil, the receiver accepts inputs regardless of other copies.
+	// Birth is the Relay's Birth. The receiver does not connect until Birth has found that no other database has the
+	// node's name. If Birth is nil, the receiver accepts inputs regardless of other databases.
 	Birth *Birth
 }
 
@@ -59,7 +59,7 @@ type Receiver struct {
 	staleFilters  []string                                 // no longer configured, but possibly still in the broker's session
 	filtersLoaded bool                                     // staleFilters has been read from the database
 	onSync        func(topic record.Topic, payload []byte) // passes a fold's request to the Relay
-	peerEpochs    map[string]int64                         // last known epoch of each node, by name
+	announced     peerStates
 	access        *topicAccess
 	peers         peerTable
 	queuedSyncs   queuedSyncs
@@ -103,7 +103,6 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 			QoS0Filters: append(ingress.Topics.Accepted(ingress.Topics.Receipts(box.Node())), ingress.Topics.SyncFilter(""), ingress.Topics.NodeStateFilter()),
 			Buffer:      inboundBuffer,
 		},
-		peerEpochs: map[string]int64{},
 		connected: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected",
 			Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0."}),
 		messages: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -112,6 +111,9 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 		}, []string{"outcome"}),
 		refusedReceipts: prometheus.NewCounter(prometheus.CounterOpts{Name: "postrider_inbound_refused_receipts_total",
 			Help: "Receipts refused because their topic names another writer, or is a legacy topic while those are turned off."}),
+	}
+	if o.Birth != nil {
+		o.Birth.inbound = &broker
 	}
 	v.access = newTopicAccess(ingress.Topics, box.Node(), v.log)
 	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
@@ -161,10 +163,8 @@ func (v *Receiver) run(ctx context.Context) {
 
 // runSession connects, subscribes and consumes until the connection or ctx ends.
 func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
-	if v.o.Birth != nil {
-		if err := v.o.Birth.awaitCheck(ctx); err != nil {
-			return err
-		}
+	if err := v.awaitAdmission(ctx); err != nil {
+		return err
 	}
 	if !v.filtersLoaded {
 		dropped, granted, err := v.box.Subscribing(ctx, v.sessionKey, v.sub.Filters)
@@ -206,6 +206,20 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	{ // consumer
 		ctx, cancel := context.WithCancel(ctx)
 		g.Add(recovering(func() error { return v.consume(ctx, conn, progress) }), func(error) { cancel() })
+	}
+	{ // ends the session when another database takes over
+		ctx, cancel := context.WithCancel(ctx)
+		g.Add(func() error { return v.awaitRevocation(ctx) }, func(error) { cancel() })
+	}
+	{ // asks for the states of the nodes that have confirmed commands
+		ctx, cancel := context.WithCancel(ctx)
+		g.Add(recovering(func() error {
+			if err := v.askPeers(ctx, conn); err != nil && ctx.Err() == nil && v.throttle.Allow("peers") {
+				v.log.Warn("cannot ask other nodes whether they were restored", "err", err)
+			}
+			<-ctx.Done()
+			return context.Cause(ctx)
+		}), func(error) { cancel() })
 	}
 	{ // access probes
 		ctx, cancel := context.WithCancel(ctx)

@@ -51,6 +51,9 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 		}
 		b.fill(v, conn.C())
 		b.applyControl(ctx, v)
+		if _, err := v.revoked(); err != nil { // the batch belongs to another database
+			return err
+		}
 		if len(b.inputs) > 0 {
 			if err := v.commit(ctx, conn, b.inputs, &next); err != nil {
 				return err
@@ -73,8 +76,9 @@ type inboundBatch struct {
 
 // controlMessage is a receipt or a state message from another node.
 type controlMessage struct {
-	topic   record.Topic
-	payload []byte
+	topic    record.Topic
+	payload  []byte
+	retained bool
 }
 
 func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
@@ -87,7 +91,7 @@ func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 			v.onSync(topic, m.Payload)
 		case topic.Kind == record.ReceiptsTopic, topic.Kind == record.NodeStateTopic:
 			v.peers.observe(topic, m.Payload)
-			b.control = append(b.control, controlMessage{topic, m.Payload})
+			b.control = append(b.control, controlMessage{topic, m.Payload, m.Retained})
 		default:
 			topic.Kind = 0
 		}
@@ -116,7 +120,7 @@ func (b *inboundBatch) full() bool {
 // applyControl applies and removes the batch's control messages.
 func (b *inboundBatch) applyControl(ctx context.Context, v *Receiver) {
 	for _, s := range b.control {
-		v.applyControl(ctx, s.topic, s.payload)
+		v.applyControl(ctx, s.topic, s.payload, s.retained)
 	}
 	b.control = nil
 }

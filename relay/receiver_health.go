@@ -17,6 +17,7 @@ type receiverHealth struct {
 	subscribed bool
 	commitErr  error // why the current commit is failing; nil if it is not
 	lastErr    error // why the last session ended
+	refusal    error // why the receiver is not allowed to connect; nil if it is
 	since      time.Time
 	retryAt    time.Time
 }
@@ -30,6 +31,16 @@ func (c *receiverHealth) update(change func()) {
 func (c *receiverHealth) setRunning(on bool) { c.update(func() { c.running = on }) }
 
 func (c *receiverHealth) connected() { c.update(func() { c.subscribed = true }) }
+
+// waiting records why the receiver is not allowed to connect.
+func (c *receiverHealth) waiting(refusal error) {
+	c.update(func() {
+		if c.refusal == nil && c.lastErr == nil {
+			c.since = time.Now()
+		}
+		c.refusal = refusal
+	})
+}
 
 // committed records the result of a commit.
 func (c *receiverHealth) committed(err error) {
@@ -76,6 +87,8 @@ func (v *Receiver) Health() (trouble string, err error) {
 		return line("no input stored", v.health.since, v.health.lastErr), nil
 	case v.health.subscribed:
 		return "", nil
+	case v.health.refusal != nil:
+		return line("not subscribed", v.health.since, v.health.refusal), nil
 	case v.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}

@@ -111,6 +111,9 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: newSyncQueue()}
 	box.LogTo(r.log)
 	r.dial = r.adaptDial(dial)
+	if o.Birth != nil {
+		r.dial = func(ctx context.Context) (Conn, error) { return o.Birth.connect(ctx, dial) }
+	}
 	if o.Receiver != nil {
 		o.Receiver.onSync = r.handleSync
 	}

@@ -19,6 +19,9 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 		}
 		return
 	}
+	if m.Announce {
+		r.o.Birth.announceAgain()
+	}
 	node := r.box.Node()
 	q := syncRequest{tenant: topic.Tenant, part: topic.Part, Sync: m}
 	q.After, q.Ranges = nil, nil

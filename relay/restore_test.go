@@ -3,16 +3,18 @@ package relay_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"postrider/agent"
 	"postrider/fold"
-	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
+	"postrider/internal/presence"
 	"postrider/internal/record"
 	"postrider/internal/testkit"
 	"postrider/relay"
@@ -254,17 +256,27 @@ func TestOlderCopyShipsNothing(t *testing.T) {
 	w.awaitConverged(n)
 }
 
-// retainedState returns the node state that the broker retains.
-func (w *restoreFixture) retainedState() (b record.Birth) {
+var lookClients atomic.Int64
+
+// look returns what the broker knows about the node.
+func (w *restoreFixture) look() presence.Report {
 	w.t.Helper()
-	payload, err := mqtt.Retained(w.t.Context(), relay.MQTTOptions(w.broker, "test"), record.Topics{Root: root}.NodeState(nodeName))
-	if err == nil {
-		b, err = record.ParseBirth(payload)
-	}
+	r, err := presence.Look(w.t.Context(), presence.Query{Broker: relay.MQTTOptions(w.broker, fmt.Sprint("test-", lookClients.Add(1))),
+		Self: presence.Self{Birth: record.Birth{Node: nodeName}}, RetainedOnly: true})
 	if err != nil {
-		w.t.Fatalf("%q: %v", payload, err)
+		w.t.Fatal(err)
 	}
-	return b
+	return r
+}
+
+// retainedState returns the node state that the broker retains.
+func (w *restoreFixture) retainedState() record.Birth {
+	w.t.Helper()
+	r := w.look()
+	if r.Retained == nil {
+		w.t.Fatalf("no state is retained: %+v", r)
+	}
+	return *r.Retained
 }
 
 // After a lost connection, the broker retains the node's will. The node still continues to ship.

@@ -61,6 +61,9 @@ func (r *Relay) Run(ctx context.Context) error {
 		if reason == "locked" { // polling the lock is cheap, and records are waiting if its holder has died
 			limit = min(limit, maxLockRetryDelay)
 		}
+		if reason == "name_in_use" { // the other database may go offline at any time
+			limit = min(limit, nameInUseInterval)
+		}
 		delay := retry.Backoff{Min: r.o.BackoffMin, Max: limit}.Delay(failures)
 		r.health.ended(end, reason == "other" || reason == "panic", delay)
 		switch {
@@ -76,7 +79,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		case !r.throttle.Allow(reason):
 		case reason == "locked":
 			r.log.Info("another relay holds the lock on this database; waiting", "err", end.err)
-		case reason == "copy":
+		case reason == "copy", reason == "name_in_use":
 			log.Error("shipping is blocked; steps continue")
 		case end.connected:
 			log.Warn("session ended; records wait in the outbox", "first_in_flight", end.firstUnacked.String())

@@ -1,7 +1,6 @@
 package presence
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -17,8 +16,6 @@ const (
 	// probeInterval spaces the probes. They are repeated because a subscription may take effect after its SUBACK, and because
 	// a node that has just connected may miss one.
 	probeInterval = 300 * time.Millisecond
-	// echoTimeout is how long after the first PUBACK a probe must come back, unless the options set a ConnectTimeout.
-	echoTimeout = 5 * time.Second
 	// lateRetained is how long after the echo a retained message may still arrive. MQTT does not order the two.
 	lateRetained = 1200 * time.Millisecond
 	// answerTimeout is how long a live node may take to confirm its state, in addition to four round trips.
@@ -34,6 +31,8 @@ type Query struct {
 	// Contested means that another database was seen recently. Look then waits for its answer whatever is retained, because
 	// a late will may have replaced its state.
 	Contested bool
+	// RetainedOnly means that Look need not find out whether another database is live.
+	RetainedOnly bool
 }
 
 // State is the latest state of one copy of a database.
@@ -45,10 +44,11 @@ type State struct {
 
 // Report is the result of Look.
 type Report struct {
+	EchoedAt time.Time // when the first probe came back
 	States   []State
 	Claims   []record.Birth // of other databases that are about to connect
-	Retained bool           // the broker has a retained message on the state topic
-	Invalid  error          // why that message is not a state of this node
+	Retained *record.Birth  // the retained state; nil if there is none
+	Invalid  error          // why the retained message is not a state of this node
 
 	Progress       *record.Birth // retained on the progress topic; nil if there is none
 	ProgressUsable bool          // the broker delivers messages on the progress topic
@@ -96,7 +96,7 @@ func (l *lookup) run(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", l.state, err)
 	}
-	if i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == "" && l.unconfirmed(s) }); i >= 0 {
+	if i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == "" && l.unconfirmed(s) }); i >= 0 && !l.RetainedOnly {
 		l.confirmReleased(ctx, &l.States[i])
 	}
 	return context.Cause(ctx)
@@ -116,7 +116,7 @@ func (l *lookup) subscribe(ctx context.Context) error {
 
 // collect sends probes, one at a time, and receives until nothing more is expected.
 func (l *lookup) collect(ctx context.Context) error {
-	timeout := cmp.Or(l.Broker.ConnectTimeout, echoTimeout)
+	timeout := l.conn.ReplyTimeout()
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	sent, sentAt := l.probe(), time.Now()
@@ -180,7 +180,7 @@ func (l *lookup) receive(m mqtt.Message) {
 		case m.Topic == l.progress:
 			l.ProgressUsable = l.ProgressUsable || own
 		case own && !l.echoed:
-			l.echoed, l.roundTrip, l.prompt = true, time.Since(sentAt), l.Retained
+			l.echoed, l.EchoedAt, l.roundTrip, l.prompt = true, time.Now(), time.Since(sentAt), l.hasRetained()
 		case !own && !m.Retained && p.Claim != nil && p.Claim.Node == l.Self.Node:
 			l.Claims = append(l.Claims, *p.Claim)
 		}
@@ -197,7 +197,9 @@ func (l *lookup) receive(m mqtt.Message) {
 		return
 	}
 	if m.Retained {
-		l.Retained, l.Invalid = true, err
+		if l.Invalid = err; err == nil {
+			l.Retained = &b
+		}
 	}
 	if err != nil {
 		return
@@ -217,11 +219,11 @@ func (l *lookup) complete() bool {
 		return false
 	}
 	var wait time.Duration
-	if !l.Broker.Prompt && !l.prompt && (!l.Retained || l.ProgressUsable && l.Progress == nil) {
+	if !l.Broker.Prompt && !l.prompt && (!l.hasRetained() || l.ProgressUsable && l.Progress == nil) {
 		wait = lateRetained
 	}
 	switch {
-	case slices.ContainsFunc(l.States, func(s State) bool { return s.Live }):
+	case l.RetainedOnly, slices.ContainsFunc(l.States, func(s State) bool { return s.Live }):
 	case l.Contested, slices.ContainsFunc(l.States, func(s State) bool { return s.DB != "" && l.unconfirmed(s) }):
 		wait = answerTimeout + 4*l.roundTrip
 	case slices.ContainsFunc(l.States, func(s State) bool { return !l.Self.IsCopy(s.Birth) }):
@@ -229,6 +231,8 @@ func (l *lookup) complete() bool {
 	}
 	return l.waited >= wait
 }
+
+func (l *lookup) hasRetained() bool { return l.Retained != nil || l.Invalid != nil }
 
 // unconfirmed reports whether another database claims to be online, and has not answered.
 func (l *lookup) unconfirmed(s State) bool { return s.Online && !s.Live && !l.Self.IsCopy(s.Birth) }

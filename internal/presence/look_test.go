@@ -75,7 +75,7 @@ func TestOwnStateEndsTheLookAtTheFirstEcho(t *testing.T) {
 		return mqtttest.Ack
 	})
 	l := &lookup{Query: query(f)}
-	if err := l.run(t.Context()); err != nil || l.waited != 0 || !l.Retained {
+	if err := l.run(t.Context()); err != nil || l.waited != 0 || l.Retained == nil {
 		t.Errorf("waited %s for %+v, error %v", l.waited, l.Report, err)
 	}
 }
@@ -91,7 +91,7 @@ func TestLateSubscriptionIsNotABan(t *testing.T) {
 	})
 	q := query(f)
 	q.Broker.Prompt = true
-	if r := look(t, q); !r.ProgressUsable || r.Retained {
+	if r := look(t, q); !r.ProgressUsable || r.Retained != nil {
 		t.Errorf("%+v", r)
 	}
 }
@@ -119,7 +119,7 @@ func TestForbiddenStateTopic(t *testing.T) {
 	f := mqtttest.NewFake(t)
 	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.AckAndDiscard })
 	q := query(f)
-	q.Broker.ConnectTimeout = 200 * time.Millisecond
+	q.Broker.PingTimeout = 200 * time.Millisecond
 	testkit.Eventually(t, "ErrNotDelivered", func() bool { _, err := Look(t.Context(), q); return errors.Is(err, mqtt.ErrNotDelivered) })
 	f.Suback(0x80)
 	if _, err := Look(t.Context(), query(f)); !errors.As(err, new(*mqtt.SubscribeError)) {

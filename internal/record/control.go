@@ -22,6 +22,8 @@ type Birth struct {
 	DB          string `json:"db,omitempty"`
 	FirstEpoch  int64  `json:"first_epoch,omitempty"`  // shows which of two databases is older; 0 from earlier versions
 	BackupEpoch int64  `json:"backup_epoch,omitempty"` // epoch of the backup that was last restored; 0 if there was none or it is unknown
+	// Session is a hash of the client ID that receives the node's inputs. It shows whether two databases share that session.
+	Session string `json:"session,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -36,6 +38,7 @@ func (m *Birth) Append(dst []byte) []byte {
 	dst = appendOptional(dst, `,"db":`, m.DB)
 	dst = appendNonzero(dst, `,"first_epoch":`, m.FirstEpoch)
 	dst = appendNonzero(dst, `,"backup_epoch":`, m.BackupEpoch)
+	dst = appendOptional(dst, `,"session":`, m.Session)
 	return append(dst, '}')
 }
 
@@ -50,6 +53,7 @@ func ParseBirth(b []byte) (Birth, error) {
 	c.database("db", m.DB)
 	c.atLeast("first_epoch", m.FirstEpoch, 0)
 	c.atLeast("backup_epoch", m.BackupEpoch, 0)
+	c.fail("session", CheckText(m.Session))
 	for _, s := range m.Tenants {
 		c.name("tenants", s)
 	}
@@ -97,11 +101,16 @@ type Sync struct {
 	Paged bool `json:"paged,omitempty"`
 	// Topics says on which topics the fold reads heads: ReadsNamed, ReadsBoth, or only the legacy ones if it is empty.
 	Topics string `json:"topics,omitempty"`
+	// Announce also asks every node, whatever its tenants, to publish its birth again.
+	Announce bool `json:"announce,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
 func (m *Sync) Append(dst []byte) []byte {
 	dst = appendField(dst, `{"fold":`, m.Fold)
+	if m.Announce {
+		dst = append(dst, `,"announce":true`...)
+	}
 	if m.After == nil {
 		dst = append(dst, `,"after":null`...)
 	} else {
@@ -329,6 +338,8 @@ type Receipt struct {
 	Epoch int64         `json:"epoch"` // the receiver's epoch; after a restore to a later epoch, it may have lost the commands
 	Items []ReceiptItem `json:"items"`
 	DB    string        `json:"db,omitempty"` // of the receiver
+	// Announce asks the addressed node to publish its birth again. Such a receipt has no items.
+	Announce bool `json:"announce,omitempty"`
 }
 
 // ReceiptItem is the shared outcome of some commands from one branch. Each range holds a first and a last LSN, inclusive.
@@ -343,6 +354,9 @@ type ReceiptItem struct {
 // Append appends the message to dst as JSON.
 func (m *Receipt) Append(dst []byte) []byte {
 	dst = appendField(dst, `{"from":`, m.From)
+	if m.Announce {
+		dst = append(dst, `,"announce":true`...)
+	}
 	dst = appendNumber(dst, `,"epoch":`, m.Epoch)
 	dst = appendList(dst, `,"items":`, m.Items, func(dst []byte, it ReceiptItem) []byte {
 		dst = appendField(dst, `{"tenant":`, it.Tenant)
@@ -360,16 +374,17 @@ func (m *Receipt) Append(dst []byte) []byte {
 func ParseReceipt(b []byte) (Receipt, error) {
 	// Decode each range into a slice, because encoding/json silently accepts a JSON array of the wrong length for a Go array.
 	var w struct {
-		From  string `json:"from"`
-		Epoch int64  `json:"epoch"`
-		DB    string `json:"db,omitempty"`
-		Items []struct {
+		From     string `json:"from"`
+		Epoch    int64  `json:"epoch"`
+		DB       string `json:"db,omitempty"`
+		Announce bool   `json:"announce"`
+		Items    []struct {
 			ReceiptItem
 			Ranges [][]int64 `json:"ranges"`
 		} `json:"items"`
 	}
 	c := unmarshal("receipt", b, &w)
-	m := Receipt{From: w.From, Epoch: w.Epoch, DB: w.DB}
+	m := Receipt{From: w.From, Epoch: w.Epoch, DB: w.DB, Announce: w.Announce}
 	c.database("db", m.DB)
 	c.name("from", m.From)
 	c.atLeast("epoch", m.Epoch, 0)

@@ -76,10 +76,14 @@ func events() map[string]Record {
 // controls returns the control messages of the other golden files and their parsers, by file name.
 func controls() map[string]control {
 	return map[string]control{
-		"birth.json":      controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme", "default"}, Public: []string{"billing"}}, ParseBirth),
-		"will.json":       controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Tenants: []string{}, Public: []string{}}, ParseBirth),
-		"sync-all.json":   controlCase(&Sync{Fold: "wall", Ranges: []Range{}}, ParseSync),
-		"sync-after.json": controlCase(&Sync{Fold: "wall", After: []Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}}, Ranges: []Range{}}, ParseSync),
+		"birth.json": controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme", "default"}, Public: []string{"billing"}}, ParseBirth),
+		"will.json":  controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Tenants: []string{}, Public: []string{}}, ParseBirth),
+		"birth-session.json": controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"}, Public: []string{},
+			DB: "2de382958536", FirstEpoch: 1767000000, BackupEpoch: 1767000000, Session: "9f2b6c1d0a4e7788"}, ParseBirth),
+		"sync-announce.json":    controlCase(&Sync{Fold: "wall", Ranges: []Range{}, Announce: true}, ParseSync),
+		"receipt-announce.json": controlCase(&Receipt{From: "edge-1", Epoch: 1767225600, DB: "2de382958536", Announce: true}, ParseReceipt),
+		"sync-all.json":         controlCase(&Sync{Fold: "wall", Ranges: []Range{}}, ParseSync),
+		"sync-after.json":       controlCase(&Sync{Fold: "wall", After: []Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}}, Ranges: []Range{}}, ParseSync),
 		"sync-ranges.json": controlCase(&Sync{Fold: "wall", Ranges: []Range{
 			{Node: "edge-1", Run: "order-9", Branch: ulid1, From: 2, To: 5}, {Node: "edge-1", Run: NodeRun, Branch: ulid2, From: 7, To: 7, Mark: true},
 		}}, ParseSync),

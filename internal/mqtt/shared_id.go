@@ -1,0 +1,67 @@
+package mqtt
+
+import (
+	"context"
+	"strings"
+	"time"
+)
+
+// takeoverTimeout is how long SharesClientID waits for the broker to close the first connection.
+const takeoverTimeout = time.Second
+
+// HasLogin reports whether the connection identifies itself, so that the broker could derive a client ID from that.
+func (o Options) HasLogin() bool {
+	return o.Username != "" || o.CertFile != "" || strings.Contains(o.Broker, "@")
+}
+
+// SharesClientID reports whether the broker gives the connections a and b the same client ID although they request different
+// ones, as Mosquitto does with use_username_as_clientid. It opens both and watches whether the second displaces the first.
+//
+// Both connections keep the broker's session, because a clean one would discard the messages that are queued in it.
+// SharesClientID then removes the sessions that it has created.
+//
+// With onlyIfStored, SharesClientID returns false at once if a finds no stored session, since no message is at risk then.
+// The caller's next clean connection as a removes the empty session.
+func SharesClientID(ctx context.Context, a, b Options, onlyIfStored bool) (shared bool, err error) {
+	first, err := resume(ctx, a)
+	if err != nil {
+		return false, err
+	}
+	if onlyIfStored && !first.present {
+		first.Close()
+		return false, nil
+	}
+	defer first.leave(ctx, a)
+	second, err := resume(ctx, b)
+	if err != nil {
+		return false, err
+	}
+	defer second.leave(ctx, b)
+	limit := time.NewTimer(takeoverTimeout)
+	defer limit.Stop()
+	select {
+	case <-first.Lost():
+		// A link that was cut also ends the first connection, but only a shared ID hands its session to the second.
+		return second.present, second.Err()
+	case <-limit.C:
+		return false, second.Err()
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+}
+
+func resume(ctx context.Context, o Options) (*Client, error) {
+	o.KeepSession, o.Will = true, nil
+	return Dial(ctx, o)
+}
+
+// leave closes a connection from resume, and removes its session unless the broker had stored one before.
+func (c *Client) leave(ctx context.Context, o Options) {
+	if c.Close(); c.present {
+		return
+	}
+	o.KeepSession, o.Will = false, nil
+	if clean, err := Dial(ctx, o); err == nil {
+		clean.Close()
+	}
+}

@@ -1,0 +1,195 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/presence"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+)
+
+const (
+	// maxCheckFailures is the number of consecutive failed state checks after which the relay tests whether the broker
+	// forbids the check.
+	maxCheckFailures = 3
+	// nameInUseInterval is the longest delay between checks while another database has the node's name.
+	nameInUseInterval = 2 * time.Second
+)
+
+// recheckBackoff spaces the checks of a session that runs without the state topic.
+var recheckBackoff = retry.Backoff{Min: 10 * time.Second, Max: time.Hour}
+
+var errStateUsable = errors.New("the node state can be read again; reconnecting to announce the node")
+
+// isBlocked reports whether err means that another database, or another copy of this one, has the node's name.
+func isBlocked(err error) bool {
+	return errors.Is(err, presence.ErrOutdated) || errors.Is(err, presence.ErrNameInUse)
+}
+
+// seniorState identifies a state of an older database, so that it discards the queued inputs only once.
+type seniorState struct {
+	instance       string
+	epoch, shipSeq int64
+}
+
+// checkState reads the node's state at the broker. It returns an error if no session may start. If it returns nil and sets
+// topicErr, the broker seems to forbid the state topic, which does not stop shipping.
+func (b *Birth) checkState(ctx context.Context) error {
+	b.topicErr = nil
+	evidence, err := b.box.Outdated(ctx)
+	if err != nil {
+		return err
+	}
+	if evidence = cmp.Or(b.copy.Older, evidence); evidence != "" {
+		return fmt.Errorf("%w: %s", presence.ErrOutdated, evidence)
+	}
+	if b.copy.Instance == "" {
+		b.topicErr = errors.New("the epoch file beside the database cannot be read")
+		return nil
+	}
+	self, err := b.self(ctx)
+	if err != nil {
+		return err
+	}
+	report, err := b.read(ctx, self, b.contested.Load())
+	if err != nil {
+		if ctx.Err() != nil || failsAnyConnection(err) {
+			return err
+		}
+		// A forbidden client ID, subscription or message; some brokers disconnect, others stay silent. Or an outage.
+		if b.checkFailures++; b.checkFailures < maxCheckFailures && !errors.Is(err, mqtt.ErrNotDelivered) {
+			return err
+		}
+		b.topicErr = err
+		return nil
+	}
+	b.checkFailures, b.progressUsable = 0, report.ProgressUsable
+	if report.Invalid != nil {
+		b.log.Warn("retained message is not a valid state of this node; replacing it", "topic", b.topic, "err", report.Invalid)
+	}
+	err = b.judge(ctx, self, report)
+	if errors.Is(err, presence.ErrOutdated) {
+		b.copy.Origin = "" // another copy is in use; if a later check finds the origin offline, that may be only temporary
+	}
+	b.contested.Store(errors.Is(err, presence.ErrNameInUse))
+	return err
+}
+
+// failsAnyConnection reports whether err would also fail a connection with another client ID, will or topic.
+func failsAnyConnection(err error) bool {
+	refused, ok := errors.AsType[*mqtt.RefusedError](err)
+	return ok && (refused.Code == 3 || refused.Code == 4) || // server unavailable, or bad password
+		errors.Is(err, mqtt.ErrUnreachable) || errors.Is(err, mqtt.ErrCredentials)
+}
+
+func (b *Birth) read(ctx context.Context, self presence.Self, contested bool) (presence.Report, error) {
+	if err := b.checkSharedID(ctx); err != nil {
+		return presence.Report{}, err
+	}
+	q := presence.Query{Broker: b.broker, Topics: b.topics, Self: self, Claim: true, Contested: contested}
+	q.Broker.KeepSession = b.sharedID.Load()
+	return b.look(ctx, q)
+}
+
+func (b *Birth) self(ctx context.Context) (presence.Self, error) {
+	stored, err := b.box.Standing(ctx)
+	if err != nil {
+		return presence.Self{}, err
+	}
+	subscribed, err := b.box.HasSession(ctx, "")
+	return presence.Self{Birth: *b.state(stored, false), Origin: b.copy.Origin, New: stored.ShipSeq == 0 && !subscribed}, err
+}
+
+// judge stores what a report reveals about this database, and returns an error if it must not ship.
+func (b *Birth) judge(ctx context.Context, self presence.Self, report presence.Report) error {
+	v := self.Judge(report)
+	if s := v.Senior; s != nil {
+		if seen := (seniorState{s.Instance, s.Epoch, s.ShipSeq}); s.Live || seen != b.lastSenior {
+			b.lastSenior = seen
+			b.admission.inputsTakenBy(&s.Birth)
+		}
+	}
+	var err error
+	if v.Behind != "" {
+		b.copy.Older = v.Behind // in case it cannot be stored
+		err = b.box.MarkOutdated(ctx, v.Behind)
+	} else if v.FirstEpoch != self.FirstEpoch {
+		err = b.box.RaiseFirstEpoch(ctx, v.FirstEpoch)
+	}
+	return errors.Join(v.Err, err)
+}
+
+// recheckLoop runs during a session without the state topic. It returns errStateUsable once the topic can be read, because
+// the cause may have been an outage or an ACL that has been corrected.
+func (b *Birth) recheckLoop(ctx context.Context) error {
+	if b.copy.Instance == "" {
+		<-ctx.Done()
+	}
+	for failures := 0; retry.Sleep(ctx, recheckBackoff.Limit(failures)); failures++ {
+		self, err := b.self(ctx)
+		if err == nil {
+			_, err = b.read(ctx, self, false)
+		}
+		if err == nil {
+			return errStateUsable
+		}
+	}
+	return nil
+}
+
+// observe handles a message on the node's own state topic. The Receiver calls it.
+func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) error {
+	probe, isProbe := presence.ParseProbe(payload)
+	if isProbe {
+		b.asked.raise()
+	}
+	other := probe.Claim
+	if m, err := record.ParseBirth(payload); err == nil {
+		other = &m
+	}
+	if other == nil || other.Node != b.box.Node() {
+		return nil
+	}
+	stored, err := b.box.Standing(ctx)
+	if err != nil {
+		return err
+	}
+	self := presence.Self{Birth: *b.state(stored, false)}
+	own := self.IsCopy(*other) && other.Instance == self.Instance
+	switch {
+	case isProbe:
+		if self.Judge(presence.Report{Claims: []record.Birth{*other}}).Err != nil {
+			b.contested.Store(true)
+		}
+		return nil
+	case own && other.Online, !own && self.IsCopy(*other) && other.Epoch == self.Epoch:
+		return nil // of two copies in one epoch, the one that connects next finds the other's state
+	case other.Online && !retained && !own:
+		if v := self.Judge(presence.Report{States: []presence.State{{Birth: *other, Live: true}}}); v.Err != nil {
+			b.yield(other, v)
+			return nil
+		}
+	}
+	if !retained || !own { // the node's last will is still retained if the Receiver subscribes before the birth arrives
+		b.replaced.raise()
+	}
+	return nil
+}
+
+// yield stops the Receiver and ends the session without a will. The next check stores the consequences.
+func (b *Birth) yield(other *record.Birth, v presence.Verdict) {
+	b.contested.Store(true)
+	if errors.Is(v.Err, presence.ErrNameInUse) {
+		b.admission.inputsTakenBy(other)
+	}
+	b.admission.set(v.Err)
+	select {
+	case b.yielded <- v.Err:
+	default:
+	}
+}

@@ -1,0 +1,115 @@
+package relay
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+)
+
+// A restored node may have lost commands that it sent receipts for, so their senders repeat them. A sender learns of the
+// restore from the node's state. If the sender was offline at the time, it depends on the retained state, which some brokers
+// send only to exact filters or do not keep at all. The sender therefore also asks its receivers for their states.
+
+const (
+	maxSubscriptions = 50              // per connection; the limit of the cloud brokers
+	peerStateTimeout = 3 * time.Second // how long a sender waits for retained states
+)
+
+// peerState is the part of another node's state that identifies the sender of its receipts.
+type peerState struct {
+	db, instance string
+	epoch        int64
+	online       bool
+}
+
+// peerStates holds the last state that was applied for each node.
+type peerStates struct{ byName sync.Map }
+
+func (p *peerStates) set(node string, s peerState) { p.byName.Store(node, s) }
+
+// get returns the zero value for an unknown node.
+func (p *peerStates) get(node string) peerState {
+	v, _ := p.byName.Load(node)
+	s, _ := v.(peerState)
+	return s
+}
+
+// applyPeerState queues the commands again that the node's database may have lost in a restore.
+func (v *Receiver) applyPeerState(ctx context.Context, b *record.Birth) error {
+	now := peerState{b.DB, b.Instance, b.Epoch, b.Online}
+	if last := v.announced.get(b.Node); last == now || last == (peerState{b.DB, b.Instance, b.Epoch, true}) {
+		return nil
+	}
+	again, doubtful, err := v.box.ReceiverAnnounced(ctx, b)
+	if err != nil {
+		return err
+	}
+	v.announced.set(b.Node, now)
+	if again > 0 {
+		v.log.Info("receiving node was restored; resending its commands", "receiver", b.Node, "epoch", b.Epoch, "commands", again)
+	}
+	if doubtful > 0 {
+		v.log.Warn("receiving node has a new epoch without evidence of a restore; commands that it confirmed earlier are not resent",
+			"receiver", b.Node, "epoch", b.Epoch, "commands", doubtful)
+	}
+	return nil
+}
+
+// applyReceipt stores a receipt. One from an earlier version has no database ID, so it gets the instance that has announced
+// its epoch.
+func (v *Receiver) applyReceipt(ctx context.Context, m *record.Receipt) error {
+	var instance string
+	if last := v.announced.get(m.From); m.DB == "" && last.epoch == m.Epoch {
+		instance = last.instance
+	}
+	_, err := v.box.ReceiptedBy(ctx, m, instance)
+	return err
+}
+
+// askPeers obtains the states of the nodes that have sent receipts, unless the broker delivers them by itself. It runs once
+// per connection. A current version answers an empty receipt with Announce. For an earlier version, only a subscription to
+// its exact state topic can help.
+func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
+	if !retry.Sleep(ctx, peerStateTimeout) {
+		return nil
+	}
+	peers, err := v.box.Receivers(ctx)
+	if err != nil {
+		return err
+	}
+	stored, err := v.box.Standing(ctx)
+	if err != nil {
+		return err
+	}
+	request := (&record.Receipt{From: v.box.Node(), Epoch: stored.Epoch, DB: stored.DB, Announce: true}).Append(nil)
+	to := publishedTo{named: true}
+	if len(peers) > 0 && !v.ingress.Topics.NoLegacy {
+		named := v.access.verdict(ctx, namedForm)
+		to = publishedTo{named: named != denied, legacy: named != allowed}
+	}
+	var exact []string
+	for _, p := range peers {
+		if v.announced.get(p.Name) != (peerState{}) {
+			continue
+		}
+		for _, m := range to.messages(v.ingress.Topics.Receipts(p.Name), v.box.Node(), request) {
+			if err := conn.PublishQoS0(m.topic, m.payload); err != nil {
+				return err
+			}
+		}
+		if !p.Identified {
+			exact = append(exact, v.ingress.Topics.NodeState(p.Name))
+		}
+	}
+	room := min(maxSubscriptions-len(v.sub.Filters)-len(v.sub.QoS0Filters), 8) // some brokers accept 8 filters in one request
+	for ; len(exact) > 0 && room > 0; exact = exact[min(room, len(exact)):] {
+		if err := conn.FetchRetained(ctx, peerStateTimeout, exact[:min(room, len(exact))]...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
