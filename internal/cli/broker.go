@@ -1,14 +1,17 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/spf13/pflag"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/presence"
 	"postrider/internal/record"
 	"postrider/node"
 )
@@ -37,12 +40,31 @@ func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
 		"broker-alpn", "broker-timeout", "broker-max-inflight", "broker-max-inflight-bytes", "broker-max-rate")
 }
 
+// inboundFlags defines the flags for separate credentials of the connection that receives inputs.
+func inboundFlags(f *pflag.FlagSet, c *node.Credentials) {
+	f.StringVar(&c.User, "broker-in-user", "",
+		"separate user `NAME` for receiving inputs, if the broker allows one connection per user (default: --broker-user)")
+	f.StringVar(&c.PasswordFile, "broker-in-password-file", "", "`FILE` with the password or token for --broker-in-user")
+	f.StringVar(&c.CertFile, "broker-in-cert", "", "separate client certificate `FILE` for receiving inputs (default: --broker-cert)")
+	f.StringVar(&c.KeyFile, "broker-in-key", "", "private key `FILE` for --broker-in-cert")
+	setFlagGroup(f, groupBroker, "broker-in-user", "broker-in-password-file", "broker-in-cert", "broker-in-key")
+}
+
 func checkBrokerFlags(b node.Broker) error {
 	if b.URL == "" {
 		return usagef("--broker URL is required")
 	}
 	if (b.CertFile == "") != (b.KeyFile == "") {
 		return usagef("--broker-cert and --broker-key must be used together")
+	}
+	if (b.Inbound.CertFile == "") != (b.Inbound.KeyFile == "") {
+		return usagef("--broker-in-cert and --broker-in-key must be used together")
+	}
+	if b.Inbound.PasswordFile != "" && b.Inbound.User == "" {
+		return usagef("--broker-in-password-file needs --broker-in-user")
+	}
+	if err := record.CheckText(b.Inbound.User); err != nil {
+		return usagef("--broker-in-user: %w", err)
 	}
 	if err := record.CheckText(b.User); err != nil {
 		return usagef("--broker-user: %w", err)
@@ -83,21 +105,29 @@ func lookupClientID(configured, node string) string {
 	return configured + "-look"
 }
 
-// epochLookup validates the broker settings and returns a function that reads a node's epoch from the broker, or 0 if it has
-// none. The lookup connects, publishes and receives, so it also tests the broker.
-func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Context, node string) (int64, error), error) {
+// epochLookup validates the broker settings and returns a function that reads the highest epoch that the broker knows for a
+// node. If it knows none, the function logs a warning and returns 0.
+func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Context, node string, log *slog.Logger) (int64, error), error) {
 	o, err := brokerOptions(broker)
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context, node string) (int64, error) {
-		o := o
+	return func(ctx context.Context, node string, log *slog.Logger) (epoch int64, err error) {
+		o, second := o, o
 		o.ClientID = lookupClientID(o.ClientID, node)
-		payload, err := mqtt.Retained(ctx, o, topics.NodeState(node))
-		if err != nil || len(payload) == 0 {
+		if second.ClientID = o.ClientID + "-in"; o.HasLogin() {
+			o.KeepSession, _ = mqtt.SharesClientID(ctx, o, second, true) // Look reports a broker that cannot be reached
+		}
+		r, err := presence.Look(ctx, presence.Query{Broker: o, Topics: topics, Self: presence.Self{Birth: record.Birth{Node: node}}, RetainedOnly: true})
+		if err = cmp.Or(err, r.Invalid); err != nil {
 			return 0, err
 		}
-		last, err := record.ParseBirth(payload)
-		return last.Epoch, err
+		for _, s := range r.States {
+			epoch = max(epoch, s.Epoch)
+		}
+		if epoch == 0 {
+			log.Warn("the broker has no retained state of this node, or retains no messages at all; the new epoch relies on the system clock", "node", node)
+		}
+		return epoch, nil
 	}, nil
 }

@@ -49,6 +49,7 @@ the node is rejecting inputs because it has reached a limit. The damage check ve
 has one line for each damaged branch.
 
 With --broker, also check the broker by publishing a test message on the node's own topic and waiting to receive it.
+Report another database that uses the node's name, and a broker that refuses retained messages, wills or two connections.
 Then test whether the broker allows the node's topics for events, resends, heads, commands, receipts and sync requests.
 Use the node's credentials. Nodes and folds ignore the test messages.
 
@@ -63,6 +64,7 @@ otherwise. The command does not change or create a database. The node may be run
 	}
 	f := c.Flags()
 	brokerFlags(f, &d.Broker, "; enables the broker check")
+	inboundFlags(f, &d.Broker.Inbound)
 	f.StringVar(&d.Node, "node", "", "node `NAME` for the broker check, if there is no database yet")
 	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, as `NAME=KIND:SPEC`; may be repeated")
 	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "maximum `DURATION` of an agent's test step")
@@ -96,16 +98,12 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	if node.Name == "" {
 		node.Name = d.Node
 	}
-	rest := make([]finding, 1+len(d.Agents)) // the broker and agent checks can be slow, so they run concurrently
-	var each sync.WaitGroup
-	var topics []finding
-	each.Go(func() {
-		if rest[0] = checkBroker(ctx, d, node, a.db); rest[0].state == stateOK || rest[0].state == stateWarn {
-			topics = a.checkTopics(ctx, d, node)
-		}
-	})
+	var each sync.WaitGroup // the broker and agent checks can be slow, so they run concurrently
+	var broker []finding
+	rest := make([]finding, len(d.Agents))
+	each.Go(func() { broker = a.checkBroker(ctx, d, node) })
 	for i, agent := range d.Agents {
-		each.Go(func() { rest[1+i] = checkAgent(ctx, d, agent) })
+		each.Go(func() { rest[i] = checkAgent(ctx, d, agent) })
 	}
 	each.Wait()
 	if ctx.Err() != nil {
@@ -114,7 +112,7 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	if len(d.Agents) == 0 {
 		rest = append(rest, finding{"agents", stateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
-	all = slices.Concat(all, rest[:1], topics, rest[1:])
+	all = slices.Concat(all, broker, rest)
 	if err := a.printFindings(all); err != nil {
 		return err
 	}

@@ -225,30 +225,6 @@ func checkEpoch(clock finding, now time.Time, epoch int64) finding {
 	return clock
 }
 
-func checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node, db string) finding {
-	if d.Broker.URL == "" {
-		return finding{"broker", stateSkip, "no broker specified", "use --broker URL to check a broker"}
-	}
-	lookUp, err := epochLookup(d.Broker, d.Topics)
-	if err != nil {
-		return failedCheck("broker", err)
-	}
-	name := node.Name
-	if name == "" {
-		name = "doctor"
-	}
-	began := time.Now()
-	epoch, err := lookUp(ctx, name)
-	switch {
-	case err != nil:
-		return failedCheck("broker", err)
-	case node.Epoch != 0 && epoch > node.Epoch:
-		return finding{"broker", stateFail, fmt.Sprintf("the broker has epoch %d for node %s, but this database has epoch %d; the database is an outdated copy, so its relay ships nothing", epoch, name, node.Epoch),
-			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s --broker URL to start a new epoch", db)}
-	}
-	return finding{"broker", stateOK, fmt.Sprintf("a test message on %s was received after %s", d.Topics.NodeState(name), time.Since(began).Truncate(time.Millisecond)+time.Millisecond), ""}
-}
-
 func checkAgent(ctx context.Context, d doctorFlags, agent string) finding {
 	name, _, _ := strings.Cut(agent, "=")
 	check := "agent " + name

@@ -23,6 +23,7 @@ node is stopped. If several relays use the same database, one is active and the 
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	brokerFlags(c.Flags(), &r.Broker, " (required)")
+	inboundFlags(c.Flags(), &r.Broker.Inbound)
 	onPoisonFlag(c.Flags())
 	ingressFlags(c.Flags(), &r.Messaging)
 	receiptTimeoutFlag(c.Flags(), &r.Messaging.ReceiptTimeout)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ import (
 // restoreFlags holds the options of restore.
 type restoreFlags struct {
 	File  string
-	Known func(ctx context.Context, node string) (epoch int64, err error) // reads the epoch from the broker; nil without --broker
+	Known func(ctx context.Context, node string, log *slog.Logger) (epoch int64, err error) // reads the epoch from the broker; nil without --broker
 }
 
 func (a *app) restoreCommand() *cobra.Command {
@@ -71,7 +72,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	o := sqlite.RestoreOptions{Logger: log}
 	if r.Known != nil {
 		o.LookUpEpoch = func(ctx context.Context, node string) (int64, error) {
-			epoch, err := r.Known(ctx, node)
+			epoch, err := r.Known(ctx, node, log)
 			if err != nil {
 				hints := slices.DeleteFunc([]string{diagnosticHint(err), "omit --broker if this machine's clock is correct"}, func(s string) bool { return s == "" })
 				err = withHint(fmt.Errorf("read the epoch of node %s from the broker: %w", node, err), "%s", strings.Join(hints, "; or "))

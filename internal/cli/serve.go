@@ -34,6 +34,7 @@ There are two kinds of agents:
 		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
 	brokerFlags(c.Flags(), &n.Broker, "")
+	inboundFlags(c.Flags(), &n.Broker.Inbound)
 	var noRelay bool
 	c.Flags().BoolVar(&noRelay, "no-relay", false, "do not connect to a broker; run postrider relay separately to ship records")
 	setFlagGroup(c.Flags(), groupBroker, "no-relay")

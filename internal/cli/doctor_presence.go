@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/presence"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+const nameInUseHint = "check --db and --node; if this database replaces the other, stop the other node"
+
+// checkBroker returns the finding "broker", followed by those about the broker's sessions, features and topics.
+func (a *app) checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node) []finding {
+	if d.Broker.URL == "" {
+		return []finding{a.checkLastFailure(ctx, node)}
+	}
+	o, err := brokerOptions(d.Broker)
+	if err != nil {
+		return []finding{failedCheck("broker", err)}
+	}
+	name := cmp.Or(node.Name, "doctor")
+	o.ClientID = lookupClientID(o.ClientID, name)
+	var rest []finding
+	if o.HasLogin() { // first, because the other checks would discard the queued inputs of a node that shares their client ID
+		sessions := checkSessions(ctx, d, o)
+		if sessions.state == stateFail {
+			return []finding{{"broker", stateSkip, "a test connection could discard the node's queued inputs", ""}, sessions}
+		}
+		rest = append(rest, sessions)
+	}
+	began, topic := time.Now(), d.Topics.NodeState(name)
+	report, verdict, err := a.lookAtState(ctx, presence.Query{Broker: o, Topics: d.Topics}, node, name)
+	if err != nil {
+		return []finding{failedCheck("broker", err)}
+	}
+	broker := finding{"broker", stateOK, fmt.Sprintf("a test message on %s was received after %s", topic, report.EchoedAt.Sub(began).Truncate(time.Millisecond)+time.Millisecond), ""}
+	switch {
+	case errors.Is(verdict.Err, presence.ErrNameInUse):
+		return []finding{{"broker", stateFail, verdict.Err.Error(), nameInUseHint}}
+	case verdict.Err != nil:
+		why := cmp.Or(verdict.Behind, "the broker reports another copy in the same epoch")
+		return []finding{{"broker", stateFail, why + "; the database is an outdated copy, so its relay ships nothing",
+			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s --broker URL to start a new epoch", a.db)}}
+	}
+	rest = append(rest, checkFeatures(ctx, o, topic, report)...)
+	return append(append([]finding{broker}, rest...), a.checkTopics(ctx, d, node)...)
+}
+
+// checkLastFailure stands in for the broker check. It fails if the running relay waits for the node's name.
+func (a *app) checkLastFailure(ctx context.Context, node sqlite.Node) finding {
+	var cause string
+	if _, runs, _ := sqlite.LockHolder(a.db, ".relay"); runs && node.ClientID != "" {
+		err := a.readOutbox(ctx, node, func(ctx context.Context, box *outbox.Outbox) (err error) {
+			cause, err = box.LastFailure(ctx)
+			return err
+		})
+		if err != nil {
+			return failedCheck("broker", err)
+		}
+	}
+	if strings.HasPrefix(cause, presence.ErrNameInUse.Error()) {
+		return finding{"broker", stateFail, cause, nameInUseHint}
+	}
+	return finding{"broker", stateSkip, "no broker specified", "use --broker URL to check a broker"}
+}
+
+func (a *app) readOutbox(ctx context.Context, node sqlite.Node, read func(context.Context, *outbox.Outbox) error) error {
+	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	defer cancel()
+	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	return read(ctx, outbox.New(store, node.Name))
+}
+
+// lookAtState reads the node's state at the broker and judges it as the relay does. Without a database, the verdict is empty.
+func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Node, name string) (r presence.Report, v presence.Verdict, err error) {
+	q.Self.Node, q.RetainedOnly = name, node.ClientID == "" || node.Instance == ""
+	describe := func(ctx context.Context, box *outbox.Outbox) error {
+		s, err := box.Standing(ctx)
+		if err != nil {
+			return err
+		}
+		subscribed, err := box.HasSession(ctx, "")
+		q.Self = presence.Self{Origin: node.Origin, New: s.ShipSeq == 0 && !subscribed, Birth: record.Birth{Node: name, Instance: node.Instance,
+			Epoch: s.Epoch, ShipSeq: s.ShipSeq, DB: s.DB, FirstEpoch: s.FirstEpoch, BackupEpoch: s.BackupEpoch}}
+		return err
+	}
+	if !q.RetainedOnly {
+		err = a.readOutbox(ctx, node, describe)
+	}
+	if err == nil {
+		r, err = presence.Look(ctx, q)
+	}
+	if err != nil || q.RetainedOnly {
+		return r, v, err
+	}
+	err = a.readOutbox(ctx, node, describe) // again, because a running node may have announced later shipments meanwhile
+	return r, q.Self.Judge(r), err
+}
+
+// checkSessions opens the node's two kinds of connection at once, and fails if one displaces the other.
+func checkSessions(ctx context.Context, d doctorFlags, outbound mqtt.Options) finding {
+	inbound, err := brokerOptions(d.Broker.ForInbound())
+	if err != nil {
+		return failedCheck("sessions", err)
+	}
+	inbound.ClientID = outbound.ClientID + "-in"
+	switch shared, err := mqtt.SharesClientID(ctx, outbound, inbound, false); {
+	case err != nil:
+		return finding{"sessions", stateWarn, "two connections at once could not be tested: " + err.Error(), diagnosticHint(err)}
+	case shared:
+		return finding{"sessions", stateFail, "the broker gives all connections of one user the same client ID, so a node cannot ship and receive at once",
+			"give the node separate inbound credentials with --broker-in-user, or turn off use_username_as_clientid"}
+	}
+	return finding{"sessions", stateOK, "two connections stayed open at once", ""}
+}
+
+// checkFeatures returns a warning if the broker refuses retained messages or wills. Neither test can replace a node's state:
+// the will is a probe, and the empty retained message is sent only if nothing is retained.
+func checkFeatures(ctx context.Context, o mqtt.Options, topic string, r presence.Report) (all []finding) {
+	refuses := func(will *mqtt.Will, retain bool) bool {
+		o.Will = will
+		c, err := mqtt.Dial(ctx, o)
+		if err != nil {
+			_, refused := errors.AsType[*mqtt.RefusedError](err)
+			return refused || errors.Is(err, mqtt.ErrPeerClosed)
+		}
+		defer c.Close()
+		if !retain {
+			return false
+		}
+		sent := c.Publish(topic, true, nil)
+		select {
+		case <-sent.Done():
+		case <-time.After(c.ReplyTimeout()):
+		case <-ctx.Done():
+		}
+		return errors.Is(sent.Error(), mqtt.ErrPeerClosed)
+	}
+	if r.Retained == nil && r.Invalid == nil && refuses(nil, true) {
+		all = append(all, finding{"retain", stateWarn, "the broker refuses retained messages; the node ships without them, and a rollback of its database may go undetected",
+			"allow retained messages, or always run postrider restore after a rollback"})
+	}
+	if refuses(&mqtt.Will{Topic: topic, Payload: presence.Probe{ID: rand.Text()}.Payload()}, false) {
+		all = append(all, finding{"will", stateWarn, "the broker refuses wills; the node ships without one, and folds are not told when it loses its connection", ""})
+	}
+	return all
+}
