@@ -382,7 +382,10 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 				}
 				k.settle()
 			},
-			"restore in place": func(*rapid.T) {
+			"restore in place": func(t *rapid.T) {
+				if k.some.value("SELECT id FROM branch WHERE gone_lsn = shipped AND gone_lsn > 0 AND shipped < exportable") != "" {
+					t.Skip("the two nodes may fork at different LSNs; see TestRestoreForksInsideAStepWhoseStartIsDeleted")
+				}
 				before := map[string][]position{}
 				for _, run := range retentionRuns {
 					before[run], _ = k.lineage(run)

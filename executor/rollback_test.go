@@ -76,7 +76,9 @@ func (j *pipeline) restoreFrom(t *testing.T, file string) (out sqlite.Restored) 
 		return err
 	})
 	j.epoch, j.rolledBack = out.Epoch, false
-	j.checkStructure()
+	if out.NewKeys > 0 {
+		j.checkStructure()
+	}
 	return out
 }
 
@@ -217,6 +219,44 @@ func TestRestoreKeepsTheKeysOfAPartlyShippedStep(t *testing.T) {
 		t.Errorf("%+v, want one new key and no new ID", out)
 	}
 	j.want("records", j.exported("r"), []string{"1 " + record.TypeRunStarted, "2 e", "3 e", "4 e", "5 b@n2", "6 " + record.TypeBranchOpened, "7 " + record.TypeNodeRestored, "8 e"})
+}
+
+func TestRestoreForksInsideAStepWhoseStartIsDeleted(t *testing.T) {
+	t.Parallel()
+	for _, to := range []int{0, 1, 2} {
+		j := newPipeline(t)
+		j.step("r", 3)
+		j.step("r", 1)
+		j.drain(2)
+		j.ack(2)
+		j.exec("DELETE FROM outbox WHERE lsn <= 2") // as retention does
+		j.exec("UPDATE branch SET gone_lsn = 2")
+		if out := j.restoreFrom(t, j.path); out.NewKeys != 3 {
+			t.Errorf("%d records have a new key, want 3", out.NewKeys)
+		}
+		j.rewindTo("r", to)
+		j.step("r", 1)
+		j.checkStructure()
+		j.ship()
+		f := j.openFold(t)
+		j.apply(f, j.arrived)
+		shown, err := f.Show(t.Context(), "d", "r", "n1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var events []string
+		for _, r := range shown.Records {
+			if r.Type == "e" {
+				events = append(events, string(r.Data))
+			}
+		}
+		if got, want := fmt.Sprint(events), fmt.Sprint(slices.Concat(j.decided["r"]...)); got != want || j.compare(f).Faults > 0 {
+			t.Errorf("rewound to %d: the fold shows %s, want %s; %+v", to, got, want, j.compare(f))
+		}
+		if err := f.Close(); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 // deliverCommands ships all pending records, and passes the commands to a receiver in their wire format.

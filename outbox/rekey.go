@@ -149,7 +149,7 @@ func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit f
 			return err
 		}
 		if int64(len(ids)) != end-lo {
-			return fmt.Errorf("the database is damaged: found %d of the records %d to %d", len(ids), lo+1, end)
+			return fmt.Errorf("%w: found %d of the records %d to %d", sqlite.ErrDamaged, len(ids), lo+1, end)
 		}
 		for _, id := range ids {
 			if err := visit(id); err != nil {
