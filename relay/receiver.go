@@ -98,11 +98,7 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 	v := &Receiver{
 		sessionKey: host,
 		box:        box, ingress: ingress, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
-		sub: mqtt.Subscription{
-			Filters:     ingress.Filters(),
-			QoS0Filters: append(ingress.Topics.Accepted(ingress.Topics.Receipts(box.Node())), ingress.Topics.SyncFilter(""), ingress.Topics.NodeStateFilter()),
-			Buffer:      inboundBuffer,
-		},
+		sub: inboundSubscription(ingress, box.Node()),
 		connected: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected",
 			Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0."}),
 		messages: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -167,11 +163,9 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		return err
 	}
 	if !v.filtersLoaded {
-		dropped, granted, err := v.box.Subscribing(ctx, v.sessionKey, v.sub.Filters)
-		if err != nil {
+		if err := v.loadFilters(ctx); err != nil {
 			return err
 		}
-		v.staleFilters, v.filtersLoaded, v.sub.Resume = dropped, true, granted
 	}
 	resume := v.sub.Resume
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
@@ -185,13 +179,13 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	}
 	defer conn.Close()
 	// Without a SUBACK, the session's filters are unknown, so the next connection must subscribe again.
-	defer func() { v.sub.Resume = conn.Confirmed() }()
+	defer v.noteGranted(conn)
 	v.connected.Set(1)
 	defer v.connected.Set(0)
 	connectedAt := time.Now()
 	defer func() { *progress = *progress || time.Since(connectedAt) > stableSessionAge }()
 	v.health.connected()
-	if conn.Confirmed() {
+	if v.noteGranted(conn); v.sub.Resume {
 		if err := v.recordSubscribed(ctx); err != nil {
 			return err
 		}
@@ -238,12 +232,12 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	return g.Run()
 }
 
-// recordSubscribed records that the broker's session has all filters. It ignores cancellation, because otherwise the next
-// process would subscribe again.
+// recordSubscribed records that the broker's session has all filters except Added. It ignores cancellation, because otherwise
+// the next process would subscribe again.
 func (v *Receiver) recordSubscribed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	return v.box.Subscribed(ctx, v.sessionKey, v.sub.Filters)
+	return v.box.Subscribed(ctx, v.sessionKey, without(v.sub.Filters, v.sub.Added))
 }
 
 func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error {

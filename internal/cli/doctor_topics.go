@@ -28,7 +28,10 @@ const aclHint = "compare the broker's ACL with docs/brokers.md"
 
 // topicCheck tests the topics that one node uses.
 type topicCheck struct {
-	tester *mqtt.AccessTester
+	// The node publishes records with its outbound credentials, and uses the inbound ones to read and to send receipts.
+	// The testers are the same unless these differ.
+	outbound, inbound *mqtt.AccessTester
+
 	topics record.Topics
 	node   string
 	// current is true if the node's database shows that no earlier version can be running on it.
@@ -49,8 +52,18 @@ func (a *app) checkTopics(ctx context.Context, d doctorFlags, node sqlite.Node) 
 	}
 	c := topicCheck{topics: d.Topics, node: cmp.Or(node.Name, "doctor")}
 	o.ClientID = lookupClientID(o.ClientID, c.node)
-	c.tester = mqtt.NewAccessTester(o)
-	defer c.tester.Close()
+	c.outbound = mqtt.NewAccessTester(o)
+	defer c.outbound.Close()
+	c.inbound = c.outbound
+	if in := d.Broker.ForInbound(); in.User != d.Broker.User || in.CertFile != d.Broker.CertFile {
+		inbound, err := brokerOptions(in)
+		if err != nil {
+			return []finding{failedCheck("topics", err)}
+		}
+		inbound.ClientID = o.ClientID + "-in"
+		c.inbound = mqtt.NewAccessTester(inbound)
+		defer c.inbound.Close()
+	}
 	tenants := []string{record.DefaultTenant}
 	if node.ClientID != "" { // there is a readable database
 		if tenants, c.current, err = a.nodeTenants(ctx, node.Name); err != nil {
@@ -114,10 +127,11 @@ func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
 	}
 
 	inbox := c.topics.NodeInbox(tenant, c.node)
-	if c.legacy && !c.current { // a running node of an earlier version would store the probe as a dead letter
-		other := c.topics.NodeInbox(tenant, probeLevel+"-"+rand.Text())
-		c.notePublish(c.publish(ctx, other), c.topics.NodeInbox(tenant, "+"))
-		c.unverified = append(c.unverified, "reading "+inbox)
+	// A running node of an earlier version would store the probe as a dead letter, and an inbound user need not write commands.
+	if c.legacy && !c.current || c.inbound != c.outbound {
+		other := c.form(c.topics.NodeInbox(tenant, probeLevel+"-"+rand.Text()), c.node)
+		c.notePublish(c.publish(ctx, other), c.form(c.topics.NodeInbox(tenant, "+"), c.node))
+		c.unverified = append(c.unverified, "reading "+c.form(inbox, "+"))
 	} else {
 		topic := c.form(inbox, c.node)
 		c.noteRoundTrip(c.receive(ctx, c.form(c.topics.NodeInboxFilter("", c.node), "+"), topic), topic)
@@ -142,7 +156,7 @@ func (c *topicCheck) form(legacy, writer string) string {
 
 func (c *topicCheck) publish(ctx context.Context, topic string) (access mqtt.Access) {
 	if c.err == nil {
-		if access, c.err = c.tester.Publish(ctx, topic, record.CompatibleAccessProbe(rand.Text())); c.err != nil {
+		if access, c.err = c.outbound.Publish(ctx, topic, record.CompatibleAccessProbe(rand.Text())); c.err != nil {
 			c.err = fmt.Errorf("test %s: %w", topic, c.err)
 		}
 	}
@@ -151,7 +165,7 @@ func (c *topicCheck) publish(ctx context.Context, topic string) (access mqtt.Acc
 
 func (c *topicCheck) receive(ctx context.Context, filter, topic string) (access mqtt.Access) {
 	if c.err == nil {
-		if access, c.err = c.tester.Receive(ctx, filter, topic, record.CompatibleAccessProbe(rand.Text())); c.err != nil {
+		if access, c.err = c.inbound.Receive(ctx, filter, topic, record.CompatibleAccessProbe(rand.Text())); c.err != nil {
 			c.err = fmt.Errorf("test %s: %w", topic, c.err)
 		}
 	}

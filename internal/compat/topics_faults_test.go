@@ -106,3 +106,25 @@ func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 		}
 	}
 }
+
+// Subscribing to the named inbox must not make the broker repeat the retained messages of the other filters.
+func TestUpgradeRepeatsNoRetainedInput(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "test", ConnectTimeout: testkit.Timeout})
+	must(t, err)
+	defer c.Close()
+	testkit.Receive(t, "the PUBACK", c.Publish("sensor", true, []byte("1")).Done())
+	old, serve := release(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
+	p := old.start(serve)
+	old.awaitStep("sensor", 1)
+	p.stop()
+
+	node := current(t, dir)
+	node.start(serve)
+	c.Publish(record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
+		[]byte(`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`))
+	node.awaitStep("named", 1)
+	node.expect("runs show sensor -o json", `"state":{"n":1}`)
+	node.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
+}

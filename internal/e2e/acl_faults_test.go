@@ -274,6 +274,28 @@ func TestDoctorNamesDeniedTopics(t *testing.T) {
 	}
 }
 
+// The test enables the commented example in the shipped ACL.
+func TestShippedACLWithAnInboundUser(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile(shippedACL)
+	acl := filepath.Join(t.TempDir(), "acl")
+	if err == nil {
+		err = os.WriteFile(acl, regexp.MustCompile(`(?m)^# (user|topic) `).ReplaceAll(text, []byte("$1 ")), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, login := aclFleet(t, acl), []string{"--broker-user=line-1", "--broker-in-user=line-1-in"}
+	receiver := f.node("line-1", append(login, "--agent=durable=go:counter")...).start()
+	sender := f.node("a", "--broker-user=a", "--route=durable=line-1").start()
+	sender.run("send", "durable", "d")
+	receiver.awaitSteps("d", 1)
+	sender.awaitReceipts()
+	if checks, passed := receiver.doctor(login...); !passed || !strings.Contains(checks["topics"], "could not verify reading") {
+		t.Errorf("doctor passed: %t, checks: %q", passed, checks)
+	}
+}
+
 // On a broker that allows everything, current nodes and folds use only the named topics, and doctor disturbs none of them.
 func TestOpenBrokerSeesNeitherLegacyTopicsNorEventProbes(t *testing.T) {
 	t.Parallel()
@@ -303,8 +325,9 @@ func TestOpenBrokerSeesNeitherLegacyTopicsNorEventProbes(t *testing.T) {
 	f.publish("end", "")
 	for m := testkit.Receive(t, "a message", observer.C()); m.Topic != "end"; m = testkit.Receive(t, "a message", observer.C()) {
 		m.Ack()
-		topic, err := record.Topics{}.Parse(m.Topic)
-		if err != nil || topic.Legacy() && !record.IsAccessProbe(m.Payload) { // a slow machine can make a node probe the legacy topic
+		topic, _ := record.Topics{}.Parse(m.Topic)
+		// A slow machine can make a node probe the legacy receipts topic.
+		if strings.Contains(m.Topic, "/probe/") || topic.Legacy() && !record.IsAccessProbe(m.Payload) {
 			t.Errorf("message on %s: %s", m.Topic, bytes.TrimSpace(m.Payload))
 		}
 	}

@@ -1,0 +1,50 @@
+package relay
+
+import (
+	"context"
+	"slices"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+)
+
+// inboundSubscription returns the filters of a node's receiver.
+func inboundSubscription(in *record.Ingress, node string) mqtt.Subscription {
+	inbox, receipts := in.Topics.NodeInboxFilter("", in.Node), in.Topics.Receipts(node)
+	sub := mqtt.Subscription{
+		Filters:     in.Filters(),
+		QoS0Filters: append(in.Topics.Accepted(receipts), in.Topics.SyncFilter(""), in.Topics.NodeStateFilter()),
+		Buffer:      inboundBuffer,
+	}
+	if !in.Topics.NoLegacy {
+		sub.Either = [2][]string{{record.Named(inbox, "+"), record.Named(receipts, "+")}, {inbox, receipts}}
+	}
+	return sub
+}
+
+// loadFilters compares the configured filters with those that the database lists for the broker's session. If only inbox
+// filters are missing, as after an upgrade, the others are not subscribed again, which would repeat their retained messages.
+func (v *Receiver) loadFilters(ctx context.Context) error {
+	stale, granted, err := v.box.Subscribing(ctx, v.sessionKey, v.sub.Filters)
+	inboxes := v.ingress.Topics.Accepted(v.ingress.Topics.NodeInboxFilter("", v.ingress.Node))
+	if others := without(v.sub.Filters, inboxes); err == nil && !granted && len(others) > 0 {
+		if _, granted, err = v.box.Subscribing(ctx, v.sessionKey, others); granted {
+			v.sub.Added = inboxes
+		}
+	}
+	if err == nil {
+		v.staleFilters, v.filtersLoaded, v.sub.Resume = stale, true, granted
+	}
+	return err
+}
+
+// noteGranted updates the subscription for the next connection. An inbox filter that the broker refused is tried again.
+func (v *Receiver) noteGranted(conn *mqtt.Subscriber) {
+	if v.sub.Resume = conn.Confirmed(); v.sub.Resume {
+		v.sub.Added = conn.Waived()
+	}
+}
+
+func without(list, remove []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(remove, s) })
+}
