@@ -63,6 +63,11 @@ func (h *httpServer) check(name string, f func(context.Context) (degraded string
 	h.checks = append(h.checks, httpapi.Check{Name: name, Run: f})
 }
 
+// watch adds a readiness check that is listed only while it does not pass.
+func (h *httpServer) watch(name string, f func(context.Context) (degraded string, err error)) {
+	h.checks = append(h.checks, httpapi.Check{Name: name, Run: f, Quiet: true})
+}
+
 // require adds a readiness check that passes or fails.
 func (h *httpServer) require(name string, f func(context.Context) error) {
 	h.check(name, func(ctx context.Context) (string, error) { return "", f(ctx) })

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -77,6 +78,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 	}
 	box := outbox.New(store, "n")
 	node.MustRegister(box, executor.New(store, "n", map[string]agent.Agent{"counter": counter}, executor.Options{Metrics: node}))
+	node.MustRegister(outbox.NewFoldTracker(box, slog.New(slog.DiscardHandler)))
 	dial := func(context.Context) (relay.Conn, error) { panic("nobody runs this relay") }
 	relay.New(box, record.Topics{}, dial, relay.Options{Metrics: node})
 	relay.NewReceiver(box, &record.Ingress{}, mqtt.Options{}, nil, relay.ReceiverOptions{Metrics: node})

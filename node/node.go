@@ -19,6 +19,7 @@ type Node struct {
 	db       *database
 	http     *httpServer
 	executor *executor.Executor
+	folds    *outbox.FoldTracker
 	relay    *relay.Relay // nil without a broker
 	dev      *devServices // nil without Options.Dev
 
@@ -83,15 +84,16 @@ func (n *Node) wire() {
 	n.http.require("store", store.Health)
 	o := n.o.executorOptions()
 	o.Metrics = n.http.metrics
+	n.folds = newFoldTracker(n.db, n.o.Logger, n.http)
 	if n.o.Broker.URL != "" {
-		n.relay = newRelay(n.db, &n.o, n.receive, n.http)
+		n.relay = newRelay(n.db, &n.o, n.receive, n.folds, n.http)
 		o.Notify = n.relay.Notify
 	}
 	n.executor = executor.New(store, n.Name(), n.o.Agents, o)
 	n.http.metrics.MustRegister(n.executor, outbox.New(store, n.Name()))
 	n.http.require("executor", func(context.Context) error { return n.executor.Health() })
 	n.http.check("inputs", func(ctx context.Context) (string, error) { return executor.Intake(ctx, store, "") })
-	n.http.check("damage", damageCheck(n.db))
+	n.http.watch("damage", damageCheck(n.db))
 	if n.dev != nil {
 		n.http.check("fold", n.dev.health)
 	}

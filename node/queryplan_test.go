@@ -39,7 +39,7 @@ func TestScale(t *testing.T) {
 	o.Broker = startBroker(t)
 	id, err := sqlite.ReadNode(t.Context(), n.Store)
 	benchtest.Must(t, err)
-	r := newRelay(&database{store: n.Store, id: id}, &o, receiveOnceRegistered(n.Store), &httpServer{metrics: prometheus.NewRegistry()})
+	r := newRelay(&database{store: n.Store, id: id}, &o, receiveOnceRegistered(n.Store), nil, &httpServer{metrics: prometheus.NewRegistry()})
 	all := func() []string { return append(n.Store.Queries(), written.list()...) }
 	f, err := fold.Open(t.Context(), filepath.Join(t.TempDir(), "fold.db"), fold.Options{Store: sqlite.Options{Create: true, BeforeStatement: folded.add}})
 	benchtest.Must(t, err)

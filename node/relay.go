@@ -48,7 +48,9 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 	o.Logger.Info("relay runs", "node", db.id.Name, "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
 
 	var g run.Group
-	g.Add(actor(ctx, newRelay(db, &o, receiveOnceRegistered(db.store), http).Run))
+	folds := newFoldTracker(db, o.Logger, http)
+	g.Add(actor(ctx, newRelay(db, &o, receiveOnceRegistered(db.store), folds, http).Run))
+	g.Add(actor(ctx, folds.Run))
 	g.Add(actor(ctx, http.serve))
 	g.Add(actor(ctx, watchFile(db.store.Check)))
 	return g.Run()
@@ -71,7 +73,7 @@ func receiveOnceRegistered(store *Store) relay.Receive {
 
 // newRelay builds a relay with its three connections: one publishes, one receives inputs, and one reads the node's retained
 // state. It registers the relay's metrics and health checks with http.
-func newRelay(db *database, o *Options, receive relay.Receive, http *httpServer) *relay.Relay {
+func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.FoldTracker, http *httpServer) *relay.Relay {
 	client := func(b Broker, suffix string) mqtt.Options {
 		c := b.clientOptions()
 		c.ClientID = cmp.Or(c.ClientID, db.id.ClientID) + suffix
@@ -95,7 +97,7 @@ func newRelay(db *database, o *Options, receive relay.Receive, http *httpServer)
 	}
 	r := relay.New(box, o.topics(), dial, relay.Options{
 		HoldPoison: o.Messaging.HoldPoison, ReceiptTimeout: o.Messaging.ReceiptTimeout, Logger: log, Metrics: http.metrics,
-		Receiver: receiver, Birth: birth, Forward: executor.NewForwarder(db.store, db.id).Forward,
+		Receiver: receiver, Birth: birth, Folds: folds, Forward: executor.NewForwarder(db.store, db.id).Forward,
 	})
 	http.check("relay", func(context.Context) (string, error) { return r.Health() })
 	http.check("inbound", func(context.Context) (string, error) { return receiver.Health() })

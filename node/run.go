@@ -69,6 +69,7 @@ func (n *Node) supervise(ctx context.Context) error {
 	case n.relay != nil:
 		g.Add(actor(ctx, n.relay.Run))
 	}
+	g.Add(actor(ctx, n.folds.Run))
 	g.Add(actor(ctx, n.http.serve))
 	g.Add(actor(ctx, watchFile(n.db.store.Check)))
 	g.Add(actor(ctx, n.db.keepEpochFileCurrent))

@@ -56,7 +56,7 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 		}
 		var page []int64
 		err := eachShipped(ctx, tx, tenant, h.After, func(seq int64, partition int) bool {
-			if more = len(page) >= maxHeads && seq != page[len(page)-1]; more {
+			if more = partition == part && len(page) >= maxHeads && seq != page[len(page)-1]; more {
 				h.Seq = page[len(page)-1]
 			} else if partition == part {
 				page = append(page, seq)

@@ -46,6 +46,8 @@ type Options struct {
 	Metrics        prometheus.Registerer // nil leaves the metrics unregistered
 	Forward        Forward               // supplies the inputs of best-effort routes; nil disables forwarding
 	Receiver       *Receiver             // runs while Run holds the lock; nil disables receiving, resends and command retries
+	// Folds learns from the sync requests how far each fold has confirmed. It may be nil. The caller runs it.
+	Folds *outbox.FoldTracker
 	// Birth publishes the node's state and detects copies of its database. If it is nil, the relay does neither. It then
 	// also has no probe, so it never dead-letters a poison record.
 	Birth *Birth

@@ -22,6 +22,7 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 	if m.Announce {
 		r.o.Birth.announceAgain()
 	}
+	r.handleStatus(topic, &m)
 	node := r.box.Node()
 	q := syncRequest{tenant: topic.Tenant, part: topic.Part, Sync: m}
 	q.After, q.Ranges = nil, nil
@@ -63,6 +64,9 @@ func (p *reply) add(lsn int64, messages ...message) {
 }
 
 func (r *Relay) readReply(ctx context.Context, q *syncRequest) (*reply, error) {
+	if q.probe {
+		return r.readProbeAnswer(ctx, q)
+	}
 	if len(q.Ranges) == 0 {
 		return r.readHeads(ctx, q)
 	}
@@ -94,7 +98,7 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 		p.rest = new(*q)
 		p.rest.After = []record.Cursor{end}
 	}
-	if more {
+	if h.Partial = more; more {
 		end = record.Cursor{}
 	}
 	r.headsSent.set(q.tenant, q.part, end)

@@ -18,6 +18,7 @@ type syncRequest struct {
 	record.Sync
 
 	unrequested bool  // the node announces heads on its own
+	probe       bool  // the fold only wants an answer to its probe
 	isolated    bool  // send one event at a time, because the broker rejected one of several
 	skipLSN     int64 // the event that the broker also rejected in isolation
 }
@@ -26,11 +27,12 @@ type syncRequest struct {
 type syncKey struct {
 	tenant, fold string
 	part         int
+	probe        bool
 	wanted       record.Range // without From, which advances while the range is served
 }
 
 func (q *syncRequest) key() syncKey {
-	key := syncKey{tenant: q.tenant, fold: q.Fold, part: q.part}
+	key := syncKey{tenant: q.tenant, fold: q.Fold, part: q.part, probe: q.probe}
 	if len(q.Ranges) > 0 {
 		key.wanted = q.Ranges[0]
 		key.wanted.From = 0

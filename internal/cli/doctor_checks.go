@@ -74,7 +74,7 @@ func (a *app) checkStore(ctx context.Context) (all []finding, node sqlite.Node, 
 		return all, node, 0
 	}
 	all = append(all, checkFile(a.db, node, x), checkSchema(x), checkPragmas(x), checkInputs(ctx, store))
-	return slices.Concat(all, checkStuck(ctx, store), checkDamage(ctx, store)), node, x.WallUS
+	return slices.Concat(all, checkStuck(ctx, store), checkDamage(ctx, store), checkFolds(ctx, store)), node, x.WallUS
 }
 
 func checkInputs(ctx context.Context, store *sqlite.Store) finding {

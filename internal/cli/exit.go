@@ -14,6 +14,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/sqlite"
 	"postrider/node"
+	"postrider/outbox"
 )
 
 const (
@@ -43,6 +44,7 @@ var exitStatuses = []struct {
 	{demo.ErrViolated, exitFailure, "use --keep to keep both databases for inspection"},
 	{executor.ErrNotFound, exitNotFound, ""},
 	{fold.ErrNotFound, exitNotFound, ""},
+	{outbox.ErrUnknownFold, exitNotFound, ""},
 	{os.ErrNotExist, exitNotFound, ""},
 	{kind.ErrNoProgram, exitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},
 	{sqlite.ErrUnfinished, exitNotFound, "run the same postrider restore again; the old database is in the same directory, with the suffix .before-NUMBER"},

@@ -19,7 +19,7 @@ func (a *app) outboxCommand() *cobra.Command {
 		Use:     "outbox",
 		Short:   "List, count, requeue and drop outgoing records",
 		Example: "  postrider outbox ls\n  postrider outbox stats -o json\n  postrider outbox dead\n  postrider outbox requeue 17\n  postrider outbox drop --run run-1",
-	}, a.outboxLs(), a.outboxDead(), a.outboxRequeue(), a.outboxDrop(), a.outboxStats())
+	}, a.outboxLs(), a.outboxDead(), a.outboxRequeue(), a.outboxDrop(), a.outboxStats(), a.outboxFolds(), a.outboxForget())
 }
 
 // kinds lists the record kinds.

@@ -15,11 +15,13 @@ type Check struct {
 	// degraded, or "" if it is healthy. A check that does not return after ctx is done (for example, because a disk hangs)
 	// counts as failing, and is not called again until it has returned.
 	Run func(ctx context.Context) (degraded string, err error)
+	// Quiet leaves the check out of the response while it passes.
+	Quiet bool
 }
 
 const (
 	statusOK       = "ok"
-	statusDegraded = "degraded" // some work is delayed, but nothing is lost
+	statusDegraded = "degraded" // the process works, but something is delayed or needs an operator
 	statusFailing  = "failing"
 )
 
@@ -99,7 +101,12 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 		}
 	}
 	code := http.StatusOK
-	for _, c := range a.Checks {
+	results := a.Checks
+	a.Checks = a.Checks[:0]
+	for i, c := range results {
+		if c.Status != statusOK || !checks[i].Quiet {
+			a.Checks = append(a.Checks, c)
+		}
 		switch {
 		case c.Status == statusFailing:
 			a.Status, code = statusFailing, http.StatusServiceUnavailable

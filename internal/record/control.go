@@ -101,6 +101,11 @@ type Sync struct {
 	Paged bool `json:"paged,omitempty"`
 	// Topics says on which topics the fold reads heads: ReadsNamed, ReadsBoth, or only the legacy ones if it is empty.
 	Topics string `json:"topics,omitempty"`
+
+	// Probe lists the nodes that must reply on the heads topic, even if they have nothing to report.
+	Probe     []string    `json:"probe_nodes,omitempty"`
+	Consumes  *Scope      `json:"consumes,omitempty"`
+	Confirmed []Confirmed `json:"confirmed,omitempty"` // requires Consumes
 	// Announce also asks every node, whatever its tenants, to publish its birth again.
 	Announce bool `json:"announce,omitempty"`
 }
@@ -141,6 +146,7 @@ func (m *Sync) Append(dst []byte) []byte {
 		dst = append(dst, `,"paged":true`...)
 	}
 	dst = appendOptional(dst, `,"topics":`, m.Topics)
+	dst = m.appendStatus(dst)
 	return append(dst, '}')
 }
 
@@ -162,6 +168,7 @@ func ParseSync(b []byte) (Sync, error) {
 		c.lsnRange("ranges", g.From, g.To)
 		c.database("ranges.db", g.DB)
 	}
+	m.checkStatus(c)
 	return m, c.err
 }
 
@@ -192,6 +199,10 @@ type Heads struct {
 	Runs  []Head `json:"runs"`
 	More  bool   `json:"more,omitempty"` // this message ends a page, and the node has more heads after Seq
 	DB    string `json:"db,omitempty"`
+	// Partial means that this is not the last message of the reply. A branch that was shipped up to Seq, and again later, has
+	// then not been listed yet.
+	Partial bool `json:"partial,omitempty"`
+	Probe   bool `json:"probed,omitempty"` // the message only answers Sync.Probe; After equals Seq
 }
 
 // Append appends the message to dst as JSON.
@@ -213,6 +224,12 @@ func (m *Heads) Append(dst []byte) []byte {
 	})
 	if m.More {
 		dst = append(dst, `,"more":true`...)
+	}
+	if m.Partial {
+		dst = append(dst, `,"partial":true`...)
+	}
+	if m.Probe {
+		dst = append(dst, `,"probed":true`...)
 	}
 	return append(appendOptional(dst, `,"db":`, m.DB), '}')
 }

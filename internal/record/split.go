@@ -30,6 +30,7 @@ func fitting(n int, encode func(k int) []byte) int {
 func (m *Heads) Split() (parts []Heads) {
 	for rest := *m; ; {
 		part := rest
+		part.Partial = true
 		n := fitting(len(rest.Runs), func(k int) []byte {
 			part.After, part.Runs = rest.Seq, rest.Runs[:k] // no part has larger numbers
 			return part.Append(nil)

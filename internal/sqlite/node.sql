@@ -12,7 +12,7 @@
 --   History     run, branch, checkpoint, tombstone, removed_branch
 --   Inputs      inbox, seen, seen_lsn, subscription
 --   Delivery    outbox, dead, damage, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
---   Retention   age, remains
+--   Retention   age, remains, fold
 --   Unused      resend, resend_vain
 --
 -- Times
@@ -24,10 +24,10 @@
 --   steady time     Advances with the machine's uptime, even if the wall clock is set (meta.steady_us). Scheduling uses
 --                   it: due_us, wake_us, hold_us, requeued_us, expires_us, alone_us, and next_us except in relay_lease.
 --   observed time   Steady time minus meta.skip_us, so that a long downtime counts as one day. Retention and
---                   deduplication windows use it: age.seen_us, seen.at_us.
+--                   deduplication windows use it: age.seen_us, fold.seen_us, seen.at_us.
 --   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us.
 --
--- meta.up_us and meta.skip_us are durations.
+-- meta.up_us, meta.skip_us and meta.keep_shipped_us are durations.
 --
 -- Conventions
 --
@@ -69,6 +69,7 @@ CREATE TABLE meta (
   unchecked_id INTEGER NOT NULL DEFAULT 0,            -- highest outbox.id from before schema version 4; those have no checksum
   receipt_timeout INTEGER NOT NULL DEFAULT 86400,     -- seconds, as last configured for the relay; see view overdue
   -- Limits as last configured for the node. They are stored here so that every process that accepts inputs applies them.
+  keep_shipped_us INTEGER NOT NULL DEFAULT 0,         -- retention period of shipped records, as last configured; 0: forever
   max_record  INTEGER NOT NULL DEFAULT 262144,        -- maximum bytes of data in one record
   min_free    INTEGER NOT NULL DEFAULT 0,             -- free disk bytes below which new inputs are rejected
   max_wal     INTEGER NOT NULL DEFAULT 0,             -- WAL size in bytes at which new inputs are rejected; 0: no limit
@@ -402,6 +403,18 @@ CREATE TABLE age (
   input       INTEGER NOT NULL,                       -- highest inbox.id
   ship_seq    INTEGER NOT NULL                        -- highest ship_log.seq
 ) STRICT;
+
+-- The folds that have sent sync requests, and how far each has confirmed the shipments. The node warns before retention
+-- deletes records that one has not confirmed.
+CREATE TABLE fold (
+  name            TEXT    PRIMARY KEY,
+  seen_us         INTEGER NOT NULL,                   -- observed time of a recent request; written at least hourly
+  heard_us        INTEGER NOT NULL,                   -- recorded time of that request
+  lost_us         INTEGER NOT NULL,                   -- when retention began to delete unconfirmed records; 0 once caught up
+  confirmed_seq   INTEGER NOT NULL,                   -- no row of ship_log up to this one is unconfirmed
+  unconfirmed_seq INTEGER NOT NULL,                   -- ship_log.seq of the oldest unconfirmed shipment; 0: none
+  positions       TEXT    NOT NULL                    -- JSON: the fold's tenants and partitions, and its position in each
+) STRICT, WITHOUT ROWID;
 
 -- Pending deletes: rows that are no longer needed because their run was removed or its old steps were pruned. Retention
 -- deletes them in small batches. An entry covers the given row and its predecessors along prev_id, as long as their step or

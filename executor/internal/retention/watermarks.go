@@ -10,8 +10,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// observedNow is steady time ?1 minus all downtime beyond one day per gap, as a transaction would compute it now.
-const observedNow = "(SELECT ?1 - skip_us - max(0, ?1 - steady_us - 86400000000) FROM meta WHERE id = 1)"
+const observedNow = sqlite.ObservedNowSQL
 
 // watermarks are the highest row IDs of the large tables at one time.
 type watermarks struct{ checkpoint, input, ship int64 }

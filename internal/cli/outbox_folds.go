@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+func (a *app) outboxFolds() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "folds",
+		Short: "List the known folds and how far each has confirmed",
+		Long: `List the folds that have sent this node a sync request. CONFIRMED is the ship sequence number up to which a fold has
+confirmed the events of its tenants and partitions, and LAG is the number of later shipments. STATE is one of:
+
+  ok        no unconfirmed record is past half of the node's --keep-shipped
+  at-risk   retention will delete records that the fold has not confirmed
+  lost      retention has deleted such records, and the fold has not caught up since
+
+LAST SEEN can be up to an hour too early, because an idle node rarely writes it.`,
+		Example: "  postrider outbox folds\n  postrider outbox folds -o json",
+		Args:    a.rejectFlags(a.noArgs, "tenant"),
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
+			folds, err := outbox.New(store, "").Folds(ctx)
+			if err != nil {
+				return err
+			}
+			return a.printFolds(folds)
+		})
+	}
+	return c
+}
+
+func (a *app) printFolds(folds []outbox.FoldStatus) error {
+	out := list{app: a}
+	var rows [][]string
+	for _, f := range folds {
+		state, oldest, lag := "ok", "-", f.ShipSeq-f.ConfirmedSeq
+		switch {
+		case f.LostUS != 0:
+			state = "lost"
+		case f.AtRisk:
+			state = "at-risk"
+		}
+		if f.OldestUS != 0 {
+			oldest = timestamp(f.OldestUS)
+		}
+		if a.output == "table" {
+			rows = append(rows, []string{f.Name, state, number(f.ConfirmedSeq), number(lag), oldest, timestamp(f.SeenUS)})
+		} else if err := out.add(object("fold", f.Name, "state", state, "confirmed_seq", f.ConfirmedSeq, "lag", lag,
+			"oldest_unconfirmed_at", timestampOrNull(f.OldestUS), "last_seen_at", timestampOrNull(f.SeenUS))); err != nil {
+			return err
+		}
+	}
+	if a.output == "table" {
+		return a.table([]string{"FOLD", "STATE", "CONFIRMED", "LAG", "OLDEST UNCONFIRMED", "LAST SEEN"}, rows)
+	}
+	return out.end()
+}
+
+func (a *app) outboxForget() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "forget FOLD",
+		Short: "Stop warning about a fold that is gone for good",
+		Long: `Remove a fold from the node's known folds, so that the node no longer warns about the records that it has not confirmed.
+The fold becomes known again if it sends another sync request. The node may be running.
+
+A node also forgets a fold that has sent no request for --keep-shipped plus 7 days.`,
+		Example: "  postrider outbox forget east",
+		Args:    a.rejectFlags(args(1, "FOLD"), "tenant"),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
+			err := outbox.New(store, "").ForgetFold(ctx, args[0])
+			switch {
+			case errors.Is(err, outbox.ErrUnknownFold):
+				return withHint(err, "run postrider outbox folds to list the known folds")
+			case err != nil:
+				return err
+			case a.output != "table":
+				return a.printJSON(appendJSON(nil, map[string]string{"forgotten": args[0]}))
+			}
+			return a.fields("forgotten", args[0])
+		})
+	}
+	return c
+}
+
+// checkFolds reports the known folds whose unconfirmed records retention deletes. It returns no finding if none is known.
+func checkFolds(ctx context.Context, store *sqlite.Store) []finding {
+	folds, err := outbox.New(store, "").Folds(ctx)
+	switch warning := outbox.FoldWarning(folds); {
+	case err != nil:
+		return []finding{failedCheck("folds", err)}
+	case warning != "":
+		return []finding{{"folds", stateWarn, warning, "start the fold or raise --keep-shipped; if the fold is gone for good, run postrider outbox forget FOLD"}}
+	case len(folds) > 0:
+		return []finding{{"folds", stateOK, fmt.Sprintf("known: %d, none is close to losing records to retention", len(folds)), ""}}
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package record
+
+import "fmt"
+
+// A fold's status is a Sync with Probe or Consumes set. It requests neither heads nor events. It carries a placeholder
+// range, so that nodes of earlier versions take it for a resend request to another node.
+
+// Scope is the part of a fleet's events that a fold consumes.
+type Scope struct {
+	Tenant string `json:"tenant"` // empty for all tenants
+	Parts  []int  `json:"parts"`
+}
+
+// Unchanged in Confirmed.Seqs means that the fold's earlier confirmation still applies.
+const Unchanged = -1
+
+// Confirmed states how far a fold holds the events that one node has shipped in the tenant of the sync topic.
+type Confirmed struct {
+	Node  string `json:"node"`
+	DB    string `json:"db"`
+	Epoch int64  `json:"epoch"`
+	// Seqs has a ship sequence number, or Unchanged, for each partition in Sync.Consumes. The fold has every event that was
+	// shipped up to that number, or knows that the node cannot resend it.
+	Seqs []int64 `json:"seqs"`
+}
+
+// appendStatus appends the fields of a status that are set.
+func (m *Sync) appendStatus(dst []byte) []byte {
+	if len(m.Probe) > 0 {
+		dst = appendList(dst, `,"probe_nodes":`, m.Probe, appendString)
+	}
+	if m.Consumes != nil {
+		dst = appendField(dst, `,"consumes":{"tenant":`, m.Consumes.Tenant)
+		dst = appendList(dst, `,"parts":`, m.Consumes.Parts, func(dst []byte, p int) []byte { return appendNumber(dst, "", int64(p)) })
+		dst = append(dst, '}')
+	}
+	if len(m.Confirmed) > 0 {
+		dst = appendList(dst, `,"confirmed":`, m.Confirmed, func(dst []byte, c Confirmed) []byte {
+			dst = appendField(dst, `{"node":`, c.Node)
+			dst = appendField(dst, `,"db":`, c.DB)
+			dst = appendNumber(dst, `,"epoch":`, c.Epoch)
+			dst = appendList(dst, `,"seqs":`, c.Seqs, func(dst []byte, seq int64) []byte { return appendNumber(dst, "", seq) })
+			return append(dst, '}')
+		})
+	}
+	return dst
+}
+
+func (m *Sync) checkStatus(c *checker) {
+	for _, node := range m.Probe {
+		c.name("probe_nodes", node)
+	}
+	var parts []int
+	if m.Consumes != nil {
+		parts = m.Consumes.Parts
+		c.fail("consumes.parts", CheckPartitions(parts))
+		if m.Consumes.Tenant != "" {
+			c.name("consumes.tenant", m.Consumes.Tenant)
+		}
+	}
+	for _, e := range m.Confirmed {
+		c.name("confirmed.node", e.Node)
+		c.database("confirmed.db", e.DB)
+		c.atLeast("confirmed.epoch", e.Epoch, 0)
+		if len(e.Seqs) != len(parts) {
+			c.fail("confirmed.seqs", fmt.Errorf("has %d numbers for %d partitions", len(e.Seqs), len(parts)))
+		}
+		for _, seq := range e.Seqs {
+			c.atLeast("confirmed.seqs", seq, Unchanged)
+		}
+	}
+}
+
+// SplitStatus returns the messages to publish for a status on the sync topic of a tenant and partition.
+func (m *Sync) SplitStatus(tenant string, part int) (parts []Sync) {
+	rest := *m
+	rest.Ranges = []Range{placeholderRange(tenant, part)}
+	for len(parts) == 0 || len(rest.Probe)+len(rest.Confirmed) > 0 {
+		first := func(k int) *Sync {
+			p, probes := rest, min(k, len(rest.Probe))
+			p.Probe, p.Confirmed = rest.Probe[:probes], rest.Confirmed[:k-probes]
+			return &p
+		}
+		p := first(fitting(len(rest.Probe)+len(rest.Confirmed), func(k int) []byte { return first(k).Append(nil) }))
+		rest.Probe, rest.Confirmed = rest.Probe[len(p.Probe):], rest.Confirmed[len(p.Confirmed):]
+		parts = append(parts, *p)
+	}
+	return parts
+}

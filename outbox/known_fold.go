@@ -1,0 +1,195 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"time"
+
+	"postrider/internal/record"
+)
+
+const (
+	maxFoldTenants = 1000 // for each fold
+	// scopeWindow is how long a fold of an earlier version must have stopped asking about a partition, while it asks about
+	// others, before that partition no longer counts. Folds ask once a minute.
+	scopeWindow = 5 * time.Minute
+	allTenants  = ""
+)
+
+// foldPositions is what a fold consumes and has confirmed. Its JSON is stored in fold.positions.
+type foldPositions struct {
+	Scope map[string]uint16                   `json:"scope"` // by tenant, or for allTenants: bit n is set for partition n
+	Seqs  map[string][record.Partitions]int64 `json:"seqs"`  // by tenant and partition: the confirmed ship sequence number
+	// Declared means that the fold has stated its scope. Otherwise the scope is what the fold has asked about.
+	Declared bool `json:"declared"`
+}
+
+// foldRow is a row of table fold, without its name.
+type foldRow struct {
+	seenUS, heardUS, lostUS      int64
+	confirmedSeq, unconfirmedSeq int64
+	positions                    string
+}
+
+// knownFold is the current state of one fold.
+type knownFold struct {
+	foldRow
+	foldPositions
+	stored  foldRow // as last read or written; zero if the fold is not stored yet
+	changed bool    // foldPositions differs from foldRow.positions
+	heard   bool    // during the current refresh
+
+	asked   map[string]uint16 // the scope of the requests since askedUS
+	askedUS int64
+}
+
+// foldMessage is the part of a sync request that concerns this node.
+type foldMessage struct {
+	fold, tenant string
+	part         int
+	consumes     *record.Scope     // nil in a request for heads
+	confirmed    *record.Confirmed // nil if there is none for this node
+	// cursorsConfirm is set in the requests of earlier versions, whose cursors are the best confirmation available.
+	cursorsConfirm bool
+	cursors        []record.Cursor
+}
+
+// shipState is the node's side of the comparison with a fold.
+type shipState struct {
+	db         string
+	epoch, seq int64
+	keep       time.Duration // retention of shipped records; 0 means forever
+	nowUS      int64         // observed time
+	agedSeq    int64         // the shipments up to this one are past half of their retention
+}
+
+// position returns seq if it refers to this database's current epoch, and otherwise 0.
+func (s *shipState) position(db string, epoch, seq int64) int64 {
+	if db != "" && db != s.db || epoch != s.epoch || seq > s.seq {
+		return 0
+	}
+	return seq
+}
+
+// apply updates the fold's scope and positions.
+func (f *knownFold) apply(m *foldMessage, s *shipState) {
+	if m.consumes == nil {
+		if m.cursorsConfirm || !f.Declared {
+			f.noteRequest(m.tenant, m.part, s.nowUS)
+		}
+		if m.cursorsConfirm {
+			var seq int64
+			for _, c := range m.cursors {
+				seq = max(seq, s.position(c.DB, c.Epoch, c.Seq))
+			}
+			f.confirm(m.tenant, m.part, seq)
+		}
+		return
+	}
+	var parts uint16
+	for _, p := range m.consumes.Parts {
+		parts |= 1 << p
+	}
+	f.setScope(map[string]uint16{m.consumes.Tenant: parts}, true)
+	if c := m.confirmed; c != nil {
+		for i, seq := range c.Seqs {
+			if seq != record.Unchanged {
+				f.confirm(m.tenant, m.consumes.Parts[i], s.position(c.DB, c.Epoch, seq))
+			}
+		}
+	}
+}
+
+// noteRequest derives the scope of a fold that does not declare it.
+func (f *knownFold) noteRequest(tenant string, part int, nowUS int64) {
+	switch age := time.Duration(nowUS-f.askedUS) * time.Microsecond; {
+	case f.asked == nil, age > 2*scopeWindow: // the requests were interrupted, so those in the window may be incomplete
+		f.asked, f.askedUS = map[string]uint16{}, nowUS
+	case age > scopeWindow:
+		f.setScope(f.asked, false)
+		f.asked, f.askedUS = map[string]uint16{}, nowUS
+	}
+	if len(f.asked) < maxFoldTenants || f.asked[tenant] != 0 {
+		f.asked[tenant] |= 1 << part
+	}
+	if !f.consumes(tenant, part) && (len(f.Scope) < maxFoldTenants || f.Scope[tenant] != 0) {
+		f.Scope[tenant] |= 1 << part
+		f.changed, f.confirmedSeq = true, 0
+	}
+}
+
+func (f *knownFold) setScope(scope map[string]uint16, declared bool) {
+	if !maps.Equal(f.Scope, scope) || f.Declared != declared {
+		f.Scope, f.Declared, f.changed, f.confirmedSeq = scope, declared, true, 0
+	}
+}
+
+func (f *knownFold) consumes(tenant string, part int) bool {
+	return (f.Scope[allTenants]|f.Scope[tenant])&(1<<part) != 0
+}
+
+// confirm sets one position. It can go back, for example if the fold's database was replaced.
+func (f *knownFold) confirm(tenant string, part int, seq int64) {
+	seqs, known := f.Seqs[tenant]
+	if seqs[part] == seq || !known && len(f.Seqs) >= maxFoldTenants {
+		return
+	}
+	if seq < seqs[part] {
+		f.confirmedSeq = min(f.confirmedSeq, seq)
+	}
+	seqs[part] = seq
+	f.Seqs[tenant], f.changed = seqs, true
+}
+
+// advance moves confirmedSeq up to the first shipment that the fold consumes and has not confirmed, and returns the time of
+// that shipment, or 0. Shipments that the node can no longer resend are passed over.
+func (f *knownFold) advance(ctx context.Context, o *Outbox, s *shipState) (oldestUS int64, err error) {
+	const page = 10_000 // keeps each read transaction short
+	for f.unconfirmedSeq = 0; f.confirmedSeq < s.seq && f.unconfirmedSeq == 0 && err == nil; {
+		var first sql.NullInt64
+		if err = o.store.Get(ctx, "SELECT min(seq) FROM ship_log WHERE seq > ?", []any{f.confirmedSeq}, &first); err != nil {
+			break
+		}
+		upto := s.seq
+		if first.Valid {
+			upto = min(upto, first.Int64+page)
+		}
+		oldestUS, err = f.advanceTo(ctx, o, upto)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read ship log: %w", err)
+	}
+	return oldestUS, nil
+}
+
+func (f *knownFold) advanceTo(ctx context.Context, o *Outbox, upto int64) (oldestUS int64, err error) {
+	rows, err := o.store.Query(ctx, `SELECT s.seq, s.at_us, r.tenant, r.name FROM ship_log s CROSS JOIN branch b ON b.id = s.branch CROSS JOIN run r ON r.id = b.run
+		WHERE s.seq > ? AND s.seq <= ? ORDER BY s.seq`, f.confirmedSeq, upto)
+	if err != nil {
+		return 0, err
+	}
+	defer rows.Close()
+	var seq int64
+	var tenant, run string
+	for rows.Next() {
+		if err := rows.Scan(&seq, &oldestUS, &tenant, &run); err != nil {
+			return 0, err
+		}
+		if part := record.Partition(tenant, run); f.consumes(tenant, part) && seq > f.Seqs[tenant][part] {
+			f.confirmedSeq, f.unconfirmedSeq = seq-1, seq
+			return oldestUS, nil
+		}
+	}
+	if err := rows.Err(); err != nil {
+		return 0, err
+	}
+	f.confirmedSeq = upto
+	return 0, nil
+}
+
+// atRisk reports whether the oldest unconfirmed shipment is past half of its retention.
+func (f *knownFold) atRisk(s *shipState) bool {
+	return f.unconfirmedSeq > 0 && f.unconfirmedSeq <= s.agedSeq
+}

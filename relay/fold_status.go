@@ -1,0 +1,33 @@
+package relay
+
+import (
+	"context"
+	"slices"
+
+	"postrider/internal/record"
+)
+
+// handleStatus passes a fold's sync request to the tracker of known folds, and queues the answer to a probe of this node.
+func (r *Relay) handleStatus(topic record.Topic, m *record.Sync) {
+	if r.o.Folds != nil {
+		r.o.Folds.Observe(topic.Tenant, topic.Part, m)
+	}
+	if slices.Contains(m.Probe, r.box.Node()) {
+		r.enqueueSync(syncRequest{tenant: topic.Tenant, part: topic.Part, probe: true, Sync: record.Sync{Fold: m.Fold, Topics: m.Topics}})
+	}
+}
+
+// readProbeAnswer returns heads that list nothing and advance no cursor. They show the fold that the node's heads can reach it.
+func (r *Relay) readProbeAnswer(ctx context.Context, q *syncRequest) (*reply, error) {
+	p := &reply{request: q}
+	if r.headsPause.remaining() > 0 {
+		return p, nil
+	}
+	stored, err := r.box.Standing(ctx)
+	if err != nil {
+		return nil, err
+	}
+	h := record.Heads{Node: r.box.Node(), DB: stored.DB, Epoch: stored.Epoch, After: stored.ShipSeq, Seq: stored.ShipSeq, Probe: true}
+	p.add(0, r.headsMessages(ctx, *q, h.Append(nil))...)
+	return p, nil
+}
