@@ -143,6 +143,7 @@ func TestRestoreAfterARollbackReusesNoKey(t *testing.T) {
 		"new files":           {newFiles: true, restore: inPlace},
 		"twice":               {restore: func(t *testing.T, j *pipeline) { inPlace(t, j); inPlace(t, j) }},
 		"rewound into it":     {restore: func(t *testing.T, j *pipeline) { j.rewindTo("r", 12); j.step("r", 1); inPlace(t, j) }},
+		"rewound before it":   {restore: func(t *testing.T, j *pipeline) { j.rewindTo("r", 3); j.step("r", 1); inPlace(t, j) }},
 		"backup, not noticed": {restore: restoreBackup},
 		"backup, noticed, on a new disk": {restore: func(t *testing.T, j *pipeline) {
 			j.exec("UPDATE meta SET outdated = 'the broker is ahead'")

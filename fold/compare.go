@@ -262,7 +262,12 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 		return nil
 	}
 	held := c.event
+	// A record that was withheld before a restore may have taken the key of an event that a rollback had lost.
+	mayBeUndone := r.LSN > max(c.nodeBranch.Shipped, c.nodeBranch.Exportable) && c.nodeBranch.Epoch < c.epoch
 	switch {
+	case mayBeUndone && (held.PrevLSN != r.PrevLSN || record.ContentHash(held) != record.ContentHash(r)):
+		c.Withheld++
+		c.Undone++
 	case r.IsMark() && !held.IsMark(): // the node lost the event in a damaged database after it had shipped it
 		c.Removed++
 	case r.IsMark():
