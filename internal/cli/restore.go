@@ -40,7 +40,7 @@ new branch and in a new epoch, and folds abandon the events that are not in the 
 already sent cannot be recalled. Inputs that the node received after the backup must be sent again.
 
 A restore in place keeps all steps, including those taken after a rollback. Records that are not shipped yet move to the
-new branch, because their keys may have been used before the rollback. The records of an ordinary backup keep their keys.
+new branch, because their keys may have been used before the rollback. An ordinary backup keeps its keys.
 
 The new epoch must be higher than all earlier ones. A correct system clock ensures this. With --broker, restore also
 reads the node's last epoch from the broker.`,
