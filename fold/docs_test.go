@@ -83,7 +83,7 @@ func TestEveryTopicIsDocumented(t *testing.T) {
 	}
 	want := []string{
 		generic(pattern.Events("<tenant>", "<node>", "<run>")), pattern.NodeInbox("<tenant>", "<node>"), pattern.AgentInbox("<tenant>", "<agent>"),
-		pattern.Receipts("<node>"), pattern.NodeState("<node>"), generic(pattern.Sync("<tenant>", part)), generic(pattern.Heads("<tenant>", part)),
+		pattern.Receipts("<node>"), pattern.NodeState("<node>"), pattern.NodeProgress("<node>"), generic(pattern.Sync("<tenant>", part)), generic(pattern.Heads("<tenant>", part)),
 		generic(pattern.Resend("<tenant>", "<fold>", "<node>", "<run>")),
 		topics.Of(&event), allEvents(""), allEvents("acme"), topics.EventsFilters("", []int{3})[0],
 	}

@@ -38,7 +38,7 @@ func (o *Outbox) RaiseFirstEpoch(ctx context.Context, epoch int64) error {
 
 // HasSession reports whether the node may have a persistent session for inputs at the broker, or at any if broker is empty.
 func (o *Outbox) HasSession(ctx context.Context, broker string) (has bool, err error) {
-	if err := o.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM subscription WHERE ?1 IN ('', broker))", []any{broker}, &has); err != nil {
+	if err := o.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM subscription WHERE broker >= ?1 AND ?1 IN ('', broker))", []any{broker}, &has); err != nil {
 		return false, fmt.Errorf("list subscriptions: %w", err)
 	}
 	return has, nil

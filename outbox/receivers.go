@@ -15,9 +15,9 @@ type Receiver struct {
 }
 
 // receiversQuery needs only a few lookups per node in the index receipt_receiver.
-const receiversQuery = `WITH RECURSIVE r (name) AS (SELECT min(receiver) FROM receipt
-	UNION ALL SELECT (SELECT min(receiver) FROM receipt WHERE receiver > r.name) FROM r WHERE r.name IS NOT NULL)
-	SELECT name, (SELECT db <> '' FROM receipt WHERE receiver = r.name ORDER BY epoch DESC LIMIT 1) FROM r WHERE name IS NOT NULL`
+const receiversQuery = `WITH RECURSIVE t (name) AS (SELECT min(receiver) FROM receipt
+	UNION ALL SELECT (SELECT min(receiver) FROM receipt WHERE receiver > t.name) FROM t WHERE t.name IS NOT NULL)
+	SELECT name, (SELECT db <> '' FROM receipt WHERE receiver = t.name ORDER BY epoch DESC LIMIT 1) FROM t WHERE name IS NOT NULL`
 
 // Receivers lists the nodes whose receipts are stored.
 func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
