@@ -39,9 +39,12 @@
 //	probation.go      distinguishes a poison record from an outage
 //	birth.go          the node's retained state; detects stale copies of the database
 //	resend.go         replies to folds that request heads or missing events
+//	sync_queue.go     holds the requests that await a reply
+//	reply_sender.go   publishes the replies, pipelined
+//	announce_heads.go sends the heads of new shipments without a request
 //	command_retry.go  resends commands until their receipts arrive
 //	forward.go        publishes the inputs of best-effort routes
-//	outofband.go      sends the previous three kinds of traffic outside the window
+//	outofband.go      sends replies, retries and forwarded inputs outside the window
 //	receiver*.go      subscribes to inputs, commits them and acknowledges them
 //	receipts.go       sends and applies command receipts
 //	topic_choice.go   chooses the named or the legacy topic for heads and commands

@@ -62,6 +62,9 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 	if err == nil {
 		err = r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout)
 	}
+	if err == nil {
+		err = r.startAnnouncingHeads(ctx)
+	}
 	if err != nil {
 		return sessionResult{err: err}
 	}
@@ -147,6 +150,8 @@ func (s *session) run(ctx context.Context) sessionResult {
 	if s.r.o.Receiver != nil { // sync requests and receipts arrive through the receiver
 		syncing, cancel := context.WithCancel(ctx)
 		g.Add(recovering(func() error { return s.syncLoop(syncing) }), func(error) { cancel() })
+		announcing, stop := context.WithCancel(ctx)
+		g.Add(recovering(func() error { return s.r.announceHeadsLoop(announcing) }), func(error) { stop() })
 		retrying, end := context.WithCancel(ctx)
 		g.Add(recovering(func() error { return s.retryCommandsLoop(retrying) }), func(error) { end() })
 	}
