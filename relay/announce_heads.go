@@ -13,7 +13,7 @@ import (
 
 const (
 	announceHeadsInterval = 20 * time.Second
-	rejectedHeadsPause    = time.Hour // no heads are announced for this long after the broker disconnected at some
+	rejectedHeadsPause    = 10 * time.Minute // no heads are announced for this long after the broker disconnected at some
 )
 
 // sentHeads holds, for each partition, where the last heads ended. Folds that received them have their cursors there.

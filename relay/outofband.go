@@ -11,13 +11,30 @@ import (
 )
 
 // Replies to folds, retried commands and forwarded inputs are sent out of band. They use the same connection as the live
-// records, which are the pending records that publishLoop ships, but they do not count towards the window. They are sent
-// one burst at a time. A burst is a group of messages that are published together and then awaited together.
+// records, which are the pending records that publishLoop ships, but they do not count towards the window. One burst is in
+// flight at a time. A burst is a group of messages that are published together and then awaited together; see replySender
+// for the replies to folds.
 
 const (
 	burstBytes = 64 << 10    // payload limit of a burst, which bounds the delay of live records; a larger message is sent alone
 	maxYield   = time.Second // maximum time that a resend waits for the live records
 )
+
+// channelLock is a mutex that may be held while waiting for the broker. Unlike a sync.Mutex, it lets the clock of a synctest
+// bubble advance meanwhile. Its capacity must be 1.
+type channelLock chan struct{}
+
+func (l channelLock) Lock()   { l <- struct{}{} }
+func (l channelLock) Unlock() { <-l }
+
+func (l channelLock) TryLock() bool {
+	select {
+	case l <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
 
 // burstLen returns how many of the leading messages fit into one burst.
 func burstLen(messages []message) int {

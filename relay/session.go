@@ -42,7 +42,7 @@ type session struct {
 	inFlightBytes atomic.Int64
 	windowBytes   atomic.Int64 // current limit for inFlightBytes
 	windowFreed   chan struct{}
-	outOfBand     sync.Mutex      // held while sending outside the window
+	outOfBand     channelLock     // held while sending outside the window
 	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
 	acked         atomic.Bool     // at least one acknowledgement was committed
 	unacked       map[int64]int64 // per branch, the highest LSN that was published but not acknowledged when the session ended
@@ -92,7 +92,7 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 	r.log.Info("connected", "fence", fence)
 	s := &session{r: r, conn: conn, fence: fence, connectedAt: time.Now(), watch: watch,
 		slots: make(chan struct{}, r.o.Window), inFlight: make(chan inFlightRecord, r.o.Window),
-		windowFreed:   make(chan struct{}, 1),
+		windowFreed: make(chan struct{}, 1), outOfBand: make(channelLock, 1),
 		lastPublished: map[int64]int64{}, unacked: map[int64]int64{}, committed: map[int64]int64{}}
 	s.windowBytes.Store(initialWindowBytes)
 	if r.probation.failures > 0 {
