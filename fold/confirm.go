@@ -109,7 +109,7 @@ func (f *Fold) loadConfirmedBranches(ctx context.Context) error {
 // firstDisputed returns the lowest LSN in a segment that the node has yet to confirm in its latest epoch, or 0 if there is
 // none. Disputed are conflicts, events that the node did not resend, and earlier confirmations. The LSN skipped, if it is not
 // 0, is also disputed. Deleted events cannot be confirmed.
-func (p *segment) firstDisputed(ctx context.Context, tx *sql.Tx, latest, skipped int64) (lsn int64, err error) {
+func (p *segment) firstDisputed(ctx context.Context, tx sqlite.ReadTx, latest, skipped int64) (lsn int64, err error) {
 	err = tx.QueryRowContext(ctx, `SELECT coalesce(min(lsn), 0) FROM (
 			SELECT lsn FROM record WHERE branch = ?1 AND shown = 0 AND mark = 0
 			UNION ALL SELECT lsn FROM vain v WHERE branch = ?1 AND NOT EXISTS (SELECT 1 FROM record e WHERE e.branch = ?1 AND e.lsn = v.lsn AND e.shown = 1)
@@ -126,7 +126,7 @@ func (p *segment) firstDisputed(ctx context.Context, tx *sql.Tx, latest, skipped
 
 // findDisputed calls add for the ranges that the node must confirm. Only the segments from before its latest restore are
 // confirmed, and earlier versions cannot confirm. skipped is the first stored event that the next event's prevlsn skips, or 0.
-func (l *lineage) findDisputed(ctx context.Context, tx *sql.Tx, skipped int64, add func(p segment, from, to int64)) error {
+func (l *lineage) findDisputed(ctx context.Context, tx sqlite.ReadTx, skipped int64, add func(p segment, from, to int64)) error {
 	for i, p := range l.segments[:len(l.segments)-1] {
 		if p.epoch == l.latest || databaseID(l.owner) == "" {
 			continue

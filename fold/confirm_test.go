@@ -67,7 +67,7 @@ func TestRestoreSettlesAnUndetectedRollback(t *testing.T) {
 
 // answerRequests resends the ranges that the fold is missing, in random order. It returns false if there are none.
 func (f *rapidFold) answerRequests(t *rapid.T, truth []record.Record, epoch int64) bool {
-	requests, _, err := f.scanGaps(context.Background(), 0, func(string, string) bool { return true })
+	requests, err := f.scanGaps(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}

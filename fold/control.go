@@ -16,8 +16,6 @@ func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessa
 		return b.applyHeads(ctx, tx, t.topic, t.heads)
 	case t.hole != nil:
 		return b.applyHole(ctx, tx, t.topic, t.hole)
-	case t.answered != nil:
-		return countFailedResend(ctx, tx, t.topic, t.answered)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -43,6 +44,8 @@ type Fold struct {
 
 	// confirmedBranches has the row ID of every branch with rows in table confirmed. It may also have others.
 	confirmedBranches sync.Map
+
+	regroups atomic.Int64 // counts the batches that may have changed which database a branch belongs to
 
 	mu          sync.Mutex
 	cached      map[branchName]branchRow // holds committed rows only

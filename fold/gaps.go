@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	scanLimit = 500 // runs or marks checked per query
+	scanLimit = 500 // marks checked per query
 	maxGaps   = 64  // per segment and scan; the next scan finds more
 )
 
@@ -20,6 +20,10 @@ type missingRange struct {
 	branch int64 // row id
 	latest int64 // the latest epoch of the branch's database
 	record.Range
+
+	// hasMark means that a mark is stored for the range's only event. runID is set only in that case.
+	hasMark bool
+	runID   int64
 }
 
 // gapCheck is a run queued for a scan: a row of the doubt table.
@@ -28,38 +32,26 @@ type gapCheck struct {
 	tenant, node, name string
 }
 
-// scanGaps checks one page of queued runs and returns their missing ranges. The page starts after the row ID after, and
-// runs that includes rejects are skipped. Complete runs leave the queue. more is the value of after for the next page, or 0
-// on the last page.
-func (f *Fold) scanGaps(ctx context.Context, after int64, includes func(tenant, run string) bool) (list []missingRange, more int64, err error) {
-	var complete []gapCheck
-	err = f.snapshot(ctx, func(tx *sql.Tx) error {
-		runs, err := listGapChecks(ctx, tx, after)
-		if err != nil {
+// listGapChecks returns the runs that were queued after the given value of doubt.queued, and the highest such value.
+func (f *Fold) listGapChecks(ctx context.Context, after int64) (list []gapCheck, last int64, err error) {
+	last = after
+	err = sqlite.EachRow(ctx, f.store, "list runs to check for gaps", `SELECT d.run, d.times, r.tenant, n.name, r.name, d.queued
+		FROM doubt d CROSS JOIN run r ON r.id = d.run CROSS JOIN node n ON n.id = r.node WHERE d.queued > ? ORDER BY d.queued`,
+		[]any{after}, func(rows *sql.Rows) error {
+			var d gapCheck
+			err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name, &last)
+			list = append(list, d)
 			return err
-		}
-		if len(runs) == scanLimit {
-			more = runs[scanLimit-1].run
-		}
-		for _, d := range runs {
-			if !includes(d.tenant, d.name) {
-				continue
-			}
-			ranges, err := d.findMissing(ctx, tx)
-			if err != nil {
-				return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
-			}
-			if len(ranges) == 0 {
-				complete = append(complete, d)
-			}
-			list = append(list, ranges...)
-		}
+		})
+	return list, last, err
+}
+
+// dequeueGapChecks removes complete runs from the queue, unless they were queued again meanwhile.
+func (f *Fold) dequeueGapChecks(ctx context.Context, complete []gapCheck) error {
+	if len(complete) == 0 {
 		return nil
-	})
-	if err != nil || len(complete) == 0 {
-		return list, more, err
 	}
-	err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, d := range complete {
 			if _, _, err := tx.Exec(ctx, "DELETE FROM doubt WHERE run = ? AND times = ?", d.run, d.times); err != nil {
 				return err
@@ -67,28 +59,23 @@ func (f *Fold) scanGaps(ctx context.Context, after int64, includes func(tenant, 
 		}
 		return nil
 	})
-	return list, more, err
 }
 
-func listGapChecks(ctx context.Context, tx *sql.Tx, after int64) (list []gapCheck, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT d.run, d.times, r.tenant, n.name, r.name FROM doubt d JOIN run r ON r.id = d.run JOIN node n ON n.id = r.node
-		WHERE d.run > ? ORDER BY d.run LIMIT ?`, after, scanLimit)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var d gapCheck
-		if err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name); err != nil {
-			return nil, err
+// findGaps returns the missing ranges of each run.
+func (f *Fold) findGaps(ctx context.Context, runs []gapCheck) ([][]missingRange, error) {
+	missing := make([][]missingRange, len(runs))
+	return missing, f.store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) {
+		for i, d := range runs {
+			if missing[i], err = d.findMissing(ctx, tx); err != nil {
+				return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
+			}
 		}
-		list = append(list, d)
-	}
-	return list, rows.Err()
+		return nil
+	})
 }
 
 // findMissing evaluates the gap view for one run, and returns the ranges to request.
-func (d *gapCheck) findMissing(ctx context.Context, tx *sql.Tx) (list []missingRange, err error) {
+func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []missingRange, err error) {
 	all, err := lineages(ctx, tx, d.run)
 	for i := 0; i < len(all) && err == nil; i++ {
 		l := &all[i]
@@ -112,7 +99,7 @@ func (d *gapCheck) findMissing(ctx context.Context, tx *sql.Tx) (list []missingR
 
 // findMissing calls add for each missing range of a live lineage. skipped is the first stored event that the next event's
 // prevlsn skips, or 0 if there is none.
-func (l *lineage) findMissing(ctx context.Context, tx *sql.Tx, add func(p segment, from, to int64)) (skipped int64, err error) {
+func (l *lineage) findMissing(ctx context.Context, tx sqlite.ReadTx, add func(p segment, from, to int64)) (skipped int64, err error) {
 	last := int64(0)
 	for _, p := range l.segments {
 		gaps, err := p.gaps(ctx, tx, last)
@@ -140,22 +127,29 @@ func (l *lineage) findMissing(ctx context.Context, tx *sql.Tx, add func(p segmen
 		}
 		last = max(last, newest)
 	}
-	// A missing tail may still be in flight, so request only its last event. That event arrives after everything queued at
-	// the broker, and its prevlsn then reveals whether earlier events are really missing.
 	live := l.head()
 	var end int64
 	if err := tx.QueryRowContext(ctx, "SELECT coalesce(heads_lsn, 0) FROM branch WHERE id = ?", live.branch).Scan(&end); err != nil {
 		return 0, err
 	}
+	from := max(last, live.lo) + 1
+	if end < from {
+		return skipped, nil
+	}
+	// A missing tail may still be in flight, so request only the last event of a long one. That event arrives after everything
+	// queued at the broker, and its prevlsn then reveals whether earlier events are really missing.
+	if end-from >= maxPieceLSNs {
+		from = end
+	}
 	in, err := inHole(ctx, tx, l.segments, end)
-	if err == nil && end > max(last, live.lo) && !in {
-		add(live, end, end)
+	if err == nil && !in {
+		add(live, from, end)
 	}
 	return skipped, err
 }
 
 // findMissingStart calls add for the events before the first stored event of an unplaced branch.
-func (p *segment) findMissingStart(ctx context.Context, tx *sql.Tx, add func(p segment, from, to int64)) error {
+func (p *segment) findMissingStart(ctx context.Context, tx sqlite.ReadTx, add func(p segment, from, to int64)) error {
 	var to int64
 	err := tx.QueryRowContext(ctx, "SELECT coalesce((SELECT prevlsn FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn LIMIT 1), 0)", p.branch).Scan(&to)
 	if err == nil && to > 0 {
@@ -167,7 +161,7 @@ func (p *segment) findMissingStart(ctx context.Context, tx *sql.Tx, add func(p s
 type gap struct{ after, missing int64 }
 
 // gaps lists the breaks in the segment's chain of events. last is the LSN of the event before the segment.
-func (p *segment) gaps(ctx context.Context, tx *sql.Tx, last int64) (list []gap, err error) {
+func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, last int64) (list []gap, err error) {
 	rows, err := tx.QueryContext(ctx, `SELECT before, prevlsn FROM (
 			SELECT lsn, prevlsn, lag(lsn, 1, ?) OVER (ORDER BY lsn) AS before FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?)
 		WHERE prevlsn <> before ORDER BY lsn LIMIT ?`, last, p.branch, p.lo, p.hi, maxGaps)
@@ -187,6 +181,7 @@ func (p *segment) gaps(ctx context.Context, tx *sql.Tx, last int64) (list []gap,
 
 // queueGapCheck schedules a scan of the run for missing events.
 func queueGapCheck(ctx context.Context, tx *sqlite.Tx, run int64) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO doubt (run, times) VALUES (?, 1) ON CONFLICT DO UPDATE SET times = times + 1", run)
+	_, _, err := tx.Exec(ctx, `INSERT INTO doubt (run, times, queued) VALUES (?, 1, (SELECT commit_seq FROM meta WHERE id = 1) + 1)
+		ON CONFLICT DO UPDATE SET times = times + 1, queued = excluded.queued`, run)
 	return err
 }

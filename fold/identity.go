@@ -145,6 +145,7 @@ func sharedDatabases(ctx context.Context, tx *sql.Tx) (list []Database, err erro
 
 // reportSharedNames logs each node name that has gained a database since the last call, and updates the metric.
 func (f *Fold) reportSharedNames(ctx context.Context) error {
+	f.regroups.Add(1)
 	rows, err := f.store.Query(ctx, `SELECT n.name, count(DISTINCT e.owner) AS databases FROM epoch e JOIN node n ON n.id = e.node
 		GROUP BY e.node HAVING databases > 1`)
 	if err != nil {

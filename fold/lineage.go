@@ -2,8 +2,9 @@ package fold
 
 import (
 	"context"
-	"database/sql"
 	"slices"
+
+	"postrider/internal/sqlite"
 )
 
 // segment is the LSN range (lo, hi] of a branch.
@@ -31,7 +32,7 @@ func (l *lineage) contains(branch, lsn int64) bool {
 
 // lineages returns the lineages of one run, oldest first. It repeats the query of the lineage view, because SQLite would
 // evaluate that recursive view for all runs before selecting one. TestOrderNeverMatters checks that the two agree.
-func lineages(ctx context.Context, tx *sql.Tx, run int64) (list []lineage, err error) {
+func lineages(ctx context.Context, tx sqlite.ReadTx, run int64) (list []lineage, err error) {
 	rows, err := tx.QueryContext(ctx, `WITH RECURSIVE chain (head, owner, latest, depth, branch, lo, hi) AS (
 			SELECT h.branch, h.owner, h.latest, 0, h.branch, h.fork_lsn, 9223372036854775807 FROM head h WHERE h.run = ?
 			UNION ALL
@@ -60,7 +61,7 @@ func lineages(ctx context.Context, tx *sql.Tx, run int64) (list []lineage, err e
 	return list, rows.Err()
 }
 
-func inHole(ctx context.Context, tx *sql.Tx, segments []segment, lsn int64) (in bool, err error) {
+func inHole(ctx context.Context, tx sqlite.ReadTx, segments []segment, lsn int64) (in bool, err error) {
 	for _, p := range segments {
 		if lsn <= p.lo || lsn > p.hi {
 			continue

@@ -3,11 +3,9 @@ package fold
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 
-	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -29,16 +27,33 @@ func (f *Fold) RetryMarks(ctx context.Context) (n int64, err error) {
 	return n, nil
 }
 
-// countFailedResend counts a reply that ended without delivering the requested event, the last one of its range.
-func countFailedResend(ctx context.Context, tx *sqlite.Tx, where record.Topic, a *record.Answered) error {
-	_, _, err := tx.Exec(ctx, `INSERT INTO vain (branch, lsn, times)
-		SELECT b.id, ?1, 1 FROM branch b JOIN run r ON r.id = b.run JOIN node n ON n.id = r.node
-		WHERE b.ulid = ?2 AND r.tenant = ?3 AND r.name = ?4 AND n.name = ?5
-			AND NOT EXISTS (SELECT 1 FROM record e WHERE e.branch = b.id AND e.lsn = ?1 AND e.shown = 1 AND e.mark = 0)
-			AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND ?1 BETWEEN o.lo AND o.hi)
-		ON CONFLICT DO UPDATE SET times = min(times + 1, ?6)`,
-		a.To, a.Branch, where.Tenant, where.Run, where.Node, maxFailedResends)
-	return err
+type eventKey struct{ branch, lsn int64 }
+
+// countFailedResends counts, for each event, a reply that ended without delivering it. It returns each event's total, which
+// is 0 if the event has arrived meanwhile.
+func (f *Fold) countFailedResends(ctx context.Context, events []eventKey) ([]int, error) {
+	if len(events) == 0 {
+		return nil, nil
+	}
+	times := make([]int, len(events))
+	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		for i, e := range events {
+			n, _, err := tx.Exec(ctx, `INSERT INTO vain (branch, lsn, times) SELECT ?1, ?2, 1
+				WHERE NOT EXISTS (SELECT 1 FROM record e WHERE e.branch = ?1 AND e.lsn = ?2 AND e.shown = 1 AND e.mark = 0)
+				ON CONFLICT DO UPDATE SET times = min(times + 1, ?3)`, e.branch, e.lsn, maxFailedResends)
+			if times[i] = 0; err == nil && n > 0 {
+				err = tx.Get(ctx, "SELECT times FROM vain WHERE branch = ? AND lsn = ?", []any{e.branch, e.lsn}, &times[i])
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("count failed resends: %w", err)
+	}
+	return times, nil
 }
 
 // retryLateMark schedules a request for a mark's event if heads have already reported a requeue on its branch. Heads can
@@ -46,15 +61,6 @@ func countFailedResend(ctx context.Context, tx *sqlite.Tx, where record.Topic, a
 func retryLateMark(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO vain (branch, lsn, times) SELECT id, ?, 0 FROM branch WHERE id = ? AND requeue_seq > 0 ON CONFLICT DO NOTHING", lsn, branch)
 	return err
-}
-
-// failedResends returns how many resends failed to deliver an event.
-func (f *Fold) failedResends(ctx context.Context, branch, lsn int64) (times int, err error) {
-	err = f.store.Get(ctx, "SELECT times FROM vain WHERE branch = ? AND lsn = ?", []any{branch, lsn}, &times)
-	if errors.Is(err, sql.ErrNoRows) {
-		return 0, nil
-	}
-	return times, err
 }
 
 // listMarkRetries classifies the scheduled retries of marks. A retry is open while the mark can still be replaced. It is
@@ -71,15 +77,14 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var m missingRange
-		var run int64
+		m := missingRange{hasMark: true}
 		var owner string
 		var wanted bool
-		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From, &m.To, &run, &owner, &m.latest, &wanted); err != nil {
+		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From, &m.To, &m.runID, &owner, &m.latest, &wanted); err != nil {
 			return nil, nil, err
 		}
 		m.DB = databaseID(owner)
-		all, err := lineages(ctx, tx, run)
+		all, err := lineages(ctx, tx, m.runID)
 		if err != nil {
 			return nil, nil, err
 		}

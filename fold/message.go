@@ -16,13 +16,15 @@ type Arrived struct {
 	Err       error
 	Topic     string
 	Payload   []byte
-	discarded int // bytes that were cut off the end of Payload
+	resent    bool // it arrived on a resend topic
+	discarded int  // bytes that were cut off the end of Payload
 }
 
 // Arrive parses one MQTT message for Fold.Apply. It reports a malformed message in Arrived.Err.
 func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 	a := Arrived{Topic: topic, Payload: payload}
 	where, err := topics.Parse(topic)
+	a.resent = where.Kind == record.ResendTopic
 	if err == nil && where.Kind != record.EventsTopic {
 		a.control, err = parseControl(where, payload)
 	}

@@ -33,15 +33,6 @@ func (p *presenceTable) get(node string) (at presence, known bool) {
 	return at, known
 }
 
-func (p *presenceTable) tenants() (list []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, n := range p.nodes {
-		list = append(list, n.Tenants...)
-	}
-	return list
-}
-
 type presence struct {
 	record.Birth
 	connects int // how often the node has come online

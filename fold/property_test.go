@@ -170,7 +170,7 @@ func (f *rapidFold) checkGapQueue(t *rapid.T) {
 	ctx := context.Background()
 	found := map[string]bool{}
 	for range 2 {
-		list, _, err := f.scanGaps(ctx, 0, func(string, string) bool { return true })
+		list, err := f.scanGaps(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -184,8 +184,10 @@ CREATE TABLE hole (
 -- The queue of runs to check for gaps. Gaps are derived, and the queue avoids deriving them for every run on every scan.
 CREATE TABLE doubt (
   run         INTEGER PRIMARY KEY REFERENCES run (id),
-  times       INTEGER NOT NULL                        -- how often the run was queued; a scan deletes the row only if unchanged
+  times       INTEGER NOT NULL,                       -- how often the run was queued; a scan deletes the row only if unchanged
+  queued      INTEGER NOT NULL DEFAULT 0              -- grows with meta.commit_seq, so that a scan can read only the changed rows
 ) STRICT;
+CREATE INDEX doubt_queued ON doubt (queued);
 
 -- Failed resends per event. A resend has failed if the end of the node's reply arrived but the requested event did not: the
 -- broker acknowledged the event and then dropped it. After maxFailedResends failures, the fold requests a mark instead. An

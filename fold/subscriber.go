@@ -30,8 +30,8 @@ type SubscriberOptions struct {
 	// The delay before reconnecting is random, between 0 and a limit. The limit doubles from MinBackoff to MaxBackoff, and
 	// resets after a session that stored a batch. The defaults are 200ms and 30s.
 	MinBackoff, MaxBackoff time.Duration
-	// AskEvery is the interval at which the fold requests heads from the nodes. It is also the initial delay before a request
-	// for a missing event is repeated. The fold scans for gaps every AskEvery/60. The default is one minute.
+	// AskEvery is the interval at which the fold requests heads from the nodes. The delays of gap repair are multiples of
+	// AskEvery/60. The default is one minute.
 	AskEvery time.Duration
 }
 
@@ -169,6 +169,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	s.log.Info("subscribed", "client_id", s.o.Broker.ClientID, "session_kept", conn.SessionPresent())
 	s.health.connected(conn.Refused)
 	requestCtx, cancel := context.WithCancel(ctx)
+	requester := newRequester(s, conn.PublishQoS0)
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
 		select {
@@ -179,7 +180,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		if err := conn.Refused(); err != nil {
 			s.log.Warn("a subscription was refused; missing events may go unnoticed", "err", err)
 		}
-		s.runRequester(requestCtx, conn)
+		requester.run(requestCtx, conn)
 	})
 	tasks.Go(func() { s.unsubscribeLegacy(requestCtx, conn) })
 	defer func() { cancel(); conn.Close(); tasks.Wait() }() // closing ends a publish that is blocked
@@ -208,6 +209,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 			}
 			ack()
 		}
+		requester.observe(b.arrived)
 		*progress = true
 	}
 }

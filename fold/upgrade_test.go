@@ -38,7 +38,7 @@ func TestUpgradeShowsHiddenHistories(t *testing.T) {
 	if v := verify(t, f); v.Abandoned != 1 || len(v.Databases) != 2 {
 		t.Errorf("%+v", v)
 	}
-	missing, _, err := f.scanGaps(t.Context(), 0, func(string, string) bool { return true })
+	missing, err := f.scanGaps(t.Context())
 	if err != nil || len(missing) != 1 || missing[0].Branch != "D" {
 		t.Errorf("the gap in a history that was hidden is not requested: %+v, %v", missing, err)
 	}

@@ -1,0 +1,227 @@
+package fold
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+const (
+	// headsPerPulse spreads a round of heads requests over time. Nodes of earlier versions drop requests beyond 256.
+	headsPerPulse = 64
+	// maxHeadsRetries is how often lost heads are requested again before that is left to the periodic request.
+	maxHeadsRetries = 5
+	headsRetryTicks = 2 // silence after which the first retry is sent; doubles with each retry
+)
+
+// headsRequester asks the nodes how far they have shipped. It asks all nodes every AskEvery, when a new tenant appears, and
+// after a repair. A node replies with one page, and the fold requests the next when it has stored that one, so that heads
+// do not pile up at the broker.
+type headsRequester struct {
+	*requester
+	lastRound time.Time
+	queue     []partition                // requests to all nodes that have yet to be sent
+	covered   map[string]bool            // tenants that were queued in or since the last round
+	announced map[string]map[string]bool // the tenants of each online node, from all parts of its birth message
+	listings  map[listingKey]*listing
+}
+
+type listingKey struct {
+	partition
+	node string
+}
+
+// listing is a node's reply that the fold has not stored completely.
+type listing struct {
+	asked      record.Cursor // the fold's cursor when it last made progress
+	incomplete bool          // the last message showed that heads are outstanding; otherwise that is only possible
+	paged      bool          // the node is a current version
+	retryAt    int           // tick
+	retries    int
+}
+
+func newHeadsRequester(r *requester) headsRequester {
+	return headsRequester{requester: r, covered: map[string]bool{}, announced: map[string]map[string]bool{}, listings: map[listingKey]*listing{}}
+}
+
+func (r *headsRequester) observe(ctx context.Context, o observations) (err error) {
+	last := map[listingKey]*record.Heads{}
+	for _, c := range o.controls {
+		switch {
+		case c.heads != nil:
+			key := listingKey{partition{c.topic.Tenant, c.topic.Part}, c.heads.Node}
+			if earlier := last[key]; earlier == nil || !earlier.More || earlier.Seq < c.heads.Seq {
+				last[key] = c.heads
+			}
+		case c.birth != nil:
+			r.observeBirth(c.birth)
+		}
+	}
+	for key, h := range last {
+		err = errors.Join(err, r.observeHeads(ctx, key, h))
+	}
+	return err
+}
+
+func (r *headsRequester) observeBirth(b *record.Birth) {
+	if !b.Online {
+		delete(r.announced, b.Node)
+		return
+	}
+	if r.announced[b.Node] == nil {
+		r.announced[b.Node] = map[string]bool{}
+	}
+	for _, tenant := range b.Tenants {
+		r.announced[b.Node][tenant] = true
+		if !r.lastRound.IsZero() && r.s.o.Tenant == "" {
+			r.cover(tenant)
+		}
+	}
+}
+
+// observeHeads requests the page after h, and schedules a retry in case part of a reply is lost. Every fold receives every
+// reply, so a page is requested only once for each position of the cursor.
+func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *record.Heads) error {
+	cursor, err := r.s.fold.readCursor(ctx, key)
+	if err != nil {
+		return err
+	}
+	covered := cursor.Node != "" && cursor.DB == h.DB && (cursor.Epoch > h.Epoch || cursor.Epoch == h.Epoch && cursor.Seq >= h.Seq)
+	l := r.listings[key]
+	if l == nil && covered && !h.More {
+		return nil
+	}
+	progress := l == nil || l.asked != cursor
+	if progress {
+		l = &listing{asked: cursor}
+		r.listings[key] = l
+	}
+	l.incomplete, l.paged, l.retryAt = h.More || !covered, h.DB != "", r.tick+1+headsRetryTicks<<min(l.retries, maxHeadsRetries)
+	if h.More && progress {
+		return r.askNode(key, cursor)
+	}
+	return nil
+}
+
+func (r *headsRequester) askNode(key listingKey, cursor record.Cursor) error {
+	m := record.Sync{Nodes: record.OnlyName(key.node), Paged: true}
+	if cursor.Node != "" {
+		m.After = []record.Cursor{cursor}
+	}
+	return r.send(key.tenant, key.part, m)
+}
+
+// onTick retries the listings that have stalled, and queues a round of requests if one is due or now is set.
+func (r *headsRequester) onTick(ctx context.Context, now bool) (err error) {
+	for key, l := range r.listings {
+		if l.retryAt > r.tick || l.retries >= maxHeadsRetries {
+			continue
+		}
+		l.retries++
+		l.retryAt = r.tick + headsRetryTicks<<l.retries
+		if !l.incomplete { // ask once, because the end of a page may have been lost
+			delete(r.listings, key)
+		}
+		if l.paged {
+			err = errors.Join(err, r.askNode(key, l.asked))
+		} else if !slices.Contains(r.queue, key.partition) {
+			r.queue = append(r.queue, key.partition)
+		}
+	}
+	if now {
+		r.lastRound = time.Time{}
+	}
+	if len(r.queue) > 0 && !r.lastRound.IsZero() || time.Since(r.lastRound) < r.s.o.AskEvery {
+		return err
+	}
+	return errors.Join(err, r.queueRound(ctx))
+}
+
+// queueRound queues the requests for every tenant that is known from events or birth messages.
+func (r *headsRequester) queueRound(ctx context.Context) error {
+	tenants := []string{r.s.o.Tenant}
+	if r.s.o.Tenant == "" {
+		var err error
+		if tenants, err = r.s.fold.listTenants(ctx); err != nil {
+			return err
+		}
+		for _, announced := range r.announced {
+			tenants = slices.AppendSeq(tenants, maps.Keys(announced))
+		}
+	}
+	r.lastRound, r.queue, r.covered = time.Now(), nil, map[string]bool{}
+	for _, tenant := range tenants {
+		r.cover(tenant)
+	}
+	return nil
+}
+
+func (r *headsRequester) cover(tenant string) {
+	if r.covered[tenant] {
+		return
+	}
+	r.covered[tenant] = true
+	for _, part := range r.s.o.Partitions {
+		r.queue = append(r.queue, partition{tenant, part})
+	}
+}
+
+// sendQueued sends up to headsPerPulse of the queued requests.
+func (r *headsRequester) sendQueued(ctx context.Context) error {
+	for range min(len(r.queue), headsPerPulse) {
+		p := r.queue[0]
+		cursors, err := r.s.fold.listCursors(ctx, p)
+		if err != nil {
+			return err
+		}
+		// If the cursors of earlier versions do not all fit, the last are left out. Nodes that are offline will not reply.
+		offline := func(c record.Cursor) int {
+			state, known := r.s.presence.get(c.Node)
+			return int(bit(known && !state.Online))
+		}
+		slices.SortStableFunc(cursors, func(a, b record.Cursor) int { return offline(a) - offline(b) })
+		if err := r.send(p.tenant, p.part, record.Sync{After: cursors, Paged: true}); err != nil {
+			return err
+		}
+		r.queue = r.queue[1:]
+	}
+	return nil
+}
+
+const cursorQuery = "SELECT n.name, c.epoch, c.seq, c.db FROM cursor c JOIN node n ON n.id = c.node WHERE c.tenant = ? AND c.part = ?"
+
+// listCursors returns the cursors of a partition. The nodes that have shipped the most come first.
+func (f *Fold) listCursors(ctx context.Context, p partition) (list []record.Cursor, err error) {
+	err = sqlite.EachRow(ctx, f.store, "list cursors", cursorQuery+" ORDER BY c.seq DESC", []any{p.tenant, p.part}, func(rows *sql.Rows) error {
+		var c record.Cursor
+		err := rows.Scan(&c.Node, &c.Epoch, &c.Seq, &c.DB)
+		list = append(list, c)
+		return err
+	})
+	return list, err
+}
+
+// readCursor returns the zero cursor if the fold has none.
+func (f *Fold) readCursor(ctx context.Context, key listingKey) (c record.Cursor, err error) {
+	err = sqlite.EachRow(ctx, f.store, "read cursor", cursorQuery+" AND n.name = ?", []any{key.tenant, key.part, key.node}, func(rows *sql.Rows) error {
+		return rows.Scan(&c.Node, &c.Epoch, &c.Seq, &c.DB)
+	})
+	return c, err
+}
+
+// listTenants returns the tenants that have runs. It needs one index lookup for each.
+func (f *Fold) listTenants(ctx context.Context) (list []string, err error) {
+	err = sqlite.EachRow(ctx, f.store, "list tenants", `WITH RECURSIVE t (tenant) AS (SELECT min(tenant) FROM run
+		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL)
+		SELECT tenant FROM t WHERE tenant IS NOT NULL`, nil, func(rows *sql.Rows) error {
+		list = append(list, "")
+		return rows.Scan(&list[len(list)-1])
+	})
+	return list, err
+}

@@ -1,0 +1,386 @@
+package fold
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"postrider/internal/record"
+)
+
+const (
+	checksPerQuery = 64               // runs checked in one read transaction
+	replyTicks     = 5                // initial timeout for a reply
+	maxRetryTicks  = 16 * ticksPerAsk // limit for the delay between requests for the same event
+	// busyTraffic is the number of messages between a request and its reply from which the broker's queue may have overflowed.
+	busyTraffic = 768
+	never       = math.MaxInt
+)
+
+// rangeRequester requests missing events. It checks a run only when the run was queued in table doubt, when its requests
+// have ended, and when a retry is due. A run whose database is offline costs nothing until a node connects.
+//
+//	doubt ─▶ waiting ─▶ nodeQueue.ready ─▶ check ─▶ nodeQueue.wanted ─▶ nodeQueue.inFlight ─▶ ended ─▶ check
+//	            ▲                            │ nothing is due                                            │
+//	            └────────────────────────────┴───────────────────────────────────────────────────────────┘
+type rangeRequester struct {
+	*requester
+	runs     map[int64]*openRun
+	nodes    map[string]*nodeQueue
+	waiting  map[int][]*openRun // by tick; an entry is stale unless the run's dueAt matches
+	ended    []*openRun         // runs whose requests were answered or lost
+	complete []gapCheck         // to delete from table doubt
+
+	queuedSeen int64                    // highest doubt.queued that was read
+	retries    map[int64][]missingRange // marks whose events are wanted, by run
+	changed    bool                     // retries may be out of date
+	traffic    int64                    // see observations
+	regroups   int64                    // Fold.regroups when the runs were last woken
+	repaired   bool                     // a requested event has arrived
+	checks     int                      // number of runs checked so far
+}
+
+// openRun is a run that may lack events.
+type openRun struct {
+	gapCheck
+	dueAt       int // tick of the next check, or never; 0 while the run is not waiting
+	outstanding int // its wanted ranges and requests in flight
+	states      []*rangeState
+}
+
+// rangeState tracks the requests for one missing range, which is identified by its last event.
+type rangeState struct {
+	branch, to int64
+	confirm    bool
+	from       int64 // start of the range in the last check
+	attempts   int   // requests since the last progress
+	notBefore  int   // tick
+	requested  bool  // the check after the last request has yet to happen
+	answered   bool  // that request was answered
+	busy       bool  // the broker's queue may have overflowed before that answer
+	failures   int   // failed resends, as in table vain
+}
+
+func newRangeRequester(r *requester) rangeRequester {
+	return rangeRequester{requester: r, runs: map[int64]*openRun{}, nodes: map[string]*nodeQueue{}, waiting: map[int][]*openRun{},
+		queuedSeen: -1, changed: true}
+}
+
+func (r *rangeRequester) observe(o observations) {
+	r.traffic, r.changed = o.traffic, r.changed || o.any
+	for node := range o.resent {
+		if n := r.nodes[node]; n != nil {
+			n.heard(r.tick)
+		}
+	}
+	for _, c := range o.controls {
+		switch n := r.nodes[c.topic.Node]; {
+		case n == nil:
+		case c.hole != nil:
+			n.skipHole(c.hole)
+		case c.answered != nil:
+			n.heard(r.tick)
+			if q, ok := n.answer(c.answered); ok {
+				if q.last {
+					q.state.answered, q.state.busy = true, c.traffic-q.traffic > busyTraffic
+				}
+				r.end(q.run)
+			}
+		}
+	}
+}
+
+// end notes that one of a run's outstanding ranges was answered or lost.
+func (r *rangeRequester) end(run *openRun) {
+	if run.outstanding--; run.outstanding == 0 {
+		r.ended = append(r.ended, run)
+	}
+}
+
+// wait schedules the next check of a run that has no outstanding requests.
+func (r *rangeRequester) wait(run *openRun, tick int) {
+	if run.dueAt = max(tick, r.tick+1); tick != never {
+		r.waiting[run.dueAt] = append(r.waiting[run.dueAt], run)
+	}
+}
+
+// timeout returns the initial timeout for a node's replies, in ticks.
+func (r *rangeRequester) timeout(node string) int {
+	ticks := max(replyTicks, int(time.Second/r.s.tickInterval()))
+	if state, known := r.s.presence.get(node); known && state.DB == "" { // an earlier version would serve each repetition
+		return max(ticks, ticksPerAsk)
+	}
+	return ticks
+}
+
+func (r *rangeRequester) onTick(ctx context.Context) error {
+	for _, run := range r.waiting[r.tick] {
+		if run.dueAt == r.tick {
+			n := r.nodes[run.node]
+			run.dueAt, n.ready = 0, append(n.ready, run)
+		}
+	}
+	delete(r.waiting, r.tick)
+	for name, n := range r.nodes {
+		for _, w := range n.expire(r.tick, r.timeout(name)) {
+			r.end(w.run)
+		}
+	}
+	r.wakeReconnected()
+	err := r.s.fold.dequeueGapChecks(ctx, r.complete)
+	if err == nil {
+		r.complete = nil
+	}
+	return errors.Join(err, r.pollGapChecks(ctx), r.pollRetries(ctx))
+}
+
+// wakeReconnected resets the backoff of the runs whose node has connected again. It also wakes the runs that wait for their
+// database, if the fold has changed its view of which branches belong to which database.
+func (r *rangeRequester) wakeReconnected() {
+	woken := map[string]bool{}
+	for name, n := range r.nodes {
+		if state, _ := r.s.presence.get(name); state.connects != n.connects {
+			n.connects, n.patience, woken[name] = state.connects, 1, true
+		}
+	}
+	regroups := r.s.fold.regroups.Load()
+	if len(woken) == 0 && regroups == r.regroups {
+		return
+	}
+	r.regroups = regroups
+	for _, run := range r.runs {
+		if woken[run.node] {
+			for _, s := range run.states {
+				s.attempts, s.notBefore = 0, 0
+			}
+		}
+		if run.dueAt == never || woken[run.node] && run.dueAt > r.tick+1 {
+			r.wait(run, r.tick+1)
+		}
+	}
+}
+
+// open schedules a check of a run for the next tick, because a missing event may be in flight.
+func (r *rangeRequester) open(d gapCheck) {
+	if r.s.o.Tenant != "" && r.s.o.Tenant != d.tenant || !slices.Contains(r.s.o.Partitions, record.Partition(d.tenant, d.name)) {
+		return
+	}
+	if r.nodes[d.node] == nil {
+		state, _ := r.s.presence.get(d.node)
+		r.nodes[d.node] = newNodeQueue(state.connects)
+	}
+	run := r.runs[d.run]
+	if run == nil {
+		run = &openRun{gapCheck: d, dueAt: never}
+		r.runs[d.run] = run
+	}
+	if run.times = max(run.times, d.times); run.dueAt > r.tick+1 {
+		r.wait(run, r.tick+1)
+	}
+}
+
+func (r *rangeRequester) pollGapChecks(ctx context.Context) error {
+	list, seen, err := r.s.fold.listGapChecks(ctx, r.queuedSeen)
+	if err != nil {
+		return err
+	}
+	r.queuedSeen = seen
+	for _, d := range list {
+		r.open(d)
+	}
+	return nil
+}
+
+func (r *rangeRequester) pollRetries(ctx context.Context) error {
+	if !r.changed {
+		return nil
+	}
+	list, err := r.s.fold.markRetries(ctx)
+	if err != nil {
+		return err
+	}
+	retries := map[int64][]missingRange{}
+	for _, m := range list {
+		retries[m.runID] = append(retries[m.runID], m)
+		if r.runs[m.runID] == nil || !slices.Contains(r.retries[m.runID], m) {
+			r.open(gapCheck{run: m.runID, tenant: m.tenant, node: m.Node, name: m.Run})
+		}
+	}
+	r.retries, r.changed = retries, false
+	return nil
+}
+
+// request checks the runs whose requests have ended, and fills the windows of the nodes.
+func (r *rangeRequester) request(ctx context.Context) (err error) {
+	for ended := range slices.Chunk(r.ended, checksPerQuery) {
+		err = errors.Join(err, r.check(ctx, ended))
+	}
+	r.ended = nil
+	room := maxWindow
+	for name, n := range r.nodes {
+		if n.load > 0 && n.patience == 1 && r.tick-n.heardAt <= min(r.timeout(name), ticksPerAsk) { // a silent node must not block the others
+			room -= n.load
+		}
+	}
+	requests := map[partition][]record.Range{}
+	for _, n := range r.nodes {
+		if n.load > int(n.window)*3/4 { // wait for enough room to fill some messages
+			continue
+		}
+		for checks := 0; room > 0 && err == nil; {
+			if len(n.ready) > 0 && len(n.wanted) < checksPerQuery/4 {
+				if checks++; checks > maxWindow/checksPerQuery { // let the other nodes and the ticks have their turn
+					r.stepSoon()
+					break
+				}
+				runs := n.ready[:min(len(n.ready), checksPerQuery)]
+				n.ready = n.ready[len(runs):]
+				err = r.check(ctx, runs)
+				continue
+			}
+			if len(n.wanted) == 0 {
+				break
+			}
+			q, ok := n.take(room, r.tick, r.traffic)
+			if !ok {
+				break
+			}
+			p := partition{q.tenant, record.Partition(q.tenant, q.Run)}
+			requests[p], room = append(requests[p], q.Range), room-q.cost()
+		}
+	}
+	for p, ranges := range requests {
+		err = errors.Join(err, r.send(p.tenant, p.part, record.Sync{Ranges: ranges}))
+	}
+	return err
+}
+
+// check finds the missing ranges of runs that have no outstanding requests, and decides what to do about each.
+func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
+	r.checks += len(runs)
+	list := make([]gapCheck, len(runs))
+	for i, run := range runs {
+		list[i] = run.gapCheck
+	}
+	missing, err := r.s.fold.findGaps(ctx, list)
+	if err != nil {
+		for _, run := range runs {
+			r.wait(run, r.tick+1)
+		}
+		return err
+	}
+	var failed []*rangeState
+	lossy := map[string]bool{}
+	for i, run := range runs {
+		missing[i] = append(missing[i], r.retries[run.run]...)
+		if more := r.updateStates(run, missing[i]); len(more) > 0 {
+			failed, lossy[run.node] = append(failed, more...), true
+		}
+	}
+	for node := range lossy {
+		r.nodes[node].shrink()
+	}
+	err = r.countFailures(ctx, failed)
+	for i, run := range runs {
+		r.schedule(run, missing[i])
+	}
+	return err
+}
+
+// updateStates gives a run one state for each missing range, in the same order. It returns the states whose last request was
+// answered without delivering anything.
+func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (failed []*rangeState) {
+	old := run.states
+	run.states = make([]*rangeState, len(missing))
+	for i, m := range missing {
+		s := &rangeState{branch: m.branch, to: m.To, confirm: m.Confirm, from: m.From}
+		if k := slices.IndexFunc(old, func(o *rangeState) bool { return o.branch == s.branch && o.to == s.to && o.confirm == s.confirm }); k >= 0 {
+			s = old[k]
+			old = slices.Delete(old, k, k+1)
+		}
+		switch {
+		case s.from != m.From:
+			s.from, s.attempts, s.notBefore = m.From, 0, 0
+		case s.requested:
+			if s.notBefore = r.tick + retryTicks(s.attempts); s.answered && !s.confirm {
+				failed = append(failed, s)
+			}
+		}
+		s.requested, s.answered, run.states[i] = false, false, s
+	}
+	r.repaired = r.repaired || slices.ContainsFunc(old, func(s *rangeState) bool { return s.attempts > 0 })
+	return failed
+}
+
+// retryTicks returns the delay after a number of attempts: 1, 1, 2, 4, … ticks.
+func retryTicks(attempts int) int { return min(1<<min(max(attempts-2, 0), 20), maxRetryTicks) }
+
+// countFailures counts failed resends towards a mark. The fold retries such an event quickly, so that a broker that keeps
+// dropping it is reported soon. If the broker's queue may have overflowed, the failure counts only after a long delay.
+func (r *rangeRequester) countFailures(ctx context.Context, failed []*rangeState) error {
+	failed = slices.DeleteFunc(failed, func(s *rangeState) bool {
+		return s.failures >= maxFailedResends || s.busy && retryTicks(s.attempts) < ticksPerAsk
+	})
+	events := make([]eventKey, len(failed))
+	for i, s := range failed {
+		events[i] = eventKey{s.branch, s.to}
+	}
+	times, err := r.s.fold.countFailedResends(ctx, events)
+	for i, n := range times {
+		s := failed[i]
+		if s.failures, r.changed = n, true; n >= maxFailedResends {
+			s.attempts, s.notBefore = 0, 0
+		} else if !s.busy && n > 0 {
+			s.attempts, s.notBefore = n, r.tick+retryTicks(n)
+		}
+	}
+	return err
+}
+
+// schedule passes a run's due ranges to its node's queue. If there are none, the run waits, or is closed if it is complete.
+func (r *rangeRequester) schedule(run *openRun, missing []missingRange) {
+	if len(missing) == 0 {
+		delete(r.runs, run.run)
+		r.complete = append(r.complete, run.gapCheck)
+		return
+	}
+	n, next := r.nodes[run.node], never
+	node, known := r.s.presence.get(run.node)
+	for i, m := range missing {
+		s := run.states[i]
+		switch m.Mark = s.failures >= maxFailedResends; {
+		case known && !node.canResend(m):
+		case m.Mark && m.hasMark: // the retry has ended, and the next poll removes it
+			s.failures, next = 0, min(next, r.tick+2)
+		case s.notBefore > r.tick:
+			next = min(next, s.notBefore)
+		default:
+			if m.Mark && s.attempts == 0 {
+				r.s.log.Warn("the broker keeps dropping an event, which may exceed its size limit; requesting a mark instead",
+					"node", m.Node, "tenant", m.tenant, "run", m.Run, "branch", m.Branch, "lsn", m.To, "resends", s.failures)
+			}
+			s.attempts, s.requested = s.attempts+1, true
+			n.wanted = append(n.wanted, wantedRange{m, run, s})
+			run.outstanding++
+		}
+	}
+	if run.outstanding == 0 {
+		r.wait(run, next)
+	}
+}
+
+// finishedRepair reports, once, that requested events have arrived and no further requests are due.
+func (r *rangeRequester) finishedRepair() bool {
+	if !r.repaired || len(r.waiting[r.tick+1]) > 0 {
+		return false
+	}
+	for _, n := range r.nodes {
+		if n.patience == 1 && len(n.ready)+len(n.wanted)+len(n.inFlight) > 0 {
+			return false
+		}
+	}
+	r.repaired = false
+	return true
+}
