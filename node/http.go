@@ -65,7 +65,12 @@ func (h *httpServer) check(name string, f func(context.Context) (degraded string
 
 // watch adds a readiness check that is listed only while it does not pass.
 func (h *httpServer) watch(name string, f func(context.Context) (degraded string, err error)) {
-	h.checks = append(h.checks, httpapi.Check{Name: name, Run: f, Quiet: true})
+	h.check(name, func(ctx context.Context) (degraded string, err error) {
+		if degraded, err = f(ctx); degraded == "" && err == nil {
+			return "", httpapi.ErrOmit
+		}
+		return degraded, err
+	})
 }
 
 // require adds a readiness check that passes or fails.

@@ -3,7 +3,9 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 )
@@ -15,9 +17,10 @@ type Check struct {
 	// degraded, or "" if it is healthy. A check that does not return after ctx is done (for example, because a disk hangs)
 	// counts as failing, and is not called again until it has returned.
 	Run func(ctx context.Context) (degraded string, err error)
-	// Quiet leaves the check out of the response while it passes.
-	Quiet bool
 }
+
+// ErrOmit is returned by a check that passes and is to be left out of the response.
+var ErrOmit = errors.New("nothing to report")
 
 const (
 	statusOK       = "ok"
@@ -101,12 +104,8 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 		}
 	}
 	code := http.StatusOK
-	results := a.Checks
-	a.Checks = a.Checks[:0]
-	for i, c := range results {
-		if c.Status != statusOK || !checks[i].Quiet {
-			a.Checks = append(a.Checks, c)
-		}
+	a.Checks = slices.DeleteFunc(a.Checks, func(c checkResult) bool { return c == checkResult{} })
+	for _, c := range a.Checks {
 		switch {
 		case c.Status == statusFailing:
 			a.Status, code = statusFailing, http.StatusServiceUnavailable
@@ -126,6 +125,8 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 func (c *Check) run(ctx context.Context) checkResult {
 	degraded, err := c.Run(ctx)
 	switch {
+	case errors.Is(err, ErrOmit):
+		return checkResult{}
 	case err != nil:
 		return checkResult{c.Name, statusFailing, err.Error()}
 	case degraded != "":
