@@ -86,8 +86,13 @@ func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.Fol
 		relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}, o.Messaging.Public, log)
 	receiver := relay.NewReceiver(box, o.ingress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
 		relay.ReceiverOptions{Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth})
+	throttle := &mqtt.Throttle{OnLower: func(limit int) {
+		log.Warn("the broker discards messages without acknowledging them; publishing more slowly for 10 minutes; "+
+			"set --broker-max-rate and --broker-max-inflight below its limits", "limit", limit)
+	}}
 	dial := func(ctx context.Context) (relay.Conn, error) {
 		publisher := client(o.Broker, "")
+		publisher.Throttle = throttle
 		publisher.Will, publisher.KeepSession = birth.Will(), birth.KeepSession()
 		c, err := mqtt.Dial(ctx, publisher)
 		if err != nil {
@@ -97,7 +102,7 @@ func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.Fol
 	}
 	r := relay.New(box, o.topics(), dial, relay.Options{
 		HoldPoison: o.Messaging.HoldPoison, ReceiptTimeout: o.Messaging.ReceiptTimeout, Logger: log, Metrics: http.metrics,
-		Receiver: receiver, Birth: birth, Folds: folds, Forward: executor.NewForwarder(db.store, db.id).Forward,
+		Receiver: receiver, Birth: birth, Folds: folds, Forward: executor.NewForwarder(db.store, db.id).Forward, AckTimeout: o.Broker.Timeout,
 	})
 	http.check("relay", func(context.Context) (string, error) { return r.Health() })
 	http.check("inbound", func(context.Context) (string, error) { return receiver.Health() })

@@ -23,11 +23,17 @@ var processStart = time.Now()
 
 func (s *heartbeat) beat() { s.last.Store(int64(time.Since(processStart))) }
 
+// suspend stops the clock until the next beat. Connecting has its own timeouts, and may take longer than stallTimeout.
+func (s *heartbeat) suspend() { s.last.Store(-1) }
+
 // age returns the time since the last beat, or a negative value if there was none.
 func (s *heartbeat) age() time.Duration {
 	at := s.last.Load()
-	if at == 0 {
+	switch at {
+	case 0:
 		return -1
+	case -1:
+		return 0
 	}
 	return time.Since(processStart) - time.Duration(at)
 }

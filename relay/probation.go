@@ -40,6 +40,9 @@ const (
 	// A trial waits until the connection is twice as old as the last one that the broker closed without a trial. A broker
 	// that closes every connection after a fixed time then causes no failed deliveries. maxTrialDelay caps that wait.
 	maxTrialDelay = 5 * time.Second
+	// quotaPeriod is how long the connection stays idle before the relay retries a record that the broker has ignored. A
+	// broker that discards messages over a rate limit then causes at most one failed delivery.
+	quotaPeriod = time.Second
 	// minLinkRate is the slowest link speed that the timeouts of trials and bursts allow for.
 	minLinkRate = 4 << 10 // bytes per second
 )
@@ -59,9 +62,12 @@ type probation struct {
 	branch, lsn int64                    // the record that was first in flight when the last connection ended
 	failures    int                      // consecutive connections that ended with that record first in flight
 	connAge     time.Duration            // age of the last connection without a trial if the broker closed it, else 0
+	ignored     map[recordID]bool        // records on probation that the broker has ignored in a trial
 	trial       *trial                   // the trial in progress, or nil
 	confirmed   [record.Message + 1]bool // whether the broker has acknowledged a record of each kind; also written by ackLoop
 }
+
+type recordID struct{ branch, lsn int64 }
 
 // trial is one attempt to send a record in isolation.
 type trial struct {
@@ -88,6 +94,9 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 	if !s.waitWhile(ctx, func() bool { return s.inFlightBytes.Load() > 0 }) {
 		return true, nil
 	}
+	if p.ignored[recordID{it.Branch, it.LSN}] && !retry.Sleep(ctx, quotaPeriod) {
+		return true, nil
+	}
 	probe, err := s.probe(ctx)
 	if probe != nil && err == nil {
 		err = s.awaitPuback(ctx, probe, s.r.ackTimeout)
@@ -106,6 +115,7 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 		}
 		p.trial, p.confirmed[it.Kind] = nil, true
 	}
+	delete(p.ignored, recordID{it.Branch, it.LSN})
 	// Store the result even if the session is stopping, so that the record is not sent twice.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
@@ -154,7 +164,7 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	if probe != nil {
 		after = probe.Done()
 	}
-	limit := time.After(s.r.o.AckTimeout + time.Duration(wireSize(messages))*time.Second/minLinkRate)
+	limit := time.After(s.r.minAckTimeout + time.Duration(wireSize(messages))*time.Second/minLinkRate)
 	for err == nil {
 		select {
 		case <-sent.Done():
@@ -209,6 +219,11 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 		o.Limit = maxStrikes
 	}
 	dead, err := r.box.Tried(ctx, end.fence, t.Item, o)
+	if id := (recordID{t.Branch, t.LSN}); dead {
+		delete(p.ignored, id)
+	} else if t.ignored {
+		p.ignored[id] = true
+	}
 	if dead && r.throttle.Allow("dead record") {
 		log.Error("record became a dead letter; its branch continues", "err", o.Cause)
 	}

@@ -168,7 +168,9 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		}
 	}
 	resume := v.sub.Resume
+	v.health.loop.suspend()
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
+	v.health.loop.beat()
 	// A refused CONNECT leaves the broker's session unchanged, so the session can still be resumed.
 	if refused := (*mqtt.RefusedError)(nil); resume && errors.As(err, &refused) {
 		v.sub.Resume = true
@@ -184,7 +186,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	defer v.connected.Set(0)
 	connectedAt := time.Now()
 	defer func() { *progress = *progress || time.Since(connectedAt) > stableSessionAge }()
-	v.health.connected()
+	v.health.connected(conn.Refused)
 	if v.noteGranted(conn); v.sub.Resume {
 		if err := v.recordSubscribed(ctx); err != nil {
 			return err
@@ -219,9 +221,15 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		ctx, cancel := context.WithCancel(ctx)
 		g.Add(recovering(func() error { v.access.probeLoop(ctx, conn); return context.Cause(ctx) }), func(error) { cancel() })
 	}
-	{ // removes stale filters; the UNSUBACK queues behind messages, so the consumer must run meanwhile
+	{ // checks the SUBACKs and removes stale filters; the replies queue behind messages, so the consumer must run meanwhile
 		ctx, cancel := context.WithCancel(ctx)
 		g.Add(recovering(func() error {
+			select {
+			case <-conn.Subscribed():
+				v.warnAboutSubscriptions(conn.Refused())
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
 			err := v.unsubscribe(ctx, conn)
 			if err == nil {
 				<-ctx.Done()

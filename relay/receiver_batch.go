@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	inboundBuffer    = 128     // messages buffered before the commit; only the broker limits the size of each
+	inboundBuffer    = 128     // messages buffered before the commit; the subscriber also limits their total size
 	maxBatchMessages = 256     // messages per commit
 	maxBatchBytes    = 8 << 20 // payload bytes per commit; the last message may exceed the limit
 )
@@ -84,6 +84,8 @@ type controlMessage struct {
 func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 	if topic, err := v.ingress.Topics.ParseReceived(m.Topic, m.Payload); err == nil {
 		switch {
+		case m.Truncated(): // becomes a dead letter if it is an input
+			topic.Kind = 0
 		case topic.Kind != record.AgentInboxTopic && record.IsAccessProbe(m.Payload):
 			v.receiveAccessProbe(topic, m.Payload)
 		case topic.Kind == record.SyncTopic:
@@ -100,12 +102,9 @@ func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 			return
 		}
 	}
-	in := v.ingress.Decode(m.Topic, m.Payload, m.Retained)
-	if len(in) == 0 { // the message matched only a filter left over from an earlier configuration
-		v.unmatched.Inc()
-		if v.throttle.Allow("unmatched") {
-			v.log.Warn("dropped a message that matches no configured subscription", "topic", truncate(m.Topic))
-		}
+	in := v.ingress.DecodePrefix(m.Topic, m.Payload, m.Size, m.Retained)
+	if len(in) == 0 {
+		v.dropUnmatched(m)
 	}
 	b.inputs = append(b.inputs, in...)
 	b.acks = append(b.acks, m.Ack)

@@ -12,14 +12,15 @@ import (
 type receiverHealth struct {
 	loop heartbeat
 
-	mu         sync.Mutex
-	running    bool
-	subscribed bool
-	commitErr  error // why the current commit is failing; nil if it is not
-	lastErr    error // why the last session ended
-	refusal    error // why the receiver is not allowed to connect; nil if it is
-	since      time.Time
-	retryAt    time.Time
+	mu             sync.Mutex
+	running        bool
+	subscribed     bool
+	refusedFilters func() error // reports the control topics that the broker refused on this connection
+	commitErr      error        // why the current commit is failing; nil if it is not
+	lastErr        error        // why the last session ended
+	refusal        error        // why the receiver is not allowed to connect; nil if it is
+	since          time.Time
+	retryAt        time.Time
 }
 
 func (c *receiverHealth) update(change func()) {
@@ -30,7 +31,9 @@ func (c *receiverHealth) update(change func()) {
 
 func (c *receiverHealth) setRunning(on bool) { c.update(func() { c.running = on }) }
 
-func (c *receiverHealth) connected() { c.update(func() { c.subscribed = true }) }
+func (c *receiverHealth) connected(refusedFilters func() error) {
+	c.update(func() { c.subscribed, c.refusedFilters = true, refusedFilters })
+}
 
 // waiting records why the receiver is not allowed to connect.
 func (c *receiverHealth) waiting(refusal error) {
@@ -85,6 +88,8 @@ func (v *Receiver) Health() (trouble string, err error) {
 		return line("inputs cannot be stored", v.health.since, v.health.commitErr), nil
 	case v.health.subscribed && errors.Is(v.health.lastErr, errStore):
 		return line("no input stored", v.health.since, v.health.lastErr), nil
+	case v.health.subscribed && v.health.refusedFilters() != nil:
+		return "lost events or commands may not be sent again: " + v.health.refusedFilters().Error(), nil
 	case v.health.subscribed:
 		return "", nil
 	case v.health.refusal != nil:

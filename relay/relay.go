@@ -112,6 +112,7 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 		metrics: newMetrics(o.Metrics), wake: make(chan struct{}, 1), ackTimeout: o.AckTimeout, unacked: map[int64]int64{},
 		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: newSyncQueue()}
 	box.LogTo(r.log)
+	r.probation.ignored = map[recordID]bool{}
 	r.dial = r.adaptDial(dial)
 	if o.Birth != nil {
 		r.dial = func(ctx context.Context) (Conn, error) { return o.Birth.connect(ctx, dial) }
