@@ -70,27 +70,25 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 	if err := t.connect(ctx); err != nil {
 		return AccessUnknown, err
 	}
-	began := time.Now()
 	granted, err := t.conn.subscribe(ctx, filter)
 	if err != nil || !granted {
 		return t.failed(SubscribeDenied, err)
 	}
-	roundTrip := time.Since(began)
 	arrived := false
 	t.conn.onMessage = func(gotTopic string, got []byte) { arrived = arrived || gotTopic == topic && bytes.Equal(got, payload) }
-	echo := func(wait time.Duration) error {
-		if arrived {
-			return nil
-		}
-		err := t.conn.await(ctx, wait+4*roundTrip, func(accessPacket) bool { return arrived })
-		if errors.Is(err, ErrTimeout) {
-			return nil
+	// The message is repeated, because a subscription may take effect after its SUBACK.
+	echo := func(wait time.Duration) (err error) {
+		for wait += 4 * t.conn.roundTrip; wait > 0 && err == nil && !arrived; wait -= quickEcho {
+			if _, err = t.conn.publish(ctx, topic, payload, 0); err == nil {
+				err = t.conn.await(ctx, min(wait, quickEcho), func(accessPacket) bool { return arrived })
+			}
+			if errors.Is(err, ErrTimeout) {
+				err = nil
+			}
 		}
 		return err
 	}
-	if _, err = t.conn.publish(ctx, topic, payload, 0); err == nil {
-		err = echo(quickEcho)
-	}
+	err = echo(quickEcho)
 	missing := AccessUnknown
 	if err == nil && !arrived && t.version == version5 {
 		var accepted bool

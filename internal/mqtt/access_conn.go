@@ -35,6 +35,9 @@ type accessConn struct {
 	quota    int // how many more QoS 2 messages may stay unreleased
 	packetID uint16
 
+	granted   map[string]bool // the filters subscribed on this connection
+	roundTrip time.Duration   // of the last SUBSCRIBE
+
 	onMessage func(topic string, payload []byte)
 	received  chan accessPacket // closed when reading fails
 	reader    sync.WaitGroup
@@ -53,7 +56,7 @@ func dialAccess(ctx context.Context, u *url.URL, o Options, version byte) (*acce
 		return nil, err
 	}
 	c := &accessConn{link: link, version: version, timeout: o.ConnectTimeout, maxQoS: 1, quota: math.MaxUint16,
-		onMessage: func(string, []byte) {}, received: make(chan accessPacket)}
+		granted: map[string]bool{}, onMessage: func(string, []byte) {}, received: make(chan accessPacket)}
 	c.reader.Go(c.read)
 	if err := c.connect(ctx, o); err != nil {
 		c.close()
@@ -125,8 +128,13 @@ func (c *accessConn) readLimits(properties []byte) {
 	}
 }
 
-// subscribe subscribes at QoS 0 and reports whether the broker granted the filter.
+// subscribe subscribes at QoS 0 and reports whether the broker granted the filter. It sends no request for a filter
+// that it already has, because cloud brokers allow only a few requests a second.
 func (c *accessConn) subscribe(ctx context.Context, filter string) (granted bool, err error) {
+	if c.granted[filter] {
+		return true, nil
+	}
+	began := time.Now()
 	body := append(appendMQTTString(c.noProperties(c.appendNewID(nil)), filter), 0)
 	err = c.request(ctx, packets.Subscribe<<4|2, body, func(p accessPacket) bool {
 		if p.kind != packets.Suback || len(p.body) < 3 {
@@ -135,6 +143,7 @@ func (c *accessConn) subscribe(ctx context.Context, filter string) (granted bool
 		granted = p.body[len(p.body)-1] < firstFailure
 		return true
 	})
+	c.granted[filter], c.roundTrip = granted, time.Since(began)
 	return granted, err
 }
 

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bytes"
+	"strconv"
 	"testing"
 
 	"postrider/internal/devbroker"
@@ -34,6 +35,28 @@ func TestAccessTesterWithoutMQTT5(t *testing.T) {
 		if got, err := tester.Publish(t.Context(), topic, []byte("probe")); got != want || err != nil {
 			t.Errorf("%s: got %d, %v; want %d", topic, got, err, want)
 		}
+	}
+}
+
+// A cloud broker limits the rate of SUBSCRIBE requests, and a subscription takes effect only some time after its SUBACK.
+func TestAccessTesterOnACloudBroker(t *testing.T) {
+	t.Parallel()
+	broker, err := devbroker.Start(mqtttest.Port(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	cloud := mqtttest.NewCloud(t, broker.Addr())
+	tester := NewAccessTester(Options{Broker: cloud.URL(), ClientID: "tester", ConnectTimeout: testkit.Timeout})
+	defer tester.Close()
+	for i := range 8 { // as for several tenants
+		topic := "t/" + strconv.Itoa(i)
+		if got, err := tester.Receive(t.Context(), "t/+", topic, []byte("probe")); got != AccessAllowed || err != nil {
+			t.Fatalf("%s: got %d, %v; want %d", topic, got, err, AccessAllowed)
+		}
+	}
+	if exceeded := cloud.Exceeded(); len(exceeded) > 0 {
+		t.Errorf("exceeded limits: %v", exceeded)
 	}
 }
 

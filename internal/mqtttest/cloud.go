@@ -51,7 +51,7 @@ const (
 // some time after its SUBACK. A retained message arrives later still, and only if the filter is exactly its topic.
 //
 // It does not limit traffic from the broker to clients, connection rates or the lifetime of sessions, and it grants every
-// subscription.
+// subscription. It understands MQTT 3.1.1, and MQTT 5 packets without properties.
 type Cloud struct {
 	server
 	target string
@@ -97,6 +97,7 @@ type cloudConn struct {
 
 	// guarded by server.mu
 	clientID              string
+	properties            int // bytes of an empty property list: 1 in MQTT 5, otherwise 0
 	inFlight              int
 	publishes, subscribes rateWindow
 	awaitsRetained        map[string]bool // filters whose retained message has not arrived yet
@@ -140,9 +141,10 @@ func (c *cloudConn) forwardUp() {
 		}
 		switch p.Type {
 		case Subscribe:
-			_, granted := p.filters()
+			_, granted := p.filters(c.properties)
+			body := slices.Concat(p.body[:2+c.properties], granted)
 			later(p.Raw)
-			_, err = c.client.Write(append([]byte{Suback << 4, byte(2 + len(granted)), p.body[0], p.body[1]}, granted...))
+			_, err = c.client.Write(append([]byte{Suback << 4, byte(len(body))}, body...))
 		case Unsubscribe:
 			later(p.Raw) // it must not overtake a SUBSCRIBE
 		case Disconnect:
@@ -164,7 +166,7 @@ func (c *cloudConn) check(p Packet) (exceeded Limit) {
 	defer c.mu.Unlock()
 	switch p.Type {
 	case Connect:
-		c.clientID = p.clientID()
+		c.clientID, c.properties = p.connect()
 	case Publish:
 		exceeded = c.checkPublish(p)
 	case Subscribe, Unsubscribe:
@@ -200,7 +202,7 @@ func (c *cloudConn) checkPublish(p Packet) Limit {
 }
 
 func (c *cloudConn) checkFilters(p Packet) Limit {
-	filters, _ := p.filters()
+	filters, _ := p.filters(c.properties)
 	session := map[string]bool{}
 	maps.Copy(session, c.sessions[c.clientID])
 	for _, f := range filters {
@@ -243,7 +245,7 @@ func (c *cloudConn) forwardDown() {
 			switch {
 			case p.Type == Connack && len(p.body) > 0 && p.body[0]&1 == 0: // no session is present
 				delete(c.sessions, c.clientID)
-			case p.Type == Puback:
+			case p.Type == Puback, p.Type == pubrec:
 				c.inFlight--
 			case p.Type == Publish && p.Retain():
 				exact = c.awaitsRetained[p.Topic()]
@@ -284,15 +286,21 @@ func delayLine(conn net.Conn) (later func(raw []byte), flush func()) {
 	})
 }
 
-// clientID returns the client ID of a CONNECT.
-func (p Packet) clientID() string {
-	id, _ := cutString(p.body[min(10, len(p.body)):])
-	return id
+// pubrec is the packet type that acknowledges a PUBLISH at QoS 2.
+const pubrec = 5
+
+// connect returns the client ID of a CONNECT, and the length of an empty property list in its protocol version.
+func (p Packet) connect() (clientID string, properties int) {
+	if len(p.body) > 6 && p.body[6] == 5 {
+		properties = 1
+	}
+	clientID, _ = cutString(p.body[min(10+properties, len(p.body)):])
+	return clientID, properties
 }
 
 // filters returns the topic filters of a SUBSCRIBE or UNSUBSCRIBE, and for a SUBSCRIBE the QoS of each.
-func (p Packet) filters() (filters []string, qos []byte) {
-	for rest := p.body[min(2, len(p.body)):]; len(rest) > 0; {
+func (p Packet) filters(properties int) (filters []string, qos []byte) {
+	for rest := p.body[min(2+properties, len(p.body)):]; len(rest) > 0; {
 		var filter string
 		filter, rest = cutString(rest)
 		filters = append(filters, filter)
