@@ -71,6 +71,7 @@ type Birth struct {
 	announcedTenants atomic.Int64 // number of tenants in it
 
 	asked, replaced, advanced signal     // somebody asked for the state; it was overwritten; the ship sequence has grown
+	wantParts                 signal     // the further parts of a long state must be published
 	yielded                   chan error // ends the session, because another database takes precedence
 }
 
@@ -79,7 +80,7 @@ type Birth struct {
 func NewBirth(box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger) *Birth {
 	b := &Birth{box: box, topics: topics, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
 		log: log.With("component", "relay"), look: presence.Look,
-		asked: newSignal(), replaced: newSignal(), advanced: newSignal(), yielded: make(chan error, 1)}
+		wantParts: newSignal(), asked: newSignal(), replaced: newSignal(), advanced: newSignal(), yielded: make(chan error, 1)}
 	b.admission.set(errNotChecked)
 	return b
 }
@@ -118,7 +119,7 @@ func (b *Birth) publishState(ctx context.Context, conn Conn, online bool) (mqtt.
 	b.announcedSeq.Store(stored.ShipSeq)
 	b.announcedTenants.Store(int64(len(stored.Tenants)))
 	defer b.retainedAt.start(retainInterval)
-	return conn.Publish(b.topic, !b.features.noRetain, b.state(stored, online).Append(nil)), nil
+	return conn.Publish(b.topic, !b.features.noRetain, b.firstPart(stored, online)), nil
 }
 
 // awaitQuota waits until the next retained message may be published, and reports false if ctx ends first.
@@ -136,7 +137,7 @@ func (b *Birth) confirm(ctx context.Context, conn Conn) (mqtt.Delivery, error) {
 	if err != nil {
 		return nil, err
 	}
-	return conn.Publish(b.topic, false, b.state(stored, true).Append(nil)), nil
+	return conn.Publish(b.topic, false, b.firstPart(stored, true)), nil
 }
 
 // run keeps the node's state current during a session. It returns nil when ctx ends, and an error if the session must end.
@@ -145,7 +146,7 @@ func (b *Birth) run(ctx context.Context, conn Conn) error {
 		return b.recheckLoop(ctx)
 	}
 	var g run.Group
-	for _, loop := range []func(context.Context, Conn) error{b.retainLoop, b.answerLoop, b.progressLoop} {
+	for _, loop := range []func(context.Context, Conn) error{b.retainLoop, b.answerLoop, b.progressLoop, b.partsLoop} {
 		ctx, cancel := context.WithCancel(ctx)
 		g.Add(recovering(func() error { return loop(ctx, conn) }), func(error) { cancel() })
 	}

@@ -69,12 +69,12 @@ func foldQueued(b *testing.B, n *bench.Node, events int) time.Duration {
 	f, sub := newBenchFold(b, broker)
 	defer f.Close()
 	benchtest.Must(b, sub.Announce(b.Context()))
-	benchtest.ResetShipped(b, n)
 	shipAll(b, n, broker)
 	return timeFold(b, f, sub, events)
 }
 
 func shipAll(b *testing.B, n *bench.Node, broker string) {
+	benchtest.ResetShipped(b, n)
 	_, err := n.Drain(b.Context(), n.Relay(mqtt.Options{Broker: broker, ClientID: "relay"}, record.Topics{Root: root}, relay.Options{}), time.Minute)
 	benchtest.Must(b, err)
 }

@@ -93,6 +93,9 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	if h == nil || err != nil {
 		return p, err
 	}
+	if h.After == 0 && !q.Paged { // a new fold of an earlier version, which cannot ask for the node's state
+		r.o.Birth.repeatParts()
+	}
 	end := record.Cursor{Node: h.Node, Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
 	if h.More = more && q.Paged; more && !q.Paged {
 		p.rest = new(*q)
