@@ -12,7 +12,7 @@ func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessa
 	switch {
 	case t.birth != nil:
 		return b.applyBirth(ctx, tx, t.birth)
-	case t.heads != nil:
+	case t.heads != nil && !t.heads.Probe:
 		return b.applyHeads(ctx, tx, t.topic, t.heads)
 	case t.hole != nil:
 		return b.applyHole(ctx, tx, t.topic, t.hole)
@@ -57,11 +57,11 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 		}
 	}
 	// The cursor follows the database that replied last, because only one database ships under a name at a time.
-	_, _, err = tx.Exec(ctx, `INSERT INTO cursor (tenant, part, node, epoch, seq, db) SELECT ?1, ?2, ?3, ?4, ?5, ?7 WHERE ?6 = 0
+	_, _, err = tx.Exec(ctx, `INSERT INTO cursor (tenant, part, node, epoch, seq, db, partial) SELECT ?1, ?2, ?3, ?4, ?5, ?7, ?8 WHERE ?6 = 0
 			OR EXISTS (SELECT 1 FROM cursor WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND db = ?7 AND seq >= ?6)
-		ON CONFLICT DO UPDATE SET epoch = excluded.epoch, seq = excluded.seq, db = excluded.db
+		ON CONFLICT DO UPDATE SET epoch = excluded.epoch, seq = excluded.seq, db = excluded.db, partial = excluded.partial
 			WHERE (excluded.epoch, excluded.seq) > (epoch, seq) OR excluded.db <> db OR db = '' AND excluded.epoch <> epoch`,
-		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB)
+		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB, bit(h.Partial))
 	return err
 }
 

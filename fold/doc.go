@@ -28,5 +28,6 @@
 //     rewinds, Show and Verify return the same results as after a single in-order delivery, except for the number of
 //     duplicates.
 //   - Missing events are detected. Events that follow a gap are parked and not shown.
+//   - Events that stay missing, and online nodes that do not answer a probe, degrade [Subscriber.Health] and fail Verify.
 //   - A malformed message never blocks valid events. It is stored separately, counted and acknowledged.
 package fold

@@ -49,9 +49,9 @@ func (c *healthState) disconnected(err error, progress bool, delay time.Duration
 	c.up, c.lastErr, c.next = false, err, now.Add(delay)
 }
 
-// Health reports the state of the subscriber. trouble is a one-line reason why no events can arrive, or empty while the
-// subscriber is subscribed. err is non-nil if Run has not been called or has stalled. An unreachable broker is reported as
-// trouble, not as an error.
+// Health reports the state of the subscriber. trouble is a one-line reason why no events can arrive or why the fold may
+// lack some, and is otherwise empty. err is non-nil if Run has not been called or has stalled. An unreachable broker is
+// reported as trouble, not as an error.
 func (s *Subscriber) Health() (trouble string, err error) {
 	at := s.health.lastHeartbeat.Load()
 	if at == nil {
@@ -67,7 +67,7 @@ func (s *Subscriber) Health() (trouble string, err error) {
 		if err := s.health.refused(); err != nil {
 			return "missing events may go unnoticed: " + err.Error(), nil
 		}
-		return "", nil
+		return s.monitor.health(), nil
 	case s.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}

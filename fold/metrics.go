@@ -5,25 +5,31 @@ import "github.com/prometheus/client_golang/prometheus"
 type metrics struct {
 	records, duplicates, conflicts, malformed prometheus.Counter
 	connected, sharedNames                    prometheus.Gauge
+	silentNodes, incompleteRuns, undelivered  prometheus.Gauge
 }
 
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	counter := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: "postrider_fold_" + name, Help: help})
 	}
+	gauge := func(name, help string) prometheus.Gauge {
+		return prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_fold_" + name, Help: help})
+	}
 	m := &metrics{
-		records:    counter("records_total", "Records stored under a new key."),
-		duplicates: counter("duplicates_total", "Redelivered records that were already stored."),
-		conflicts:  counter("conflicts_total", "Records whose key was already stored with different content."),
-		malformed:  counter("malformed_total", "Messages that were not a valid event or control message for their topic."),
-		connected:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_fold_connected", Help: "1 while the fold is subscribed at the broker, otherwise 0."}),
-		sharedNames: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_fold_shared_node_names",
-			Help: "Node names that more than one database has used."}),
+		records:        counter("records_total", "Records stored under a new key."),
+		duplicates:     counter("duplicates_total", "Redelivered records that were already stored."),
+		conflicts:      counter("conflicts_total", "Records whose key was already stored with different content."),
+		malformed:      counter("malformed_total", "Messages that were not a valid event or control message for their topic."),
+		connected:      gauge("connected", "1 while the fold is subscribed at the broker, otherwise 0."),
+		sharedNames:    gauge("shared_node_names", "Node names that more than one database has used."),
+		silentNodes:    gauge("silent_nodes", "Nodes that are announced as online but do not answer the fold's probes."),
+		incompleteRuns: gauge("incomplete_runs", "Runs whose missing events have not been repaired in time."),
+		undelivered:    gauge("undelivered_events", "Events for which the fold has only a mark, because the broker does not deliver them."),
 	}
 	if reg == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.connected, m.sharedNames} {
+	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}

@@ -54,7 +54,7 @@ func (r *headsRequester) observe(ctx context.Context, o observations) (err error
 	last := map[listingKey]*record.Heads{}
 	for _, c := range o.controls {
 		switch {
-		case c.heads != nil:
+		case c.heads != nil && !c.heads.Probe:
 			key := listingKey{partition{c.topic.Tenant, c.topic.Part}, c.heads.Node}
 			if earlier := last[key]; earlier == nil || !earlier.More || earlier.Seq < c.heads.Seq {
 				last[key] = c.heads

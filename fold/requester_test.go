@@ -163,7 +163,7 @@ func (m *repairSim) tick(seconds int) {
 
 func (m *repairSim) expect(records, marks int64) {
 	m.t.Helper()
-	if v := verify(m.t, m.f); !v.OK() || v.Records != records || v.Marks != marks {
+	if v := verify(m.t, m.f); v.OK() != (marks == 0) || v.Gaps+v.Conflicts != 0 || v.Undelivered != marks || v.Records != records || v.Marks != marks {
 		m.t.Fatalf("after %d s: %d records, %d marks, %d gaps; want %d records and %d marks", m.r.tick, v.Records, v.Marks, v.Gaps, records, marks)
 	}
 }

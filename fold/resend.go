@@ -163,7 +163,7 @@ func (r *requester) step(ctx context.Context, ticked bool) error {
 	err = errors.Join(err, r.ranges.request(ctx))
 	if ticked {
 		// A broker that left gaps has probably dropped the last events of some runs too. See TestGapTriggersAHeadsRequest.
-		err = errors.Join(err, r.heads.onTick(ctx, r.ranges.finishedRepair()))
+		err = errors.Join(err, r.heads.onTick(ctx, r.ranges.finishedRepair() || r.s.monitor.recovered.Swap(false)))
 	}
 	return err
 }

@@ -91,6 +91,7 @@ CREATE TABLE cursor (
   epoch       INTEGER NOT NULL,
   seq         INTEGER NOT NULL,
   db          TEXT    NOT NULL DEFAULT '',            -- database ID in those heads; '': none
+  partial     INTEGER NOT NULL DEFAULT 0 CHECK (partial IN (0, 1)), -- those heads were not the last message of their reply
   PRIMARY KEY (tenant, part, node)
 ) STRICT, WITHOUT ROWID;
 
@@ -172,7 +173,8 @@ CREATE TABLE superseded (
   record      INTEGER PRIMARY KEY REFERENCES record (id)
 ) STRICT;
 
--- Ranges of LSNs, lo to hi inclusive, that will never arrive because retention deleted them at the node.
+-- Ranges of LSNs, lo to hi inclusive, that will never arrive because retention deleted them at the node, or an
+-- operator has accepted their loss.
 CREATE TABLE hole (
   branch      INTEGER NOT NULL REFERENCES branch (id),
   lo          INTEGER NOT NULL CHECK (lo > 0),
@@ -197,6 +199,24 @@ CREATE TABLE vain (
   lsn         INTEGER NOT NULL,
   times       INTEGER NOT NULL,
   PRIMARY KEY (branch, lsn)
+) STRICT, WITHOUT ROWID;
+
+-- The tenants and partitions that the fold consumed when it last subscribed. Without a row, it consumes all.
+CREATE TABLE scope (
+  id          INTEGER PRIMARY KEY CHECK (id = 1),
+  tenant      TEXT    NOT NULL,                       -- '': all tenants
+  parts       INTEGER NOT NULL                        -- bit n is set for partition n
+) STRICT;
+
+-- The findings of the running fold that depend on time, kept for verification and across restarts. A node is silent if it is
+-- announced as online but does not answer probes. Kind 'missing' means that repair has not closed its gaps in time.
+CREATE TABLE alarm (
+  node        TEXT    NOT NULL,                       -- name
+  tenant      TEXT    NOT NULL,
+  kind        TEXT    NOT NULL CHECK (kind IN ('silent', 'missing')),
+  ship_seq    INTEGER NOT NULL,                       -- silent: the ship sequence number that the node last announced
+  accepted    INTEGER NOT NULL CHECK (accepted IN (0, 1)), -- silent: an operator has accepted it, until ship_seq changes
+  PRIMARY KEY (node, tenant, kind)
 ) STRICT, WITHOUT ROWID;
 
 -- Messages that are not a valid event or control message for their topic. Only the newest rows are kept, each with the

@@ -33,6 +33,9 @@ type SubscriberOptions struct {
 	// AskEvery is the interval at which the fold requests heads from the nodes. The delays of gap repair are multiples of
 	// AskEvery/60. The default is one minute.
 	AskEvery time.Duration
+	// CheckEvery scales the fold's health checks. A node is silent after 24 times this long without an answer to its probes,
+	// and events are overdue after 45 times this long. The default is one second.
+	CheckEvery time.Duration
 }
 
 // Subscriber receives events from a broker, stores them in a Fold and requests missing events from their nodes.
@@ -45,6 +48,7 @@ type Subscriber struct {
 
 	health   healthState
 	presence presenceTable
+	monitor  monitor
 }
 
 // NewSubscriber validates the options and returns a Subscriber for f. It does not connect; Run does.
@@ -73,6 +77,9 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	if o.AskEvery == 0 {
 		o.AskEvery = time.Minute
 	}
+	if o.CheckEvery == 0 {
+		o.CheckEvery = time.Second
+	}
 	if o.MaxBackoff == 0 {
 		o.MaxBackoff = 30 * time.Second
 	}
@@ -81,7 +88,7 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 		log = o.Logger.With("component", "fold")
 	}
 	o.Broker.ClientID = cmp.Or(o.Broker.ClientID, f.clientID)
-	return &Subscriber{
+	s := &Subscriber{
 		fold: f, o: o, log: log, backoff: retry.Backoff{Min: o.MinBackoff, Max: o.MaxBackoff},
 		sub: mqtt.Subscription{
 			Filters:     append(o.Topics.EventsFilters(o.Tenant, o.Partitions), o.Topics.ResendFilters(o.Tenant, f.name, o.Partitions)...),
@@ -89,7 +96,10 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 			Either:      headsAlternatives(o),
 			Buffer:      2 * maxBatch,
 		},
-	}, nil
+	}
+	own := newScope(o.Tenant, o.Partitions)
+	s.monitor = monitor{s: s, prober: prober{scope: own}, open: completeness{scope: own, runs: map[int64]*incompleteRun{}}}
+	return s, nil
 }
 
 // Announce subscribes and then disconnects, so that the broker creates a persistent session for this fold. The broker does
@@ -167,6 +177,9 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	s.fold.metrics.connected.Set(1)
 	defer s.fold.metrics.connected.Set(0)
 	s.log.Info("subscribed", "client_id", s.o.Broker.ClientID, "session_kept", conn.SessionPresent())
+	if err := s.monitor.connected(ctx); err != nil {
+		return &internalError{err}
+	}
 	s.health.connected(conn.Refused)
 	requestCtx, cancel := context.WithCancel(ctx)
 	requester := newRequester(s, conn.PublishQoS0)
@@ -177,6 +190,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		case <-requestCtx.Done():
 			return
 		}
+		tasks.Go(func() { s.monitor.run(requestCtx, conn.PublishQoS0) })
 		if err := conn.Refused(); err != nil {
 			s.log.Warn("a subscription was refused; missing events may go unnoticed", "err", err)
 		}
@@ -200,9 +214,11 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 			return context.Cause(ctx)
 		}
 		b.fill(conn.C())
-		if _, err := s.fold.Apply(ctx, b.arrived); err != nil {
+		result, err := s.fold.Apply(ctx, b.arrived)
+		if err != nil {
 			return &internalError{err}
 		}
+		s.monitor.observe(b.arrived, result)
 		for i, ack := range b.acks {
 			if t := b.arrived[i].control; t != nil && t.birth != nil {
 				s.presence.update(t.birth)

@@ -24,34 +24,69 @@ type Verification struct {
 	Superseded int64 `json:"superseded,omitempty"`
 	// Databases lists up to 1,000 databases that have used the same node name as another. They do not affect OK.
 	Databases []Database `json:"databases,omitempty"`
+	// Undelivered counts the marks for events that the node has but the broker does not deliver. They are included in Marks.
+	Undelivered int64 `json:"undelivered,omitempty"`
+	// Silent lists the nodes that did not answer the fold's probes when it last checked.
+	Silent []SilentNode `json:"silent,omitempty"`
+	// OtherGaps counts the gaps in tenants and partitions that the fold no longer consumes. They are not included in Gaps, and
+	// neither they nor their parked events affect OK.
+	OtherGaps int64 `json:"other_gaps,omitempty"`
 
-	// Findings lists up to 1,000 gaps, followed by up to 1,000 conflicts. Each group is sorted by tenant, run and node.
+	// Findings lists up to 1,000 each of gaps, undelivered events and conflicts. Each group is sorted by tenant, run and node.
 	Findings []Finding `json:"-"`
 }
 
-// OK reports whether there are no gaps, parked events or conflicts.
-func (v *Verification) OK() bool { return v.Gaps == 0 && v.Parked == 0 && v.Conflicts == 0 }
+// OK reports whether there are no gaps, undelivered events, silent nodes or conflicts. Parked events imply a gap.
+func (v *Verification) OK() bool {
+	return v.Gaps == 0 && v.Undelivered == 0 && len(v.Silent) == 0 && v.Conflicts == 0
+}
 
-func (v *Verification) gaps(ctx context.Context, tx *sql.Tx) error {
+// missing finds the gaps, undelivered events and silent nodes in the tenants and partitions that the fold consumes.
+func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
+	own, err := readScope(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if err := v.gaps(ctx, tx, own); err != nil {
+		return err
+	}
+	marked, err := listUndelivered(ctx, tx, own)
+	if err != nil {
+		return err
+	}
+	v.Undelivered = int64(len(marked))
+	for _, e := range marked[:min(len(marked), maxFindings)] {
+		v.Findings = append(v.Findings, Finding{What: "undelivered", Tenant: e.tenant, Node: e.node, Run: e.runName, Branch: e.ulid, LSN: e.lsn})
+	}
+	alarms, err := readAlarms(ctx, tx)
+	v.Silent = alarms.silent()
+	return err
+}
+
+func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope) error {
 	// This repeats the parked view over the materialized gaps, so that the expensive search for gaps runs only once.
 	rows, err := tx.QueryContext(ctx, `WITH g AS MATERIALIZED (SELECT run, head, branch, after, missing, next FROM gap),
 			parked AS (SELECT count(*) AS n
 				FROM (SELECT head, min(next) AS next FROM g GROUP BY head) f
 				JOIN lineage c ON c.head = f.head
 				JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi AND r.lsn >= f.next)
-		SELECT count(*) OVER (), (SELECT n FROM parked), r.tenant, n.name, r.name, b.ulid, g.after, g.missing, coalesce(g.next, 0)
+		SELECT (SELECT n FROM parked), r.tenant, n.name, r.name, b.ulid, g.after, g.missing, coalesce(g.next, 0)
 		FROM g JOIN run r ON r.id = g.run JOIN node n ON n.id = r.node JOIN branch b ON b.id = g.branch
-		ORDER BY r.tenant, r.name, n.name, b.ulid, g.after LIMIT ?`, maxFindings)
+		ORDER BY r.tenant, r.name, n.name, b.ulid, g.after`)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
 	for rows.Next() {
 		g := Finding{What: "gap"}
-		if err := rows.Scan(&v.Gaps, &v.Parked, &g.Tenant, &g.Node, &g.Run, &g.Branch, &g.After, &g.Missing, &g.LSN); err != nil {
+		if err := rows.Scan(&v.Parked, &g.Tenant, &g.Node, &g.Run, &g.Branch, &g.After, &g.Missing, &g.LSN); err != nil {
 			return err
 		}
-		v.Findings = append(v.Findings, g)
+		if !own.hasRun(g.Tenant, g.Run) {
+			v.OtherGaps++
+		} else if v.Gaps++; v.Gaps <= maxFindings {
+			v.Findings = append(v.Findings, g)
+		}
 	}
 	return rows.Err()
 }
@@ -74,18 +109,18 @@ func (v *Verification) conflicts(ctx context.Context, tx *sql.Tx) error {
 	return rows.Err()
 }
 
-// Finding is one gap or conflict in a run.
+// Finding is one gap, undelivered event or conflict in a run.
 type Finding struct {
-	What              string // "gap" or "conflict"
+	What              string // "gap", "undelivered" or "conflict"
 	Tenant, Node, Run string
-	Branch            string // the branch of the conflict, or of the first event after the gap
+	Branch            string // the branch of the event, or of the first event after the gap
 	After             int64  // gap: LSN of the last event before the gap, or 0 if there is none
 	Missing           int64  // gap: LSN of a missing event
-	LSN               int64  // gap: LSN of the first event after the gap, or 0 if none has arrived; conflict: its LSN
+	LSN               int64  // gap: LSN of the first event after the gap, or 0 if none has arrived; otherwise the event's LSN
 	Contents          int64  // conflict: the number of versions
 }
 
-// maxFindings limits the gaps and the conflicts in Verification.Findings, each separately, and Comparison.Differences.
+// maxFindings limits each group in Verification.Findings, and Comparison.Differences.
 const maxFindings = 1000
 
 // Verify checks all stored events for gaps and conflicts. It takes one to three seconds per million records (BenchmarkVerify).
@@ -105,7 +140,7 @@ func (f *Fold) Verify(ctx context.Context) (*Verification, error) {
 		if v.Databases, err = sharedDatabases(ctx, tx); err != nil {
 			return err
 		}
-		if err := v.gaps(ctx, tx); err != nil {
+		if err := v.missing(ctx, tx); err != nil {
 			return err
 		}
 		if v.Conflicts > 0 {

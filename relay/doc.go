@@ -42,6 +42,7 @@
 //	sync_queue.go     holds the requests that await a reply
 //	reply_sender.go   publishes the replies, pipelined
 //	announce_heads.go sends the heads of new shipments without a request
+//	fold_status.go    answers the probes of folds, and passes on their confirmations
 //	command_retry.go  resends commands until their receipts arrive
 //	forward.go        publishes the inputs of best-effort routes
 //	outofband.go      sends replies, retries and forwarded inputs outside the window

@@ -104,7 +104,9 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	if h.Partial = more; more {
 		end = record.Cursor{}
 	}
-	r.headsSent.set(q.tenant, q.part, end)
+	if q.Topics != "" { // current folds ignore the reply to an earlier fold, so these heads must still be announced
+		r.headsSent.set(q.tenant, q.part, end)
+	}
 	for _, part := range h.Split() {
 		p.add(0, r.headsMessages(ctx, *q, part.Append(nil))...)
 	}

@@ -272,7 +272,10 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	m.feed(keys, 10, "go")
 	stopRelay := m.ship()
 	m.awaitStatus(keys, "idle")
-	m.awaitVerified(c, "a mark", func(v *fold.Verification) bool { return v.Marks == 1 })
+	testkit.Eventually(t, "a mark, which fails verification", func() bool {
+		v := c.verify()
+		return v.Marks == 1 && v.Undelivered == 1 && v.Gaps == 0 && v.Parked == 0 && v.Conflicts == 0 && !v.OK()
+	})
 	if n := m.lost.Load(); n < 6 {
 		t.Errorf("the event was sent %d times, want at least 6: one delivery and 5 resends", n)
 	}

@@ -44,6 +44,7 @@ var exitStatuses = []struct {
 	{demo.ErrViolated, exitFailure, "use --keep to keep both databases for inspection"},
 	{executor.ErrNotFound, exitNotFound, ""},
 	{fold.ErrNotFound, exitNotFound, ""},
+	{fold.ErrUnknownNode, exitNotFound, ""},
 	{outbox.ErrUnknownFold, exitNotFound, ""},
 	{os.ErrNotExist, exitNotFound, ""},
 	{kind.ErrNoProgram, exitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},

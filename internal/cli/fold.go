@@ -69,7 +69,7 @@ The mark's reason is "acknowledged but not delivered".
 		o.Logger = a.Log
 		return untilSignal(c.Context(), a, a.runFold, o)
 	}
-	c.AddCommand(a.foldShow(), a.foldVerify())
+	c.AddCommand(a.foldShow(), a.foldVerify(), a.foldAccept())
 	return c
 }
 
@@ -78,9 +78,13 @@ func (a *app) runFold(ctx context.Context, o node.FoldOptions) error {
 }
 
 func (a *app) withFold(c *cobra.Command, limit time.Duration, use func(ctx context.Context, f *fold.Fold) error) error {
+	return a.openFold(c, limit, true, use)
+}
+
+func (a *app) openFold(c *cobra.Command, limit time.Duration, readOnly bool, use func(ctx context.Context, f *fold.Fold) error) error {
 	ctx, cancel := context.WithTimeout(c.Context(), limit)
 	defer cancel()
-	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true, Logger: a.Log}})
+	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: readOnly, Logger: a.Log}})
 	if errors.Is(err, sqlite.ErrForeign) {
 		if devFold := node.DevFoldPath(a.foldDB); exists(devFold) {
 			err = withHint(err, "if this is a node database, its fold database is %s", devFold)

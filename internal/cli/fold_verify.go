@@ -27,7 +27,9 @@ func (a *app) foldVerify() *cobra.Command {
 		Use:   "verify",
 		Short: "Check a fold for missing and conflicting events, across all tenants",
 		Long: `Check every run in a fold's database. The exit code is 1 if there are gaps, events parked behind a gap, or conflicts
-(records that arrived with two different contents).
+(records that arrived with two different contents). It is also 1 if the fold has only a mark for an event that the
+broker does not deliver, or if an online node did not answer the fold's probes when the fold last ran. Missing events
+count only in the tenants and partitions that the fold consumes. postrider fold accept gives them up.
 
 With --against, also compare the fold with a node's database, event by event. The exit code is 1 if any event differs:
 
@@ -81,7 +83,7 @@ missing; run the command again after they arrive.
 			case err != nil:
 				return err
 			case !v.OK():
-				return fmt.Errorf("fold %s: %w: %d gaps, %d parked, %d conflicts", a.foldDB, errVerifyFailed, v.Gaps, v.Parked, v.Conflicts)
+				return a.verifyFailed(v.Verification)
 			case v.Against != nil && v.Against.Faults > 0:
 				return fmt.Errorf("fold %s: %w: %d differences from node %s", a.foldDB, errVerifyFailed, v.Against.Faults, v.Against.Node)
 			}
@@ -89,6 +91,23 @@ missing; run the command again after they arrive.
 		})
 	}
 	return c
+}
+
+func (a *app) verifyFailed(v *fold.Verification) error {
+	err := fmt.Errorf("fold %s: %w: %d gaps, %d parked, %d conflicts", a.foldDB, errVerifyFailed, v.Gaps, v.Parked, v.Conflicts)
+	var hint string
+	if v.Undelivered > 0 {
+		err = fmt.Errorf("%w, %d undelivered", err, v.Undelivered)
+		hint = "check the broker's size limit, then start the fold with --retry-marks"
+	}
+	if len(v.Silent) > 0 {
+		err = fmt.Errorf("%w, node %s does not answer probes", err, v.Silent[0].Node)
+		hint = "run postrider doctor --broker URL on the node"
+	}
+	if hint == "" {
+		return err
+	}
+	return withHint(err, "%s; to give up instead, run postrider fold accept NODE", hint)
 }
 
 // verified is the output of `fold verify -o json`.
@@ -119,9 +138,17 @@ func appendCount(fields []string, name string, n int64) []string {
 }
 
 func (a *app) verification(v verified) error {
-	err := a.fields(appendCount([]string{"runs", number(v.Runs), "records", number(v.Records), "duplicates", number(v.Duplicates), "gaps", number(v.Gaps),
+	counts := appendCount([]string{"runs", number(v.Runs), "records", number(v.Records), "duplicates", number(v.Duplicates), "gaps", number(v.Gaps),
 		"parked", number(v.Parked), "conflicts", number(v.Conflicts), "holes", number(v.Holes), "abandoned", number(v.Abandoned),
-		"marks", number(v.Marks), "malformed", number(v.Malformed)}, "superseded", v.Superseded)...)
+		"marks", number(v.Marks), "malformed", number(v.Malformed)}, "superseded", v.Superseded)
+	err := a.fields(appendCount(appendCount(counts, "undelivered", v.Undelivered), "other_gaps", v.OtherGaps)...)
+	if err == nil && len(v.Silent) > 0 {
+		rows := make([][]string, len(v.Silent))
+		for i, s := range v.Silent {
+			rows[i] = []string{s.Node, s.Tenant}
+		}
+		err = errors.Join(a.blank(), a.fields("silent", "these online nodes do not answer probes: "+fold.SilentCause), a.table([]string{"NODE", "TENANT"}, rows))
+	}
 	if err == nil && len(v.Databases) > 0 {
 		rows := make([][]string, len(v.Databases))
 		for i, d := range v.Databases {

@@ -1,0 +1,104 @@
+package fold
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/internal/sqlite"
+)
+
+// ErrUnknownNode means that the fold has never heard of a node.
+var ErrUnknownNode = errors.New("the fold knows no such node")
+
+// Accepted is the result of Accept. Its JSON form is the output of `postrider fold accept -o json`.
+type Accepted struct {
+	Gaps        int64 `json:"gaps"`
+	Undelivered int64 `json:"undelivered"`
+	Silent      bool  `json:"silent"`
+}
+
+// lostRange is the events lo to hi, inclusive, of a branch.
+type lostRange struct{ run, branch, lo, hi int64 }
+
+// Accept gives up the events of a node that are missing now in the fold's tenants and partitions. Its gaps and undelivered
+// events become holes, so the fold stops requesting them and shows the events after them. If the node is silent, that is no
+// longer reported until the node ships more. A Subscriber may be running.
+func (f *Fold) Accept(ctx context.Context, node string) (a Accepted, err error) {
+	var lost []lostRange
+	err = f.snapshot(ctx, func(tx *sql.Tx) error {
+		var id int64
+		if err := tx.QueryRowContext(ctx, "SELECT id FROM node WHERE name = ?", node).Scan(&id); errors.Is(err, sql.ErrNoRows) {
+			return ErrUnknownNode
+		} else if err != nil {
+			return err
+		}
+		s, err := readScope(ctx, tx)
+		if err != nil {
+			return err
+		}
+		if lost, err = listGapRanges(ctx, tx, s, id); err != nil {
+			return err
+		}
+		a.Gaps = int64(len(lost))
+		marked, err := listUndelivered(ctx, tx, s)
+		for _, e := range marked {
+			if e.node == node {
+				lost = append(lost, lostRange{e.run, e.branch, e.lsn, e.lsn})
+				a.Undelivered++
+			}
+		}
+		return err
+	})
+	if err == nil {
+		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+			for _, r := range lost {
+				if err := r.store(ctx, tx); err != nil {
+					return err
+				}
+			}
+			n, _, err := tx.Exec(ctx, "UPDATE alarm SET accepted = 1 WHERE node = ? AND kind = 'silent' AND accepted = 0", node)
+			a.Silent = n > 0
+			return err
+		})
+	}
+	if err != nil {
+		return Accepted{}, fmt.Errorf("accept the missing events of node %s: %w", node, err)
+	}
+	return a, nil
+}
+
+// listGapRanges returns, for each gap of a node, the range that closes it.
+func listGapRanges(ctx context.Context, tx *sql.Tx, s scope, node int64) (list []lostRange, err error) {
+	rows, err := tx.QueryContext(ctx, `WITH g AS MATERIALIZED (SELECT run, head, after, missing FROM gap)
+		SELECT DISTINCT r.tenant, r.name, r.id, c.branch, min(max(g.after, c.lo) + 1, g.missing), g.missing
+		FROM g JOIN run r ON r.id = g.run JOIN lineage c ON c.head = g.head AND g.missing > c.lo AND g.missing <= c.hi WHERE r.node = ?`, node)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var tenant, run string
+		var r lostRange
+		if err := rows.Scan(&tenant, &run, &r.run, &r.branch, &r.lo, &r.hi); err != nil {
+			return nil, err
+		}
+		if s.hasRun(tenant, run) {
+			list = append(list, r)
+		}
+	}
+	return list, rows.Err()
+}
+
+// store records the range as a hole.
+func (r lostRange) store(ctx context.Context, tx *sqlite.Tx) error {
+	_, _, err := tx.Exec(ctx, "INSERT INTO hole (branch, lo, hi, at_us) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING", r.branch, r.lo, r.hi, tx.NowUS)
+	if err == nil { // generation 1 is always a root, so it can be shown without its first event
+		_, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ? AND gen = 1", r.branch)
+	}
+	if err != nil {
+		return err
+	}
+	return queueGapCheck(ctx, tx, r.run)
+}

@@ -1,0 +1,214 @@
+package fold
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"postrider/internal/record"
+)
+
+const (
+	overdueAfter = 45   // ticks of the monitor for which a run may lack events; repair normally takes a few
+	maxExamined  = 1000 // runs per check
+)
+
+// sourcePart is the events of one source in one partition.
+type sourcePart struct {
+	source
+	part int
+}
+
+// incompleteRun is a run that may lack events: it is queued for a gap check, or has an undelivered event.
+type incompleteRun struct {
+	sourcePart
+	times   int64         // doubt.times when the run was last examined
+	waited  wait          // since the run was opened or last examined
+	overdue bool          // the last examination found missing events
+	held    record.Cursor // the run is complete up to this position in its node's shipments
+	seen    int           // the last check that found it open
+}
+
+// completeness tracks how long runs stay incomplete, and derives how far the fold holds each partition. A run that is not open
+// has every event that the stored heads report.
+type completeness struct {
+	scope  scope
+	checks int
+	runs   map[int64]*incompleteRun
+	// listed is the last cursor of each partition that ended a reply, so that heads have listed every branch up to it. Its Seq is
+	// record.Unchanged if this process has seen none.
+	listed      map[sourcePart]record.Cursor
+	undelivered nodeCounts
+}
+
+// tick advances the time. Waiting for a repair that is making progress takes longer.
+func (o *completeness) tick(seen *activity) {
+	for _, r := range o.runs {
+		r.waited.tick(seen.catchingUp || seen.resent[r.node])
+	}
+}
+
+// check reads the open runs and the cursors. At the first check, runs of a source with a stored alarm are examined at once.
+func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable) error {
+	queued, err := o.listQueued(ctx, tx)
+	if err != nil {
+		return fmt.Errorf("list incomplete runs: %w", err)
+	}
+	marked, err := listUndelivered(ctx, tx, o.scope)
+	if err != nil {
+		return fmt.Errorf("list undelivered events: %w", err)
+	}
+	o.checks++
+	o.undelivered = nodeCounts{}
+	hasMark := map[int64]bool{}
+	for _, e := range marked {
+		o.open(e.run, e.source, e.runName)
+		o.undelivered[e.node]++
+		hasMark[e.run] = true
+	}
+	isQueued, examined := map[int64]bool{}, 0
+	for _, d := range queued {
+		isQueued[d.run] = true
+		r := o.open(d.run, source{d.node, d.tenant}, d.name)
+		_, alarmed := stored[alarmKey{r.source, missingAlarm}]
+		if due := r.waited.reached(overdueAfter) || r.overdue && r.times != d.times || alarmed && o.checks == 1; !due || examined == maxExamined {
+			continue
+		}
+		examined++
+		if r.overdue, err = d.lacksEvents(ctx, tx); err != nil {
+			return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
+		}
+		if r.times, r.waited = d.times, 0; !r.overdue && !hasMark[d.run] {
+			r.held = o.listed[r.sourcePart]
+		}
+	}
+	for id, r := range o.runs {
+		if r.seen != o.checks {
+			delete(o.runs, id)
+		} else if !isQueued[id] {
+			r.overdue, r.waited = false, 0
+		}
+	}
+	if err := o.readCursors(ctx, tx); err != nil {
+		return fmt.Errorf("list cursors: %w", err)
+	}
+	return nil
+}
+
+// open returns the state of a run that is open in this check. A new one was complete at the previous check.
+func (o *completeness) open(id int64, src source, name string) *incompleteRun {
+	r := o.runs[id]
+	if r == nil {
+		r = &incompleteRun{sourcePart: sourcePart{src, record.Partition(src.tenant, name)}}
+		if r.held = o.listed[r.sourcePart]; o.checks == 1 {
+			r.held.Seq = record.Unchanged
+		}
+		o.runs[id] = r
+	}
+	r.seen = o.checks
+	return r
+}
+
+func (o *completeness) listQueued(ctx context.Context, tx *sql.Tx) (list []gapCheck, err error) {
+	rows, err := tx.QueryContext(ctx, `SELECT d.run, d.times, r.tenant, n.name, r.name
+		FROM doubt d CROSS JOIN run r ON r.id = d.run CROSS JOIN node n ON n.id = r.node ORDER BY d.run`)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var d gapCheck
+		if err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name); err != nil {
+			return nil, err
+		}
+		if o.scope.hasRun(d.tenant, d.name) {
+			list = append(list, d)
+		}
+	}
+	return list, rows.Err()
+}
+
+// lacksEvents reports whether the run has a gap or a missing tail.
+func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
+	ranges, err := d.findMissing(ctx, tx)
+	for i := 0; i < len(ranges) && err == nil; i++ {
+		m, givenUp := ranges[i], false
+		if m.Confirm {
+			continue
+		}
+		// The start of an unplaced branch is requested even if it is in a hole.
+		if givenUp, err = inHole(ctx, tx, []segment{{branch: m.branch, hi: m.To}}, m.To); !givenUp {
+			return err == nil, err
+		}
+	}
+	return false, err
+}
+
+func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
+	rows, err := tx.QueryContext(ctx, "SELECT n.name, c.tenant, c.part, c.db, c.epoch, c.seq, c.partial FROM cursor c JOIN node n ON n.id = c.node WHERE c.db <> ''")
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	listed := make(map[sourcePart]record.Cursor, len(o.listed))
+	for rows.Next() {
+		var p sourcePart
+		var c record.Cursor
+		var partial bool
+		if err := rows.Scan(&p.node, &p.tenant, &p.part, &c.DB, &c.Epoch, &c.Seq, &partial); err != nil {
+			return err
+		}
+		switch {
+		case !o.scope.hasTenant(p.tenant):
+			continue
+		case partial && o.checks == 1:
+			c.Seq = record.Unchanged
+		case partial:
+			c.Seq = seqIn(o.listed[p], c.DB, c.Epoch)
+		}
+		listed[p] = c
+	}
+	o.listed = listed
+	return rows.Err()
+}
+
+// seqIn returns the position of a cursor in one epoch of a database.
+func seqIn(c record.Cursor, db string, epoch int64) int64 {
+	if c.Seq != record.Unchanged && (c.DB != db || c.Epoch != epoch) {
+		return 0
+	}
+	return c.Seq
+}
+
+// confirmed returns how far the fold holds the given partitions of each source, except those of offline nodes.
+func (o *completeness) confirmed(p *prober, parts []int) map[source]record.Confirmed {
+	all := map[source]record.Confirmed{}
+	for at, c := range o.listed { // a node may have no state at the broker
+		if _, known := p.states[at.node]; !known && c.Epoch >= all[at.source].Epoch {
+			all[at.source] = record.Confirmed{Node: at.node, DB: c.DB, Epoch: c.Epoch}
+		} else if state := p.states[at.node]; state.Online && state.DB != "" {
+			all[at.source] = record.Confirmed{Node: at.node, DB: state.DB, Epoch: state.Epoch}
+		}
+	}
+	for src := range p.online {
+		all[src] = record.Confirmed{Node: src.node, DB: p.states[src.node].DB, Epoch: p.states[src.node].Epoch}
+	}
+	limits := map[sourcePart]int64{}
+	for _, r := range o.runs {
+		seq := seqIn(r.held, all[r.source].DB, all[r.source].Epoch)
+		if limit, ok := limits[r.sourcePart]; !ok || seq < limit {
+			limits[r.sourcePart] = seq
+		}
+	}
+	for src, c := range all {
+		for _, part := range parts {
+			seq := seqIn(o.listed[sourcePart{src, part}], c.DB, c.Epoch)
+			if limit, ok := limits[sourcePart{src, part}]; ok {
+				seq = min(seq, limit)
+			}
+			c.Seqs = append(c.Seqs, seq)
+		}
+		all[src] = c
+	}
+	return all
+}

@@ -1,0 +1,288 @@
+package fold
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"reflect"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"postrider/internal/record"
+	"postrider/internal/retry"
+)
+
+// The monitor counts time in ticks of SubscriberOptions.CheckEvery, and only while the fold is subscribed. An outage or a
+// suspended process therefore never counts against a node.
+const (
+	checkInterval  = 4  // ticks between checks of the database
+	repeatInterval = 60 // ticks between repetitions of unchanged confirmations, which are sent at QoS 0
+	busyFactor     = 15 // how much longer a wait may last while the awaited message may be queued behind others
+
+	// backlogAge is the age of an arriving event which shows that the fold is catching up.
+	backlogAge = 30 * time.Second
+)
+
+// wait measures how long a message has been overdue.
+type wait int
+
+func (w *wait) tick(busy bool) {
+	if busy {
+		*w++
+	} else {
+		*w += busyFactor
+	}
+}
+
+func (w wait) reached(ticks int) bool { return int(w) >= ticks*busyFactor }
+
+// activity is what the fold has stored recently.
+type activity struct {
+	catchingUp bool
+	events     map[source]bool
+	resent     map[string]bool // by node
+}
+
+func newActivity() *activity { return &activity{events: map[source]bool{}, resent: map[string]bool{}} }
+
+// monitor finds out whether the fold lacks events, and tells the nodes how far it has them. Its findings degrade Health,
+// and are stored in table alarm for Verify.
+type monitor struct {
+	s        *Subscriber
+	throttle retry.Throttle
+	trouble  atomic.Pointer[string]
+	// recovered is set when a silent node answers again. The requester clears it and requests heads.
+	recovered atomic.Bool
+
+	// The fields up to mu belong to the goroutine that calls connected, and then tick.
+	ticks int
+	open  completeness
+	sent  map[source]record.Confirmed
+
+	mu     sync.Mutex
+	prober prober
+	seen   *activity // since the last check
+	before *activity // between the two checks before
+}
+
+// connected prepares for a new connection, and restores the findings of the previous one. It writes only a changed scope.
+func (m *monitor) connected(ctx context.Context) error {
+	if err := m.s.fold.storeScope(ctx, m.open.scope); err != nil {
+		return err
+	}
+	stored, err := m.read(ctx)
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	m.prober.connected(stored)
+	m.seen, m.before = newActivity(), newActivity()
+	m.mu.Unlock()
+	m.ticks, m.sent = 0, nil
+	m.report(stored)
+	return nil
+}
+
+// observe notes a batch that was stored.
+func (m *monitor) observe(arrived []Arrived, result Result) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	old := time.Now().Add(-backlogAge).UnixMicro()
+	m.seen.catchingUp = m.seen.catchingUp || len(arrived) >= maxBatch
+	for i := range arrived {
+		switch a, t := &arrived[i], arrived[i].control; {
+		case a.Err != nil:
+		case t == nil:
+			m.seen.events[source{a.Record.Node, a.Record.Key.Tenant}] = true
+			if result.Stored > 0 {
+				m.seen.catchingUp = m.seen.catchingUp || a.Record.Recorded < old
+				m.seen.resent[a.Record.Node] = m.seen.resent[a.Record.Node] || a.resent
+			}
+		case t.birth != nil:
+			m.prober.state(*t.birth)
+		case t.heads != nil:
+			if m.prober.heads(t.topic.Tenant, t.heads) {
+				m.recovered.Store(true)
+			}
+		case t.hole != nil:
+			m.seen.resent[t.topic.Node] = true
+		case t.topic.Kind == record.NodeStateTopic && t.topic.Node != "" && len(a.Payload) == 0:
+			m.prober.stateDeleted(t.topic.Node)
+		}
+	}
+}
+
+// run ticks until ctx ends. A failed tick is logged, and degrades Health until a check succeeds.
+func (m *monitor) run(ctx context.Context, publish func(topic string, payload []byte) error) {
+	ticker := time.NewTicker(m.s.o.CheckEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		if err := m.tick(ctx, publish); err != nil && ctx.Err() == nil {
+			reason, _, _ := strings.Cut(err.Error(), "\n") // omit the stack trace of a panic
+			m.trouble.Store(new("cannot check for missing events: " + reason))
+			if m.throttle.Allow("check") {
+				m.s.log.Warn("cannot check for missing events; will retry", "err", err)
+			}
+		}
+	}
+}
+
+func (m *monitor) tick(ctx context.Context, publish func(topic string, payload []byte) error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	m.ticks++
+	statuses := map[string]*record.Sync{}
+	for tenant, nodes := range m.advance() {
+		statuses[tenant] = &record.Sync{Probe: nodes}
+	}
+	if m.ticks%checkInterval == 0 {
+		if err = m.check(ctx); err == nil {
+			m.addConfirmations(statuses)
+		}
+	}
+	part := m.s.o.Partitions[0]
+	for tenant, status := range statuses {
+		status.Fold, status.Topics = m.s.fold.name, m.s.readsTopics()
+		for _, message := range status.SplitStatus(tenant, part) {
+			if publish(m.s.o.Topics.Sync(tenant, part), message.Append(nil)) != nil {
+				m.sent = nil // the connection is ending or overloaded; probes are repeated anyway
+				return err
+			}
+		}
+	}
+	return err
+}
+
+// advance counts one tick, and returns the nodes to probe in each tenant.
+func (m *monitor) advance() map[string][]string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	recent := newActivity()
+	for _, a := range [...]*activity{m.before, m.seen} {
+		recent.catchingUp = recent.catchingUp || a.catchingUp
+		maps.Copy(recent.events, a.events)
+		for node, resent := range a.resent {
+			recent.resent[node] = recent.resent[node] || resent
+		}
+	}
+	if m.ticks%checkInterval == 0 {
+		m.before, m.seen = m.seen, newActivity()
+	}
+	m.open.tick(recent)
+	return m.prober.tick(recent)
+}
+
+// read updates the open runs, and returns the stored alarms.
+func (m *monitor) read(ctx context.Context) (stored alarmTable, err error) {
+	err = m.s.fold.snapshot(ctx, func(tx *sql.Tx) error {
+		if stored, err = readAlarms(ctx, tx); err != nil {
+			return fmt.Errorf("read alarms: %w", err)
+		}
+		return m.open.check(ctx, tx, stored)
+	})
+	return stored, err
+}
+
+// check brings table alarm, Health and the metrics up to date.
+func (m *monitor) check(ctx context.Context) error {
+	stored, err := m.read(ctx)
+	if err != nil {
+		return err
+	}
+	alarms := alarmTable{}
+	for _, r := range m.open.runs {
+		if r.overdue {
+			alarms[alarmKey{r.source, missingAlarm}] = alarmRow{}
+		}
+	}
+	m.mu.Lock()
+	for src, shipSeq := range m.prober.silent {
+		key := alarmKey{src, silentAlarm}
+		alarms[key] = alarmRow{shipSeq, stored[key].accepted && stored[key].shipSeq == shipSeq}
+	}
+	m.mu.Unlock()
+	if err := m.s.fold.storeAlarms(ctx, stored, alarms); err != nil {
+		return fmt.Errorf("store alarms: %w", err)
+	}
+	m.report(alarms)
+	return nil
+}
+
+// report publishes the findings in Health, the metrics and the log.
+func (m *monitor) report(alarms alarmTable) {
+	silent, incomplete := nodeCounts{}, nodeCounts{}
+	for _, s := range alarms.silent() {
+		silent[s.Node] = 1
+	}
+	for _, r := range m.open.runs {
+		if r.overdue {
+			incomplete[r.node]++
+		}
+	}
+	var problems []string
+	if len(silent) > 0 {
+		problems = append(problems, fmt.Sprintf("no answer to probes from online %s: %s", silent, SilentCause))
+	}
+	if len(incomplete) > 0 {
+		problems = append(problems, fmt.Sprintf("events stay missing from %s (runs: %d): the node is offline, or the broker drops the resends", incomplete, incomplete.total()))
+	}
+	if marked := m.open.undelivered; len(marked) > 0 {
+		problems = append(problems, fmt.Sprintf("the broker does not deliver some events of %s (marks: %d): check its size limit, then start the fold with --retry-marks", marked, marked.total()))
+	}
+	metrics := m.s.fold.metrics
+	metrics.silentNodes.Set(float64(len(silent)))
+	metrics.incompleteRuns.Set(float64(incomplete.total()))
+	metrics.undelivered.Set(float64(m.open.undelivered.total()))
+	trouble := strings.Join(problems, "; ")
+	switch previous := m.trouble.Swap(&trouble); {
+	case trouble != "" && m.throttle.Allow("trouble"):
+		m.s.log.Warn("the fold may lack events; postrider fold verify lists the details", "err", trouble)
+	case trouble == "" && previous != nil && *previous != "":
+		m.s.log.Info("the fold no longer lacks events")
+	}
+}
+
+// addConfirmations adds the confirmations that have changed, and from time to time all of them.
+func (m *monitor) addConfirmations(statuses map[string]*record.Sync) {
+	status := func(tenant string) *record.Sync {
+		if statuses[tenant] == nil {
+			statuses[tenant] = &record.Sync{}
+		}
+		statuses[tenant].Consumes = &record.Scope{Tenant: m.s.o.Tenant, Parts: m.s.o.Partitions}
+		return statuses[tenant]
+	}
+	m.mu.Lock()
+	current := m.open.confirmed(&m.prober, m.s.o.Partitions)
+	m.mu.Unlock()
+	repeat := m.sent == nil || m.ticks%repeatInterval == 0
+	if repeat && m.s.o.Tenant != "" { // nodes of other tenants must learn of a narrowed scope
+		status(m.s.o.Tenant)
+	}
+	for src, c := range current {
+		if repeat || !reflect.DeepEqual(m.sent[src], c) {
+			s := status(src.tenant)
+			s.Confirmed = append(s.Confirmed, c)
+		}
+	}
+	m.sent = current
+}
+
+// health returns why the fold may lack events, or "".
+func (m *monitor) health() string {
+	if trouble := m.trouble.Load(); trouble != nil {
+		return *trouble
+	}
+	return ""
+}

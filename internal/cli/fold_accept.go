@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"postrider/fold"
+)
+
+func (a *app) foldAccept() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "accept NODE",
+		Short: "Give up the missing events of a node that cannot resend them",
+		Long: `Give up the events of a node that are missing now, for example because the device is dead. The fold may be running.
+
+The node's gaps and undelivered events become holes. The fold stops requesting them, shows the events that follow them,
+and no longer reports them in /readyz and fold verify. This cannot be undone.
+
+If the node is announced as online but does not answer probes, that is no longer reported until it ships more.`,
+		Example: "  postrider fold accept edge-1\n  postrider fold accept edge-1 --db east.db -o json",
+		Args:    a.rejectFlags(args(1, "NODE"), "tenant"),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return a.openFold(c, fullScanTimeout, false, func(ctx context.Context, f *fold.Fold) error {
+			accepted, err := f.Accept(ctx, args[0])
+			switch {
+			case errors.Is(err, fold.ErrUnknownNode):
+				return withHint(err, "run postrider fold verify to list the nodes with missing events")
+			case err != nil:
+				return err
+			case a.output != "table":
+				return a.printJSON(appendJSON(nil, accepted))
+			}
+			return a.fields("gaps", number(accepted.Gaps), "undelivered", number(accepted.Undelivered), "silent", strconv.FormatBool(accepted.Silent))
+		})
+	}
+	return c
+}
