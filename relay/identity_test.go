@@ -45,7 +45,7 @@ func (n *namesake) start(broker string) {
 		relay.ReceiverOptions{Birth: birth, BackoffMax: 50 * time.Millisecond, Grace: testkit.Timeout, Logger: n.log.Logger()})
 	n.r = relay.New(n.box, topics, func(ctx context.Context) (relay.Conn, error) {
 		o := relay.MQTTOptions(broker, n.clientID)
-		o.Will = birth.Will()
+		o.Will, o.KeepSession = birth.Will(), birth.KeepSession()
 		c, err := mqtt.Dial(ctx, o)
 		if err != nil {
 			return nil, err

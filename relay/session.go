@@ -68,16 +68,14 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 	if err != nil {
 		return sessionResult{err: err}
 	}
-	if r.o.Birth != nil {
-		if err := r.o.Birth.check(ctx); err != nil {
-			return sessionResult{err: err, fence: fence}
-		}
-	}
-	conn, err := r.dial(ctx)
+	conn, err := r.dial(ctx) // with a Birth, this is Birth.connect
 	if err != nil {
 		return sessionResult{err: err, fence: fence}
 	}
 	defer conn.Close()
+	if r.o.Birth != nil {
+		defer r.o.Birth.disconnected()
+	}
 	r.metrics.sessions.Inc()
 	r.metrics.connected.Set(1)
 	defer r.metrics.connected.Set(0)
@@ -99,14 +97,8 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 		s.windowBytes.Store(1) // start with one record: the fewer are in flight, the sooner a poison record is identified
 	}
 	r.health.connected(s)
-	if r.o.Birth == nil {
-		return s.run(ctx)
-	}
-	if _, err := r.o.Birth.announce(ctx, conn, true); err != nil { // announce the node before its first record
-		return sessionResult{err: err, fence: fence, connected: true}
-	}
 	end := s.run(ctx)
-	if ctx.Err() != nil {
+	if ctx.Err() != nil && r.o.Birth != nil {
 		r.o.Birth.announceOffline(ctx, conn, len(end.unackedBranches) == 0, r.o.Grace)
 	}
 	return end
@@ -157,7 +149,7 @@ func (s *session) run(ctx context.Context) sessionResult {
 	}
 	if s.r.o.Birth != nil { // state announcements
 		announcing, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error { return s.r.o.Birth.announceLoop(announcing, s.conn) }), func(error) { cancel() })
+		g.Add(recovering(func() error { return s.r.o.Birth.run(announcing, s.conn) }), func(error) { cancel() })
 	}
 	end.err = g.Run()
 	end.age = time.Since(s.connectedAt)
