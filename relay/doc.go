@@ -38,6 +38,7 @@
 //
 //	probation.go      distinguishes a poison record from an outage
 //	birth.go          the node's retained state; detects stale copies of the database
+//	birth_parts.go    sends a long state in parts
 //	resend.go         replies to folds that request heads or missing events
 //	sync_queue.go     holds the requests that await a reply
 //	reply_sender.go   publishes the replies, pipelined
