@@ -90,8 +90,8 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 func schema(name string) sqlite.Schema {
 	return sqlite.Schema{
 		Name: "Postrider fold", AppID: 0x50534644, Version: 4, Text: schemaText,
-		Upgrades: map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {}}, Backfills: map[int]string{3: backfillIdentitySQL},
-		Locks: []string{".fold"},
+		Upgrades:  map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}},
+		Backfills: map[int]string{3: backfillIdentitySQL}, OldestReadable: 3, Locks: []string{".fold"}, Begin: queueAllOnce,
 		Init: func(ctx context.Context, tx *sqlite.Tx) error {
 			suffix := strings.ToLower(rand.Text()[:8])
 			host := name

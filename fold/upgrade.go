@@ -1,16 +1,16 @@
 package fold
 
 import (
+	"context"
 	"strings"
 
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 )
 
 // backfillIdentitySQL fills the tables that version 4 added from the branches that an earlier version stored. Earlier
 // versions took every higher epoch for a restore. Only the restores with evidence are entered here, so the histories that
 // were hidden without evidence become visible again.
-//
-// It also queues a gap check for those runs, and for all runs if the database predates the queue.
 var backfillIdentitySQL = `
 	INSERT INTO epoch (node, db, epoch, owner, latest)
 		SELECT r.node, '', b.epoch, '', 0 FROM branch b JOIN run r ON r.id = b.run
@@ -25,8 +25,13 @@ var backfillIdentitySQL = `
 				AND e.lsn IN (b.fork_lsn + 2, (SELECT min(f.lsn) FROM record f WHERE f.branch = b.id AND f.shown = 1))
 			WHERE b.gen > 1
 	) WHERE backup_epoch > 0 AND backup_epoch < epoch;
-	` + strings.ReplaceAll(strings.Join(regroupSQL[:], ";\n"), "BETWEEN ?1 AND ?2", "> 0") + `;
-	INSERT INTO doubt (run, times) SELECT r.id, 1 FROM run r JOIN node n ON n.id = r.node
-		WHERE NOT (SELECT doubted FROM meta) OR EXISTS (SELECT 1 FROM branch b WHERE b.run = r.id AND (b.epoch < n.epoch OR b.gen > 1))
-		ON CONFLICT DO NOTHING;
-	UPDATE meta SET doubted = 1`
+	` + strings.ReplaceAll(strings.Join(regroupSQL[:], ";\n"), "BETWEEN ?1 AND ?2", "> 0")
+
+// queueAllOnce queues a gap check for every run after an upgrade. Earlier versions did not check the runs that they hid.
+func queueAllOnce(ctx context.Context, tx *sqlite.Tx) error {
+	n, _, err := tx.Exec(ctx, "UPDATE meta SET doubted = 1 WHERE id = 1 AND doubted = 0")
+	if err == nil && n > 0 {
+		_, _, err = tx.Exec(ctx, "INSERT INTO doubt (run, times) SELECT id, 1 FROM run WHERE true ON CONFLICT DO NOTHING")
+	}
+	return err
+}

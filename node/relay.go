@@ -45,6 +45,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 	defer func() { err = errors.Join(err, db.close()) }()
 	http.metrics.MustRegister(outbox.New(db.store, db.id.Name))
 	http.require("store", db.store.Health)
+	http.watch("damage", damageCheck(db))
 	o.Logger.Info("relay runs", "node", db.id.Name, "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
 
 	var g run.Group

@@ -119,7 +119,7 @@ const (
 	withheldSpans = `SELECT b.id, max(b.shipped, b.exportable), b.head_lsn, 0, 'withheld' FROM branch b %s WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
 	deadSpans     = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired' FROM dead d JOIN branch b ON b.id = d.branch
 		WHERE %s GROUP BY d.branch, (d.lsn - 1) / 16`
-	skippedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld' FROM outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch
+	skippedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld' FROM main.outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch
 		WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL AND o.lsn <= b.shipped AND %s GROUP BY o.branch, (o.lsn - 1) / 16`
 	overdueSpans = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted' FROM overdue u JOIN branch b ON b.id = u.branch WHERE %s`
 	wholeSpans   = `SELECT b.id, max(b.fork_lsn, b.gone_lsn), b.head_lsn, 0, 'pending shipped withheld dead dropped expired unreceipted' FROM branch b WHERE %[1]s

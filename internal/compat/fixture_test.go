@@ -162,6 +162,28 @@ func TestVersion3RowsSurviveOpening(t *testing.T) {
 	opened.expectHealthyFile()
 }
 
+// Commands that only read must work on the release's files without changing them, and give the same result as after an upgrade.
+func TestVersion3IsReadWithoutAnUpgrade(t *testing.T) {
+	t.Parallel()
+	original, upgraded := loadFixtures(t), loadFixtures(t).upgrade()
+	before := readFile(t, filepath.Join(original.dir, nodeDB)) + readFile(t, filepath.Join(original.dir, foldDB))
+	for _, command := range []string{
+		"runs ls", "runs show rewound", "runs steps rewound", "inbox dead", "outbox ls", "outbox ls --state withheld",
+		"outbox dead", "outbox stats", "fold show rewound", "fold show rewound --branches", "fold verify --against " + nodeDB,
+	} {
+		args := strings.Fields(command + " -o json")
+		if got, want := original.try(args), upgraded.try(args); got != want || got.stdout == "" {
+			t.Errorf("%s: got %+v, want %+v", command, got, want)
+		}
+	}
+	original.expectHealthyFile()
+	original.run("backup backup.db")
+	if before != readFile(t, filepath.Join(original.dir, nodeDB))+readFile(t, filepath.Join(original.dir, foldDB)) {
+		t.Error("a file was changed")
+	}
+	original.run("restore backup.db --db restored.db")
+}
+
 func TestVersion3NodeAndFoldContinue(t *testing.T) {
 	t.Parallel()
 	b, broker := loadFixtures(t), startBroker(t)

@@ -8,7 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"postrider/internal/testkit"
 )
 
 const releaseCommit = "ff44241bedc14bb0da0539f9aa2ff3487fcfa130"
@@ -75,7 +78,7 @@ func TestNodeAndFoldOfDifferentVersions(t *testing.T) {
 		fold.expectHistory("live", "one", "undone")
 		node.run("rewind live --to 1")
 		node.emit("live", "two")
-		fold.verifyFold()
+		current(t, fold.dir).verifyFold() // the release cannot read the current version's database
 		fold.expectHistory("live", "one", "two")
 	})
 }
@@ -101,31 +104,66 @@ func TestCommandsBetweenVersions(t *testing.T) {
 	})
 }
 
-func TestVersionsContinueOnEachOthersDatabases(t *testing.T) {
+// The current version continues on the release's databases. The release refuses the upgraded files.
+func TestUpgradeContinuesOnTheReleasesDatabases(t *testing.T) {
 	t.Parallel()
-	bothWays(t, func(t *testing.T, first, second binary) {
-		const serve = "serve --node n1 --agent a=exec:agent.sh "
-		broker := startBroker(t)
-		var history []string
-		for turn, b := range []binary{first, second, first} {
-			fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
-			online, offline := fmt.Sprint("online-", turn), fmt.Sprint("offline-", turn)
-			b.emit("r", online)
-			b.verifyFold()
-			b.expectHistory("r", append(history, online)...)
-			node.stop()
-			fold.stop()
+	const serve = "serve --node n1 --agent a=exec:agent.sh "
+	dir, broker := t.TempDir(), startBroker(t)
+	old, upgraded := release(t, dir), current(t, dir)
+	var history []string
+	for turn, b := range []binary{old, upgraded} {
+		fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
+		online, offline := fmt.Sprint("online-", turn), fmt.Sprint("offline-", turn)
+		b.emit("r", online)
+		upgraded.verifyFold()
+		b.expectHistory("r", append(history, online)...)
+		node.stop()
+		fold.stop()
 
-			// Leave a backlog and a rewind for the other version.
-			node = b.start(serve + "--no-relay")
-			b.emit("r", offline, "withheld")
-			node.stop()
-			history = append(history, online, offline)
-			b.run(fmt.Sprint("rewind r --to ", len(history)))
-			// The release's schema check also compares comments, so it accepts only a database that the release created.
-			first.expectHealthyFile()
-			current(t, b.dir).expectHealthyFile()
-			b.expectDoctorPasses("file", "pragmas")
-		}
-	})
+		// Leave a backlog and a rewind for the next version.
+		node = b.start(serve + "--no-relay")
+		b.emit("r", offline, "withheld")
+		node.stop()
+		history = append(history, online, offline)
+		b.run(fmt.Sprint("rewind r --to ", len(history)))
+		b.expectHealthyFile()
+		upgraded.expectHealthyFile()
+	}
+	if out := upgraded.run("fold verify -o json"); strings.Contains(out, `"databases"`) || !strings.Contains(out, `"runs":1,`) {
+		t.Errorf("the events from before the upgrade did not join the database: %s", out)
+	}
+	if r := old.try([]string{"runs", "ls"}); r.code != 3 || !strings.Contains(r.stderr, "schema 4") {
+		t.Errorf("the release on an upgraded database: %+v", r)
+	}
+}
+
+// The released fold takes a second database under a node name for a restore, and a reused run name for a rewind.
+func TestUpgradedFoldShowsWhatTheReleaseHid(t *testing.T) {
+	t.Parallel()
+	const serve = "serve --node n1 --agent a=exec:agent.sh --broker "
+	dir, broker := t.TempDir(), startBroker(t)
+	old, upgraded, stray := release(t, dir), current(t, dir), release(t, t.TempDir())
+	fold, node := old.start("fold --broker "+broker), old.start(serve+broker)
+	old.emit("r", "first")
+	old.run(`send a r --wait --data {"next":"done"}`)
+	old.awaitFolded()
+	old.run("runs rm r")
+	old.emit("r", "second")
+	old.awaitFolded()
+	node.stop()
+
+	// A new database takes an epoch above the one in the epoch file, so the test need not wait for the next second.
+	writeFile(t, filepath.Join(stray.dir, nodeDB+".epoch"), readFile(t, filepath.Join(dir, nodeDB+".epoch")))
+	stray.start(serve + broker)
+	stray.emit("other", "stray")
+	testkit.Eventually(t, "the stray event", func() bool { return strings.Contains(old.try([]string{"fold", "show", "other"}).stdout, "stray") })
+	old.expect("fold show r -o json", `"records":[]`)
+	fold.stop()
+
+	for range 2 { // before and after the upgrade of the file
+		upgraded.expectHistory("r", "second")
+		upgraded.expect("fold show r --history 1", `"first"`, "1 of 2")
+		upgraded.expect("fold verify -o json", `"runs":3,`, `"abandoned":0,`, `"databases":[{`)
+		upgraded.start("fold --broker " + broker).stop()
+	}
 }

@@ -67,8 +67,10 @@ func events() map[string]Record {
 	opened := runtimeEvent(TypeBranchOpened, (&BranchOpened{Parent: ulid1, ForkStep: 1, ForkLSN: 2, Reason: "rewind"}).AppendData(nil))
 	restored := runtimeEvent(TypeNodeRestored, (&NodeRestored{Epoch: 1767225601, BackupEpoch: 1767225600}).AppendData(nil))
 	restored.LSN, restored.PrevLSN, restored.Epoch = 4, 3, 1767225601
+	confirmed := rich
+	confirmed.DB, confirmed.Confirmed = "2de382958536", 1767225601
 	return map[string]Record{
-		"event.json": plain, "event-full.json": rich, "branch-opened.json": opened, "record-dead.json": mark,
+		"event-confirmed.json": confirmed, "event.json": plain, "event-full.json": rich, "branch-opened.json": opened, "record-dead.json": mark,
 		"node-restored.json": restored, "command-expiry.json": com, "command.json": noExpiry,
 	}
 }

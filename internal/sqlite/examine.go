@@ -14,7 +14,7 @@ type Examination struct {
 	Damage      string   // first problem found by the integrity check; empty if none
 	Partly      bool     // the integrity check was stopped before it had read the whole file
 	Version     int      // schema version
-	Differs     []string // tables, indexes, views and triggers that are missing or differ from the schema
+	Differs     []string // tables, indexes, views and triggers that are missing or differ; empty for an older version
 	JournalMode string   // "wal", unless another program changed it
 	Synchronous int      // PRAGMA synchronous on a connection with the writer's settings; 2 is FULL
 	ForeignKeys bool     // PRAGMA foreign_keys on the same connection
@@ -49,7 +49,7 @@ func (s *Store) Examine(ctx, reading context.Context, schema Schema) (x Examinat
 		return x, err
 	}
 	for _, o := range want {
-		if !slices.ContainsFunc(existing, o.equal) {
+		if x.Version == schema.Version && !slices.ContainsFunc(existing, o.equal) {
 			x.Differs = append(x.Differs, o.kind+" "+o.name)
 		}
 	}
