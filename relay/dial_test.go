@@ -28,10 +28,12 @@ func TestPubackTimeoutAllowsForTheRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNodeWithBacklog(t)
 		var dials atomic.Int64
+		birth := newBirth(n.box, "", n.identity()) // as in a real node, which dials through its Birth
+		birth.AssumeNothingRetained()
 		n.runRelay(newFakeRelay(n, func(context.Context) (relay.Conn, error) {
 			dials.Add(1)
 			return distantConn{newFakeConn(ack)}, nil
-		}, relay.Options{}))
+		}, relay.Options{Birth: birth, Grace: time.Minute}))
 		n.awaitShipped()
 		if n := dials.Load(); n != 1 {
 			t.Errorf("%d connections, want 1", n)

@@ -115,7 +115,8 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 		box.LogTo(r.log)
 	}
 	r.probation.ignored = map[recordID]bool{}
-	r.dial = r.adaptDial(dial)
+	dial = r.adaptDial(dial)
+	r.dial = dial
 	if o.Birth != nil {
 		r.dial = func(ctx context.Context) (Conn, error) { return o.Birth.connect(ctx, dial) }
 	}

@@ -68,7 +68,9 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 	if err != nil {
 		return sessionResult{err: err}
 	}
+	r.health.supervisor.suspend()
 	conn, err := r.dial(ctx) // with a Birth, this is Birth.connect
+	r.health.supervisor.beat()
 	if err != nil {
 		return sessionResult{err: err, fence: fence}
 	}
