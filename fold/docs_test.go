@@ -54,7 +54,7 @@ func TestDocumentedMessagesMatchTheWire(t *testing.T) {
 func TestEveryEventAttributeIsDocumented(t *testing.T) {
 	t.Parallel()
 	var event map[string]json.RawMessage
-	if err := json.Unmarshal([]byte(readRepositoryFile(t, "testdata/wire/event-full.json")), &event); err != nil {
+	if err := json.Unmarshal([]byte(readRepositoryFile(t, "testdata/wire/event-confirmed.json")), &event); err != nil {
 		t.Fatal(err)
 	}
 	var got []string

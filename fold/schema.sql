@@ -36,14 +36,14 @@ CREATE TABLE meta (
   name        TEXT    NOT NULL,                       -- identifies this fold to the nodes
   client_id   TEXT    NOT NULL,                       -- MQTT client ID; fixed, because it identifies the persistent session
   boot        TEXT    NOT NULL,                       -- ID of the machine boot that clock_us and up_us refer to; '': none yet
-  clock_us    INTEGER NOT NULL,                       -- time of the last transaction; never decreases within one boot
+  clock_us    INTEGER NOT NULL,                       -- time of the last transaction; does not follow small steps back
   up_us       INTEGER NOT NULL,                       -- machine uptime at the last transaction, including suspend
   wall_us     INTEGER NOT NULL,                       -- wall clock at the last transaction
   steady_us   INTEGER NOT NULL,                       -- steady time: starts at clock_us, ignores wall clock adjustments
   skip_us     INTEGER NOT NULL DEFAULT 0,             -- total time by which pauses between transactions exceeded one day
   commit_seq  INTEGER NOT NULL,                       -- set by every transaction; shows whether a failed COMMIT took effect
   writer      TEXT    NOT NULL DEFAULT '',            -- ID of the store that committed the last transaction
-  doubted     INTEGER NOT NULL DEFAULT 0 CHECK (doubted IN (0, 1)), -- unused since schema 4
+  doubted     INTEGER NOT NULL DEFAULT 0 CHECK (doubted IN (0, 1)), -- 0 after an upgrade, until all runs are queued in doubt
   duplicates  INTEGER NOT NULL DEFAULT 0              -- number of redeliveries; the only value that a duplicate event changes
 ) STRICT;
 

@@ -162,6 +162,9 @@ func TestVersion3RowsSurviveOpening(t *testing.T) {
 	opened.expectHealthyFile()
 }
 
+// scheduledTime matches the times that depend on the moment at which the fixture was loaded.
+var scheduledTime = regexp.MustCompile(`"(wake|due)_at":"[^"]*"`)
+
 // Commands that only read must work on the release's files without changing them, and give the same result as after an upgrade.
 func TestVersion3IsReadWithoutAnUpgrade(t *testing.T) {
 	t.Parallel()
@@ -172,7 +175,9 @@ func TestVersion3IsReadWithoutAnUpgrade(t *testing.T) {
 		"outbox dead", "outbox stats", "fold show rewound", "fold show rewound --branches", "fold verify --against " + nodeDB,
 	} {
 		args := strings.Fields(command + " -o json")
-		if got, want := original.try(args), upgraded.try(args); got != want || got.stdout == "" {
+		got, want := original.try(args), upgraded.try(args)
+		got.stdout, want.stdout = scheduledTime.ReplaceAllString(got.stdout, ""), scheduledTime.ReplaceAllString(want.stdout, "")
+		if got != want || got.stdout == "" {
 			t.Errorf("%s: got %+v, want %+v", command, got, want)
 		}
 	}
