@@ -67,19 +67,22 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 	if b == nil {
 		return nil
 	}
-	if b.sharedID.Load() && !retry.Sleep(ctx, sharedIDTurn) {
-		return context.Cause(ctx)
-	}
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	defer v.health.waiting(nil)
-	for {
+	for waited := false; ; {
 		takenBy, changed, refusal := b.admission.get()
 		if takenBy != nil {
 			if err := v.discardSession(ctx, takenBy); err != nil {
 				return err
 			}
 			b.admission.discarded(takenBy)
+			continue
+		}
+		if refusal == nil && b.sharedID.Load() && !waited { // the publisher connects right after the check, and has the first turn
+			if waited = retry.Sleep(ctx, sharedIDTurn); !waited {
+				return context.Cause(ctx)
+			}
 			continue
 		}
 		if refusal == nil {

@@ -37,7 +37,10 @@
 // Failure handling and other traffic:
 //
 //	probation.go      distinguishes a poison record from an outage
-//	birth.go          the node's retained state; detects stale copies of the database
+//	birth*.go         checks, announces and maintains the node's state
+//	admission.go      keeps the receiver away from another database's inputs
+//	shared_id.go      copes with a broker that gives all connections one client ID
+//	restored_peers.go repeats commands after their receiver was restored
 //	birth_parts.go    sends a long state in parts
 //	resend.go         replies to folds that request heads or missing events
 //	sync_queue.go     holds the requests that await a reply
