@@ -31,13 +31,14 @@ const (
 // The first error that ends the connection is the one reported. It is passed to onFailure before any paho token fails.
 type conn struct {
 	*transport
-	o         Options
-	onFailure func(error)
-	deliver   func(Message) // called by the reader, which it may block
-	roundTrip time.Duration // set once, after the CONNACK
-	in        *bufio.Reader
-	done      chan struct{}  // closed when the connection ends
-	tasks     sync.WaitGroup // the flusher, the pinger and the subscribing goroutine
+	o             Options
+	onFailure     func(error)
+	deliver       func(Message)  // called by the reader, which it may block
+	awaitConsumer func(size int) // called by the reader before it allocates a payload; may be nil
+	roundTrip     time.Duration  // set once, after the CONNACK
+	in            *bufio.Reader
+	done          chan struct{}  // closed when the connection ends
+	tasks         sync.WaitGroup // the flusher, the pinger and the subscribing goroutine
 
 	mu          sync.Mutex
 	hasData     *sync.Cond // the flusher waits here for data to write

@@ -38,9 +38,10 @@ type Options struct {
 	// as the embedded broker does. Callers then need not wait for either.
 	Prompt bool
 
-	tls       *tls.Config // built from the files
-	handshake *handshake  // set while connecting
-	hooks     *testHooks  // nil outside this package's tests
+	tls        *tls.Config // built from the files
+	subscriber *Subscriber // limits the payloads in memory; nil for other connections
+	handshake  *handshake  // set while connecting
+	hooks      *testHooks  // nil outside this package's tests
 
 	// ConnectTimeout is how long the broker may stay silent while connecting or subscribing; default 10 s. Connecting takes
 	// several round trips, and fails after three times this limit in any case.

@@ -117,6 +117,9 @@ func (c *conn) readMessage(first byte, length int) error {
 	if size > MaxPayload {
 		kept = truncatedPayload
 	}
+	if c.awaitConsumer != nil {
+		c.awaitConsumer(kept)
+	}
 	body := make([]byte, headSize+kept)
 	if _, err := io.ReadFull(c.in, body); err != nil {
 		return err

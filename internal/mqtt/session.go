@@ -82,6 +82,9 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	}
 	s := &session{host: u.Host, stopped: make(chan struct{}), lost: make(chan struct{})}
 	s.conn = newConn(l, o, s.fail)
+	if o.subscriber != nil {
+		s.conn.awaitConsumer = func(size int) { o.subscriber.awaitConsumer(s, size) }
+	}
 	s.conn.deliver = func(m Message) { deliver(s, m) }
 	s.paho = paho.NewClient(s.pahoOptions(u, o, clean))
 	o.handshake.progress()

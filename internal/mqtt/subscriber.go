@@ -95,6 +95,7 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	}
 	s := &Subscriber{c: make(chan Message, size), freed: make(chan struct{}, 1), full: make(chan struct{}),
 		quota: requestQuota{turn: make(chan struct{}, 1)}, subscribed: make(chan struct{})}
+	o.subscriber = s
 	session, err := dial(ctx, o, false, sub.BeforeConnect, s.deliver)
 	if err != nil {
 		return nil, err
@@ -187,9 +188,25 @@ func (s *Subscriber) SessionPresent() bool { return s.present }
 // Subscription.BeforeConnect.
 func (s *Subscriber) Confirmed() bool { return s.confirmed.Load() }
 
-// deliver passes a message to the consumer. It blocks the reader while the consumer is too far behind.
+// awaitConsumer blocks the reader until size more bytes fit into maxUnackedBytes, or the connection has ended.
+func (s *Subscriber) awaitConsumer(session *session, size int) {
+	defer s.blocked.Store(false)
+	for n := s.unacked.Load(); n > 0 && n+int64(size) > maxUnackedBytes; n = s.unacked.Load() {
+		s.block()
+		select {
+		case <-s.freed:
+		case <-session.lost:
+			return
+		}
+	}
+}
+
+// deliver passes a message to the consumer. It blocks the reader while the buffer is full.
 func (s *Subscriber) deliver(session *session, m Message) {
 	size, ack := int64(len(m.Payload)), m.Ack
+	if n := s.unacked.Load(); n > 0 && n+size > maxUnackedBytes {
+		return // the connection ended during awaitConsumer
+	}
 	var acked atomic.Bool
 	m.Ack = func() {
 		if acked.CompareAndSwap(false, true) {
@@ -202,14 +219,6 @@ func (s *Subscriber) deliver(session *session, m Message) {
 		}
 	}
 	defer s.blocked.Store(false)
-	for n := s.unacked.Load(); n > 0 && n+size > maxUnackedBytes; n = s.unacked.Load() {
-		s.block()
-		select {
-		case <-s.freed:
-		case <-session.lost:
-			return
-		}
-	}
 	s.unacked.Add(size)
 	select {
 	case s.c <- m:
