@@ -45,7 +45,7 @@ func (n *node) salvage(t *testing.T) admin.Salvaged {
 	}
 	s, err := admin.Salvage(t.Context(), n.path, n.path+".salvaged", nil)
 	if err == nil {
-		_, err = sqlite.Restore(t.Context(), n.path+".salvaged", n.path, Renew, sqlite.RestoreOptions{})
+		_, err = sqlite.Restore(t.Context(), n.path+".salvaged", n.path, RenewRestored, sqlite.RestoreOptions{})
 	}
 	if err != nil {
 		t.Fatal(err)

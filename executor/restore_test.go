@@ -35,7 +35,7 @@ func (n *node) restore(t *testing.T, from string, agents map[string]agent.Agent,
 	if err := n.store.Close(); err != nil {
 		t.Fatal(err)
 	}
-	out, err := sqlite.Restore(t.Context(), from, n.path, Renew, sqlite.RestoreOptions{})
+	out, err := sqlite.Restore(t.Context(), from, n.path, RenewRestored, sqlite.RestoreOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -71,7 +71,7 @@ func (j *pipeline) rollBack(t *testing.T, f *folder, newFiles bool) {
 func (j *pipeline) restoreFrom(t *testing.T, file string) (out sqlite.Restored) {
 	t.Helper()
 	j.crash(t, func() (err error) {
-		out, err = sqlite.Restore(t.Context(), file, j.path, Renew, sqlite.RestoreOptions{
+		out, err = sqlite.Restore(t.Context(), file, j.path, RenewRestored, sqlite.RestoreOptions{
 			LookUpEpoch: func(context.Context, string) (int64, error) { return j.epoch, nil }})
 		return err
 	})
@@ -125,7 +125,7 @@ func (n *node) checkStructure() {
 func (n *node) renewAfterRollback() {
 	n.t.Helper()
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		return Renew(ctx, tx, &sqlite.Restored{Epoch: 2, BackupEpoch: 1, MaybeRolledBack: true})
+		return RenewRestored(ctx, tx, &sqlite.Restored{Epoch: 2, BackupEpoch: 1, MaybeRolledBack: true})
 	})
 	n.checkStructure()
 }
@@ -406,7 +406,7 @@ func TestInterruptedRestoreMovesNothing(t *testing.T) {
 		defer cancel()
 		_, err := sqlite.Restore(ctx, j.path, j.path, func(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) error {
 			cancel()
-			return Renew(ctx, tx, r)
+			return RenewRestored(ctx, tx, r)
 		}, sqlite.RestoreOptions{})
 		if !errors.Is(err, context.Canceled) {
 			t.Errorf("got %v, want context.Canceled", err)

@@ -38,14 +38,16 @@ type Outbox struct {
 	store *sqlite.Store
 	node  string
 	db    atomic.Pointer[string] // see DB
-	early earlyReceipts
+	early *earlyReceipts
 
 	log      atomic.Pointer[slog.Logger] // see LogTo
-	reported sync.Map                    // damaged records that are stored in table damage, by [2]int64{branch, LSN}
+	reported *sync.Map                   // damaged records that are stored in table damage, by [2]int64{branch, LSN}
 }
 
 // New returns the outbox of the database in store. node is the name of the node that owns the database.
-func New(store *sqlite.Store, node string) *Outbox { return &Outbox{store: store, node: node} }
+func New(store *sqlite.Store, node string) *Outbox {
+	return &Outbox{store: store, node: node, early: &earlyReceipts{}, reported: &sync.Map{}}
+}
 
 // GiveWay briefly yields the processor to this process's writes. A relay calls it every few records, so that shipping a
 // backlog does not delay an occasional step.

@@ -338,7 +338,7 @@ func backup(t *testing.T, n *node) (file string) {
 
 func restore(t *testing.T, file, path string) sqlite.Restored {
 	t.Helper()
-	out, err := sqlite.Restore(t.Context(), file, path, executor.Renew, sqlite.RestoreOptions{})
+	out, err := sqlite.Restore(t.Context(), file, path, executor.RenewRestored, sqlite.RestoreOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

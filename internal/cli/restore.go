@@ -80,7 +80,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 			return epoch, err
 		}
 	}
-	out, err := sqlite.Restore(ctx, r.File, a.db, executor.Renew, o)
+	out, err := sqlite.Restore(ctx, r.File, a.db, executor.RenewRestored, o)
 	_, backupErr := os.Stat(r.File)
 	switch {
 	case errors.Is(err, sqlite.ErrUnfinished):
