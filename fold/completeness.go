@@ -132,11 +132,12 @@ func (o *completeness) listQueued(ctx context.Context, tx *sql.Tx) (list []gapCh
 func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
 	ranges, err := d.findMissing(ctx, tx)
 	for i := 0; i < len(ranges) && err == nil; i++ {
-		m, givenUp := ranges[i], false
+		m := ranges[i]
 		if m.Confirm {
 			continue
 		}
 		// The start of an unplaced branch is requested even if it is in a hole.
+		var givenUp bool
 		if givenUp, err = inHole(ctx, tx, []segment{{branch: m.branch, hi: m.To}}, m.To); !givenUp {
 			return err == nil, err
 		}

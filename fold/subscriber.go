@@ -197,6 +197,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		requester.run(requestCtx, conn)
 	})
 	tasks.Go(func() { s.unsubscribeLegacy(requestCtx, conn) })
+	tasks.Go(func() { s.askForBirths(requestCtx, conn) })
 	defer func() { cancel(); conn.Close(); tasks.Wait() }() // closing ends a publish that is blocked
 	heartbeat := time.NewTicker(time.Second)
 	defer heartbeat.Stop()

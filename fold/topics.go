@@ -35,12 +35,11 @@ func (s *Subscriber) readsTopics() string {
 }
 
 // unsubscribeLegacy removes the legacy filters that an earlier configuration may have left in the session. A failure is
-// harmless, because messageFilter drops their messages. It then asks for the nodes' births.
+// harmless, because messageFilter drops their messages.
 func (s *Subscriber) unsubscribeLegacy(ctx context.Context, conn *mqtt.Subscriber) {
 	if s.o.Topics.NoLegacy && conn.SessionPresent() {
 		_ = conn.Unsubscribe(ctx, s.o.Topics.HeadsFilters(s.o.Tenant, s.o.Partitions)...)
 	}
-	s.askForBirths(ctx, conn)
 }
 
 // messageFilter drops the messages of one connection that are neither for this fold nor malformed.

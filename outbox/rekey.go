@@ -89,7 +89,8 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64,
 		if err != nil {
 			return err
 		}
-		r, ok := old.Record, false
+		r := old.Record
+		var ok bool
 		if r.InputID, ok = record.QualifyID(r.InputID, r.Occurred); ok {
 			n++
 			_, _, err = tx.Exec(ctx, "UPDATE outbox SET input_id = ?, checksum = ? WHERE id = ?", r.InputID, old.checksumAs(branch, &r), id)

@@ -27,7 +27,7 @@ func (b *Birth) connect(ctx context.Context, dial func(context.Context) (Conn, e
 		return nil, context.Cause(ctx)
 	}
 	select {
-	case <-b.yielded: // left from the last session
+	case <-b.yielded: //nolint:errcheck // left from the last session
 	default:
 	}
 	err := b.checkState(ctx)

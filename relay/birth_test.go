@@ -76,7 +76,7 @@ func (acknowledged) Error() error          { return nil }
 func TestOutageDuringTheCheckLeavesNoSessionWithoutABirth(t *testing.T) {
 	t.Parallel()
 	b, log := newBirth(t, "", Copy{Instance: "own"})
-	outage := error(mqtt.ErrTimeout)
+	outage := mqtt.ErrTimeout
 	b.look = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, outage }
 	d := &fakeDialer{b: b, then: func() { outage = nil }}
 	var conn Conn

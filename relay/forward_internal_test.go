@@ -37,7 +37,7 @@ func TestSendCommandWaitsForThePuback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(nil, record.Topics{}, nil, Options{AckTimeout: 3 * time.Second})
-		s := &session{r: r, conn: &chanConn{sent: make(chan *delivery, 1)}}
+		s := &session{r: r, outOfBand: make(channelLock, 1), conn: &chanConn{sent: make(chan *delivery, 1)}}
 		c := s.conn.(*chanConn)
 		ctx, cancel := context.WithCancelCause(t.Context())
 		send := func() chan error {

@@ -302,7 +302,7 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 	foldProxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if q, err := record.ParseSync(p.Payload()); err != nil {
 			t.Error(err)
-		} else if len(q.Ranges) > 0 {
+		} else if len(q.Ranges) > 0 && q.Nodes == nil { // otherwise the range is a placeholder
 			ranges.Add(1)
 		} else {
 			heads.Add(1)

@@ -49,9 +49,9 @@ the node is rejecting inputs because it has reached a limit. The damage check ve
 has one line for each damaged branch.
 
 With --broker, also check the broker by publishing a test message on the node's own topic and waiting to receive it.
-Report another database that uses the node's name, and a broker that refuses retained messages, wills or two connections.
-Then test whether the broker allows the node's topics for events, resends, heads, commands, receipts and sync requests.
-Use the node's credentials. Nodes and folds ignore the test messages.
+Report another database that uses the node's name, and a broker that refuses retained messages, wills or two
+connections. Then test whether the broker allows the node's topics for events, resends, heads, commands, receipts and
+sync requests. Use the node's credentials. Nodes and folds ignore the test messages.
 
 With --agent, which has the same format as for serve, also start each agent and invoke it for one step of a nonexistent
 run named doctor-…, with an input whose data is null. The reply is discarded, but the agent's own side effects, such as

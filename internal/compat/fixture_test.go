@@ -189,6 +189,21 @@ func TestVersion3IsReadWithoutAnUpgrade(t *testing.T) {
 	original.run("restore backup.db --db restored.db")
 }
 
+// The version 4 fixtures are the version 3 ones after an upgrade, a restore and some steps.
+func TestVersion4FixturesOpen(t *testing.T) {
+	t.Parallel()
+	b := current(t, t.TempDir())
+	for _, f := range fixtures {
+		name := fixtureDir + strings.Replace(f.name, "3", "4", 1)
+		b.execSQL(f.file, fmt.Sprintf(`PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; BEGIN; %s %s
+			PRAGMA application_id = %d; PRAGMA user_version = 4; COMMIT`, readFile(t, name+".sql"), readFile(t, name+"-rows.sql"), f.appID))
+	}
+	b.upgrade().expectHealthyFile()
+	b.expectHistory("rewound", "kept", "after", "upgraded")
+	b.expect("fold verify -o json --against "+nodeDB, `"gaps":0`, `"faults":0`)
+	b.run("backup backup.db") // verifies the checksums
+}
+
 func TestVersion3NodeAndFoldContinue(t *testing.T) {
 	t.Parallel()
 	b, broker := loadFixtures(t), startBroker(t)

@@ -99,7 +99,8 @@ func (c *accessConn) connect(ctx context.Context, o Options) error {
 func (c *accessConn) readLimits(properties []byte) {
 	const receiveMaximum, maximumQoS = 0x21, 0x24
 	for len(properties) >= 2 {
-		id, value, size := properties[0], properties[1:], 0
+		id, value := properties[0], properties[1:]
+		var size int
 		switch id {
 		case maximumQoS, 0x25, 0x28, 0x29, 0x2a: // one byte
 			size = 1

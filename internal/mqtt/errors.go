@@ -89,3 +89,7 @@ func classify(op string, err error) error {
 	}
 	return fmt.Errorf("%s: %w", op, err)
 }
+
+// ErrNotDelivered means that the broker acknowledged a message but did not deliver it to a subscriber of its topic. Most
+// brokers give no other sign that access to a topic is denied.
+var ErrNotDelivered = errors.New("broker acknowledged a message but did not deliver it")

@@ -30,9 +30,6 @@ func TestLongRoundTripWorksWithDefaultOptions(t *testing.T) {
 					}})
 			}
 			o := network.Options(mqtt.Options{Broker: "tls://127.0.0.1", ClientID: "c", CAFile: ca.File, ALPN: "x-mqtt"})
-			if _, err := mqtt.Retained(t.Context(), o, "t/state"); err != nil {
-				t.Fatal(err)
-			}
 			c, s := dial(t, o), subscribe(t, o, mqtt.Subscription{Filters: []string{"t"}})
 			<-time.After(30 * time.Second)
 			publishAll(t, c, "t", 0, 10)

@@ -91,9 +91,11 @@ type Range struct {
 // shipped after the cursors in After. A node that has no cursor in After replies from the beginning, so a nil After (JSON
 // null) requests everything.
 type Sync struct {
-	Fold   string   `json:"fold"`
-	After  []Cursor `json:"after"`
-	Ranges []Range  `json:"ranges"`
+	Fold string `json:"fold"`
+	// Announce also asks every node, whatever its tenants, to publish its birth again.
+	Announce bool     `json:"announce,omitempty"`
+	After    []Cursor `json:"after"`
+	Ranges   []Range  `json:"ranges"`
 
 	// Nodes, if it is set, makes this a request for the heads of these nodes only. Ranges is then a placeholder; see Split.
 	Nodes *NameSpan `json:"nodes,omitempty"`
@@ -106,8 +108,6 @@ type Sync struct {
 	Probe     []string    `json:"probe_nodes,omitempty"`
 	Consumes  *Scope      `json:"consumes,omitempty"`
 	Confirmed []Confirmed `json:"confirmed,omitempty"` // requires Consumes
-	// Announce also asks every node, whatever its tenants, to publish its birth again.
-	Announce bool `json:"announce,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -197,12 +197,12 @@ type Heads struct {
 	After int64  `json:"after"` // exclusive; 0 means from the beginning
 	Seq   int64  `json:"seq"`   // inclusive
 	Runs  []Head `json:"runs"`
-	More  bool   `json:"more,omitempty"` // this message ends a page, and the node has more heads after Seq
+	More  bool   `json:"more,omitempty"`   // this message ends a page, and the node has more heads after Seq
+	Probe bool   `json:"probed,omitempty"` // the message only answers Sync.Probe; After equals Seq
 	DB    string `json:"db,omitempty"`
 	// Partial means that this is not the last message of the reply. A branch that was shipped up to Seq, and again later, has
 	// then not been listed yet.
 	Partial bool `json:"partial,omitempty"`
-	Probe   bool `json:"probed,omitempty"` // the message only answers Sync.Probe; After equals Seq
 }
 
 // Append appends the message to dst as JSON.
@@ -351,12 +351,12 @@ const (
 
 // Receipt reports the outcomes of commands to the node that sent them.
 type Receipt struct {
-	From  string        `json:"from"`  // the receiving node
-	Epoch int64         `json:"epoch"` // the receiver's epoch; after a restore to a later epoch, it may have lost the commands
-	Items []ReceiptItem `json:"items"`
-	DB    string        `json:"db,omitempty"` // of the receiver
+	From string `json:"from"` // the receiving node
 	// Announce asks the addressed node to publish its birth again. Such a receipt has no items.
-	Announce bool `json:"announce,omitempty"`
+	Announce bool          `json:"announce,omitempty"`
+	Epoch    int64         `json:"epoch"` // the receiver's epoch; after a restore to a later epoch, it may have lost the commands
+	Items    []ReceiptItem `json:"items"`
+	DB       string        `json:"db,omitempty"` // of the receiver
 }
 
 // ReceiptItem is the shared outcome of some commands from one branch. Each range holds a first and a last LSN, inclusive.
@@ -401,7 +401,7 @@ func ParseReceipt(b []byte) (Receipt, error) {
 		} `json:"items"`
 	}
 	c := unmarshal("receipt", b, &w)
-	m := Receipt{From: w.From, Epoch: w.Epoch, DB: w.DB, Announce: w.Announce}
+	m := Receipt{From: w.From, Epoch: w.Epoch, DB: w.DB, Announce: w.Announce, Items: []ReceiptItem{}}
 	c.database("db", m.DB)
 	c.name("from", m.From)
 	c.atLeast("epoch", m.Epoch, 0)

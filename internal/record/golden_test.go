@@ -83,7 +83,7 @@ func controls() map[string]control {
 		"birth-session.json": controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"}, Public: []string{},
 			DB: "2de382958536", FirstEpoch: 1767000000, BackupEpoch: 1767000000, Session: "9f2b6c1d0a4e7788"}, ParseBirth),
 		"sync-announce.json":    controlCase(&Sync{Fold: "wall", Ranges: []Range{}, Announce: true}, ParseSync),
-		"receipt-announce.json": controlCase(&Receipt{From: "edge-1", Epoch: 1767225600, DB: "2de382958536", Announce: true}, ParseReceipt),
+		"receipt-announce.json": controlCase(&Receipt{From: "edge-1", Epoch: 1767225600, DB: "2de382958536", Announce: true, Items: []ReceiptItem{}}, ParseReceipt),
 		"sync-all.json":         controlCase(&Sync{Fold: "wall", Ranges: []Range{}}, ParseSync),
 		"sync-after.json":       controlCase(&Sync{Fold: "wall", After: []Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}}, Ranges: []Range{}}, ParseSync),
 		"sync-ranges.json": controlCase(&Sync{Fold: "wall", Ranges: []Range{
@@ -214,10 +214,13 @@ func TestCloudEventsSDKReadsTheWire(t *testing.T) {
 			"prevlsn": dec(r.PrevLSN), "branchgen": dec(r.Gen), "nodeepoch": dec(r.Epoch), "step": dec(r.Step),
 			"recordedtime": "2026-01-02T03:04:05.120006Z",
 		}
-		for k, v := range map[string]string{"correlationid": r.Correlation, "causationid": r.Causation, "traceparent": r.Trace} {
+		for k, v := range map[string]string{"correlationid": r.Correlation, "causationid": r.Causation, "traceparent": r.Trace, "nodedb": r.DB} {
 			if v != "" {
 				ext[k] = v
 			}
+		}
+		if r.Confirmed != 0 {
+			ext["confirmedepoch"] = dec(r.Confirmed)
 		}
 		if r.Kind == Command {
 			ext["toagent"], ext["torun"], ext["inputid"], ext["hops"] = r.ToAgent, r.ToRun, r.InputID, dec(r.Hops)

@@ -28,7 +28,7 @@ func (s *Store) Snapshot(ctx context.Context, read func(*Snapshot) error) error 
 	// Caching a statement needs a connection. Waiting for one while holding another could exhaust the pool.
 	for _, query := range snap.uncached {
 		if err == nil {
-			_, err = s.prepared(ctx, query)
+			_, err = s.prepared(ctx, query) //nolint:sqlclosecheck // Store.Close closes cached statements
 		}
 	}
 	return err
@@ -52,7 +52,7 @@ func (s *Snapshot) stmt(ctx context.Context, query string) (st *sql.Stmt, err er
 // QueryContext is like sql.Tx.QueryContext. Cancellation ends the transaction but does not interrupt a running query, which
 // would cost a goroutine for each query.
 func (s *Snapshot) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	st, err := s.stmt(ctx, query)
+	st, err := s.stmt(ctx, query) //nolint:sqlclosecheck // the transaction closes its statements
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (s *Snapshot) QueryContext(ctx context.Context, query string, args ...any) 
 
 // QueryRowContext is like sql.Tx.QueryRowContext. See QueryContext.
 func (s *Snapshot) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
-	st, err := s.stmt(ctx, query)
+	st, err := s.stmt(ctx, query) //nolint:sqlclosecheck // the transaction closes its statements
 	if err != nil {
 		return s.tx.QueryRowContext(ctx, query, args...) // reports the error; a Row cannot be constructed otherwise
 	}

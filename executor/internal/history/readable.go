@@ -13,7 +13,7 @@ import (
 // CheckState reads the state of a checkpoint that must exist. If the state cannot be rebuilt or is not JSON, the error
 // satisfies sqlite.IsDamage.
 func CheckState(ctx context.Context, from sqlite.Querier, checkpoint int64) error {
-	state, _, err := ReadState(from.Query(ctx, StateQuery, checkpoint)) //nolint:rowserrcheck // ReadState checks it
+	state, _, err := ReadState(from.Query(ctx, StateQuery, checkpoint))
 	return Intact(state, err)
 }
 
