@@ -60,7 +60,7 @@ func TestCompareNamesEachDifference(t *testing.T) {
 	}{
 		{"nothing", func(list []fold.Arrived) []fold.Arrived { return list }, `["7 same"]`},
 		{"record lost", func(list []fold.Arrived) []fold.Arrived { return without(list, "r1", 2) }, `["6 same" "1 faults" "missing r1 2 "]`},
-		{"run lost", func(list []fold.Arrived) []fold.Arrived { return without(list, "r2", 1) }, `["6 same" "2 faults" "lineage r2 0 another branch is live" "missing r2 1 "]`},
+		{"run lost", func(list []fold.Arrived) []fold.Arrived { return without(list, "r2", 1) }, `["6 same" "2 faults" "lineage r2 0 the fold does not have this branch" "missing r2 1 "]`},
 		{
 			"record replaced by a mark", func(list []fold.Arrived) []fold.Arrived {
 				r := at(list, "r1", 1, 2)

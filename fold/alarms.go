@@ -74,7 +74,7 @@ func (f *Fold) storeAlarms(ctx context.Context, old, current alarmTable) error {
 	})
 }
 
-// SilentNode is a node that is announced as online, but does not answer the fold's probes in one tenant.
+// SilentNode is a node that did not answer the fold's probes in one tenant while it was announced as online.
 type SilentNode struct {
 	Node   string `json:"node"`
 	Tenant string `json:"tenant"`

@@ -237,7 +237,11 @@ func (c *Comparer) Branch(b *record.Branch) error {
 	// Only the first branch of NodeRun starts with a command, so the fold may not know that branch yet.
 	unknownNodeRun := b.Key.Run == record.NodeRun && b.Parent == "" && held.Key != b.Key
 	if b.Live && b.Shipped > b.ForkLSN && !held.Live && !unknownNodeRun {
-		c.addDifference("lineage", b.Key, 0, "another branch is live")
+		detail := "another branch is live"
+		if held.Key.Branch == "" {
+			detail = "the fold does not have this branch"
+		}
+		c.addDifference("lineage", b.Key, 0, detail)
 	}
 	return nil
 }

@@ -101,8 +101,8 @@ func schema(name string) sqlite.Schema {
 			}
 			// The client ID gets the suffix even if a name is given. Otherwise two databases with the same name would
 			// share a client ID and keep disconnecting each other.
-			_, _, err := tx.Exec(ctx, `INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq)
-				VALUES (1, ?, ?, '', ?, 0, ?, ?, 0)`, name, "postrider-fold-"+host+"-"+suffix, tx.NowUS, tx.WallUS, tx.SteadyUS)
+			_, _, err := tx.Exec(ctx, `INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted)
+				VALUES (1, ?, ?, '', ?, 0, ?, ?, 0, 1)`, name, "postrider-fold-"+host+"-"+suffix, tx.NowUS, tx.WallUS, tx.SteadyUS)
 			return err
 		},
 	}

@@ -22,7 +22,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		malformed:      counter("malformed_total", "Messages that were not a valid event or control message for their topic."),
 		connected:      gauge("connected", "1 while the fold is subscribed at the broker, otherwise 0."),
 		sharedNames:    gauge("shared_node_names", "Node names that more than one database has used."),
-		silentNodes:    gauge("silent_nodes", "Nodes that are announced as online but do not answer the fold's probes."),
+		silentNodes:    gauge("silent_nodes", "Nodes that did not answer the fold's probes while they were online."),
 		incompleteRuns: gauge("incomplete_runs", "Runs whose missing events have not been repaired in time."),
 		undelivered:    gauge("undelivered_events", "Events for which the fold has only a mark, because the broker does not deliver them."),
 	}

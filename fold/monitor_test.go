@@ -192,9 +192,30 @@ func TestSilentNodeDegradesTheFoldUntilItAnswers(t *testing.T) {
 	s.expect(isSilent)
 }
 
+// The events that a silent node has shipped are still missing when it goes offline.
+func TestSilenceOutlastsTheConnectionIfShipmentsAreUnaccountedFor(t *testing.T) {
+	s := newMonitorSim(t, SubscriberOptions{})
+	s.announce("n1", 5)
+	s.tick(silentAfter + checkInterval)
+	s.announce("n1", 5, goesOffline)
+	s.tick(2 * silentAfter)
+	s.expect(isSilent)
+
+	s.answers = true
+	s.announce("n1", 5)
+	s.tick(silentRetry + recoveryOverlap + checkInterval)
+	s.expect("")
+
+	s.answers = false // the link dies after the fold has heard of every shipment, and the will is late
+	s.tick(idleProbe + silentAfter + checkInterval)
+	s.expect(isSilent)
+	s.announce("n1", 5, goesOffline)
+	s.tick(checkInterval)
+	s.expect("")
+}
+
 func TestSilenceEndsWithTheNodesState(t *testing.T) {
 	for name, end := range map[string]func(*monitorSim){
-		"offline":     func(s *monitorSim) { s.announce("n1", 5, goesOffline) },
 		"deleted":     func(s *monitorSim) { s.receive(record.Topics{}.NodeState("n1"), nil) },
 		"broker lost": func(s *monitorSim) { s.restart(SubscriberOptions{}); s.tick(silentAfter) },
 		"other scope": func(s *monitorSim) { s.restart(SubscriberOptions{Tenant: "other"}) },

@@ -54,6 +54,11 @@ func (p *prober) state(b record.Birth) {
 		return
 	}
 	if old.Online && (!b.Online || b.DB != old.DB || b.Epoch != old.Epoch || b.Instance != old.Instance) {
+		for src, s := range p.online {
+			if src.node == b.Node && s.heardSeq >= max(old.ShipSeq, b.ShipSeq) { // no shipment is unaccounted for
+				delete(p.silent, src)
+			}
+		}
 		p.dropSources(b.Node)
 	}
 	for _, tenant := range b.Tenants { // a long list arrives in several messages
@@ -99,6 +104,9 @@ func (p *prober) tick(seen *activity) (probes map[string][]string) {
 	for src := range p.silent {
 		state, known := p.states[src.node]
 		s := p.online[src]
+		if known && !state.Online && state.DB != "" { // what it shipped is still missing
+			continue
+		}
 		gone := s == nil && (known && !state.Online || p.now >= silentAfter)
 		if gone || s != nil && s.heardSeq >= 0 && s.ticks == 0 && p.now-s.heardAt >= recoveryOverlap {
 			delete(p.silent, src)

@@ -25,7 +25,8 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	committing, commit := make(chan struct{}), make(chan struct{})
+	committing, commit := make(chan struct{}, 2), make(chan struct{})
+	defer close(commit) // lets the receiver stop after a failure
 	d := &fakeInbox{result: func(int, []record.Inbound) error { committing <- struct{}{}; <-commit; return nil }}
 	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)

@@ -147,7 +147,7 @@ func (a *app) verification(v verified) error {
 		for i, s := range v.Silent {
 			rows[i] = []string{s.Node, s.Tenant}
 		}
-		err = errors.Join(a.blank(), a.fields("silent", "these online nodes do not answer probes: "+fold.SilentCause), a.table([]string{"NODE", "TENANT"}, rows))
+		err = errors.Join(a.blank(), a.fields("silent", "these nodes did not answer probes while they were online: "+fold.SilentCause), a.table([]string{"NODE", "TENANT"}, rows))
 	}
 	if err == nil && len(v.Databases) > 0 {
 		rows := make([][]string, len(v.Databases))

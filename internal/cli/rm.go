@@ -25,7 +25,7 @@ already shipped. The node may be running.
 The exit code is 4 if the run has not ended, or if any of its records are still needed: pending records, dead letters,
 or commands that are awaiting a receipt.
 
-A later run with the same name is a new run, and consumers treat it as superseding the removed one.`,
+A later run with the same name is a new run, and folds keep the events of both.`,
 		Example:           "  postrider runs rm run-1\n  postrider runs rm run-1 --reason 'customer asked for it'",
 		Args:              args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn("done", "failed"),

@@ -33,7 +33,7 @@ type Counts struct {
 	Publishes      int // PUBLISH packets from clients
 	Pubacks        int // PUBACK packets from the broker, including dropped ones
 	DroppedPubacks int
-	Delivered      int // PUBLISH packets from the broker, including redeliveries
+	Delivered      int // PUBLISH packets from the broker at QoS 1
 	Redelivered    int // PUBLISH packets from the broker with the DUP flag
 	ClientPubacks  int // PUBACK packets from clients
 	Subscribes     int // SUBSCRIBE packets at QoS 1, whose messages the broker queues for offline clients
@@ -285,7 +285,7 @@ func (p *Proxy) classify(packet Packet, up bool) (action Action, delay time.Dura
 			c.Subacks++
 		case !up && packet.Type == Pingresp:
 			c.Pongs++
-		case !up && packet.Type == Publish:
+		case !up && packet.Type == Publish && packet.QoS() > 0:
 			c.Delivered++
 			if packet.Dup() {
 				c.Redelivered++
