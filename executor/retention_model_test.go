@@ -383,6 +383,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 				k.settle()
 			},
 			"restore in place": func(t *rapid.T) {
+				// This is a precondition: rapid's Skip draws another action, and does not skip the test.
 				if k.some.value("SELECT id FROM branch WHERE gone_lsn = shipped AND gone_lsn > 0 AND shipped < exportable") != "" {
 					t.Skip("the two nodes may fork at different LSNs; see TestRestoreForksInsideAStepWhoseStartIsDeleted")
 				}

@@ -68,7 +68,7 @@ func (a *app) printFolds(folds []outbox.FoldStatus) error {
 func (a *app) outboxForget() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "forget FOLD",
-		Short: "Stop warning about a fold that is gone for good",
+		Short: "Stop warning about a fold that was permanently removed",
 		Long: `Remove a fold from the node's known folds, so that the node no longer warns about the records that it has not confirmed.
 The fold becomes known again if it sends another sync request. The node may be running.
 
@@ -100,7 +100,7 @@ func checkFolds(ctx context.Context, store *sqlite.Store) []finding {
 	case err != nil:
 		return []finding{failedCheck("folds", err)}
 	case warning != "":
-		return []finding{{"folds", stateWarn, warning, "start the fold or raise --keep-shipped; if the fold is gone for good, run postrider outbox forget FOLD"}}
+		return []finding{{"folds", stateWarn, warning, "start the fold or raise --keep-shipped; if the fold was permanently removed, run postrider outbox forget FOLD"}}
 	case len(folds) > 0:
 		return []finding{{"folds", stateOK, fmt.Sprintf("known: %d, none is close to losing records to retention", len(folds)), ""}}
 	}
