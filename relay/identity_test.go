@@ -319,8 +319,13 @@ func TestSenderAsksForTheStateOfItsReceiver(t *testing.T) {
 	saved := backup(t, hq.node)
 	edge.order("billing", 3)
 	edge.awaitReceipts()
+	// awaitReceipts forces retries. One that began before its receipt arrived must not be left to reach the next database.
+	edge.stopRelay()
+	edge.shutdown()
+	awaitClosed(edge.proxy)
 	hq.stopRelay()
 	hq.shutdown()
+	edge = open("edge", "edge.db", orders)
 
 	empty := openDatabase(t, filepath.Join(dir, "empty.db"), "hq", nil)
 	empty.write("UPDATE meta SET epoch = epoch + 100")
