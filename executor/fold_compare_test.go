@@ -229,6 +229,31 @@ func TestCompareWhileTheNodeKeepsShipping(t *testing.T) {
 	}
 }
 
+// The counts and the comparison describe the same moment, even if the fold stores events in between.
+func TestVerifyAgainstWhileTheFoldCatchesUp(t *testing.T) {
+	t.Parallel()
+	j := newPipeline(t)
+	defer j.store.Close()
+	j.step("r1", 1)
+	j.ship()
+	f := j.openFold(t)
+	defer f.Close()
+	v, c, err := f.VerifyAgainst(t.Context(), func(string, string) bool { return true }, func(c *fold.Comparer) error {
+		j.apply(f, j.arrived)
+		return outbox.History(t.Context(), j.store, hookedComparer{c, func() {
+			j.step("r1", 1)
+			j.ship()
+			j.apply(f, j.arrived)
+		}})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := formatComparison(c); got != `["2 same" "1 pending"]` || v.Records != 2 {
+		t.Errorf("the fold has %d records, and the comparison is %s", v.Records, got)
+	}
+}
+
 // hookedComparer calls act after the snapshot of the fold's records has begun.
 type hookedComparer struct {
 	*fold.Comparer

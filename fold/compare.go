@@ -44,16 +44,33 @@ type Difference struct {
 // outbox.History does. Both sides are streamed, so memory use is bounded. includes selects the runs that this
 // fold subscribes to. If the node is still shipping, events in flight count as missing.
 func (f *Fold) Compare(ctx context.Context, includes func(tenant, run string) bool, visit func(c *Comparer) error) (*Comparison, error) {
-	c := &Comparer{Comparison: Comparison{Differences: []Difference{}}, ctx: ctx, includes: includes}
-	err := f.snapshot(ctx, func(tx *sql.Tx) error {
-		c.tx = tx
-		err := visit(c)
-		if err == nil {
-			err = c.skipBranches(func(record.BranchKey) bool { return true })
-		}
-		return errors.Join(err, c.close())
+	var c *Comparison
+	err := f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+		c, err = compareIn(ctx, tx, includes, visit)
+		return err
 	})
-	if err != nil {
+	return c, err
+}
+
+// VerifyAgainst is Verify and Compare on one snapshot, so that their results agree even while the fold is running.
+func (f *Fold) VerifyAgainst(ctx context.Context, includes func(tenant, run string) bool, visit func(c *Comparer) error) (v *Verification, c *Comparison, err error) {
+	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+		// The comparison comes first, because the snapshot must start in Comparer.Begin.
+		if c, err = compareIn(ctx, tx, includes, visit); err == nil {
+			v, err = verifyIn(ctx, tx)
+		}
+		return err
+	})
+	return v, c, err
+}
+
+func compareIn(ctx context.Context, tx *sql.Tx, includes func(tenant, run string) bool, visit func(c *Comparer) error) (*Comparison, error) {
+	c := &Comparer{Comparison: Comparison{Differences: []Difference{}}, ctx: ctx, includes: includes, tx: tx}
+	err := visit(c)
+	if err == nil {
+		err = c.skipBranches(func(record.BranchKey) bool { return true })
+	}
+	if err = errors.Join(err, c.close()); err != nil {
 		return nil, fmt.Errorf("compare: %w", err)
 	}
 	return &c.Comparison, nil

@@ -124,30 +124,32 @@ type Finding struct {
 const maxFindings = 1000
 
 // Verify checks all stored events for gaps and conflicts. It takes one to three seconds per million records (BenchmarkVerify).
-func (f *Fold) Verify(ctx context.Context) (*Verification, error) {
-	v := &Verification{}
-	err := f.snapshot(ctx, func(tx *sql.Tx) error {
-		err := tx.QueryRowContext(ctx, `SELECT (SELECT count(*) FROM live), (SELECT count(*) FROM superseded), count(*), coalesce(sum(mark), 0),
-			(SELECT duplicates FROM meta WHERE id = 1), (SELECT count(*) FROM conflict), (SELECT count(*) FROM hole),
-			(SELECT coalesce(max(id), 0) FROM malformed),
-			(SELECT count(*) FROM lineage c JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi)
-			FROM record WHERE shown = 1`).
-			Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts, &v.Holes, &v.Malformed, &v.Abandoned)
-		if err != nil {
-			return err
-		}
-		v.Abandoned = v.Records - v.Abandoned
-		if v.Databases, err = sharedDatabases(ctx, tx); err != nil {
-			return err
-		}
-		if err := v.missing(ctx, tx); err != nil {
-			return err
-		}
-		if v.Conflicts > 0 {
-			return v.conflicts(ctx, tx)
-		}
-		return nil
+func (f *Fold) Verify(ctx context.Context) (v *Verification, err error) {
+	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+		v, err = verifyIn(ctx, tx)
+		return err
 	})
+	return v, err
+}
+
+func verifyIn(ctx context.Context, tx *sql.Tx) (*Verification, error) {
+	v := &Verification{}
+	err := tx.QueryRowContext(ctx, `SELECT (SELECT count(*) FROM live), (SELECT count(*) FROM superseded), count(*), coalesce(sum(mark), 0),
+		(SELECT duplicates FROM meta WHERE id = 1), (SELECT count(*) FROM conflict), (SELECT count(*) FROM hole),
+		(SELECT coalesce(max(id), 0) FROM malformed),
+		(SELECT count(*) FROM lineage c JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi)
+		FROM record WHERE shown = 1`).
+		Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts, &v.Holes, &v.Malformed, &v.Abandoned)
+	if err == nil {
+		v.Abandoned = v.Records - v.Abandoned
+		v.Databases, err = sharedDatabases(ctx, tx)
+	}
+	if err == nil {
+		err = v.missing(ctx, tx)
+	}
+	if err == nil && v.Conflicts > 0 {
+		err = v.conflicts(ctx, tx)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("verify: %w", err)
 	}

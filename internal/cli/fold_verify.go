@@ -65,14 +65,9 @@ missing; run the command again after they arrive.
 			return (!a.onCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
 		}
 		return a.withFold(c, fullScanTimeout, func(ctx context.Context, f *fold.Fold) error {
-			v := verified{}
-			if v.Verification, err = f.Verify(ctx); err != nil {
+			v, err := a.verify(ctx, f, against, includes)
+			if err != nil {
 				return err
-			}
-			if against != "" {
-				if v.Against, err = a.compare(ctx, f, against, includes); err != nil {
-					return err
-				}
 			}
 			if a.output != "table" {
 				err = a.printJSON(appendJSON(nil, v))
@@ -116,17 +111,22 @@ type verified struct {
 	Against *fold.Comparison `json:"against,omitempty"`
 }
 
-func (a *app) compare(ctx context.Context, f *fold.Fold, file string, includes func(tenant, run string) bool) (*fold.Comparison, error) {
+// verify checks the fold, and compares it with the node database in file unless that is empty.
+func (a *app) verify(ctx context.Context, f *fold.Fold, file string, includes func(tenant, run string) bool) (v verified, err error) {
+	if file == "" {
+		v.Verification, err = f.Verify(ctx)
+		return v, err
+	}
 	store, err := sqlite.Open(ctx, file, sqlite.NodeSchema("", file), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
 		a.fromEnv = nil // suppress the hint about POSTRIDER_DB, which names a different file
 		if errors.Is(err, sqlite.ErrNotFound) || errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) {
 			err = withHint(err, "set --against to a node's database, such as postrider.db")
 		}
-		return nil, err
+		return v, err
 	}
-	c, err := f.Compare(ctx, includes, func(c *fold.Comparer) error { return outbox.History(ctx, store, c) })
-	return c, errors.Join(err, store.Close())
+	v.Verification, v.Against, err = f.VerifyAgainst(ctx, includes, func(c *fold.Comparer) error { return outbox.History(ctx, store, c) })
+	return v, errors.Join(err, store.Close())
 }
 
 // appendCount appends a field that is shown only if it is not zero.
