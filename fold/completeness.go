@@ -41,10 +41,15 @@ type completeness struct {
 	undelivered nodeCounts
 }
 
-// tick advances the time. Waiting for a repair that is making progress takes longer.
-func (o *completeness) tick(seen *activity) {
+// tick advances the time. Waiting for a repair that is making progress takes longer, and the failed runs wait no more.
+func (o *completeness) tick(seen *activity, failed []int64) {
 	for _, r := range o.runs {
 		r.waited.tick(seen.catchingUp || seen.resent[r.node])
+	}
+	for _, id := range failed {
+		if r := o.runs[id]; r != nil {
+			r.waited = overdueAfter * busyFactor
+		}
 	}
 }
 

@@ -67,6 +67,7 @@ type monitor struct {
 	prober prober
 	seen   *activity // since the last check
 	before *activity // between the two checks before
+	failed []int64   // runs whose resends keep failing, since the last tick
 }
 
 // connected prepares for a new connection, and restores the findings of the previous one. It writes only a changed scope.
@@ -114,6 +115,13 @@ func (m *monitor) observe(arrived []Arrived, result Result) {
 			m.prober.stateDeleted(t.topic.Node)
 		}
 	}
+}
+
+// repairFailed ends the wait for a run's missing events, so that the next check reports them.
+func (m *monitor) repairFailed(run int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.failed = append(m.failed, run)
 }
 
 // run ticks until ctx ends. A failed tick is logged, and degrades Health until a check succeeds.
@@ -180,7 +188,8 @@ func (m *monitor) advance() map[string][]string {
 	if m.ticks%checkInterval == 0 {
 		m.before, m.seen = m.seen, newActivity()
 	}
-	m.open.tick(recent)
+	m.open.tick(recent, m.failed)
+	m.failed = nil
 	return m.prober.tick(recent)
 }
 
@@ -233,7 +242,7 @@ func (m *monitor) report(alarms alarmTable) {
 	}
 	var problems []string
 	if len(silent) > 0 {
-		problems = append(problems, fmt.Sprintf("no answer to probes from online %s: %s", silent, SilentCause))
+		problems = append(problems, fmt.Sprintf("no answer to probes from %s: %s", silent, SilentCause))
 	}
 	if len(incomplete) > 0 {
 		problems = append(problems, fmt.Sprintf("events stay missing from %s (runs: %d): the node is offline, or the broker drops the resends", incomplete, incomplete.total()))

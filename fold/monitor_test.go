@@ -155,7 +155,7 @@ func (s *monitorSim) accept(want Accepted) {
 }
 
 const (
-	isSilent      = "no answer to probes from online node n1"
+	isSilent      = "no answer to probes from node n1"
 	isIncomplete  = "events stay missing from node n1"
 	isUndelivered = "does not deliver some events of node n1"
 )

@@ -60,6 +60,7 @@ type rangeState struct {
 	requested  bool  // the check after the last request has yet to happen
 	answered   bool  // that request was answered
 	busy       bool  // the broker's queue may have overflowed before that answer
+	drops      int   // answers without the event since the last progress, whether busy or not
 	failures   int   // failed resends, as in table vain
 }
 
@@ -302,10 +303,13 @@ func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (fai
 		}
 		switch {
 		case s.from != m.From:
-			s.from, s.attempts, s.notBefore = m.From, 0, 0
+			s.from, s.attempts, s.notBefore, s.drops = m.From, 0, 0, 0
 		case s.requested:
 			if s.notBefore = r.tick + retryTicks(s.attempts); s.answered && !s.confirm {
 				failed = append(failed, s)
+				if s.drops++; s.drops >= maxFailedResends && s.busy { // countFailures will not end the gap soon
+					r.s.monitor.repairFailed(run.run)
+				}
 			}
 		}
 		s.requested, s.answered, run.states[i] = false, false, s

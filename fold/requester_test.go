@@ -288,6 +288,41 @@ func TestOverflowCausesNoMarks(t *testing.T) {
 	m.expect(3, 0)
 }
 
+// A busy fold is slow to request a mark, but not to report the event.
+func TestBusyFoldReportsADroppedEventWithinAMinute(t *testing.T) {
+	t.Parallel()
+	m := newRepairSim(t)
+	monitor, others := &m.r.s.monitor, make([]Arrived, maxBatch)
+	if err := monitor.connected(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	m.ship(1, 3)
+	m.drop = func(a *Arrived) bool {
+		m.r.observe(others)
+		return a.Record.LSN == 2
+	}
+	busyFor := func(seconds int) {
+		for range seconds {
+			m.tick(1)
+			monitor.observe(others, Result{})
+			if err := monitor.tick(t.Context(), func(string, []byte) error { return nil }); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if busyFor(8); monitor.health() != "" {
+		t.Errorf("after the first failed resends, health is %q", monitor.health())
+	}
+	if busyFor(22); !strings.Contains(monitor.health(), "events stay missing from node n ") {
+		t.Errorf("after 30 s, health is %q", monitor.health())
+	}
+	m.drop = nil
+	if busyFor(30); monitor.health() != "" {
+		t.Errorf("after the event has arrived, health is %q", monitor.health())
+	}
+	m.expect(3, 0)
+}
+
 func TestSmallBrokerQueueCausesNoMarks(t *testing.T) {
 	t.Parallel()
 	m := newRepairSim(t)
