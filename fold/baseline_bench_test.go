@@ -45,6 +45,7 @@ func folded(b *testing.B, broker mqtt.Options, ship func(mqtt.Options), records 
 	f, err := fold.Open(b.Context(), filepath.Join(b.TempDir(), "fold.db"), fold.Options{Store: sqlite.Options{Create: true}})
 	benchtest.Must(b, err)
 	defer f.Close()
+	broker.SubscribeRate = 100 // at the default rate, subscribing takes about as long as the measurement
 	sub, err := fold.NewSubscriber(f, fold.SubscriberOptions{Broker: broker})
 	benchtest.Must(b, err)
 	benchtest.Must(b, sub.Announce(b.Context()))

@@ -82,7 +82,8 @@ func shipAll(b *testing.B, n *bench.Node, broker string) {
 func newBenchFold(b *testing.B, broker string) (*fold.Fold, *fold.Subscriber) {
 	f, err := fold.Open(b.Context(), filepath.Join(b.TempDir(), "fold.db"), fold.Options{Name: "bench", Store: sqlite.Options{Create: true}})
 	benchtest.Must(b, err)
-	sub, err := fold.NewSubscriber(f, fold.SubscriberOptions{Broker: mqtt.Options{Broker: broker}, Topics: record.Topics{Root: root}})
+	// At the default rate, subscribing takes a second, which would make the short baseline look slower.
+	sub, err := fold.NewSubscriber(f, fold.SubscriberOptions{Broker: mqtt.Options{Broker: broker, SubscribeRate: 100}, Topics: record.Topics{Root: root}})
 	benchtest.Must(b, err)
 	return f, sub
 }
