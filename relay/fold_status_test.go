@@ -48,7 +48,7 @@ func TestDeniedTopicsAreReportedAtBothEnds(t *testing.T) {
 
 	testkit.Eventually(t, "the fold reports the node", func() bool {
 		trouble, _ := sub.Health()
-		return strings.Contains(trouble, "online node "+nodeName) && len(c.verify().Silent) == 1
+		return strings.Contains(trouble, "probes from node "+nodeName) && len(c.verify().Silent) == 1
 	})
 	awaitConfirmation("the node reports the fold", func(s outbox.FoldStatus) bool { return s.ConfirmedSeq == 0 && s.OldestUS > 0 })
 

@@ -90,6 +90,9 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 		return out.end()
 	}
 	fields := []string{"tenant", s.Tenant, "node", s.Node, "run", s.Run, "branch", s.Branch, "lsn", number(s.LSN)}
+	if s.Branch == "" {
+		fields = append(fields, "note", "no branch is live: a restore undid this run, or its first event has not arrived; --branches lists the stored events")
+	}
 	var holes []string
 	for _, h := range s.Holes {
 		holes = append(holes, number(h[0])+"-"+number(h[1]))
