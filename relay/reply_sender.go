@@ -9,8 +9,13 @@ import (
 	"postrider/internal/retry"
 )
 
-// maxTurn is how long replies may keep retried commands and forwarded inputs waiting.
-const maxTurn = 250 * time.Millisecond
+const (
+	// maxTurn is how long replies may keep retried commands and forwarded inputs waiting.
+	maxTurn = 250 * time.Millisecond
+	// readAhead is the payload size up to which short replies are read before any is published. They then share network
+	// writes, and a commit at the fold.
+	readAhead = burstBytes / 2
+)
 
 // replySender publishes the replies to sync requests. It keeps up to burstBytes in flight and sends more with each PUBACK.
 // Waiting for all PUBACKs of a reply would cost a round trip per request, plus 40 ms at a broker that uses Nagle's algorithm.
@@ -21,8 +26,8 @@ const maxTurn = 250 * time.Millisecond
 // requests a mark instead.
 type replySender struct {
 	s        *session
-	current  *reply // partly published; nil if there is none
-	next     int    // index of the next message of current
+	unsent   []*reply // read from the database, but not completely published
+	next     int      // index of the next message of unsent[0]
 	inFlight []sentReply
 	bytes    int // payload size of inFlight
 }
@@ -40,7 +45,7 @@ func (s *session) syncLoop(ctx context.Context) error {
 	retry.Sleep(ctx, s.r.resendPause.remaining())
 	w := replySender{s: s}
 	for ctx.Err() == nil && s.conn.Err() == nil { // otherwise, leave the queued requests to the next session
-		if w.current == nil && s.r.syncRequests.empty() {
+		if len(w.unsent) == 0 && s.r.syncRequests.empty() {
 			select {
 			case <-ctx.Done():
 			case <-s.r.syncRequests.added:
@@ -82,13 +87,13 @@ func (w *replySender) turn(ctx context.Context) error {
 		var wake <-chan struct{}
 		switch {
 		case !open:
-		case w.current == nil && s.r.syncRequests.empty():
+		case len(w.unsent) == 0 && s.r.syncRequests.empty():
 			wake = s.r.syncRequests.added
-		case w.current == nil:
+		case len(w.unsent) == 0:
 			w.read(ctx)
 			continue
 		default:
-			size := len(w.current.messages[w.next].payload)
+			size := len(w.unsent[0].messages[w.next].payload)
 			if yield := sent > 0 && sent+size > burstBytes && s.inFlightBytes.Load() > 0; !yield && w.hasRoom(size) {
 				w.publish()
 				sent += size
@@ -104,37 +109,48 @@ func (w *replySender) turn(ctx context.Context) error {
 	}
 }
 
-// read takes the next request from the queue and makes its reply the current one, unless that is empty.
+// read takes requests from the queue and adds their replies to unsent, unless they are empty.
 func (w *replySender) read(ctx context.Context) {
 	r := w.s.r
-	q := r.syncRequests.pop()
-	switch p, err := r.readReply(ctx, q); {
-	case err != nil && ctx.Err() == nil:
-		r.warnReplyFailed(err, "fold", q.Fold, "tenant", q.tenant)
-	case err != nil:
-	case len(p.messages) > 0:
-		w.current, w.next = p, 0
-	case p.rest != nil:
-		r.enqueueSync(*p.rest)
+	for size := 0; size < readAhead && !r.syncRequests.empty(); {
+		q := r.syncRequests.pop()
+		p, err := r.readReply(ctx, q)
+		if err != nil && ctx.Err() == nil {
+			r.warnReplyFailed(err, "fold", q.Fold, "tenant", q.tenant)
+		}
+		if err != nil {
+			return
+		}
+		if len(p.messages) == 0 {
+			if p.rest != nil {
+				r.enqueueSync(*p.rest)
+			}
+			return // so that turn checks the time
+		}
+		w.unsent = append(w.unsent, p)
+		for _, m := range p.messages {
+			size += len(m.payload)
+		}
 	}
 }
 
 func (w *replySender) hasRoom(size int) bool {
-	return len(w.inFlight) == 0 || w.bytes+size <= burstBytes && !w.current.request.isolated && !w.inFlight[0].reply.request.isolated
+	return len(w.inFlight) == 0 || w.bytes+size <= burstBytes && !w.unsent[0].request.isolated && !w.inFlight[0].reply.request.isolated
 }
 
 func (w *replySender) publish() {
-	m, now := w.current.messages[w.next], time.Now()
-	if q := w.current.request; w.next == len(w.current.messages)-1 && len(q.Ranges) > 0 {
-		w.s.r.syncRequests.cancel(q)
+	p, now := w.unsent[0], time.Now()
+	m := p.messages[w.next]
+	if w.next == len(p.messages)-1 && len(p.request.Ranges) > 0 {
+		w.s.r.syncRequests.cancel(p.request)
 	}
 	if len(w.inFlight) == 0 {
 		w.s.burstAt.Store(&now)
 	}
-	w.inFlight = append(w.inFlight, sentReply{w.current, w.next, w.s.conn.Publish(m.topic, false, m.payload), now})
+	w.inFlight = append(w.inFlight, sentReply{p, w.next, w.s.conn.Publish(m.topic, false, m.payload), now})
 	w.bytes += len(m.payload)
-	if w.next++; w.next == len(w.current.messages) {
-		w.current = nil
+	if w.next++; w.next == len(p.messages) {
+		w.unsent, w.next = slices.Delete(w.unsent, 0, 1), 0
 	}
 }
 
@@ -171,8 +187,10 @@ func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) err
 // most likely cause, so it goes last.
 func (w *replySender) isolate() {
 	r := w.s.r
-	if w.current != nil && !slices.ContainsFunc(w.inFlight, func(m sentReply) bool { return m.reply == w.current }) {
-		r.enqueueSync(*w.current.request)
+	for _, p := range w.unsent {
+		if !slices.ContainsFunc(w.inFlight, func(m sentReply) bool { return m.reply == p }) {
+			r.enqueueSync(*p.request)
+		}
 	}
 	firsts := slices.CompactFunc(w.inFlight, func(a, b sentReply) bool { return a.reply == b.reply })
 	for _, m := range slices.Backward(firsts) {
