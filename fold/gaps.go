@@ -102,8 +102,8 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 func (l *lineage) findMissing(ctx context.Context, tx sqlite.ReadTx, add func(p segment, from, to int64)) (skipped int64, err error) {
 	last := int64(0)
 	for _, p := range l.segments {
-		gaps, err := p.gaps(ctx, tx, last)
-		if err != nil {
+		var gaps []gap
+		if gaps, last, err = p.gaps(ctx, tx, last); err != nil {
 			return 0, err
 		}
 		for _, g := range gaps {
@@ -121,17 +121,8 @@ func (l *lineage) findMissing(ctx context.Context, tx sqlite.ReadTx, add func(p 
 				}
 			}
 		}
-		var newest int64
-		if err := tx.QueryRowContext(ctx, "SELECT coalesce(max(lsn), 0) FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?", p.branch, p.lo, p.hi).Scan(&newest); err != nil {
-			return 0, err
-		}
-		last = max(last, newest)
 	}
-	live := l.head()
-	var end int64
-	if err := tx.QueryRowContext(ctx, "SELECT coalesce(heads_lsn, 0) FROM branch WHERE id = ?", live.branch).Scan(&end); err != nil {
-		return 0, err
-	}
+	live, end := l.head(), l.shipped
 	from := max(last, live.lo) + 1
 	if end < from {
 		return skipped, nil
@@ -160,23 +151,24 @@ func (p *segment) findMissingStart(ctx context.Context, tx sqlite.ReadTx, add fu
 
 type gap struct{ after, missing int64 }
 
-// gaps lists the breaks in the segment's chain of events. last is the LSN of the event before the segment.
-func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, last int64) (list []gap, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT before, prevlsn FROM (
-			SELECT lsn, prevlsn, lag(lsn, 1, ?) OVER (ORDER BY lsn) AS before FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?)
-		WHERE prevlsn <> before ORDER BY lsn LIMIT ?`, last, p.branch, p.lo, p.hi, maxGaps)
+// gaps lists the first maxGaps breaks in the segment's chain of events. before is the LSN of the event before the segment.
+// last is that of its last event, or before if it has none.
+func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, before int64) (list []gap, last int64, err error) {
+	rows, err := tx.QueryContext(ctx, "SELECT lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn", p.branch, p.lo, p.hi)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer rows.Close()
-	for rows.Next() {
-		var h gap
-		if err := rows.Scan(&h.after, &h.missing); err != nil {
-			return nil, err
+	var lsn, prev int64
+	for last = before; rows.Next(); last = lsn {
+		if err := rows.Scan(&lsn, &prev); err != nil {
+			return nil, 0, err
 		}
-		list = append(list, h)
+		if prev != last && len(list) < maxGaps {
+			list = append(list, gap{after: last, missing: prev})
+		}
 	}
-	return list, rows.Err()
+	return list, last, rows.Err()
 }
 
 // queueGapCheck schedules a scan of the run for missing events.

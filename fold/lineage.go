@@ -1,7 +1,9 @@
 package fold
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"postrider/internal/sqlite"
@@ -9,10 +11,11 @@ import (
 
 // segment is the LSN range (lo, hi] of a branch.
 type segment struct {
-	branch int64
-	ulid   string
-	epoch  int64
-	lo, hi int64
+	branch     int64
+	parent     int64 // 0 for a root or unknown branch
+	ulid       string
+	epoch, gen int64
+	lo, hi     int64
 }
 
 // lineage is the history that ends on one row of the view head.
@@ -20,6 +23,7 @@ type lineage struct {
 	owner    string    // the database; see identity.go
 	latest   int64     // its latest epoch
 	known    bool      // the head is live; otherwise it is unplaced, and is the only segment
+	shipped  int64     // LSN of the head's last shipped event, according to heads; 0 if none is reported
 	segments []segment // root first
 }
 
@@ -30,35 +34,55 @@ func (l *lineage) contains(branch, lsn int64) bool {
 	return slices.ContainsFunc(l.segments, func(p segment) bool { return p.branch == branch && lsn > p.lo && lsn <= p.hi })
 }
 
-// lineages returns the lineages of one run, oldest first. It repeats the query of the lineage view, because SQLite would
+// lineages returns the lineages of one run, oldest first. It repeats the logic of the lineage view, because SQLite would
 // evaluate that recursive view for all runs before selecting one. TestOrderNeverMatters checks that the two agree.
-func lineages(ctx context.Context, tx sqlite.ReadTx, run int64) (list []lineage, err error) {
-	rows, err := tx.QueryContext(ctx, `WITH RECURSIVE chain (head, owner, latest, depth, branch, lo, hi) AS (
-			SELECT h.branch, h.owner, h.latest, 0, h.branch, h.fork_lsn, 9223372036854775807 FROM head h WHERE h.run = ?
-			UNION ALL
-			SELECT c.head, c.owner, c.latest, c.depth + 1, p.id, p.fork_lsn, min(c.lo, c.hi)
-			FROM chain c JOIN branch b ON b.id = c.branch JOIN branch p ON p.id = b.parent AND p.gen < b.gen)
-		SELECT c.head, c.owner, c.latest, h.known, b.id, b.ulid, b.epoch, c.lo, c.hi
-		FROM chain c CROSS JOIN branch h ON h.id = c.head CROSS JOIN branch b ON b.id = c.branch
-		ORDER BY h.epoch, h.gen, h.ulid, c.depth DESC`, run)
+func lineages(ctx context.Context, tx sqlite.ReadTx, run int64) ([]lineage, error) {
+	list, err := listHeads(ctx, tx, run)
+	for i := 0; i < len(list) && err == nil; i++ {
+		err = list[i].addAncestors(ctx, tx)
+	}
+	slices.SortFunc(list, func(a, b lineage) int {
+		p, q := a.head(), b.head()
+		return cmp.Or(cmp.Compare(p.epoch, q.epoch), cmp.Compare(p.gen, q.gen), cmp.Compare(p.ulid, q.ulid))
+	})
+	return list, err
+}
+
+// listHeads returns the lineages of a run with only their last segments.
+func listHeads(ctx context.Context, tx sqlite.ReadTx, run int64) (list []lineage, err error) {
+	rows, err := tx.QueryContext(ctx, `SELECT h.owner, h.latest, b.known, coalesce(b.heads_lsn, 0), b.id, b.ulid, b.epoch, b.gen, coalesce(b.parent, 0), b.fork_lsn
+		FROM head h CROSS JOIN branch b ON b.id = h.branch WHERE h.run = ?`, run)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	for last := int64(0); rows.Next(); {
-		var head int64
-		var l lineage
-		var p segment
-		if err := rows.Scan(&head, &l.owner, &l.latest, &l.known, &p.branch, &p.ulid, &p.epoch, &p.lo, &p.hi); err != nil {
+	for rows.Next() {
+		l := lineage{segments: []segment{{hi: math.MaxInt64}}}
+		p := &l.segments[0]
+		if err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped, &p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo); err != nil {
 			return nil, err
 		}
-		if head != last {
-			list, last = append(list, l), head
-		}
-		own := &list[len(list)-1]
-		own.segments = append(own.segments, p)
+		list = append(list, l)
 	}
 	return list, rows.Err()
+}
+
+// addAncestors completes a lineage that has only its last segment.
+func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ReadTx) error {
+	for child := l.segments[0]; child.parent != 0; {
+		p := segment{branch: child.parent, hi: min(child.lo, child.hi)}
+		err := tx.QueryRowContext(ctx, "SELECT ulid, epoch, gen, coalesce(parent, 0), fork_lsn FROM branch WHERE id = ?", p.branch).
+			Scan(&p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo)
+		if err != nil {
+			return err
+		}
+		if p.gen >= child.gen { // rules out cycles
+			break
+		}
+		l.segments, child = append(l.segments, p), p
+	}
+	slices.Reverse(l.segments)
+	return nil
 }
 
 func inHole(ctx context.Context, tx sqlite.ReadTx, segments []segment, lsn int64) (in bool, err error) {

@@ -102,7 +102,7 @@ func (r *requester) run(ctx context.Context, conn *mqtt.Subscriber) {
 		}
 	}()
 	interval := r.s.tickInterval()
-	ticker := time.NewTicker(interval)
+	ticker := time.NewTicker(interval / pulsesPerTick) // the first tick comes early, because it starts the catch-up
 	defer ticker.Stop()
 	var throttle retry.Throttle
 	var pulse <-chan time.Time
@@ -110,7 +110,9 @@ func (r *requester) run(ctx context.Context, conn *mqtt.Subscriber) {
 		ticked, pulsed := false, false
 		select {
 		case <-ticker.C:
-			ticked = true
+			if ticked = true; r.tick == 0 {
+				ticker.Reset(interval)
+			}
 		case <-pulse:
 			pulsed, pulse = true, nil
 		case <-r.wake:

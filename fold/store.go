@@ -120,7 +120,7 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 			}
 			continue
 		}
-		if err := b.store(ctx, tx, &a.Record, opened); err != nil {
+		if err := b.store(ctx, tx, a, opened); err != nil {
 			return fmt.Errorf("store LSN %d of %s: %w", a.Record.LSN, a.Record.Source(), err)
 		}
 	}
@@ -131,8 +131,9 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 	return err
 }
 
-func (b *batch) store(ctx context.Context, tx *sqlite.Tx, r *record.Record, opened record.BranchOpened) error {
-	branch, err := b.branch(ctx, tx, r)
+func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened record.BranchOpened) error {
+	r := &a.Record
+	branch, err := b.branch(ctx, tx, r, a.resent || r.LSN > 1)
 	if err != nil {
 		return err
 	}
@@ -182,8 +183,8 @@ func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *bra
 }
 
 // branch finds or creates the row of a record's branch. It raises the branch's database ID, epoch and generation, and
-// the node's epoch, to the record's values.
-func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record) (*branchRow, error) {
+// the node's epoch, to the record's values. expected means that the row probably exists.
+func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, expected bool) (*branchRow, error) {
 	name := branchName{r.Node, r.Key}
 	row := b.branches[name]
 	if row == nil {
@@ -191,6 +192,15 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record) (*b
 		known := b.f.cached[name]
 		b.f.mu.Unlock()
 		row = &known
+	}
+	if row.id == 0 && expected { // reading is several times cheaper than the upserts
+		err := tx.Get(ctx, `SELECT coalesce(max(b.id), 0), coalesce(b.db, ''), coalesce(b.epoch, 0), coalesce(b.gen, 0), coalesce(n.id, 0), coalesce(r.id, 0)
+			FROM node n CROSS JOIN run r ON r.tenant = ?2 AND r.name = ?3 AND r.node = n.id CROSS JOIN branch b ON b.run = r.id AND b.ulid = ?4
+			WHERE n.name = ?1 AND n.epoch >= b.epoch`,
+			[]any{r.Node, r.Key.Tenant, r.Key.Run, r.Key.Branch}, &row.id, &row.db, &row.epoch, &row.gen, &row.node, &row.run)
+		if err != nil {
+			return nil, err
+		}
 	}
 	if row.id == 0 || r.DB > row.db || r.Epoch > row.epoch || r.Gen > row.gen {
 		var err error
