@@ -229,3 +229,18 @@ func TestOnlyTheOnlineDatabaseIsAsked(t *testing.T) {
 		}
 	}
 }
+
+// A hole creates the row of its branch, but records less about the epoch than an event does.
+func TestEventAfterAHoleOfItsBranchRecordsItsEpoch(t *testing.T) {
+	t.Parallel()
+	for _, epoch := range []int64{0, 5} {
+		hole := holeMessage("r1", record.Hole{Branch: ulid("A"), Gen: 1, Epoch: epoch, From: 1, To: 1})
+		event := Arrived{Record: ev("A", 2, 1, gen(1, epoch))}
+		holeFirst, eventFirst := openNew(t, Options{}), openNew(t, Options{})
+		applyMessages(t, holeFirst, hole, event)
+		applyMessages(t, eventFirst, event, hole)
+		if got, want := dump(t, holeFirst), dump(t, eventFirst); got != want {
+			t.Errorf("epoch %d, hole first:\n%s\nevent first:\n%s", epoch, got, want)
+		}
+	}
+}

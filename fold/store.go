@@ -193,10 +193,10 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, exp
 		b.f.mu.Unlock()
 		row = &known
 	}
-	if row.id == 0 && expected { // reading is several times cheaper than the upserts
+	if row.id == 0 && expected { // cheaper than the upserts, which a branch known only from a hole may still need
 		err := tx.Get(ctx, `SELECT coalesce(max(b.id), 0), coalesce(b.db, ''), coalesce(b.epoch, 0), coalesce(b.gen, 0), coalesce(n.id, 0), coalesce(r.id, 0)
 			FROM node n CROSS JOIN run r ON r.tenant = ?2 AND r.name = ?3 AND r.node = n.id CROSS JOIN branch b ON b.run = r.id AND b.ulid = ?4
-			WHERE n.name = ?1 AND n.epoch >= b.epoch`,
+			WHERE n.name = ?1 AND b.epoch BETWEEN 1 AND n.epoch`,
 			[]any{r.Node, r.Key.Tenant, r.Key.Run, r.Key.Branch}, &row.id, &row.db, &row.epoch, &row.gen, &row.node, &row.run)
 		if err != nil {
 			return nil, err
