@@ -244,3 +244,23 @@ func TestEventAfterAHoleOfItsBranchRecordsItsEpoch(t *testing.T) {
 		}
 	}
 }
+
+// A cursor counts the shipments of one database. The will of a replaced database may arrive late, so only a birth drops it.
+func TestBirthOfAnotherDatabaseDropsTheCursor(t *testing.T) {
+	t.Parallel()
+	f, first, second := openNew(t, Options{}), record.DatabaseID("first"), record.DatabaseID("second")
+	applyMessages(t, f, headsMessage("r1", record.Heads{Node: "n1", DB: first, Epoch: 1, Seq: 7}))
+	for _, step := range []struct {
+		birth   record.Birth
+		cursors int
+	}{
+		{record.Birth{Node: "n1", DB: first, Epoch: 1, Online: true}, 1},
+		{record.Birth{Node: "n1", DB: second, Epoch: 2}, 1},
+		{record.Birth{Node: "n1", DB: second, Epoch: 2, Online: true}, 0},
+	} {
+		applyMessages(t, f, birthMessage(step.birth))
+		if list, err := f.listCursors(t.Context(), partition{"acme", record.Partition("acme", "r1")}); err != nil || len(list) != step.cursors {
+			t.Errorf("after %+v: got the cursors %+v, %v; want %d", step.birth, list, err, step.cursors)
+		}
+	}
+}
