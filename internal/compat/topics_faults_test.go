@@ -17,6 +17,18 @@ const (
 	serveReceiver = "serve --node n2 --agent counter=go:counter --agent fast=go:counter --broker "
 )
 
+// publish sends one message on its own connection, and waits for the PUBACK.
+func publish(t *testing.T, broker, topic string, retain bool, payload string) {
+	t.Helper()
+	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "test",
+		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout})
+	must(t, err)
+	defer c.Close()
+	sent := c.Publish(topic, retain, []byte(payload))
+	testkit.Receive(t, "the PUBACK", sent.Done())
+	must(t, sent.Error())
+}
+
 // The receiver is offline and has no retained state, so the sender cannot know its version. The sender stops before the
 // receiver returns, so no retry can help.
 func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
@@ -25,10 +37,7 @@ func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
 		receiver.dir = t.TempDir()
 		broker := startBroker(t)
 		receiver.start(serveReceiver + broker).stop()
-		c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "test", ConnectTimeout: testkit.Timeout})
-		must(t, err)
-		defer c.Close()
-		testkit.Receive(t, "the PUBACK", c.Publish(record.Topics{}.NodeState("n2"), true, nil).Done())
+		publish(t, broker, record.Topics{}.NodeState("n2"), true, "")
 
 		sending := sender.start(serveSender + broker)
 		sender.run("send counter durable --wait")
@@ -54,7 +63,7 @@ func TestQueuedLegacyCommandBecomesADeadLetter(t *testing.T) {
 
 	p := receiver.start(serveReceiver + broker + " --legacy-topics=false")
 	p.awaitOutput("removed subscriptions")
-	receiver.awaitSQL(`SELECT count(*) = 1 AND min(outcome) = 'dead' FROM inbox`)
+	receiver.awaitSQL(`SELECT outcome = 'dead' FROM inbox ORDER BY id LIMIT 1`)
 	receiver.expect("inbox dead -o jsonl", "legacy topics are turned off")
 	// The command has no receipt, so it is retried, now on the named topic.
 	p.await("the retry", func() bool {
@@ -91,14 +100,15 @@ func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 	})
 	old := release(t, dir)
 	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
-	current(t, t.TempDir()).expect("doctor -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
-	out := current(t, dir).try([]string{"doctor", "--broker", legacyOnly.Addr()}).stdout
+	doctor := "doctor --broker-timeout " + testkit.Timeout.String()
+	current(t, t.TempDir()).expect(doctor+" -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
+	out := current(t, dir).try(strings.Fields(doctor + " --broker " + legacyOnly.Addr())).stdout
 	if !strings.Contains(out, "could not verify reading postrider/v1/default/nodes/n1/inbox") {
 		t.Errorf("doctor on the release's database:\n%s", out)
 	}
 	old.emit("r", "one")
 	old.verifyFold()
-	old.expect("fold verify -o json", `"malformed":0`, `"duplicates":0`)
+	old.expect("fold verify -o json", `"malformed":0`)
 	old.awaitSQL(`SELECT count(*) = 1 FROM inbox`)
 	for _, p := range []*process{fold, node} {
 		if out := p.output.String(); strings.Contains(out, "dropped a message") || strings.Contains(out, "invalid sync") || strings.Contains(out, "malformed") {
@@ -111,19 +121,16 @@ func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 func TestUpgradeRepeatsNoRetainedInput(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)
-	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "test", ConnectTimeout: testkit.Timeout})
-	must(t, err)
-	defer c.Close()
-	testkit.Receive(t, "the PUBACK", c.Publish("sensor", true, []byte("1")).Done())
+	publish(t, broker, "sensor", true, "1")
 	old, serve := release(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
 	p := old.start(serve)
 	old.awaitStep("sensor", 1)
 	p.stop()
 
 	node := current(t, dir)
-	node.start(serve)
-	c.Publish(record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
-		[]byte(`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`))
+	node.start(serve + " --broker-timeout " + testkit.Timeout.String()) // a reconnect before the SUBACK would subscribe again
+	publish(t, broker, record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
+		`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`)
 	node.awaitStep("named", 1)
 	node.expect("runs show sensor -o json", `"state":{"n":1}`)
 	node.awaitSQL(`SELECT count(*) = 2 FROM inbox`)

@@ -12,19 +12,30 @@ import (
 	"syscall"
 	"testing"
 
+	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
 )
 
 // brokerVariable is the environment variable that selects the broker: mosquitto (the default), nats, rabbitmq or cloud.
 const brokerVariable = "POSTRIDER_TEST_BROKER"
 
+// longTimeout keeps a process from reconnecting on a slow machine, which would repeat the messages that a test counts.
+var longTimeout = []string{"--broker-timeout", testkit.Timeout.String()}
+
+// clientOptions returns the options for a test's own connection, with timeouts that a slow machine does not reach.
+func clientOptions(url, clientID string) mqtt.Options {
+	return mqtt.Options{Broker: url, ClientID: clientID,
+		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout}
+}
+
 // contractBroker is a running broker for TestContract.
 type contractBroker struct {
 	*process
-	url    string
-	limits []string        // the flags that a client needs besides --broker
-	start  func() *process // starts the broker on the same address and files, and waits until it listens
-	cloud  *mqtttest.Cloud // nil unless clients connect through the proxy
+	url   string
+	args  []string        // the flags that a client needs besides --broker
+	start func() *process // starts the broker on the same address and files, and waits until it listens
+	cloud *mqtttest.Cloud // nil unless clients connect through the proxy
 }
 
 func newContractBroker(t *testing.T) *contractBroker {
@@ -35,6 +46,7 @@ func newContractBroker(t *testing.T) *contractBroker {
 	case "mosquitto":
 		// This is the default since Mosquitto 2.1, and the harder case for overlapping filters.
 		b.start = func() *process { return mosquittoAt(t, addr, "allow_duplicate_messages true") }
+		b.args = longTimeout
 	case "nats":
 		b.start = natsAt(t, addr)
 	case "rabbitmq":
@@ -42,7 +54,7 @@ func newContractBroker(t *testing.T) *contractBroker {
 	case "cloud":
 		b.cloud = mqtttest.NewCloud(t, addr)
 		b.url = b.cloud.URL()
-		b.limits = []string{"--broker-max-inflight", "100", "--broker-max-rate", "90"} // as in docs/brokers.md
+		b.args = []string{"--broker-max-inflight", "100", "--broker-max-rate", "90"} // as in docs/brokers.md
 		t.Cleanup(func() { checkCloudLimits(t, b.cloud) })
 	default:
 		t.Fatalf("%s is %q, want mosquitto, nats, rabbitmq or cloud", brokerVariable, name)
@@ -52,7 +64,7 @@ func newContractBroker(t *testing.T) *contractBroker {
 }
 
 // flags returns the flags that connect a postrider command to the broker.
-func (b *contractBroker) flags() []string { return append([]string{"--broker", b.url}, b.limits...) }
+func (b *contractBroker) flags() []string { return append([]string{"--broker", b.url}, b.args...) }
 
 // checkCloudLimits fails the test if a client exceeded a limit that does not depend on timing. Rates are only logged: on a
 // busy machine, packets that were sent at the right pace can reach the proxy together, and the client must then recover.

@@ -50,7 +50,7 @@ func TestContract(t *testing.T) {
 func shipsInOrder(t *testing.T, f *fleet) {
 	const each = 80
 	runs := []string{"a", "b", "c"}
-	consumer, err := mqtt.Subscribe(t.Context(), mqtt.Options{Broker: f.broker.url, ClientID: f.name + "-consumer", ConnectTimeout: testkit.Timeout},
+	consumer, err := mqtt.Subscribe(t.Context(), clientOptions(f.broker.url, f.name+"-consumer"),
 		mqtt.Subscription{Filters: []string{f.name + "/v1/default/events/#", f.name + "-devices/probe"}})
 	if err != nil {
 		t.Fatal(err)
@@ -252,6 +252,9 @@ func doctorPasses(t *testing.T, f *fleet) {
 	var checks []struct{ Check, State, What string }
 	node.decode(&checks, append([]string{"doctor"}, f.broker.flags()...)...)
 	for _, c := range checks {
+		if c.Check == "disk" || c.Check == "inputs" { // these depend on the machine's free space and file system
+			continue
+		}
 		if c.State != "ok" && (c.State != "skip" || c.Check == "broker") {
 			t.Errorf("check %s: %s: %s", c.Check, c.State, c.What)
 		}

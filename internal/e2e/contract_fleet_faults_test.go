@@ -212,7 +212,7 @@ func (m *member) awaitHistory(node *member, events int) {
 // publish sends messages as a device would, and waits for the PUBACK of each.
 func (f *fleet) publish(topic string, payloads ...string) {
 	f.t.Helper()
-	c, err := mqtt.Dial(f.t.Context(), mqtt.Options{Broker: f.broker.url, ClientID: f.name + "-device", ConnectTimeout: testkit.Timeout})
+	c, err := mqtt.Dial(f.t.Context(), clientOptions(f.broker.url, f.name+"-device"))
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"bytes"
-	"database/sql"
 	"fmt"
 	"io"
 	"net/http"
@@ -33,20 +32,6 @@ func peakMemory(t *testing.T, p *process) int {
 		t.Fatal(err)
 	}
 	return kib >> 10
-}
-
-// count runs a query that returns one number.
-func (m *member) count(query string) (n int) {
-	m.t.Helper()
-	db, err := sql.Open("sqlite", "file:"+m.db+"?mode=ro&_pragma=busy_timeout(60000)")
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	defer db.Close()
-	if err := db.QueryRow(query).Scan(&n); err != nil {
-		m.t.Fatal(err)
-	}
-	return n
 }
 
 // websocketStream is the server's side of an MQTT websocket.
@@ -98,7 +83,7 @@ func TestLargeMessagesNeedLittleMemory(t *testing.T) {
 			addr := mqtttest.Port(t)
 			mosquittoAt(t, addr)
 			_, port, _ := strings.Cut(addr, ":")
-			broker := &contractBroker{url: "tcp://" + addr}
+			broker := &contractBroker{url: "tcp://" + addr, args: longTimeout}
 			if c.scheme == "ws" {
 				broker.url = websocketBridge(t, addr)
 			}
@@ -121,7 +106,7 @@ func TestLargeMessagesNeedLittleMemory(t *testing.T) {
 					output(t, "mosquitto_pub", "-h", "127.0.0.1", "-p", port, "-q", "1", "-t", to.topic, "-f", file)
 				}
 				to.launch(broker.flags()...)
-				testkit.Eventually(t, "every refusal is recorded", func() bool { return to.count(to.refusals) == c.messages })
+				testkit.Eventually(t, "every refusal is recorded", func() bool { return to.sqlCount(to.refusals) == c.messages })
 				peak := peakMemory(t, to.proc)
 				if t.Logf("%s: %d MiB", to.args[0], peak); peak >= maxMiB {
 					t.Errorf("%s needed %d MiB, want less than %d", to.args[0], peak, maxMiB)
@@ -145,7 +130,7 @@ func TestNodeSlowsDownForABrokerThatDiscards(t *testing.T) {
 	node.stop()
 	node.start()
 	awaitShipped(t, node.db)
-	if n := node.count("SELECT count(*) FROM dead"); n > 0 || node.log.Count("publishing more slowly") == 0 {
+	if n := node.sqlCount("SELECT count(*) FROM dead"); n > 0 || node.log.Count("publishing more slowly") == 0 {
 		t.Errorf("%d dead letters, or no warning", n)
 	}
 }

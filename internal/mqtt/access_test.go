@@ -7,7 +7,6 @@ import (
 
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
 )
 
 // Without MQTT 5, a message counts as accepted only if it comes back.
@@ -29,7 +28,7 @@ func TestAccessTesterWithoutMQTT5(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	tester := NewAccessTester(Options{Broker: proxy.URL(), ClientID: "tester", ConnectTimeout: testkit.Timeout})
+	tester := NewAccessTester(WithTestTimeouts(Options{Broker: proxy.URL(), ClientID: "tester"}))
 	defer tester.Close()
 	for topic, want := range map[string]Access{"cut": PublishDenied, "open": AccessAllowed, "dropped": AccessUnknown} {
 		if got, err := tester.Publish(t.Context(), topic, []byte("probe")); got != want || err != nil {
@@ -47,7 +46,7 @@ func TestAccessTesterOnACloudBroker(t *testing.T) {
 	}
 	t.Cleanup(broker.Close)
 	cloud := mqtttest.NewCloud(t, broker.Addr())
-	tester := NewAccessTester(Options{Broker: cloud.URL(), ClientID: "tester", ConnectTimeout: testkit.Timeout})
+	tester := NewAccessTester(WithTestTimeouts(Options{Broker: cloud.URL(), ClientID: "tester"}))
 	defer tester.Close()
 	for i := range 8 { // as for several tenants
 		topic := "t/" + strconv.Itoa(i)

@@ -7,7 +7,6 @@ import (
 
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
 )
 
 func TestOneOfEitherSetOfFiltersIsEnough(t *testing.T) {
@@ -19,7 +18,7 @@ func TestOneOfEitherSetOfFiltersIsEnough(t *testing.T) {
 	t.Cleanup(broker.Close)
 	const refused, alsoRefused = "$share/a", "$share/b" // a shared subscription needs a third level
 	subscribe := func(first, second []string) (*Subscriber, error) {
-		return Subscribe(t.Context(), Options{Broker: broker.URL(), ClientID: "c", ConnectTimeout: testkit.Timeout},
+		return Subscribe(t.Context(), WithTestTimeouts(Options{Broker: broker.URL(), ClientID: "c"}),
 			Subscription{Filters: []string{first[0], second[0]}, QoS0Filters: []string{first[1], second[1]}, Either: [2][]string{first, second}})
 	}
 	s, err := subscribe([]string{refused, alsoRefused}, []string{"a", "b"})

@@ -166,8 +166,9 @@ func TestSubscriptionsStayWithinCloudLimits(t *testing.T) {
 	for n := range 50 {
 		filters = append(filters, fmt.Sprint("filter/", n))
 	}
-	s, err := mqtt.Subscribe(t.Context(), mqtt.Options{Broker: p.URL(), ClientID: "s", ConnectTimeout: testkit.Timeout, PingTimeout: testkit.Timeout},
-		mqtt.Subscription{Filters: filters[:33], QoS0Filters: filters[33:]})
+	o := mqtt.WithTestTimeouts(mqtt.Options{Broker: p.URL(), ClientID: "s"})
+	o.SubscribeRate = 0 // the default is under test
+	s, err := mqtt.Subscribe(t.Context(), o, mqtt.Subscription{Filters: filters[:33], QoS0Filters: filters[33:]})
 	if err != nil {
 		t.Fatal(err)
 	}
