@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"testing"
 )
@@ -19,22 +18,12 @@ func TestRestoreAfterAnUndetectedRollback(t *testing.T) {
 	node.post(3, "r")
 	fold.awaitHistory(node, 4)
 	node.stop()
-	snapshot := map[string][]byte{node.db: nil, node.db + ".epoch": nil}
-	for file := range snapshot {
-		var err error
-		if snapshot[file], err = os.ReadFile(file); err != nil {
-			t.Fatal(err)
-		}
-	}
+	rollBack := node.snapshot()
 	node.start().post(10, "r")
 	fold.awaitHistory(node, 14)
 	node.stop()
 
-	for file, content := range snapshot {
-		if err := os.WriteFile(file, content, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	rollBack()
 	host, port, _ := net.SplitHostPort(strings.TrimPrefix(f.broker.url, "tcp://"))
 	for _, topic := range []string{"state", "progress"} {
 		output(t, "mosquitto_pub", "-h", host, "-p", port, "-q", "1", "-r", "-n", "-t", f.name+"/v1/nodes/gw/"+topic)
