@@ -21,17 +21,21 @@ const nameInUseHint = "check --db and --node; if this database replaces the othe
 // checkBroker returns the finding "broker", followed by those about the broker's sessions, features and topics.
 func (a *app) checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node) []finding {
 	if d.Broker.URL == "" {
-		return []finding{a.checkLastFailure(ctx, node)}
+		return []finding{a.checkLastFailure(ctx, node, "no broker specified", "use --broker URL to check a broker")}
 	}
-	o, err := brokerOptions(d.Broker)
+	name := cmp.Or(node.Name, "doctor")
+	logins, err := newTestLogins(ctx, d.Broker, name)
 	if err != nil {
 		return []finding{failedCheck("broker", err)}
 	}
-	name := cmp.Or(node.Name, "doctor")
-	o.ClientID = lookupClientID(o.ClientID, name)
+	if logins.exclusive && a.relayRuns() {
+		return []finding{a.checkLastFailure(ctx, node, "the broker allows one connection per user, so the test and the running node would disconnect each other",
+			"stop the node to check the broker")}
+	}
+	o := logins.outbound
 	var rest []finding
 	if o.HasLogin() { // first, because the other checks would discard the queued inputs of a node that shares their client ID
-		sessions := checkSessions(ctx, d, o)
+		sessions := logins.checkSessions(ctx)
 		if sessions.state == stateFail {
 			return []finding{{"broker", stateSkip, "a test connection could discard the node's queued inputs", ""}, sessions}
 		}
@@ -52,13 +56,19 @@ func (a *app) checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node) 
 			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s --broker URL to start a new epoch", a.db)}}
 	}
 	rest = append(rest, checkFeatures(ctx, o, topic, report)...)
-	return append(append([]finding{broker}, rest...), a.checkTopics(ctx, d, node)...)
+	return append(append([]finding{broker}, rest...), a.checkTopics(ctx, logins, d.Topics, node)...)
 }
 
-// checkLastFailure stands in for the broker check. It fails if the running relay waits for the node's name.
-func (a *app) checkLastFailure(ctx context.Context, node sqlite.Node) finding {
+func (a *app) relayRuns() bool {
+	_, runs, _ := sqlite.LockHolder(a.db, ".relay") // the lock check reports an error
+	return runs
+}
+
+// checkLastFailure replaces the broker check when that is skipped for the given reason. It fails if the running relay is
+// waiting because another database has the node's name.
+func (a *app) checkLastFailure(ctx context.Context, node sqlite.Node, reason, hint string) finding {
 	var cause string
-	if _, runs, _ := sqlite.LockHolder(a.db, ".relay"); runs && node.ClientID != "" {
+	if a.relayRuns() && node.ClientID != "" {
 		err := a.readOutbox(ctx, node, func(ctx context.Context, box *outbox.Outbox) (err error) {
 			cause, err = box.LastFailure(ctx)
 			return err
@@ -70,7 +80,7 @@ func (a *app) checkLastFailure(ctx context.Context, node sqlite.Node) finding {
 	if strings.HasPrefix(cause, presence.ErrNameInUse.Error()) {
 		return finding{"broker", stateFail, cause, nameInUseHint}
 	}
-	return finding{"broker", stateSkip, "no broker specified", "use --broker URL to check a broker"}
+	return finding{"broker", stateSkip, reason, hint}
 }
 
 func (a *app) readOutbox(ctx context.Context, node sqlite.Node, read func(context.Context, *outbox.Outbox) error) error {
@@ -108,23 +118,6 @@ func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Nod
 	}
 	err = a.readOutbox(ctx, node, describe) // again, because a running node may have announced later shipments meanwhile
 	return r, q.Self.Judge(r), err
-}
-
-// checkSessions opens the node's two kinds of connection at once, and fails if one displaces the other.
-func checkSessions(ctx context.Context, d doctorFlags, outbound mqtt.Options) finding {
-	inbound, err := brokerOptions(d.Broker.ForInbound())
-	if err != nil {
-		return failedCheck("sessions", err)
-	}
-	inbound.ClientID = outbound.ClientID + "-in"
-	switch shared, err := mqtt.SharesClientID(ctx, outbound, inbound, false); {
-	case err != nil:
-		return finding{"sessions", stateWarn, "two connections at once could not be tested: " + err.Error(), diagnosticHint(err)}
-	case shared:
-		return finding{"sessions", stateFail, "the broker gives all connections of one user the same client ID, so a node cannot ship and receive at once",
-			"give the node separate inbound credentials with --broker-in-user, or turn off use_username_as_clientid"}
-	}
-	return finding{"sessions", stateOK, "two connections stayed open at once", ""}
 }
 
 // checkFeatures returns a warning if the broker refuses retained messages or wills. Neither test can replace a node's state:

@@ -29,7 +29,7 @@ const aclHint = "compare the broker's ACL with docs/brokers.md"
 // topicCheck tests the topics that one node uses.
 type topicCheck struct {
 	// The node publishes records with its outbound credentials, and uses the inbound ones to read and to send receipts.
-	// The testers are the same unless these differ.
+	// The testers are the same unless these differ. inbound is nil if it would discard the node's queued inputs.
 	outbound, inbound *mqtt.AccessTester
 
 	topics record.Topics
@@ -45,32 +45,29 @@ type topicCheck struct {
 }
 
 // checkTopics returns the findings "topics" and "sync", and "topic size" if there is a problem with that.
-func (a *app) checkTopics(ctx context.Context, d doctorFlags, node sqlite.Node) []finding {
-	o, err := brokerOptions(d.Broker)
-	if err != nil {
-		return []finding{failedCheck("topics", err)}
-	}
-	c := topicCheck{topics: d.Topics, node: cmp.Or(node.Name, "doctor")}
-	o.ClientID = lookupClientID(o.ClientID, c.node)
-	c.outbound = mqtt.NewAccessTester(o)
+func (a *app) checkTopics(ctx context.Context, logins testLogins, topics record.Topics, node sqlite.Node) []finding {
+	c := topicCheck{topics: topics, node: cmp.Or(node.Name, "doctor"), outbound: mqtt.NewAccessTester(logins.outbound)}
 	defer c.outbound.Close()
-	c.inbound = c.outbound
-	if in := d.Broker.ForInbound(); in.User != d.Broker.User || in.CertFile != d.Broker.CertFile {
-		inbound, err := brokerOptions(in)
-		if err != nil {
-			return []finding{failedCheck("topics", err)}
-		}
-		inbound.ClientID = o.ClientID + "-in"
-		c.inbound = mqtt.NewAccessTester(inbound)
+	switch {
+	case !logins.separate:
+		c.inbound = c.outbound
+	case !logins.exclusive:
+		c.inbound = mqtt.NewAccessTester(logins.inbound)
 		defer c.inbound.Close()
 	}
 	tenants := []string{record.DefaultTenant}
 	if node.ClientID != "" { // there is a readable database
+		var err error
 		if tenants, c.current, err = a.nodeTenants(ctx, node.Name); err != nil {
 			return []finding{failedCheck("topics", err)}
 		}
 	}
-	c.testReceipts(ctx)
+	if c.inbound != nil {
+		c.testReceipts(ctx)
+	} else {
+		c.selectFormByHeads(ctx, tenants[0])
+		c.unverified = append(c.unverified, "the rights of the inbound credentials (a test would discard the node's queued inputs)")
+	}
 	for _, tenant := range tenants[:min(len(tenants), maxTestedTenants)] {
 		c.testTenant(ctx, tenant)
 	}
@@ -79,7 +76,7 @@ func (a *app) checkTopics(ctx context.Context, d doctorFlags, node sqlite.Node) 
 	}
 	all := c.findings(tenants)
 	longest := slices.MaxFunc(tenants, func(a, b string) int { return len(a) - len(b) })
-	if err := d.Topics.CheckCloudLimits(longest, "", c.node); err != nil {
+	if err := topics.CheckCloudLimits(longest, "", c.node); err != nil {
 		all = append(all, finding{"topic size", stateWarn, err.Error(), "on those brokers, use a short --topic-root of one level, and shorter names"})
 	}
 	return all
@@ -117,6 +114,12 @@ func (c *topicCheck) testReceipts(ctx context.Context) {
 	c.noteRoundTrip(access, named)
 }
 
+// selectFormByHeads selects the named or the legacy topics without the inbound credentials.
+func (c *topicCheck) selectFormByHeads(ctx context.Context, tenant string) {
+	legacy := c.topics.Probe(tenant, "heads", probeLevel)
+	c.legacy = !c.topics.NoLegacy && c.publish(ctx, record.Named(legacy, c.node)) == mqtt.PublishDenied && c.publish(ctx, legacy) == mqtt.AccessAllowed
+}
+
 func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
 	for _, topic := range []string{
 		c.topics.Probe(tenant, "events", probeLevel, c.node, probeLevel),
@@ -137,6 +140,9 @@ func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
 		c.noteRoundTrip(c.receive(ctx, c.form(c.topics.NodeInboxFilter("", c.node), "+"), topic), topic)
 	}
 
+	if c.inbound == nil {
+		return
+	}
 	switch c.receive(ctx, c.topics.SyncFilter(""), c.topics.Sync(tenant, 0)) {
 	case mqtt.AccessAllowed:
 	case mqtt.SubscribeDenied, mqtt.DeliveryDenied:
@@ -223,7 +229,7 @@ func (c *topicCheck) findings(tenants []string) []finding {
 		sync = finding{"sync", stateSkip, "reading " + c.topics.SyncFilter("") + " was not verified, because that needs the right to send a fold's request",
 			"a fold reports a node that does not answer"}
 	}
-	if len(c.denied) > 0 && !c.syncUnknown {
+	if c.inbound == nil || len(c.denied) > 0 && !c.syncUnknown {
 		return []finding{topics}
 	}
 	return []finding{topics, sync}
