@@ -118,7 +118,7 @@ func (c *conn) readMessage(first byte, length int) error {
 		kept = truncatedPayload
 	}
 	if c.awaitConsumer != nil {
-		c.awaitConsumer(kept)
+		c.awaitConsumer(topicSize + kept)
 	}
 	body := make([]byte, headSize+kept)
 	if _, err := io.ReadFull(c.in, body); err != nil {

@@ -154,6 +154,21 @@ func TestUnacknowledgedBytesAreBounded(t *testing.T) {
 	})
 }
 
+func TestLongTopicsCountAsUnacknowledgedBytes(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {
+		s := subscribe(t, network.Options(mqtt.Options{KeepAlive: time.Hour}), mqtt.Subscription{})
+		const topicSize = 32 << 10
+		body := append(binary.BigEndian.AppendUint16(nil, topicSize), bytes.Repeat([]byte("t"), topicSize)...)
+		packet := append(binary.AppendUvarint([]byte{mqtttest.Publish << 4}, uint64(len(body))), body...)
+		network.Broker.Send(1, bytes.Repeat(packet, 300)...)
+		<-time.After(time.Second)
+		if n, want := len(s.C()), 8<<20/topicSize; n != want {
+			t.Errorf("%d messages are buffered, want %d", n, want)
+		}
+	})
+}
+
 func TestPeerThatIsNotABrokerIsAProtocolError(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {

@@ -50,14 +50,14 @@ type Message struct {
 	// Ack acknowledges the message. Until then the broker keeps the message and resends it on the next connection. Ack does
 	// not block and may be called from any goroutine, more than once. It does nothing after the connection is lost.
 	// Acknowledge messages in arrival order, after committing them. Also call Ack for a message at QoS 0: reading pauses
-	// while 8 MiB of payloads are unacknowledged.
+	// while 8 MiB of messages are unacknowledged.
 	Ack func()
 }
 
 // Truncated reports whether the payload was larger than MaxPayload, so that Payload holds only its first 64 KiB.
 func (m Message) Truncated() bool { return m.Size > len(m.Payload) }
 
-// maxUnackedBytes limits the payloads that have been delivered and not acknowledged. A larger message is delivered alone.
+// maxUnackedBytes limits the topics and payloads of the unacknowledged messages. A larger message is delivered alone.
 const maxUnackedBytes = 8 << 20
 
 // Subscriber receives messages on one connection with a persistent session. The broker queues messages that arrive while
@@ -65,7 +65,7 @@ const maxUnackedBytes = 8 << 20
 type Subscriber struct {
 	*session
 	c       chan Message
-	unacked atomic.Int64  // payload bytes
+	unacked atomic.Int64  // bytes of topics and payloads
 	freed   chan struct{} // signalled when unacked falls
 	blocked atomic.Bool   // the reader is waiting for the consumer
 	full    chan struct{} // closed the first time that it does
@@ -203,7 +203,7 @@ func (s *Subscriber) awaitConsumer(session *session, size int) {
 
 // deliver passes a message to the consumer. It blocks the reader while the buffer is full.
 func (s *Subscriber) deliver(session *session, m Message) {
-	size, ack := int64(len(m.Payload)), m.Ack
+	size, ack := int64(len(m.Topic)+len(m.Payload)), m.Ack
 	if n := s.unacked.Load(); n > 0 && n+size > maxUnackedBytes {
 		return // the connection ended during awaitConsumer
 	}
