@@ -24,3 +24,6 @@ func WithTestTimeouts(o Options) Options {
 
 // Ping sends a PINGREQ without waiting for the keepalive interval.
 func (s *session) Ping() { _, _ = s.conn.Write([]byte{packetPingreq << 4, 0}) }
+
+// Limits returns the limits now in effect.
+func (s *session) Limits() Limits { return s.conn.limits() }

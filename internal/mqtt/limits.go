@@ -34,9 +34,7 @@ func (w *window) release(size int) {
 	}
 }
 
-// Limits returns the limits now in effect: those of the options, lowered by Options.Throttle.
-func (s *session) Limits() Limits { return s.conn.limits() }
-
+// limits returns the limits now in effect: those of the options, lowered by Options.Throttle.
 func (c *conn) limits() Limits { return c.o.Throttle.apply(c.o.Limits) }
 
 // reserve waits until the limits allow another message, or the connection has ended. size is the size of the packet, or 0
