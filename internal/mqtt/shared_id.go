@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// takeoverTimeout is how long SharesClientID waits for the broker to close the first connection.
-const takeoverTimeout = time.Second
+// SharesClientID waits this long for the broker to close the first connection. It counts ticks, so that a stalled process
+// does not use up the time before it has read from the connection.
+const takeoverTicks, takeoverTick = 10, 100 * time.Millisecond
 
 // HasLogin reports whether the connection identifies itself, so that the broker could derive a client ID from that.
 func (o Options) HasLogin() bool {
@@ -37,17 +38,17 @@ func SharesClientID(ctx context.Context, a, b Options, onlyIfStored bool) (share
 		return false, err
 	}
 	defer second.leave(ctx, b)
-	limit := time.NewTimer(takeoverTimeout)
-	defer limit.Stop()
-	select {
-	case <-first.Lost():
-		// A link that was cut also ends the first connection, but only a shared ID hands its session to the second.
-		return second.present, second.Err()
-	case <-limit.C:
-		return false, second.Err()
-	case <-ctx.Done():
-		return false, context.Cause(ctx)
+	for range takeoverTicks {
+		select {
+		case <-first.Lost():
+			// A link that was cut also ends the first connection, but only a shared ID hands its session to the second.
+			return second.present, second.Err()
+		case <-time.After(takeoverTick):
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		}
 	}
+	return false, second.Err()
 }
 
 func resume(ctx context.Context, o Options) (*Client, error) {
