@@ -387,6 +387,18 @@ func TestInboundReadsTheOfficialSDK(t *testing.T) {
 	}
 }
 
+// The prefix is a whole event, as it would be if the rest of the payload were white space.
+func TestTruncatedPayloadBecomesADeadLetter(t *testing.T) {
+	t.Parallel()
+	in, prefix := newIngress(t, "plant/#=logger"), event(`,"toagent":"counter"`)
+	for _, topic := range []string{nodeInbox, agentInbox, "plant/a"} {
+		list := in.DecodePrefix(topic, []byte(prefix), 100_000_000, false)
+		if len(list) != 1 || !strings.HasPrefix(list[0].Fault, "payload has 100000000 bytes") || string(list[0].Data) != prefix {
+			t.Errorf("%s: got %+v", topic, list)
+		}
+	}
+}
+
 // Any message must decode to inputs that are within all limits, or to faults.
 func FuzzInbound(f *testing.F) {
 	for _, r := range []Record{command(), sample(), full()} {
