@@ -1,6 +1,21 @@
 package node
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"postrider/internal/mqtt"
+)
+
+func TestBrokerSettingsReachTheClient(t *testing.T) {
+	t.Parallel()
+	o := Broker{ALPN: "x-mqtt", Timeout: time.Hour, MaxInFlight: 1, MaxInFlightBytes: 2, MaxRate: 3}.clientOptions()
+	want := mqtt.Options{ALPN: "x-mqtt", ConnectTimeout: time.Hour, PingTimeout: time.Hour, WriteTimeout: time.Hour,
+		Limits: mqtt.Limits{InFlight: 1, InFlightBytes: 2, Rate: 3}}
+	if o != want {
+		t.Errorf("got %+v, want %+v", o, want)
+	}
+}
 
 func TestInboundCredentialsReplaceOnlyTheirOwnKind(t *testing.T) {
 	t.Parallel()
