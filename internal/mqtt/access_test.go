@@ -2,8 +2,12 @@ package mqtt
 
 import (
 	"bytes"
+	"io"
+	"net"
 	"strconv"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"postrider/internal/devbroker"
 	"postrider/internal/mqtttest"
@@ -57,6 +61,29 @@ func TestAccessTesterOnACloudBroker(t *testing.T) {
 	if exceeded := cloud.Exceeded(); len(exceeded) > 0 {
 		t.Errorf("exceeded limits: %v", exceeded)
 	}
+}
+
+// No reply from the broker may cause a panic or a hang.
+func FuzzAccessTester(f *testing.F) {
+	const connack, suback = "\x20\x03\x00\x00\x00", "\x90\x04\x00\x01\x00\x00"
+	f.Add([]byte(connack + suback + "\x30\x05\x00\x01t\x00p" + "\x50\x03\x00\x02\x87"))
+	f.Add([]byte(connack + suback + "\x30\x01\x00" + "\x30\xff\xff\xff\x7f"))
+	f.Add([]byte("\x20\x02\x00\x00" + "\x90\x00"))
+	f.Fuzz(func(t *testing.T, stream []byte) {
+		synctest.Test(t, func(t *testing.T) {
+			var broker sync.WaitGroup
+			defer broker.Wait()
+			tester := NewAccessTester(Options{Broker: "127.0.0.1", ClientID: "tester", hooks: &testHooks{dial: func() socket {
+				client, server := net.Pipe()
+				broker.Go(func() { _, _ = server.Write(stream) })
+				broker.Go(func() { _, _ = io.Copy(io.Discard, server) })
+				return (&FakeNetwork{}).newSocket(client)
+			}}})
+			defer tester.Close()
+			_, _ = tester.Receive(t.Context(), "t", "t", []byte("p"))
+			_, _ = tester.Publish(t.Context(), "t", []byte("p"))
+		})
+	})
 }
 
 func FuzzConnackProperties(f *testing.F) {
