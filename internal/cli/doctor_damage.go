@@ -48,9 +48,8 @@ func checkDamage(ctx context.Context, store *sqlite.Store) (all []finding) {
 		return err
 	})
 	for _, d := range damage {
-		if d.LSN != 0 {
-			all = append(all, finding{"damage", stateFail, d.String(), ""})
-		} else if !slices.ContainsFunc(runs, func(r query.DamagedRun) bool { return r.Tenant == d.Tenant && r.Run == d.Run }) {
+		// LSN 0 means a damaged state. If that run is in runs, it gets a more precise finding below.
+		if d.LSN != 0 || !slices.ContainsFunc(runs, func(r query.DamagedRun) bool { return r.Tenant == d.Tenant && r.Run == d.Run }) {
 			all = append(all, finding{"damage", stateFail, d.String(), ""})
 		}
 	}

@@ -34,8 +34,8 @@ type topicCheck struct {
 
 	topics record.Topics
 	node   string
-	// current is true if the node's database shows that no earlier version can be running on it.
-	current bool
+	// upgraded means that the database has a schema on which no earlier version can run.
+	upgraded bool
 
 	legacy      bool // the broker allows only the legacy topics, so the node uses those
 	denied      []string
@@ -58,7 +58,7 @@ func (a *app) checkTopics(ctx context.Context, logins testLogins, topics record.
 	tenants := []string{record.DefaultTenant}
 	if node.ClientID != "" { // there is a readable database
 		var err error
-		if tenants, c.current, err = a.nodeTenants(ctx, node.Name); err != nil {
+		if tenants, c.upgraded, err = a.nodeTenants(ctx, node.Name); err != nil {
 			return []finding{failedCheck("topics", err)}
 		}
 	}
@@ -82,8 +82,8 @@ func (a *app) checkTopics(ctx context.Context, logins testLogins, topics record.
 	return all
 }
 
-// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet. See topicCheck for current.
-func (a *app) nodeTenants(ctx context.Context, node string) (tenants []string, current bool, err error) {
+// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet. See topicCheck for upgraded.
+func (a *app) nodeTenants(ctx context.Context, node string) (tenants []string, upgraded bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
 	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
@@ -131,7 +131,7 @@ func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
 
 	inbox := c.topics.NodeInbox(tenant, c.node)
 	// A running node of an earlier version would store the probe as a dead letter, and an inbound user need not write commands.
-	if c.legacy && !c.current || c.inbound != c.outbound {
+	if c.legacy && !c.upgraded || c.inbound != c.outbound {
 		other := c.form(c.topics.NodeInbox(tenant, probeLevel+"-"+rand.Text()), c.node)
 		c.notePublish(c.publish(ctx, other), c.form(c.topics.NodeInbox(tenant, "+"), c.node))
 		c.unverified = append(c.unverified, "reading "+c.form(inbox, "+"))
@@ -152,7 +152,7 @@ func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
 	}
 }
 
-// form returns the form of a legacy topic that the node uses.
+// form returns the named form of a legacy topic, or the topic itself if the node uses the legacy topics.
 func (c *topicCheck) form(legacy, writer string) string {
 	if c.legacy {
 		return legacy

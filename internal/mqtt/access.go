@@ -20,8 +20,13 @@ const (
 	DeliveryDenied         // the broker accepted the message and the filter, but did not deliver the message
 )
 
-// quickEcho is how long a test waits for its message before it asks the broker whether the message was accepted.
-const quickEcho = 300 * time.Millisecond
+const (
+	// echoInterval is the time between the copies of a test message. If the first does not come back, the tester asks the
+	// broker whether it accepts the message.
+	echoInterval = 300 * time.Millisecond
+	// echoTimeout is how long a test waits for a message that the broker has not refused.
+	echoTimeout = 3 * time.Second
+)
 
 // AccessTester finds out which topics a broker allows for a set of credentials. MQTT 3.1.1 acknowledges a denied message
 // like any other, so the tester uses MQTT 5 if the broker supports it. It uses a clean session, and no will.
@@ -56,7 +61,8 @@ func (t *AccessTester) Publish(ctx context.Context, topic string, payload []byte
 		return t.askBroker(ctx, topic, payload)
 	}
 	access, err := t.Receive(ctx, topic, topic, payload)
-	if access == SubscribeDenied && err == nil { // the right to read is not under test, but a disconnect would still be telling
+	// The right to read is not under test. Without it, only a disconnect shows that the message was denied.
+	if access == SubscribeDenied && err == nil {
 		if access, err = t.askBroker(ctx, topic, payload); access == AccessAllowed {
 			return t.failed(AccessUnknown, nil)
 		}
@@ -78,9 +84,9 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 	t.conn.onMessage = func(gotTopic string, got []byte) { arrived = arrived || gotTopic == topic && bytes.Equal(got, payload) }
 	// The message is repeated, because a subscription may take effect after its SUBACK.
 	echo := func(wait time.Duration) (err error) {
-		for wait += 4 * t.conn.roundTrip; wait > 0 && err == nil && !arrived; wait -= quickEcho {
+		for wait += 4 * t.conn.roundTrip; wait > 0 && err == nil && !arrived; wait -= echoInterval {
 			if _, err = t.conn.publish(ctx, topic, payload, 0); err == nil {
-				err = t.conn.await(ctx, min(wait, quickEcho), func(accessPacket) bool { return arrived })
+				err = t.conn.await(ctx, min(wait, echoInterval), func(accessPacket) bool { return arrived })
 			}
 			if errors.Is(err, ErrTimeout) {
 				err = nil
@@ -88,7 +94,7 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 		}
 		return err
 	}
-	err = echo(quickEcho)
+	err = echo(echoInterval)
 	missing := AccessUnknown
 	if err == nil && !arrived && t.version == version5 {
 		var accepted bool
@@ -98,7 +104,7 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 		missing = DeliveryDenied
 	}
 	if err == nil {
-		err = echo(echoPatience)
+		err = echo(echoTimeout)
 	}
 	switch {
 	case err != nil:
@@ -108,9 +114,6 @@ func (t *AccessTester) Receive(ctx context.Context, filter, topic string, payloa
 	}
 	return missing, nil
 }
-
-// echoPatience is how long a test waits for a message that the broker has not refused.
-const echoPatience = 3 * time.Second
 
 // askBroker publishes a message and interprets the acknowledgement.
 func (t *AccessTester) askBroker(ctx context.Context, topic string, payload []byte) (Access, error) {
