@@ -208,7 +208,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 			s.health.heartbeat()
 			continue
 		case m := <-conn.C():
-			b.start(m)
+			b.add(m)
 		case <-conn.Lost():
 			return conn.Err()
 		case <-ctx.Done():
@@ -220,13 +220,13 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 			return &internalError{err}
 		}
 		s.monitor.observe(b.arrived, result)
-		for i, ack := range b.acks {
+		for i := range b.arrived {
 			if t := b.arrived[i].control; t != nil && t.birth != nil {
 				s.presence.update(t.birth)
 			}
-			ack()
 		}
 		requester.observe(b.arrived)
+		b.acknowledge()
 		*progress = true
 	}
 }
@@ -240,11 +240,14 @@ type receiveBatch struct {
 	bytes   int
 }
 
-func (b *receiveBatch) start(m mqtt.Message) {
-	clear(b.arrived) // release the payloads
+// acknowledge empties the batch. It releases the payloads first, because an acknowledgement lets the next large one in.
+func (b *receiveBatch) acknowledge() {
+	clear(b.arrived)
+	for _, ack := range b.acks {
+		ack()
+	}
 	clear(b.acks)
 	b.arrived, b.acks, b.bytes = b.arrived[:0], b.acks[:0], 0
-	b.add(m)
 }
 
 func (b *receiveBatch) add(m mqtt.Message) {

@@ -69,15 +69,15 @@ func websocketBridge(t *testing.T, broker string) string {
 
 // Messages wait at the broker for a stopped node and a stopped fold, which then receive them as fast as they can.
 func TestLargeMessagesNeedLittleMemory(t *testing.T) {
+	const maxMiB = 90
 	t.Setenv("GOGC", "100") // the default, whatever the tests were started with
 	for name, c := range map[string]struct {
-		scheme                 string
-		messages, size, maxMiB int
+		scheme         string
+		messages, size int
 	}{
-		"oversized":                {"tcp", 5, 100e6, 90},
-		"oversized over websocket": {"ws", 5, 100e6, 90},
-		// These payloads are read whole, so the peak depends on when the garbage collector runs. Together they have 240 MiB.
-		"just under the limit": {"tcp", 20, 12 << 20, 180},
+		"oversized":                {"tcp", 5, 100e6},
+		"oversized over websocket": {"ws", 5, 100e6},
+		"just under the limit":     {"tcp", 20, 12 << 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			addr := mqtttest.Port(t)
@@ -108,8 +108,8 @@ func TestLargeMessagesNeedLittleMemory(t *testing.T) {
 				to.launch(broker.flags()...)
 				testkit.Eventually(t, "every refusal is recorded", func() bool { return to.sqlCount(to.refusals) == c.messages })
 				peak := peakMemory(t, to.proc)
-				if t.Logf("%s: %d MiB", to.args[0], peak); peak >= c.maxMiB {
-					t.Errorf("%s needed %d MiB, want less than %d", to.args[0], peak, c.maxMiB)
+				if t.Logf("%s: %d MiB", to.args[0], peak); peak >= maxMiB {
+					t.Errorf("%s needed %d MiB, want less than %d", to.args[0], peak, maxMiB)
 				}
 				to.stop()
 			}
