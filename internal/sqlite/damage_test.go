@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"testing"
 )
 
@@ -62,5 +63,24 @@ func TestDamageInOneUnitSparesTheOthers(t *testing.T) {
 	wantAnswers(t, writeGroup(t, s, insert(1), read, insert(2)), isNil, IsDamage, isNil)
 	if err := s.Health(t.Context()); err != nil {
 		t.Error(err)
+	}
+}
+
+// A damaged database may be the reason for installing the new version, so no process has upgraded it yet.
+func TestSalvageUpgradesItsCopy(t *testing.T) {
+	t.Parallel()
+	path, dir := newPath(t), t.TempDir()
+	oldFile(t, path, "node", 3, true)
+	withSQL(tenPagesOfRecords)(t, path)
+	zeroLeaf(t, path, "outbox")
+	var records int64
+	_, err := Salvage(t.Context(), path, filepath.Join(dir, "salvaged.db"), func(ctx context.Context, tx *Tx) error {
+		return tx.Get(ctx, "SELECT count(*) FROM outbox WHERE branch = 99 AND id <= (SELECT unchecked_id FROM meta)", nil, &records)
+	}, nil)
+	if err != nil || records != 9 {
+		t.Errorf("the copy has %d records, want 9; error %v", records, err)
+	}
+	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
+		t.Errorf("the directory has %v, want only the copy; error %v", files, err)
 	}
 }

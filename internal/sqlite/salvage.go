@@ -11,8 +11,8 @@ import (
 )
 
 // Salvage is like Backup, for a damaged node database. It leaves out the rows of the tables outbox and checkpoint that cannot
-// be read, and rebuilds all indexes. It then runs repair on the copy, which must make up for the missing rows. Damage in
-// any other table is an error.
+// be read, and rebuilds all indexes. It then upgrades the copy if necessary, and runs repair on it, which must replace the
+// missing rows. Damage in any other table is an error.
 //
 // The database is not modified. Salvage cannot read it in one snapshot, so it fails with ErrLocked while a node or relay
 // is running, and with ErrBusy if another process writes meanwhile.
@@ -27,7 +27,7 @@ func Salvage(ctx context.Context, path, to string, repair Unit, progress func(do
 		if err := copyReadable(ctx, from, to, schema); err != nil {
 			return err
 		}
-		schema.Begin = nil // a backup has no epoch file
+		schema.Begin, schema.Locks = nil, nil // a backup has no epoch file and no lock files
 		s, err := Open(ctx, to, schema, Options{})
 		if err != nil {
 			return err
@@ -54,6 +54,10 @@ func copyReadable(ctx context.Context, from, to string, schema Schema) error {
 	if err != nil {
 		return err
 	}
+	var version int
+	if err := old.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
+		return err
+	}
 	// Each statement is a transaction of its own, because SQLite refuses further writes in one that has met damage. The caller
 	// syncs the finished file.
 	db := openPool(dsn(to, "rw", "&_busy_timeout=5000&_auto_vacuum=INCREMENTAL&_journal_mode=MEMORY&_synchronous=OFF&_foreign_keys=off&_dqs=0"), 1)
@@ -68,7 +72,7 @@ func copyReadable(ctx context.Context, from, to string, schema Schema) error {
 			_, err = conn.ExecContext(ctx, statement, args...)
 		}
 	}
-	exec(fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d; PRAGMA cell_size_check = ON", schema.AppID, schema.Version))
+	exec(fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d; PRAGMA cell_size_check = ON", schema.AppID, version))
 	for _, o := range objects {
 		if o.kind != "trigger" {
 			exec(o.sql)
