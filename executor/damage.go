@@ -12,16 +12,22 @@ import (
 	"postrider/outbox"
 )
 
-// damageRetry is how long a run waits after a damaged page made its commit fail.
+// damageRetry is how long a run waits after damage made its claim or commit fail.
 const damageRetry = time.Minute
 
 // stopDamagedRun stops a run that hit damage in the database, and records that for the health checks. c is its claim, or nil
 // if the claim itself failed.
 //
-// A run whose own data is unreadable is paused. A commit, however, fails at a page that all runs share, such as the last one
-// of a table. The run then only waits, so that it continues by itself once the database is repaired.
-func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, unreadable bool, cause error) error {
+// A run whose state is unreadable is paused, because it needs a rewind. Other damage is in a page that runs share, such as
+// the last one of a table. The run then only waits, so that it continues by itself after a salvage.
+func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, cause error) error {
 	ctx = context.WithoutCancel(ctx)
+	var checkpoint int64
+	err := e.store.Get(ctx, "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?", []any{run}, &checkpoint)
+	if err != nil {
+		return fmt.Errorf("stop run %d: %w", run, errors.Join(cause, err))
+	}
+	unreadable := sqlite.IsDamage(history.CheckState(ctx, e.store, checkpoint))
 	var token any
 	if c != nil {
 		token = c.token
@@ -32,8 +38,9 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, unre
 			s := &stopped
 			s.run = run
 			err := tx.Get(ctx, `SELECT r.tenant, r.name, b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
-				FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?1 AND r.status IN ('ready', 'waiting', 'running') AND r.claim = COALESCE(?2, r.claim)`,
-				[]any{run, token}, &s.tenant, &s.name, &s.branch, &s.step, &s.head.Branch, &s.head.LSN, &s.head.EventLSN, &s.head.TailID, &s.head.Bytes)
+				FROM run r JOIN branch b ON b.id = r.live
+				WHERE r.id = ?1 AND r.status IN ('ready', 'waiting', 'running') AND r.claim = COALESCE(?2, r.claim) AND b.head_id = ?3`,
+				[]any{run, token, checkpoint}, &s.tenant, &s.name, &s.branch, &s.step, &s.head.Branch, &s.head.LSN, &s.head.EventLSN, &s.head.TailID, &s.head.Bytes)
 			if errors.Is(err, sql.ErrNoRows) {
 				return history.ErrFenced
 			}
@@ -54,7 +61,7 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, unre
 			return outbox.NoteDamage(ctx, tx, s.head.Branch, 0, detail)
 		})
 	}
-	err := stop(unreadable)
+	err = stop(unreadable)
 	if unreadable && sqlite.IsDamage(err) { // the outbox cannot take postrider.run.paused
 		err = stop(false)
 	}

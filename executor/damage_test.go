@@ -120,25 +120,43 @@ func TestMissingCheckpointPausesItsRun(t *testing.T) {
 	}
 }
 
-// No step can commit if the last page of the outbox is damaged. The runs are reported, and are not retried in a loop.
+// No record can be stored if the last page of the outbox is damaged. The runs are reported, and are not retried in a loop.
 func TestDamagedLastPageMakesRunsWait(t *testing.T) {
 	t.Parallel()
-	var clock testkit.Clock
-	n := emptyDatabase.clone(t)
-	n.clocks = clock.Clocks()
-	n.open(t, singleAgent(scripted), noBackoff)
+	n := newNode(t, singleAgent(scripted), noBackoff)
 	n.mixedSteps(t, 1, 1, 40)
 	n.damagePage(t, testkit.Page{Of: "outbox", Type: "leaf", Percent: 100})
 	n.steps("r0", 41, 41)
-	if status := n.value("SELECT status FROM run"); status != "waiting" || !slices.Equal(n.damagedRuns(t), []string{"r0"}) {
+	if status := n.stepStatus("r0"); status != "waiting, 0" || !slices.Equal(n.damagedRuns(t), []string{"r0"}) {
 		t.Errorf("the run is %s, and %v are reported", status, n.damagedRuns(t))
 	}
 	n.salvage(t)
-	n.exec("UPDATE run SET wake_us = 0 WHERE status = 'waiting'")
-	n.settle()
-	if d := n.show("r0"); d.Step != 41 || n.damagedRuns(t) != nil {
-		t.Errorf("after the salvage, the run is at step %d, and %v are reported", d.Step, n.damagedRuns(t))
+	if runs := n.damagedRuns(t); runs != nil {
+		t.Errorf("after the salvage, %v are still reported", runs)
 	}
+	n.settle()
+	if d := n.show("r0"); d.Step != 41 || d.Status != "idle" {
+		t.Errorf("after the salvage, the run is %s at step %d", d.Status, d.Step)
+	}
+}
+
+// A run whose state is intact needs no rewind, so it must not stay paused after the salvage.
+func TestRunContinuesAfterADamagedIndexIsRebuilt(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.steps("r", 1, 1)
+	n.send("a", "r", "", `{"state": 2}`)
+	if err := errors.Join(n.store.Close(), testkit.DamagePage(n.path, testkit.Page{Of: "inbox_pending", Type: "leaf"})); err != nil {
+		t.Fatal(err)
+	}
+	n.Executor = New(n.openSecondStore(t), "n1", n.agents, n.o)
+	n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)})
+	if runs := n.damagedRuns(t); !slices.Equal(runs, []string{"r"}) {
+		t.Errorf("%v are reported", runs)
+	}
+	n.salvage(t)
+	n.settle()
+	n.mustBe("r", "idle", "2")
 }
 
 func TestRetentionPassesADamagedPage(t *testing.T) {

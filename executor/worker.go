@@ -45,14 +45,13 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 		}
 		err = history.Intact(c.state, err)
 	}
-	unreadable := sqlite.IsDamage(err)
 	for next := c; err == nil && next != nil; {
 		c = next
 		w.branch.Store(c.head.Branch)
 		next, err = e.step(ctx, c, w)
 	}
 	if sqlite.IsDamage(err) {
-		err = e.stopDamagedRun(ctx, run, c, unreadable, err)
+		err = e.stopDamagedRun(ctx, run, c, err)
 	}
 	switch {
 	case err == nil, errors.Is(err, sqlite.ErrClosed), errors.Is(err, errStopped):
