@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"postrider/executor/admin"
+	"postrider/executor/internal/salvage"
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -315,5 +317,23 @@ func TestSalvageEndsARunWithoutAnyState(t *testing.T) {
 	n.ackPending(100, nil)
 	if _, err := admin.RemoveRun(t.Context(), n.store, "d", "r", ""); err != nil {
 		t.Error(err)
+	}
+}
+
+// A damaged interior page loses the records of many runs at once.
+func TestSalvageTakesAFixedNumberOfStatementsPerLostRecord(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	const runs = 100
+	n.sendMany(runs, runs)
+	n.exec("DELETE FROM outbox")
+	statements := 0
+	n.before = func(string) error { statements++; return nil }
+	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := salvage.Repair(ctx, tx)
+		return err
+	})
+	if records := n.value("SELECT count(*) FROM outbox"); records != fmt.Sprint(runs) || statements > 20*runs {
+		t.Errorf("%s records were replaced with %d statements", records, statements)
 	}
 }

@@ -24,7 +24,7 @@ const insertPlaceholder = `INSERT INTO checkpoint (id, branch, step, next, input
 	SELECT ?3, ?1, ?2, 'wait', (SELECT id FROM inbox WHERE consumed_branch = ?1 AND consumed_step = ?2),
 		COALESCE(o.lsn, max(b.fork_lsn, b.gone_lsn)), COALESCE(iif(o.kind = 1, o.lsn, o.prevlsn), max(b.fork_lsn, b.gone_lsn)), COALESCE(o.bytes, 0),
 		COALESCE(o.recorded_us, b.opened_us), COALESCE(o.recorded_us, b.opened_us), iif(?2 = 0, 1, 3), iif(?2 = 0, CAST('null' AS BLOB), ` + lostState + `)
-	FROM branch b LEFT JOIN outbox o ON o.id = (SELECT id FROM outbox WHERE branch = ?1 AND step <= ?2 AND (?2 > 0 OR lsn = 1) ORDER BY lsn DESC LIMIT 1)
+	FROM branch b LEFT JOIN outbox o ON o.id = (SELECT id FROM outbox WHERE branch = ?1 AND step <= ?2 AND (?2 > 0 OR lsn = 1) ORDER BY step DESC, lsn DESC LIMIT 1)
 	WHERE b.id = ?1`
 
 // relinkHeads recomputes branch.head_id. A branch without steps of its own has an ancestor's checkpoint as its head.

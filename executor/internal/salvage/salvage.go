@@ -41,6 +41,7 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 	}
 	err = execAll(ctx, tx,
 		"CREATE INDEX salvage_record ON outbox (branch, lsn)",
+		"CREATE INDEX salvage_record_step ON outbox (branch, step, lsn)",
 		"CREATE INDEX salvage_step ON checkpoint (branch, step)",
 		"CREATE INDEX salvage_step_lsn ON checkpoint (branch, lsn, step)",
 		"CREATE INDEX salvage_input ON inbox (consumed_branch, consumed_step)",
@@ -73,7 +74,8 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 			return nil, nil, fmt.Errorf("audit salvage: %w", err)
 		}
 	}
-	return lost, ended, execAll(ctx, tx, "DROP INDEX salvage_record", "DROP INDEX salvage_step", "DROP INDEX salvage_step_lsn", "DROP INDEX salvage_input")
+	return lost, ended, execAll(ctx, tx, "DROP INDEX salvage_record", "DROP INDEX salvage_record_step", "DROP INDEX salvage_step",
+		"DROP INDEX salvage_step_lsn", "DROP INDEX salvage_input")
 }
 
 // wakeStoppedRuns lets the runs that wait because of damage retry at once, and ends their reports in the health checks. Paused
@@ -112,27 +114,46 @@ func findGaps(ctx context.Context, tx *sqlite.Tx, table, column, wanted string) 
 		gaps = append(gaps, g)
 		return err
 	})
-	if err != nil {
+	if err != nil || len(gaps) == 0 {
 		return nil, err
 	}
-	// IDs must ascend within a branch. The lost rows' own IDs are free, so a solution exists, and it is found by serving the
-	// gap with the lowest following ID first.
-	nextFree := fmt.Sprintf(`SELECT iif(?1 + 1 NOT IN (SELECT id FROM %[1]s), ?1 + 1,
-		(SELECT t.id + 1 FROM %[1]s t WHERE t.id > ?1 AND t.id + 1 NOT IN (SELECT id FROM %[1]s) ORDER BY t.id LIMIT 1))`, table)
-	used := map[int64]bool{}
-	for i := range gaps {
-		g := &gaps[i]
-		for id := g.after; int64(len(g.ids)) <= g.To-g.From; {
-			if err := tx.Get(ctx, nextFree, []any{id}, &id); err != nil {
-				return nil, fmt.Errorf("find a free ID in table %s: %w", table, err)
-			}
-			if !used[id] {
-				used[id], g.ids = true, append(g.ids, id)
-			}
-		}
+	if err := assignIDs(ctx, tx, table, gaps); err != nil {
+		return nil, err
 	}
 	slices.SortFunc(gaps, func(a, b gap) int { return cmp.Or(cmp.Compare(a.branch, b.branch), cmp.Compare(a.From, b.From)) })
 	return gaps, nil
+}
+
+// assignIDs chooses unused row IDs for the placeholders, so that IDs ascend within each branch. The lost rows' own IDs are
+// unused, so a solution exists. To find it, each gap takes the lowest IDs after its previous row, and gaps must be sorted by
+// the ID of their following row.
+func assignIDs(ctx context.Context, tx *sqlite.Tx, table string, gaps []gap) error {
+	type idRange struct{ first, last int64 }
+	var unused []idRange
+	query := `SELECT first, last FROM (SELECT lag(id, 1, 0) OVER (ORDER BY id) + 1 AS first, id - 1 AS last
+		FROM (SELECT id FROM ` + table + ` UNION ALL SELECT 1 << 62)) WHERE first <= last ORDER BY first`
+	err := sqlite.EachRow(ctx, tx, "find unused IDs of table "+table, query, nil, func(rows *sql.Rows) error {
+		var r idRange
+		err := rows.Scan(&r.first, &r.last)
+		unused = append(unused, r)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for i := range gaps {
+		g := &gaps[i]
+		n, _ := slices.BinarySearchFunc(unused, g.after, func(r idRange, id int64) int { return cmp.Compare(r.last, id) })
+		for int64(len(g.ids)) <= g.To-g.From {
+			if r := &unused[n]; r.first <= r.last {
+				g.ids = append(g.ids, r.first)
+				r.first++
+			} else {
+				n++
+			}
+		}
+	}
+	return nil
 }
 
 // relink returns the statement that recomputes prev_id in a table.
