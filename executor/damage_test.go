@@ -34,7 +34,9 @@ func (n *node) damagedRuns(t *testing.T) (runs []string) {
 		t.Fatal(err)
 	}
 	for _, d := range list {
-		runs = append(runs, d.Run)
+		if d.Table == "" {
+			runs = append(runs, d.Run)
+		}
 	}
 	return runs
 }

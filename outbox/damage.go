@@ -19,8 +19,10 @@ import (
 // damageRetry is how long the relay waits before it reads a damaged record again.
 const damageRetry = time.Minute
 
-// Damage describes a branch with a damaged record, or a run whose step failed because the database is damaged.
+// Damage describes a branch with a damaged record, a run whose step failed because the database is damaged, or a table that
+// cannot take new rows.
 type Damage struct {
+	Table               string // if set, the only other field that is set is Cause
 	Tenant, Run, Branch string
 	LSN                 int64 // the first damaged record that was found; 0 for a step
 	Held                bool  // the record is pending, so the branch ships nothing from LSN on
@@ -31,6 +33,8 @@ type Damage struct {
 func (d Damage) String() string {
 	where := "run " + d.Tenant + "/" + d.Run + " branch " + d.Branch
 	switch {
+	case d.Table != "":
+		return "table " + d.Table + " cannot take new rows, so no run can start and steps may fail: " + d.Cause
 	case d.LSN == 0:
 		return where + " is stopped: " + d.Cause
 	case d.Held:
@@ -85,13 +89,17 @@ func neededSQL(lsn string) string {
 }
 
 // Damaged lists the damage that the node and its relay have found and that still exists. A branch has at most one entry
-// for its records, preferably the one that holds it, and one for its run's step.
+// for its records, preferably the one that holds it, and one for its run's step. The list starts with the tables that
+// cannot take new rows.
 func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 	tx, err := snapshot(ctx, o.store)
 	if err != nil {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}
 	defer tx.Rollback()
+	if list, err = unwritableTables(ctx, tx); err != nil {
+		return nil, fmt.Errorf("list damage: %w", err)
+	}
 	rows, err := tx.QueryContext(ctx, `SELECT b.id, b.tenant, r.name, iif(g.lsn = 0, (SELECT ulid FROM branch WHERE id = r.live), b.ulid), g.lsn, g.lsn > b.shipped, g.cause
 		FROM damage g CROSS JOIN branch b ON b.id = g.branch CROSS JOIN run r ON r.id = b.run
 		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL("g.lsn")+`) ORDER BY b.id, g.lsn <= b.shipped, g.lsn`)
@@ -120,6 +128,20 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 		list = append(list, d)
 	}
 	return list, rows.Err()
+}
+
+// unwritableTables reads the last page of each table that all runs append to. If it is damaged, no run can start, so there
+// may be no branch to which table damage could attribute the failure.
+func unwritableTables(ctx context.Context, tx *sql.Tx) (list []Damage, err error) {
+	for _, table := range []string{"outbox", "checkpoint", "inbox"} {
+		err := tx.QueryRowContext(ctx, "SELECT max(id) FROM main."+table).Scan(new(sql.NullInt64))
+		if sqlite.IsDamage(err) {
+			list = append(list, Damage{Table: table, Cause: err.Error()})
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
 }
 
 // Verify reads the records that may still be sent or resent, and lists the first damaged one of each branch. Branches with

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -249,6 +250,22 @@ func TestDamagedPageHoldsOnlyItsBranches(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// No record is pending and no step has failed, but every new run would be refused.
+func TestDamagedLastPageIsReportedAtOnce(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.fill(b.root("t"), 200)
+	b.shipAll(t, b.lease())
+	path := b.store.Path()
+	if err := errors.Join(b.store.Close(), testkit.DamagePage(path, testkit.Page{Of: "outbox", Type: "leaf", Percent: 100})); err != nil {
+		t.Fatal(err)
+	}
+	damage, err := New(testkit.OpenStore(t, path, "n1", sqlite.Options{}), "n1").Damaged(t.Context())
+	if err != nil || len(damage) != 1 || !strings.HasPrefix(damage[0].String(), "table outbox cannot take new rows") {
+		t.Errorf("got %v, error %v", damage, err)
 	}
 }
 

@@ -34,7 +34,7 @@ func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 	} else {
 		branches := map[string]bool{}
 		for _, d := range damage {
-			branches[d.Branch] = true
+			branches[d.Branch] = true // damaged tables count as one branch, so that the gauge is not 0
 		}
 		ch <- prometheus.MustNewConstMetric(descDamaged, prometheus.GaugeValue, float64(len(branches)))
 	}
