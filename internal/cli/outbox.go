@@ -83,7 +83,11 @@ of the next retry and the last error.`,
 }
 
 func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Filter) error {
-	records, more, err := outbox.New(store, "").List(ctx, f)
+	box := outbox.New(store, "")
+	records, more, err := box.List(ctx, f)
+	if sqlite.IsDamage(err) {
+		return explainDamage(ctx, box, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -126,6 +130,16 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 		fmt.Fprintf(a.Stderr, "more records follow; list them with --after %d\n", records[len(records)-1].ID)
 	}
 	return err
+}
+
+// explainDamage adds the first damaged branch and the way to recover to the error of a list that met a damaged page.
+func explainDamage(ctx context.Context, box *outbox.Outbox, err error) error {
+	ctx, cancel := context.WithTimeout(ctx, integrityCheckTimeout)
+	defer cancel()
+	if found, _ := box.Verify(ctx); len(found) > 0 { // even after an error, found has the damage seen so far
+		err = fmt.Errorf("%w; run %s/%s branch %s is damaged at LSN %d", err, found[0].Tenant, found[0].Run, found[0].Branch, found[0].LSN)
+	}
+	return withHint(err, "postrider doctor lists all damaged runs, and --run selects an intact one; to recover, %s", salvageHint)
 }
 
 func (a *app) outboxStats() *cobra.Command {
