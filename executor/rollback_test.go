@@ -378,6 +378,20 @@ func TestMovedRecordsKeepTheirState(t *testing.T) {
 	}
 }
 
+// prev_id is not covered by the checksum. Following it in a loop would hang the restore.
+func TestRestoreInPlaceFailsAtARecordChainThatLoops(t *testing.T) {
+	t.Parallel()
+	j := newPipeline(t)
+	j.step("r", 3)
+	j.exec("UPDATE outbox SET prev_id = id WHERE lsn = 3")
+	err := j.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
+		return RenewRestored(ctx, tx, &sqlite.Restored{Epoch: 2, BackupEpoch: 1, MaybeRolledBack: true})
+	})
+	if !sqlite.IsDamage(err) {
+		t.Errorf("got %v, want damage", err)
+	}
+}
+
 func TestRetentionPassesBranchesWithoutSteps(t *testing.T) {
 	t.Parallel()
 	j := newPipeline(t)

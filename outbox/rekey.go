@@ -136,7 +136,7 @@ func ResetAttempts(ctx context.Context, tx *sqlite.Tx, branch int64) error {
 const blockCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
 		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16))
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1) `
+	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1) `
 
 // eachAfter calls visit with the row IDs of a branch's records (lo, hi], in LSN order. visit may delete its record.
 func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit func(id int64) error) error {
