@@ -13,8 +13,8 @@ import (
 
 // A record is damaged if it cannot be read, cannot be found or does not match its checksum. It is never published. A pending
 // one holds its branch, and the other branches keep shipping. The reader that finds it adds a row to table damage, from
-// which every process can report it. The row decides nothing: the record is read again after damageRetry and for every
-// report, so a read error that goes away leaves no trace.
+// which every process can report it. The row does not hold the branch: the record is read again after damageRetry and
+// for every report, so the damage is no longer reported if the read error goes away.
 
 // damageRetry is how long the relay waits before it reads a damaged record again.
 const damageRetry = time.Minute

@@ -145,7 +145,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 	if err != nil {
 		return nil, err
 	}
-	for name, f := range t.folds { // first, because a fold also confirms the shipments that it got as holes
+	for name, f := range t.folds { // before the messages, because a fold also confirms shipments that it has as holes
 		f.heard = false
 		if err := t.checkLoss(ctx, name, f, &s); err != nil {
 			return nil, err

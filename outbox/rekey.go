@@ -166,7 +166,7 @@ func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit f
 type rekeyedRow struct {
 	record.Record
 	prevID, bytes int64
-	damage        int64 // bits in which the stored checksum is wrong
+	damage        int64 // XOR of the stored and the computed checksum; 0 for an intact record
 }
 
 func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, err error) {

@@ -77,7 +77,7 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 		return nil, fmt.Errorf("count records: %w", err)
 	}
 	// Records that retention kept for a dead letter or a missing receipt lie at or below gone_lsn, so they are not counted yet.
-	// This query and the one for hand-overs read records. If one is damaged, the counts go without the correction.
+	// This query and the one for hand-overs read records. If one is damaged, the counts stay uncorrected.
 	err = sqlite.EachRow(ctx, snapshotQuerier{tx}, "count records kept past retention", `SELECT b.tenant, sum(o.lsn - r.low)
 		FROM remains r JOIN outbox o ON o.id = r.row JOIN branch b ON b.id = o.branch WHERE r.what = 4 GROUP BY b.tenant`, nil, func(rows *sql.Rows) error {
 		var tenant string
@@ -203,7 +203,7 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 		if s.OldestUS != 0 && (b.notBeforeUS >= s.OldestUS || b.notBefore > oldest[b.tenant]) {
 			continue
 		}
-		id, at := int64(math.MaxInt64), cmp.Or(b.notBeforeUS, math.MaxInt64) // for a damaged record, the bound has to do
+		id, at := int64(math.MaxInt64), cmp.Or(b.notBeforeUS, math.MaxInt64) // a damaged record gets the time of its bound
 		if first, err := v.read(ctx, b.id, b.shipped, b.shipped+1); err == nil {
 			id, at = first[0].ID, first[0].Recorded
 		} else if !sqlite.IsDamage(err) {

@@ -55,7 +55,7 @@ func readProgress(ctx context.Context, file string) (p progress, err error) {
 // readable database that it replaces, or "".
 //
 // A backup may have been made after a rollback that was not yet detected. The replaced database has then shipped nothing
-// since. New keys cost nothing in that case, because no consumer has the records.
+// since. New keys are harmless in that case, because the broker has acknowledged none of the pending records.
 func mayBeRolledBack(ctx context.Context, from, replaced string) (bool, error) {
 	p, err := readProgress(ctx, from)
 	if err != nil {
