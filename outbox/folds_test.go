@@ -157,6 +157,14 @@ func TestConfirmationCanGoBack(t *testing.T) {
 	b.expect("wall:1", "")
 }
 
+func TestConfirmationOfAnotherHistoryDoesNotCount(t *testing.T) {
+	b := newFoldsFixture(t)
+	b.confirm("ahead", "t2", "t2", 3) // of a history that was rolled back
+	b.cursor.DB = record.DatabaseID("other")
+	b.confirm("other", "t2", "t2", 2)
+	b.expect("ahead:1 other:1", "")
+}
+
 func TestFoldsAreForgotten(t *testing.T) {
 	b := newFoldsFixture(t)
 	b.confirm("a", "", "t1", 0)

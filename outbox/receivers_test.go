@@ -20,6 +20,7 @@ func TestCommandsAreRepeatedOnlyAfterARestoreOfTheirReceiver(t *testing.T) {
 	}{
 		"same epoch":                     {a, "", []record.Birth{state(a, "i", 7, 0)}, 0, 0},
 		"restored on another machine":    {a, "", []record.Birth{state(a, "j", 9, 5)}, 1, 0},
+		"restored, but offline":          {a, "", []record.Birth{{Node: "n2", DB: a, Instance: "j", Epoch: 9, BackupEpoch: 5}}, 0, 0},
 		"new database":                   {a, "", []record.Birth{state(other, "j", 9, 0)}, 0, 0},
 		"new database, restored":         {a, "", []record.Birth{state(other, "j", 9, 7)}, 0, 0},
 		"new database, then the restore": {a, "", []record.Birth{state(other, "j", 10, 0), state(a, "i", 9, 7)}, 1, 0},
