@@ -282,3 +282,17 @@ func TestUnknownBootUsesTheWallClock(t *testing.T) {
 		t.Errorf("got different or empty boot IDs %q and %q", a.Boot, b.Boot)
 	}
 }
+
+// The times of a transaction that follows another process's transaction are computed in SQL.
+func TestCorrectedClockReplacesAnotherProcessesFutureTime(t *testing.T) {
+	t.Parallel()
+	m, path := newFakeClocks(), newPath(t)
+	first := open(t, path, Options{Create: true, Clocks: m.clocks()})
+	other := open(t, path, Options{Clocks: m.clocks()})
+	m.wall.Add(year)
+	commitTimes(t, other)
+	m.wall.Add(-year)
+	if got := commitTimes(t, first); got.recorded != noon {
+		t.Errorf("recorded time is off by %+d µs", got.recorded-noon)
+	}
+}

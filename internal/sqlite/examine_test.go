@@ -69,3 +69,15 @@ func TestExamineFindsChangesAndDamage(t *testing.T) {
 		})
 	}
 }
+
+// New events are dated in the future after a small backward step of the clock, and doctor must see that.
+func TestExamineReportsARecordedTimeThatIsAhead(t *testing.T) {
+	t.Parallel()
+	m, path := newFakeClocks(), newPath(t)
+	s := open(t, path, Options{Create: true, Clocks: m.clocks()})
+	m.wall.Add(-hour)
+	commitTimes(t, s)
+	if x, err := s.Examine(t.Context(), t.Context(), rowsSchema); err != nil || x.WallUS != noon {
+		t.Errorf("the time is off by %+d µs; error %v", x.WallUS-noon, err)
+	}
+}

@@ -58,6 +58,23 @@ func TestOnlyAnOrdinaryBackupIsKnownNotToBeRolledBack(t *testing.T) {
 	}
 }
 
+// An outdated node ships nothing. Folds and senders take the backup epoch as evidence of a restore.
+func TestRestoreClearsOutdatedAndStoresTheBackupEpoch(t *testing.T) {
+	t.Parallel()
+	path, _ := newNodeWithBackup(t)
+	withSQL("UPDATE meta SET outdated = 'the broker is ahead'")(t, path)
+	before := nodeOf(t, path)
+	if _, err := runRestore(t, path, path, RestoreOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if after := nodeOf(t, path); before.Older == "" || after.Older != "" {
+		t.Errorf("the evidence of an older copy was %q, and is %q", before.Older, after.Older)
+	}
+	if got := queryInt(t, mustOpenNode(t, path), "SELECT backup_epoch FROM meta"); got != before.Epoch {
+		t.Errorf("backup_epoch is %d, want %d", got, before.Epoch)
+	}
+}
+
 func failAt(points ...string) func(string) error {
 	return func(p string) error {
 		for _, point := range points {
