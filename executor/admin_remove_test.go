@@ -74,6 +74,23 @@ func TestRemovedRunIsGone(t *testing.T) {
 	}
 }
 
+// The node lists removed branches in its heads. A fold would otherwise treat them as undone after a restore.
+func TestEveryRemovedRunOfANameKeepsItsBranches(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	for range 2 {
+		n.send("a", "r", "", `{"next": "done"}`)
+		n.settle()
+		n.ackPending(1000, nil)
+		if _, err := admin.RemoveRun(t.Context(), n.store, "d", "r", ""); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if gens := n.value("SELECT group_concat(gen ORDER BY gen) FROM removed_branch"); gens != "1,2" {
+		t.Errorf("generations %s are kept, want 1,2", gens)
+	}
+}
+
 // The rows of a removed run are deleted in batches. Those deletes must not affect a new run of the same name.
 func TestPendingDeletesSpareANewRunOfTheSameName(t *testing.T) {
 	t.Parallel()

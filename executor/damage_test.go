@@ -305,6 +305,21 @@ func TestSalvageLetsRunsRewindPastLostCheckpoints(t *testing.T) {
 	}
 }
 
+// The placeholder for step 0 of run b gets the row ID of the lost checkpoint on which the state of run a builds.
+func TestSalvagedStateDoesNotBuildOnAnotherRunsPlaceholder(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.steps("a", 1, 1)
+	n.steps("b", 1, 1)
+	n.steps("a", 2, 2)
+	n.exec("UPDATE checkpoint SET codec = 0, base_id = prev_id, state = NULL WHERE step = 2")
+	n.exec("DELETE FROM checkpoint WHERE id IN (2, 3)") // step 1 of a, and step 0 of b
+	n.salvage(t)
+	if runs, err := query.DamagedRuns(t.Context(), n.store); err != nil || len(runs) != 1 || runs[0].Run != "a" || runs[0].Readable != 0 {
+		t.Errorf("DamagedRuns: %+v, error %v; want run a, readable at step 0", runs, err)
+	}
+}
+
 func TestSalvageEndsARunWithoutAnyState(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)

@@ -130,3 +130,12 @@ func TestIDIsFreedAfterItsConsumerIsPruned(t *testing.T) {
 	n.settle()
 	n.mustBe("to", "idle", "5")
 }
+
+// A separate relay, doctor and outbox folds read the period from the database to warn about folds that are behind.
+func TestRetentionPeriodIsStored(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), Options{KeepShipped: day})
+	if got := n.value("SELECT keep_shipped_us FROM meta"); got != "86400000000" {
+		t.Errorf("keep_shipped_us is %s", got)
+	}
+}
