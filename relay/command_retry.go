@@ -3,6 +3,8 @@ package relay
 import (
 	"context"
 	"time"
+
+	"postrider/outbox"
 )
 
 // A PUBACK does not prove that a command has arrived; only a receipt from the receiving node does. Until then the command
@@ -53,34 +55,54 @@ func (s *session) retryDueCommands(ctx context.Context) error {
 		if s.r.isolateCommands.remaining() > 0 { // otherwise a poison command would make the rest of its burst fail every time
 			limit = 1
 		}
-		list, err := s.r.box.Unreceipted(ctx, limit)
-		if err != nil || len(list) == 0 {
+		due, _, err := s.r.dueCommands(ctx, limit)
+		if err != nil || len(due) == 0 {
 			return err
-		}
-		var messages []message
-		for i := range list {
-			before := len(messages)
-			if u := &list[i]; !u.Over {
-				messages = append(messages, s.r.commandMessages(ctx, &u.Record, u.Sends, u.AppendCloudEvent(nil))...)
-			}
-			if before > 0 && burstLen(messages) < len(messages) {
-				list, messages = list[:i], messages[:before]
-				break
-			}
 		}
 		if limit == commandRetryBatch { // yield once per full batch, not before each of many small bursts
 			s.yield(ctx)
 		}
-		limit = min(2*len(list), commandRetryBatch)
-		// Record the attempt first. Otherwise a full disk would cause all commands to be resent on every poll.
-		if err := s.r.box.SentAgain(ctx, s.fence, list); err != nil {
+		if err := s.retryBurst(ctx, len(due)); err != nil {
 			return err
 		}
-		if err := s.sendBurst(ctx, messages...); err != nil {
-			if possiblyRejected(err) {
-				s.r.isolateCommands.start(isolationPeriod)
-			}
-			return err
+		limit = min(2*len(due), commandRetryBatch)
+	}
+}
+
+// retryBurst waits for the link, and only then reads the commands to send. A receipt may have arrived during the wait, and
+// a new database under the receiver's name would execute that command again.
+func (s *session) retryBurst(ctx context.Context, limit int) error {
+	s.outOfBand.Lock()
+	defer s.outOfBand.Unlock()
+	due, messages, err := s.r.dueCommands(ctx, limit)
+	if err != nil || len(due) == 0 {
+		return err
+	}
+	// Record the attempt first. Otherwise a full disk would cause all commands to be resent on every poll.
+	if err := s.r.box.SentAgain(ctx, s.fence, due); err != nil {
+		return err
+	}
+	err = s.sendBurstLocked(ctx, messages)
+	if possiblyRejected(err) {
+		s.r.isolateCommands.start(isolationPeriod)
+	}
+	return err
+}
+
+// dueCommands returns as many due commands as fit into one burst, up to limit, and their messages. It may wait for the
+// result of an access probe.
+func (r *Relay) dueCommands(ctx context.Context, limit int) (due []outbox.Unreceipted, messages []message, err error) {
+	if due, err = r.box.Unreceipted(ctx, limit); err != nil {
+		return nil, nil, err
+	}
+	for i := range due {
+		before := len(messages)
+		if u := &due[i]; !u.Over {
+			messages = append(messages, r.commandMessages(ctx, &u.Record, u.Sends, u.AppendCloudEvent(nil))...)
+		}
+		if before > 0 && burstLen(messages) < len(messages) {
+			return due[:i], messages[:before], nil
 		}
 	}
+	return due, messages, nil
 }

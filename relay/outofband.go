@@ -61,6 +61,11 @@ func (s *session) yield(ctx context.Context) {
 func (s *session) sendBurst(ctx context.Context, messages ...message) error {
 	s.outOfBand.Lock()
 	defer s.outOfBand.Unlock()
+	return s.sendBurstLocked(ctx, messages)
+}
+
+// sendBurstLocked is sendBurst for a caller that holds outOfBand.
+func (s *session) sendBurstLocked(ctx context.Context, messages []message) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

@@ -160,3 +160,31 @@ func TestPoisonCommandRetryDoesNotBlockOtherCommands(t *testing.T) {
 		l.checkDelivered("harmless")
 	})
 }
+
+// The receiver's name may pass to a new database while a retry waits for the link. That database would execute the command again.
+func TestCommandThatIsReceiptedWhileItsRetryWaitsIsNotSent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLinkFixture(t)
+		l.export("receipted", "command", "first", 20)
+		l.export("unreceipted", "command", "second", 20)
+		l.export("big", "event", "large", 128<<10)
+		l.degrade(slowLink, 1<<30)
+		l.requestResend("big") // occupies the link for 16 s
+		<-time.After(time.Second)
+		l.retryCommands()
+		<-time.After(5 * time.Second)
+		d := l.show(runKey{"t", "receipted"})
+		item := record.ReceiptItem{Tenant: "t", Run: "receipted", Branch: d.Branch, Ranges: [][2]int64{{1, d.LSN}}, Outcome: record.Stored}
+		if n, err := l.box.Receipted(t.Context(), &record.Receipt{From: "hq", Epoch: 1, Items: []record.ReceiptItem{item}}); n != 1 || err != nil {
+			t.Fatalf("%d commands receipted, error %v", n, err)
+		}
+		<-time.After(20 * time.Second)
+		l.checkDelivered("second")
+		for _, p := range l.broker.Published() {
+			if strings.Contains(p.Payload, "first") {
+				t.Errorf("the receipted command was sent on %s", p.Topic)
+			}
+		}
+	})
+}
