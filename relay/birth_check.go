@@ -127,10 +127,17 @@ func (b *Birth) judge(ctx context.Context, self presence.Self, report presence.R
 // recheckLoop runs during a session without the state topic. It returns errStateUsable once the topic can be read, because
 // the cause may have been an outage or an ACL that has been corrected.
 func (b *Birth) recheckLoop(ctx context.Context) error {
-	if b.copy.Instance == "" {
-		<-ctx.Done()
-	}
-	for failures := 0; retry.Sleep(ctx, recheckBackoff.Limit(failures)); failures++ {
+	for failures := 0; ; failures++ {
+		select {
+		case <-ctx.Done():
+			return nil
+		case err := <-b.yielded: // the Receiver has stopped, and only a new session admits it again
+			return err
+		case <-time.After(recheckBackoff.Limit(failures)):
+		}
+		if b.copy.Instance == "" {
+			continue
+		}
 		self, err := b.self(ctx)
 		if err == nil {
 			_, err = b.read(ctx, self, false)
@@ -139,7 +146,6 @@ func (b *Birth) recheckLoop(ctx context.Context) error {
 			return errStateUsable
 		}
 	}
-	return nil
 }
 
 // observe handles a message on the node's own state topic. The Receiver calls it.

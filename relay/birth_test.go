@@ -112,6 +112,34 @@ func TestUncheckedSessionEndsWhenTheStateCanBeRead(t *testing.T) {
 	})
 }
 
+// The Receiver may see an older database even though the check is forbidden. It is admitted again only by the next session.
+func TestUncheckedSessionEndsWhenItYields(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := newBirth(t, "", Copy{Instance: "own"})
+		b.look = func(context.Context, presence.Query) (presence.Report, error) {
+			return presence.Report{}, mqtt.ErrNotDelivered
+		}
+		dial := (&fakeDialer{b: b}).dial
+		conn, err := b.connect(t.Context(), dial)
+		if err != nil {
+			t.Fatal(err)
+		}
+		older := record.Birth{Node: "n1", DB: record.DatabaseID("older"), Instance: "older", Epoch: 1, FirstEpoch: 1, ShipSeq: 1, Online: true}
+		if err := b.observe(t.Context(), older.Append(nil), false); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := b.run(ctx, conn); !errors.Is(err, presence.ErrNameInUse) {
+			t.Fatalf("the session ended with %v, and the receiver's admission is %v", err, b.admission.err())
+		}
+		if _, err := b.connect(t.Context(), dial); err != nil || b.admission.err() != nil {
+			t.Errorf("next session: %v, and the receiver's admission is %v", err, b.admission.err())
+		}
+	})
+}
+
 // However often the state is overwritten or requested, and records are shipped, the node keeps the quota of retained messages.
 // An idle session publishes nothing.
 func TestAtMostOneRetainedMessageASecond(t *testing.T) {
