@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/record"
 	"postrider/internal/testkit"
 	"postrider/relay"
 )
@@ -62,5 +63,22 @@ func TestShutdownDoesNotWaitForABlockedPublish(t *testing.T) {
 		limit := time.AfterFunc(2*time.Second, func() { t.Error("the relay is still running"); conn.Kill() })
 		defer limit.Stop()
 		stop()
+	})
+}
+
+// A graceful disconnect cancels the will. Without an offline state, folds would report the stopped node as online and silent.
+func TestShutdownDuringTheBirthAnnouncesTheNodeAsOffline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, conn := newDatabase(t), newFakeConn(withhold)
+		birth := newBirth(n.box, "", n.identity())
+		birth.AssumeNothingRetained()
+		stop := n.runRelay(newFakeRelay(n, dialTo(conn), relay.Options{Birth: birth}))
+		testkit.Eventually(t, "the birth is published", func() bool { return conn.published() > 0 })
+		stop()
+		last := conn.sent[len(conn.sent)-1]
+		if state, err := record.ParseBirth([]byte(last.payload)); err != nil || state.Online || !last.retain {
+			t.Errorf("the last message is %s", last.payload)
+		}
 	})
 }

@@ -56,7 +56,7 @@ type session struct {
 
 // runSession takes the lease, checks the node's retained state and connects. It then ships records until an error occurs
 // or ctx is done.
-func (r *Relay) runSession(ctx context.Context) sessionResult {
+func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	// The lease's commit is a durability barrier: after it, every record that Drain can return is on disk.
 	fence, err := r.box.Lease(ctx, processID())
 	if err == nil {
@@ -75,8 +75,13 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 		return sessionResult{err: err, fence: fence}
 	}
 	defer conn.Close()
-	if r.o.Birth != nil {
-		defer r.o.Birth.disconnected()
+	if b := r.o.Birth; b != nil {
+		defer func() {
+			if ctx.Err() != nil { // Close cancels the will
+				b.announceOffline(ctx, conn, len(end.unackedBranches) == 0, r.o.Grace)
+			}
+			b.disconnected()
+		}()
 	}
 	r.metrics.sessions.Inc()
 	r.metrics.connected.Set(1)
@@ -99,11 +104,7 @@ func (r *Relay) runSession(ctx context.Context) sessionResult {
 		s.windowBytes.Store(1) // start with one record: the fewer are in flight, the sooner a poison record is identified
 	}
 	r.health.connected(s)
-	end := s.run(ctx)
-	if ctx.Err() != nil && r.o.Birth != nil {
-		r.o.Birth.announceOffline(ctx, conn, len(end.unackedBranches) == 0, r.o.Grace)
-	}
-	return end
+	return s.run(ctx)
 }
 
 // run runs the session's loops until one of them returns, the connection is lost or ctx is done.
