@@ -198,6 +198,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	v.log.Info("subscribed to inputs", "client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
 
 	v.queuedSyncs.start()
+	v.announced.current.Clear()
 	var g run.Group
 	{ // consumer
 		ctx, cancel := context.WithCancel(ctx)

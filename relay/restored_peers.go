@@ -27,9 +27,15 @@ type peerState struct {
 }
 
 // peerStates holds the last state that was applied for each node.
-type peerStates struct{ byName sync.Map }
+type peerStates struct {
+	byName  sync.Map
+	current sync.Map // set of the nodes whose state arrived on this connection; the others may have been restored since
+}
 
-func (p *peerStates) set(node string, s peerState) { p.byName.Store(node, s) }
+func (p *peerStates) set(node string, s peerState) {
+	p.byName.Store(node, s)
+	p.current.Store(node, nil)
+}
 
 // get returns the zero value for an unknown node.
 func (p *peerStates) get(node string) peerState {
@@ -42,6 +48,7 @@ func (p *peerStates) get(node string) peerState {
 func (v *Receiver) applyPeerState(ctx context.Context, b *record.Birth) error {
 	now := peerState{b.DB, b.Instance, b.Epoch, b.Online}
 	if last := v.announced.get(b.Node); last == now || last == (peerState{b.DB, b.Instance, b.Epoch, true}) {
+		v.announced.set(b.Node, last)
 		return nil
 	}
 	again, doubtful, err := v.box.ReceiverAnnounced(ctx, b)
@@ -93,7 +100,7 @@ func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
 	}
 	var exact []string
 	for _, p := range peers {
-		if v.announced.get(p.Name) != (peerState{}) {
+		if _, ok := v.announced.current.Load(p.Name); ok {
 			continue
 		}
 		for _, m := range to.messages(v.ingress.Topics.Receipts(p.Name), v.box.Node(), request) {
