@@ -32,7 +32,7 @@ type Verdict struct {
 	// database that has never shipped look older than one that was there first.
 	FirstEpoch int64
 	// Senior is the state of an older database that has used the name since this one last did, or nil. That database has
-	// taken the node's inputs.
+	// taken the node's inputs. One that has shipped nothing does not count against one that has: it may have taken none.
 	Senior *State
 }
 
@@ -68,7 +68,7 @@ func (s Self) Judge(r Report) Verdict {
 		if s.New || other.Live && s.ShipSeq == 0 && hasShipped(other.Birth) {
 			s.FirstEpoch = max(s.FirstEpoch, firstEpoch(other.Birth)+1)
 		}
-		if older(other.Birth, s.Birth) && (!other.Live || precedes(other.Birth, s.Birth)) {
+		if older(other.Birth, s.Birth) && precedes(other.Birth, s.Birth) {
 			v.Senior = &other
 		}
 		if other.Live && precedes(other.Birth, s.Birth) {
