@@ -42,6 +42,35 @@ func TestHeadsAreAnnouncedOnlyAfterAShipment(t *testing.T) {
 	})
 }
 
+// Current folds ignore heads on the legacy topic, so only a reply to a current fold makes an announcement unnecessary.
+func TestReplyToAnEarlierFoldDoesNotReplaceTheAnnouncement(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		asking        []string // the topics that each fold reads
+		named, legacy int      // heads messages; this relay has no verdict on the ACL, so it announces on both topics
+	}{
+		"earlier fold":          {[]string{""}, 1, 2},
+		"current fold":          {[]string{record.ReadsNamed}, 1, 0},
+		"current, then earlier": {[]string{record.ReadsNamed, ""}, 1, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, part := newLinkFixture(t), record.Partition("t", "r")
+				l.export("r", "event", "last", 20)
+				<-time.After(5 * time.Second)
+				for i, topics := range c.asking {
+					l.relay.Load().HandleSync("t", part, record.Sync{Fold: fmt.Sprint("f", i), Topics: topics, Paged: topics != ""})
+				}
+				<-time.After(time.Minute)
+				named := len(l.publishedOn(fmt.Sprintf("/heads/%d/%s", part, nodeName)))
+				if legacy := len(l.publishedOn("/heads/")) - named; named != c.named || legacy != c.legacy {
+					t.Errorf("%d named and %d legacy heads, want %d and %d", named, legacy, c.named, c.legacy)
+				}
+			})
+		})
+	}
+}
+
 // Each range is a request of its own, and all arrive at once. One round trip for each would take 30 s.
 func TestResendsArePipelinedAndNoneIsDropped(t *testing.T) {
 	t.Parallel()
