@@ -17,6 +17,9 @@ const (
 	probeBranch = "00000000000000000000000000"
 )
 
+// requestInterval spaces the requests of confirmReleased.
+const requestInterval = 500 * time.Millisecond
+
 // confirmReleased asks the node of an earlier version whose state is s whether it is online. An ACL may reserve the topics
 // for folds. If the request or a test message on the resend topic does not come back, the retained state is trusted.
 func (l *lookup) confirmReleased(ctx context.Context, s *State) {
@@ -36,9 +39,9 @@ func (l *lookup) confirmReleased(ctx context.Context, s *State) {
 		l.conn.Publish(sync, false, request)
 	}
 	ask()
-	tick, limit := time.NewTicker(time.Second), time.NewTimer(answerTimeout+4*l.roundTrip)
+	tick := time.NewTicker(requestInterval)
 	defer tick.Stop()
-	defer limit.Stop()
+	var waited time.Duration // counted in ticks, so that a stalled process does not use it up
 	for canAsk, canHear := false, false; ; {
 		select {
 		case m := <-l.conn.C():
@@ -48,8 +51,10 @@ func (l *lookup) confirmReleased(ctx context.Context, s *State) {
 			}
 			canAsk, canHear = canAsk || bytes.Equal(m.Payload, request), canHear || bytes.Equal(m.Payload, test)
 		case <-tick.C:
-			ask()
-		case <-limit.C:
+			if waited += requestInterval; waited < answerTimeout+4*l.roundTrip || len(l.conn.C()) > 0 {
+				ask()
+				continue
+			}
 			if canAsk && canHear {
 				s.Live, s.Assumed = false, false
 			}
