@@ -9,6 +9,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/outbox"
 )
 
 // delivery is an mqtt.Delivery that the test completes.
@@ -36,7 +37,7 @@ func (c *chanConn) Publish(string, bool, []byte) mqtt.Delivery {
 func TestSendCommandWaitsForThePuback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := New(nil, record.Topics{}, nil, Options{AckTimeout: 3 * time.Second})
+		r := New(outbox.New(nil, "n1"), record.Topics{}, nil, Options{AckTimeout: 3 * time.Second})
 		s := &session{r: r, outOfBand: make(channelLock, 1), conn: &chanConn{sent: make(chan *delivery, 1)}}
 		c := s.conn.(*chanConn)
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -118,7 +119,7 @@ func TestForwardBacksOffAfterFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var at []time.Duration
 		start, fails := time.Now(), true
-		r := New(nil, record.Topics{}, nil, Options{Poll: 100 * time.Millisecond, Forward: func(context.Context, func(context.Context, *record.Record) error) (int, error) {
+		r := New(outbox.New(nil, "n1"), record.Topics{}, nil, Options{Poll: 100 * time.Millisecond, Forward: func(context.Context, func(context.Context, *record.Record) error) (int, error) {
 			at = append(at, time.Since(start))
 			if fails {
 				return 0, errors.New("broken")

@@ -18,7 +18,7 @@ import (
 func TestHealthTracksSessionProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := New(nil, record.Topics{}, func(context.Context) (Conn, error) { return nil, errors.New("unused") }, Options{})
+		r := New(outbox.New(nil, "n1"), record.Topics{}, func(context.Context) (Conn, error) { return nil, errors.New("unused") }, Options{})
 		wantTrouble := func(when, want string) {
 			t.Helper()
 			trouble, err := r.Health()
@@ -101,7 +101,7 @@ func TestRestartReasons(t *testing.T) {
 func TestHealthReportsRepeatedShortSessions(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := New(nil, record.Topics{}, nil, Options{})
+		r := New(outbox.New(nil, "n1"), record.Topics{}, nil, Options{})
 		r.health.supervisor.beat()
 		for i, onTrial := range []bool{false, false, true, false, false, false} {
 			r.health.countShortSession(sessionResult{err: mqtt.ErrPeerClosed, connected: true}, onTrial)

@@ -111,9 +111,7 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 	r := &Relay{box: box, topics: topics, o: o, log: o.Logger.With("component", "relay"),
 		metrics: newMetrics(o.Metrics), wake: make(chan struct{}, 1), ackTimeout: o.AckTimeout, unacked: map[int64]int64{},
 		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: newSyncQueue()}
-	if box != nil {
-		box.LogTo(r.log)
-	}
+	box.LogTo(r.log)
 	r.probation.ignored = map[recordID]bool{}
 	dial = r.adaptDial(dial)
 	r.dial = dial
