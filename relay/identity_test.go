@@ -91,8 +91,8 @@ func (n *namesake) awaitOwnsState(broker string) {
 	testkit.Eventually(n.t, "the state is retained", func() bool { b := w.retainedState(); return b.Online && b.Instance == n.identity().Instance })
 }
 
-// restricted returns the address of a broker that disconnects clients which use retained messages or wills.
-func restricted(t *testing.T, broker string, noRetain, noWill bool) string {
+// restricted returns a proxy that disconnects clients which use retained messages or wills.
+func restricted(t *testing.T, broker string, noRetain, noWill bool) *mqtttest.Proxy {
 	t.Helper()
 	p := mqtttest.NewProxy(t, strings.TrimPrefix(broker, "tcp://"))
 	p.OnPacket(func(packet mqtttest.Packet, up bool) mqtttest.Action {
@@ -106,7 +106,7 @@ func restricted(t *testing.T, broker string, noRetain, noWill bool) string {
 		}
 		return mqtttest.Pass
 	})
-	return p.URL()
+	return p
 }
 
 // A second database waits while the first is online, takes over when it stops, and yields when it returns. The second one's
@@ -120,7 +120,15 @@ func TestSecondDatabaseUnderOneName(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			direct := startBroker(t).URL()
-			broker, publish := restricted(t, direct, c.bare, c.bare), newPublisher(t, direct)
+			proxy, send := restricted(t, direct, c.bare, c.bare), newPublisher(t, direct)
+			broker := proxy.URL()
+			// With one client ID, an input that a database has not acknowledged when it stops would go to the other.
+			publish := func(topic, payload string) {
+				t.Helper()
+				before := proxy.Counts().ClientPubacks
+				send(topic, payload)
+				proxy.Await("the input is acknowledged", func(c mqtttest.Counts) bool { return c.ClientPubacks > before })
+			}
 			first, second := newNamesake(t, "first", 1000), newNamesake(t, c.secondID, 10)
 			first.start(broker)
 			first.awaitActive()
@@ -186,10 +194,10 @@ func TestTwoDatabasesStartAtOnce(t *testing.T) {
 	a, b := newNamesake(t, "a", 10), newNamesake(t, "b", 10)
 	a.start(broker)
 	b.start(broker)
-	testkit.Eventually(t, "one database waits", func() bool { return a.waits() || b.waits() })
-	if a.waits() {
+	testkit.Eventually(t, "one database waits and the other has shipped", func() bool {
 		a, b = b, a
-	}
+		return b.waits() && !a.waits() && a.stats().Pending == 0
+	})
 	a.awaitActive()
 	a.awaitOwnsState(broker)
 	newPublisher(t, broker)(nodeTopic, orderEvent(1))
@@ -267,7 +275,7 @@ func TestBrokerWithoutRetainedMessagesOrWills(t *testing.T) {
 			n := newNamesake(t, "n", 10)
 			n.submit("mixed", "go", "null", runKey{"default", "retains"})
 			n.awaitStatus([]runKey{{"default", "retains"}}, "idle")
-			n.start(restricted(t, startBroker(t).URL(), c.noRetain, c.noWill))
+			n.start(restricted(t, startBroker(t).URL(), c.noRetain, c.noWill).URL())
 			n.awaitActive()
 			if dead := n.stats().Dead; dead != 0 || (n.log.Count("refuses retained") == 1) != c.noRetain || (n.log.Count("refuses wills") == 1) != c.noWill {
 				t.Errorf("%d dead letters:\n%s", dead, &n.log)
@@ -319,7 +327,7 @@ func TestSenderAsksForTheStateOfItsReceiver(t *testing.T) {
 	saved := backup(t, hq.node)
 	edge.order("billing", 3)
 	edge.awaitReceipts()
-	// awaitReceipts forces retries. One that began before its receipt arrived must not be left to reach the next database.
+	// awaitReceipts forces retries, and a retry can cross its receipt. None may still be in flight when the next database subscribes.
 	edge.stopRelay()
 	edge.shutdown()
 	awaitClosed(edge.proxy)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"postrider/agent"
 	"postrider/executor"
@@ -33,7 +34,12 @@ func openPeer(t *testing.T, name, path, broker string, agents map[string]agent.A
 		return executor.Receive(ctx, p.store, in)
 	}
 	birth := newBirth(p.box, broker, p.identity())
-	receiver := p.receiver(p.proxy.URL(), &record.Ingress{Node: name}, receive, relay.ReceiverOptions{Birth: birth})
+	db, err := p.box.DB(t.Context()) // as in a real node, each database has its own session at the broker
+	if err != nil {
+		t.Fatal(err)
+	}
+	receiver := relay.NewReceiver(p.box, &record.Ingress{Node: name}, relay.MQTTOptions(p.proxy.URL(), db+"-in"), receive,
+		relay.ReceiverOptions{Birth: birth, BackoffMax: 50 * time.Millisecond, Grace: testkit.Timeout})
 	p.stopRelay = p.startRelay(p.proxy.URL(), nil, relay.Options{Birth: birth, Receiver: receiver})
 	awaitControlTopics(p.proxy)
 	return p
