@@ -188,6 +188,24 @@ func TestInputsThatTheOlderDatabaseTookAreNotTakenAgain(t *testing.T) {
 	newer.awaitInput("2")
 }
 
+// A session that both databases use holds only inputs that neither has taken.
+func TestSharedSessionIsNotDiscarded(t *testing.T) {
+	t.Parallel()
+	broker := startBroker(t).URL()
+	older, newer := newNamesake(t, "gw", 10), newNamesake(t, "gw", 20)
+	for _, n := range []*namesake{older, newer, older} {
+		n.start(broker)
+		n.awaitActive()
+		n.stop()
+	}
+	publish := newPublisher(t, broker)
+	publish(nodeTopic, orderEvent(1))
+	newer.start(broker)
+	newer.awaitActive()
+	publish(nodeTopic, orderEvent(2))
+	newer.awaitInput("1", "2")
+}
+
 func TestTwoDatabasesStartAtOnce(t *testing.T) {
 	t.Parallel()
 	broker := startBroker(t).URL()
@@ -324,6 +342,8 @@ func TestSenderAsksForTheStateOfItsReceiver(t *testing.T) {
 		return openPeer(t, name, filepath.Join(dir, file), broker, agents)
 	}
 	hq, edge := open("hq", "hq.db", billing), open("edge", "edge.db", orders)
+	hq.submit("billing", "go", "null", runKey{"default", "own"}) // a tenant that appeared after the restore would cause another birth
+	hq.awaitStatus([]runKey{{"default", "own"}}, "idle")
 	saved := backup(t, hq.node)
 	edge.order("billing", 3)
 	edge.awaitReceipts()
@@ -338,8 +358,9 @@ func TestSenderAsksForTheStateOfItsReceiver(t *testing.T) {
 	empty := openDatabase(t, filepath.Join(dir, "empty.db"), "hq", nil)
 	empty.write("UPDATE meta SET epoch = epoch + 100")
 	other := open("hq", "empty.db", billing)
+	awaitHealthy(t, other.relay.Load()) // the birth precedes the next receipt
 	edge.order("billing", 1)
-	edge.awaitReceipts() // the sender has seen the birth, which precedes this receipt
+	edge.awaitReceipts()
 	if n := other.count("SELECT count(*) FROM inbox"); n != 1 {
 		t.Errorf("the new database got %d commands, want 1", n)
 	}
@@ -349,7 +370,7 @@ func TestSenderAsksForTheStateOfItsReceiver(t *testing.T) {
 
 	restore(t, saved, filepath.Join(dir, "hq.db"))
 	hq = open("hq", "hq.db", billing)
-	hq.awaitShipped()
-	open("edge", "edge.db", orders)
-	testkit.Eventually(t, "the restored database has its commands", func() bool { return hq.count("SELECT count(*) FROM inbox") >= 3 })
+	awaitHealthy(t, hq.relay.Load()) // the sender misses the birth
+	edge = open("edge", "edge.db", orders)
+	edge.awaitCount(3, fmt.Sprint("SELECT count(*) FROM receipt WHERE epoch = ", hq.count("SELECT epoch FROM meta")))
 }

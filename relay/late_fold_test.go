@@ -13,6 +13,9 @@ func TestLateFoldFindsAQuietNodeWithoutRetainedMessages(t *testing.T) {
 	n := newNamesake(t, "n", 10)
 	n.start(broker)
 	n.awaitActive()
+	n.stop() // otherwise the node would announce the heads of what it has shipped
+	n.start(broker)
+	n.awaitActive()
 	late := newFold(t)
 	late.consume(broker, syncNormal)
 	events := n.count("SELECT count(*) FROM outbox WHERE kind = 1")
