@@ -26,6 +26,9 @@ func newBirth(t *testing.T, broker string, known Copy) (*Birth, *testkit.Log) {
 	return NewBirth(box, record.Topics{}, MQTTOptions(broker, "check"), known, []string{"a"}, log.Logger()), log
 }
 
+// olderState is the state of a database that takes precedence over that of newBirth.
+var olderState = record.Birth{Node: "n1", DB: record.DatabaseID("older"), Instance: "older", Epoch: 1, FirstEpoch: 1, ShipSeq: 1, Online: true}
+
 // fakeDialer stands in for the broker of a session. It records the wills.
 type fakeDialer struct {
 	b     *Birth
@@ -125,8 +128,7 @@ func TestUncheckedSessionEndsWhenItYields(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		older := record.Birth{Node: "n1", DB: record.DatabaseID("older"), Instance: "older", Epoch: 1, FirstEpoch: 1, ShipSeq: 1, Online: true}
-		if err := b.observe(t.Context(), older.Append(nil), false); err != nil {
+		if err := b.observe(t.Context(), olderState.Append(nil), false); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -138,6 +140,36 @@ func TestUncheckedSessionEndsWhenItYields(t *testing.T) {
 			t.Errorf("next session: %v, and the receiver's admission is %v", err, b.admission.err())
 		}
 	})
+}
+
+// Another database may take over while this one is disconnected.
+func TestReceiverWaitsForANewCheckAfterASession(t *testing.T) {
+	t.Parallel()
+	b, _ := newBirth(t, "", Copy{Instance: "own"})
+	b.look = func(_ context.Context, q presence.Query) (presence.Report, error) {
+		if !q.Claim {
+			t.Error("a database that starts at the same time would not see this one")
+		}
+		return presence.Report{}, nil
+	}
+	if _, err := b.connect(t.Context(), (&fakeDialer{b: b}).dial); err != nil {
+		t.Fatal(err)
+	}
+	if b.disconnected(); !errors.Is(b.admission.err(), errNotChecked) {
+		t.Errorf("the receiver's admission is %v", b.admission.err())
+	}
+}
+
+func TestYieldedDatabaseDoesNotReplaceTheState(t *testing.T) {
+	t.Parallel()
+	b, _ := newBirth(t, "", Copy{Instance: "own"})
+	if err := b.observe(t.Context(), olderState.Append(nil), false); err != nil {
+		t.Fatal(err)
+	}
+	conn := &idleConn{}
+	if b.announceOffline(t.Context(), conn, true, testkit.Timeout); conn.retained != nil {
+		t.Error("the offline state has replaced the older database's state")
+	}
 }
 
 // However often the state is overwritten or requested, and records are shipped, the node keeps the quota of retained messages.

@@ -80,6 +80,22 @@ func TestOwnStateEndsTheLookAtTheFirstEcho(t *testing.T) {
 	}
 }
 
+func TestStartingDatabasesExchangeClaims(t *testing.T) {
+	t.Parallel()
+	f, other := mqtttest.NewFake(t), state(otherDB, "o", 4, 1, false)
+	onProbe(f, func(_ int, p mqtttest.FakePublish) mqtttest.Response {
+		if own, _ := ParseProbe([]byte(p.Payload)); own.Claim != nil && own.Claim.DB == ownDB {
+			deliver(f, p, stateTopic, false, Probe{ID: "other", Claim: &other.Birth}.Payload())
+		}
+		return mqtttest.Ack
+	})
+	q := query(f)
+	q.Claim, q.Broker.Prompt = true, true
+	if r := look(t, q); !errors.Is(shipping.Judge(r).Err, ErrNameInUse) {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestLateSubscriptionIsNotABan(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
