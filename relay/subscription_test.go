@@ -324,3 +324,30 @@ func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
 	newPublisher(t, b.URL())("lamp/1", "true")
 	d.await(t, `{"topic":"lamp/1","json":true,"retained":false}`)
 }
+
+// The session of an earlier version lacks the named inbox. Subscribing to every filter again would repeat retained messages.
+func TestUpgradeDoesNotRepeatRetainedInputs(t *testing.T) {
+	t.Parallel()
+	b, db, inbox := startBroker(t), newDatabase(t), &fakeInbox{}
+	proxy := mqtttest.NewProxy(t, b.Addr())
+	device, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "device"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer device.Close()
+	device.Publish("a/1", true, []byte("x"))
+	testkit.Receive(t, "a PUBACK", device.Publish("barrier", false, nil).Done())
+	startReceiver := func() (stop func()) {
+		v := db.receiver(proxy.URL(), ingress(t, "a/+=counter"), inbox.receive, relay.ReceiverOptions{})
+		stop = db.startReceiver(b.URL(), v)
+		awaitHealthy(t, v)
+		return stop
+	}
+	stopAfterAcks(proxy, 1, startReceiver())
+	if n := db.write("DELETE FROM subscription WHERE filter LIKE '%/inbox/+'"); n != 1 {
+		t.Fatalf("%d named inbox filters", n)
+	}
+	startReceiver()
+	newPublisher(t, b.URL())("a/2", "y")
+	inbox.await(t, `{"topic":"a/1","text":"x","retained":true}`, `{"topic":"a/2","text":"y","retained":false}`)
+}

@@ -1,0 +1,35 @@
+package relay
+
+import (
+	"testing"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/testkit"
+	"postrider/outbox"
+)
+
+func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
+	t.Parallel()
+	var topics record.Topics
+	request := mqtt.Message{Topic: topics.Sync("t", 0), Payload: (&record.Sync{Fold: "f"}).Append(nil)}
+	probe := mqtt.Message{Topic: record.Named(topics.Receipts("me"), "me"), Payload: record.AccessProbe("1")}
+	for name, c := range map[string]struct {
+		messages []mqtt.Message
+		warnings int
+	}{
+		"queued": {[]mqtt.Message{request, request, request, probe}, 1},
+		"live":   {[]mqtt.Message{request, probe, request, request, request, probe}, 0},
+	} {
+		var log testkit.Log
+		v := NewReceiver(outbox.New(nil, "me"), &record.Ingress{Node: "me"}, mqtt.Options{}, nil, ReceiverOptions{Logger: log.Logger()})
+		v.onSync = func(record.Topic, []byte) {}
+		v.queuedSyncs.start()
+		for _, m := range c.messages {
+			new(inboundBatch).add(v, m)
+		}
+		if log.Count("queues QoS 0 messages") != c.warnings {
+			t.Errorf("%s: want %d warnings:\n%s", name, c.warnings, &log)
+		}
+	}
+}
