@@ -13,7 +13,7 @@ import (
 
 const (
 	announceHeadsInterval = 20 * time.Second
-	rejectedHeadsPause    = 10 * time.Minute // no heads are announced for this long after the broker disconnected at some
+	rejectedHeadsPause    = 10 * time.Minute // how long announcements stop after the broker has rejected one
 )
 
 // sentHeads holds, for each partition, where the last heads ended. Folds that received them have their cursors there.
@@ -21,7 +21,7 @@ type sentHeads struct {
 	mu      sync.Mutex
 	cursors map[syncKey]record.Cursor
 
-	announced *record.Cursor // covers every partition; owned by announceHeadsLoop
+	announced *record.Cursor // shipments up to here have been announced, in every partition; owned by announceHeadsLoop
 }
 
 // set records the end of the last heads. The zero cursor means that they were incomplete.

@@ -58,7 +58,7 @@ type Birth struct {
 	checkFailures  int         // consecutive failed checks
 	topicErr       error       // why the state topic is unusable; nil if it is usable
 	warned         bool        // about topicErr
-	lastSenior     seniorState // see judge
+	lastSenior     seniorState // the last state of an older database that caused queued inputs to be discarded
 
 	inbound   *mqtt.Options // of the Receiver; nil if there is none
 	admission admission
@@ -70,9 +70,11 @@ type Birth struct {
 	announcedSeq     atomic.Int64 // ship sequence in the last retained state
 	announcedTenants atomic.Int64 // number of tenants in it
 
-	asked, replaced, advanced signal     // somebody asked for the state; it was overwritten; the ship sequence has grown
-	wantParts                 signal     // the further parts of a long state must be published
-	yielded                   chan error // ends the session, because another database takes precedence
+	asked     signal     // a probe or a request for the state has arrived
+	replaced  signal     // another message has overwritten the retained state
+	advanced  signal     // the ship sequence has grown
+	wantParts signal     // the further parts of a long state must be published
+	yielded   chan error // ends the session, because another database takes precedence
 }
 
 // NewBirth returns the Birth for the node that owns box. public lists the agents that accept inputs from any MQTT client.

@@ -31,7 +31,7 @@ func isBlocked(err error) bool {
 	return errors.Is(err, presence.ErrOutdated) || errors.Is(err, presence.ErrNameInUse)
 }
 
-// seniorState identifies a state of an older database, so that it discards the queued inputs only once.
+// seniorState identifies a state of an older database, so that reading it again does not discard the queued inputs again.
 type seniorState struct {
 	instance       string
 	epoch, shipSeq int64
@@ -87,6 +87,7 @@ func failsAnyConnection(err error) bool {
 		errors.Is(err, mqtt.ErrUnreachable) || errors.Is(err, mqtt.ErrCredentials)
 }
 
+// read returns what the broker knows about the node's name. See presence.Query for contested.
 func (b *Birth) read(ctx context.Context, self presence.Self, contested bool) (presence.Report, error) {
 	if err := b.checkSharedID(ctx); err != nil {
 		return presence.Report{}, err
@@ -96,6 +97,7 @@ func (b *Birth) read(ctx context.Context, self presence.Self, contested bool) (p
 	return b.look(ctx, q)
 }
 
+// self describes this database for the check.
 func (b *Birth) self(ctx context.Context) (presence.Self, error) {
 	stored, err := b.box.Standing(ctx)
 	if err != nil {

@@ -41,7 +41,7 @@
 //	admission.go      keeps the receiver away from another database's inputs
 //	shared_id.go      copes with a broker that gives all connections one client ID
 //	restored_peers.go repeats commands after their receiver was restored
-//	birth_parts.go    sends a long state in parts
+//	dial.go           adapts the PUBACK timeout to the link, and interrupts a blocked Publish at shutdown
 //	resend.go         replies to folds that request heads or missing events
 //	sync_queue.go     holds the requests that await a reply
 //	reply_sender.go   publishes the replies, pipelined
@@ -51,6 +51,7 @@
 //	forward.go        publishes the inputs of best-effort routes
 //	outofband.go      sends replies, retries and forwarded inputs outside the window
 //	receiver*.go      subscribes to inputs, commits them and acknowledges them
+//	unmatched.go      reports messages that match no rule, and subscriptions that will not work
 //	receipts.go       sends and applies command receipts
 //	topic_choice.go   chooses the named or the legacy topic for heads and commands
 //	topic_access.go   finds out which of those topics the broker allows

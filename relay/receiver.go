@@ -42,7 +42,8 @@ type ReceiverOptions struct {
 //
 // The receiver has its own connection and a persistent MQTT session. It cannot share the publisher's client ID, because the
 // publisher's clean session would discard the queued messages. A Relay runs the receiver while it holds the relay lock.
-// Receiving and publishing are independent: a failure of one does not stop the other.
+// A failure of one connection does not end the other. With a Birth, however, the receiver connects only after the check of
+// the node's state has passed.
 //
 // Subscribing makes the broker redeliver retained messages, so the receiver subscribes only if the broker has no session or
 // the session may lack some of the filters. An unreachable broker does not cause a new subscription. A connection that ends

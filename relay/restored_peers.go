@@ -78,8 +78,8 @@ func (v *Receiver) applyReceipt(ctx context.Context, m *record.Receipt) error {
 }
 
 // askPeers obtains the states of the nodes that have sent receipts, unless the broker delivers them by itself. It runs once
-// per connection. A current version answers an empty receipt with Announce. For an earlier version, only a subscription to
-// its exact state topic can help.
+// per connection. A current node publishes its state when it gets an empty receipt that has Announce set. An earlier
+// version does not, so askPeers subscribes to its exact state topic for a moment.
 func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
 	if !retry.Sleep(ctx, peerStateTimeout) {
 		return nil

@@ -193,6 +193,7 @@ func (a *topicAccess) check(ctx context.Context, conn *mqtt.Subscriber, form top
 	var before int
 	a.update(func() { before = f.returned })
 	for wait := accessProbeWait; v == undecided && ctx.Err() == nil; wait = min(2*wait, accessRecheck) {
+		// overtaken: this form's probe is missing, but a later one of the other form has come back.
 		overtaken := !a.probe(ctx, conn, form, wait) && a.forms[form.other()].pause.remaining() == 0 && a.probe(ctx, conn, form.other(), wait)
 		// Probe once more before a denial, because the subscription may have taken effect only after the first probe.
 		overtaken = overtaken && !a.probe(ctx, conn, form, wait) && ctx.Err() == nil
