@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/presence"
@@ -20,9 +19,8 @@ func (b *Birth) AssumeNothingRetained() {
 	b.look = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, nil }
 }
 
-// MQTTOptions returns connection options whose timeouts a stalled test process does not trigger. The write timeout is
-// the shortest, because Publish can block for that long when a test cuts its connection.
+// MQTTOptions returns connection options whose timeouts a stalled test process does not trigger.
 func MQTTOptions(broker, clientID string) mqtt.Options {
 	return mqtt.Options{Broker: broker, ClientID: clientID, Prompt: true,
-		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: 10 * time.Second}
+		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout}
 }
