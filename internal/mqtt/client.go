@@ -55,7 +55,7 @@ func (c *Client) Publish(topic string, retain bool, payload []byte) Delivery {
 		}
 		return failedDelivery{fmt.Errorf("publish: %w", err)}
 	}
-	d := &delivery{c.session, c.paho.Publish(topic, 1, retain, payload)}
+	d := &delivery{c.session, c.submit(func() paho.Token { return c.paho.Publish(topic, 1, retain, payload) })}
 	if err := d.token.Error(); err != nil {
 		c.conn.cancelAdmit(size)
 	}

@@ -107,7 +107,7 @@ func (s *Subscriber) request(ctx context.Context, requests []func() paho.Token, 
 		}
 		var tokens []paho.Token
 		for ; len(requests) > 0 && q.used < rate && s.Err() == nil; requests = requests[1:] {
-			tokens = append(tokens, requests[0]())
+			tokens = append(tokens, s.submit(requests[0]))
 			q.used++
 		}
 		if len(tokens) == 0 {

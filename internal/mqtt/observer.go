@@ -47,7 +47,8 @@ func (v *Observer) Subscribe(ctx context.Context, topic string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, v.timeout, fmt.Errorf("%w: no SUBACK", ErrTimeout))
 	defer cancel()
 	v.topics.Store(topic, nil)
-	token := v.paho.Subscribe(topic, 0, nil).(*paho.SubscribeToken) // at QoS 0 the broker uses no packet IDs
+	// At QoS 0 the broker uses no packet IDs.
+	token := v.submit(func() paho.Token { return v.paho.Subscribe(topic, 0, nil) }).(*paho.SubscribeToken)
 	select {
 	case <-token.Done():
 	case <-v.lost:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 
@@ -169,6 +170,17 @@ func (s *session) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
+}
+
+// submit passes a request to paho. If the process stalls for pahoSendTimeout, paho may give up before it has taken the
+// packet. submit then repeats the request, unless the connection has ended. paho has no sentinel for that error.
+func (s *session) submit(request func() paho.Token) paho.Token {
+	for {
+		t := request()
+		if err := t.Error(); err == nil || !strings.HasSuffix(err.Error(), " was broken by timeout") || s.Err() != nil {
+			return t
+		}
+	}
 }
 
 // Close sends all queued messages and acknowledgements, then a DISCONNECT, which stops the broker from publishing the will.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	paho "github.com/eclipse/paho.mqtt.golang"
 )
 
 // Subscription configures a Subscriber.
@@ -171,7 +173,7 @@ func (s *Subscriber) PublishQoS0(topic string, payload []byte) error {
 	if err != nil {
 		return fmt.Errorf("publish: %w", err)
 	}
-	s.paho.Publish(topic, 0, false, payload)
+	s.submit(func() paho.Token { return s.paho.Publish(topic, 0, false, payload) })
 	return nil
 }
 
