@@ -152,6 +152,10 @@ func (b *Birth) recheckLoop(ctx context.Context) error {
 
 // observe handles a message on the node's own state topic. The Receiver calls it.
 func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) error {
+	if len(payload) == 0 { // the retained state was deleted
+		b.replaced.raise()
+		return nil
+	}
 	probe, isProbe := presence.ParseProbe(payload)
 	if isProbe {
 		b.asked.raise()

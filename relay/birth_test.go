@@ -172,6 +172,23 @@ func TestYieldedDatabaseDoesNotReplaceTheState(t *testing.T) {
 	}
 }
 
+// An operator may delete the retained state of a live node. So may doctor, if the node connects during its test.
+func TestDeletedStateIsRetainedAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := newBirth(t, "", Copy{Instance: "own"})
+		if err := b.observe(t.Context(), nil, false); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		conn := &idleConn{}
+		if err := b.run(ctx, conn); err != nil || len(conn.retained[b.topic]) != 1 {
+			t.Errorf("the state was retained %d times: %v", len(conn.retained[b.topic]), err)
+		}
+	})
+}
+
 // However often the state is overwritten or requested, and records are shipped, the node keeps the quota of retained messages.
 // An idle session publishes nothing.
 func TestAtMostOneRetainedMessageASecond(t *testing.T) {
