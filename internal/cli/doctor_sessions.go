@@ -44,7 +44,7 @@ func (l testLogins) checkSessions(ctx context.Context) finding {
 	switch shared, err := mqtt.SharesClientID(ctx, l.outbound, l.inbound, false); {
 	case shared:
 		return finding{"sessions", stateFail, "the broker gives all connections of one user the same client ID, so a node cannot ship and receive at once",
-			"give the node separate inbound credentials with --broker-in-user, or turn off use_username_as_clientid"}
+			"give the node and doctor separate inbound credentials with --broker-in-user, or turn off use_username_as_clientid"}
 	case err != nil:
 		return finding{"sessions", stateWarn, "two connections at once could not be tested: " + err.Error(), diagnosticHint(err)}
 	}

@@ -117,5 +117,5 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	if out.NewIDs > 0 {
 		fields = append(fields, "commands with new IDs", number(out.NewIDs)+"; a receiver of an earlier version executes one again if it already got it")
 	}
-	return a.fields(append(fields, "next", "start the node, then resend the inputs that it received after the backup")...)
+	return a.fields(append(fields, "next", "run postrider doctor, start the node, then resend any inputs that it received after the backup")...)
 }

@@ -25,7 +25,7 @@ func (e *timeoutError) Is(target error) bool { return target == context.Deadline
 func (a *app) wait(ctx context.Context, sent executor.Submitted, limit time.Duration) error {
 	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true, Logger: a.Log})
 	if err != nil {
-		return err
+		return storedButUnreadable(sent, err)
 	}
 	err = a.await(ctx, store, sent, limit)
 	if gone := store.Check(); err != nil && gone != nil {
@@ -49,7 +49,7 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	for {
 		in, err := read()
 		if err != nil {
-			return err
+			return storedButUnreadable(sent, err)
 		}
 		what := fmt.Sprintf("input %s of run %s", in.ID, in.Run)
 		switch in.State {
@@ -77,6 +77,11 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 			return waitTimeoutError(what, &in, limit)
 		}
 	}
+}
+
+// storedButUnreadable keeps a user from sending an input again only because waiting for it failed.
+func storedButUnreadable(sent executor.Submitted, err error) error {
+	return fmt.Errorf("input %s of run %s was stored, but its state cannot be read: %w", sent.ID, sent.Run, err)
 }
 
 // waitTimeoutError describes the state of an input that was not consumed in time.
@@ -116,7 +121,7 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	defer cancel()
 	l, err := query.EffectsOf(ctx, store, in.Branch, in.Step)
 	if err != nil {
-		return err
+		return fmt.Errorf("input %s of run %s was consumed, but its step cannot be shown: %w", in.ID, in.Run, err)
 	}
 	if a.output != "table" {
 		var events, commands, messages [][]byte
