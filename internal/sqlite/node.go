@@ -10,7 +10,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 4          // version of schema.sql
+	nodeVersion = 5          // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -25,6 +25,7 @@ var nodeUpgrades = map[int]Fill{
 		"meta.first_epoch":  "min(epoch, coalesce((SELECT min(b.epoch) FROM branch b), epoch))",
 		"meta.unchecked_id": "coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)",
 	},
+	4: {},
 }
 
 // Node is the identity of a node's database.
