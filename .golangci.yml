@@ -62,11 +62,11 @@ linters:
         agent:
           list-mode: strict
           files: ["**/agent/*.go", "!$test"]
-          allow: [$gostd]
+          allow: [$gostd, postrider/internal/units]
         pure:
           list-mode: strict
           files: ["**/internal/record/*.go", "!$test"]
-          allow: [$gostd]
+          allow: [$gostd, postrider/internal/units]
     errcheck:
       exclude-functions:
         - (*database/sql.Tx).Rollback # the transaction only read, or has already failed

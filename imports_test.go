@@ -63,8 +63,8 @@ func sources(t *testing.T) map[string]*source {
 	return all
 }
 
-// arrows lists the packages of this module that each package may import, besides internal/retry. A package that is
-// missing here fails the test, so every new package needs an explicit entry.
+// arrows lists the packages of this module that each package may import, besides internal/retry and internal/units. A
+// package that is missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
 	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/presence", "internal/record", "internal/sqlite"},
@@ -97,6 +97,7 @@ var arrows = map[string][]string{
 	"internal/mqtttest":           {"internal/freeport", "internal/testkit"},
 	"internal/testkit":            {"internal/sqlite"},
 	"internal/retry":              {},
+	"internal/units":              {},
 	"internal/leaktest":           {},
 	"internal/secret":             {},
 	"internal/compat":             {},
@@ -128,7 +129,7 @@ func TestImportArrows(t *testing.T) {
 			continue
 		}
 		for name, file := range s.imports {
-			if inner, ok := strings.CutPrefix(name, "postrider/"); ok && inner != "internal/retry" && !slices.Contains(may, inner) {
+			if inner, ok := strings.CutPrefix(name, "postrider/"); ok && inner != "internal/retry" && inner != "internal/units" && !slices.Contains(may, inner) {
 				t.Errorf("%s: %s must not import %s", file, dir, inner)
 			}
 			for outside, importers := range onlyImporters {
@@ -136,8 +137,8 @@ func TestImportArrows(t *testing.T) {
 					t.Errorf("%s: %s must not import %s", file, dir, name)
 				}
 			}
-			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); dir == "agent" && !standard {
-				t.Errorf("%s: package agent may import only the standard library, not %s", file, name)
+			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); (dir == "agent" || dir == "internal/units") && !standard {
+				t.Errorf("%s: package %s may import only the standard library, not %s", file, dir, name)
 			}
 		}
 	}
