@@ -79,7 +79,7 @@ type Effects struct {
 	Events   []Event
 	Commands []Command
 	Messages []Message
-	Cancel   []string // Command.ID values of this run's commands to cancel, if they are still pending on this node
+	Cancel   []string // Command.ID values of this run's commands to cancel if pending on this node; also frees the IDs of its own fired timers
 	Next     Next     // empty means Wait
 }
 

@@ -175,9 +175,8 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 			in.Data = data
 			return &in, 0, nil
 		}
-		_, _, err = tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = 'expired before its step' WHERE id = ?", tx.NowUS, in.row)
-		if err != nil {
-			return nil, 0, fmt.Errorf("dead-letter expired input: %w", err)
+		if err := inbox.MarkDead(ctx, tx, in.row, "expired before its step"); err != nil {
+			return nil, 0, err
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// clockStepThreshold is the change in the wall clock's offset from steady time, in microseconds, that counts as setting
-	// the clock.
+	// clockStepThreshold is the change in the wall clock's offset from steady time, in microseconds, that is logged as
+	// setting the clock.
 	clockStepThreshold = 500_000
 	// heartbeatInterval is how often even an idle node commits, so that the next process knows how long this one ran. Time
 	// after the last commit is downtime, of which at most one day counts toward retention and deduplication windows.
@@ -29,8 +29,8 @@ type clockWatch struct {
 // Duration timers, retry delays and expiry use steady time and are not affected. Run calls it before each scan.
 func (e *Executor) watchClocks(ctx context.Context) error {
 	now := e.store.SteadyUS()
-	offset := e.store.Wall(now) - now
-	if d := offset - e.clock.offset; !e.clock.known || d > clockStepThreshold || d < -clockStepThreshold {
+	offset := e.store.WallOffsetUS()
+	if d := offset - e.clock.offset; !e.clock.known || d != 0 {
 		since := now
 		if !e.clock.known {
 			since = e.store.FoundUS() // include timers that came due while no process was running
@@ -39,7 +39,7 @@ func (e *Executor) watchClocks(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("reschedule wall-clock timers: %w", err)
 		}
-		if e.clock.known {
+		if e.clock.known && max(d, -d) > clockStepThreshold {
 			e.log.Warn("the wall clock was set", "by", time.Duration(d)*time.Microsecond, "timers", moved)
 		}
 		e.clock.known, e.clock.offset, e.clock.heartbeatUS = true, offset, now

@@ -30,6 +30,9 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 	if err := inbox.CancelCommands(ctx, tx, c.run, c.head.Branch, c.step, plan.cancel); err != nil {
 		return nil, err
 	}
+	if err := inbox.FreeFiredTimers(ctx, tx, c.tenant, c.name, plan.freed); err != nil {
+		return nil, err
+	}
 	records := slices.Clip(plan.records) // the unit may run again
 	for _, a := range plan.local {
 		switch {

@@ -28,7 +28,8 @@ type stepPlan struct {
 	records  []record.Record
 	local    []inbox.Arrival // commands for local runs, and those that the transaction must route
 	occurred int64
-	cancel   []string
+	cancel   []string // command IDs
+	freed    []string // the input IDs of those commands
 	next     agent.Next
 }
 
@@ -62,6 +63,9 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	}
 	if n := len(e.Cancel); n > maxRecords {
 		return nil, fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", n, maxRecords)
+	}
+	for _, id := range e.Cancel {
+		p.freed = append(p.freed, inbox.CommandID(pl.node, c.tenant, c.name, id))
 	}
 	stamp := record.Record{Occurred: occurred, Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace}
 	for i, ev := range e.Events {
@@ -173,7 +177,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		if err := record.CheckText(cmd.ID); err != nil {
 			return fmt.Errorf("id: %w", err)
 		}
-		id = validate.CommandIDPrefix + pl.node + "/" + c.tenant + "/" + c.name + "/" + cmd.ID
+		id = inbox.CommandID(pl.node, c.tenant, c.name, cmd.ID)
 	}
 	if err := checkDue(stamp.Occurred, cmd.In, cmd.At); err != nil {
 		return err

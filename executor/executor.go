@@ -105,7 +105,7 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	}
 	log := o.Logger.With("component", "executor")
 	e := &Executor{
-		store: store, node: node, boot: store.Boot(), agents: agents, o: o, log: log, m: newMetrics(o.Metrics, agents),
+		store: store, node: node, boot: store.Boot(), agents: agents, o: o, log: log, m: newMetrics(o.Metrics, store, agents),
 		wakeScheduler: make(chan struct{}, 1), wakeMaintenance: make(chan struct{}, 1),
 		router: inbox.NewRouter(store, o.Notify), cleaner: retention.NewCleaner(store, o.retentionPolicy(), log),
 		pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{},

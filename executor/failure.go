@@ -8,6 +8,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/retry"
@@ -95,8 +96,8 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 	case f.status == "paused" || c.input == nil:
 		return pauseRun(ctx, tx, c, c.head, c.step-1, f.public, f.reason)
 	}
-	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ? WHERE id = ?", tx.NowUS, f.reason, c.input.row); err != nil {
-		return fmt.Errorf("dead-letter input: %w", err)
+	if err := inbox.MarkDead(ctx, tx, c.input.row, f.reason); err != nil {
+		return err
 	}
 	_, _, err = tx.Exec(ctx, "UPDATE run SET status = 'ready', wake_us = ?, claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL WHERE id = ?",
 		tx.SteadyUS, c.run)

@@ -1,12 +1,15 @@
 package executor
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"postrider/agent"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 )
@@ -53,4 +56,46 @@ func TestMaintenanceErrorsDoNotHideEachOther(t *testing.T) {
 			}
 		}
 	})
+}
+
+// newLoggingNode is newNode with a store that logs to log.
+func newLoggingNode(t *testing.T, log *testkit.Log, agents map[string]agent.Agent, o Options) *node {
+	t.Helper()
+	n := newNode(t, agents, o)
+	n.storeLog, o.Logger = log.Logger(), log.Logger()
+	n.restart(t, agents, o)
+	return n
+}
+
+func TestEveryNewDeadLetterIsLogged(t *testing.T) {
+	t.Parallel()
+	send := func(data string) func(*node) {
+		return func(n *node) { n.send("a", "r", "", data) }
+	}
+	for reason, cause := range map[string]func(*node){
+		"agent says terminal":               send(`{"unknown": 1}`),
+		"expired before its step":           send(`{"commands": [{"type": "t", "in": "2s", "expires_in": "1s"}]}`),
+		"expired before it was handed over": send(`{"commands": [{"agent": "a@n2", "run": "r", "type": "t", "in": "2s", "expires_in": "1s"}]}`),
+		"the run ended with the step":       send(`{"commands": [{"type": "t"}], "next": "done"}`),
+		"not a CloudEvent": func(n *node) {
+			if _, err := Receive(context.Background(), n.store, []record.Inbound{{Run: "r", Data: []byte("secret"), Fault: "not a CloudEvent"}}); err != nil {
+				n.t.Fatalf("%v", err)
+			}
+		},
+	} {
+		runInBubble(t, reason, func(t *testing.T) {
+			var log testkit.Log
+			n := newLoggingNode(t, &log, singleAgent(scripted), noBackoff)
+			cause(n)
+			n.settle()
+			advanceTime(2 * time.Second)
+			n.settle()
+			row := n.value("SELECT id FROM inbox WHERE outcome = 'dead'")
+			_, line, _ := strings.Cut(log.String(), "input stored as a dead letter")
+			line, _, _ = strings.Cut(line, "\n")
+			if !strings.Contains(line, " n="+row+" ") || !strings.Contains(line, " run=r ") || !strings.Contains(line, reason) || strings.Contains(line, "secret") {
+				t.Errorf("dead letter %s; log: %s", row, &log)
+			}
+		})
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -106,6 +107,8 @@ type node struct {
 	path   string
 	before func(query string) error // runs before each statement of a write
 	clocks sqlite.Clocks
+
+	storeLog *slog.Logger
 }
 
 func newNode(t *testing.T, agents map[string]agent.Agent, o Options) *node {
@@ -123,7 +126,7 @@ func newNode(t *testing.T, agents map[string]agent.Agent, o Options) *node {
 // open opens the node's database, as a new process does.
 func (n *node) open(t *testing.T, agents map[string]agent.Agent, o Options) {
 	t.Helper()
-	store := testkit.OpenStore(t, n.path, "n1", sqlite.Options{Clocks: n.clocks, BusyTimeout: testkit.Timeout, BeforeStatement: func(q string) error {
+	store := testkit.OpenStore(t, n.path, "n1", sqlite.Options{Clocks: n.clocks, Logger: n.storeLog, BusyTimeout: testkit.Timeout, BeforeStatement: func(q string) error {
 		if n.before == nil {
 			return nil
 		}

@@ -7,16 +7,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/agent"
+	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 )
 
 type metrics struct {
 	steps    *prometheus.CounterVec
 	duration prometheus.Histogram
 	refused  prometheus.Gauge
+
+	duplicateCommands prometheus.CounterFunc
 }
 
-func newMetrics(reg prometheus.Registerer, agents map[string]agent.Agent) *metrics {
+func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[string]agent.Agent) *metrics {
 	m := &metrics{
 		steps: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "postrider_steps_total", Help: "Step attempts, by agent and outcome.",
@@ -28,6 +32,9 @@ func newMetrics(reg prometheus.Registerer, agents map[string]agent.Agent) *metri
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "postrider_inputs_refused", Help: "1 while outside inputs are refused because the disk is nearly full, the WAL is too large or too many records are pending.",
 		}),
+		duplicateCommands: prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "postrider_commands_duplicate_total", Help: "Commands that were dropped because their sender had already used the ID.",
+		}, func() float64 { return float64(inbox.DuplicateCommands(store)) }),
 	}
 	for name := range agents {
 		for _, outcome := range []string{"ok", "waiting", "paused", "dead", "fenced", "stopped", "error"} {
@@ -35,7 +42,7 @@ func newMetrics(reg prometheus.Registerer, agents map[string]agent.Agent) *metri
 		}
 	}
 	if reg != nil {
-		reg.MustRegister(m.steps, m.duration, m.refused)
+		reg.MustRegister(m.steps, m.duration, m.refused, m.duplicateCommands)
 	}
 	return m
 }

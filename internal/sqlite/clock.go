@@ -73,7 +73,7 @@ const (
 		THEN clock_us + max(0, ?3 - up_us) ELSE ?2 END` // maxLeadUS
 	steadyNowSQL = "steady_us + " + elapsedSQL
 
-	readTimes = "SELECT " + recordedNowSQL + ", " + steadyNowSQL + ", steady_us FROM meta WHERE id = 1"
+	readTimes = "SELECT " + recordedNowSQL + ", " + steadyNowSQL + ", steady_us, wall_us - steady_us FROM meta WHERE id = 1"
 )
 
 // PlausibleClock reports whether t could be the reading of a correctly set wall clock, that is, whether t is in 2025 or
@@ -81,7 +81,20 @@ const (
 func PlausibleClock(t time.Time) bool { return t.UnixMicro() >= 1735689600000000 } // same limit as in elapsedSQL
 
 // timestamps are the times of a transaction, in microseconds.
-type timestamps struct{ recorded, steady, up int64 }
+type timestamps struct {
+	recorded, steady, up int64
+	offset               int64 // wall clock minus steady time; see stableOffset
+}
+
+// stableOffset returns the previous offset of the wall clock from steady time, unless the measured one differs by more than
+// 10 ms. Each measurement has some jitter. Without a stable offset, timers for the same wall-clock time would get different
+// due times and lose their order.
+func stableOffset(previous, measured int64) int64 {
+	if d := measured - previous; d < -10_000 || d > 10_000 {
+		return measured
+	}
+	return previous
+}
 
 // at computes recordedNowSQL and steadyNowSQL within one boot.
 func (t timestamps) at(wall, up int64) timestamps {
@@ -90,7 +103,7 @@ func (t timestamps) at(wall, up int64) timestamps {
 	if recorded < wall || recorded-wall > maxLeadUS {
 		recorded = wall
 	}
-	return timestamps{recorded, t.steady + since, up}
+	return timestamps{recorded, t.steady + since, up, stableOffset(t.offset, wall-t.steady-since)}
 }
 
 // clock extrapolates the current times from the last transaction known to this process.
@@ -101,7 +114,6 @@ type clock struct {
 	mu      sync.Mutex
 	last    timestamps
 	sinceUp int64 // uptime at which the store was opened, or recorded time last went back
-	offset  int64 // wall clock minus steady time, in microseconds
 }
 
 // load initializes the clock from the last transaction's times in meta.
@@ -109,11 +121,11 @@ func (c *clock) load(ctx context.Context, from interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }) error {
 	wall, up := c.read()
-	var recorded, steady int64
-	if err := from.QueryRowContext(ctx, readTimes, c.Boot, wall, up).Scan(&recorded, &steady, &c.steadyAtOpen); err != nil {
+	var recorded, steady, offset int64
+	if err := from.QueryRowContext(ctx, readTimes, c.Boot, wall, up).Scan(&recorded, &steady, &c.steadyAtOpen, &offset); err != nil {
 		return err
 	}
-	c.last, c.sinceUp = timestamps{recorded, steady, up}, up
+	c.last, c.sinceUp = timestamps{recorded, steady, up, stableOffset(offset, wall-steady)}, up
 	return nil
 }
 
@@ -127,32 +139,16 @@ func (c *clock) update(t timestamps) {
 }
 
 // now returns the times that a transaction would get if it began now.
-func (c *clock) now() (recorded, steady, wall int64) {
+func (c *clock) now() timestamps {
 	wall, up := c.read()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t := c.last.at(wall, up)
-	return t.recorded, t.steady, wall
-}
-
-// wallAt converts a steady time to wall clock time. It reuses the previous offset until the clocks drift from it by more
-// than 10 ms, so that repeated conversions of the same time do not jitter.
-func (c *clock) wallAt(steadyUS int64) int64 {
-	_, steady, wall := c.now()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if d := wall - steady - c.offset; d < -10_000 || d > 10_000 {
-		c.offset += d
-	}
-	return time.UnixMicro(steadyUS + c.offset).Round(time.Millisecond).UnixMicro()
+	return c.last.at(wall, up)
 }
 
 // NowUS returns the Tx.NowUS that a transaction would get if it began now, based on the last transaction known to this
 // process. Compare recorded times with this value, not with the wall clock.
-func (s *Store) NowUS() int64 {
-	recorded, _, _ := s.clock.now()
-	return recorded
-}
+func (s *Store) NowUS() int64 { return s.clock.now().recorded }
 
 // ClockSinceUS returns the recorded time at which this store was opened or, if later, at which recorded time went back. A row
 // with a time in the future was written no later than that.
@@ -164,10 +160,11 @@ func (s *Store) ClockSinceUS() int64 {
 }
 
 // SteadyUS returns the Tx.SteadyUS that a transaction would get if it began now.
-func (s *Store) SteadyUS() int64 {
-	_, steady, _ := s.clock.now()
-	return steady
-}
+func (s *Store) SteadyUS() int64 { return s.clock.now().steady }
+
+// WallOffsetUS returns the Tx.WallUS - Tx.SteadyUS that a transaction would get if it began now. All processes share the
+// value, and it changes only when the wall clock has been set or has drifted by more than 10 ms.
+func (s *Store) WallOffsetUS() int64 { return s.clock.now().offset }
 
 // FoundUS returns the steady time, in microseconds, of the last transaction before this store was opened. No earlier
 // transaction can have handled work that became due after that time.
@@ -175,4 +172,6 @@ func (s *Store) FoundUS() int64 { return s.clock.steadyAtOpen }
 
 // Wall converts a steady time to wall clock time, both in microseconds, using the current offset between the two clocks.
 // The result is intended for display and is accurate to about 10 ms.
-func (s *Store) Wall(steadyUS int64) int64 { return s.clock.wallAt(steadyUS) }
+func (s *Store) Wall(steadyUS int64) int64 {
+	return time.UnixMicro(steadyUS + s.WallOffsetUS()).Round(time.Millisecond).UnixMicro()
+}

@@ -93,6 +93,9 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 	w.duration.Observe(time.Since(start).Seconds())
 	w.units.Observe(float64(len(group)))
 	for _, r := range group {
+		for i := 0; i < len(r.notices) && unitErrs[r] == nil; i++ {
+			w.notices.add(r.notices[i])
+		}
 		r.done <- unitErrs[r]
 	}
 }
@@ -167,13 +170,14 @@ func (w *writer) updateMeta(more int64) (seq int64, err error) {
 	set := func(read bool) (bool, error) {
 		n, _, err := w.tx.Exec(ctx, `UPDATE meta SET writer = ?, commit_seq = ?, boot = ?, up_us = ?, wall_us = ?, clock_us = ?, steady_us = ?,
 			skip_us = skip_us + max(0, ? - steady_us - 86400000000) WHERE id = 1 AND (? OR writer = ? AND commit_seq = ? AND clock_us = ?)`,
-			w.id, w.seq+more, w.clock.Boot, up, wall, now.recorded, now.steady, now.steady, read, w.id, w.seq, w.lastTimes.recorded)
+			w.id, w.seq+more, w.clock.Boot, up, now.steady+now.offset, now.recorded, now.steady, now.steady, read, w.id, w.seq, w.lastTimes.recorded)
 		return n == 1, err
 	}
 	own, err := set(false)
 	if err == nil && !own {
-		err = w.tx.Get(ctx, "SELECT commit_seq, "+recordedNowSQL+", "+steadyNowSQL+" FROM meta WHERE id = 1", []any{w.clock.Boot, wall, up},
-			&w.seq, &now.recorded, &now.steady)
+		err = w.tx.Get(ctx, "SELECT commit_seq, "+recordedNowSQL+", "+steadyNowSQL+", wall_us - steady_us FROM meta WHERE id = 1", []any{w.clock.Boot, wall, up},
+			&w.seq, &now.recorded, &now.steady, &now.offset)
+		now.offset = stableOffset(now.offset, wall-now.steady)
 		if err == nil {
 			_, _, err = w.tx.Exec(ctx, `INSERT OR REPLACE INTO writer (id, commit_seq, at_us)
 				SELECT writer, commit_seq, clock_us FROM meta WHERE id = 1 AND writer <> '' AND writer <> ?`, w.id)
@@ -187,7 +191,7 @@ func (w *writer) updateMeta(more int64) (seq int64, err error) {
 	}
 	w.seq, w.lastTimes = w.seq+more, now
 	w.clock.update(now)
-	w.tx.NowUS, w.tx.SteadyUS, w.tx.WallUS = now.recorded, now.steady, wall
+	w.tx.NowUS, w.tx.SteadyUS, w.tx.WallUS = now.recorded, now.steady, now.steady+now.offset
 	return w.seq, nil
 }
 
@@ -215,6 +219,7 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 		}
 	}
 	err := callUnit(context.Background(), r.unit, w.tx)
+	r.notices, w.tx.notices = w.tx.notices, nil
 	w.tx.endUnit()
 	if aborted := w.tx.abortErr; aborted != nil && err == nil { // the unit ignored the error
 		err = aborted

@@ -19,7 +19,8 @@ type Tx struct {
 	NowUS int64
 	// SteadyUS is the steady time in microseconds, which all scheduling uses. It advances with the machine's uptime, even
 	// while no process is running, and ignores wall clock adjustments. Only the time across a reboot is measured by the wall
-	// clock. WallUS is the wall clock in microseconds since 1970, for comparison with times that users specify.
+	// clock. WallUS is the wall clock in microseconds since 1970, for comparison with times that users specify. It is accurate
+	// to 10 ms, and WallUS - SteadyUS is exactly Store.WallOffsetUS.
 	SteadyUS, WallUS int64
 
 	conn            *sql.Conn
@@ -28,6 +29,7 @@ type Tx struct {
 	args            []driver.NamedValue
 	beforeStatement func(query string) error
 	rows            []*sql.Rows // returned by Query during the current unit
+	notices         []notice    // from Warn during the current unit
 	abortErr        error       // the error that aborted the whole transaction
 	stmtFailed      bool        // a statement failed in this transaction
 }

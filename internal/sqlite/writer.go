@@ -58,6 +58,8 @@ type request struct {
 	unit  Unit
 	state atomic.Int32
 	done  chan error // buffered, so that the writer never waits for the caller
+
+	notices []notice // from the unit's latest run
 }
 
 // writer holds the state of the goroutine that owns the store's write connection.
@@ -72,6 +74,7 @@ type writer struct {
 	done     chan struct{}
 	closeErr error // read only after done is closed
 
+	notices   noticeLog
 	clock     *clock
 	seq       int64      // sequence number of this writer's last transaction, committed or not
 	lastTimes timestamps // times of that transaction
@@ -111,6 +114,7 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 			Buckets: prometheus.ExponentialBuckets(1, 2, 8),
 		}),
 	}
+	w.notices = noticeLog{log: w.log, history: map[string]*noticeHistory{}}
 	l, err := w.connect(ctx)
 	if err != nil {
 		return nil, err
@@ -135,6 +139,7 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 
 // cleanup unregisters the metrics and closes the connection.
 func (w *writer) cleanup() error {
+	w.notices.close()
 	for _, c := range w.registered { // only its own: Unregister would also remove another store's identical collectors
 		w.o.Metrics.Unregister(c)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -13,7 +14,10 @@ import (
 // DeliverLocal delivers a command to a local run in the sender's transaction. A command that the run cannot accept becomes
 // the receiver's dead letter, and the sender's step still commits.
 func DeliverLocal(ctx context.Context, tx *sqlite.Tx, a Arrival) error {
-	_, _, err := enqueue(ctx, tx, a, Destination{})
+	_, duplicate, err := enqueue(ctx, tx, a, Destination{})
+	if duplicate {
+		reportDuplicate(tx, a)
+	}
 	if errors.Is(err, validate.ErrConflict) {
 		return InsertDeadLetter(ctx, tx, a, err.Error())
 	}
@@ -35,7 +39,10 @@ func DeliverRouted(ctx context.Context, tx *sqlite.Tx, a Arrival, records []reco
 		}
 	}
 	if err == nil {
-		_, _, err = accept(ctx, tx, a)
+		var duplicate bool
+		if _, duplicate, err = accept(ctx, tx, a); duplicate {
+			reportDuplicate(tx, a)
+		}
 	}
 	if errors.Is(err, validate.ErrConflict) || errors.Is(err, validate.ErrNotFound) || errors.Is(err, validate.ErrInvalid) {
 		err = InsertDeadLetter(ctx, tx, a, err.Error())
@@ -50,10 +57,42 @@ func appendCommand(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination
 	switch {
 	case errors.Is(err, validate.ErrConflict):
 		return records, InsertDeadLetter(ctx, tx, a, err.Error())
-	case err != nil || !fresh:
+	case err != nil:
 		return records, err
+	case !fresh:
+		reportDuplicate(tx, a)
+		return records, nil
 	}
 	return append(records, CommandRecord(a, to.node, occurred)), nil
+}
+
+const duplicateCommand = "command dropped as a duplicate; its ID was used before"
+
+// reportDuplicate counts and logs a command that is dropped because of its ID.
+func reportDuplicate(tx *sqlite.Tx, a Arrival) {
+	tx.Warn(duplicateCommand, "tenant", a.Tenant, "run", a.Run, "agent", a.Agent, "id", a.ID, "type", a.Type)
+}
+
+// DuplicateCommands returns the number of commands that were dropped as duplicates since the store was opened.
+func DuplicateCommands(store *sqlite.Store) int64 { return store.Warnings(duplicateCommand) }
+
+// CommandID returns the input ID of a command to which a run gave the ID id.
+func CommandID(node, tenant, run, id string) string {
+	return validate.CommandIDPrefix + node + "/" + tenant + "/" + run + "/" + id
+}
+
+// FreeFiredTimers frees the input IDs of timers that a run set for itself and that are no longer pending, so that it can
+// set them again. Other commands keep their IDs, which protect their receivers from a repeat. If retention has deleted the
+// input, it counts as a timer.
+func FreeFiredTimers(ctx context.Context, tx *sqlite.Tx, tenant, run string, inputIDs []string) error {
+	for _, id := range inputIDs {
+		_, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ? AND outcome IS NULL
+			AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.id = seen.input AND (i.source <> 'timer' OR `+PendingSQL+`))`, tenant, run, id)
+		if err != nil {
+			return fmt.Errorf("free the ID of timer %s: %w", id, err)
+		}
+	}
+	return nil
 }
 
 // CancelCommands withdraws a run's own commands by the IDs it gave them, if they are still pending on this node. The IDs

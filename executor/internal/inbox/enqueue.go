@@ -2,9 +2,6 @@ package inbox
 
 import (
 	"context"
-	"database/sql"
-	"encoding/hex"
-	"errors"
 	"fmt"
 
 	"postrider/executor/internal/validate"
@@ -73,28 +70,8 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	if err != nil {
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
 	}
+	if deadReason != "" {
+		reportDeadLetter(tx, row, a, deadReason)
+	}
 	return row, nil
-}
-
-// InsertDeadLetter stores an undeliverable input, attached to its run if that exists. The sender need not retry; a repeat
-// with the same explicit ID and content changes nothing.
-func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason string) error {
-	// The ID may belong to another input, so deduplicate the dead letter under a key that no sender can choose.
-	deadKey := a
-	deadKey.ID += "\x00" + hex.EncodeToString(a.Hash())
-	if fresh, err := isNew(ctx, tx, deadKey); err != nil || !fresh {
-		return err
-	}
-	run, _, _, err := findRun(ctx, tx, a.Tenant, a.Run)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return err
-	}
-	row, err := Insert(ctx, tx, run, a, reason)
-	if err != nil {
-		return err
-	}
-	if err := RememberID(ctx, tx, deadKey, row, ""); err != nil {
-		return err
-	}
-	return RememberID(ctx, tx, a, row, "")
 }

@@ -147,28 +147,19 @@ func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort b
 	case err != nil:
 		return nil, nil, err
 	case in.Expires != 0 && in.Expires <= tx.SteadyUS:
-		return nil, nil, markDead(ctx, tx, row, "expired before it was handed over")
+		return nil, nil, MarkDead(ctx, tx, row, "expired before it was handed over")
 	case to.Local():
 		return nil, nil, assignToRun(ctx, tx, in)
 	case to.bestEffort != bestEffort:
 		return nil, nil, nil // the other transport handles it
 	case in.Hops >= MaxHops:
-		return nil, nil, markDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the nodes' routes form a loop", in.Hops))
+		return nil, nil, MarkDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the nodes' routes form a loop", in.Hops))
 	case len(in.Data) > to.limit:
-		return nil, nil, markDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
+		return nil, nil, MarkDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
 	}
 	r := CommandRecord(in.Arrival, to.node, cmp.Or(in.CreatedUS, tx.NowUS)) // a repeated hand-over after a restore has the same time
 	r.Key.Tenant = in.Tenant
 	return in, &r, nil
-}
-
-// markDead makes a dead letter of a pending input.
-func markDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
-	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ? WHERE id = ?", tx.NowUS, reason, row)
-	if err != nil {
-		return fmt.Errorf("dead-letter input %d: %w", row, err)
-	}
-	return nil
 }
 
 // markHandedOver ends the inbox row of an input that left for another node, and records that outcome under the input's

@@ -94,6 +94,9 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 	case err != nil:
 		return "", err
 	case duplicate:
+		if in.LSN != 0 { // a new record with a used ID; a repeated record has returned above
+			reportDuplicate(tx, a)
+		}
 		return record.Duplicate, nil
 	}
 	return record.Stored, nil

@@ -36,7 +36,7 @@ func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 		for i := 0; i < len(rows) && err == nil; i++ {
 			if err = handOver(ctx, r.store, tr, rows[i:i+1]); sqlite.IsConstraint(err) {
 				reason := "cannot be routed: " + err.Error()
-				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return markDead(ctx, tx, rows[i], reason) })
+				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return MarkDead(ctx, tx, rows[i], reason) })
 			}
 		}
 	}
@@ -50,7 +50,7 @@ func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
 	run, err := OpenRun(ctx, tx, in.Arrival)
 	if errors.Is(err, validate.ErrConflict) {
-		return markDead(ctx, tx, in.row, err.Error())
+		return MarkDead(ctx, tx, in.row, err.Error())
 	}
 	if err != nil {
 		return err

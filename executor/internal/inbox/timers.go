@@ -49,7 +49,7 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 	// A claimed input, even during a retry delay, was due before since and so does not move.
 	moved, _, err = tx.Exec(ctx, `UPDATE inbox INDEXED BY inbox_at SET due_us = `+WallTimerDueSQL+` WHERE id > ?1 AND id <= ?2 AND at_us IS NOT NULL
 		AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL AND due_us > ?5
-		AND abs(due_us - `+WallTimerDueSQL+`) > 1000`,
+		AND due_us <> `+WallTimerDueSQL,
 		after, last, tx.SteadyUS, tx.WallUS, since)
 	if err != nil {
 		return 0, 0, fmt.Errorf("update timers: %w", err)
