@@ -152,7 +152,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		}
 	}
 	isLocal := !remote || node == pl.node
-	run := cmd.Run
+	run := record.ResolveRun(cmd.Run)
 	switch {
 	case run == "" && name == c.agent && isLocal:
 		run = c.name

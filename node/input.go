@@ -16,7 +16,7 @@ import (
 // Input is a message for an agent. Only Agent is required.
 type Input struct {
 	Agent  string          // NAME, or NAME@NODE for an agent on another node
-	Run    string          // created by its first input; default a new run with a generated name
+	Run    string          // created by its first input, see RunName; default a new run with a generated name
 	Tenant string          // default "default"
 	ID     string          // idempotency key within Run; default a generated one
 	Type   string          // default "message"
@@ -28,6 +28,10 @@ type Input struct {
 	Correlation, Causation string // IDs for tracing what led to this input
 	Trace                  string // W3C traceparent
 }
+
+// RunName returns the name of the run that receives the inputs for text, such as a device's name. Text that is a valid name
+// is returned unchanged. Send applies it itself; packages query and admin need its result.
+func RunName(text string) string { return record.RunName(text) }
 
 // Sent identifies a stored input.
 type Sent struct {

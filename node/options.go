@@ -87,7 +87,7 @@ type Messaging struct {
 type Subscription struct {
 	Filter string // MQTT topic filter
 	Agent  string
-	Run    string // optional; {n} stands for level n of the topic, counted from 0
+	Run    string // optional; {n} is level n of the topic, counted from 0, and {n...} the topic from there on; see RunName
 }
 
 // Defaults returns the values that zero options stand for. They are also the defaults of the postrider command's flags.

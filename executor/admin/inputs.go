@@ -125,6 +125,14 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 	case stored.state != query.InputDead:
 		return refuse("", "is %s, not dead", stored.state)
 	}
+	decoded, err := inbox.DecodeMisnamed(tx, stored.Arrival, stored.reason)
+	if err != nil {
+		return refuse("drop", "is malformed and cannot be delivered to an agent: %s", err)
+	}
+	if decoded != nil {
+		stored.Arrival = *decoded
+		h = stored.handled()
+	}
 	if err := stored.validate(); err != nil {
 		return refuse("drop", "is malformed and cannot be delivered to an agent: %s", cmp.Or(stored.reason, err.Error()))
 	}
@@ -164,6 +172,11 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 		return refuse("drop", "is for agent %s, but run %s belongs to agent %s", stored.Agent, stored.Run, stored.runAgent)
 	case stored.runStatus == "done" || stored.runStatus == "failed":
 		return refuse("reopen", "cannot be requeued: run %s is %s and accepts no input", stored.Run, stored.runStatus)
+	}
+	if decoded != nil {
+		if err := inbox.Replace(ctx, tx, row, stored.Arrival); err != nil {
+			return h, err
+		}
 	}
 	// Assume that the operator has fixed the routing loop, and allow one more hop. The count must not restart from 0: a
 	// node that handed the input over treats it as a duplicate unless it returns with more hops.

@@ -285,6 +285,7 @@ const runID = "SELECT id FROM run WHERE tenant = ?1 AND name = ?2 AND name <> '"
 // FindInput returns the input with the given ID in a run, including its data, or ErrNotFound. If dead letters with other
 // content share the ID, it returns the input that owns the ID.
 func FindInput(ctx context.Context, store *sqlite.Store, tenant, run, id string) (InputInfo, error) {
+	run = record.ResolveRun(run)
 	row, err := findInputRow(ctx, store, tenant, run, id)
 	switch {
 	case row.Valid:

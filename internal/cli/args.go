@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"postrider/internal/record"
 )
 
 // commandName returns the path of a subcommand without the program's name, with which every error line already starts.
@@ -43,7 +45,8 @@ func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.Posi
 	}
 }
 
-// args accepts between least and len(names) positional arguments, none of them empty. Error messages use the names.
+// args accepts between least and len(names) positional arguments, none of them empty. Error messages use the names. An
+// argument named RUN may be a device's own name, which is replaced by the name of its run.
 func args(least int, names ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, given []string) error {
 		var err error
@@ -55,6 +58,9 @@ func args(least int, names ...string) cobra.PositionalArgs {
 		case slices.Contains(given, ""): // usually an unset shell variable
 			err = usagef("%s: %s must not be empty", commandName(c), names[slices.Index(given, "")])
 		default:
+			if i := slices.Index(names[:len(given)], "RUN"); i >= 0 {
+				given[i] = record.ResolveRun(given[i])
+			}
 			return nil
 		}
 		return withHint(err, "usage: %s", c.UseLine())

@@ -68,6 +68,11 @@ func (a *app) prepare(c *cobra.Command) error {
 	if f := c.Flags().Lookup("db"); f != nil && f.Value.String() == "" {
 		return usagef("--db must not be empty")
 	}
+	if f := c.Flags().Lookup("run"); f != nil { // it may be a device's own name
+		if err := f.Value.Set(record.ResolveRun(f.Value.String())); err != nil {
+			return err
+		}
+	}
 	switch a.output {
 	case "table", "json", "jsonl":
 	default:

@@ -12,7 +12,8 @@ import (
 func ingressFlags(f *pflag.FlagSet, m *node.Messaging) {
 	f.StringArrayVar(&m.Public, "public", nil, "accept inputs for `AGENT` from any MQTT client on the topic .../agents/AGENT/inbox; may be repeated")
 	f.StringArray("subscribe", nil,
-		"turn messages on other topics into inputs, as `FILTER=AGENT[/RUN]`; {n} in RUN is level n of the topic, counted from 0; may be repeated")
+		"turn messages on other topics into inputs, as `FILTER=AGENT[/RUN]`; {n} in RUN is level n of the topic, counted from 0, "+
+			"and {n...} is the topic from that level on; may be repeated")
 	setFlagGroup(f, groupMessaging, "public", "subscribe")
 }
 

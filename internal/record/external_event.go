@@ -128,6 +128,9 @@ func (e *externalEvent) name(a attr) (string, error) {
 		return "", e.err
 	}
 	s := string(e.text[a])
+	if a == aTorun {
+		s = ResolveRun(s)
+	}
 	if err := CheckName(s); err != nil {
 		return "", fmt.Errorf("%s %w", attrNames[a], err)
 	}

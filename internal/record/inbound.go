@@ -86,14 +86,11 @@ func (m *inboundMessage) oversized(to Inbound) Inbound {
 func (m *inboundMessage) ruleInput(r Rule) Inbound {
 	to := Inbound{Tenant: DefaultTenant, Agent: r.Agent}
 	if r.Run != "" {
-		run, err := expandTemplate(r.Run, strings.Split(m.topic, "/"))
-		if err == nil {
-			err = CheckName(run)
-		}
+		run, err := expandTemplate(r.Run, strings.Split(m.topic, "/"), true)
 		if err != nil {
-			return m.deadLetter(to, fmt.Errorf("expand %s from the topic: run name %w", r.Run, err))
+			return m.deadLetter(to, fmt.Errorf("run %w", err))
 		}
-		to.Run = run
+		to.Run = RunName(run)
 	}
 	if !m.isEvent() {
 		return m.rawInput(to)

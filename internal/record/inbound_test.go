@@ -194,10 +194,7 @@ func TestInboundFaults(t *testing.T) {
 		{"base64 that is not JSON", agentInbox, event(`,"datacontenttype":"application/json","data_base64":"AP/+"`), "not valid JSON"},
 		{"time", agentInbox, event(`,"expirytime":"tomorrow"`), "expirytime"},
 		{"long trace", agentInbox, event(`,"traceparent":"` + strings.Repeat("x", 513) + `"`), "traceparent has 513 bytes"},
-		{"level that is not a valid name", "plant/press 3/temp", `1`, "expand {1} from the topic: run name"},
-		{"empty level", "plant//temp", `1`, "is empty"},
-		{"long level", "plant/" + strings.Repeat("x", 65) + "/temp", `1`, "longer than 64"},
-		{"topic that is not UTF-8", "plant/\xff/temp", `1`, "character other than"},
+		{"topic that is not UTF-8", "plant/\xff/temp", `1`, "is not UTF-8"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := decodeOne(t, in, c.topic, c.payload)
@@ -315,9 +312,10 @@ func TestTopicsMatchRules(t *testing.T) {
 func TestRulesAreChecked(t *testing.T) {
 	t.Parallel()
 	for s, want := range map[string]string{
-		"a=b/+=agent/run-{1}": "", "a=b=agent/{0}": "character", "sensors/+/temp=thermostat/{1}": "", "a=": "agent", "a": "FILTER=AGENT", "=x": "is empty", "a=x/": "no run", "a=x/y/z": "run",
-		"a/+=x/{2}": "levels 0 to 1", "a/#=x/{1}": "levels 0 to 0", "a=x/{}": "number", "a=x/{1": "number", "a=x/{-1}": "number", "a=x/{99999999999999999999}": "number",
-		"a=x/}": "character", "a b=x/{0}": "character", "a+=x": "whole level", "#/a=x": "whole level", "a#=x": "whole level", "$SYS/#=x": "starts with $",
+		"a=b/+=agent/run-{1}": "", "a=b=agent/{0}": "", "sensors/+/temp=thermostat/{1}": "", "a=": "agent", "a": "FILTER=AGENT", "=x": "is empty", "a=x/": "no run", "a=x/y/z": "",
+		"a/+=x/{2}": "levels 0 to 1", "a/#=x/{1}": "levels 0 to 0, not {1}; use {1...}", "a=x/{}": "number", "a=x/{1": "number", "a=x/{-1}": "number", "a=x/{99999999999999999999}": "number",
+		"a/#=x/{1...}": "", "a/#=x/{2...}": "levels 0 to 0", "a/+=x/{2...}": "levels 0 to 1", "a=x/{...}": "number", "a=x/{0..}": "number", "a=x/\t": "run",
+		"a=x/}": "number", "a b=x/{0}": "", "a+=x": "whole level", "#/a=x": "whole level", "a#=x": "whole level", "$SYS/#=x": "starts with $",
 		"$share/g/a=x": "starts with $", "a\x00=x": "control", "a=~node": "agent", "a=x/~node": "run", "#=x": "", strings.Repeat("a", 65536) + "=x": "longer",
 	} {
 		_, err := ParseRule(s)

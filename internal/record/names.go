@@ -27,13 +27,15 @@ func CheckName(s string) error {
 		return fmt.Errorf("%.20q… is longer than 64 bytes", s)
 	}
 	for i := range len(s) {
-		switch c := s[i]; {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '_', c == '-':
-		default:
+		if !isNameByte(s[i]) {
 			return fmt.Errorf("%q has a character other than A-Z, a-z, 0-9, _ and -", s)
 		}
 	}
 	return nil
+}
+
+func isNameByte(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c == '-'
 }
 
 // CheckRun validates the run name of a record. It is like CheckName but also accepts NodeRun.

@@ -9,7 +9,7 @@ import (
 type Rule struct {
 	Filter string // MQTT topic filter
 	Agent  string
-	Run    string // run name, in which {n} expands to level n of the topic, counted from 0; if empty, see Ingress
+	Run    string // text for RunName; {n} is level n of the topic, counted from 0, and {n...} the levels from n on; if empty, see Ingress
 }
 
 func (r *Rule) check() error {
@@ -27,15 +27,13 @@ func (r *Rule) check() error {
 		levels = levels[:n] // # may match zero levels
 	}
 	for i := range levels {
-		if levels[i] == "+" {
-			levels[i] = "x" // a placeholder that is valid in any name
-		}
+		levels[i] = "x" // a placeholder that is valid in any name
 	}
-	run, err := expandTemplate(r.Run, levels)
+	run, err := expandTemplate(r.Run, levels, strings.HasSuffix(r.Filter, "#"))
 	if err != nil {
 		return fmt.Errorf("run %w", err)
 	}
-	if err := CheckName(run); err != nil {
+	if err := CheckName(ResolveRun(run)); err != nil && run != "" {
 		return fmt.Errorf("run %w", err)
 	}
 	return nil
@@ -59,24 +57,36 @@ func ParseRule(s string) (Rule, error) {
 	return r, nil
 }
 
-// expandTemplate replaces each {n} by levels[n].
-func expandTemplate(run string, levels []string) (string, error) {
+// expandTemplate replaces each {n} by levels[n], and each {n...} by the levels from n on. If emptyRest is set, there may be
+// no such levels.
+func expandTemplate(run string, levels []string, emptyRest bool) (string, error) {
 	var b strings.Builder
 	for rest := run; ; {
-		before, after, found := strings.Cut(rest, "{")
-		b.WriteString(before)
-		if !found {
-			return b.String(), nil
-		}
-		number, after, found := strings.Cut(after, "}")
+		before, after, opened := strings.Cut(rest, "{")
+		inside, after, closed := strings.Cut(after, "}")
+		number, toEnd := strings.CutSuffix(inside, "...")
 		n, ok := parseDecimal([]byte(number))
-		if !found || !ok {
-			return "", fmt.Errorf("%.80q: braces must contain the number of a topic level, such as {1}", run)
+		if strings.Contains(before, "}") || opened && (!closed || !ok) {
+			return "", fmt.Errorf("%.80q: braces must contain the number of a topic level, such as {1} or {1...}", run)
 		}
-		if n >= int64(len(levels)) {
-			return "", fmt.Errorf("%.80q: the filter guarantees only levels 0 to %d, not {%s}", run, len(levels)-1, number)
+		b.WriteString(before)
+		switch count := int64(len(levels)); {
+		case !opened:
+			return b.String(), nil
+		case n > count || n == count && !(toEnd && emptyRest):
+			return "", fmt.Errorf("%.80q: the filter guarantees only levels 0 to %d, not {%s}%s", run, count-1, inside, restHint(n == count && emptyRest, number))
+		case toEnd:
+			b.WriteString(strings.Join(levels[n:], "/"))
+		default:
+			b.WriteString(levels[n])
 		}
-		b.WriteString(levels[n])
 		rest = after
 	}
+}
+
+func restHint(applies bool, number string) string {
+	if !applies {
+		return ""
+	}
+	return "; use {" + number + "...} for the levels that # matches"
 }

@@ -52,11 +52,7 @@ func Receive(ctx context.Context, store *sqlite.Store, in []record.Inbound) ([]r
 }
 
 func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.Outcome, error) {
-	a := Arrival{Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, ID: in.ID, ExplicitID: in.ID != "", Type: in.Type, Source: in.Source, Data: in.Data,
-		Hops: in.Hops, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace}
-	if a.Data == nil {
-		a.Data = []byte{}
-	}
+	a := arrivalOf(in)
 	if in.LSN != 0 {
 		if fresh, err := recordLSN(ctx, tx, in.FromNode, in.From, in.LSN); err != nil || !fresh {
 			return record.Duplicate, err
@@ -76,15 +72,7 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 			return record.Duplicate, err
 		}
 	}
-	if !a.ExplicitID {
-		a.ID = ulid.Make().String()
-	}
-	if a.Run == "" {
-		a.Run = ulid.Make().String()
-	}
-	if in.Expires != 0 {
-		a.Expires = max(1, tx.SteadyUS+in.Expires-tx.WallUS)
-	}
+	a.complete(tx, in)
 	_, duplicate, err := accept(ctx, tx, a)
 	switch {
 	case errors.Is(err, validate.ErrConflict):
@@ -100,6 +88,28 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 		return record.Duplicate, nil
 	}
 	return record.Stored, nil
+}
+
+func arrivalOf(in *record.Inbound) Arrival {
+	a := Arrival{Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, ID: in.ID, ExplicitID: in.ID != "", Type: in.Type, Source: in.Source, Data: in.Data,
+		Hops: in.Hops, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace}
+	if a.Data == nil {
+		a.Data = []byte{}
+	}
+	return a
+}
+
+// complete sets the fields that only a valid message gets: a generated ID and run if it has none, and its expiry.
+func (a *Arrival) complete(tx *sqlite.Tx, in *record.Inbound) {
+	if !a.ExplicitID {
+		a.ID = ulid.Make().String()
+	}
+	if a.Run == "" {
+		a.Run = ulid.Make().String()
+	}
+	if in.Expires != 0 {
+		a.Expires = max(1, tx.SteadyUS+in.Expires-tx.WallUS)
+	}
 }
 
 // validateInbound applies Submit's checks to a message. It returns why the message is invalid, or "".

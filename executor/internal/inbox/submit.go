@@ -18,7 +18,7 @@ import (
 type Input struct {
 	Tenant string
 	Agent  string // NAME, or NAME@NODE for an agent on another node
-	Run    string // "": a new run, named by a ULID
+	Run    string // see record.ResolveRun; "": a new run, named by a ULID
 	ID     string // deduplication key within the run; "": generated
 	Type   string
 	Data   []byte        // JSON, stored byte for byte
@@ -50,7 +50,7 @@ func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, erro
 	if !explicit {
 		in.ID = ulid.Make().String()
 	}
-	if in.Run == "" {
+	if in.Run = record.ResolveRun(in.Run); in.Run == "" {
 		in.Run = ulid.Make().String()
 	}
 	out := Submitted{Tenant: in.Tenant, Run: in.Run, ID: in.ID}
@@ -80,7 +80,7 @@ func (in *Input) Validate() error {
 		return &validate.FieldError{Field: "agent", Err: fmt.Errorf("its node %w", err)}
 	}
 	if in.Run != "" {
-		if err := record.CheckName(in.Run); err != nil {
+		if err := record.CheckName(record.ResolveRun(in.Run)); err != nil {
 			return &validate.FieldError{Field: "run", Err: err}
 		}
 	}

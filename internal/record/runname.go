@@ -1,0 +1,72 @@
+package record
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base32"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// A run name that is derived from other text has a readable part, a hyphen and a hash. Derived names are stored and sent
+// to other nodes, so the result for a given text must never change. TestRunNamesAreStable.
+const (
+	runHashLength = 10 // base 32 digits, or 50 bits
+	maxReadable   = 64 - 1 - runHashLength
+)
+
+// RunName returns the run name for any text, such as a device's name. A valid name is returned unchanged. Other text is
+// reduced to letters, digits and hyphens, and followed by its hash, so that "lamp.1" and "lamp 1" get different runs.
+func RunName(text string) string {
+	if CheckName(text) == nil {
+		return text
+	}
+	var b []byte
+	for _, c := range text {
+		letters, known := transliterations[unicode.ToLower(c)]
+		switch {
+		case c < utf8.RuneSelf && isNameByte(byte(c)):
+			b = append(b, byte(c))
+		case known && letters != "" && unicode.IsUpper(c):
+			b = append(b, strings.ToUpper(letters[:1])+letters[1:]...)
+		case known:
+			b = append(b, letters...)
+		case 0x300 <= c && c <= 0x36f: // a combining accent
+		case len(b) > 0 && b[len(b)-1] != '-':
+			b = append(b, '-')
+		}
+	}
+	readable := strings.TrimLeft(string(b), "-") // a leading hyphen would look like a flag
+	readable = strings.TrimRight(readable[:min(len(readable), maxReadable)], "-")
+	sum := sha256.Sum256([]byte(text))
+	return cmp.Or(readable, "run") + "-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:runHashLength])
+}
+
+// ResolveRun returns the run that a sender or an operator means by a name, which may be a device's own. Text that cannot be
+// a device's name is returned unchanged, for CheckName to reject: the empty string, NodeRun, and text that no topic could
+// contain.
+func ResolveRun(name string) string {
+	if name == "" || name == NodeRun || len(name) > maxTopic || CheckText(name) != nil {
+		return name
+	}
+	return RunName(name)
+}
+
+// transliterations maps lower-case Latin, Greek and Cyrillic letters to ASCII. It is not taken from a library, because an
+// update of the library would rename runs.
+var transliterations = func() map[rune]string {
+	table := map[rune]string{}
+	for ascii, letters := range map[string]string{
+		"": "ъь", "a": "àáâãäåāăąαάа", "ae": "æ", "b": "βб", "c": "çćĉċč", "ch": "χч", "d": "ðďđδд", "e": "èéêëēĕėęěεέеёэє",
+		"f": "φф", "g": "ĝğġģγгґ", "h": "ĥħх", "i": "ìíîïĩīĭįıηήιίϊиіїй", "j": "ĵј", "k": "ķκк", "l": "ĺļľŀłλл", "m": "μм",
+		"n": "ñńņňνн", "o": "òóôõöøōŏőοόωώо", "oe": "œ", "p": "πп", "ps": "ψ", "r": "ŕŗřρр", "s": "śŝşšșσςс", "sh": "ш",
+		"shch": "щ", "ss": "ß", "t": "ţťŧțτт", "th": "þθ", "ts": "ц", "u": "ùúûüũūŭůűųу", "v": "в", "w": "ŵ", "x": "ξ",
+		"y": "ýÿŷυύϋы", "ya": "я", "yu": "ю", "z": "źżžζз", "zh": "ж",
+	} {
+		for _, c := range letters {
+			table[c] = ascii
+		}
+	}
+	return table
+}()
