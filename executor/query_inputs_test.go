@@ -57,6 +57,27 @@ func everyState(t *testing.T) (*node, map[string]string) {
 		"running": query.InputRunning, "timer": query.InputWaiting, validate.CommandIDPrefix + "n1/d/r/w": query.InputConsumed}
 }
 
+func TestInputsCanBeListedByEachSingleState(t *testing.T) {
+	t.Parallel()
+	n, _ := everyState(t)
+	list := func(run string, states ...string) []query.InputInfo {
+		t.Helper()
+		inputs, _, err := query.Inputs(t.Context(), n.store, query.InputFilter{Run: run, States: states, Limit: 100})
+		if err != nil {
+			t.Fatalf("run %s, states %v: %v", run, states, err)
+		}
+		return inputs
+	}
+	for _, run := range []string{"r", "p", "g", "f", "w"} {
+		for _, state := range query.InputStates {
+			want := slices.DeleteFunc(list(run, query.InputStates...), func(in query.InputInfo) bool { return in.State != state })
+			if got := list(run, state); !slices.EqualFunc(got, want, func(a, b query.InputInfo) bool { return a.Row == b.Row }) {
+				t.Errorf("run %s, state %s: got %+v, want %+v", run, state, got, want)
+			}
+		}
+	}
+}
+
 func TestInputsReportsStateAndReason(t *testing.T) {
 	t.Parallel()
 	n, want := everyState(t)

@@ -231,7 +231,7 @@ func (f InputFilter) query() (query string, states []any) {
 		addUnassigned("inbox_cancelled", "i.cancelled_branch IS NOT NULL")
 	}
 	if wants(InputConsumed) {
-		from = append(from, `SELECT input FROM (WITH RECURSIVE walk (prev_id, input) AS (
+		from = append(from, `SELECT DISTINCT input AS id FROM (WITH RECURSIVE walk (prev_id, input) AS (
 			SELECT c.prev_id, c.input FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run IN `+runs+`
 			UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id) SELECT input FROM walk WHERE input IS NOT NULL)`)
 	}
