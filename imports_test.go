@@ -67,11 +67,13 @@ func sources(t *testing.T) map[string]*source {
 // package that is missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/presence", "internal/record", "internal/sqlite"},
-	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite"},
+	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/record", "internal/schedule", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"internal/e2e":                {},
-	"executor":                    {"executor/admin", "executor/query", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
+	"executor":                    {"executor/admin", "executor/query", "executor/internal/ticker", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
+	"executor/internal/ticker":    {"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite"},
+	"internal/schedule":           {},
 	"executor/internal/salvage":   {"executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
 	"executor/admin":              {"executor/query", "executor/internal/salvage", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},
 	"executor/query":              {"executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "internal/record", "internal/sqlite"},
@@ -106,17 +108,18 @@ var arrows = map[string][]string{
 
 // onlyImporters maps an external import prefix to the packages that may use it. This confines each technology to few packages.
 var onlyImporters = map[string][]string{
-	"modernc.org/":                  {"internal/sqlite"},
-	"github.com/eclipse/paho.mqtt":  {"internal/mqtt"},
-	"github.com/mochi-mqtt/":        {"internal/devbroker"},
-	"github.com/spf13/":             {"internal/cli"},
-	"golang.org/x/term":             {"internal/demo"},
-	"github.com/oklog/run":          {"node", "relay"},
-	"github.com/klauspost/compress": {"internal/delta"},
-	"os/signal":                     {"internal/cli", "examples/embed"},
-	"os/exec":                       {"internal/kind", "internal/benchtest"},
-	"net/http":                      {"internal/httpapi", "internal/mqtt", "internal/testkit"}, // mqtt: for websockets
-	"github.com/cloudevents/sdk-go": nil,                                                       // an independent reader, for tests
+	"modernc.org/":                   {"internal/sqlite"},
+	"github.com/eclipse/paho.mqtt":   {"internal/mqtt"},
+	"github.com/mochi-mqtt/":         {"internal/devbroker"},
+	"github.com/spf13/":              {"internal/cli"},
+	"golang.org/x/term":              {"internal/demo"},
+	"github.com/oklog/run":           {"node", "relay"},
+	"github.com/klauspost/compress":  {"internal/delta"},
+	"github.com/netresearch/go-cron": {"internal/schedule"},
+	"os/signal":                      {"internal/cli", "examples/embed"},
+	"os/exec":                        {"internal/kind", "internal/benchtest"},
+	"net/http":                       {"internal/httpapi", "internal/mqtt", "internal/testkit"}, // mqtt: for websockets
+	"github.com/cloudevents/sdk-go":  nil,                                                       // an independent reader, for tests
 }
 
 // TestImportArrows enforces the allowed imports of each package. docs/architecture.md describes the packages.

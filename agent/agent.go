@@ -58,7 +58,7 @@ type Input struct {
 	ID, Type string
 	Data     json.RawMessage // the sender's JSON, byte for byte
 	At       time.Time       // time at which the input was stored, in UTC
-	Source   string          // a CloudEvents source, or one of cli, go, http, mqtt:<topic> and timer
+	Source   string          // a CloudEvents source, or one of cli, go, http, mqtt:<topic>, timer and schedule
 }
 
 // Next specifies what a run does after a step.

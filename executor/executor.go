@@ -15,6 +15,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/retention"
+	"postrider/executor/internal/ticker"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
@@ -39,12 +40,16 @@ type Options struct {
 	KeepSteps    int64            // minimum number of steps kept per run
 	KeepFor      time.Duration    // minimum time that steps are kept; if KeepSteps is also 0, all steps are kept
 	Routes       map[string]Route // by agent name: where to send inputs for agents that are not hosted here
+	Schedules    []Schedule       // their agents must be hosted or have a route
 	Limits       Limits           // thresholds at which outside inputs are refused
 	Topics       record.Topics    // the node's own topics, to which agents may not send messages
 	Notify       func()           // called after a commit with records; must not block
 	Logger       *slog.Logger
 	Metrics      prometheus.Registerer // nil: none
 }
+
+// Schedule sends an input to the Run of an Agent, in the default tenant, at each tick of its Spec.
+type Schedule = ticker.Schedule
 
 func (o *Options) retentionPolicy() retention.Policy {
 	return retention.Policy{DedupWindow: o.DedupWindow, KeepShipped: o.KeepShipped, KeepFor: o.KeepFor, KeepSteps: o.KeepSteps}
@@ -74,6 +79,7 @@ type Executor struct {
 	limitsChecked time.Time
 
 	// Used only by the maintenance loop.
+	ticker     *ticker.Ticker
 	router     *inbox.Router
 	cleaner    *retention.Cleaner
 	idsExpired time.Time
@@ -107,6 +113,7 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	e := &Executor{
 		store: store, node: node, boot: store.Boot(), agents: agents, o: o, log: log, m: newMetrics(o.Metrics, store, agents),
 		wakeScheduler: make(chan struct{}, 1), wakeMaintenance: make(chan struct{}, 1),
+		ticker: ticker.New(store, o.Schedules, log, o.Metrics),
 		router: inbox.NewRouter(store, o.Notify), cleaner: retention.NewCleaner(store, o.retentionPolicy(), log),
 		pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{},
 	}

@@ -9,8 +9,9 @@ import (
 	"postrider/executor/internal/inbox"
 )
 
-// runMaintenance routes unassigned inputs, expires input IDs and applies retention until ctx ends. Each task works in short
-// transactions, so none delays a step for long. Retention runs only when the other two have no backlog.
+// runMaintenance stores the ticks of schedules, routes unassigned inputs, expires input IDs and applies retention until ctx
+// ends. Each task works in short transactions, so none delays a step for long. Retention runs only when the others have no
+// backlog.
 func (e *Executor) runMaintenance(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -22,12 +23,13 @@ func (e *Executor) runMaintenance(ctx context.Context) {
 		case <-timer.C:
 		case <-e.wakeMaintenance:
 		}
-		timer.Reset(e.maintain(ctx))
+		timer.Reset(e.ticker.Delay(e.maintain(ctx)))
 	}
 }
 
 // maintain runs one round of maintenance and returns the delay until the next.
 func (e *Executor) maintain(ctx context.Context) time.Duration {
+	e.runTask(ctx, "a schedule's tick could not be stored; will retry", e.tick)
 	if e.runTask(ctx, "routing inputs failed; will retry", e.router.RouteBatch) ||
 		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
 		return 0
@@ -37,6 +39,16 @@ func (e *Executor) maintain(ctx context.Context) time.Duration {
 		return min(e.o.Poll, time.Since(start)) // retention gets at most half of the time
 	}
 	return e.o.Poll
+}
+
+// tick stores the ticks that are due.
+func (e *Executor) tick(ctx context.Context) (more bool, err error) {
+	stored, err := e.ticker.Tick(ctx)
+	if stored {
+		e.o.Notify() // the tick may have started a run, which appends a record
+		signal(e.wakeScheduler)
+	}
+	return false, err
 }
 
 // expireIDs removes one batch of expired input IDs. After the last batch it does nothing for a minute.

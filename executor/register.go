@@ -43,6 +43,9 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 			return fmt.Errorf("register route of agent %s: %w", name, err)
 		}
 	}
+	if err := e.ticker.Register(ctx, tx); err != nil {
+		return err
+	}
 	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ? WHERE status = 'unhosted'
 		AND (agent IN (SELECT name FROM agent WHERE hosted = 1) OR agent IN (SELECT agent FROM route))`, tx.SteadyUS, tx.NowUS)
 	if err == nil {

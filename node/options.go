@@ -23,6 +23,9 @@ type Options struct {
 	// Routes specify which node receives the inputs for an agent that is not hosted here.
 	Routes map[string]Route
 
+	// Schedules send inputs at fixed times. A schedule that is left out forgets its position.
+	Schedules []Schedule
+
 	// Broker is where records are published. Without a URL the node runs no relay, and records wait in the outbox.
 	Broker Broker
 
@@ -119,6 +122,7 @@ func (o *Options) executorOptions() executor.Options {
 	for name, r := range o.Routes {
 		routes[name] = executor.Route(r)
 	}
+	schedules, _ := o.parseSchedules() // validate has reported any error
 	return executor.Options{
 		Workers:     o.Steps.Workers,
 		MaxAttempts: o.Steps.MaxAttempts,
@@ -135,9 +139,10 @@ func (o *Options) executorOptions() executor.Options {
 			MaxBacklog:       max(0, o.Limits.MaxBacklog),
 			MaxTenantBacklog: max(0, o.Limits.MaxTenantBacklog),
 		},
-		Routes: routes,
-		Topics: o.topics(),
-		Logger: o.Logger,
+		Routes:    routes,
+		Schedules: schedules,
+		Topics:    o.topics(),
+		Logger:    o.Logger,
 	}
 }
 

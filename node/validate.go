@@ -21,6 +21,7 @@ func (o *Options) validate() error {
 		optionalName("Name", o.Name),
 		optionError("Agents", o.validateAgents()),
 		optionError("Routes", o.validateRoutes(o.newName())),
+		optionError("Schedules", o.validateSchedules()),
 		o.validateRelay(),
 		optionError("Messaging", o.validateRecipients()),
 		atLeast("Steps.Workers", o.Steps.Workers, 1),

@@ -113,6 +113,8 @@ func inFlagTerms(err error) error {
 		return withHint(&usageError{errors.Unwrap(err)}, "use --node NAME on the first start, which creates the database")
 	case bad.Option == "Routes":
 		return usagef("--route %w", err)
+	case bad.Option == "Schedules":
+		return usagef("--schedule %w", err)
 	case bad.Option == "TokenFile" && errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("--token-file: %w", err)
 	case bad.Option == "TokenFile":

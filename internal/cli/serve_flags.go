@@ -14,6 +14,7 @@ import (
 	"postrider/internal/httpapi"
 	"postrider/internal/kind"
 	"postrider/internal/record"
+	"postrider/internal/schedule"
 	"postrider/node"
 )
 
@@ -23,6 +24,8 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.StringVar(&n.Name, "node", "", nodeUsage)
 	f.StringArrayVar(&n.agentSpecs, "agent", nil, "agent to host, as `NAME=KIND:SPEC`; may be repeated")
 	f.IntVar(&n.exec.Procs, "agent-procs", 0, "run at most `N` processes per exec agent (default: one per CPU core)")
+	f.StringArrayVar(&n.schedules, "schedule", nil, "send an input at fixed times, as `SPEC=AGENT/RUN`; SPEC is a cron expression, "+
+		"optionally after CRON_TZ=ZONE, or an interval such as '@every 30s'; may be repeated")
 	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second, "fail an attempt if an exec agent is silent for `DURATION`")
 	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "keep at most `N` runs in flight at once")
 	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "stop retrying a step after `N` failed attempts")
@@ -55,7 +58,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 		"serve inputs, metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
 	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the bearer token for HTTP inputs; required unless --listen is a loopback address")
 
-	setFlagGroup(f, groupNode, "node", "agent", "agent-procs")
+	setFlagGroup(f, groupNode, "node", "agent", "agent-procs", "schedule")
 	setFlagGroup(f, groupSteps, "step-timeout", "workers", "max-attempts", "on-exhausted", "max-continue")
 	setFlagGroup(f, groupMessaging, "route")
 	setFlagGroup(f, groupHTTP, "listen", "token-file")
@@ -118,6 +121,11 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 			return usagef("--route %s: %w", r, err)
 		}
 	}
+	for _, s := range n.schedules {
+		if err := n.parseSchedule(s); err != nil {
+			return err
+		}
+	}
 	if err := parseMessaging(f, &n.Messaging); err != nil {
 		return err
 	}
@@ -172,6 +180,19 @@ func (n *serveFlags) parseRoute(s string) error {
 	return nil
 }
 
+// parseSchedule splits one --schedule. Package node checks the parts.
+func (n *serveFlags) parseSchedule(s string) error {
+	rest, _ := schedule.CutZone(strings.TrimSpace(s)) // the zone has an = of its own
+	_, to, _ := strings.Cut(rest, "=")
+	agent, run, ok := strings.Cut(to, "/")
+	if !ok {
+		return withHint(usagef("--schedule: %.80q is not SPEC=AGENT/RUN", s), "for example, --schedule '0 22 * * *=thermostat/kitchen'")
+	}
+	spec := strings.TrimSuffix(strings.TrimSpace(s), "="+to)
+	n.Schedules = append(n.Schedules, node.Schedule{Spec: spec, Agent: strings.TrimSpace(agent), Run: run})
+	return nil
+}
+
 // accepts reports whether an agent is hosted or has a route.
 func (n *serveFlags) accepts(agent string) bool {
 	_, routed := n.Routes[agent]
@@ -187,5 +208,6 @@ type serveFlags struct {
 	agentSpecs []string // NAME=KIND:SPEC
 	exec       kind.ExecOptions
 	routes     []string // AGENT=NODE[,best-effort]
+	schedules  []string // SPEC=AGENT/RUN
 	maxBacklog string
 }

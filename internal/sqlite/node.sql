@@ -10,7 +10,7 @@
 --
 --   Node        meta, writer, agent, route, audit
 --   History     run, branch, checkpoint, tombstone, removed_branch
---   Inputs      inbox, seen, seen_lsn, subscription
+--   Inputs      inbox, seen, seen_lsn, subscription, schedule
 --   Delivery    outbox, dead, damage, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
 --   Retention   age, remains, fold
 --   Unused      resend, resend_vain
@@ -505,7 +505,7 @@ CREATE TABLE inbox (
   node             TEXT,                              -- node from an explicit agent@node address; NULL: none
   input_id         TEXT    NOT NULL,                  -- the input's public ID; see table seen
   type             TEXT    NOT NULL,
-  source           TEXT    NOT NULL,                  -- origin: a CloudEvents source, cli, http, mqtt:<topic> or timer
+  source           TEXT    NOT NULL,                  -- origin: a CloudEvents source, cli, http, mqtt:<topic>, timer or schedule
   hops             INTEGER NOT NULL DEFAULT 0,        -- number of hand-overs between nodes so far
   correlation      TEXT,                              -- correlation, causation and trace are as in table outbox
   causation        TEXT,
@@ -573,6 +573,16 @@ CREATE TABLE seen_lsn (
   lo          INTEGER NOT NULL,                       -- first LSN of the range
   hi          INTEGER NOT NULL CHECK (lo <= hi),      -- last LSN of the range
   PRIMARY KEY (node, tenant, run_name, branch, lo)
+) STRICT, WITHOUT ROWID;
+
+-- The position of each configured schedule. A tick is stored in the inbox by the transaction that moves last_us to it.
+CREATE TABLE schedule (
+  run_name    TEXT    NOT NULL,                       -- a run of the tenant default
+  agent       TEXT    NOT NULL,
+  spec        TEXT    NOT NULL,                       -- a cron expression, or @every and an interval
+  last_us     INTEGER NOT NULL,                       -- the last tick, or the start; wall clock for cron, steady time for @every
+  input       INTEGER,                                -- inbox.id of the last tick; the next tick waits while it is pending
+  PRIMARY KEY (run_name, agent, spec)
 ) STRICT, WITHOUT ROWID;
 
 -- The log of operator actions.

@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"postrider/executor/internal/validate"
@@ -19,6 +20,16 @@ func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate
 		return 0, false, &validate.FieldError{Field: "data", Err: tooLarge(a, to)}
 	}
 	return enqueue(ctx, tx, a, to)
+}
+
+// AcceptOnce is accept for an input whose ID stands for one occurrence, such as a tick of a schedule. If the ID is known, it
+// stores nothing and returns 0, whatever the content.
+func AcceptOnce(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err error) {
+	if _, err := isNew(ctx, tx, a); errors.Is(err, validate.ErrConflict) {
+		return 0, nil
+	}
+	row, _, err = accept(ctx, tx, a)
+	return row, err
 }
 
 // enqueue deduplicates an input, stores it with its ID, and wakes its run. A repeated explicit ID changes nothing: it is a

@@ -1,0 +1,173 @@
+// Package ticker turns the ticks of schedules into inputs.
+//
+// A tick is stored in the same transaction as its schedule's position, so it counts once whenever the process is killed. Only
+// the latest due tick of a schedule is stored; it reports the earlier ones as missed. A schedule has at most one pending
+// input, and the ticks for one run are stored in the order of their times.
+package ticker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/executor/internal/inbox"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+	"postrider/internal/schedule"
+	"postrider/internal/sqlite"
+)
+
+// Schedule sends an input to a run of the default tenant at each tick.
+type Schedule struct {
+	Spec       schedule.Spec
+	Agent, Run string
+}
+
+// Ticker stores the ticks of a node's schedules. It is not safe for concurrent use.
+type Ticker struct {
+	store     *sqlite.Store
+	log       *slog.Logger
+	throttle  retry.Throttle
+	ticks     *prometheus.CounterVec
+	positions []*position
+}
+
+// New returns a Ticker for the schedules. reg may be nil.
+func New(store *sqlite.Store, schedules []Schedule, log *slog.Logger, reg prometheus.Registerer) *Ticker {
+	t := &Ticker{store: store, log: log, ticks: prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "postrider_schedule_ticks_total", Help: "Ticks of schedules: stored as an input, or missed and reported by a later tick.",
+	}, []string{"outcome"})}
+	t.ticks.WithLabelValues("stored")
+	t.ticks.WithLabelValues("missed")
+	if reg != nil {
+		reg.MustRegister(t.ticks)
+	}
+	for _, s := range schedules {
+		t.positions = append(t.positions, &position{Schedule: s})
+	}
+	return t
+}
+
+// Tick stores the ticks that are due, and reports whether it stored any. A failing schedule does not stop those of other runs.
+func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
+	var due []*position
+	now := t.now()
+	for _, p := range t.positions {
+		if !p.Spec.IsInterval() && !sqlite.PlausibleClock(time.UnixMicro(now.wall)) {
+			t.warn(p, "the clock is not set")
+			continue
+		}
+		if lerr := t.locate(ctx, p, now.of(p)); lerr != nil {
+			err = errors.Join(err, lerr)
+			continue
+		}
+		if p.advance(now.of(p)); p.due > 0 {
+			due = append(due, p)
+		}
+	}
+	slices.SortStableFunc(due, func(a, b *position) int { return cmp.Compare(now.wallTime(a), now.wallTime(b)) })
+	waiting := map[string]bool{} // runs with an earlier tick that is not stored yet
+	for _, p := range due {
+		if waiting[p.Run] {
+			continue
+		}
+		ok, ferr := t.fire(ctx, p, now)
+		waiting[p.Run], stored, err = !ok, stored || ok, errors.Join(err, ferr)
+	}
+	return stored, err
+}
+
+// Delay returns the time until the next tick, or limit if that is shorter. A tick that has to wait does not shorten it.
+func (t *Ticker) Delay(limit time.Duration) time.Duration {
+	if len(t.positions) == 0 {
+		return limit
+	}
+	now, us := t.now(), limit.Microseconds()
+	for _, p := range t.positions {
+		if p.loaded {
+			us = min(us, max(0, p.next-now.of(p)))
+		}
+	}
+	return time.Duration(us) * time.Microsecond
+}
+
+// fire stores the latest due tick of a schedule, unless it has to wait.
+func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool, err error) {
+	if p.counting {
+		return false, nil
+	}
+	var busy bool
+	var agent, status string
+	err = t.store.Get(ctx, `SELECT EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+inbox.PendingSQL+`), COALESCE(r.agent, s.agent), COALESCE(r.status, '')
+		FROM schedule s LEFT JOIN run r ON r.tenant = ? AND r.name = s.run_name AND s.agent IN (SELECT name FROM agent WHERE hosted = 1)
+		WHERE s.run_name = ? AND s.agent = ? AND s.spec = ?`,
+		[]any{record.DefaultTenant, p.Run, p.Agent, p.Spec.String()}, &busy, &agent, &status)
+	switch {
+	case err != nil:
+		return false, fmt.Errorf("read schedule %q: %w", p.Spec, err)
+	case agent != p.Agent:
+		t.warn(p, "the run belongs to agent "+agent)
+		return false, nil
+	case status == "done" || status == "failed":
+		t.warn(p, "the run is "+status)
+		return false, nil
+	case busy:
+		return false, nil
+	}
+	if _, err := inbox.Intake(ctx, t.store, record.DefaultTenant); errors.Is(err, inbox.ErrRefused) {
+		t.warn(p, err.Error())
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	var row int64
+	err = t.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		if row, err = inbox.AcceptOnce(ctx, tx, p.input(now.wallTime(p))); err != nil {
+			return err
+		}
+		return p.save(ctx, tx, p.latest, row)
+	})
+	if err != nil {
+		p.loaded = false // the outcome of the commit may be unknown
+		return false, fmt.Errorf("store a tick of schedule %q for run %s: %w", p.Spec, p.Run, err)
+	}
+	if row != 0 {
+		t.ticks.WithLabelValues("stored").Inc()
+		t.ticks.WithLabelValues("missed").Add(float64(p.due - 1))
+	}
+	p.due = 0
+	return true, nil
+}
+
+// warn logs, once a minute, that a schedule cannot tick until something changes.
+func (t *Ticker) warn(p *position, reason string) {
+	if t.throttle.Allow(p.Run) {
+		t.log.Warn("schedule is waiting", "schedule", p.Spec.String(), "agent", p.Agent, "run", p.Run, "reason", reason)
+	}
+}
+
+// clocks holds the steady time and the wall clock at one moment, in microseconds.
+type clocks struct{ steady, wall int64 }
+
+func (t *Ticker) now() clocks {
+	steady := t.store.SteadyUS()
+	return clocks{steady, steady + t.store.WallOffsetUS()}
+}
+
+// of returns the time on a schedule's own clock. An interval uses steady time, so that setting the wall clock does not
+// affect it.
+func (c clocks) of(p *position) int64 {
+	if p.Spec.IsInterval() {
+		return c.steady
+	}
+	return c.wall
+}
+
+// wallTime returns the wall-clock time of a schedule's latest due tick.
+func (c clocks) wallTime(p *position) int64 { return p.latest + c.wall - c.of(p) }

@@ -1,0 +1,53 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+
+	"postrider/executor"
+	"postrider/internal/record"
+	"postrider/internal/schedule"
+)
+
+// Schedule sends an input of type schedule.tick to a run of the tenant "default". docs/schedules.md describes the input,
+// and what happens after downtime.
+type Schedule struct {
+	Spec  string // a cron expression such as "CRON_TZ=Europe/Berlin 0 22 * * *", or "@every 30s"
+	Agent string // hosted here, or with a route
+	Run   string // see RunName
+}
+
+func (o *Options) validateSchedules() error {
+	_, err := o.parseSchedules()
+	return err
+}
+
+func (o *Options) parseSchedules() (list []executor.Schedule, err error) {
+	for _, given := range o.Schedules {
+		s := executor.Schedule{Agent: given.Agent, Run: record.ResolveRun(given.Run)}
+		if s.Spec, err = schedule.Parse(given.Spec); err == nil {
+			err = o.checkSchedule(s, list)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%.80q: %w", given.Spec, err)
+		}
+		list = append(list, s)
+	}
+	return list, nil
+}
+
+func (o *Options) checkSchedule(s executor.Schedule, earlier []executor.Schedule) error {
+	if _, routed := o.Routes[s.Agent]; !routed && o.Agents[s.Agent] == nil {
+		return fmt.Errorf("agent %.80q is not hosted here and has no route", s.Agent)
+	}
+	if err := record.CheckName(s.Run); err != nil {
+		return fmt.Errorf("run %w", err)
+	}
+	if i := slices.IndexFunc(earlier, func(e executor.Schedule) bool { return e.Run == s.Run && e.Agent != s.Agent }); i >= 0 {
+		return fmt.Errorf("run %s already has a schedule for agent %s, and a run belongs to one agent", s.Run, earlier[i].Agent)
+	}
+	if slices.ContainsFunc(earlier, func(e executor.Schedule) bool { return e.Run == s.Run && e.Spec.String() == s.Spec.String() }) {
+		return fmt.Errorf("is given twice for run %s", s.Run)
+	}
+	return nil
+}
