@@ -7,7 +7,7 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores.
 SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
-PYTHON_SOURCE = testdata/agents testdata/consumer
+PYTHON_SOURCE = testdata/agents testdata/consumer examples/thermostat
 
 .PHONY: all build docs test stress race vet lint lint-python bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud ci
 

@@ -111,7 +111,7 @@ func TestSubmitNamesTheInvalidField(t *testing.T) {
 		{func(in *Input) { in.Tenant = "a/b" }, ErrInvalid, "invalid tenant: "},
 		{func(in *Input) { in.Agent = strings.Repeat("a", 65) }, ErrInvalid, "invalid agent: "},
 		{func(in *Input) { in.Agent = "nobody" }, ErrNotFound, "agent nobody was never hosted here"},
-		{func(in *Input) { in.Run = "a b" }, ErrInvalid, "invalid run: "},
+		{func(in *Input) { in.Run = "a\nb" }, ErrInvalid, "invalid run: "},
 		{func(in *Input) { in.Run = "~node" }, ErrInvalid, "invalid run: "},
 		{func(in *Input) { in.ID = "pr:x" }, ErrInvalid, "invalid id: \"pr:x\" starts with pr:"},
 		{func(in *Input) { in.ID = "a\x00" }, ErrInvalid, "invalid id: "},

@@ -418,7 +418,7 @@ func TestInvalidEffectsNameTheirFieldAndAreRetried(t *testing.T) {
 		{command(agent.Command{Agent: "b@n2@n3", Run: "x", Type: "t"}), "commands[1].agent: node"},
 		{command(agent.Command{Agent: "b", Type: "t"}), "commands[1].run: is required"},
 		{command(agent.Command{Agent: "a@n2", Type: "t"}), "commands[1].run: is required"},
-		{command(agent.Command{Run: "a/b", Type: "t"}), "commands[1].run: "},
+		{command(agent.Command{Run: "a\nb", Type: "t"}), "commands[1].run: "},
 		{command(agent.Command{Type: "t", Data: json.RawMessage(`nul`)}), "commands[1].data: is not JSON"},
 		{command(agent.Command{Type: "t", ID: strings.Repeat("x", 256)}), "commands[1].id: has 256"},
 		{command(agent.Command{Type: "t", ID: "a\x7f"}), "commands[1].id: "},

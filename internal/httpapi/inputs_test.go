@@ -52,7 +52,7 @@ func TestRejectedRequests(t *testing.T) {
 		{"node", request{path: "/v1/tenants/default/agents/a@b.c/runs/r/inputs", body: `1`}, 400, "agent", "node"},
 		{"no node", request{path: "/v1/tenants/default/agents/a@/runs/r/inputs", body: `1`}, 400, "agent", "node"},
 		{"run", request{path: tenants + "/runs/~node/inputs", body: `1`}, 400, "run", "has a character other than"},
-		{"long run", request{path: tenants + "/runs/" + strings.Repeat("r", 65) + "/inputs", body: `1`}, 400, "run", "longer than 64 bytes"},
+		{"run with a line break", request{path: tenants + "/runs/a%0Ab/inputs", body: `1`}, 400, "run", "has a character other than"},
 		{"reserved id", request{body: `1`, header: headers("Idempotency-Key", "pr:n/t/r/c")}, 400, "Idempotency-Key", "pr:"},
 		{"long id", request{body: `1`, header: headers("Idempotency-Key", strings.Repeat("i", 513))}, 400, "Idempotency-Key", "513 bytes"},
 		{"id in Latin-1", request{body: `1`, header: headers("Idempotency-Key", "caf\xe9")}, 400, "Idempotency-Key", "UTF-8"},
