@@ -29,6 +29,61 @@ func Resume(ctx context.Context, store *sqlite.Store, tenant, run, reason string
 	return restartRun(ctx, store, tenant, run, reason, resume)
 }
 
+// ResumeAll applies Resume to the paused runs of a tenant and an agent, in order of creation. An empty tenant or agent
+// matches all. It works in batches, and visits each run once, so it ends even if the runs pause again at once. With an error,
+// it also returns the runs that it has resumed. Errors: ErrInvalid, ErrNotFound (the node has never hosted the agent).
+func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason string) (all []Resumed, err error) {
+	if err := validate.Reason(reason); err != nil {
+		return nil, err
+	}
+	var last int64 // later runs are left out, because new runs could keep pausing
+	var known bool
+	err = store.Get(ctx, "SELECT COALESCE((SELECT max(id) FROM run), 0), ?1 = '' OR EXISTS (SELECT 1 FROM agent WHERE name = ?1)", []any{agent}, &last, &known)
+	if err != nil {
+		return nil, fmt.Errorf("list paused runs: %w", err)
+	}
+	if !known {
+		return nil, fmt.Errorf("%w: this node has never hosted an agent %q", validate.ErrNotFound, agent)
+	}
+	for after := int64(0); ; {
+		// No index holds the paused runs, so the search stays outside the transaction, which steps wait for.
+		runs, err := sqlite.RowIDs(ctx, store, "list paused runs", `SELECT id FROM run WHERE id > ?1 AND id <= ?2 AND status = 'paused'
+			AND (?3 = '' OR tenant = ?3) AND (?4 = '' OR agent = ?4) ORDER BY id LIMIT ?5`, after, last, tenant, agent, batchSize)
+		if err != nil || len(runs) == 0 {
+			return all, err
+		}
+		var some []Resumed
+		err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+			some, err = resumeBatch(ctx, tx, runs, reason)
+			return err
+		})
+		if err != nil {
+			return all, err
+		}
+		all, after = append(all, some...), runs[len(runs)-1]
+	}
+}
+
+// resumeBatch resumes those of the runs that are still paused.
+func resumeBatch(ctx context.Context, tx *sqlite.Tx, runs []int64, reason string) (list []Resumed, err error) {
+	for _, id := range runs {
+		var tenant, name string
+		err := tx.Get(ctx, "SELECT tenant, name FROM run WHERE id = ? AND status = 'paused'", []any{id}, &tenant, &name)
+		if errors.Is(err, sql.ErrNoRows) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read run %d: %w", id, err)
+		}
+		out, err := resume(ctx, tx, tenant, name, reason)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, out)
+	}
+	return list, nil
+}
+
 // Reopen lets a done or failed run consume inputs again, including those it left pending, and emits postrider.run.resumed.
 // A rewind to the step that ended the run ends it again. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not
 // ended).

@@ -48,7 +48,7 @@ type app struct {
 	output     string
 
 	logLevel, logFormat string
-	ignoredFlags        []string // global flags that do not apply to the running command
+	ignoredFlags        []string // flags that the running command does not take from the environment
 	fromEnv             []string // flags that were set from the environment
 
 	help helpOutput
@@ -81,7 +81,7 @@ whenever the broker is reachable. On the consuming side, a fold counts every eve
 
 Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
-command line takes precedence over the environment.
+command line takes precedence over the environment. The exceptions are --all and --agent of runs resume.
 
 Exit codes:
   0    success, or graceful shutdown after a signal

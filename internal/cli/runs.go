@@ -233,16 +233,6 @@ func (a *app) restartCommand(name, short, long, example string, do func(context.
 	return c
 }
 
-func (a *app) runsResume() *cobra.Command {
-	return a.restartCommand("resume", "Resume a paused run", `Resume a paused run. The run retries the step at which it paused, and its attempt count is reset. The node may be
-running. The exit code is 4 if the run is not paused.
-
-To see why the run paused, run postrider runs show RUN. To continue without the input at which it paused, run
-postrider inbox drop N instead.`,
-		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'", admin.Resume,
-		"run postrider runs show %s to see its status", "paused")
-}
-
 func (a *app) runsReopen() *cobra.Command {
 	return a.restartCommand("reopen", "Reopen a done or failed run so that it accepts inputs again", `Reopen a run that is done or failed so that it accepts inputs again, starting with any that it left unconsumed. The node
 may be running. The exit code is 4 if the run is not done or failed.

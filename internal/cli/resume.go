@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"postrider/executor"
+	"postrider/executor/admin"
+	"postrider/internal/sqlite"
+)
+
+func (a *app) runsResume() *cobra.Command {
+	c := a.restartCommand("resume", "Resume a paused run, or all of them", `Resume a paused run. The run retries the step at which it paused, and its attempt count is reset. The node may be
+running. The exit code is 4 if the run is not paused.
+
+With --all, resume every paused run of the tenant, or of all tenants with --tenant '', and list them. Each run is resumed
+once, even if it pauses again at once. The exit code is 0 if no run is paused. --all and --agent are not read from the
+environment.
+
+To see why a run paused, run postrider runs show RUN. To continue without the input at which it paused, run
+postrider inbox drop N instead.`,
+		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'\n  postrider runs resume --all --agent thermostat --tenant ''",
+		admin.Resume, "run postrider runs show %s to see its status", "paused")
+	c.Use = "resume {RUN | --all}"
+	var all bool
+	var agent string
+	c.Flags().BoolVar(&all, "all", false, "resume all paused runs of the tenant")
+	c.Flags().StringVar(&agent, "agent", "", "with --all, resume only the runs of the agent with this `NAME`")
+	oneArg, resumeOne := c.Args, c.RunE
+	c.Args = func(c *cobra.Command, given []string) error {
+		a.ignoredFlags = []string{"all", "agent"} // their variables are meant for other commands, such as serve
+		var err error
+		switch filtered := c.Flags().Changed("agent"); {
+		case filtered && !all:
+			err = usagef("--agent requires --all")
+		case filtered && agent == "":
+			err = usagef("--agent must not be empty")
+		case !all:
+			return oneArg(c, given)
+		case len(given) > 0:
+			err = usagef("RUN and --all are mutually exclusive")
+		default:
+			return nil
+		}
+		return withHint(err, "usage: %s", c.UseLine())
+	}
+	c.RunE = func(c *cobra.Command, given []string) error {
+		if !all {
+			return resumeOne(c, given)
+		}
+		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
+			resumed, err := admin.ResumeAll(ctx, store, a.tenant, agent, c.Flag("reason").Value.String())
+			switch {
+			case err == nil:
+				return a.printResumed(resumed)
+			case len(resumed) > 0:
+				return withHint(fmt.Errorf("stopped after resuming %d runs: %w", len(resumed), err), "run the command again to resume the others")
+			case errors.Is(err, executor.ErrNotFound):
+				return withHint(err, "run postrider runs ls --tenant '' to list all runs with their agents")
+			}
+			return err
+		})
+	}
+	return c
+}
+
+func (a *app) printResumed(resumed []admin.Resumed) error {
+	if a.output == "table" {
+		rows := make([][]string, len(resumed))
+		for i, r := range resumed {
+			rows[i] = []string{r.Tenant, r.Run, r.Was, r.Branch, number(r.Step), number(r.LSN)}
+		}
+		return a.table([]string{"TENANT", "RUN", "WAS", "BRANCH", "STEP", "LSN"}, rows)
+	}
+	out := list{app: a}
+	for _, r := range resumed {
+		if err := out.add(appendJSON(nil, r)); err != nil {
+			return err
+		}
+	}
+	return out.end()
+}
