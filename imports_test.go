@@ -77,7 +77,7 @@ var arrows = map[string][]string{
 	"executor/internal/salvage":   {"executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
 	"executor/admin":              {"executor/query", "executor/internal/salvage", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},
 	"executor/query":              {"executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "internal/record", "internal/sqlite"},
-	"executor/internal/retention": {"executor/internal/inbox", "executor/internal/history", "internal/record", "internal/sqlite"},
+	"executor/internal/retention": {"executor/internal/inbox", "executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
 	"executor/internal/inbox":     {"executor/internal/history", "executor/internal/validate", "outbox", "internal/record", "internal/sqlite"},
 	"executor/internal/history":   {"executor/internal/validate", "outbox", "internal/delta", "internal/record", "internal/sqlite"},
 	"executor/internal/validate":  {"internal/record"},

@@ -44,6 +44,7 @@ func TestMain(m *testing.M) {
 //	                         The body is saved in $WORK/body. JSON '' sends a GET. A HEADER is 'Name: value'.
 //	publish ADDR TOPIC PAYLOAD
 //	                         publishes a message to the broker at ADDR and waits for the acknowledgement
+//	retained ADDR TOPIC      prints the retained message of a topic at the broker at ADDR, and waits if there is none
 //	terminate                sends SIGTERM to all background commands
 //	signal STOP|CONT         sends SIGSTOP or SIGCONT to all background commands
 func TestScript(t *testing.T) {
@@ -64,7 +65,8 @@ func TestScript(t *testing.T) {
 			"signal": func(ts *testscript.TestScript, _ bool, args []string) {
 				signalAll(ts, map[string]syscall.Signal{"STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT}[args[0]])
 			},
-			"sql": func(ts *testscript.TestScript, _ bool, args []string) { alter(ts, args[0], args[1]) },
+			"retained": retained,
+			"sql":      func(ts *testscript.TestScript, _ bool, args []string) { alter(ts, args[0], args[1]) },
 		},
 	})
 }
@@ -134,6 +136,14 @@ func publish(ts *testscript.TestScript, _ bool, args []string) {
 	d := c.Publish(args[1], false, []byte(args[2]))
 	testkit.Receive(&scriptT{ts: ts}, "PUBACK for "+args[1], d.Done())
 	ts.Check(d.Error())
+}
+
+func retained(ts *testscript.TestScript, _ bool, args []string) {
+	c, err := mqtt.Observe(context.Background(), mqtt.Options{Broker: args[0], ClientID: "retained-" + filepath.Base(ts.Getenv("WORK"))})
+	ts.Check(err)
+	defer c.Close()
+	ts.Check(c.Subscribe(context.Background(), args[1]))
+	fmt.Fprintf(ts.Stdout(), "%s\n", testkit.Receive(&scriptT{ts: ts}, "retained message of "+args[1], c.C()).Payload)
 }
 
 func terminate(ts *testscript.TestScript, _ bool, _ []string) { signalAll(ts, syscall.SIGTERM) }

@@ -34,8 +34,23 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 		if it.Kind == record.Command && !expired && !it.Withheld {
 			return awaitReceipts(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
 		}
+		if it.Retain && !expired {
+			return trackRequeued(ctx, tx, it)
+		}
 		if it.Kind == record.Event {
 			return logRequeuedEvent(ctx, tx, it)
+		}
+		return nil
+	})
+}
+
+// RequeuedSuperseded records that a requeued dead letter was not sent because it is superseded. It is listed as superseded
+// from now on.
+func (o *Outbox) RequeuedSuperseded(ctx context.Context, fence int64, it *Item) error {
+	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, "UPDATE dead SET reason = 'superseded', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL", it.Branch, it.LSN)
+		if err != nil {
+			return fmt.Errorf("mark requeued record %d of branch %d as superseded: %w", it.LSN, it.Branch, err)
 		}
 		return nil
 	})

@@ -11,7 +11,7 @@ import (
 )
 
 // States lists every state that a record can have.
-var States = []string{"pending", "shipped", "withheld", "dead", "dropped", "expired", "unreceipted"}
+var States = []string{"pending", "shipped", "withheld", "dead", "dropped", "expired", "unreceipted", "superseded"}
 
 // Filter selects the records that List returns. States and Limit are required. Any other field matches all records if it is
 // zero.
@@ -117,13 +117,13 @@ func (f Filter) listRanges(ctx context.Context, tx *sql.Tx) (list []Listed, err 
 const (
 	pendingSpans  = `SELECT b.id, b.shipped, b.exportable, b.backlog_id - 1, 'pending withheld' FROM branch b %s WHERE b.shipped < b.exportable AND %s`
 	withheldSpans = `SELECT b.id, max(b.shipped, b.exportable), b.head_lsn, 0, 'withheld' FROM branch b %s WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
-	deadSpans     = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired' FROM dead d JOIN branch b ON b.id = d.branch
+	deadSpans     = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired superseded' FROM dead d JOIN branch b ON b.id = d.branch
 		WHERE %s GROUP BY d.branch, (d.lsn - 1) / 16`
 	skippedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld' FROM main.outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch
 		WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL AND o.lsn <= b.shipped AND %s GROUP BY o.branch, (o.lsn - 1) / 16`
 	overdueSpans = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted' FROM overdue u JOIN branch b ON b.id = u.branch WHERE %s`
-	wholeSpans   = `SELECT b.id, max(b.fork_lsn, b.gone_lsn), b.head_lsn, 0, 'pending shipped withheld dead dropped expired unreceipted' FROM branch b WHERE %[1]s
-		UNION ALL SELECT o.branch, r.low, o.lsn, 0, 'shipped withheld dead dropped expired unreceipted' FROM branch b CROSS JOIN remains r ON r.run = b.run AND r.what = 4 CROSS JOIN outbox o ON o.id = r.row AND o.branch = b.id WHERE %[1]s`
+	wholeSpans   = `SELECT b.id, max(b.fork_lsn, b.gone_lsn), b.head_lsn, 0, 'pending shipped withheld dead dropped expired superseded unreceipted' FROM branch b WHERE %[1]s
+		UNION ALL SELECT o.branch, r.low, o.lsn, 0, 'shipped withheld dead dropped expired superseded unreceipted' FROM branch b CROSS JOIN remains r ON r.run = b.run AND r.what = 4 CROSS JOIN outbox o ON o.id = r.row AND o.branch = b.id WHERE %[1]s`
 )
 
 func (f Filter) spansQuery() string {
@@ -147,7 +147,7 @@ func (f Filter) spansQuery() string {
 		if wants("unreceipted") {
 			parts = append(parts, fmt.Sprintf(overdueSpans, of))
 		}
-		if wants("dead", "dropped", "expired") {
+		if wants("dead", "dropped", "expired", "superseded") {
 			parts = append(parts, fmt.Sprintf(deadSpans, of))
 		}
 	}

@@ -10,6 +10,8 @@
 //
 // Every read for publishing verifies the record's checksum. A damaged record holds only its own branch; see damage.go.
 //
+// Retained messages on one topic take effect in commit order, across branches; see retained.go.
+//
 // A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a send.
 // Once a newer lease exists, those methods change nothing and return ErrFenced.
 package outbox
@@ -142,6 +144,9 @@ type Shipped struct {
 	Recorded int64     // recorded time of the record at LSN, in microseconds
 	Expired  []int64   // LSNs of the records that expired and were not sent
 	Commands []Awaited // the commands that were sent
+
+	Retained   []Retained // the retained messages that were sent
+	Superseded []int64    // LSNs of the retained messages that were skipped as superseded
 }
 
 // Ack advances the shipped LSN of each branch and logs the shipments, in one transaction with one update per branch. It
@@ -162,18 +167,20 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 			if err != nil {
 				return fmt.Errorf("acknowledge branch %d up to %d: %w", s.Branch, s.LSN, err)
 			}
+			if err := trackRetained(ctx, tx, s.Retained...); err != nil { // even if the branch has been removed meanwhile
+				return err
+			}
 			if n == 0 {
 				if err := checkFence(ctx, tx, fence); err != nil {
 					return err
 				}
 				continue // already acknowledged
 			}
-			for _, lsn := range s.Expired {
-				_, _, err := tx.Exec(ctx, "INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, 'expired', 0, ?, ?) ON CONFLICT DO NOTHING",
-					s.Branch, lsn, tx.NowUS, tx.NowUS)
-				if err != nil {
-					return fmt.Errorf("mark record %d of branch %d as expired: %w", lsn, s.Branch, err)
-				}
+			if err := markSkipped(ctx, tx, s.Branch, s.Expired, "expired"); err != nil {
+				return err
+			}
+			if err := markSkipped(ctx, tx, s.Branch, s.Superseded, "superseded"); err != nil {
+				return err
 			}
 			if err := awaitReceipts(ctx, tx, s.Branch, s.Commands); err != nil {
 				return err
@@ -195,6 +202,18 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 		return fmt.Errorf("%w: %w", ErrNotNow, err)
 	}
 	return err
+}
+
+// markSkipped stores why records of a branch were not sent.
+func markSkipped(ctx context.Context, tx *sqlite.Tx, branch int64, lsns []int64, reason string) error {
+	for _, lsn := range lsns {
+		_, _, err := tx.Exec(ctx, "INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, ?, 0, ?, ?) ON CONFLICT DO NOTHING",
+			branch, lsn, reason, tx.NowUS, tx.NowUS)
+		if err != nil {
+			return fmt.Errorf("mark record %d of branch %d as %s: %w", lsn, branch, reason, err)
+		}
+	}
+	return nil
 }
 
 // lastShipmentQuery selects the number of the last shipment, even if retention has deleted it, or 0.

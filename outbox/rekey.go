@@ -38,6 +38,9 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 		if err == nil {
 			_, _, err = tx.Exec(ctx, "UPDATE dead SET branch = ?, lsn = ?, record = ? WHERE branch = ? AND lsn = ?", to.Branch, r.LSN, to.TailID, from.Branch, old.LSN)
 		}
+		if err == nil && r.Kind == record.Message && r.Retain {
+			err = keepPosition(ctx, tx, id, to.TailID)
+		}
 		if to.LSN = r.LSN; r.Kind == record.Event {
 			to.EventLSN = r.LSN
 		}

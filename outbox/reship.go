@@ -67,7 +67,10 @@ func (o *Outbox) Reship(ctx context.Context, held func(ctx context.Context, key 
 			n = s.lsn - first + 1
 			_, _, err = tx.Exec(ctx, `UPDATE branch SET shipped = ?, shipped_bytes = ?, shipped_us = iif(? = 0, opened_us, ?), backlog_id = ? WHERE id = ? AND shipped = ?`,
 				first-1, bytes, recorded, recorded, id, s.id, s.lsn)
-			return err
+			if err != nil {
+				return err
+			}
+			return untrackRetained(ctx, tx, s.id, first)
 		})
 		if err != nil {
 			return records, err

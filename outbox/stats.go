@@ -22,6 +22,7 @@ type Stats struct {
 	Expired      int64
 	Unreceipted  int64 // commands that have awaited a receipt for longer than the receipt timeout
 	OldestUS     int64 // recorded time of the oldest pending record, in microseconds; 0: none
+	Superseded   int64 // retained messages that were skipped after a later one on their topic was acknowledged
 }
 
 // Stats counts the records of one tenant, or of all tenants if tenant is empty.
@@ -42,6 +43,7 @@ func (o *Outbox) Stats(ctx context.Context, tenant string) (Stats, error) {
 		sum.Dead += s.Dead
 		sum.Dropped += s.Dropped
 		sum.Expired += s.Expired
+		sum.Superseded += s.Superseded
 		sum.Unreceipted += s.Unreceipted
 		if s.OldestUS != 0 && (sum.OldestUS == 0 || s.OldestUS < sum.OldestUS) {
 			sum.OldestUS = s.OldestUS
@@ -93,7 +95,7 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 	if err != nil && !sqlite.IsDamage(err) {
 		return nil, err
 	}
-	// Dead, dropped and expired records lie at or below the shipped LSN, so they were counted as shipped above.
+	// Dead, dropped, expired and superseded records lie at or below the shipped LSN, so they were counted as shipped above.
 	rows, err = tx.QueryContext(ctx, `SELECT b.tenant, iif(d.dropped_us IS NULL, d.reason, 'dropped') AS state, count(*) FROM dead d JOIN branch b ON b.id = d.branch
 		WHERE d.lsn <= b.shipped GROUP BY b.tenant, state`)
 	if err != nil {
@@ -111,6 +113,8 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 		switch state {
 		case "expired":
 			s.Expired += n
+		case "superseded":
+			s.Superseded += n
 		case "dropped":
 			s.Dropped += n
 		default:

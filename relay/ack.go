@@ -96,13 +96,18 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		s.inFlightBytes.Add(-f.size)
 		s.windowBytes.Store(min(s.windowBytes.Load()+f.size, maxWindowBytes))
 		<-s.slots
-		select {
-		case s.windowFreed <- struct{}{}:
-		default:
-		}
+		s.wakePublisher()
 		if err := b.add(ctx, f.shipped); err != nil {
 			return err
 		}
+	}
+}
+
+// wakePublisher makes waitWhile check its condition again.
+func (s *session) wakePublisher() {
+	select {
+	case s.windowFreed <- struct{}{}:
+	default:
 	}
 }
 
@@ -123,8 +128,11 @@ type ackBatch struct {
 }
 
 func (b *ackBatch) add(ctx context.Context, shipped outbox.Shipped) error {
-	shipped.Expired = append(b.marks[shipped.Branch].Expired, shipped.Expired...)
-	shipped.Commands = append(b.marks[shipped.Branch].Commands, shipped.Commands...)
+	earlier := b.marks[shipped.Branch]
+	shipped.Expired = append(earlier.Expired, shipped.Expired...)
+	shipped.Commands = append(earlier.Commands, shipped.Commands...)
+	shipped.Retained = append(earlier.Retained, shipped.Retained...)
+	shipped.Superseded = append(earlier.Superseded, shipped.Superseded...)
 	b.marks[shipped.Branch] = shipped
 	b.n++
 	if b.n < b.s.r.o.AckBatch {
@@ -158,6 +166,8 @@ func (b *ackBatch) flush(ctx context.Context) error {
 	defer b.s.mu.Unlock()
 	for _, m := range list {
 		b.s.committed[m.Branch] = m.LSN
+		b.s.r.metrics.superseded.Add(float64(len(m.Superseded)))
+		b.s.retainedCommitted(m.Retained)
 	}
 	return nil
 }

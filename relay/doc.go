@@ -33,6 +33,7 @@
 //	session.go        one connection and its goroutines
 //	publish.go        reads the outbox and publishes within the window
 //	ack.go            waits for PUBACKs and commits the shipped marks
+//	retained.go       keeps an older retained message from replacing a newer one
 //
 // Failure handling and other traffic:
 //

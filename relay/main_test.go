@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -33,6 +34,10 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		os.Exit(0)
+	}
+	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
+	if err := errors.Join(flag.Set("rapid.checks", "20"), flag.Set("rapid.seed", "1")); err != nil {
+		panic(err)
 	}
 	leaktest.Main(m)
 }

@@ -94,7 +94,11 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 	if !s.waitWhile(ctx, func() bool { return s.inFlightBytes.Load() > 0 }) {
 		return true, nil
 	}
-	if p.ignored[recordID{it.Branch, it.LSN}] && !retry.Sleep(ctx, quotaPeriod) {
+	order, err := s.awaitRetainedOrder(ctx, it)
+	if err != nil && ctx.Err() == nil {
+		return true, err
+	}
+	if err != nil || p.ignored[recordID{it.Branch, it.LSN}] && !retry.Sleep(ctx, quotaPeriod) {
 		return true, nil
 	}
 	probe, err := s.probe(ctx)
@@ -108,7 +112,8 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 		return true, err
 	}
 	expired := s.r.box.Expired(&it.Record)
-	if !expired && !it.Withheld {
+	superseded := !expired && order.Superseded()
+	if !expired && !superseded && !it.Withheld {
 		p.trial = &trial{Item: it, probed: probe != nil, connAge: time.Since(s.connectedAt)}
 		if err := s.sendIsolated(ctx, p.trial); err != nil {
 			return true, err
@@ -119,13 +124,20 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 	// Store the result even if the session is stopping, so that the record is not sent twice.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	if it.Requeued {
+	switch {
+	case it.Requeued && superseded:
+		err = s.r.box.RequeuedSuperseded(ctx, s.fence, it)
+	case it.Requeued:
 		err = s.r.box.Requeued(ctx, s.fence, it, expired)
-	} else {
+	default:
 		shipped := outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
 		switch {
 		case expired:
 			shipped.Expired = []int64{it.LSN}
+		case superseded:
+			shipped.Superseded = []int64{it.LSN}
+		case it.Retain && !it.Withheld:
+			shipped.Retained = []outbox.Retained{{Topic: it.Topic, Position: order.Position}}
 		case it.Kind == record.Command && !it.Withheld:
 			shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
 		}
@@ -136,6 +148,9 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 		s.r.o.Birth.shipped()
 		s.r.metrics.acked.Inc()
 		s.r.metrics.lastAck.SetToCurrentTime()
+		if superseded {
+			s.r.metrics.superseded.Inc()
+		}
 	}
 	return true, err
 }

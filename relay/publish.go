@@ -35,7 +35,7 @@ func (f *inFlightRecord) String() string {
 	return fmt.Sprintf("%s/%s record %d, %d bytes", f.key.Tenant, f.key.Run, f.shipped.LSN, f.size)
 }
 
-// skippedDelivery stands in for an expired or withheld record, which is not published and needs no PUBACK.
+// skippedDelivery stands in for an expired, withheld or superseded record, which is not published and needs no PUBACK.
 type skippedDelivery struct{}
 
 func (skippedDelivery) Done() <-chan struct{} { return alreadyDone }
@@ -57,6 +57,7 @@ func (s *session) publishLoop(ctx context.Context) error {
 			var d outboundBatch
 			d.err = recovering(func() (err error) {
 				d.items, err = s.r.box.Drain(ctx, "", &cursor, drainLimit)
+				orderRetained(d.items)
 				d.encode(s.r.topics) // encode here, because the publishing goroutine is the bottleneck
 				return err
 			})()
@@ -160,7 +161,11 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 			s.r.box.GiveWay() // otherwise paho and this loop keep the processor between them, and steps are delayed
 		}
 		s.r.health.publisher.beat()
-		if !s.acquireWindow(ctx, size) {
+		order, err := s.awaitRetainedOrder(ctx, it)
+		if err != nil && ctx.Err() == nil {
+			return i, err
+		}
+		if err != nil || !s.acquireWindow(ctx, size) {
 			return i, nil
 		}
 		// An acknowledgement advances the shipped mark past all lower LSNs, so a record missing from the sequence would be lost.
@@ -192,8 +197,13 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 			f.delivery = skippedDelivery{}
 		case s.r.box.Expired(&it.Record):
 			f.shipped.Expired, f.delivery = []int64{it.LSN}, skippedDelivery{}
+		case order.Superseded():
+			f.shipped.Superseded, f.delivery = []int64{it.LSN}, skippedDelivery{}
 		default:
 			f.delivery = s.publishRecord(&it.Record, messages)
+			if it.Retain {
+				f.shipped.Retained = s.retainedSent(it, order)
+			}
 			if it.Kind == record.Command {
 				f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
 			}
@@ -229,7 +239,7 @@ func (s *session) acquireWindow(ctx context.Context, size int64) bool {
 	return s.waitWhile(ctx, full)
 }
 
-// waitWhile waits until a PUBACK makes blocked false. It returns false if ctx ends first.
+// waitWhile waits until a PUBACK or its commit makes blocked false. It returns false if ctx ends first.
 func (s *session) waitWhile(ctx context.Context, blocked func() bool) bool {
 	for blocked() {
 		select {

@@ -51,7 +51,8 @@ type session struct {
 	burstAt atomic.Pointer[time.Time] // when the burst in flight was sent; nil if there is none
 
 	mu        sync.Mutex
-	committed map[int64]int64 // per branch, the LSN acknowledged in the outbox since the last pruneCursor
+	committed map[int64]int64  // per branch, the LSN acknowledged in the outbox since the last pruneCursor
+	retained  map[string]int64 // per topic, the position of the last retained message whose PUBACK is not yet committed
 }
 
 // runSession takes the lease, checks the node's retained state and connects. It then ships records until an error occurs
@@ -98,7 +99,7 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	s := &session{r: r, conn: conn, fence: fence, connectedAt: time.Now(), watch: watch,
 		slots: make(chan struct{}, r.o.Window), inFlight: make(chan inFlightRecord, r.o.Window),
 		windowFreed: make(chan struct{}, 1), outOfBand: make(channelLock, 1),
-		lastPublished: map[int64]int64{}, unacked: map[int64]int64{}, committed: map[int64]int64{}}
+		lastPublished: map[int64]int64{}, unacked: map[int64]int64{}, committed: map[int64]int64{}, retained: map[string]int64{}}
 	s.windowBytes.Store(initialWindowBytes)
 	if r.probation.failures > 0 {
 		s.windowBytes.Store(1) // start with one record: the fewer are in flight, the sooner a poison record is identified

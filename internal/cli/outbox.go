@@ -40,6 +40,7 @@ func (a *app) outboxLs() *cobra.Command {
   dead          a dead letter; see postrider outbox dead
   dropped       dropped by an operator
   expired       expired before it could be sent
+  superseded    a retained message that was skipped, because the broker had acknowledged a later one on its topic
   unreceipted   a command with no receipt within the node's --receipt-timeout (default 24h); resent periodically
   shipped       acknowledged by the broker
 
@@ -160,11 +161,12 @@ func (a *app) outboxStats() *cobra.Command {
 				}
 				if a.output != "table" {
 					return a.printJSON(object("pending", s.Pending, "pending_bytes", s.PendingBytes, "shipped", s.Shipped, "withheld", s.Withheld,
-						"dead", s.Dead, "expired", s.Expired, "oldest_pending_at", timestampOrNull(s.OldestUS), "dropped", s.Dropped, "unreceipted", s.Unreceipted))
+						"dead", s.Dead, "expired", s.Expired, "oldest_pending_at", timestampOrNull(s.OldestUS), "dropped", s.Dropped, "unreceipted", s.Unreceipted,
+						"superseded", s.Superseded))
 				}
-				return a.table([]string{"PENDING", "PENDING BYTES", "SHIPPED", "WITHHELD", "DEAD", "DROPPED", "EXPIRED", "UNRECEIPTED", "OLDEST PENDING"},
+				return a.table([]string{"PENDING", "PENDING BYTES", "SHIPPED", "WITHHELD", "DEAD", "DROPPED", "EXPIRED", "UNRECEIPTED", "SUPERSEDED", "OLDEST PENDING"},
 					[][]string{{number(s.Pending), number(s.PendingBytes), number(s.Shipped), number(s.Withheld), number(s.Dead), number(s.Dropped), number(s.Expired),
-						number(s.Unreceipted), timestamp(s.OldestUS)}})
+						number(s.Unreceipted), number(s.Superseded), timestamp(s.OldestUS)}})
 			})
 		},
 	}

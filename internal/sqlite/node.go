@@ -25,7 +25,9 @@ var nodeUpgrades = map[int]Fill{
 		"meta.first_epoch":  "min(epoch, coalesce((SELECT min(b.epoch) FROM branch b), epoch))",
 		"meta.unchecked_id": "coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)",
 	},
-	4: {},
+	4: {
+		"meta.untracked_id": "coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)",
+	},
 }
 
 // Node is the identity of a node's database.

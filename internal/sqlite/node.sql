@@ -12,6 +12,7 @@
 --   History     run, branch, checkpoint, tombstone, removed_branch
 --   Inputs      inbox, seen, seen_lsn, subscription, schedule
 --   Delivery    outbox, dead, damage, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
+--   Messages    retained, moved_message
 --   Retention   age, remains, fold
 --   Unused      resend, resend_vain
 --
@@ -67,6 +68,7 @@ CREATE TABLE meta (
   writer      TEXT    NOT NULL DEFAULT '',            -- ID of the process that wrote the last transaction, as in writer.id
   rewinds     INTEGER NOT NULL DEFAULT 0,             -- change counter; see above
   unchecked_id INTEGER NOT NULL DEFAULT 0,            -- highest outbox.id from before schema version 4; those have no checksum
+  untracked_id INTEGER NOT NULL DEFAULT 0,            -- shipped messages up to this outbox.id may be missing from table retained
   receipt_timeout INTEGER NOT NULL DEFAULT 86400,     -- seconds, as last configured for the relay; see view overdue
   -- Limits as last configured for the node. They are stored here so that every process that accepts inputs applies them.
   keep_shipped_us INTEGER NOT NULL DEFAULT 0,         -- retention period of shipped records, as last configured; 0: forever
@@ -327,7 +329,8 @@ CREATE TABLE outbox (
 CREATE UNIQUE INDEX outbox_mark ON outbox (branch, lsn) WHERE lsn % 16 = 0;
 CREATE INDEX outbox_creator ON outbox (creator_branch, creator_step) WHERE creator_branch IS NOT NULL;
 
--- Records that left the queue without a PUBACK: dead letters (reason poison) and expired records.
+-- Records that left the queue without a PUBACK: dead letters (reason poison), expired records, and superseded messages
+-- (see table retained).
 --
 -- A dead letter stays pending until branch.shipped passes it. For an event, the relay first publishes a mark in its place:
 -- a small event that tells consumers that the record is dead. If a requeued dead letter is shipped, its row is deleted.
@@ -335,20 +338,36 @@ CREATE INDEX outbox_creator ON outbox (creator_branch, creator_step) WHERE creat
 CREATE TABLE dead (
   branch       INTEGER NOT NULL,
   lsn          INTEGER NOT NULL,
-  record       INTEGER,                               -- outbox.id; NULL if the record expired without becoming a dead letter
-  reason       TEXT    NOT NULL CHECK (reason IN ('poison', 'expired')),
+  record       INTEGER,                               -- outbox.id; NULL if the record was skipped without becoming a dead letter
+  reason       TEXT    NOT NULL CHECK (reason IN ('poison', 'expired', 'superseded')),
   deliveries   INTEGER NOT NULL DEFAULT 0,            -- sends without a PUBACK, for any reason
   attempts     INTEGER NOT NULL,                      -- failed deliveries among those sends; see branch
   first_error  TEXT,
   first_us     INTEGER NOT NULL,                      -- time of first_error; if none, when it was skipped, or unreceipted.since_us
   last_error   TEXT,
-  last_us      INTEGER NOT NULL,                      -- time of last_error; if none, when the record was skipped as expired
+  last_us      INTEGER NOT NULL,                      -- time of last_error; if none, when the record was skipped
   dropped_us   INTEGER,                               -- when an operator dropped the record; NULL: not dropped
   requeued_us  INTEGER,                               -- earliest time to resend the record, alone; NULL: not requeued
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dead_letter ON dead (record) WHERE reason = 'poison' AND dropped_us IS NULL;
 CREATE INDEX dead_requeued ON dead (requeued_us) WHERE requeued_us IS NOT NULL;
+
+-- For each topic, the last-committed retained message that the broker has acknowledged. A retained message with a lower
+-- position is superseded: the relay skips it, because it would replace the newer value. A message's position is its
+-- outbox.id, unless it has a row in moved_message. Retention deletes a row once no older message can be sent.
+CREATE TABLE retained (
+  topic        TEXT    PRIMARY KEY,
+  position     INTEGER NOT NULL
+) STRICT, WITHOUT ROWID;
+CREATE INDEX retained_position ON retained (position);
+
+-- The retained messages that a restore has moved to new rows. It moves one run after another, so their new IDs are not in
+-- commit order. Retention deletes a row once its message can no longer be sent.
+CREATE TABLE moved_message (
+  record       INTEGER PRIMARY KEY,                   -- outbox.id
+  position     INTEGER NOT NULL                       -- the outbox.id with which the message was committed
+) STRICT;
 
 -- Records and steps that could not be read or stored because the database is damaged. The table lets every process report
 -- them. A row counts while its record is needed and unreadable, or while cause is the last error of its run.
@@ -606,6 +625,7 @@ SELECT branch, lsn FROM unreceipted WHERE since_us < (SELECT (unixepoch() - rece
 --   unreceipted   a shipped command whose receipt is overdue
 --   withheld      not sent, because a rewind abandoned the step that created it
 --   expired       not sent, because its expiry time had passed
+--   superseded    a retained message that was skipped, because the broker had acknowledged a later one on its topic
 --   dead          a dead letter
 --   dropped       discarded by an operator
 CREATE VIEW record_state AS
@@ -614,7 +634,7 @@ SELECT o.id, r.tenant, r.name AS run, b.ulid AS branch, b.gen, o.lsn, o.step,
        o.type, COALESCE(o.topic, o.to_agent || '@' || o.to_node, '') AS destination, o.recorded_us,
        CASE WHEN o.withheld_us IS NOT NULL AND d.lsn IS NULL THEN 'withheld'
             WHEN o.lsn > b.shipped THEN iif(o.lsn > b.exportable, 'withheld', 'pending')
-            WHEN d.reason = 'expired' THEN 'expired'
+            WHEN d.reason = 'expired' OR d.reason = 'superseded' THEN d.reason
             WHEN d.dropped_us IS NOT NULL THEN 'dropped'
             WHEN d.reason = 'poison' THEN 'dead'
             ELSE iif(EXISTS (SELECT 1 FROM overdue u WHERE u.branch = o.branch AND u.lsn = o.lsn), 'unreceipted', 'shipped') END AS state

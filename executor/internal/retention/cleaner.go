@@ -47,7 +47,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	if begin.Before(p.next) {
 		return false, nil
 	}
-	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps, c.removeEndedInputs, c.unpinRecords, c.sweepAll, c.vacuum}
+	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps, c.removeEndedInputs, c.unpinRecords, c.pruneRetained, c.sweepAll, c.vacuum}
 	more, err = stages[p.stage](ctx)
 	p.took += time.Since(begin)
 	if more && err == nil {

@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/outbox"
 )
 
 // shipment is a ship_log row whose records (from, upto] are not deleted yet.
@@ -225,4 +226,15 @@ func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
 		return nil
 	})
 	return err == nil, err
+}
+
+// pruneRetained deletes the rows that order retained messages, once the relay no longer needs them.
+func (c *Cleaner) pruneRetained(ctx context.Context) (more bool, err error) {
+	removed, err := outbox.PruneRetained(ctx, c.store)
+	if sqlite.IsDamage(err) {
+		c.warnOfDamage(err)
+		return false, nil
+	}
+	c.pass.removed += removed
+	return removed > 0, err
 }

@@ -1,0 +1,340 @@
+package relay_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor"
+	"postrider/internal/mqtttest"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
+	"postrider/outbox"
+	"postrider/relay"
+)
+
+const pump = "pump/set"
+
+// behindOneBatch is an amount of padding that puts the next record of a branch into a later batch than other branches' records.
+const behindOneBatch = 600
+
+// deviceNode is a node whose runs send the messages that the test dictates, to a simulated broker.
+type deviceNode struct {
+	*trialNode
+	sim       *simBroker
+	loseAcks  atomic.Bool // PUBACKs are not committed, as if the relay were killed first
+	stopRelay func()
+}
+
+// deviceStep is the input of one step: Padding is a number of other messages that go first. They are tiny, so that several
+// batches fit into the window.
+type deviceStep struct {
+	Padding  int
+	Messages []agent.Message
+}
+
+var deviceAgents = map[string]agent.Agent{"worker": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+	var step deviceStep
+	err := json.Unmarshal(s.Input.Data, &step)
+	padding := slices.Repeat([]agent.Message{{Topic: "pad", Payload: []byte("--")}}, step.Padding)
+	return agent.Effects{Messages: append(padding, step.Messages...)}, err
+})}
+
+func newDeviceNode(t *testing.T) *deviceNode {
+	t.Helper()
+	n := &deviceNode{sim: &simBroker{}, stopRelay: func() {}}
+	n.trialNode = &trialNode{openDatabase(t, filepath.Join(t.TempDir(), "node.db"), nodeName, func(query string) error {
+		if n.loseAcks.Load() && strings.HasPrefix(query, "UPDATE branch SET shipped =") {
+			return errors.New("killed")
+		}
+		return nil
+	}), n.sim}
+	n.startExecutor(deviceAgents)
+	synctest.Wait()
+	return n
+}
+
+func retained(value string) agent.Message {
+	return agent.Message{Topic: pump, Payload: []byte(value), Retain: true}
+}
+
+// step commits one step of a run. Each run has its own tenant, except that "a" and "c" share one.
+func (n *deviceNode) step(run string, padding int, messages ...agent.Message) {
+	n.t.Helper()
+	data, err := json.Marshal(deviceStep{padding, messages})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.submit("worker", "go", string(data), deviceRun(run))
+	n.awaitStatus([]runKey{deviceRun(run)}, "idle")
+}
+
+func deviceRun(run string) runKey { return runKey{"t" + strings.Replace(run, "c", "a", 1), run} }
+
+// restart stops the relay, if one is running, and starts a new one.
+func (n *deviceNode) restart(o relay.Options) {
+	n.stopRelay()
+	n.stopRelay = n.ship(o)
+}
+
+// drain ships everything with a new relay, and stops it.
+func (n *deviceNode) drain() {
+	n.t.Helper()
+	n.restart(relay.Options{})
+	n.awaitShipped()
+	n.awaitCount(0, "SELECT count(*) FROM dead d JOIN branch b ON b.id = d.branch WHERE requeued_us IS NOT NULL AND d.lsn <= b.exportable")
+	n.stopRelay()
+}
+
+// reject makes the broker answer every message with that payload in the given way.
+func (n *deviceNode) reject(value string, how mqtttest.Response) {
+	n.sim.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
+		if p.Payload == value {
+			return how
+		}
+		return mqtttest.Ack
+	})
+}
+
+// rekey does what a restore after a possible rollback does to the pending records.
+func (n *deviceNode) rekey() {
+	n.t.Helper()
+	n.stopRelay()
+	n.stopExecutor()
+	err := n.store.Write(n.ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		return executor.RenewRestored(ctx, tx, &sqlite.Restored{Epoch: 2, BackupEpoch: 1, MaybeRolledBack: true})
+	})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.startExecutor(deviceAgents)
+	synctest.Wait()
+}
+
+// forgetOrder leaves the database as the upgrade from an earlier version does.
+func (n *deviceNode) forgetOrder() {
+	n.stopRelay()
+	n.write("DELETE FROM retained")
+	n.write("UPDATE meta SET untracked_id = (SELECT COALESCE(max(id), 0) FROM outbox)")
+}
+
+func (n *deviceNode) prune() {
+	n.t.Helper()
+	for removed := 1; removed > 0; {
+		var err error
+		if removed, err = outbox.PruneRetained(n.ctx, n.store); err != nil {
+			n.t.Fatal(err)
+		}
+	}
+}
+
+func (n *deviceNode) requeueAll() {
+	n.t.Helper()
+	if _, err := executor.RequeueRecords(n.ctx, n.store, executor.Selection{All: true}, ""); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// seen returns the payloads that have reached the broker on the pump's topic, except those equal to ignore.
+func (n *deviceNode) seen(ignore string) (values []string) {
+	for _, p := range n.sim.Published() {
+		if p.Topic == pump && p.Payload != ignore {
+			values = append(values, p.Payload)
+		}
+	}
+	return values
+}
+
+func (n *deviceNode) expect(got []string, want string, superseded int64) {
+	n.t.Helper()
+	if s := n.stats(); strings.Join(got, " ") != want || s.Superseded != superseded {
+		n.t.Errorf("the broker got %q and %d messages are superseded, want %q and %d", got, s.Superseded, want, superseded)
+	}
+}
+
+func deviceTest(t *testing.T, test func(*testing.T, *deviceNode)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { test(t, newDeviceNode(t)) })
+}
+
+func TestLastRetainedMessageWins(t *testing.T) {
+	deviceTest(t, func(t *testing.T, n *deviceNode) {
+		n.step("a", 0, retained("ON"))
+		n.step("b", 0, retained("ON"))
+		n.step("a", 0, retained("OFF"))
+		n.drain()
+		n.expect(n.seen(""), "ON ON OFF", 0)
+	})
+}
+
+func TestOlderRetainedMessageIsSkippedAndCounted(t *testing.T) {
+	deviceTest(t, func(t *testing.T, n *deviceNode) {
+		n.step("b", behindOneBatch, retained("old"), agent.Message{Topic: pump, Payload: []byte("plain")})
+		n.step("a", 0, retained("ON"), retained("OFF"), retained("ON"))
+		n.restart(relay.Options{Metrics: n.reg})
+		n.awaitShipped()
+		n.stopRelay()
+		n.expect(n.seen(""), "ON OFF ON plain", 1)
+		if got := metricValue(t, n.reg, "postrider_relay_superseded_total", ""); got != 1 {
+			t.Errorf("the metric is %v, want 1", got)
+		}
+		list, _, err := n.box.List(n.ctx, outbox.Filter{States: []string{"superseded"}, Limit: 10})
+		if err != nil || len(list) != 1 || list[0].Run != "b" || list[0].Destination != pump {
+			t.Errorf("superseded records: %+v, %v", list, err)
+		}
+		if s := n.stats(); s.Shipped != n.count("SELECT count(*) FROM outbox")-1 || s.Dead != 0 {
+			t.Errorf("%+v, want all other records shipped", s)
+		}
+	})
+}
+
+// The earlier message is sent if the later one never gets a PUBACK, and the next record of its branch does not overtake it.
+func TestUndeliveredMessageSupersedesNothing(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		options relay.Options
+		prevent func(*deviceNode)
+		pending int64
+	}{
+		"closes":   {prevent: func(n *deviceNode) { n.reject("new", mqtttest.Close) }},
+		"ignores":  {prevent: func(n *deviceNode) { n.reject("new", mqtttest.Ignore) }},
+		"held":     {relay.Options{HoldPoison: true}, func(n *deviceNode) { n.reject("new", mqtttest.Close) }, 1},
+		"withheld": {prevent: func(n *deviceNode) { n.rewind(deviceRun("a"), 0) }},
+		"expired":  {prevent: func(*deviceNode) { <-time.After(2 * time.Hour) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			deviceTest(t, func(t *testing.T, n *deviceNode) {
+				n.step("b", behindOneBatch, retained("old"), agent.Message{Topic: pump, Payload: []byte("next")})
+				later := retained("new")
+				later.ExpiresIn = time.Hour
+				n.step("a", 0, later)
+				n.stopExecutor()
+				c.prevent(n)
+				n.restart(c.options)
+				testkit.Eventually(t, "the other records are shipped", func() bool { return n.stats().Pending == c.pending })
+				n.expect(n.seen("new"), "old next", 0)
+			})
+		})
+	}
+}
+
+func TestRequeuedMessageDoesNotReplaceALaterOne(t *testing.T) {
+	deviceTest(t, func(t *testing.T, n *deviceNode) {
+		n.step("a", 0, retained("first"), retained("bad"))
+		n.reject("bad", mqtttest.Close)
+		n.drain()
+		n.step("b", 0, retained("last"))
+		n.drain()
+		n.prune()
+		before := len(n.seen(""))
+		n.sim.OnPublish(nil)
+		n.requeueAll()
+		n.restart(relay.Options{Metrics: n.reg})
+		testkit.Eventually(t, "the dead letter is settled", func() bool { return n.stats().Dead == 0 })
+		n.stopRelay()
+		n.expect(n.seen("")[before-1:], "last", 1)
+		if got := metricValue(t, n.reg, "postrider_relay_superseded_total", ""); got != 1 {
+			t.Errorf("the metric is %v, want 1", got)
+		}
+	})
+}
+
+// A message that is sent alone, on probation or after a requeue, supersedes older ones like any other.
+func TestMessageSentAloneSupersedesOlderOnes(t *testing.T) {
+	t.Parallel()
+	for name, later := range map[string]string{
+		"probation": "UPDATE branch SET hold_us = 1 WHERE id = 2",
+		"requeued":  "INSERT INTO dead (branch, lsn, record, reason, attempts, first_us, last_us, requeued_us) SELECT branch, lsn, id, 'poison', 0, 0, 0, 1 FROM outbox WHERE branch = 2 AND kind = 3",
+	} {
+		t.Run(name, func(t *testing.T) {
+			deviceTest(t, func(t *testing.T, n *deviceNode) {
+				n.step("a", 0)
+				n.step("b", 0)
+				n.drain()
+				n.step("a", 0, retained("old"))
+				n.step("b", 0, retained("new"))
+				n.write("UPDATE branch SET hold_us = 1 << 62 WHERE id = 1")
+				n.write(later)
+				n.restart(relay.Options{})
+				n.awaitCount(1, "SELECT count(*) FROM record_state WHERE kind = 'message' AND state = 'shipped'")
+				n.write("UPDATE branch SET hold_us = 1 WHERE id = 1")
+				n.awaitShipped()
+				n.expect(n.seen(""), "new", 1)
+			})
+		})
+	}
+}
+
+// The later message was shipped before the event, and the earlier one is pending.
+func TestRetainedOrderSurvives(t *testing.T) {
+	t.Parallel()
+	for name, event := range map[string]func(*deviceNode){
+		"a restart":  func(*deviceNode) {},
+		"pruning":    (*deviceNode).prune,
+		"an upgrade": (*deviceNode).forgetOrder,
+		"two rekeys": func(n *deviceNode) { n.rekey(); n.rekey(); n.prune() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			deviceTest(t, func(t *testing.T, n *deviceNode) {
+				n.step("a", 0, retained("old"))
+				n.step("b", 0, retained("new"))
+				n.write("UPDATE branch SET hold_us = 1 << 62 WHERE id = 1")
+				n.restart(relay.Options{})
+				n.awaitCount(1, "SELECT count(*) FROM retained")
+				n.stopRelay()
+				n.write("UPDATE branch SET hold_us = NULL")
+				event(n)
+				n.drain()
+				n.expect(n.seen(""), "new", 1)
+				n.prune()
+				if rows := n.count("SELECT (SELECT count(*) FROM retained) + (SELECT count(*) FROM moved_message)"); rows != 0 {
+					t.Errorf("%d rows are left after pruning", rows)
+				}
+			})
+		})
+	}
+}
+
+// A rekey gives the records of run a lower IDs than those of run b.
+func TestRekeyKeepsTheCommitOrderOfRetainedMessages(t *testing.T) {
+	deviceTest(t, func(t *testing.T, n *deviceNode) {
+		n.step("a", 0, retained("ON"))
+		n.step("b", 0, retained("ON"))
+		n.step("a", 0, retained("OFF"))
+		n.rekey()
+		n.drain()
+		n.expect(n.seen(""), "ON OFF", 1)
+	})
+}
+
+// Waiting for PUBACKs must not cost a round trip for each turn of a branch. The times are those of the simulated link.
+func TestSharedRetainedTopicBarelySlowsTheRelay(t *testing.T) {
+	t.Parallel()
+	roundTrips := func(retain bool) (trips int) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newDeviceNode(t)
+			for i := range 128 {
+				n.step([]string{"a", "c"}[i%2], 31, agent.Message{Topic: pump, Payload: fmt.Appendf(nil, "%03d", i), Retain: retain})
+			}
+			begin := time.Now()
+			n.restart(relay.Options{})
+			n.awaitShipped()
+			trips = int(time.Since(begin) / roundTrip)
+		})
+		return trips
+	}
+	plain, shared := roundTrips(false), roundTrips(true)
+	t.Logf("%d round trips with retained messages, %d without", shared, plain)
+	if batches := 128 * 32 / 512; shared > plain+batches {
+		t.Errorf("want at most one more round trip for each of the %d batches", batches)
+	}
+}
