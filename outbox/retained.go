@@ -144,12 +144,12 @@ const (
 	deadLetterIDs = "SELECT record FROM dead WHERE reason = 'poison' AND dropped_us IS NULL"
 	// A pending message that was moved may be older than any row of table retained.
 	unneededRetainedQuery = `SELECT position FROM retained WHERE position <= ?1 AND NOT EXISTS (SELECT 1 FROM moved_message WHERE record > ?1)
-		AND topic NOT IN (SELECT topic FROM outbox WHERE id IN (` + deadLetterIDs + `) AND retain = 1) LIMIT ?2`
+		AND topic NOT IN (SELECT topic FROM outbox WHERE id IN (` + deadLetterIDs + ` AND record <= ?1) AND retain = 1) LIMIT ?2`
 	unneededMovedQuery = "SELECT record FROM moved_message m WHERE record <= ?1 AND NOT EXISTS (" + deadLetterIDs + " AND record = m.record) LIMIT ?2"
 )
 
 // PruneRetained deletes a batch of the rows that order retained messages, and returns their number. A topic's row stays while
-// an older record is pending, or while a dead letter on the topic can be requeued.
+// an older record is pending, or while an older dead letter on the topic can be requeued.
 func PruneRetained(ctx context.Context, store *sqlite.Store) (removed int, err error) {
 	// Reading outside the transaction is safe: a record that is neither pending nor a dead letter is never sent again.
 	var settled int64

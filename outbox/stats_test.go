@@ -176,6 +176,15 @@ func TestStatsAgreeWithEveryRow(t *testing.T) {
 				}
 			}
 		}
+		for _, tenant := range []string{"t1", "t2"} { // a second run, with a superseded message
+			root := b.root(tenant)
+			b.add(root, retainedMessage("e/f"))
+			s := shippedUpTo(b.pendingOf(root)[0])
+			s.Superseded = []int64{1}
+			if err := b.Ack(t.Context(), fence, []Shipped{s}); err != nil {
+				t.Fatal(err)
+			}
+		}
 		// In each run, one command's receipt is overdue and the other's is not.
 		b.exec("UPDATE unreceipted SET since_us = iif(lsn = 4, 0, unixepoch() * 1000000)")
 
@@ -191,7 +200,8 @@ func TestStatsAgreeWithEveryRow(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := map[string]int64{"pending": s.Pending, "shipped": s.Shipped, "withheld": s.Withheld, "dead": s.Dead, "dropped": s.Dropped, "expired": s.Expired, "unreceipted": s.Unreceipted}
+			got := map[string]int64{"pending": s.Pending, "shipped": s.Shipped, "withheld": s.Withheld, "dead": s.Dead, "dropped": s.Dropped, "expired": s.Expired, "unreceipted": s.Unreceipted,
+				"superseded": s.Superseded}
 			if !maps.Equal(got, rows) {
 				t.Errorf("tenant %q: counted %v, the rows are %v", tenant, got, rows)
 			}

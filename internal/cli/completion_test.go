@@ -41,7 +41,7 @@ func TestCompletionOffersCommandsAndFlagValues(t *testing.T) {
 		{"runs ls --output ", "table json jsonl", noFile}, {"runs ls -o ", "table json jsonl", noFile}, {"runs ls --output=", "table json jsonl", noFile},
 		{"send a --log-level ", "debug info warn error", noFile}, {"dev --log-format ", "text json", noFile},
 		{"serve --on-exhausted ", "pause dead-letter", noFile}, {"dev --on-exhausted ", "pause dead-letter", noFile},
-		{"outbox ls --state ", "pending shipped withheld dead dropped expired unreceipted all", noFile}, {"outbox ls --kind ", "event command message", noFile},
+		{"outbox ls --state ", "pending shipped withheld dead dropped expired unreceipted superseded all", noFile}, {"outbox ls --kind ", "event command message", noFile},
 		{"runs ls --db ", "", files}, {"fold --db ", "", files}, {"fold show --db ", "", files}, {"serve --node ", "", noFile},
 		{"runs ls ", "", noFile}, {"send ", "", noFile}, {"send a ", "", noFile}, {"runs tail ", "", noFile}, {"rewind ", "", noFile}, {"fold show ", "", noFile},
 		{"runs ", "ls show steps tail resume reopen rm", noFile}, {"inbox ", "ls dead requeue drop", noFile},

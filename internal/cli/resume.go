@@ -16,9 +16,9 @@ func (a *app) runsResume() *cobra.Command {
 	c := a.restartCommand("resume", "Resume a paused run, or all of them", `Resume a paused run. The run retries the step at which it paused, and its attempt count is reset. The node may be
 running. The exit code is 4 if the run is not paused.
 
-With --all, resume every paused run of the tenant, or of all tenants with --tenant '', and list them. Each run is resumed
-once, even if it pauses again at once. The exit code is 0 if no run is paused. --all and --agent are not read from the
-environment.
+With --all, resume every paused run of the tenant, or of all tenants with --tenant '', and list them. Each run is
+resumed once, even if it pauses again at once. The exit code is 0 if no run is paused. --all and --agent are not read
+from the environment.
 
 To see why a run paused, run postrider runs show RUN. To continue without the input at which it paused, run
 postrider inbox drop N instead.`,
