@@ -73,7 +73,7 @@ func NewForwarder(store *sqlite.Store, id sqlite.Node) *Forwarder {
 	return inbox.NewForwarder(store, id)
 }
 
-// ParseTime parses an RFC 3339 time between 1970 and 9999 into microseconds, for Input.AtUS.
+// ParseTime parses a time in a form that agent.ParseTime accepts into microseconds, for Input.AtUS.
 func ParseTime(s string) (us int64, err error) {
 	t, err := agent.ParseTime(s)
 	if err != nil {

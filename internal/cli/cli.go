@@ -83,6 +83,9 @@ Every flag can also be set with an environment variable: POSTRIDER_ followed by 
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
 command line takes precedence over the environment. The exceptions are --all and --agent of runs resume.
 
+A DURATION is written as 90s, 1h30m or 7d, BYTES as 4096, 500MB or 256MiB, and a TIME as 2030-01-01T06:00:00Z or
+'2030-01-01 07:00:00+01:00'.
+
 Exit codes:
   0    success, or graceful shutdown after a signal
   1    failure
@@ -105,7 +108,7 @@ Exit codes:
 	root.SetErr(a.Stderr)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-			err = fmt.Errorf("--%s: %q is not %s", bad.GetFlag().Name, bad.GetValue(), expectedValue(bad.GetFlag()))
+			err = fmt.Errorf("--%s: %w", bad.GetFlag().Name, valueError(bad))
 		}
 		return withHint(&usageError{err}, "run %s --help to list the flags", c.CommandPath())
 	})
@@ -127,6 +130,7 @@ Exit codes:
 	root.SetHelpCommand(help)
 	root.SetUsageFunc(printUsage)
 	registerCompletions(root)
+	acceptUnits(root)
 	return root
 }
 

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -17,22 +19,35 @@ import (
 
 const envPrefix = "POSTRIDER_"
 
-// expectedValue describes the values that f accepts, for use in an error message.
-func expectedValue(f *pflag.Flag) string {
-	switch f.Value.Type() {
-	case "bool":
-		return "true or false"
-	case "duration":
-		return "a duration such as 5m"
+// valueError returns the reason why pflag rejected a value, without pflag's own wording.
+func valueError(err error) error {
+	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
+	switch {
+	case !ok:
+		return err
+	case bad.GetFlag().Value.Type() == "bool":
+		return fmt.Errorf("%q is not true or false", bad.GetValue())
 	}
-	return "a valid integer" // the remaining flags that can fail to parse are all integers
+	return bad.Unwrap()
+}
+
+// environmentValue returns a variable without the carriage returns that an environment file saved on Windows leaves at the
+// end of each line. It keeps one if a file has that name, because earlier versions created databases with such names.
+func environmentValue(name string) string {
+	value := os.Getenv(name)
+	if strings.HasSuffix(value, "\r") {
+		if _, err := os.Stat(value); err == nil {
+			return value
+		}
+	}
+	return strings.TrimRight(strings.ReplaceAll(value, "\r\n", "\n"), "\r")
 }
 
 // applyEnvironment sets each flag that is not on the command line from its environment variable.
 func (a *app) applyEnvironment(c *cobra.Command) (err error) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		name := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
-		value := os.Getenv(name)
+		value := environmentValue(name)
 		if err != nil || f.Changed || value == "" || f.Name == "help" || slices.Contains(a.ignoredFlags, f.Name) {
 			return
 		}
@@ -41,8 +56,8 @@ func (a *app) applyEnvironment(c *cobra.Command) (err error) {
 			values = strings.FieldsFunc(value, func(r rune) bool { return r == '\n' })
 		}
 		for _, v := range values {
-			if c.Flags().Set(f.Name, v) != nil {
-				err = usagef("environment variable %s: %q is not %s", name, v, expectedValue(f))
+			if invalid := c.Flags().Set(f.Name, v); invalid != nil {
+				err = usagef("environment variable %s: %w", name, valueError(invalid))
 				return
 			}
 		}

@@ -38,7 +38,7 @@ node is stopped. If several relays use the same database, one is active and the 
 			return err
 		}
 		if r.Messaging.ReceiptTimeout < time.Minute {
-			return usagef("--receipt-timeout: %s is below the minimum of 1m0s", r.Messaging.ReceiptTimeout)
+			return belowMinimum(c.Flag("receipt-timeout"), int64(time.Minute))
 		}
 		if err := checkBrokerFlags(r.Broker); err != nil {
 			return err

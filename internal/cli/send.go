@@ -55,7 +55,7 @@ the run ends without consuming it. The exit code is 124 if --timeout expires; th
 	f.StringVar(&in.ID, "id", "", "input `ID`, used for deduplication (default: a new ID)")
 	f.StringVar(&data, "data", "null", "input data as `JSON`; @FILE reads a file, - reads stdin")
 	f.DurationVar(&later, "in", 0, "deliver the input after this `DURATION`, such as 5m")
-	f.StringVar(&at, "at", "", "deliver the input at this `TIME`, in RFC 3339 format")
+	f.StringVar(&at, "at", "", "deliver the input at this `TIME`, such as 2030-01-01T07:00:00+01:00")
 	f.BoolVar(&wait, "wait", false, "wait for the step that consumes the input, and print its effects")
 	f.DurationVar(&timeout, "timeout", time.Minute, "maximum `DURATION` to wait with --wait")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {

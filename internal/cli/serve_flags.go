@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -102,18 +101,15 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 			continue // 0 means no limit
 		}
 		if flag.value < flag.minimum {
-			value, minimum := f.Lookup(flag.name).Value, strconv.FormatInt(flag.minimum, 10)
-			if value.Type() == "duration" {
-				minimum = time.Duration(flag.minimum).String()
-			}
-			return usagef("--%s: %s is below the minimum of %s", flag.name, value, minimum)
+			return belowMinimum(f.Lookup(flag.name), flag.minimum)
 		}
 	}
 	// A flag's 0 turns these off. In node.Options, 0 is the default and a negative value is off.
 	n.Retention.KeepShipped = cmp.Or(n.Retention.KeepShipped, -1)
 	n.Limits.MinFree = cmp.Or(n.Limits.MinFree, -1)
 	n.Limits.MaxWAL = cmp.Or(n.Limits.MaxWAL, -1)
-	if err := n.parseBacklog(); err != nil {
+	var err error
+	if n.Limits.MaxBacklog, n.Limits.MaxTenantBacklog, err = parseBacklog(n.maxBacklog); err != nil {
 		return err
 	}
 	for _, r := range n.routes {
@@ -135,22 +131,6 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 		n.Steps.DeadLetter = true
 	default:
 		return usagef("--on-exhausted: %q is not pause or dead-letter", what)
-	}
-	return nil
-}
-
-// parseBacklog parses --max-backlog.
-func (n *serveFlags) parseBacklog() error {
-	if n.maxBacklog == "" {
-		return nil
-	}
-	all, each, both := strings.Cut(n.maxBacklog, ",")
-	var err error
-	if n.Limits.MaxBacklog, err = strconv.ParseInt(all, 10, 64); err == nil && both {
-		n.Limits.MaxTenantBacklog, err = strconv.ParseInt(each, 10, 64)
-	}
-	if err != nil || n.Limits.MaxBacklog < 0 || n.Limits.MaxTenantBacklog < 0 {
-		return usagef("--max-backlog: %q is not N or N,M, where N and M are record counts", n.maxBacklog)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"postrider/internal/mqtttest"
 	"postrider/internal/testkit"
+	"postrider/internal/units"
 )
 
 var (
@@ -68,11 +69,22 @@ func parseFlags(help string) (f facts) {
 			flag += " VALUE"
 		}
 		if d := helpDefault.FindStringSubmatch(usage); d != nil {
-			flag += " default " + d[1]
+			flag += " default " + plainValue(placeholder, d[1])
 		}
 		f.add("%s", flag)
 	}
 	return f
+}
+
+// plainValue spells a duration or size as the release's help does, so that a default is compared by its value.
+func plainValue(placeholder, value string) string {
+	if d, err := units.ParseDuration(value); placeholder == " DURATION" && err == nil {
+		return d.String()
+	}
+	if n, err := units.ParseSize(value); placeholder == " BYTES" && err == nil {
+		return fmt.Sprint(n)
+	}
+	return value
 }
 
 func TestJSONOutput(t *testing.T) { testOutput(t, "json") }

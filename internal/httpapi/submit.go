@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/executor"
+	"postrider/internal/units"
 )
 
 func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *problem) {
@@ -123,20 +124,16 @@ func parseQuery(query string, in *executor.Input) *problem {
 		in.Type = values.Get("type")
 	}
 	if values.Has("in") {
-		if in.In, err = time.ParseDuration(values.Get("in")); err != nil {
-			return badField("in", "is not a duration such as 5m")
+		if in.In, err = units.ParseDuration(values.Get("in")); err != nil {
+			return badField("in", "%s", err)
 		}
 		if in.In < 0 {
 			return badField("in", "must not be negative")
 		}
 	}
 	if values.Has("at") {
-		given, plus := values.Get("at"), ""
-		if strings.Contains(given, " ") {
-			plus = " (write + as %2B in a query)"
-		}
-		if in.AtUS, err = executor.ParseTime(given); err != nil {
-			return badField("at", "%s%s", err, plus)
+		if in.AtUS, err = executor.ParseTime(restorePlus(values.Get("at"))); err != nil {
+			return badField("at", "%s", err)
 		}
 		if values.Has("in") {
 			return badField("at", "in and at are mutually exclusive")

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 )
 
@@ -146,9 +145,9 @@ func (m *inboundMessage) eventInput(to Inbound) Inbound {
 		}
 	}
 	if e.has(aExpirytime) {
-		at, err := time.Parse(time.RFC3339, string(e.text[aExpirytime]))
+		at, err := parseExternalTime(string(e.text[aExpirytime]))
 		if err != nil {
-			return m.deadLetter(to, fmt.Errorf("expirytime %.40q is not a time such as 2006-01-02T15:04:05Z", e.text[aExpirytime]))
+			return m.deadLetter(to, fmt.Errorf("expirytime: %w", err))
 		}
 		if i.Expires = at.UnixMicro(); i.Expires == 0 {
 			i.Expires = 1 // 0 would mean no expiry

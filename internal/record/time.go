@@ -1,6 +1,10 @@
 package record
 
-import "time"
+import (
+	"time"
+
+	"postrider/internal/units"
+)
 
 // minTime and maxTime are the first and last microsecond that the wire format can represent: the years 0 to 9999.
 var (
@@ -63,4 +67,13 @@ func parseTime(b []byte) (int64, bool) {
 		return 0, false
 	}
 	return t.UnixMicro(), true
+}
+
+// parseExternalTime parses a time in a CloudEvent that another program wrote. Besides the forms of package units, it accepts
+// the deviations from RFC 3339 that time.Parse allows, such as a decimal comma.
+func parseExternalTime(s string) (time.Time, error) {
+	if t, err := time.Parse(time.RFC3339, s); err == nil {
+		return t, nil
+	}
+	return units.ParseTime(s)
 }
