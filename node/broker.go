@@ -12,7 +12,7 @@ import (
 // Broker specifies how to connect to an MQTT broker. The files are read for every connection, so updated credentials are used
 // without a restart.
 type Broker struct {
-	URL          string // tcp://, mqtt://, tls://, ws://, wss:// or host:port
+	URL          string // tcp://, mqtt://, tls://, ssl://, mqtts://, ws://, wss:// or host:port
 	ClientID     string // default an ID stored in the database; a node also connects as ID-in and ID-look
 	User         string
 	PasswordFile string // one line with the password or token; mode 0600 or 0640

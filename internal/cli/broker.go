@@ -21,7 +21,7 @@ restart. Messages that the broker has queued for one --broker-client-id are not 
 
 // brokerFlags defines the flags for connecting to a broker. It appends more to the help text of --broker.
 func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
-	f.StringVar(&b.URL, "broker", "", "broker `URL`: tcp://, mqtt://, tls://, ws://, wss:// or host:port"+more)
+	f.StringVar(&b.URL, "broker", "", "broker `URL`: tcp://, mqtt://, tls://, ssl://, mqtts://, ws://, wss:// or host:port"+more)
 	f.StringVar(&b.User, "broker-user", "", "user `NAME` for the broker")
 	f.StringVar(&b.PasswordFile, "broker-password-file", "", "`FILE` with the broker password or token on one line; mode 0600 or 0640")
 	f.StringVar(&b.CAFile, "broker-ca", "", "CA certificate `FILE` for the broker, in PEM format (default: system roots)")

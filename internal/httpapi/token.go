@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
@@ -18,14 +19,14 @@ const (
 // Token is the bearer token that clients of the inputs API must send. It stores only a hash, so it cannot print the secret.
 type Token struct{ sum [sha256.Size]byte }
 
-// ReadToken reads a token from a file. The file must contain 16 to 4096 printable ASCII characters without spaces,
-// optionally followed by one line ending, and must have the permissions that secret.Read requires.
+// ReadToken reads a token from a file. The file must contain 16 to 4096 printable ASCII characters without spaces;
+// white space around them is ignored. secret.ReadLine describes the file's encoding and permissions.
 func ReadToken(path string) (*Token, error) {
-	b, err := secret.ReadLine(path, maxToken+1)
+	b, err := secret.ReadLine(path)
 	if err != nil {
 		return nil, err
 	}
-	if len(b) < minToken || len(b) > maxToken {
+	if b = bytes.TrimSpace(b); len(b) < minToken || len(b) > maxToken {
 		return nil, fmt.Errorf("%s: token must be %d to %d characters long", path, minToken, maxToken)
 	}
 	for _, c := range b {

@@ -44,7 +44,7 @@ func TestReadToken(t *testing.T) {
 		{good, 0o600, ""}, {good + "\n", 0o400, ""}, {good + "\r\n", 0o640, ""}, {"~!" + good, 0o440, ""}, {strings.Repeat("x", 4096) + "\r\n", 0o600, ""},
 		{good, 0o644, "mode 0644"}, {good, 0o604, "mode 0604"}, {good, 0o620, "mode 0620"}, {good, 0o602, "mode 0602"},
 		{good[1:], 0o600, "16 to 4096"}, {good[1:] + "\n", 0o600, "16 to 4096"}, {"", 0o600, "16 to 4096"}, {strings.Repeat("x", 4097), 0o600, "16 to 4096"},
-		{strings.Repeat("x", 1<<20), 0o600, "16 to 4096"}, {good + "\n\n", 0o600, "printable"}, {good + "\n" + good, 0o600, "printable"}, {good + " x", 0o600, "printable"}, {" " + good, 0o600, "printable"},
+		{strings.Repeat("x", 1<<20), 0o600, "16 to 4096"}, {good + "\n" + good, 0o600, "printable"}, {good + " x", 0o600, "printable"},
 		{good + "ü", 0o600, "printable"}, {good + "\x00", 0o600, "printable"},
 	} {
 		_, err := ReadToken(tokenFile(t, c.text, c.mode))
@@ -60,6 +60,17 @@ func TestReadToken(t *testing.T) {
 	}
 	if s := fmt.Sprintf("%v %+v %#v", token(t, good), token(t, good), *token(t, good)); strings.Contains(s, good) {
 		t.Errorf("formatting a token reveals it: %s", s)
+	}
+}
+
+func TestTokenFileAsEditorsSaveIt(t *testing.T) {
+	t.Parallel()
+	const good = "0123456789abcdef"
+	asUTF16 := "\xff\xfe" + strings.Join(strings.Split(good+"\r\n", ""), "\x00") + "\x00"
+	for _, text := range []string{"\ufeff" + good + "\r\n", asUTF16, good + "\n\n", " " + good, good + " \r\n"} {
+		if *token(t, text) != *token(t, good) {
+			t.Errorf("%q is read as another token", text)
+		}
 	}
 }
 

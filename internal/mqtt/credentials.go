@@ -18,9 +18,6 @@ import (
 // ErrCredentials means that the password, client certificate, key or CA certificate file is currently unusable.
 var ErrCredentials = errors.New("cannot load credentials")
 
-// maxKey is the most bytes read from a key file, which may also contain certificates.
-const maxKey = 1 << 20
-
 // loadCredentials reads the files named in o. It runs for every connection, so a new password or a renewed certificate
 // takes effect without a restart.
 func (o *Options) loadCredentials(u *url.URL) error {
@@ -35,7 +32,7 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		}
 	}
 	if o.PasswordFile != "" {
-		password, err := secret.ReadLine(o.PasswordFile, maxString+1)
+		password, err := secret.ReadLine(o.PasswordFile)
 		switch {
 		case err != nil:
 			return err
@@ -54,27 +51,16 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		return fmt.Errorf("certificates require tls:// or wss://; %s:// is not encrypted", u.Scheme)
 	}
 	if o.CAFile != "" {
-		pem, err := os.ReadFile(o.CAFile)
+		pool, err := secret.ReadCertPool(o.CAFile)
 		if err != nil {
 			return err
 		}
-		o.tls.RootCAs = x509.NewCertPool()
-		if !o.tls.RootCAs.AppendCertsFromPEM(pem) {
-			return fmt.Errorf("%s contains no certificate in PEM format", o.CAFile)
-		}
+		o.tls.RootCAs = pool
 	}
 	if o.CertFile != "" {
-		cert, err := os.ReadFile(o.CertFile)
+		pair, err := secret.ReadKeyPair(o.CertFile, o.KeyFile)
 		if err != nil {
 			return err
-		}
-		key, err := secret.Read(o.KeyFile, maxKey)
-		if err != nil {
-			return err
-		}
-		pair, err := tls.X509KeyPair(cert, key)
-		if err != nil {
-			return fmt.Errorf("certificate %s with key %s: %w", o.CertFile, o.KeyFile, err)
 		}
 		o.tls.Certificates = []tls.Certificate{pair}
 	}

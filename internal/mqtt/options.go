@@ -123,11 +123,11 @@ func (o *Options) prepare() (*url.URL, error) {
 // schemes maps each accepted URL scheme to its canonical scheme and default port.
 var schemes = map[string]struct{ scheme, port string }{
 	"tcp": {"tcp", "1883"}, "mqtt": {"tcp", "1883"},
-	"tls": {"tls", "8883"}, "mqtts": {"tls", "8883"},
+	"tls": {"tls", "8883"}, "mqtts": {"tls", "8883"}, "ssl": {"tls", "8883"}, "tcps": {"tls", "8883"}, "mqtt+ssl": {"tls", "8883"},
 	"ws": {"ws", "80"}, "wss": {"wss", "443"},
 }
 
-// ParseBroker parses a broker address: host, host:port, or a URL with the scheme tcp, mqtt, tls, mqtts, ws or wss. The
+// ParseBroker parses a broker address: host, host:port, or a URL with a scheme that schemes lists, in any case. The
 // result always has a port and one of the schemes tcp, tls, ws or wss. Errors are one line and never contain a password.
 func ParseBroker(s string) (*url.URL, error) {
 	s = strings.TrimSpace(s)
@@ -153,7 +153,7 @@ func ParseBroker(s string) (*url.URL, error) {
 	}
 	known, ok := schemes[strings.ToLower(scheme)]
 	if !ok {
-		return nil, bad("unknown scheme; use tcp, mqtt, tls, mqtts, ws or wss")
+		return nil, bad("unknown scheme; use tcp, mqtt, tls, ssl, mqtts, ws or wss")
 	}
 	u, err := url.Parse(known.scheme + "://" + rest)
 	if err != nil {

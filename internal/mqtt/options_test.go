@@ -19,6 +19,10 @@ func TestParseBroker(t *testing.T) {
 		"MQTT://h":                    "tcp://h:1883",
 		"tls://h":                     "tls://h:8883",
 		"mqtts://h:99":                "tls://h:99",
+		"ssl://h":                     "tls://h:8883",
+		"SSL://h:99":                  "tls://h:99",
+		"tcps://h":                    "tls://h:8883",
+		"mqtt+ssl://h":                "tls://h:8883",
 		"ws://h":                      "ws://h:80",
 		"ws://h:8083/mqtt":            "ws://h:8083/mqtt",
 		"wss://h/mqtt?token=x":        "wss://h:443/mqtt?token=x",
@@ -36,7 +40,7 @@ func TestParseBroker(t *testing.T) {
 		}
 	}
 	for _, in := range []string{
-		"", " ", "http://h", "unix:///s", "ssl://h", "tcp://", ":1883", "h:0", "h:65536", "h:port", "h:-1", "::1", "tcp://::1:1883",
+		"", " ", "http://h", "unix:///s", "tcp://", ":1883", "h:0", "h:65536", "h:port", "h:-1", "::1", "tcp://::1:1883",
 		"tcp://h/path", "tcp://h?q", "tcp://h#f", "ws://h/#f", "tcp://h:1:2", "a b", "h\n", "tcp://h:1883\x00", "://h", "tcp:h",
 	} {
 		if in == "h\n" {

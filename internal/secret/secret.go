@@ -1,14 +1,16 @@
-// Package secret reads files that contain a secret, such as a password or a private key. Errors never include the file's
-// contents.
+// Package secret reads passwords, tokens, private keys and certificates from files, as editors and shells save them: with or
+// without a byte order mark (BOM), in UTF-8 or UTF-16, and with any line ending. Errors never include a file's contents.
 package secret
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"runtime"
 )
+
+// maxSecret is the most bytes read from a file with a secret. A key file may also contain certificates.
+const maxSecret = 1 << 20
 
 // Read returns the first limit bytes of a file, or the whole file if it is shorter. It rejects a file that is world-readable
 // or is writable by anyone but its owner. The file may be group-readable, because containers commonly receive secrets that
@@ -27,11 +29,4 @@ func Read(path string, limit int64) ([]byte, error) {
 		return nil, fmt.Errorf("%s has mode %04o: a secret must not be world-readable, world-writable or group-writable", path, mode)
 	}
 	return io.ReadAll(io.LimitReader(f, limit))
-}
-
-// ReadLine is like Read for a file that contains one line. It removes the line ending, for which it reads up to two bytes
-// beyond limit.
-func ReadLine(path string, limit int64) ([]byte, error) {
-	b, err := Read(path, limit+int64(len("\r\n")))
-	return bytes.TrimSuffix(bytes.TrimSuffix(b, []byte("\n")), []byte("\r")), err
 }

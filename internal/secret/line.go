@@ -1,0 +1,46 @@
+package secret
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"unicode/utf16"
+)
+
+const (
+	bomUTF8    = "\xef\xbb\xbf"
+	bomUTF16LE = "\xff\xfe"
+	bomUTF16BE = "\xfe\xff"
+)
+
+// ReadLine returns the password or token in a file, without a BOM and without line breaks before and after it. UTF-16 is
+// converted to UTF-8; all other bytes, including spaces, are kept. The caller must check the length, and that the result is
+// one line. The file must have the permissions that Read requires.
+func ReadLine(path string) ([]byte, error) {
+	b, err := Read(path, maxSecret)
+	if err != nil {
+		return nil, err
+	}
+	if order := utf16Order(b); order != nil {
+		if len(b)%2 != 0 {
+			return nil, fmt.Errorf("%s starts as UTF-16 but has an odd number of bytes; save it as UTF-8", path)
+		}
+		codes := make([]uint16, len(b)/2)
+		for i := range codes {
+			codes[i] = order.Uint16(b[2*i:])
+		}
+		b = []byte(string(utf16.Decode(codes)))
+	}
+	return bytes.Trim(bytes.TrimPrefix(b, []byte(bomUTF8)), "\r\n"), nil
+}
+
+// utf16Order returns the byte order of a text that starts with a UTF-16 BOM, and nil for any other text.
+func utf16Order(b []byte) binary.ByteOrder {
+	switch {
+	case bytes.HasPrefix(b, []byte(bomUTF16LE)):
+		return binary.LittleEndian
+	case bytes.HasPrefix(b, []byte(bomUTF16BE)):
+		return binary.BigEndian
+	}
+	return nil
+}
