@@ -12,8 +12,8 @@ func checkFilter(s string) error {
 		return errors.New("is empty")
 	case len(s) > maxTopic:
 		return fmt.Errorf("%.40q… is longer than %d bytes", s, maxTopic)
-	case s[0] == '$':
-		return fmt.Errorf("%.40q starts with $", s)
+	case strings.HasPrefix(s, "$share/") || strings.HasPrefix(s, "$queue/"):
+		return fmt.Errorf("%.40q is a shared subscription, which would split the inputs of a run among nodes; use the filter without its prefix", s)
 	}
 	if err := CheckText(s); err != nil {
 		return err
@@ -31,6 +31,9 @@ func checkFilter(s string) error {
 
 // filtersOverlap reports whether some topic matches both filters.
 func filtersOverlap(a, b string) bool {
+	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") { // a wildcard at the first level matches no topic that starts with $
+		return false
+	}
 	for {
 		x, restX, moreX := strings.Cut(a, "/")
 		y, restY, moreY := strings.Cut(b, "/")
@@ -50,10 +53,7 @@ func filtersOverlap(a, b string) bool {
 	}
 }
 
-// filterMatches reports whether topic matches a filter that does not start with $.
+// filterMatches reports whether topic matches filter.
 func filterMatches(filter, topic string) bool {
-	if filter == "" || topic == "" || topic[0] == '$' {
-		return false
-	}
-	return filtersOverlap(filter, topic)
+	return filter != "" && topic != "" && filtersOverlap(filter, topic)
 }

@@ -315,8 +315,8 @@ func TestRulesAreChecked(t *testing.T) {
 		"a=b/+=agent/run-{1}": "", "a=b=agent/{0}": "", "sensors/+/temp=thermostat/{1}": "", "a=": "agent", "a": "FILTER=AGENT", "=x": "is empty", "a=x/": "no run", "a=x/y/z": "",
 		"a/+=x/{2}": "levels 0 to 1", "a/#=x/{1}": "levels 0 to 0, not {1}; use {1...}", "a=x/{}": "number", "a=x/{1": "number", "a=x/{-1}": "number", "a=x/{99999999999999999999}": "number",
 		"a/#=x/{1...}": "", "a/#=x/{2...}": "levels 0 to 0", "a/+=x/{2...}": "levels 0 to 1", "a=x/{...}": "number", "a=x/{0..}": "number", "a=x/\t": "run",
-		"a=x/}": "number", "a b=x/{0}": "", "a+=x": "whole level", "#/a=x": "whole level", "a#=x": "whole level", "$SYS/#=x": "starts with $",
-		"$share/g/a=x": "starts with $", "a\x00=x": "control", "a=~node": "agent", "a=x/~node": "run", "#=x": "", strings.Repeat("a", 65536) + "=x": "longer",
+		"a=x/}": "number", "a b=x/{0}": "", "a+=x": "whole level", "#/a=x": "whole level", "a#=x": "whole level", "$SYS/#=x": "",
+		"$share/g/a=x": "shared subscription", "a\x00=x": "control", "a=~node": "agent", "a=x/~node": "run", "#=x": "", strings.Repeat("a", 65536) + "=x": "longer",
 	} {
 		_, err := ParseRule(s)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {

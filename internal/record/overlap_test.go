@@ -25,6 +25,9 @@ func TestOverlappingRulesShareASubscription(t *testing.T) {
 		"a/+/c a/b/+ a/x/y": "a/+/+",
 		"a/# +/b":           "a +/+ a/+/+/#",
 		"a/+/c/# a/b/#":     "a/b a/+/+/#",
+		"$SYS/# +/b":        "$SYS/# +/b",
+		"+/+ $SYS/b":        "+/+ $SYS/b",
+		"$SYS/+/c $SYS/b/+": "$SYS/+/+",
 		"a/+/# +/b/#":       "a/+/# +/b/#", // +/+/# would match Postrider's own topics
 	} {
 		in := ingressWith(strings.Fields(rules)...)
@@ -39,12 +42,12 @@ func TestOverlappingRulesShareASubscription(t *testing.T) {
 
 func TestEachTopicOfARuleMatchesOneSubscription(t *testing.T) {
 	t.Parallel()
-	topics := []string{"a", "b", "c", ""}
+	topics := []string{"a", "b", "c", "", "$a"}
 	for i := 0; strings.Count(topics[i], "/") < 4; i++ {
 		topics = append(topics, topics[i]+"/a", topics[i]+"/b", topics[i]+"/")
 	}
 	filter := rapid.Custom(func(t *rapid.T) string {
-		levels := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "+", "+", ""}), 1, 4).Draw(t, "levels")
+		levels := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "+", "+", "", "$a"}), 1, 4).Draw(t, "levels")
 		return strings.Join(levels, "/") + rapid.SampledFrom([]string{"", "/#"}).Draw(t, "end")
 	}).Filter(func(f string) bool { return ingressWith(f).Check() == nil })
 	rapid.Check(t, func(t *rapid.T) {
@@ -67,4 +70,30 @@ func TestEachTopicOfARuleMatchesOneSubscription(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTopicsThatStartWithADollar(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		filter, topic string
+		inputs        int
+	}{
+		{"$SYS/#", "$SYS/broker/uptime", 1}, {"$SYS/+/uptime", "$SYS/broker/uptime", 1}, {"$SYS/#", "$aws/x", 0}, {"$SYS/#", "SYS/x", 0},
+		{"$aws/things/+/shadow/update/delta", "$aws/things/pump/shadow/update/delta", 1}, {"$shared/x", "$shared/x", 1},
+		{"+/broker/uptime", "$SYS/broker/uptime", 0}, {"homie/+/+", "homie/lamp/$state", 1},
+	} {
+		in := ingressWith(c.filter)
+		if err := in.Check(); err != nil {
+			t.Error(err)
+		}
+		got := in.Decode(c.topic, []byte("1"), false)
+		if len(got) != c.inputs || len(got) > 0 && got[0].Fault != "" {
+			t.Errorf("%s with the filter %s: %+v, want %d valid inputs", c.topic, c.filter, got, c.inputs)
+		}
+	}
+	for _, filter := range []string{"$share/group/a/#", "$queue/a"} {
+		if err := ingressWith(filter).Check(); err == nil || !strings.Contains(err.Error(), "shared subscription") {
+			t.Errorf("%s: %v, want a refusal", filter, err)
+		}
+	}
 }
