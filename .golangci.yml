@@ -112,7 +112,7 @@ linters:
       - path: ^main\.go$
         linters: [forbidigo]
         text: os\.Exit
-      - path: ^examples/ # small programs that print and exit
+      - path: ^examples/|^internal/starter/templates/ # small programs that print and exit
         linters: [forbidigo]
       - path: _test\.go$ # test binaries that act as other programs
         linters: [forbidigo]

@@ -7,9 +7,11 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores.
 SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
-PYTHON_SOURCE = testdata/agents testdata/consumer examples/thermostat
+PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates examples/thermostat
+JS_SOURCE = internal/starter/templates/agent.mjs $(wildcard examples/order/*.js)
+JS_TOOLS = .ci/js
 
-.PHONY: all build docs test stress race vet lint lint-python bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud ci
+.PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud ci
 
 all: build test
 
@@ -44,6 +46,14 @@ lint: # builds the linter on first use
 lint-python:
 	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE)
 	mypy --cache-dir /dev/null --ignore-missing-imports $(PYTHON_SOURCE)
+
+lint-js: $(JS_TOOLS)/node_modules/.package-lock.json # installs the tools on first use
+	$(JS_TOOLS)/node_modules/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0 $(JS_SOURCE)
+	$(JS_TOOLS)/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022 --lib es2022 --module nodenext \
+		--typeRoots $(JS_TOOLS)/node_modules/@types --types node $(JS_SOURCE)
+
+$(JS_TOOLS)/node_modules/.package-lock.json: $(JS_TOOLS)/package-lock.json
+	cd $(JS_TOOLS) && npm ci --include=dev --ignore-scripts --no-audit --no-fund
 
 # One package at a time, so that they do not disturb each other. A missed target is reported but does not fail the run.
 bench: # lists the ratios and their targets at the end; also measures Mosquitto if it is installed
@@ -81,4 +91,4 @@ test-rabbitmq: # starts a private instance of Debian's rabbitmq-server
 test-cloud: # Mosquitto behind a proxy that enforces the limits of AWS IoT Core and Azure Event Grid
 	POSTRIDER_TEST_BROKER=cloud $(E2E) '^TestContract$$'
 
-ci: lint lint-python vet build test race test-faults
+ci: lint lint-python lint-js vet build test race test-faults

@@ -67,7 +67,7 @@ func sources(t *testing.T) map[string]*source {
 // package that is missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite", "internal/starter"},
 	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/record", "internal/schedule", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"internal/e2e":                {},
@@ -104,6 +104,9 @@ var arrows = map[string][]string{
 	"internal/secret":             {},
 	"internal/compat":             {},
 	"internal/httpapi":            {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},
+
+	"internal/starter":              {},
+	"internal/starter/templates/go": {}, // must build outside this module
 }
 
 // onlyImporters maps an external import prefix to the packages that may use it. This confines each technology to few packages.

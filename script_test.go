@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -48,6 +49,10 @@ func TestMain(m *testing.M) {
 //	terminate                sends SIGTERM to all background commands
 //	signal STOP|CONT         sends SIGSTOP or SIGCONT to all background commands
 func TestScript(t *testing.T) {
+	goCache, err := exec.Command("go", "env", "GOCACHE").Output() // a script has no home directory, but one compiles an agent
+	if err != nil {
+		t.Fatal(err)
+	}
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
@@ -55,6 +60,7 @@ func TestScript(t *testing.T) {
 		Setup: func(env *testscript.Env) error {
 			agents, err := filepath.Abs("testdata/agents")
 			env.Setenv("AGENTS", agents)
+			env.Setenv("GOCACHE", strings.TrimSpace(string(goCache)))
 			env.Values["t"] = env.T()
 			env.Setenv("POSTRIDER_LISTEN", "127.0.0.1:0") // scripts run in parallel
 			env.Setenv("GORACE", "atexit_sleep_ms=0")     // otherwise the race detector delays every exit by a second

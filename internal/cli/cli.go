@@ -120,7 +120,7 @@ Exit codes:
 	f.StringVar(&a.logFormat, "log-format", "text", "log `FORMAT`: text or json")
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added
 	help := a.helpCommand(root)
-	addCommandGroup(root, "Get started", a.demoCommand(), a.devCommand())
+	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.devCommand())
 	addCommandGroup(root, "Run a node", a.serveCommand(), a.relayCommand())
 	addCommandGroup(root, "Work with runs", a.sendCommand(), a.runsCommand(), a.rewindCommand(), a.inboxCommand(), a.outboxCommand())
 	addCommandGroup(root, "Consume events", a.foldCommand())

@@ -13,6 +13,7 @@ import (
 	"postrider/executor/query"
 	"postrider/fold"
 	"postrider/internal/sqlite"
+	"postrider/internal/starter"
 	"postrider/outbox"
 )
 
@@ -30,6 +31,7 @@ var choices = map[string][]string{
 	"on-poison":    {"dead-letter", "hold"},
 	"state":        append(slices.Clone(outbox.States), "all"),
 	"kind":         kinds,
+	"lang":         starter.Names(),
 }
 
 // completion returns the completion command, which has one subcommand per shell.

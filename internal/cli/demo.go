@@ -7,8 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 
@@ -61,14 +59,6 @@ func (l *firstLines) Write(p []byte) (int, error) {
 		l.b.Write(p)
 	}
 	return len(p), nil
-}
-
-// programName returns the command that runs this program, for use in the commands that the demo suggests.
-func programName() string {
-	if strings.Contains(filepath.ToSlash(os.Args[0]), "/go-build") {
-		return "go run ."
-	}
-	return "postrider"
 }
 
 func (a *app) runDemo(ctx context.Context, o demo.Options) error {

@@ -13,6 +13,7 @@ import (
 	"postrider/internal/kind"
 	"postrider/internal/mqtt"
 	"postrider/internal/sqlite"
+	"postrider/internal/starter"
 	"postrider/node"
 	"postrider/outbox"
 )
@@ -50,6 +51,7 @@ var exitStatuses = []struct {
 	{kind.ErrNoProgram, exitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},
 	{sqlite.ErrUnfinished, exitNotFound, "run the same postrider restore again; the old database is in the same directory, with the suffix .before-NUMBER"},
 	{sqlite.ErrExists, exitConflict, "choose another name, or remove that file first"},
+	{starter.ErrExists, exitConflict, "choose another directory, or remove that file first"},
 	{sqlite.ErrLocked, exitConflict, "stop that process first, or select another database with --db FILE"},
 	{fold.ErrOtherName, exitConflict, "omit --name, or select another database with --db FILE"},
 	{sqlite.ErrOtherNode, exitConflict, "omit --node, or select another database with --db FILE"},

@@ -136,7 +136,7 @@ func (a *app) exampleSend(spec string) string {
 	name, _, _ := strings.Cut(spec, "=")
 	command := programName() + " send " + name + " run-1"
 	if a.db != "postrider.db" {
-		command += " --db " + a.db
+		command += " --db " + shellQuote(a.db)
 	}
 	return command
 }

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"postrider/internal/starter"
+)
+
+func (a *app) initCommand() *cobra.Command {
+	var lang string
+	c := &cobra.Command{
+		Use:   "init DIR",
+		Short: "Write a working agent in Python, Node.js or Go",
+		Long: `Write a small agent into DIR, and print the commands that run it from the current directory. The agent counts the inputs
+of each run and publishes an event for each. It is named after DIR, and needs no libraries.
+
+  --lang python   agent.py, for Python 3.9 or later
+  --lang node     agent.mjs, for Node.js 18 or later
+  --lang go       main.go and go.mod, for Go 1.21 or later
+
+DIR is created if it does not exist. No file is overwritten: an existing go.mod is kept, and if the agent's source file
+exists, the command fails with exit code 4.`,
+		Example: "  postrider init counter --lang python\n  postrider init . --lang go",
+		Args:    a.rejectFlags(args(1, "DIR"), "db", "tenant"),
+		RunE:    func(_ *cobra.Command, given []string) error { return a.initAgent(given[0], lang) },
+
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
+	}
+	c.Flags().StringVar(&lang, "lang", "python", "`LANGUAGE` of the agent: python, node or go")
+	return c
+}
+
+func (a *app) initAgent(dir, lang string) error {
+	language, err := starter.Lookup(lang)
+	if err != nil {
+		return usagef("--lang: %w", err)
+	}
+	if escape(dir) != dir { // the commands could not be printed as they must be typed
+		return usagef("init: DIR %q has a control character or is not UTF-8", dir)
+	}
+	absolute, err := filepath.Abs(dir)
+	if err != nil {
+		return fmt.Errorf("find the directory %s: %w", dir, err)
+	}
+	files, err := language.Write(dir)
+	if err != nil {
+		return fmt.Errorf("write the agent: %w", err)
+	}
+	name := agentNameFrom(filepath.Base(absolute))
+	dev := fmt.Sprintf("%s dev --agent %s=exec:%s", programName(), name, shellQuote(shellCommand(language.Command(dir))))
+	send := fmt.Sprintf(`%s send %s run-1 --data '{"hello": 1}' --wait`, programName(), name)
+	if a.output != "table" {
+		return a.printJSON(object("agent", name, "lang", language.Name, "files", files, "dev", dev, "send", send))
+	}
+	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, send it an input:\n\n  %s\n",
+		strings.Join(files, " and "), dev, send)
+	return err
+}
+
+var notInName = regexp.MustCompile(`[^A-Za-z0-9_]+`)
+
+// agentNameFrom derives a valid agent name from the name of a directory. The result never starts with "-", which send would
+// read as a flag.
+func agentNameFrom(base string) string {
+	name := strings.Trim(notInName.ReplaceAllString(base, "-"), "-")
+	return cmp.Or(name[:min(len(name), 64)], "agent")
+}

@@ -1,0 +1,124 @@
+// Package starter writes the source of a small working agent, for postrider init. It never overwrites a file.
+package starter
+
+import (
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+var (
+	//go:embed templates/agent.py
+	pythonSource string
+	//go:embed templates/agent.mjs
+	nodeSource string
+	//go:embed templates/go/main.go
+	goSource string
+)
+
+// goMod is not a template file, because go:embed cannot read from a directory that has a go.mod.
+const goMod = "module agent\n\ngo 1.21\n"
+
+// ErrExists means that the directory already has a file with the name of the agent's source.
+var ErrExists = errors.New("already exists")
+
+type file struct{ name, text string }
+
+// Language is the starter agent in one programming language.
+type Language struct {
+	Name    string
+	aliases []string
+	source  file
+	support []file // written only if missing
+	command func(dir, source string) []string
+}
+
+var languages = []Language{
+	{Name: "python", aliases: []string{"py", "python3"}, source: file{"agent.py", pythonSource}, command: interpretedBy("python3")},
+	// An .mjs file is a module whatever a package.json above it says.
+	{Name: "node", aliases: []string{"js", "javascript", "nodejs", "node.js"}, source: file{"agent.mjs", nodeSource}, command: interpretedBy("node")},
+	{Name: "go", aliases: []string{"golang"}, source: file{"main.go", goSource}, support: []file{{"go.mod", goMod}}, command: goRun},
+}
+
+func interpretedBy(program string) func(dir, source string) []string {
+	return func(dir, source string) []string { return []string{program, operand(filepath.Join(dir, source))} }
+}
+
+// goRun names the file instead of the package, which also works below a go.work that does not list the module.
+func goRun(dir, source string) []string {
+	if dir == "." {
+		return []string{"go", "run", source}
+	}
+	return []string{"go", "run", "-C", operand(dir), source}
+}
+
+// operand keeps a program from reading a path as an option.
+func operand(path string) string {
+	if strings.HasPrefix(path, "-") {
+		return "./" + path
+	}
+	return path
+}
+
+// Names returns the names of the languages.
+func Names() (names []string) {
+	for _, l := range languages {
+		names = append(names, l.Name)
+	}
+	return names
+}
+
+// Lookup finds a language by its name or a common alias, in any case.
+func Lookup(name string) (Language, error) {
+	for _, l := range languages {
+		if lower := strings.ToLower(name); lower == l.Name || slices.Contains(l.aliases, lower) {
+			return l, nil
+		}
+	}
+	return Language{}, fmt.Errorf("%q is not one of %s", name, strings.Join(Names(), ", "))
+}
+
+// Command returns the program and arguments that run the agent in dir from the current directory.
+func (l Language) Command(dir string) []string { return l.command(filepath.Clean(dir), l.source.name) }
+
+// Write creates dir if necessary, writes the agent into it, and returns the paths of the new files. If the source file
+// exists, it writes nothing and returns ErrExists. An existing go.mod is kept.
+func (l Language) Write(dir string) (created []string, err error) {
+	if err := os.MkdirAll(filepath.Clean(dir), 0o777); err != nil {
+		return nil, err
+	}
+	for _, f := range append([]file{l.source}, l.support...) {
+		path := filepath.Join(dir, f.name)
+		switch err := create(path, f.text); {
+		case err == nil:
+			created = append(created, path)
+		case f == l.source || !errors.Is(err, ErrExists):
+			for _, path := range created { // so that the command can be repeated
+				err = errors.Join(err, os.Remove(path))
+			}
+			return nil, err
+		}
+	}
+	return created, nil
+}
+
+// create writes a new file. It leaves no partial file behind.
+func create(path, text string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s %w", path, ErrExists)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
+}
