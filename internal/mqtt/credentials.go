@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 
@@ -65,6 +66,16 @@ func (o *Options) loadCredentials(u *url.URL) error {
 		o.tls.Certificates = []tls.Certificate{pair}
 	}
 	return nil
+}
+
+// refusedError returns the error for a CONNACK return code. White space may belong to a password, so it is never removed, but
+// it is invisible in an editor and is therefore pointed out.
+func (o *Options) refusedError(code byte) error {
+	err := &RefusedError{Code: code}
+	if badLogin := code == 4 || code == 5; badLogin && o.PasswordFile != "" && strings.TrimSpace(o.Password) != o.Password {
+		return fmt.Errorf("%w; the password in %s starts or ends with white space", err, o.PasswordFile)
+	}
+	return err
 }
 
 func encrypted(u *url.URL) bool { return u.Scheme == "tls" || u.Scheme == "wss" }

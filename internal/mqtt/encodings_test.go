@@ -3,6 +3,7 @@ package mqtt_test
 import (
 	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,7 +30,7 @@ var savedForms = map[string]func(string) string{
 	"PowerShell":       func(s string) string { return inUTF16(binary.LittleEndian, strings.ReplaceAll(s, "\n", "\r\n")) },
 	"UTF-16BE":         func(s string) string { return inUTF16(binary.BigEndian, s) },
 	"CR":               func(s string) string { return strings.ReplaceAll(s, "\n", "\r") },
-	"blank lines":      func(s string) string { return "\n" + s + "\r\n\n" },
+	"blank lines":      func(s string) string { return " \n" + s + "\r\n\t \n" },
 	"no final newline": func(s string) string { return strings.TrimSuffix(s, "\n") },
 }
 
@@ -43,6 +44,19 @@ func TestPasswordFileInEverySavedForm(t *testing.T) {
 			file := write(t, filepath.Join(t.TempDir(), "password"), save(password+"\n"))
 			dial(t, mqtt.Options{Broker: broker.URL(), ClientID: "c", Username: "u", PasswordFile: file}).Close()
 		})
+	}
+}
+
+func TestRefusedLoginPointsOutSpacesAroundThePassword(t *testing.T) {
+	t.Parallel()
+	broker := mqtttest.NewFake(t)
+	broker.OnLogin(func(_, _ string) bool { return false })
+	for text, hinted := range map[string]bool{"s3cret \r\n": true, "\ts3cret": true, "  \n": true, "s3cret s3cret\r\n": false} {
+		file := write(t, filepath.Join(t.TempDir(), "password"), text)
+		_, err := tryDial(t, mqtt.Options{Broker: broker.URL(), ClientID: "c", Username: "u", PasswordFile: file})
+		if _, refused := errors.AsType[*mqtt.RefusedError](err); !refused || strings.Contains(err.Error(), "white space") != hinted {
+			t.Errorf("%q: %v", text, err)
+		}
 	}
 }
 

@@ -102,7 +102,7 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 		if err == nil { // paho treats an unknown return code as success
 			s.Kill()
 		}
-		err = &RefusedError{Code: code}
+		err = o.refusedError(code)
 	} else if reason := s.Err(); err != nil && reason != nil {
 		err = reason
 	}

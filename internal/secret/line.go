@@ -13,7 +13,7 @@ const (
 	bomUTF16BE = "\xfe\xff"
 )
 
-// ReadLine returns the password or token in a file, without a BOM and without line breaks before and after it. UTF-16 is
+// ReadLine returns the password or token in a file, without a BOM, its line ending and blank lines around it. UTF-16 is
 // converted to UTF-8; all other bytes, including spaces, are kept. The caller must check the length, and that the result is
 // one line. The file must have the permissions that Read requires.
 func ReadLine(path string) ([]byte, error) {
@@ -31,7 +31,21 @@ func ReadLine(path string) ([]byte, error) {
 		}
 		b = []byte(string(utf16.Decode(codes)))
 	}
-	return bytes.Trim(bytes.TrimPrefix(b, []byte(bomUTF8)), "\r\n"), nil
+	return trimBlankLines(bytes.TrimPrefix(b, []byte(bomUTF8))), nil
+}
+
+// trimBlankLines returns b from the start of its first line that is not blank to the end of its last. If all lines are blank,
+// it removes only the outer line breaks.
+func trimBlankLines(b []byte) []byte {
+	const blank, breaks = " \t\r\n", "\r\n"
+	start, end := len(b)-len(bytes.TrimLeft(b, blank)), len(bytes.TrimRight(b, blank))
+	if end == 0 {
+		return bytes.Trim(b, breaks)
+	}
+	if i := bytes.IndexAny(b[end:], breaks); i >= 0 {
+		b = b[:end+i]
+	}
+	return b[bytes.LastIndexAny(b[:start], breaks)+1:]
 }
 
 // utf16Order returns the byte order of a text that starts with a UTF-16 BOM, and nil for any other text.
