@@ -35,7 +35,7 @@
 --   - An INTEGER column named run holds a run.id, and one named branch or *_branch holds a branch.id.
 --   - (a, b] is the range of numbers greater than a, up to and including b.
 --   - JSON is stored byte for byte as it arrived, in a BLOB column. That column comes last, so that the small columns of
---     a row are on its first page.
+--     a row are on its first page. Only columns that an upgrade added without copying the rows follow it.
 --   - AUTOINCREMENT is used wherever an ID must never be reused.
 --   - The large tables checkpoint and outbox are appended to in rowid order. An index entry for every step would dirty one
 --     leaf page per branch, so only every 16th step and LSN is indexed. A lookup by (branch, step) or (branch, lsn) starts
@@ -322,6 +322,7 @@ CREATE TABLE outbox (
   withheld_us  INTEGER,                               -- when a rewind withheld this handed-over input
   data         BLOB    NOT NULL,
   checksum     INTEGER,                               -- see outbox.Checksum; after data, so that the upgrade copies no rows
+  attributes   TEXT,                                  -- handed-over inputs only: as in table inbox
   CHECK (kind <> 2 OR (to_node IS NOT NULL AND to_agent IS NOT NULL AND to_run IS NOT NULL AND input_id IS NOT NULL AND hops IS NOT NULL)),
   CHECK (kind <> 3 OR (topic IS NOT NULL AND retain IS NOT NULL))
 ) STRICT;
@@ -547,6 +548,7 @@ CREATE TABLE inbox (
   outcome          TEXT CHECK (outcome = 'dead' OR outcome = 'withdrawn' OR outcome = 'handed-over' OR outcome = 'dropped'),
   reason           TEXT,                              -- explanation of the outcome
   data             BLOB    NOT NULL,
+  attributes       TEXT,                              -- JSON: subject, time and extensions of a CloudEvent; NULL: none
   CHECK ((ended_us IS NULL) = (outcome IS NULL))
 ) STRICT;
 CREATE INDEX inbox_pending ON inbox (run, due_us, id) WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;

@@ -59,6 +59,11 @@ type Input struct {
 	Data     json.RawMessage // the sender's JSON, byte for byte
 	At       time.Time       // time at which the input was stored, in UTC
 	Source   string          // a CloudEvents source, or one of cli, go, http, mqtt:<topic>, timer and schedule
+
+	// These fields are set only if the input is a CloudEvent that has them.
+	Subject    string
+	Time       string          // as the sender wrote it; normally RFC 3339
+	Extensions json.RawMessage // a JSON object with the sender's values, byte for byte; nil if there are none
 }
 
 // Next specifies what a run does after a step.

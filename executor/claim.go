@@ -6,10 +6,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"time"
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -55,6 +57,19 @@ type claimedInput struct {
 	atUS                            int64
 	correlation, causation, traceID string
 	hops                            int64
+	attributes                      string // see record.Attributes
+}
+
+// forAgent returns the input as the agent receives it.
+func (c *claimedInput) forAgent() (*agent.Input, error) {
+	attributes, err := record.ParseAttributes(c.attributes)
+	if err != nil {
+		return nil, fmt.Errorf("attributes of input %s %w", c.ID, err)
+	}
+	in := c.Input
+	in.At = time.UnixMicro(c.atUS).UTC()
+	in.Subject, in.Time, in.Extensions = attributes.Subject, attributes.Time, attributes.Extensions
+	return &in, nil
 }
 
 // claimStep claims the next step of a run: a continue, or the first due input. It returns nil if there is nothing to do;
@@ -159,9 +174,9 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 		var due, expires int64
 		var data []byte
 		err := tx.Get(ctx, `SELECT id, due_us, COALESCE(expires_us, 0), input_id, type, data, source, arrived_us, COALESCE(correlation, ''),
-			COALESCE(causation, ''), COALESCE(trace, ''), hops FROM inbox
+			COALESCE(causation, ''), COALESCE(trace, ''), hops, COALESCE(attributes, '') FROM inbox
 			WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL ORDER BY due_us, id LIMIT 1`, []any{run},
-			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.causation, &in.traceID, &in.hops)
+			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.causation, &in.traceID, &in.hops, &in.attributes)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, 0, nil
 		}

@@ -31,9 +31,13 @@ type (
 	//	Source                         a CloudEvents source, or cli, http, mqtt:<topic>
 	//	In time.Duration, AtUS int64   a delay, or a due time in microseconds since 1970
 	//	Correlation, Causation, Trace  optional; Correlation defaults to the ID
+	//	ExpiresUS int64                optional; the time at which the unconsumed input becomes a dead letter
+	//	CloudEvent bool, Attributes    set only by the node's own conversion of a CloudEvent
 	Input = inbox.Input
 	// Submitted has the Tenant, Run and ID of a stored input, and reports whether it was a Duplicate.
 	Submitted = inbox.Submitted
+	// BatchError has the Index of the input at which a batch failed, and wraps that input's error.
+	BatchError = inbox.BatchError
 	// FieldError is an ErrInvalid whose Field names the wrong field of an Input.
 	FieldError = validate.FieldError
 	// Route names the Node that hosts an agent. With BestEffort, inputs bypass the outbox and may be sent twice.
@@ -50,6 +54,12 @@ type (
 // was used for other content, or the run has ended or belongs to another agent), ErrRefused.
 func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, error) {
 	return inbox.Submit(ctx, store, in)
+}
+
+// SubmitBatch is Submit for several inputs. It stores all of them in order in one transaction, or none. An error that is
+// caused by one of the inputs is a *BatchError.
+func SubmitBatch(ctx context.Context, store *sqlite.Store, batch []Input) ([]Submitted, error) {
+	return inbox.SubmitBatch(ctx, store, batch)
 }
 
 // Receive stores messages from a broker and returns the outcome of each. They may be acknowledged only if the error is

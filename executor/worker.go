@@ -184,9 +184,9 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 	s := agent.Step{Tenant: c.tenant, Run: c.name, Branch: c.branch, Agent: c.agent, Number: c.step, Attempt: c.attempt,
 		Now: now.UTC(), Deadline: deadline.UTC(), State: bytes.Clone(c.state), LastError: c.lastError}
 	if c.input != nil {
-		in := c.input.Input
-		in.At = time.UnixMicro(c.input.atUS).UTC()
-		s.Input = &in
+		if s.Input, err = c.input.forAgent(); err != nil {
+			return agent.Effects{}, err
+		}
 	}
 	effects, err := e.agents[c.agent].Step(ctx, s)
 	if err == nil && ctx.Err() != nil {

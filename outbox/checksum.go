@@ -31,6 +31,9 @@ func (c *checksummer) sum(branch int64, r *record.Record) int64 {
 	switch r.Kind {
 	case record.Command:
 		b = appendStrings(appendNumbers(b, r.Expires, r.Hops), r.ToNode, r.ToAgent, r.ToRun, r.InputID)
+		if r.Attributes != "" { // records from before schema version 5 keep their checksums
+			b = appendStrings(b, r.Attributes)
+		}
 	case record.Message:
 		var retain int64
 		if r.Retain {

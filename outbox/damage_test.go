@@ -51,7 +51,8 @@ func TestChangedRecordHoldsOnlyItsBranch(t *testing.T) {
 		changes []string
 	}{
 		{event("1"), common},
-		{command("r"), []string{"data = x'32'", "kind = 1", "to_node = 'x'", "to_agent = 'x'", "to_run = 'x'", "input_id = 'x'", "hops = 2", "expires_us = 1"}},
+		{command("r"), []string{"data = x'32'", "kind = 1", "to_node = 'x'", "to_agent = 'x'", "to_run = 'x'", "input_id = 'x'", "hops = 2", "expires_us = 1",
+			"attributes = '{}'"}},
 		{message("a"), []string{"data = x'32'", "kind = 1", "topic = 'b'", "retain = 1", "expires_us = 1"}},
 	} {
 		for _, change := range c.changes {

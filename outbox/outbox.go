@@ -71,15 +71,15 @@ const (
 		subject, correlation, causation, trace, data, checksum`
 	insertValues  = "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"
 	eventInsert   = insertColumns + ") " + insertValues + ")"
-	commandInsert = insertColumns + ", to_node, to_agent, to_run, input_id, hops, expires_us) " + insertValues + ", ?, ?, ?, ?, ?, ?)"
+	commandInsert = insertColumns + ", to_node, to_agent, to_run, input_id, hops, expires_us, attributes) " + insertValues + ", ?, ?, ?, ?, ?, ?, ?)"
 	messageInsert = insertColumns + ", topic, retain, expires_us) " + insertValues + ", ?, ?, ?)"
 )
 
 // Append writes records after head, in order and with consecutive LSNs, and returns the new head. It must run in the
 // transaction of the step that created the records, and the caller must store the new head in the same transaction.
 //
-// Append stores each record's Kind, Type, Subject, Data, Occurred, correlation fields, destination and expiry (in steady
-// time), with a checksum. It sets LSN, PrevLSN, Step and Recorded in the elements of records.
+// Append stores each record's Kind, Type, Subject, Data, Attributes, Occurred, correlation fields, destination and expiry
+// (in steady time), with a checksum. It sets LSN, PrevLSN, Step and Recorded in the elements of records.
 func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records []record.Record) (Head, error) {
 	var checksums checksummer
 	for i := range records {
@@ -99,7 +99,8 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 			checksums.sum(head.Branch, r)}
 		switch r.Kind {
 		case record.Command:
-			query, args = commandInsert, append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops, sqlite.NullIfZero(r.Expires))
+			query, args = commandInsert, append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops, sqlite.NullIfZero(r.Expires),
+				sqlite.NullIfZero(r.Attributes))
 		case record.Message:
 			query, args = messageInsert, append(args, r.Topic, r.Retain, sqlite.NullIfZero(r.Expires))
 		}
@@ -131,9 +132,10 @@ func SetCreator(ctx context.Context, tx *sqlite.Tx, id int64, c Creator) error {
 	return nil
 }
 
-// size returns the number of bytes that a record adds to a backlog: its data, type, subject and topic, without the envelope.
+// size returns the number of bytes that a record adds to a backlog: its data, type, subject, topic and input attributes,
+// without the envelope.
 func size(r *record.Record) int64 {
-	return int64(len(r.Data) + len(r.Type) + len(r.Subject) + len(r.Topic))
+	return int64(len(r.Data) + len(r.Type) + len(r.Subject) + len(r.Topic) + len(r.Attributes))
 }
 
 // Shipped reports that every record of a branch up to LSN was acknowledged by the broker or skipped.

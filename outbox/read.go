@@ -29,7 +29,7 @@ const (
 		FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
 	detailsQuery = walkCTE + `SELECT o.kind, COALESCE(o.topic, ''), COALESCE(o.retain, 0), COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''),
 		COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0), COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL,
-		d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, '')
+		COALESCE(o.attributes, ''), d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, '')
 		FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'`
 )
 
@@ -128,7 +128,7 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 			return cmp.Or(rows.Err(), fmt.Errorf("record %d was deleted during the read: %w", it.LSN, sql.ErrNoRows))
 		}
 		if err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
-			&it.Expires, &it.Withheld, &strikes, &dead.FirstError, &dead.LastError); err != nil {
+			&it.Expires, &it.Withheld, &it.Attributes, &strikes, &dead.FirstError, &dead.LastError); err != nil {
 			return scanDamage(ctx, err)
 		}
 		if err := it.verify(&checksums); err != nil {

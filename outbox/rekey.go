@@ -63,7 +63,7 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 
 // unmovedColumns are the columns of table outbox that Move copies unchanged.
 const unmovedColumns = `step, kind, occurred_us, recorded_us, type, subject, correlation, causation, trace, topic, retain, to_node, to_agent, to_run,
-	input_id, hops, expires_us, creator_branch, creator_step, withheld_us, data`
+	input_id, hops, expires_us, creator_branch, creator_step, withheld_us, data, attributes`
 
 // QualifyCommands qualifies the automatic IDs of a branch's pending commands (see record.QualifyID), and returns their
 // number. It skips the commands of steps that are older than a shipped record, and those that came from other nodes.
@@ -177,11 +177,12 @@ func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, e
 	var stored sql.NullInt64
 	err = tx.Get(ctx, `SELECT branch, COALESCE(prev_id, 0), bytes, lsn, step, kind, prevlsn, occurred_us, recorded_us, type, COALESCE(subject, ''),
 		COALESCE(correlation, ''), COALESCE(causation, ''), COALESCE(trace, ''), COALESCE(topic, ''), COALESCE(retain, 0), COALESCE(to_node, ''),
-		COALESCE(to_agent, ''), COALESCE(to_run, ''), COALESCE(input_id, ''), COALESCE(hops, 0), COALESCE(expires_us, 0), data, `+storedChecksum+`
+		COALESCE(to_agent, ''), COALESCE(to_run, ''), COALESCE(input_id, ''), COALESCE(hops, 0), COALESCE(expires_us, 0), data,
+		COALESCE(attributes, ''), `+storedChecksum+`
 		FROM outbox o WHERE id = ?`, []any{id},
 		&branch, &r.prevID, &r.bytes, &r.LSN, &r.Step, &r.Kind, &r.PrevLSN, &r.Occurred, &r.Recorded, &r.Type, &r.Subject,
 		&r.Correlation, &r.Causation, &r.Trace, &r.Topic, &r.Retain, &r.ToNode,
-		&r.ToAgent, &r.ToRun, &r.InputID, &r.Hops, &r.Expires, &r.Data, &stored)
+		&r.ToAgent, &r.ToRun, &r.InputID, &r.Hops, &r.Expires, &r.Data, &r.Attributes, &stored)
 	if err != nil {
 		return rekeyedRow{}, fmt.Errorf("read record %d: %w", id, err)
 	}

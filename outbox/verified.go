@@ -24,7 +24,7 @@ type storedRecord struct {
 // record's kind does not use, because the checksum does not cover them.
 func (it *Item) verify(c *checksummer) error {
 	if it.Kind != record.Command {
-		it.ToNode, it.ToAgent, it.ToRun, it.InputID, it.Hops, it.Withheld = "", "", "", "", 0, false
+		it.ToNode, it.ToAgent, it.ToRun, it.InputID, it.Attributes, it.Hops, it.Withheld = "", "", "", "", "", 0, false
 	}
 	if it.Kind != record.Message {
 		it.Topic, it.Retain = "", false
@@ -50,13 +50,13 @@ func scanDamage(ctx context.Context, err error) error {
 const rowColumns = `o.id, o.lsn, o.step, o.kind, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
 	COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), COALESCE(o.topic, ''), COALESCE(o.retain, 0),
 	COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0),
-	COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL, o.data, ` + storedChecksum
+	COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL, o.data, COALESCE(o.attributes, ''), ` + storedChecksum
 
 // scanRow reads rowColumns into it, and the following columns into more.
 func scanRow(ctx context.Context, rows *sql.Rows, it *Item, more ...any) error {
 	err := rows.Scan(append([]any{&it.ID, &it.LSN, &it.Step, &it.Kind, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
 		&it.Correlation, &it.Causation, &it.Trace, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
-		&it.Expires, &it.Withheld, &it.Data, &it.checksum}, more...)...)
+		&it.Expires, &it.Withheld, &it.Data, &it.Attributes, &it.checksum}, more...)...)
 	if err != nil {
 		return scanDamage(ctx, err)
 	}

@@ -53,6 +53,7 @@ type InputInfo struct {
 	EndedUS                       int64 // 0 if the input is live, consumed or cancelled
 	Correlation, Causation, Trace string
 	Data                          []byte // as received; nil unless requested
+	Attributes                    string // JSON object with a CloudEvent's subject, time and extensions; "" unless the data is requested
 	RunStatus                     string // run.status; "": there is no such run here
 }
 
@@ -62,7 +63,7 @@ const inputQuery = `SELECT i.id, i.tenant, i.run_name, i.agent, COALESCE(i.node,
 	i.arrived_us, i.due_us, COALESCE(i.next_us, 0), COALESCE(i.expires_us, 0), iif(r.claim_input = i.id, max(r.attempts, i.attempts), i.attempts), i.hops,
 	COALESCE(i.last_error, ''), COALESCE(i.reason, ''), COALESCE(b.ulid, ''), COALESCE(i.consumed_step, i.cancelled_step, 0), COALESCE(i.ended_us, 0),
 	COALESCE(i.correlation, ''), COALESCE(i.causation, ''), COALESCE(i.trace, ''), iif(?2, i.data, NULL), COALESCE(r.status, ''), COALESCE(r.claim_input, 0),
-	iif(t.best_effort, COALESCE(l.last_error, ''), ''), iif(t.best_effort, COALESCE(l.next_us, 0), 0)
+	iif(t.best_effort, COALESCE(l.last_error, ''), ''), iif(t.best_effort, COALESCE(l.next_us, 0), 0), COALESCE(iif(?2, i.attributes, NULL), '')
 	FROM inbox i LEFT JOIN branch b ON b.id = COALESCE(i.consumed_branch, i.cancelled_branch) LEFT JOIN relay_lease l ON l.id = 1` + inbox.StateJoinsSQL
 
 func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err error) {
@@ -75,7 +76,7 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 		if err := rows.Scan(&in.Row, &in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.State,
 			&in.ArrivedUS, &in.DueUS, &in.NextUS, &in.ExpiresUS, &in.Attempts, &in.Hops, &in.LastError, &in.Reason, &in.Branch, &in.Step, &in.EndedUS,
 			&in.Correlation, &in.Causation, &in.Trace, &in.Data, &in.RunStatus, &inFlight,
-			&relayError, &reconnectUS); err != nil {
+			&relayError, &reconnectUS, &in.Attributes); err != nil {
 			return nil, err
 		}
 		for _, us := range []*int64{&in.DueUS, &in.NextUS, &in.ExpiresUS} {
@@ -202,14 +203,14 @@ func (f InputFilter) query() (query string, states []any) {
 	var from []string
 	add := func(index, where string) {
 		if f.Run == "" {
-			from = append(from, "SELECT i.id FROM inbox i INDEXED BY "+index+" WHERE "+where)
+			from = append(from, "SELECT i.id FROM main.inbox i INDEXED BY "+index+" WHERE "+where)
 			return
 		}
-		from = append(from, "SELECT i.id FROM inbox i INDEXED BY "+index+" WHERE "+where+" AND i.run IN "+runs)
+		from = append(from, "SELECT i.id FROM main.inbox i INDEXED BY "+index+" WHERE "+where+" AND i.run IN "+runs)
 	}
 	addUnassigned := func(index, where string) { // these inputs have only the name of a run
 		if f.Run != "" {
-			from = append(from, "SELECT i.id FROM inbox i INDEXED BY "+index+" WHERE "+where+" AND i.run IS NULL AND i.run_name = ?4"+tenant)
+			from = append(from, "SELECT i.id FROM main.inbox i INDEXED BY "+index+" WHERE "+where+" AND i.run IS NULL AND i.run_name = ?4"+tenant)
 		}
 	}
 	if wants(InputStates[:LiveStates]...) {
@@ -269,15 +270,15 @@ func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, 
 // that another run cancelled.
 var findQueries = []string{
 	"SELECT id FROM inbox i WHERE i.run = (" + runID + ") AND " + inbox.PendingSQL + " AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
-	"SELECT id FROM inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND " + inbox.PendingSQL + " AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
+	"SELECT id FROM main.inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND " + inbox.PendingSQL + " AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
 	"SELECT id FROM inbox i WHERE i.run = (" + runID + ") AND i.outcome IN ('dead', 'dropped') AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
 	`SELECT input FROM (WITH RECURSIVE walk (prev_id, input) AS (
 		SELECT * FROM (SELECT c.prev_id, c.input FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run = (` + runID + `) ORDER BY b.gen DESC)
 		UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id) SELECT input FROM walk) w CROSS JOIN inbox i ON i.id = w.input
 		WHERE i.input_id = ?3 LIMIT 1`,
-	`SELECT i.id FROM inbox i INDEXED BY inbox_ended WHERE i.run IS NULL AND i.outcome IN ('dead', 'dropped')
+	`SELECT i.id FROM main.inbox i INDEXED BY inbox_ended WHERE i.run IS NULL AND i.outcome IN ('dead', 'dropped')
 		AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
-	"SELECT i.id FROM inbox i INDEXED BY inbox_cancelled WHERE i.cancelled_branch IN (SELECT id FROM branch WHERE run = (" + runID + ")) AND i.run = (" + runID + ") AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
+	"SELECT i.id FROM main.inbox i INDEXED BY inbox_cancelled WHERE i.cancelled_branch IN (SELECT id FROM branch WHERE run = (" + runID + ")) AND i.run = (" + runID + ") AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
 }
 
 const runID = "SELECT id FROM run WHERE tenant = ?1 AND name = ?2 AND name <> '" + record.NodeRun + "'"

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -137,8 +138,8 @@ func due(in time.Duration, at string) (int64, error) {
 	return us, nil
 }
 
-// data returns the bytes that a flag's argument specifies: the argument itself, a file for "@FILE", or stdin for "-". A missing
-// file is a not-found error. Every other failure is a usage error.
+// data returns the bytes that a flag's argument specifies: the argument itself, a file for "@FILE", or stdin for "-". It removes a
+// byte order mark and trailing NULs. A missing file is a not-found error. Every other failure is a usage error.
 func (a *app) data(flag, arg string) (b []byte, err error) {
 	from, name := io.Reader(strings.NewReader(arg)), "the argument"
 	switch {
@@ -159,6 +160,9 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 		from = f
 	}
 	b, err = io.ReadAll(io.LimitReader(from, maxData+1))
+	if len(b) <= maxData {
+		b = record.TrimPadding(b)
+	}
 	switch {
 	case errors.Is(err, syscall.EISDIR):
 		return nil, usagef("--%s: %s is a directory", flag, name)

@@ -171,8 +171,8 @@ func TestVersion3IsReadWithoutAnUpgrade(t *testing.T) {
 	original, upgraded := loadFixtures(t), loadFixtures(t).upgrade()
 	before := readFile(t, filepath.Join(original.dir, nodeDB)) + readFile(t, filepath.Join(original.dir, foldDB))
 	for _, command := range []string{
-		"runs ls", "runs show rewound", "runs steps rewound", "inbox dead", "outbox ls", "outbox ls --state withheld",
-		"outbox dead", "outbox stats", "fold show rewound", "fold show rewound --branches", "fold verify --against " + nodeDB,
+		"runs ls", "runs show rewound", "runs steps rewound", "inbox dead", "inbox ls --run rewound --state all --data", "outbox ls",
+		"outbox ls --state withheld", "outbox dead", "outbox stats", "fold show rewound", "fold show rewound --branches", "fold verify --against " + nodeDB,
 	} {
 		args := strings.Fields(command + " -o json")
 		got, want := original.try(args), upgraded.try(args)
@@ -197,6 +197,9 @@ func TestVersion4FixturesOpen(t *testing.T) {
 		name := fixtureDir + strings.Replace(f.name, "3", "4", 1)
 		b.execSQL(f.file, fmt.Sprintf(`PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; BEGIN; %s %s
 			PRAGMA application_id = %d; PRAGMA user_version = 4; COMMIT`, readFile(t, name+".sql"), readFile(t, name+"-rows.sql"), f.appID))
+	}
+	for _, read := range []string{"runs show rewound", "inbox ls --state all --data", "inbox ls --run rewound --state all", "outbox ls", "outbox stats", "backup old.db"} {
+		b.run(read) // without an upgrade
 	}
 	b.upgrade().expectHealthyFile()
 	b.expectHistory("rewound", "kept", "after", "upgraded")

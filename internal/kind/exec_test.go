@@ -57,6 +57,16 @@ func testCounter(t *testing.T, a agent.Agent) {
 	}
 }
 
+func TestRequestHasTheAttributesOfAnEvent(t *testing.T) {
+	t.Parallel()
+	s := step("i")
+	s.Input.Subject, s.Input.Time, s.Input.Extensions = `a"b`, "2026-01-31T13:00:00+01:00", json.RawMessage("{\"x\":[0.10,\n1]}")
+	const want = `"source":"cli","subject":"a\"b","time":"2026-01-31T13:00:00+01:00","extensions":{"x":[0.10, 1]}}}` + "\n"
+	if got := appendFrame(nil, s); !bytes.HasSuffix(got, []byte(want)) {
+		t.Errorf("got %s, want it to end with %s", got, want)
+	}
+}
+
 func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 	t.Parallel()
 	s := step(`i"1`)

@@ -27,6 +27,15 @@ func appendFrame(b []byte, s agent.Step) []byte {
 		b = appendRaw(append(b, `,"data":`...), in.Data)
 		b = appendTime(append(b, `,"at":`...), in.At)
 		b = appendString(append(b, `,"source":`...), in.Source)
+		if in.Subject != "" {
+			b = appendString(append(b, `,"subject":`...), in.Subject)
+		}
+		if in.Time != "" {
+			b = appendString(append(b, `,"time":`...), in.Time)
+		}
+		if len(in.Extensions) > 0 {
+			b = appendRaw(append(b, `,"extensions":`...), in.Extensions)
+		}
 		b = append(b, '}')
 	} else {
 		b = append(b, "null"...)

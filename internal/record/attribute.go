@@ -28,6 +28,7 @@ const (
 	aInputid
 	aHops
 	aExpirytime
+	aInputattributes
 	aDataBase64
 	aData // not stored in envelope.text
 	numAttrs
@@ -36,7 +37,28 @@ const (
 var attrNames = [numAttrs]string{
 	"specversion", "id", "source", "type", "subject", "time", "datacontenttype", "sequence", "partitionkey", "prevlsn",
 	"branchgen", "nodeepoch", "nodedb", "confirmedepoch", "step", "correlationid", "causationid", "traceparent",
-	"recordedtime", "toagent", "torun", "inputid", "hops", "expirytime", "data_base64", "data",
+	"recordedtime", "toagent", "torun", "inputid", "hops", "expirytime", "inputattributes", "data_base64", "data",
+}
+
+// isExtension reports whether an agent receives the attribute of an external event among the extensions. It does not receive
+// the attributes that the input has in another form, or those that control its delivery.
+func (a attr) isExtension() bool {
+	switch a {
+	case aSpecversion, aID, aSource, aType, aSubject, aTime, aDatacontenttype, aData, aDataBase64, aToagent, aTorun, aInputid, aExpirytime:
+		return false
+	}
+	return true
+}
+
+// mayBeEmpty reports whether an empty string in an external event means that the attribute is absent. Many senders write
+// unset fields that way. It does not apply to the attributes that address or identify an input, where an empty value would
+// silently send the input to another run.
+func (a attr) mayBeEmpty() bool {
+	switch a {
+	case aSubject, aTime, aDatacontenttype, aCorrelationid, aCausationid, aTraceparent, aExpirytime:
+		return true
+	}
+	return false
 }
 
 func attrOf(name []byte) (attr, bool) {
@@ -89,6 +111,8 @@ func attrOf(name []byte) (attr, bool) {
 		return aHops, true
 	case "expirytime":
 		return aExpirytime, true
+	case "inputattributes":
+		return aInputattributes, true
 	case "data_base64":
 		return aDataBase64, true
 	case "data":

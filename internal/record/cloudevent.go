@@ -53,6 +53,7 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 		dst = appendField(dst, `,"torun":`, r.ToRun)
 		dst = appendField(dst, `,"inputid":`, r.InputID)
 		dst = append(appendNumber(dst, `,"hops":"`, r.Hops), '"')
+		dst = appendOptional(dst, `,"inputattributes":`, r.Attributes)
 		if r.Expires != 0 {
 			dst = append(AppendTime(append(dst, `,"expirytime":"`...), r.Expires), '"')
 		}
@@ -184,7 +185,7 @@ func (e *envelope) record() (Record, error) {
 		Step:        e.number(aStep),
 		Correlation: e.optional(aCorrelationid),
 		Causation:   e.optional(aCausationid),
-		Trace:       e.optional(aTraceparent),
+		Trace:       string(e.text[aTraceparent]), // empty counts as absent
 		Recorded:    e.time(aRecordedtime),
 		Data:        e.data,
 	}
@@ -216,13 +217,14 @@ func (e *envelope) record() (Record, error) {
 		r.ToRun = string(e.required(aTorun))
 		r.InputID = string(e.required(aInputid))
 		r.Hops = e.number(aHops)
+		r.Attributes = e.optional(aInputattributes)
 		if e.text[aExpirytime] != nil {
 			if r.Expires = e.time(aExpirytime); r.Expires == 0 {
 				e.fail(aExpirytime, e.text[aExpirytime], "is reserved to mean no expiry")
 			}
 		}
 	} else {
-		for _, a := range [...]attr{aTorun, aInputid, aHops, aExpirytime} {
+		for _, a := range [...]attr{aTorun, aInputid, aHops, aExpirytime, aInputattributes} {
 			if e.text[a] != nil {
 				e.fail(a, nil, "requires toagent")
 			}

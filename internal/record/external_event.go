@@ -1,21 +1,37 @@
 package record
 
 import (
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"strings"
 	"unicode/utf8"
 )
 
 // externalEvent is the top level of a JSON object from any publisher. Attributes that inputs do not use may have any
 // value.
 type externalEvent struct {
-	present uint32        // bit set of the attributes that appear and are not null
+	present uint32        // bit set of the attributes that appear and have a value
 	seen    uint32        // bit set of the attributes that appear, including null ones
 	text    [aData][]byte // values of the attributes that must be strings
 	data    []byte
 	err     error // the first violation of the CloudEvents format
+
+	attributes attributeWriter // the subject, time and extensions, for the agent
+}
+
+// parseExternalEvent returns an error if b does not have the structure of a CloudEvent. Any other defect is recorded in the
+// event's err.
+func parseExternalEvent(b []byte) (*externalEvent, error) {
+	var e externalEvent
+	if err := e.scan(b); err != nil {
+		return nil, err
+	}
+	for _, a := range [...]attr{aSpecversion, aID, aSource, aType} {
+		if !e.has(a) {
+			return nil, fmt.Errorf("%s is missing", attrNames[a])
+		}
+	}
+	e.check(b)
+	return &e, nil
 }
 
 func (e *externalEvent) has(a attr) bool { return e.present&(1<<a) != 0 }
@@ -39,7 +55,7 @@ func (e *externalEvent) scan(b []byte) error {
 		if err != nil {
 			return err
 		}
-		name := b[i+1 : end-1]
+		quoted, name := b[i:end], b[i+1:end-1]
 		if escaped {
 			if name, err = unescape(name); err != nil {
 				e.fail("attribute name: %w", err)
@@ -52,8 +68,17 @@ func (e *externalEvent) scan(b []byte) error {
 		if end, err = skipValue(b, i); err != nil {
 			return err
 		}
-		if a, known := attrOf(name); known {
-			e.setAttribute(a, b[i:end:end])
+		a, known := attrOf(name)
+		value := b[i:end:end]
+		if known {
+			e.setAttribute(a, value)
+		}
+		switch {
+		case string(value) == "null", known && !e.has(a):
+		case known && (a == aSubject || a == aTime):
+			e.attributes.addText(attrNames[a], value)
+		case !known || a.isExtension():
+			e.attributes.addExtension(quoted, value)
 		}
 		i = skipSpace(b, end)
 		if i >= len(b) {
@@ -82,7 +107,7 @@ func (e *externalEvent) setAttribute(a attr, value []byte) {
 	if a == aData {
 		e.data = value
 	}
-	if string(value) == "null" {
+	if string(value) == "null" || string(value) == `""` && a.mayBeEmpty() {
 		return
 	}
 	e.present |= 1 << a
@@ -135,39 +160,4 @@ func (e *externalEvent) name(a attr) (string, error) {
 		return "", fmt.Errorf("%s %w", attrNames[a], err)
 	}
 	return s, nil
-}
-
-// inputData returns the event's data as JSON.
-func (e *externalEvent) inputData() ([]byte, error) {
-	if !e.has(aDataBase64) {
-		if e.data == nil {
-			return []byte("null"), nil
-		}
-		return e.data, nil
-	}
-	data, err := base64.StdEncoding.Strict().DecodeString(string(e.text[aDataBase64]))
-	if err != nil {
-		return nil, fmt.Errorf("data_base64: %w", err)
-	}
-	typ := string(e.text[aDatacontenttype])
-	media, _, _ := strings.Cut(typ, ";")
-	media = strings.ToLower(strings.TrimSpace(media))
-	declared := media == "application/json" || media == "text/json" || strings.HasSuffix(media, "+json")
-	if declared || typ == "" {
-		end, err := skipValue(data, 0)
-		if err == nil && (skipSpace(data, end) != len(data) || !utf8.Valid(data)) {
-			err = errors.New("not a single JSON value in UTF-8")
-		}
-		if err == nil {
-			return trimSpace(data), nil
-		}
-		if declared {
-			return nil, fmt.Errorf("data_base64 is not valid JSON, although datacontenttype declares JSON: %w", err)
-		}
-	}
-	out := []byte{'{'}
-	if typ != "" {
-		out = append(appendField(out, `"datacontenttype":`, typ), ',')
-	}
-	return append(appendField(out, `"base64":`, string(e.text[aDataBase64])), '}'), nil
 }

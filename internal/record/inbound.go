@@ -18,6 +18,7 @@ type Inbound struct {
 	ID            string // input ID; empty if the sender gave none, in which case a redelivery counts as a new input
 	Type, Source  string // Source is a CloudEvents source, or mqtt:<topic>
 	Data          []byte // the original JSON bytes; if Fault is set, the MQTT payload
+	Attributes    string // the stored form of type Attributes
 
 	Correlation, Causation, Trace string
 	Hops                          int64 // number of hand-overs so far
@@ -109,28 +110,37 @@ func (m *inboundMessage) addressedInput(to Inbound) Inbound {
 
 // eventInput converts a CloudEvent from a publisher other than a node.
 func (m *inboundMessage) eventInput(to Inbound) Inbound {
-	e, i := m.event, to
+	i, err := m.event.input(to)
+	if err != nil {
+		return m.deadLetter(to, err)
+	}
+	return i
+}
+
+// input adds the event to i, which holds its destination. Events from MQTT and HTTP both pass through it, so an event gets
+// the same input ID and run on either path.
+func (e *externalEvent) input(i Inbound) (Inbound, error) {
 	if e.err != nil {
-		return m.deadLetter(to, e.err)
+		return Inbound{}, e.err
 	}
 	i.Type, i.Source, i.ID = string(e.text[aType]), string(e.text[aSource]), string(e.text[aInputid])
 	switch {
 	case e.has(aInputid):
 	case strings.Contains(i.Source, " "):
-		return m.deadLetter(to, fmt.Errorf("source %.40q contains a space, so it is not a valid URI reference", i.Source))
+		return Inbound{}, fmt.Errorf("source %.40q contains a space, so it is not a valid URI reference", i.Source)
 	default:
 		i.ID = i.Source + " " + string(e.text[aID])
 	}
 	var err error
 	if i.Data, err = e.inputData(); err != nil {
-		return m.deadLetter(to, err)
+		return Inbound{}, err
 	}
 	i.Correlation, i.Causation, i.Trace = string(e.text[aCorrelationid]), string(e.text[aCausationid]), string(e.text[aTraceparent])
 	if err := checkInput(i.Type, i.ID, i.Data); err != nil {
-		return m.deadLetter(to, err)
+		return Inbound{}, err
 	}
 	if strings.HasPrefix(i.ID, inputPrefix) {
-		return m.deadLetter(to, fmt.Errorf("input ID %.40q starts with %s, which is reserved for nodes", i.ID, inputPrefix))
+		return Inbound{}, fmt.Errorf("input ID %.40q starts with %s, which is reserved for nodes", i.ID, inputPrefix)
 	}
 	for _, a := range [...]struct {
 		name string
@@ -141,13 +151,13 @@ func (m *inboundMessage) eventInput(to Inbound) Inbound {
 		{"traceparent", i.Trace, maxInputID},
 	} {
 		if err := checkAttribute(a.s, 0, a.most); err != nil {
-			return m.deadLetter(to, fmt.Errorf("%s %w", a.name, err))
+			return Inbound{}, fmt.Errorf("%s %w", a.name, err)
 		}
 	}
 	if e.has(aExpirytime) {
 		at, err := parseExternalTime(string(e.text[aExpirytime]))
 		if err != nil {
-			return m.deadLetter(to, fmt.Errorf("expirytime: %w", err))
+			return Inbound{}, fmt.Errorf("expirytime: %w", err)
 		}
 		if i.Expires = at.UnixMicro(); i.Expires == 0 {
 			i.Expires = 1 // 0 would mean no expiry
@@ -156,7 +166,8 @@ func (m *inboundMessage) eventInput(to Inbound) Inbound {
 	if i.Run == "" {
 		i.Run = derivedRunName(i.Agent, i.ID)
 	}
-	return i
+	i.Attributes = e.attributes.String()
+	return i, nil
 }
 
 // derivedRunName names the run of an input whose sender named none. The same input always gets the same run.
@@ -206,7 +217,7 @@ func (m *inboundMessage) rawInput(to Inbound) Inbound {
 	case text && err == nil && skipSpace(m.payload, end) == len(m.payload):
 		data = append(append(data, `,"json":`...), m.payload...)
 	case text:
-		data = appendField(data, `,"text":`, string(m.payload))
+		data = appendJSONCopy(appendField(data, `,"text":`, string(m.payload)), m.payload)
 	default:
 		data = append(base64.StdEncoding.AppendEncode(append(data, `,"base64":"`...), m.payload), '"')
 	}
@@ -222,17 +233,6 @@ func (m *inboundMessage) isEvent() bool {
 		return m.event != nil
 	}
 	m.parsed = true
-	var e externalEvent
-	if m.parseErr = e.scan(m.payload); m.parseErr != nil {
-		return false
-	}
-	for _, a := range [...]attr{aSpecversion, aID, aSource, aType} {
-		if !e.has(a) {
-			m.parseErr = fmt.Errorf("%s is missing", attrNames[a])
-			return false
-		}
-	}
-	e.check(m.payload)
-	m.event = &e
-	return true
+	m.event, m.parseErr = parseExternalEvent(TrimPadding(m.payload))
+	return m.event != nil
 }

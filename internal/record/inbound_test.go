@@ -104,9 +104,10 @@ func TestInboundCloudEvents(t *testing.T) {
 			Inbound{Tenant: "default", Agent: "thermostat", Run: "press-3", ID: id, Data: []byte("[]")}},
 		{"rule without run", "any", event(`,"torun":"ignored"`), Inbound{Tenant: "default", Agent: "logger", Run: derivedRunName("logger", id), ID: id, Data: []byte("null")}},
 		{"metadata is passed through", agentInbox, event(`,"torun":"r","correlationid":"a","causationid":"b","traceparent":"c","expirytime":"2026-01-01T01:00:00+01:00"`),
-			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte("null"), Correlation: "a", Causation: "b", Trace: "c", Expires: 1767225600_000000}},
+			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte("null"), Correlation: "a", Causation: "b", Trace: "c", Expires: 1767225600_000000,
+				Attributes: `{"extensions":{"correlationid":"a","causationid":"b","traceparent":"c"}}`}},
 		{"third-party attributes", agentInbox, event(`,"torun":"r","step":3,"hops":{},"sequence":null,"subject":"","x":"1","x":2,"inputid":null`),
-			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte("null")}},
+			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte("null"), Attributes: `{"extensions":{"step":3,"hops":{},"x":"1","x":2}}`}},
 		{"JSON in base64", agentInbox, event(`,"torun":"r","datacontenttype":"application/json; charset=utf-8","data_base64":"IHsibiI6IDF9Cg=="`),
 			Inbound{Tenant: "acme", Agent: "counter", Run: "r", ID: id, Data: []byte(`{"n": 1}`)}},
 		{"bytes", agentInbox, event(`,"torun":"r","datacontenttype":"image/png","data_base64":"AP\/+"`),
@@ -378,7 +379,7 @@ func TestInboundReadsTheOfficialSDK(t *testing.T) {
 	} {
 		got := send(c.contentType, c.data)
 		want := Inbound{Tenant: "acme", Agent: "counter", Run: "run-1", ID: "https://example.com/sensors?id=3#x a b\"\\\u00e9", Type: "com.example.hot",
-			Source: "https://example.com/sensors?id=3#x", Correlation: "c-9", Data: []byte(c.want)}
+			Source: "https://example.com/sensors?id=3#x", Correlation: "c-9", Data: []byte(c.want), Attributes: `{"extensions":{"correlationid":"c-9","hops":3}}`}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s:\ngot  %+v\nwant %+v, data %s", c.contentType, got, want, c.want)
 		}
@@ -409,6 +410,7 @@ func FuzzInbound(f *testing.F) {
 		f.Add(agentInbox, []byte(event(more)))
 		f.Add(nodeInbox, []byte(event(more)))
 	}
+	f.Add("plant/a/temp", []byte("\ufeff[1]\x00"))
 	f.Add("plant/\xff/temp", []byte("\xff"))
 	f.Add("postrider/v1/+/nodes/edge-1/inbox", []byte("{"))
 	in := newIngress(f, "plant/+/temp=thermostat/{1}", "plant/#=logger", "+/x=other/r")

@@ -36,6 +36,9 @@ import (
 // A raw payload that is JSON becomes {"topic":"…","json":…,"retained":false}, with its bytes unchanged. Other UTF-8 text
 // uses the key "text" instead of "json", and binary data uses "base64".
 //
+// A byte order mark and trailing NULs are ignored around a CloudEvent. Other JSON with such padding has both "text", with
+// the padding, and "json", without it.
+//
 // An invalid message is never partly accepted. It becomes an Inbound with Fault set.
 type Ingress struct {
 	Topics Topics
@@ -134,7 +137,7 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		return m.deadLetter(to, fmt.Errorf("not a CloudEvent: %w", m.parseErr))
 	}
 	if m.event.isFromNode() {
-		r, err := ParseCloudEvent(m.payload)
+		r, err := ParseCloudEvent(TrimPadding(m.payload))
 		if err == nil {
 			err = p.Carries(&r)
 		}
@@ -149,7 +152,7 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		}
 		return Inbound{
 			Tenant: p.Tenant, Agent: r.ToAgent, Run: r.ToRun, ID: r.InputID, Type: r.Type, Source: r.Source(), Data: r.Data,
-			Correlation: r.Correlation, Causation: r.Causation, Trace: r.Trace, Hops: r.Hops, Expires: r.Expires,
+			Correlation: r.Correlation, Causation: r.Causation, Trace: r.Trace, Hops: r.Hops, Expires: r.Expires, Attributes: r.Attributes,
 			FromNode: r.Node, From: r.Key, LSN: r.LSN, Occurred: r.Occurred, Named: !p.Legacy(),
 		}
 	}

@@ -47,6 +47,7 @@ type Record struct {
 	Correlation, Causation, Trace   string
 	ToNode, ToAgent, ToRun, InputID string // commands only
 	Hops                            int64
+	Attributes                      string // commands only: those of a handed-over input, in the stored form of type Attributes
 	Topic                           string // messages only
 	Retain                          bool
 	Expires                         int64 // microseconds since 1970; 0 means never
@@ -70,7 +71,7 @@ func (r *Record) Check() error {
 	}
 	for _, f := range [...]struct{ name, s string }{
 		{"type", r.Type}, {"subject", r.Subject}, {"correlationid", r.Correlation}, {"causationid", r.Causation},
-		{"traceparent", r.Trace}, {"inputid", r.InputID},
+		{"traceparent", r.Trace}, {"inputid", r.InputID}, {"inputattributes", r.Attributes},
 	} {
 		if !utf8.ValidString(f.s) {
 			return fmt.Errorf("%s %.40q is not UTF-8", f.name, f.s)
@@ -134,7 +135,7 @@ func (r *Record) checkFields() error {
 		return errors.New("type is empty")
 	}
 	if r.Kind != Command {
-		if r.ToAgent != "" || r.ToRun != "" || r.InputID != "" || r.Hops != 0 || r.Expires != 0 {
+		if r.ToAgent != "" || r.ToRun != "" || r.InputID != "" || r.Hops != 0 || r.Expires != 0 || r.Attributes != "" {
 			return errors.New("an event must not have command attributes")
 		}
 		return nil

@@ -46,6 +46,26 @@ func TestUpgradeDoesNotReadTheOutbox(t *testing.T) {
 	}
 }
 
+func TestUpgradeDoesNotReadTheInbox(t *testing.T) {
+	t.Parallel()
+	for _, version := range []int{3, 4} {
+		path := newPath(t)
+		oldFile(t, path, "node", version, true)
+		withSQL(tenPagesOfRecords, `INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, consumed_branch, data)
+			SELECT 't', 'r', 'a', lsn, 't', 's', 0, 0, 99, data FROM outbox WHERE branch = 99`)(t, path)
+		zeroLeaf(t, path, "inbox")
+		zeroLeaf(t, path, "outbox")
+		s, err := Open(t.Context(), path, NodeSchema("n1", path), Options{})
+		if err != nil {
+			t.Fatalf("version %d: %v", version, err)
+		}
+		defer s.Close()
+		if n := queryInt(t, s, "SELECT attributes IS NULL FROM inbox ORDER BY id DESC LIMIT 1"); n != 1 {
+			t.Errorf("version %d: an old input has attributes", version)
+		}
+	}
+}
+
 // SQLite fails all further writes of a transaction that has met a malformed page.
 func TestDamageInOneUnitSparesTheOthers(t *testing.T) {
 	t.Parallel()

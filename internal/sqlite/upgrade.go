@@ -55,7 +55,7 @@ func (s Schema) upgradesFrom(version int) (list []Fill) {
 // upgrades the file first, this call changes nothing.
 //
 // A table is rebuilt with its rows if its definition differs from the schema text in more than comments and white space,
-// or if a Fill sets one of its columns. A table that only gains a last column without constraints keeps its rows in place.
+// or if a Fill sets one of its columns. A table that only gains last columns without constraints keeps its rows in place.
 // Indexes, triggers and views are dropped and created to match the text. Tables that the text does not define are kept.
 // ErrLocked means that a process, necessarily of an older version, is using the file.
 func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
@@ -154,7 +154,7 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 			continue
 		}
 		var err error
-		if !fill.covers(o.name) && slices.ContainsFunc(existing, o.addsColumnTo) {
+		if !fill.covers(o.name) && slices.ContainsFunc(existing, o.addsColumnsTo) {
 			err = u.redefineTable(ctx, o)
 		} else {
 			err = u.rebuildTable(ctx, o, fill)
@@ -185,25 +185,36 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 	return cmp.Or(err, fmt.Errorf("upgrade: foreign key violation in table %s", table))
 }
 
-// addsColumnTo reports whether table o is table old with one more column at the end, which has only a name and a type.
-func (o schemaObject) addsColumnTo(old schemaObject) bool {
+// addsColumnsTo reports whether table o is table old with more columns at the end, each of which has only a name and a type.
+func (o schemaObject) addsColumnsTo(old schemaObject) bool {
 	if old.kind != "table" || old.name != o.name {
 		return false
 	}
 	now, before := sqlTokens(o.sql), sqlTokens(old.sql)
-	for i := range len(now) - 3 {
-		if now[i] != "," || !slices.Contains([]string{"INTEGER", "TEXT", "BLOB"}, now[i+2]) {
-			continue
-		}
-		last := now[i+3] == ")" || now[i+3] == "," && slices.Contains([]string{"CHECK", "PRIMARY", "UNIQUE", "FOREIGN"}, now[i+4])
-		if last && slices.Equal(slices.Concat(now[:i], now[i+3:]), before) {
+	added := len(now) - len(before)
+	if added <= 0 || added%3 != 0 {
+		return false
+	}
+	for i := range len(before) - 1 { // i is the end of the old columns
+		last := before[i] == ")" || before[i] == "," && slices.Contains([]string{"CHECK", "PRIMARY", "UNIQUE", "FOREIGN"}, before[i+1])
+		if last && arePlainColumns(now[i:i+added]) && slices.Equal(slices.Concat(now[:i], now[i+added:]), before) {
 			return true
 		}
 	}
 	return false
 }
 
-// redefineTable replaces the text of a table that gains a last column. SQLite reads that column as NULL in existing rows.
+// arePlainColumns reports whether tokens consists of groups of a comma, a name and a type.
+func arePlainColumns(tokens []string) bool {
+	for column := range slices.Chunk(tokens, 3) {
+		if column[0] != "," || !slices.Contains([]string{"INTEGER", "TEXT", "BLOB"}, column[2]) {
+			return false
+		}
+	}
+	return true
+}
+
+// redefineTable replaces the text of a table that gains last columns. SQLite reads them as NULL in existing rows.
 // ALTER TABLE ADD COLUMN has the same result, but it scans a STRICT table, which is slow and fails at a damaged page.
 func (u *upgrader) redefineTable(ctx context.Context, table schemaObject) error {
 	var version int64

@@ -16,6 +16,8 @@ type Arrival struct {
 	ExplicitID         bool // the sender chose the ID and may repeat it
 	Type, Source       string
 	Data               []byte
+	Attributes         string        // see record.Attributes
+	CloudEvent         bool          // a repeat may have its data in another encoding; see record.SameContent
 	In                 time.Duration // delay until it is due
 	AtUS               int64         // due time by the wall clock; if In is also 0, it is due now
 	Expires            int64         // steady time; 0: never
@@ -36,6 +38,13 @@ func (a *Arrival) due(tx *sqlite.Tx) int64 {
 		return max(tx.SteadyUS, tx.SteadyUS+a.AtUS-tx.WallUS)
 	}
 	return tx.SteadyUS + max(0, a.In.Microseconds())
+}
+
+// expireAt sets the expiry from a time by the wall clock. 0 means never.
+func (a *Arrival) expireAt(tx *sqlite.Tx, wallUS int64) {
+	if wallUS != 0 {
+		a.Expires = max(1, tx.SteadyUS+wallUS-tx.WallUS)
+	}
 }
 
 // correlationID returns the ID shared by the input and all its effects: the sender's correlation, or else the input's ID.

@@ -30,19 +30,35 @@ func isNew(ctx context.Context, tx *sqlite.Tx, a Arrival) (fresh bool, err error
 		_, _, err = tx.Exec(ctx, "DELETE FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?", a.Tenant, a.Run, a.ID)
 		return err == nil, err
 	}
+	same, returned := err == nil && string(hash) == string(a.Hash()), outcome == HandedOver && a.Hops > hops
+	if err == nil && !same && !returned && a.CloudEvent {
+		same, err = isReencoded(ctx, tx, a)
+	}
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return true, nil
 	case err != nil:
 		return false, fmt.Errorf("look up input %s: %w", a.ID, err)
-	case string(hash) != string(a.Hash()):
+	case !same:
 		return false, fmt.Errorf("%w: input ID %q of run %s was used for other content", validate.ErrConflict, a.ID, a.Run)
-	case outcome == HandedOver && a.Hops > hops:
+	case returned:
 		return true, nil
 	case elsewhere:
 		return false, fmt.Errorf("%w: input ID %q of run %s was used for another node", validate.ErrConflict, a.ID, a.Run)
 	}
 	return false, nil
+}
+
+// isReencoded reports whether the input that has a's ID differs from a only in the encoding of its data. It reports false
+// if retention has deleted that input.
+func isReencoded(ctx context.Context, tx *sqlite.Tx, a Arrival) (bool, error) {
+	var data []byte
+	err := tx.Get(ctx, `SELECT i.data FROM seen s JOIN inbox i ON i.id = s.input
+		WHERE s.tenant = ? AND s.run_name = ? AND s.input_id = ? AND i.agent = ? AND i.type = ?`, []any{a.Tenant, a.Run, a.ID, a.Agent, a.Type}, &data)
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
+	}
+	return err == nil && record.SameContent(data, a.Data), err
 }
 
 // RememberID records the ID of an input that this transaction stored as row or, with outcome HandedOver, sent to another

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/validate"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -77,6 +78,15 @@ func resolveRoute(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, e
 		return Destination{}, nil
 	}
 	return Destination{node, bestEffort, limit}, nil
+}
+
+// dataToSend returns an input's data for another node. A plain message that is too large with its payload both as text and
+// as JSON keeps only the text.
+func (d Destination) dataToSend(a Arrival) []byte {
+	if len(a.Data) > d.limit && a.Type == record.TypeRaw {
+		return record.WithoutJSONCopy(a.Data)
+	}
+	return a.Data
 }
 
 // tooLarge returns the error for an input that is too large for another node.

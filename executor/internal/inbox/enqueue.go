@@ -16,7 +16,7 @@ func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate
 	if err != nil {
 		return 0, false, err
 	}
-	if !to.Local() && len(a.Data) > to.limit {
+	if !to.Local() && len(to.dataToSend(a)) > to.limit {
 		return 0, false, &validate.FieldError{Field: "data", Err: tooLarge(a, to)}
 	}
 	return enqueue(ctx, tx, a, to)
@@ -74,10 +74,11 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 		branch, step = a.CreatedBranch, a.CreatedStep
 	}
 	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (run, tenant, run_name, agent, node, input_id, type, source, hops, correlation, causation, trace,
-		arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome, reason, data)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome, reason, data, attributes)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		sqlite.NullIfZero(run), a.Tenant, a.Run, a.Agent, sqlite.NullIfZero(a.Node), a.ID, a.Type, a.Source, a.Hops, sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace),
-		tx.NowUS, a.due(tx), sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step, sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data)
+		tx.NowUS, a.due(tx), sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step, sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data,
+		sqlite.NullIfZero(a.Attributes))
 	if err != nil {
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
 	}

@@ -20,7 +20,7 @@ const MaxHops = 8
 // CommandRecord builds the record in which an input leaves this node. Every delivery path uses it.
 func CommandRecord(a Arrival, node string, occurred int64) record.Record {
 	return record.Record{Kind: record.Command, Type: a.Type, Data: a.Data, Occurred: occurred, Correlation: a.correlationID(), Causation: a.Causation, Trace: a.Trace,
-		ToNode: node, ToAgent: a.Agent, ToRun: a.Run, InputID: a.ID, Hops: a.Hops + 1, Expires: a.Expires}
+		ToNode: node, ToAgent: a.Agent, ToRun: a.Run, InputID: a.ID, Hops: a.Hops + 1, Expires: a.Expires, Attributes: a.Attributes}
 }
 
 // transport is how a command leaves this node.
@@ -154,11 +154,11 @@ func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort b
 		return nil, nil, nil // the other transport handles it
 	case in.Hops >= MaxHops:
 		return nil, nil, MarkDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the nodes' routes form a loop", in.Hops))
-	case len(in.Data) > to.limit:
+	case len(to.dataToSend(in.Arrival)) > to.limit:
 		return nil, nil, MarkDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
 	}
 	r := CommandRecord(in.Arrival, to.node, cmp.Or(in.CreatedUS, tx.NowUS)) // a repeated hand-over after a restore has the same time
-	r.Key.Tenant = in.Tenant
+	r.Key.Tenant, r.Data = in.Tenant, to.dataToSend(in.Arrival)
 	return in, &r, nil
 }
 

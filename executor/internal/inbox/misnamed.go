@@ -28,8 +28,8 @@ func DecodeMisnamed(tx *sqlite.Tx, dead Arrival, reason string) (*Arrival, error
 // Replace overwrites the content of a dead letter with the result of DecodeMisnamed. The row keeps its position in the order.
 func Replace(ctx context.Context, tx *sqlite.Tx, row int64, a Arrival) error {
 	_, _, err := tx.Exec(ctx, `UPDATE inbox SET run_name = ?, input_id = ?, type = ?, source = ?, correlation = ?, causation = ?, trace = ?,
-		expires_us = ?, data = ? WHERE id = ?`, a.Run, a.ID, a.Type, a.Source, a.correlationID(), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace),
-		sqlite.NullIfZero(a.Expires), a.Data, row)
+		expires_us = ?, data = ?, attributes = ? WHERE id = ?`, a.Run, a.ID, a.Type, a.Source, a.correlationID(), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace),
+		sqlite.NullIfZero(a.Expires), a.Data, sqlite.NullIfZero(a.Attributes), row)
 	if err != nil {
 		return fmt.Errorf("replace input %d: %w", row, err)
 	}

@@ -92,7 +92,7 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 
 func arrivalOf(in *record.Inbound) Arrival {
 	a := Arrival{Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, ID: in.ID, ExplicitID: in.ID != "", Type: in.Type, Source: in.Source, Data: in.Data,
-		Hops: in.Hops, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace}
+		Hops: in.Hops, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace, Attributes: in.Attributes, CloudEvent: in.ID != ""}
 	if a.Data == nil {
 		a.Data = []byte{}
 	}
@@ -107,14 +107,13 @@ func (a *Arrival) complete(tx *sqlite.Tx, in *record.Inbound) {
 	if a.Run == "" {
 		a.Run = ulid.Make().String()
 	}
-	if in.Expires != 0 {
-		a.Expires = max(1, tx.SteadyUS+in.Expires-tx.WallUS)
-	}
+	a.expireAt(tx, in.Expires)
 }
 
 // validateInbound applies Submit's checks to a message. It returns why the message is invalid, or "".
 func validateInbound(in *record.Inbound) string {
-	i := Input{Tenant: in.Tenant, Agent: in.Agent, Run: in.Run, ID: in.ID, Type: in.Type, Data: in.Data, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace}
+	i := Input{Tenant: in.Tenant, Agent: in.Agent, Run: in.Run, ID: in.ID, Type: in.Type, Data: in.Data, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
+		Attributes: in.Attributes}
 	if strings.HasPrefix(in.ID, validate.CommandIDPrefix) && in.LSN != 0 {
 		i.ID = strings.TrimPrefix(in.ID, validate.CommandIDPrefix) // only a node's commands may use the prefix
 	}

@@ -27,6 +27,10 @@ type Input struct {
 	AtUS   int64         // due time by the wall clock, in microseconds since 1970; excludes In; if both are 0, it is due now
 
 	Correlation, Causation, Trace string // optional; Correlation defaults to the ID
+
+	CloudEvent bool   // a repeat is a duplicate even if its data is encoded differently; see record.SameContent
+	Attributes string // see record.Attributes
+	ExpiresUS  int64  // by the wall clock; 0: never
 }
 
 // Submitted is the result of Submit.
@@ -40,12 +44,68 @@ type Submitted struct {
 
 // Submit validates an input, checks the node's limits and stores the input durably. executor.Submit documents the errors.
 func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, error) {
-	if err := in.Validate(); err != nil {
+	out, err := SubmitBatch(ctx, store, []Input{in})
+	if failed, ok := errors.AsType[*BatchError](err); ok {
+		err = failed.Err
+	}
+	if err != nil {
 		return Submitted{}, err
 	}
-	if _, err := Intake(ctx, store, in.Tenant); err != nil {
-		return Submitted{}, err
+	return out[0], nil
+}
+
+// BatchError identifies the input at which a batch failed.
+type BatchError struct {
+	Index int // from 0
+	Err   error
+}
+
+// Error names the index and the problem.
+func (e *BatchError) Error() string { return fmt.Sprintf("input at index %d: %s", e.Index, e.Err) }
+
+// Unwrap returns Err.
+func (e *BatchError) Unwrap() error { return e.Err }
+
+// SubmitBatch is Submit for several inputs. It stores all of them in order in one transaction, or none.
+func SubmitBatch(ctx context.Context, store *sqlite.Store, batch []Input) ([]Submitted, error) {
+	arrivals := make([]Arrival, len(batch))
+	for i, in := range batch {
+		if err := in.Validate(); err != nil {
+			return nil, &BatchError{i, err}
+		}
+		arrivals[i] = in.arrival()
 	}
+	for i, a := range arrivals {
+		if i > 0 && a.Tenant == arrivals[i-1].Tenant {
+			continue
+		}
+		if _, err := Intake(ctx, store, a.Tenant); err != nil {
+			return nil, err
+		}
+	}
+	out := make([]Submitted, len(batch))
+	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		for i, a := range arrivals {
+			a.expireAt(tx, batch[i].ExpiresUS)
+			row, duplicate, err := accept(ctx, tx, a)
+			if errors.Is(err, validate.ErrInvalid) || errors.Is(err, validate.ErrNotFound) || errors.Is(err, validate.ErrConflict) {
+				return &BatchError{i, err}
+			}
+			if err != nil {
+				return err
+			}
+			out[i] = Submitted{Tenant: a.Tenant, Run: a.Run, ID: a.ID, Duplicate: duplicate, Row: row}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// arrival converts a valid input, and generates its ID and run name if it has none.
+func (in Input) arrival() Arrival {
 	explicit := in.ID != ""
 	if !explicit {
 		in.ID = ulid.Make().String()
@@ -53,19 +113,12 @@ func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, erro
 	if in.Run = record.ResolveRun(in.Run); in.Run == "" {
 		in.Run = ulid.Make().String()
 	}
-	out := Submitted{Tenant: in.Tenant, Run: in.Run, ID: in.ID}
 	agent, node, _ := strings.Cut(in.Agent, "@")
-	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		out.Row, out.Duplicate, err = accept(ctx, tx, Arrival{
-			Tenant: in.Tenant, Run: in.Run, Agent: agent, Node: node, ID: in.ID, ExplicitID: explicit, Type: in.Type, Source: in.Source,
-			Data: in.Data, In: in.In, AtUS: in.AtUS, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
-		})
-		return err
-	})
-	if err != nil {
-		return Submitted{}, err
+	return Arrival{
+		Tenant: in.Tenant, Run: in.Run, Agent: agent, Node: node, ID: in.ID, ExplicitID: explicit, Type: in.Type, Source: in.Source,
+		Data: in.Data, In: in.In, AtUS: in.AtUS, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
+		Attributes: in.Attributes, CloudEvent: in.CloudEvent,
 	}
-	return out, nil
 }
 
 // Validate returns a *FieldError for the first invalid field.
@@ -105,6 +158,9 @@ func (in *Input) Validate() error {
 	}
 	if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
 		return &validate.FieldError{Field: "data", Err: err}
+	}
+	if _, err := record.ParseAttributes(in.Attributes); err != nil {
+		return &validate.FieldError{Field: "attributes", Err: err}
 	}
 	switch now := time.Now().UnixMicro(); {
 	case in.In < 0:

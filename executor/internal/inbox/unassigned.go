@@ -28,11 +28,11 @@ func readUnassigned(ctx context.Context, tx *sqlite.Tx, row int64) (*unassigned,
 	in := unassigned{row: row}
 	err := tx.Get(ctx, `SELECT tenant, run_name, agent, COALESCE(node, ''), input_id, type, source, hops, COALESCE(correlation, ''),
 		COALESCE(causation, ''), COALESCE(trace, ''), COALESCE(expires_us, 0), COALESCE(created_branch, 0), COALESCE(created_step, 0),
-		iif(created_branch IS NULL, 0, arrived_us), data
+		iif(created_branch IS NULL, 0, arrived_us), data, COALESCE(attributes, '')
 		FROM inbox WHERE id = ?1 AND run IS NULL AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
 		AND due_us <= ?2 AND COALESCE(next_us, 0) <= ?2`, []any{row, tx.SteadyUS},
 		&in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.Hops, &in.Correlation, &in.Causation, &in.Trace, &in.Expires,
-		&in.CreatedBranch, &in.CreatedStep, &in.CreatedUS, &in.Data)
+		&in.CreatedBranch, &in.CreatedStep, &in.CreatedUS, &in.Data, &in.Attributes)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}

@@ -12,7 +12,7 @@ var (
 )
 
 // FieldError is an ErrInvalid that names the invalid field of an Input: tenant, agent, run, id, type, data, in, at,
-// correlation, causation or traceparent.
+// correlation, causation, traceparent or attributes.
 type FieldError struct {
 	Field string
 	Err   error

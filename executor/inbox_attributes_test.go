@@ -1,0 +1,158 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+const (
+	someAttributes = `{"subject":"s","time":"2026-01-31T13:00:00+01:00","extensions":{"n": 0.10}}`
+	asReceived     = `s 2026-01-31T13:00:00+01:00 {"n": 0.10}`
+)
+
+// attributeLog is an agent that notes the attributes of each input, and then fails with the next of its errors, if any.
+type attributeLog struct {
+	seen []string
+	errs []error
+}
+
+func (l *attributeLog) step(_ context.Context, s agent.Step) (_ agent.Effects, err error) {
+	l.seen = append(l.seen, fmt.Sprintf("%s %s %s", s.Input.Subject, s.Input.Time, s.Input.Extensions))
+	if len(l.errs) > 0 {
+		err, l.errs = l.errs[0], l.errs[1:]
+	}
+	return agent.Effects{}, err
+}
+
+func (n *node) sendEvent(agentName string, delay time.Duration) Submitted {
+	n.t.Helper()
+	out, err := Submit(context.Background(), n.store, Input{Tenant: "d", Agent: agentName, Run: "r", ID: "i", Type: "t", Data: []byte("{}"),
+		In: delay, Attributes: someAttributes})
+	if err != nil {
+		n.t.Fatalf("send: %v", err)
+	}
+	return out
+}
+
+// deliver passes a command to node n2 in its wire format.
+func (n *node) deliver(r *record.Record) {
+	n.t.Helper()
+	ingress := record.Ingress{Node: "n2"}
+	if got := n.receive(ingress.Decode(ingress.Topics.Of(r), r.AppendCloudEvent(nil), false)...); len(got) != 1 || got[0] != record.Stored {
+		n.t.Fatalf("the command's outcome is %v", got)
+	}
+	n.settle()
+}
+
+func TestAttributesSurviveEveryRedelivery(t *testing.T) {
+	t.Parallel()
+	log := &attributeLog{errs: []error{errors.New("retry"), &agent.Error{Code: agent.Terminal}}}
+	n := newNode(t, singleAgent(log.step), noBackoff)
+	row := n.sendEvent("a", time.Hour).Row
+	n.settle()
+	n.want("before the input is due", log.seen, nil)
+	n.exec("UPDATE inbox SET due_us = 1")
+	n.exec("UPDATE run SET wake_us = 1")
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	if _, err := sqlite.Backup(t.Context(), n.path, backup, nil); err != nil {
+		t.Fatal(err)
+	}
+	n.settle() // a retry, and then a dead letter
+	n.requeue(row)
+	n.settle()
+	n.rewindWith(admin.Rewinding{Tenant: "d", Run: "r", To: 0, AllInputs: true})
+	n.settle()
+	n.restore(t, backup, singleAgent(log.step), noBackoff)
+	n.settle()
+	n.want("attributes", log.seen, slices.Repeat([]string{asReceived}, 5))
+}
+
+func TestAttributesAreHandedOver(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ agent, route string }{{"a@n2", "b=n3"}, {"a", "a=n2"}, {"a", "a=n2,best-effort"}} {
+		var log attributeLog
+		sender, receiver := newNode(t, map[string]agent.Agent{}, routed(c.route)), newNode(t, singleAgent(log.step), noBackoff)
+		sender.sendEvent(c.agent, 0)
+		sender.settle()
+		for _, it := range sender.pending() {
+			if it.Kind == record.Command {
+				receiver.deliver(&it.Record)
+			}
+		}
+		_, err := NewForwarder(sender.store, sqlite.Node{Name: "n1"}).Forward(t.Context(), func(_ context.Context, r *record.Record) error {
+			receiver.deliver(r)
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		receiver.want(c.agent+" with route "+c.route, log.seen, []string{asReceived})
+	}
+}
+
+// A restore in place copies a pending command to a new branch, with a new checksum.
+func TestHandedOverAttributesSurviveARestore(t *testing.T) {
+	t.Parallel()
+	var log attributeLog
+	j, receiver := newPipeline(t), newNode(t, singleAgent(log.step), noBackoff)
+	j.send("a@n2", "r", "first", "{}") // the first record of a branch is never moved
+	j.sendEvent("a@n2", 0)
+	j.settle()
+	if out := j.restoreFrom(t, j.path); out.NewKeys == 0 {
+		t.Error("no record was moved")
+	}
+	j.takeBackup(t) // verifies every checksum
+	j.want("outcomes", j.deliverCommands(receiver), []string{"t stored", "t stored"})
+	j.want("attributes", log.seen, []string{"  ", asReceived})
+}
+
+func TestMalformedAttributesFromANodeMakeADeadLetter(t *testing.T) {
+	t.Parallel()
+	n, in := newNode(t, singleAgent(scripted), noBackoff), fromNode("n2", 1, 1, "a", "r", "i", "{}", 1)
+	in.Attributes = `{"extensions":1}`
+	n.receive(in)
+	n.want("inbox", n.inbox(), []string{"i dead nowhere: attributes: are malformed: extensions is not an object"})
+}
+
+// The text of the message fits into a record, but the text and the JSON together do not.
+func TestPaddedMessageIsHandedOverAsText(t *testing.T) {
+	t.Parallel()
+	n, number := newNode(t, map[string]agent.Agent{}, routed("b=n2")), strings.Repeat("1", 200<<10)
+	ingress := record.Ingress{Node: "n1", Rules: []record.Rule{{Filter: "x", Agent: "b", Run: "r"}}}
+	n.receive(append(ingress.Decode("x", []byte(number+"\x00"), false), ingress.Decode("x", []byte("1\x00"), false)...)...)
+	n.settle()
+	var data []string
+	for _, it := range n.pending() {
+		if it.Kind == record.Command {
+			data = append(data, strings.ReplaceAll(string(it.Data), number, "…"))
+		}
+	}
+	n.want("commands", data, []string{`{"topic":"x","text":"…\u0000","retained":false}`, `{"topic":"x","text":"1\u0000","json":1,"retained":false}`})
+}
+
+// Only a CloudEvent may be repeated in another encoding, and only with the same type.
+func TestRepeatInAnotherEncoding(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.send("a", "r", "i", `{"s":"<"}`)
+	for _, c := range []struct {
+		typ              string
+		event, duplicate bool
+	}{{"t", true, true}, {"t", false, false}, {"other", true, false}} {
+		out, err := Submit(t.Context(), n.store, Input{Tenant: "d", Agent: "a", Run: "r", ID: "i", Type: c.typ, Data: []byte(`{"s": "\u003c"}`), CloudEvent: c.event})
+		if out.Duplicate != c.duplicate || errors.Is(err, ErrConflict) == c.duplicate {
+			t.Errorf("%+v: %+v, %v", c, out, err)
+		}
+	}
+}
