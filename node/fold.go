@@ -23,6 +23,7 @@ type FoldOptions struct {
 	Partitions []int  // from 0 to 15; nil means all
 	RetryMarks bool   // request again every event for which the fold holds a mark
 	Listen     string // metrics and health only
+	TLS        TLS
 	Logger     *slog.Logger
 
 	NoLegacyTopics bool
@@ -37,7 +38,7 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	http, err := listen(o.Listen, log)
+	http, err := listen(o.Listen, o.TLS, log)
 	if err != nil {
 		return err
 	}

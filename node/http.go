@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -13,6 +14,24 @@ import (
 	"postrider/internal/httpapi"
 )
 
+// TLS makes a listener serve HTTPS instead of HTTP. The files are in PEM format. They are read for every connection, so a
+// renewed certificate takes effect without a restart.
+type TLS struct {
+	CertFile string // the certificate, followed by any intermediate certificates
+	KeyFile  string // the private key; must not be world-readable
+}
+
+// load returns nil if TLS is off.
+func (t TLS) load(log *slog.Logger) (*httpapi.Certificate, error) {
+	switch {
+	case t == TLS{}:
+		return nil, nil
+	case t.CertFile == "" || t.KeyFile == "":
+		return nil, errors.New("CertFile and KeyFile must be set together")
+	}
+	return httpapi.LoadCertificate(t.CertFile, t.KeyFile, log)
+}
+
 // httpServer collects the metrics and health checks of a process, and serves them if it has a listener.
 type httpServer struct {
 	metrics *prometheus.Registry
@@ -22,12 +41,19 @@ type httpServer struct {
 }
 
 // listen binds addr, unless it is "" or "off".
-func listen(addr string, log *slog.Logger) (_ *httpServer, err error) {
+func listen(addr string, files TLS, log *slog.Logger) (_ *httpServer, err error) {
+	certificate, err := files.load(log)
+	if err != nil {
+		return nil, optionError("TLS", err)
+	}
 	h := &httpServer{metrics: prometheus.NewRegistry()}
 	h.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	if addr != "" && addr != "off" {
 		if h.server, err = httpapi.Listen(addr, log); err != nil {
 			return nil, optionError("Listen", err)
+		}
+		if certificate != nil {
+			h.server.UseTLS(certificate)
 		}
 	}
 	return h, nil
@@ -43,7 +69,7 @@ func listenForInputs(o *Options, ingress httpIngress) (_ *httpServer, err error)
 	} else if httpapi.IsPublic(o.Listen) {
 		return nil, optionError("Listen", fmt.Errorf("%s is reachable from the network, so TokenFile is required", o.Listen))
 	}
-	h, err := listen(o.Listen, o.Logger)
+	h, err := listen(o.Listen, o.TLS, o.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +125,14 @@ type httpIngress struct{ n *Node }
 
 func (i httpIngress) Submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
 	return i.n.submit(ctx, in)
+}
+
+func (i httpIngress) SubmitBatch(ctx context.Context, batch []executor.Input) ([]executor.Submitted, error) {
+	submitted, err := executor.SubmitBatch(ctx, i.n.Store(), batch)
+	if err == nil {
+		i.n.executor.Wake()
+	}
+	return submitted, err
 }
 
 func (i httpIngress) FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error) {

@@ -40,7 +40,8 @@ type Options struct {
 	Limits    Limits
 
 	Listen    string // host:port for metrics, health and inputs over HTTP; default off
-	TokenFile string // file with the bearer token for HTTP inputs; required unless Listen is a loopback address
+	TokenFile string // file with the token for HTTP inputs; required unless Listen is a loopback address
+	TLS       TLS    // certificate for Listen; default plain HTTP
 
 	Logger *slog.Logger // default slog.Default(); to tell several nodes apart, give each its own Logger.With
 	Dev    *Dev         // if set, a broker and a fold run in this process; excludes Broker

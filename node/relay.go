@@ -21,6 +21,7 @@ type RelayOptions struct {
 	TopicRoot string
 	Messaging Messaging
 	Listen    string // metrics and health only
+	TLS       TLS
 	Logger    *slog.Logger
 
 	NoLegacyTopics bool
@@ -33,7 +34,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 	if err := cmp.Or(o.Broker.validate(), o.validateRelay()); err != nil {
 		return err
 	}
-	http, err := listen(r.Listen, o.Logger)
+	http, err := listen(r.Listen, r.TLS, o.Logger)
 	if err != nil {
 		return err
 	}

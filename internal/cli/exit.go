@@ -121,6 +121,10 @@ func inFlagTerms(err error) error {
 		return fmt.Errorf("--token-file: %w", err)
 	case bad.Option == "TokenFile":
 		return withHint(usagef("--token-file: %w", err), "use a file with mode 0600 or 0640 that contains one line of at least 16 printable characters")
+	case bad.Option == "TLS" && errors.Is(err, os.ErrNotExist):
+		return fmt.Errorf("--tls-cert and --tls-key: %w", err)
+	case bad.Option == "TLS":
+		return withHint(usagef("--tls-cert and --tls-key: %w", err), "use a certificate and its unencrypted key, both in PEM format; the key file must have mode 0600 or 0640")
 	case bad.Option == "Listen" && errors.Is(err, syscall.EADDRINUSE):
 		return withHint(err, "use --listen 127.0.0.1:0 to pick a free port, or --listen off to disable HTTP")
 	case bad.Option == "Listen", bad.Option == "Dev.BrokerAddr", errors.Is(err, os.ErrNotExist):

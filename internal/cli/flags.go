@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/record"
+	"postrider/node"
 )
 
 const envPrefix = "POSTRIDER_"
@@ -154,8 +155,18 @@ func listenFlag(f *pflag.FlagSet, addr *string, ownDefault string) {
 	setFlagGroup(f, groupHTTP, "listen")
 }
 
-// checkListen validates the value of --listen and replaces "off" with "".
-func checkListen(addr *string) error {
+func tlsFlags(f *pflag.FlagSet, files *node.TLS) {
+	f.StringVar(&files.CertFile, "tls-cert", "", "serve HTTPS on --listen with the certificate chain in `FILE`, in PEM format; a renewed file needs no restart")
+	f.StringVar(&files.KeyFile, "tls-key", "", "private key `FILE` for --tls-cert; mode 0600 or 0640")
+	setFlagGroup(f, groupHTTP, "tls-cert", "tls-key")
+}
+
+// checkListen validates the flags of the HTTP listener, and replaces the address "off" with "".
+func checkListen(f *pflag.FlagSet, addr *string, files node.TLS) error {
+	// An empty value, as from an unset shell variable, must not turn encryption off.
+	if (f.Changed("tls-cert") || f.Changed("tls-key")) && (files.CertFile == "" || files.KeyFile == "") {
+		return usagef("--tls-cert and --tls-key must be used together, and must not be empty")
+	}
 	if *addr == "off" {
 		*addr = ""
 		return nil

@@ -43,6 +43,7 @@ The mark's reason is "acknowledged but not delivered".
 	topicRootFlag(c.Flags(), &o.TopicRoot)
 	legacyTopicsFlag(c.Flags(), &o.NoLegacyTopics)
 	listenFlag(c.Flags(), &o.Listen, "127.0.0.1:8422")
+	tlsFlags(c.Flags(), &o.TLS)
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Partitions, err = record.ParsePartitions(partitions); err != nil {
 			return usagef("--%w", err)
@@ -55,7 +56,7 @@ The mark's reason is "acknowledged but not delivered".
 		if err := record.CheckRoot(o.TopicRoot); err != nil {
 			return usagef("--topic-root: %w", err)
 		}
-		if err := checkListen(&o.Listen); err != nil {
+		if err := checkListen(c.Flags(), &o.Listen, o.TLS); err != nil {
 			return err
 		}
 		if err := checkBrokerFlags(o.Broker); err != nil {

@@ -105,7 +105,7 @@ postrider runs reopen RUN.`,
 func (a *app) inputFlags(c *cobra.Command, f *query.InputFilter) {
 	c.Flags().StringVar(&f.Run, "run", "", "list only inputs of this `RUN`")
 	c.Flags().StringVar(&f.Agent, "agent", "", "list only inputs for this `AGENT`")
-	c.Flags().BoolVar(&f.Data, "data", false, "include each input's data (truncated in table output)")
+	c.Flags().BoolVar(&f.Data, "data", false, "include each input's data (truncated in table output), and in JSON output a CloudEvent's attributes")
 	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("maximum `NUMBER` of inputs to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after input number `N`")
 	must(c.RegisterFlagCompletionFunc("run", a.completeRun(0)))
@@ -234,6 +234,9 @@ func inputPairs(in *query.InputInfo, data bool) []any {
 		"branch", in.Branch, "step", in.Step, "hops", in.Hops, "correlation", in.Correlation, "causation", in.Causation, "traceparent", in.Trace}
 	if data {
 		pairs = append(pairs, payload(in.Data)...)
+	}
+	if json.Valid([]byte(in.Attributes)) {
+		pairs = append(pairs, "attributes", raw([]byte(in.Attributes)))
 	}
 	return pairs
 }

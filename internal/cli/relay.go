@@ -30,11 +30,12 @@ node is stopped. If several relays use the same database, one is active and the 
 	topicRootFlag(c.Flags(), &r.TopicRoot)
 	legacyTopicsFlag(c.Flags(), &r.NoLegacyTopics)
 	listenFlag(c.Flags(), &r.Listen, "127.0.0.1:8421")
+	tlsFlags(c.Flags(), &r.TLS)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := record.CheckRoot(r.TopicRoot); err != nil {
 			return usagef("--topic-root: %w", err)
 		}
-		if err := checkListen(&r.Listen); err != nil {
+		if err := checkListen(c.Flags(), &r.Listen, r.TLS); err != nil {
 			return err
 		}
 		if r.Messaging.ReceiptTimeout < time.Minute {

@@ -112,8 +112,9 @@ const inputsHelp = `Send inputs with postrider send, or over HTTP to the --liste
     http://127.0.0.1:8420/v1/tenants/default/agents/counter/runs/run-1/inputs
 
 Listening on a non-loopback address requires --token-file FILE. The file must contain one line of at least 16
-characters and must not be world-readable. With a token file, inputs require the header 'Authorization: Bearer TOKEN'.
-Metrics and health checks never require the token.`
+characters and must not be world-readable. With a token file, inputs require the header 'Authorization: Bearer TOKEN',
+or the token as the Basic password. Metrics and health checks never require the token. The same URL accepts CloudEvents.
+With --tls-cert and --tls-key, it starts with https://.`
 
 // serve runs a node until ctx is canceled.
 func (a *app) serve(ctx context.Context, f serveFlags) (err error) {

@@ -55,7 +55,8 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	legacyTopicsFlag(f, &n.NoLegacyTopics)
 	f.StringVar(&n.Listen, "listen", "127.0.0.1:8420",
 		"serve inputs, metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
-	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the bearer token for HTTP inputs; required unless --listen is a loopback address")
+	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the token for HTTP inputs; required unless --listen is a loopback address")
+	tlsFlags(f, &n.TLS)
 
 	setFlagGroup(f, groupNode, "node", "agent", "agent-procs", "schedule")
 	setFlagGroup(f, groupSteps, "step-timeout", "workers", "max-attempts", "on-exhausted", "max-continue")
@@ -76,7 +77,7 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	if err := record.CheckRoot(n.TopicRoot); err != nil {
 		return usagef("--topic-root: %w", err)
 	}
-	if err := checkListen(&n.Listen); err != nil {
+	if err := checkListen(f, &n.Listen, n.TLS); err != nil {
 		return err
 	}
 	switch {

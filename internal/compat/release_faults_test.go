@@ -104,6 +104,24 @@ func TestCommandsBetweenVersions(t *testing.T) {
 	})
 }
 
+// The release ignores the attributes of a handed-over event, and accepts the command.
+func TestReleaseAcceptsACommandWithAttributes(t *testing.T) {
+	t.Parallel()
+	sender, receiver, broker := current(t, t.TempDir()), release(t, t.TempDir()), startBroker(t)
+	serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
+	receiver.start(serveReceiver).stop() // the broker keeps its session
+	node := sender.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+	code, body, err := testkit.Fetch(t.Context(), node.url+"/v1/tenants/default/agents/counter@n2/runs/r/inputs",
+		`{"specversion":"1.0","id":"7","source":"/s","type":"hot","subject":"s","time":"now","n":1}`, "Content-Type: application/cloudevents+json")
+	if code != 202 {
+		t.Fatalf("%d %s %v", code, body, err)
+	}
+	sender.awaitSQL(`SELECT count(*) = 1 FROM outbox WHERE attributes IS NOT NULL`)
+	receiver.start(serveReceiver)
+	receiver.awaitStep("r", 1)
+	receiver.expect("runs steps r -o jsonl", `"input_type":"hot"`)
+}
+
 // The current version continues on the release's databases. The release refuses the upgraded files.
 func TestUpgradeContinuesOnTheReleasesDatabases(t *testing.T) {
 	t.Parallel()

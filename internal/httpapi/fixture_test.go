@@ -33,6 +33,10 @@ func (i storeNode) Submit(ctx context.Context, in executor.Input) (executor.Subm
 	return executor.Submit(ctx, i.Store, in)
 }
 
+func (i storeNode) SubmitBatch(ctx context.Context, batch []executor.Input) ([]executor.Submitted, error) {
+	return executor.SubmitBatch(ctx, i.Store, batch)
+}
+
 func (i storeNode) FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error) {
 	return query.FindInput(ctx, i.Store, tenant, run, id)
 }
@@ -68,6 +72,11 @@ type fakeNode func(ctx context.Context, in executor.Input) (executor.Submitted, 
 
 func (f fakeNode) Submit(ctx context.Context, in executor.Input) (executor.Submitted, error) {
 	return f(ctx, in)
+}
+
+func (f fakeNode) SubmitBatch(ctx context.Context, batch []executor.Input) ([]executor.Submitted, error) {
+	_, err := f(ctx, batch[0])
+	return nil, err
 }
 
 func (f fakeNode) FindInput(context.Context, string, string, string) (query.InputInfo, error) {

@@ -17,6 +17,8 @@ import (
 type Node interface {
 	// Submit stores an input and returns once it is durable. The step runs asynchronously. Errors are as for executor.Submit.
 	Submit(ctx context.Context, in executor.Input) (executor.Submitted, error)
+	// SubmitBatch stores all of the inputs or none. Errors are as for executor.SubmitBatch.
+	SubmitBatch(ctx context.Context, batch []executor.Input) ([]executor.Submitted, error)
 	// FindInput looks up an input by its ID. Errors are as for query.FindInput.
 	FindInput(ctx context.Context, tenant, run, id string) (query.InputInfo, error)
 }
@@ -24,7 +26,7 @@ type Node interface {
 // Inputs configures the inputs API.
 type Inputs struct {
 	Node  Node
-	Token *Token // bearer token that clients must send; may be nil only on a loopback address
+	Token *Token // token that clients must send; may be nil only on a loopback address
 }
 
 // inputAPI handles every path under /v1/.
@@ -64,12 +66,13 @@ func (i *inputAPI) warn(p *problem) {
 
 // route authorizes and dispatches a request. It either writes the response or returns a problem.
 func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *problem {
-	if reason := crossSiteReason(r, i.host); reason != "" {
+	if reason := crossSiteReason(r, i.host, i.Token != nil); reason != "" {
 		return newProblem(http.StatusForbidden, "%s", reason)
 	}
-	if !i.Token.allows(r.Header) {
-		w.Header().Set("WWW-Authenticate", `Bearer realm="postrider"`)
-		return newProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN")
+	if !i.Token.allows(r) {
+		w.Header().Add("WWW-Authenticate", `Bearer realm="postrider"`)
+		w.Header().Add("WWW-Authenticate", `Basic realm="postrider"`) // some clients send a password only after this challenge
+		return newProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN, or the token as the Basic password")
 	}
 	t, ok := parsePath(r.URL.EscapedPath())
 	if !ok {

@@ -10,14 +10,17 @@ import (
 // crossSiteReason returns the reason to suspect that a web page sent the request, or "" if there is none. A page can reach a
 // loopback address from another origin, which the browser reports, or from its own origin by DNS rebinding. listenHost is
 // the host that was passed to Listen.
-func crossSiteReason(r *http.Request, listenHost string) string {
-	host := hostOf(r.Host)
-	if _, err := netip.ParseAddr(host); err != nil && !strings.EqualFold(host, "localhost") && !strings.EqualFold(host, listenHost) {
-		return "the Host header must be localhost, an IP address, or the host name that the node listens on"
+//
+// If the API requires a token, any Host is allowed: a page that rebinds its own name has no token, and browsers keep Basic
+// credentials by origin. They do attach those credentials to cross-site requests, so the other checks still apply.
+func crossSiteReason(r *http.Request, listenHost string, tokenRequired bool) string {
+	if !tokenRequired && !isOwnHost(hostOf(r.Host), listenHost) {
+		return "without a token, the Host header must be localhost, an IP address, or the host name that the node listens on"
 	}
 	for i, origin := range r.Header.Values("Origin") {
-		scheme, at, _ := strings.Cut(origin, "://")
-		if i > 0 || scheme != "http" || !strings.EqualFold(strings.TrimSuffix(at, ":80"), strings.TrimSuffix(r.Host, ":80")) {
+		plain := r.TLS == nil && isOrigin(origin, "http", ":80", r.Host)
+		encrypted := (r.TLS != nil || tokenRequired) && isOrigin(origin, "https", ":443", r.Host) // a proxy may have ended TLS
+		if i > 0 || !plain && !encrypted {
 			return "the Origin header does not match the request's host; cross-origin requests are not allowed"
 		}
 	}
@@ -27,6 +30,17 @@ func crossSiteReason(r *http.Request, listenHost string) string {
 		}
 	}
 	return ""
+}
+
+func isOwnHost(host, listenHost string) bool {
+	_, err := netip.ParseAddr(host)
+	return err == nil || strings.EqualFold(host, "localhost") || strings.EqualFold(host, listenHost)
+}
+
+// isOrigin reports whether origin is scheme://host. Either may omit the scheme's default port.
+func isOrigin(origin, scheme, defaultPort, host string) bool {
+	at, ok := strings.CutPrefix(origin, scheme+"://")
+	return ok && strings.EqualFold(strings.TrimSuffix(at, defaultPort), strings.TrimSuffix(host, defaultPort))
 }
 
 // hostOf returns the value of a Host header without the port and without IPv6 brackets.

@@ -22,6 +22,7 @@ type problem struct {
 	Status int    `json:"status"`
 	Detail string `json:"detail,omitempty"`
 	Field  string `json:"field,omitempty"` // the invalid part of the request, as named in docs/http.md
+	Index  *int   `json:"index,omitempty"` // position of the event at which a batch failed, from 0
 
 	retryAfter time.Duration // value of the Retry-After header; 0 omits the header
 	reason     string        // cause of a 503, for the log; "" is logged as reasonOther
@@ -35,6 +36,12 @@ func newProblem(status int, format string, args ...any) *problem {
 func badField(field, format string, args ...any) *problem {
 	p := newProblem(http.StatusBadRequest, "%s: %s", field, fmt.Sprintf(format, args...))
 	p.Field = field
+	return p
+}
+
+// at attributes the problem to one event of a batch.
+func (p *problem) at(index int) *problem {
+	p.Index, p.Detail = &index, fmt.Sprintf("at index %d: %s; no event of the batch was stored", index, p.Detail)
 	return p
 }
 
@@ -78,7 +85,7 @@ func problemOf(err error) *problem {
 	case errors.Is(err, sqlite.ErrBusy):
 		return unavailable(reasonBusy, time.Second, "%s", sqlite.ErrBusy)
 	case errors.Is(err, sqlite.ErrCommitUnknown):
-		return unavailable(reasonOther, 5*time.Second, "the node is stopping and the input may have been stored; retry with the same Idempotency-Key")
+		return unavailable(reasonOther, 5*time.Second, "the node is stopping and the input may have been stored; retry with the same Idempotency-Key or event ID")
 	case errors.Is(err, sqlite.ErrClosed), errors.Is(err, context.Canceled):
 		return unavailable(reasonOther, 5*time.Second, "the node is stopping")
 	case errors.Is(err, context.DeadlineExceeded):

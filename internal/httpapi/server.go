@@ -4,14 +4,15 @@
 // doing its work, with details in JSON). The readiness checks run on each request, so they reflect current progress and not
 // just a successful start-up. These endpoints need no authentication and expose no secrets or payloads.
 //
-// A node also accepts inputs under /v1/, as described in docs/http.md. A 202 response means that the input is durable. An
-// input that is repeated with the same ID counts once, and its JSON is stored byte for byte. Memory use is bounded, however
-// slow or numerous the clients are. On a loopback address the API is open to local programs, but not to web pages in a local
-// browser. On any other address it requires a token. It never returns a payload.
+// A node also accepts JSON and CloudEvents under /v1/, as described in docs/http.md. A 202 response means that the input is
+// durable. An input that is repeated with the same ID counts once, and its JSON is stored byte for byte. Memory use is
+// bounded, however slow or numerous the clients are. On a loopback address the API is open to local programs, but not to web
+// pages in a local browser. On any other address it requires a token. It never returns a payload.
 package httpapi
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -67,6 +68,11 @@ func Listen(addr string, log *slog.Logger) (*Server, error) {
 func (s *Server) loopback() bool {
 	addr, err := netip.ParseAddrPort(s.Addr())
 	return err == nil && addr.Addr().Unmap().IsLoopback()
+}
+
+// UseTLS makes the server accept only HTTPS. Call it before Run.
+func (s *Server) UseTLS(c *Certificate) {
+	s.listener = tls.NewListener(s.listener, &tls.Config{GetCertificate: c.forHandshake, NextProtos: []string{"http/1.1"}})
 }
 
 // Addr returns the bound host:port.

@@ -2,7 +2,7 @@ package httpapi
 
 import (
 	"context"
-	"mime"
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -13,8 +13,9 @@ import (
 )
 
 func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *problem) {
-	in := executor.Input{Tenant: t.tenant, Agent: t.agent, Run: t.run, Type: "message", Source: "http", Trace: traceparent(r.Header)}
-	if p := checkContentType(r.Header); p != nil {
+	in := executor.Input{Tenant: t.tenant, Agent: t.agent, Run: t.run, Source: "http", Trace: traceparent(r.Header)}
+	mode, p := contentModeOf(r.Header)
+	if p != nil {
 		return p
 	}
 	if in.ID, p = inputID(r.Header); p != nil {
@@ -22,6 +23,9 @@ func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *pr
 	}
 	if p := parseQuery(r.URL.RawQuery, &in); p != nil {
 		return p
+	}
+	if mode == batchMode && in.ID != "" {
+		return badField(keyHeader, "cannot be used with a batch; each event has its own ID")
 	}
 	size := r.ContentLength
 	if size > maxBody {
@@ -41,6 +45,12 @@ func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *pr
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
 	defer cancel()
+	if mode == batchMode {
+		return i.submitBatch(ctx, w, in)
+	}
+	if in, p = mode.input(in, r.Header); p != nil {
+		return p
+	}
 	out, err := i.Node.Submit(ctx, in)
 	if err != nil {
 		i.log.Debug("input not stored", "err", err)
@@ -50,22 +60,6 @@ func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *pr
 	w.Header().Set("Location", t.path())
 	writeJSON(w, http.StatusAccepted, "application/json", out)
 	return nil
-}
-
-// checkContentType requires uncompressed JSON in UTF-8.
-func checkContentType(h http.Header) *problem {
-	kinds := h.Values("Content-Type")
-	if len(kinds) == 1 {
-		kind, params, err := mime.ParseMediaType(kinds[0])
-		charset, has := params["charset"]
-		plain := len(params) == 0 || len(params) == 1 && has && strings.EqualFold(charset, "utf-8")
-		if err == nil && kind == "application/json" && plain && h.Get("Content-Encoding") == "" {
-			return nil
-		}
-	}
-	p := newProblem(http.StatusUnsupportedMediaType, "Content-Type must be application/json, in UTF-8, without a Content-Encoding")
-	p.Field = "Content-Type"
-	return p
 }
 
 const keyHeader = "Idempotency-Key"
@@ -81,29 +75,36 @@ func inputID(h http.Header) (string, *problem) {
 		return "", badField(keyHeader, "is given more than once")
 	}
 	id := keys[0]
-	if inside, quoted := strings.CutPrefix(id, `"`); quoted {
-		id = ""
-		for {
-			n := strings.IndexAny(inside, `"\`)
-			if n < 0 || inside[n] == '\\' && (n+1 == len(inside) || inside[n+1] != '"' && inside[n+1] != '\\') {
-				return "", badField(keyHeader, "the quoted string is unterminated, or a backslash is not followed by a quote or a backslash")
-			}
-			id += inside[:n]
-			if inside[n] == '"' {
-				inside = inside[n+1:]
-				break
-			}
-			id += inside[n+1 : n+2]
-			inside = inside[n+2:]
-		}
-		if inside != "" {
-			return "", badField(keyHeader, "unexpected text follows the quoted string")
+	if strings.HasPrefix(id, `"`) {
+		var err error
+		if id, err = unquote(id); err != nil {
+			return "", badField(keyHeader, "%s", err)
 		}
 	}
 	if id == "" {
 		return "", badField(keyHeader, "is empty; omit the header to generate an ID")
 	}
 	return id, nil
+}
+
+// unquote decodes a header value that starts with a double quote.
+func unquote(quoted string) (string, error) {
+	var text strings.Builder
+	for rest := quoted[1:]; ; {
+		n := strings.IndexAny(rest, `"\`)
+		if n < 0 || rest[n] == '\\' && (n+1 == len(rest) || rest[n+1] != '"' && rest[n+1] != '\\') {
+			return "", errors.New("the quoted string is unterminated, or a backslash is not followed by a quote or a backslash")
+		}
+		text.WriteString(rest[:n])
+		if rest[n] == '"' {
+			if n+1 < len(rest) {
+				return "", errors.New("unexpected text follows the quoted string")
+			}
+			return text.String(), nil
+		}
+		text.WriteByte(rest[n+1])
+		rest = rest[n+2:]
+	}
 }
 
 // parseQuery sets the input's type and due time from the query string.
@@ -121,7 +122,9 @@ func parseQuery(query string, in *executor.Input) *problem {
 		}
 	}
 	if values.Has("type") {
-		in.Type = values.Get("type")
+		if in.Type = values.Get("type"); in.Type == "" {
+			return badField("type", "has 0 bytes; omit the parameter to use the default")
+		}
 	}
 	if values.Has("in") {
 		if in.In, err = units.ParseDuration(values.Get("in")); err != nil {

@@ -37,17 +37,21 @@ func ReadToken(path string) (*Token, error) {
 	return &Token{sha256.Sum256(b)}, nil
 }
 
-// allows reports whether the headers contain the token. A nil Token allows every request. It compares fixed-length hashes in
-// constant time, so timing reveals nothing about the token.
-func (t *Token) allows(h http.Header) bool {
+// allows reports whether the request has the token, as a bearer token or as the Basic password of any user. A nil Token allows
+// every request. It compares fixed-length hashes in constant time, so timing reveals nothing about the token.
+func (t *Token) allows(r *http.Request) bool {
 	if t == nil {
 		return true
 	}
-	given := h.Values("Authorization")
+	given := r.Header.Values("Authorization")
 	if len(given) != 1 {
 		return false
 	}
-	scheme, token, _ := strings.Cut(given[0], " ")
-	sum := sha256.Sum256([]byte(strings.TrimLeft(token, " ")))
-	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(sum[:], t.sum[:]) == 1
+	_, token, ok := r.BasicAuth()
+	if !ok {
+		scheme, rest, _ := strings.Cut(given[0], " ")
+		token, ok = strings.TrimLeft(rest, " "), strings.EqualFold(scheme, "Bearer")
+	}
+	sum := sha256.Sum256([]byte(token))
+	return ok && subtle.ConstantTimeCompare(sum[:], t.sum[:]) == 1
 }

@@ -2,11 +2,13 @@ package httpapi
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -105,6 +107,35 @@ func TestTokenIsRequired(t *testing.T) {
 	for _, path := range []string{"/metrics", "/livez", "/readyz"} {
 		if code, _, _ := (request{method: "GET", path: path, header: headers("Host", "prometheus.example")}).send(t, addr); code != 200 {
 			t.Errorf("%s: %d", path, code)
+		}
+	}
+}
+
+// With a token, the Host header is free and the token may be a Basic password. Browsers attach cached Basic credentials to
+// cross-site requests, so those are still refused.
+func TestTokenFromWebhookSenders(t *testing.T) {
+	t.Parallel()
+	const secret = "0123456789:abcdef"
+	addr := serveInputs(t, Inputs{Node: newNode(t), Token: token(t, secret)}, nil)
+	basic := func(credentials string) string {
+		return "Basic " + base64.StdEncoding.EncodeToString([]byte(credentials))
+	}
+	for _, c := range []struct {
+		auth string
+		more []string
+		want int
+	}{
+		{"Bearer " + secret, nil, 202}, {basic("anyone:" + secret), nil, 202}, {basic(":" + secret), nil, 202},
+		{"", nil, 401}, {"Bearer wrong", nil, 401}, {basic("anyone:wrong"), nil, 401}, {basic(secret), nil, 401}, {basic("anyone:"), nil, 401},
+		{basic(":" + secret), []string{"Origin", "http://postrider:8420"}, 202},
+		{basic(":" + secret), []string{"Origin", "https://postrider:8420"}, 202}, // behind a proxy that ends TLS
+		{basic(":" + secret), []string{"Origin", "https://other.example"}, 403},
+		{basic(":" + secret), []string{"Sec-Fetch-Site", "cross-site"}, 403},
+		{"", []string{"Sec-Fetch-Site", "cross-site"}, 403}, // a challenge would let any page open a password dialog
+	} {
+		code, body, header := request{body: `1`, header: headers(append(c.more, "Authorization", c.auth, "Host", "postrider:8420")...)}.send(t, addr)
+		if challenged := slices.Contains(header.Values("WWW-Authenticate"), `Basic realm="postrider"`); code != c.want || challenged != (code == 401) {
+			t.Errorf("%q with %q: %d %v %s", c.auth, c.more, code, header, body)
 		}
 	}
 }

@@ -1,0 +1,109 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"postrider/executor"
+	"postrider/internal/record"
+)
+
+// maxBatch limits the events of a batch, because steps cannot commit during its transaction.
+const maxBatch = 1000
+
+// eventField is the field of a problem that is caused by the content of a CloudEvent.
+const eventField = "event"
+
+// submitBatch stores the events in request.Data and writes the response.
+func (i *inputAPI) submitBatch(ctx context.Context, w http.ResponseWriter, request executor.Input) (p *problem) {
+	events, err := record.SplitBatch(request.Data, maxBatch)
+	if errors.Is(err, record.ErrBatchTooLong) {
+		p = newProblem(http.StatusRequestEntityTooLarge, "data: a batch may have at most %d events", maxBatch)
+		p.Field = "data"
+		return p
+	}
+	if err != nil {
+		return badField("data", "%s", err)
+	}
+	batch := make([]executor.Input, len(events))
+	for n, event := range events {
+		if batch[n], p = structuredInput(request, event); p != nil {
+			return p.at(n)
+		}
+	}
+	out, err := i.Node.SubmitBatch(ctx, batch)
+	if err != nil {
+		i.log.Debug("batch not stored", "err", err)
+		if failed, ok := errors.AsType[*executor.BatchError](err); ok {
+			return problemOf(failed.Err).at(failed.Index)
+		}
+		return problemOf(err)
+	}
+	writeJSON(w, http.StatusAccepted, "application/json", out)
+	return nil
+}
+
+func structuredInput(request executor.Input, body []byte) (executor.Input, *problem) {
+	event, err := posted(request).Structured(body)
+	if err != nil {
+		return request, badField(eventField, "%s", err)
+	}
+	return withEvent(request, event), nil
+}
+
+func binaryInput(request executor.Input, h http.Header) (executor.Input, *problem) {
+	attributes := map[string]string{}
+	for header, values := range h {
+		header = strings.ToLower(header)
+		name, ok := strings.CutPrefix(header, "ce-")
+		if !ok {
+			continue
+		}
+		if len(values) > 1 {
+			return request, badField(truncate(header), "is given more than once")
+		}
+		attributes[name] = decodeAttribute(name, values[0])
+	}
+	if contentType := h.Get("Content-Type"); contentType != "" {
+		attributes["datacontenttype"] = contentType
+	}
+	event, err := posted(request).Binary(attributes, request.Data)
+	if err != nil {
+		return request, badField(eventField, "%s", err)
+	}
+	return withEvent(request, event), nil
+}
+
+// decodeAttribute removes the quotes and the percent-encoding of a ce- header. Some senders, including the Go SDK, do not
+// encode their values, so a value is kept as it is if it cannot be the result of encoding.
+func decodeAttribute(name, value string) string {
+	if strings.HasPrefix(value, `"`) {
+		if unquoted, err := unquote(value); err == nil {
+			value = unquoted
+		}
+	}
+	decoded, err := url.PathUnescape(value)
+	notInURI := func(c rune) bool { return c <= ' ' || c == '"' || c > '~' }
+	if err != nil || (name == "source" || name == "dataschema") && strings.ContainsFunc(decoded, notInURI) {
+		return value // in the second case, the escapes are the URI's own
+	}
+	return decoded
+}
+
+// posted returns the values of a request that take precedence over the attributes of its events.
+func posted(request executor.Input) record.Posted {
+	agent, _, _ := strings.Cut(request.Agent, "@")
+	return record.Posted{Agent: agent, Run: request.Run, ID: request.ID, Type: request.Type}
+}
+
+// withEvent combines an event with the tenant, agent, due time and trace context of its request.
+func withEvent(in executor.Input, e record.Inbound) executor.Input {
+	in.Run, in.ID, in.Type, in.Source, in.Data = e.Run, e.ID, e.Type, e.Source, e.Data
+	in.Correlation, in.Causation, in.Trace = e.Correlation, e.Causation, cmp.Or(e.Trace, in.Trace)
+	in.CloudEvent, in.Attributes, in.ExpiresUS = true, e.Attributes, e.Expires
+	return in
+}
