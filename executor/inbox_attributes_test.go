@@ -156,3 +156,18 @@ func TestRepeatInAnotherEncoding(t *testing.T) {
 		}
 	}
 }
+
+// An earlier version stored the event undecoded, because its topic did not give a valid run name.
+func TestRequeuedMisnamedEventHasItsAttributes(t *testing.T) {
+	t.Parallel()
+	var log attributeLog
+	n := newNode(t, singleAgent(log.step), noBackoff)
+	n.receive(record.Inbound{Tenant: "default", Agent: "a", Type: record.TypeRaw, Source: "mqtt:z/Küche",
+		Data:  []byte(`{"specversion":"1.0","id":"1","source":"/s","type":"hot","subject":"s","time":"now","n":1}`),
+		Fault: `run z-{1} of the topic "z-Küche" has a character other than A-Z, a-z, 0-9, _ and -`})
+	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {
+		t.Fatal(err)
+	}
+	n.settle()
+	n.want("attributes", log.seen, []string{`s now {"n":1}`})
+}

@@ -167,6 +167,8 @@ func TestEventBecomesAnInput(t *testing.T) {
 		{"ce- headers without a version", request{body: "1", header: headers("Ce-Type", "hot")}, "type", "message"},
 		{"content type decides the mode", structuredEvent("", eventJSON("7", ""), "Ce-Specversion", "1.0", "Ce-Id", "8"), "input_id", "/s 7"},
 		{"torun", binaryEvent(agentA, "", "Ce-Torun", "r", "Ce-Toagent", "a"), "run_name", "r"},
+		{"device name in the path", binaryEvent("/v1/tenants/default/agents/a/runs/Living%20Room/inputs", ""), "run_name", record.RunName("Living Room")},
+		{"device name in torun", binaryEvent(agentA, "", "Ce-Torun", "Living%20Room"), "run_name", record.RunName("Living Room")},
 		{"path before torun", binaryEvent(run1, "", "Ce-Torun", "r"), "run_name", "run-1"},
 		{"derived run on another node", binaryEvent("/v1/tenants/default/agents/a@n2/inputs", "", "Ce-Toagent", "a"), "node || ' ' || run_name", "n2 ce-94293f9d7dec8e066b26077555f1ab95"},
 		{"inputid", binaryEvent("", "", "Ce-Inputid", "i"), "input_id", "i"},
