@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"strconv"
 	"strings"
 	"unicode"
@@ -21,7 +22,8 @@ const maxItems = 10_000
 // DecodeEffects parses the JSON object that an agent returns for a step.
 //
 // Parsing is strict, because ignoring a misspelled field would silently lose an effect. Unknown fields, duplicate fields
-// and wrong types are errors that name the field's path. Trailing data is an error too.
+// and wrong types are errors that name the field's path. Trailing data is an error too. A field that is null counts as
+// absent, except for state and data, where null is a value.
 //
 // The State and Data fields keep the sender's bytes and share memory with b. The executor, not DecodeEffects, validates
 // names, sizes and counts.
@@ -65,10 +67,20 @@ func DecodeReply(b []byte) (Reply, error) {
 	if err != nil {
 		return Reply{ID: r.ID}, err
 	}
+	if r.Log != nil || r.Heartbeat || r.Error != nil {
+		r.Effects = Effects{} // drop a null state
+	}
 	return r, nil
 }
 
+// check rejects a line that mixes the forms of a reply. An agent that encodes one struct for all forms writes a null state
+// and often empty lists beside an error or a heartbeat. They are allowed there, because ignoring them loses nothing.
 func (r *Reply) check(seen map[string]bool) error {
+	e := &r.Effects
+	if isNull(e.State) {
+		delete(seen, "state")
+	}
+	hasEffects := seen["state"] || seen["next"] || len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Cancel) > 0
 	switch {
 	case seen["log"] && len(seen) > 1:
 		return errors.New("log: must be the only field")
@@ -76,9 +88,9 @@ func (r *Reply) check(seen map[string]bool) error {
 		return nil
 	case r.ID == "":
 		return errors.New("id: missing")
-	case seen["heartbeat"] && (!r.Heartbeat || len(seen) > 2):
+	case seen["heartbeat"] && (!r.Heartbeat || hasEffects || seen["error"]):
 		return errors.New("heartbeat: must be true, with no other field except id")
-	case seen["error"] && len(seen) > 2:
+	case seen["error"] && hasEffects:
 		return errors.New("error: must be the only field besides id")
 	}
 	return nil
@@ -145,6 +157,9 @@ func decodeMessage(path string, raw json.RawMessage) (m Message, err error) {
 	if err != nil {
 		return m, err
 	}
+	if isNull(data) && (seen["text"] || seen["base64"]) {
+		delete(seen, "data") // null is the payload only if there is no other
+	}
 	switch [3]bool{seen["data"], seen["text"], seen["base64"]} {
 	case [3]bool{true, false, false}:
 		m.Payload = data
@@ -210,9 +225,6 @@ func boolean(to *bool) field {
 
 func list[T any](to *[]T, one func(path string, raw json.RawMessage) (T, error)) field {
 	return func(path string, raw json.RawMessage) error {
-		if string(raw) == "null" { // many JSON encoders write null for an empty list
-			return nil
-		}
 		if raw[0] != '[' {
 			return wrongType(path, "an array", raw)
 		}
@@ -242,12 +254,12 @@ func document(b []byte, f fields) (seen map[string]bool, err error) {
 }
 
 // object decodes the members of an object and returns the first error. It continues after an error, so that DecodeReply
-// still finds the ID.
+// still finds the ID. seen holds the members that are present, which excludes those for which null means absent.
 func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, err error) {
 	if raw[0] != '{' {
 		return nil, wrongType(path, "an object", raw)
 	}
-	seen = make(map[string]bool)
+	seen = make(map[string]bool) // false for a null that means absent, until all duplicates have been found
 	for part := range elements(raw) {
 		end := endOfString(part, 0) + 1
 		key, kerr := unquote(part[:end])
@@ -256,23 +268,29 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 		}
 		at := join(path, key)
 		set, known := f[key]
+		_, duplicate := seen[key]
 		var fault error
 		switch {
 		case !known:
 			fault = fmt.Errorf("%s: unknown field", at)
-		case seen[key]:
+		case duplicate:
 			fault = fmt.Errorf("%s: duplicate field", at)
 		default:
-			seen[key] = true
 			colon := end + bytes.IndexByte(part[end:], ':')
-			fault = set(at, bytes.TrimSpace(part[colon+1:]))
+			value := bytes.TrimSpace(part[colon+1:])
+			if seen[key] = !isNull(value) || key == "state" || key == "data"; seen[key] {
+				fault = set(at, value)
+			}
 		}
 		if err == nil {
 			err = fault
 		}
 	}
+	maps.DeleteFunc(seen, func(_ string, present bool) bool { return !present })
 	return seen, err
 }
+
+func isNull(raw json.RawMessage) bool { return string(raw) == "null" }
 
 // elements yields the elements of an array or the members of an object, without surrounding white space. raw must be valid
 // JSON.

@@ -130,14 +130,13 @@ func TestDecodeEffectsRefuses(t *testing.T) {
 		{`{"commands":[{"at":"1764520000000"}]}`, `commands[0].at: want RFC 3339 such as 2026-01-31T12:00:00Z, not "1764520000000", which looks like Unix time in milliseconds (2025-11-30T16:26:40Z)`},
 		{`{"commands":[{"at":"1764520000000000000"}]}`, `which looks like Unix time in nanoseconds (2025`},
 		{`{"commands":[{"at":"12"}]}`, `commands[0].at: want RFC 3339 such as 2026-01-31T12:00:00Z, not "12"`},
-		{`{"commands":[{"at":null}]}`, `commands[0].at: want a string, not null`},
 		{`{"commands":[{"in":"1764520000000"}]}`, `commands[0].in: want a duration such as 90s or 5m, not "1764520000000", a number without a unit`},
 		{`{"commands":[{"in":"9999999h"}]}`, `commands[0].in: want a duration such as 90s or 5m, not "9999999h"`},
 		{`{"commands":[{"expires_in":"-1s"}]}`, `commands[0].expires_in: -1s is too short`},
 		{`{"messages":[{"topic":"t","text":"","expires_in":60}]}`, `messages[0].expires_in: want a string, not a number`},
 		{`{"commands":[{"at":"9999-12-31T23:59:59-01:00"}]}`, "commands[0].at: year 10000 is outside"},
 		{`{"messages":[{"topic":"t"}]}`, "messages[0]: needs exactly one of data, text, base64"},
-		{`{"messages":[{"topic":"t","data":null,"text":""}]}`, "messages[0]: needs exactly one"},
+		{`{"messages":[{"topic":"t","data":0,"text":""}]}`, "messages[0]: needs exactly one"},
 		{`{"messages":[{"base64":"AP8"}]}`, "messages[0].base64: illegal base64"},
 		{`{"messages":[{"base64":"AP9="}]}`, "messages[0].base64: illegal base64"},
 		{`{"messages":[{"retain":0,"text":""}]}`, "messages[0].retain: want true or false, not a number"},
@@ -145,7 +144,6 @@ func TestDecodeEffectsRefuses(t *testing.T) {
 		{`{"cancel":["a",["b"]]}`, "cancel[1]: want a string, not an array"},
 		{`{"next":"Wait"}`, `next: want wait, continue, done or fail, not "Wait"`},
 		{`{"next":""}`, `next: want wait`},
-		{`{"next":null}`, `next: want a string, not null`},
 		{`{"cancel":[` + strings.Repeat(`"",`, maxItems) + `""]}`, "cancel: more than 10000 items"},
 		{`{"` + strings.Repeat("k", 5000) + `":1}`, strings.Repeat("k", maxQuote) + `"…: unknown field`},
 	} {
@@ -236,6 +234,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"id":"a","messages":[{"topic":"t","text":"\ud83d\ude00"},{"base64":"AA=="},{"data":{}}]}`))
 	f.Add([]byte(`{"id":"a","error":{"code":"busy","retry_after":"1s"}}`))
 	f.Add([]byte(`{"log":"x"}`))
+	f.Add([]byte(`{"next":null,"messages":[{"data":null,"text":"ON","retain":null}]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		before := bytes.Clone(b)
 		r, _ := DecodeReply(b)
@@ -279,7 +278,7 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 		for i := range e.Messages {
-			if d := want.Messages[i].Data; d != nil && !bytes.Equal(e.Messages[i].Payload, d) {
+			if d := want.Messages[i].Data; d != nil && !isNull(d) && !bytes.Equal(e.Messages[i].Payload, d) {
 				t.Fatalf("message %d: %q, want %q", i, e.Messages[i].Payload, d)
 			}
 		}
