@@ -121,8 +121,8 @@ var onlyImporters = map[string][]string{
 	"github.com/netresearch/go-cron": {"internal/schedule"},
 	"os/signal":                      {"internal/cli", "examples/embed"},
 	"os/exec":                        {"internal/kind", "internal/benchtest"},
-	"net/http":                       {"internal/httpapi", "internal/mqtt", "internal/testkit"}, // mqtt: for websockets
-	"github.com/cloudevents/sdk-go":  nil,                                                       // an independent reader, for tests
+	"net/http":                       {"internal/httpapi", "internal/kind", "internal/mqtt", "internal/testkit"}, // mqtt: for websockets
+	"github.com/cloudevents/sdk-go":  nil,                                                                        // an independent reader, for tests
 }
 
 // TestImportArrows enforces the allowed imports of each package. docs/architecture.md describes the packages.

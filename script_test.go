@@ -43,6 +43,8 @@ func TestMain(m *testing.M) {
 //	fetch CODE RE URL [JSON [HEADER…]]
 //	                         repeats a GET of URL, or a POST of JSON, until the status is CODE and the body matches RE.
 //	                         The body is saved in $WORK/body. JSON '' sends a GET. A HEADER is 'Name: value'.
+//	httpagent ADDR           serves an HTTP agent until the script ends. It sets the state "served", and drops the
+//	                         connection for an input of type crash.
 //	publish ADDR TOPIC PAYLOAD
 //	                         publishes a message to the broker at ADDR and waits for the acknowledgement
 //	retained ADDR TOPIC      prints the retained message of a topic at the broker at ADDR, and waits if there is none
@@ -71,8 +73,9 @@ func TestScript(t *testing.T) {
 			"signal": func(ts *testscript.TestScript, _ bool, args []string) {
 				signalAll(ts, map[string]syscall.Signal{"STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT}[args[0]])
 			},
-			"retained": retained,
-			"sql":      func(ts *testscript.TestScript, _ bool, args []string) { alter(ts, args[0], args[1]) },
+			"retained":  retained,
+			"httpagent": httpAgent,
+			"sql":       func(ts *testscript.TestScript, _ bool, args []string) { alter(ts, args[0], args[1]) },
 		},
 	})
 }

@@ -22,7 +22,7 @@ type failure struct {
 	public   string // safe to publish; reason may contain an agent's state or secrets from its command line
 	status   string // waiting, paused, or dead (the input becomes a dead letter)
 	wakeUS   int64  // time of the retry, if waiting
-	attempts int64  // failed attempts so far; a busy reply does not count
+	attempts int64  // failed attempts so far; a busy reply or an outage does not count
 }
 
 // Bounds of the retry delay for a busy agent.
@@ -61,6 +61,11 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		f.status = "paused" // there is no input to make a dead letter of
 	}
 	return f
+}
+
+// outageFailure makes a run wait for the next probe of its agent's outage, without counting the attempt.
+func (e *Executor) outageFailure(c *claim, stepErr error, delay time.Duration) failure {
+	return failure{reason: validate.Truncate(stepErr.Error(), 4096), status: "waiting", wakeUS: e.store.SteadyUS() + delay.Microseconds(), attempts: c.attempt - 1}
 }
 
 // retryDelay returns the delay after a failed attempt, counted from 1. It is at least a tenth of the first limit, so that

@@ -50,11 +50,13 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 var (
 	descRuns         = prometheus.NewDesc("postrider_runs", "Runs by status.", []string{"status"}, nil)
 	descInboxPending = prometheus.NewDesc("postrider_inbox_pending", "Pending inputs, including timers.", nil, nil)
+	descOutage       = prometheus.NewDesc("postrider_agent_outage", "1 while the agent's service is unavailable and its runs wait.", []string{"agent"}, nil)
 	descInboxDead    = prometheus.NewDesc("postrider_inbox_dead", "Dead letters in the inbox.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
 func (e *Executor) Describe(ch chan<- *prometheus.Desc) {
+	ch <- descOutage
 	ch <- descRuns
 	ch <- descInboxPending
 	ch <- descInboxDead
@@ -62,6 +64,13 @@ func (e *Executor) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector: it reads the values from the database at each scrape.
 func (e *Executor) Collect(ch chan<- prometheus.Metric) {
+	for name, p := range e.pools {
+		value := 0.0
+		if p.outage.current() != "" {
+			value = 1
+		}
+		ch <- prometheus.MustNewConstMetric(descOutage, prometheus.GaugeValue, value, name)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	counts := map[string]int64{"idle": 0, "ready": 0, "running": 0, "waiting": 0, "paused": 0, "done": 0, "failed": 0, "unhosted": 0}

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,50 +12,113 @@ import (
 const (
 	targetSlotWait = 100 * time.Millisecond // how long a claimed run should wait for an agent slot
 	maxSlotWait    = 5 * targetSlotWait
+	growthPoll     = 50 * time.Millisecond // scan interval while runs wait for a pool that may grow
 )
+
+// elastic is an agent that can at times take more steps than its Slots method says. The scheduler calls ExtraSlots in every
+// scan. If such an agent has 0 slots, it gets its share of the workers.
+type elastic interface{ ExtraSlots() int }
 
 // pool limits the runs in flight of one agent. A hanging agent must leave workers for the others, and a run must not hold a
 // worker for long while it waits for a slot, such as one of the agent's processes. But with only one run per slot, the
 // slots would idle during every commit, and commits would never be grouped. So the capacity is the number of steps that the
 // slots complete in targetSlotWait, at the speed of the last invocation.
 type pool struct {
-	slots       chan struct{} // one token per invocation in progress
-	maxCapacity int64         // the number of slots or the agent's share of the workers, whichever is larger
-	capacity    atomic.Int64
-	active      int64       // runs in flight; guarded by Executor.mu
-	saturated   atomic.Bool // more runs are ready than fit, so workers release their run after each step
+	elastic    elastic // nil: the number of slots is fixed
+	baseSlots  int64
+	guaranteed int64 // baseSlots or the agent's share of the workers, whichever is smaller; other pools do not grow into it
+	allowance  int64 // whichever is larger; only extra slots raise the capacity above it
+
+	free      chan struct{} // one token per free slot
+	mu        sync.Mutex
+	tokens    int64        // free or in use; exceeds slots after shrinking, until enough invocations have returned
+	slots     atomic.Int64 // written under mu
+	perSlot   atomic.Int64 // steps that one slot completes in targetSlotWait; at least 1
+	active    int64        // runs in flight; guarded by Executor.mu
+	saturated atomic.Bool  // more runs are ready than fit, so workers release their run after each step
+	outage    outage
 }
 
 // newPool returns the pool for an agent, given the total numbers of workers and agents. An agent can limit its concurrency
 // with a Slots method.
 func newPool(a agent.Agent, workers, agents int) *pool {
-	slots := workers
+	p := &pool{free: make(chan struct{}, workers)}
+	p.elastic, _ = a.(elastic)
+	slots, share := workers, workers/agents
 	if s, ok := a.(interface{ Slots() int }); ok {
-		slots = max(1, min(s.Slots(), workers))
+		slots = min(s.Slots(), workers)
 	}
-	p := &pool{slots: make(chan struct{}, slots), maxCapacity: int64(max(slots, workers/agents))}
-	p.capacity.Store(int64(slots))
+	if slots == 0 && p.elastic != nil {
+		slots = share
+	}
+	slots = max(slots, 1)
+	p.baseSlots, p.guaranteed, p.allowance = int64(slots), int64(min(slots, share)), int64(max(slots, share))
+	p.perSlot.Store(1)
+	p.resize(p.baseSlots)
 	return p
+}
+
+// capacity returns the maximum number of runs in flight.
+func (p *pool) capacity() int64 {
+	slots := p.slots.Load()
+	return min(slots*p.perSlot.Load(), max(slots, p.allowance))
+}
+
+// adapt updates the number of slots of an elastic agent.
+func (p *pool) adapt() {
+	if p.elastic != nil {
+		p.resize(p.baseSlots + min(max(int64(p.elastic.ExtraSlots()), 0), int64(cap(p.free))-p.baseSlots))
+	}
+}
+
+// mayGrow reports whether adapt could add slots that no event announces.
+func (p *pool) mayGrow() bool { return p.elastic != nil && p.slots.Load() < int64(cap(p.free)) }
+
+// resize sets the number of slots. Slots that are in use are removed by release.
+func (p *pool) resize(slots int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.slots.Store(slots)
+	for ; p.tokens < slots; p.tokens++ {
+		p.free <- struct{}{}
+	}
+	for ; p.tokens > slots; p.tokens-- {
+		select {
+		case <-p.free:
+		default:
+			return
+		}
+	}
+}
+
+func (p *pool) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.tokens > p.slots.Load() {
+		p.tokens--
+		return
+	}
+	p.free <- struct{}{}
 }
 
 // withSlot calls invoke as soon as a slot is free. It gives up after maxSlotWait or when ctx ends.
 func (p *pool) withSlot(ctx context.Context, invoke func(waited bool)) {
-	slots, waited := int64(cap(p.slots)), false
+	waited := false
 	select {
-	case p.slots <- struct{}{}:
+	case <-p.free:
 	default:
 		waited = true
 		select {
-		case p.slots <- struct{}{}:
+		case <-p.free:
 		case <-time.After(maxSlotWait):
-			p.capacity.Store(slots)
+			p.perSlot.Store(1)
 			return
 		case <-ctx.Done():
 			return
 		}
 	}
-	defer func() { <-p.slots }()
+	defer p.release()
 	begin := time.Now()
 	invoke(waited)
-	p.capacity.Store(min(slots*max(1, int64(targetSlotWait/max(time.Since(begin), 1))), p.maxCapacity))
+	p.perSlot.Store(max(1, int64(targetSlotWait/max(time.Since(begin), 1))))
 }

@@ -66,7 +66,8 @@ func (e *Executor) knownAgents(ctx context.Context) (names []string, err error) 
 }
 
 func (e *Executor) scheduleAgent(ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup) (time.Duration, error) {
-	rows, err := e.store.Query(ctx, readyQuery, name, 2*p.capacity.Load()+1)
+	p.adapt()
+	rows, err := e.store.Query(ctx, readyQuery, name, 2*p.capacity()+1)
 	if err != nil {
 		return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
 	}
@@ -87,21 +88,26 @@ func (e *Executor) scheduleAgent(ctx, steps context.Context, name string, p *poo
 		}
 	}
 	p.saturated.Store(saturated)
+	if saturated && p.mayGrow() && p.outage.current() == "" {
+		delay = min(delay, growthPoll)
+	}
 	return delay, rows.Err()
 }
 
-// start starts a worker for a run, unless the run has one. It returns false if there is no capacity.
+// start starts a worker for a run, unless the run has one. It returns false if there is no capacity, or if an outage
+// holds the agent's runs. It never holds an isolated retry, because all other agents wait for that.
 func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.WaitGroup) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.active[run] != nil {
 		return true
 	}
-	if !e.hasCapacity(p) {
+	w := &worker{pool: p, isolated: e.isolation.active}
+	if !e.hasCapacity(p) || !p.outage.admit(w) && !w.isolated {
 		return false
 	}
 	ctx, cancel := context.WithCancelCause(steps)
-	w := &worker{cancel: cancel, pool: p, isolated: e.isolation.active}
+	w.cancel = cancel
 	e.active[run] = w
 	p.active++
 	wg.Go(func() {
@@ -114,6 +120,7 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 				e.releaseRun(ctx, run)
 			}
 			cancel(nil)
+			p.outage.leave(w)
 			e.mu.Lock()
 			delete(e.active, run)
 			p.active--
@@ -127,14 +134,18 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 }
 
 // hasCapacity reports whether one more run fits into a pool. One worker is reserved for each agent that has no run in
-// flight.
+// flight. A pool that grows beyond its allowance must leave every other agent its guaranteed workers.
 func (e *Executor) hasCapacity(p *pool) bool {
-	if p.active >= p.capacity.Load() {
+	if p.active >= p.capacity() {
 		return false
 	}
 	reserved := 0
 	for _, other := range e.pools {
-		if other != p && other.active == 0 {
+		switch {
+		case other == p:
+		case p.active >= p.allowance:
+			reserved += int(max(other.guaranteed-other.active, 0))
+		case other.active == 0:
 			reserved++
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -35,7 +36,7 @@ func BenchmarkBarSteps(b *testing.B) {
 // BenchmarkBarExec compares 64 runs of a Python agent with 64 callers that invoke the same processes without a store.
 func BenchmarkBarExec(b *testing.B) {
 	const runs, steps = 64, 8192
-	n, a := benchtest.Node(b, sqlite.Options{}), kind.NewExec(bench.AgentName, "python3 ../testdata/agents/bench.py", kind.ExecOptions{})
+	n, a := benchtest.Node(b, sqlite.Options{}), kind.NewExec(bench.AgentName, "python3 ../testdata/agents/bench.py", kind.ExecOptions{Procs: runtime.NumCPU()})
 	defer a.Close(b.Context())
 	echo := func() float64 {
 		begin := time.Now()

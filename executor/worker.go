@@ -99,7 +99,7 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 		}
 	}()
 	w.pool.withSlot(ctx, func(waited bool) {
-		if !waited || !e.stopping.Load() && !e.diskLow.Load() {
+		if !waited || !e.stopping.Load() && !e.diskLow.Load() && w.pool.outage.current() == "" {
 			begin, inAgent = time.Now(), true
 			effects, stepErr = e.invoke(ctx, c, begin)
 			inAgent = false
@@ -116,6 +116,7 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin time.Time, effects agent.Effects, stepErr error) (*claim, error) {
 	// The commit is not cancelled with the step: it is short, and its outcome counts.
 	commit := context.WithoutCancel(ctx)
+	outageDelay, isOutage := e.observeOutage(ctx, c, w, stepErr)
 	var plan *stepPlan
 	if stepErr == nil {
 		pl := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
@@ -133,7 +134,8 @@ func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin ti
 		}
 		err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
 			c.claimInfo = e.claimInfo()
-			next, err = commitStep(tctx, tx, c, plan, w.isolated || w.pool.saturated.Load() || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil, e.o.MaxContinue)
+			yield := w.isolated || w.pool.saturated.Load() || w.pool.outage.current() != "" || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil
+			next, err = commitStep(tctx, tx, c, plan, yield, e.o.MaxContinue)
 			return err
 		})
 		if err == nil && len(plan.records)+len(plan.local) > 0 { // a local command may start a run, which appends a record
@@ -147,6 +149,10 @@ func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin ti
 		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
 	case errors.Is(context.Cause(ctx), errRewound):
 		err = history.ErrFenced
+	case isOutage:
+		f := e.outageFailure(c, stepErr, outageDelay)
+		outcome = f.status
+		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, f) })
 	default:
 		f := e.classify(c, stepErr)
 		outcome = f.status

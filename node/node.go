@@ -93,6 +93,7 @@ func (n *Node) wire() {
 	n.http.metrics.MustRegister(n.executor, outbox.New(store, n.Name()))
 	n.http.require("executor", func(context.Context) error { return n.executor.Health() })
 	n.http.check("inputs", func(ctx context.Context) (string, error) { return executor.Intake(ctx, store, "") })
+	n.http.watch("agents", func(context.Context) (string, error) { return n.executor.Outages(), nil })
 	n.http.watch("damage", damageCheck(n.db))
 	if n.dev != nil {
 		n.http.check("fold", n.dev.health)

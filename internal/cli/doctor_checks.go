@@ -13,6 +13,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/kind"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -226,7 +227,7 @@ func checkEpoch(clock finding, now time.Time, epoch int64) finding {
 }
 
 func checkAgent(ctx context.Context, d doctorFlags, agent string) finding {
-	name, _, _ := strings.Cut(agent, "=")
+	name, _, _ := strings.Cut(kind.Redact(agent), "=")
 	check := "agent " + name
 	dry, err := dryRunAgent(ctx, agent, d.Topics, d.StepTimeout)
 	switch {

@@ -21,9 +21,10 @@ func (a *app) serveCommand() *cobra.Command {
 start creates the database and sets the node name permanently, so later starts may omit --node. Only one node process
 can use a database at a time.
 
-There are two kinds of agents:
+There are three kinds of agents:
 
   --agent counter=exec:'python3 counter.py'   a child process, started with sh -c, that reads and writes JSON lines
+  --agent counter=http://127.0.0.1:8000/step  a web service that receives the same JSON by POST; short for http:URL
   --agent counter=go:counter                  an agent compiled into the binary
 
 ` + brokerHelp + "\n\n" + inputsHelp,
@@ -71,7 +72,7 @@ func (a *app) devCommand() *cobra.Command {
 		Use:   "dev",
 		Short: "Run a node with an embedded broker and fold, for development",
 		Long: `Run a node as serve does, with an MQTT broker and a fold in the same process. Without --agent, the node hosts the
-built-in sample agent, counter.
+built-in sample agent, counter. When the source files of an exec agent change, it is reloaded before its next step.
 
 Two databases are created if they do not exist: the node's at --db, and the fold's next to it with the extension
 .fold.db. The broker has no authentication, so anyone who can reach its address can use it. It keeps nothing on disk.
@@ -81,6 +82,7 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	n.Dev = &node.Dev{}
+	n.exec.Reload = true
 	c.Flags().StringVar(&n.Dev.BrokerAddr, "mqtt", "127.0.0.1:1883", "run the embedded broker on `ADDR`; port 0 picks a free port")
 	setFlagGroup(c.Flags(), groupBroker, "mqtt")
 	n.register(c.Flags(), "node `NAME` (default: the host name)")

@@ -22,10 +22,12 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.SortFlags = false
 	f.StringVar(&n.Name, "node", "", nodeUsage)
 	f.StringArrayVar(&n.agentSpecs, "agent", nil, "agent to host, as `NAME=KIND:SPEC`; may be repeated")
-	f.IntVar(&n.exec.Procs, "agent-procs", 0, "run at most `N` processes per exec agent (default: one per CPU core)")
+	f.IntVar(&n.exec.Procs, "agent-procs", 0,
+		"run at most `N` processes per exec agent, and N requests at once per http agent (default: one process per CPU core, "+
+			"or up to 16 while they wait; requests up to --workers)")
 	f.StringArrayVar(&n.schedules, "schedule", nil, "send an input at fixed times, as `SPEC=AGENT/RUN`; SPEC is a cron expression, "+
 		"optionally after CRON_TZ=ZONE, or an interval such as '@every 30s'; may be repeated")
-	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second, "fail an attempt if an exec agent is silent for `DURATION`")
+	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second, "fail an attempt if an exec or http agent is silent for `DURATION`")
 	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "keep at most `N` runs in flight at once")
 	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "stop retrying a step after `N` failed attempts")
 	f.String("on-exhausted", "pause", "`ACTION` after the last failed attempt: pause or dead-letter")

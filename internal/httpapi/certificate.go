@@ -69,7 +69,7 @@ func (c *Certificate) reload() error {
 	if c.current != nil && bytes.Equal(certPEM, c.certPEM) && bytes.Equal(keyPEM, c.keyPEM) {
 		return nil
 	}
-	pair, err := tls.X509KeyPair(bytes.TrimPrefix(certPEM, []byte("\ufeff")), keyPEM)
+	pair, err := secret.ParseKeyPair(certPEM, keyPEM)
 	if err != nil {
 		return fmt.Errorf("certificate %s with key %s: %w", c.certFile, c.keyFile, err)
 	}

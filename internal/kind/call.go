@@ -15,7 +15,44 @@ type call struct {
 	id        string
 	result    chan result
 	heartbeat chan struct{}
-	staleID   atomic.Pointer[string] // ID of the last reply that was for another step
+	staleID   atomic.Pointer[string]   // ID of the last reply that was for another step
+	text      atomic.Pointer[textLine] // the last plain text on stdout; a line with the step's ID takes precedence
+}
+
+// textLine is a line of plain text, quoted for an error.
+type textLine struct {
+	quoted string
+	hasID  bool
+}
+
+// ErrNoReply is wrapped by the error of a step whose process did not reply in time.
+var ErrNoReply = errors.New("end the reply with a newline and flush stdout")
+
+// timedOut adds the likely causes to the error of a call that got no reply in time.
+func (c *call) timedOut(err error) error {
+	if other := c.staleID.Load(); other != nil {
+		return fmt.Errorf("%w; a reply with ID %s did not match this step", err, quote([]byte(*other)))
+	}
+	return c.withText(fmt.Errorf("%w; %w", err, ErrNoReply))
+}
+
+// withText adds the plain text that the agent wrote during the call to err.
+func (c *call) withText(err error) error {
+	switch text := c.text.Load(); {
+	case text == nil:
+		return err
+	case text.hasID:
+		return fmt.Errorf("%w; stdout had the plain text %s, but a reply must be JSON on a line of its own", err, text.quoted)
+	default:
+		return fmt.Errorf("%w; stdout had the plain text %s", err, text.quoted)
+	}
+}
+
+// inFlight returns the call that awaits its reply, or nil.
+func (p *process) inFlight() *call {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.call
 }
 
 // result is the outcome of a call. err fails only the step; fault also means that the process cannot be reused.
@@ -62,6 +99,7 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	var got *result
+	sawHeartbeat := false
 	for got == nil || wrote != nil {
 		select {
 		case a := <-c.result:
@@ -72,15 +110,16 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 		case <-wrote:
 			wrote = nil
 		case <-c.heartbeat:
+			sawHeartbeat = true
 			timer.Reset(timeout)
 		case <-timer.C:
-			err := fmt.Errorf("no reply or heartbeat for %v (log lines do not count)", timeout)
-			if other := c.staleID.Load(); other != nil {
-				err = fmt.Errorf("%w; a reply with ID %s did not match this step", err, quote([]byte(*other)))
+			return result{fault: c.timedOut(fmt.Errorf("no reply or heartbeat for %v (log lines do not count)", timeout))}
+		case <-ctx.Done():
+			err := fmt.Errorf("wait for reply: %w", context.Cause(ctx))
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) && !sawHeartbeat {
+				err = c.timedOut(err)
 			}
 			return result{fault: err}
-		case <-ctx.Done():
-			return result{fault: fmt.Errorf("wait for reply: %w", context.Cause(ctx))}
 		case <-p.done:
 			select {
 			case a := <-c.result:
@@ -88,7 +127,7 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 			default:
 			}
 			if got == nil {
-				return result{fault: p.exitFault()}
+				return result{fault: c.withText(p.exitFault())}
 			}
 			return *got
 		}

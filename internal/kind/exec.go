@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,12 +18,16 @@ import (
 // maxFrame is the maximum size in bytes of one request or reply line, excluding the line feed.
 const maxFrame = 32 << 20
 
-// ExecOptions configures an Exec. The zero value works.
+const defaultStepTimeout = 60 * time.Second
+
+// ExecOptions configures an Exec or an HTTP. The zero value works.
 type ExecOptions struct {
-	Procs       int           // maximum number of processes, each running one step at a time; 0: one per core
+	Procs       int           // maximum number of concurrent steps; 0: one process per core, and up to 16 while processes wait
 	StepTimeout time.Duration // maximum time without a reply or heartbeat during a step; 0: 60 s
 	CloseGrace  time.Duration // time between closing stdin and SIGTERM in Close; 0: 5 s
 	KillGrace   time.Duration // time between SIGTERM and SIGKILL; 0: 2 s
+	IdleTimeout time.Duration // time after which an idle process is stopped, if the pool has grown; 0: 30 s
+	Reload      bool          // replace the processes when the agent's source files change
 	Logger      *slog.Logger  // receives the agent's stderr and log lines; nil: they are discarded
 }
 
@@ -36,24 +42,29 @@ type Exec struct {
 	o             ExecOptions
 	log           *slog.Logger
 	stale         atomic.Int64
-	slots         chan struct{} // holds one token per step in flight, and so per process in use
+	baseProcs     int            // the size of the pool before it grows
+	watcher       *watcher       // nil without Reload
+	shrinking     sync.WaitGroup // counts the pending or running call of shrink
+	slots         chan struct{}  // holds one token per step in flight, and so per process in use
 	closing       chan struct{}
 	closed        sync.Once
 
-	mu   sync.Mutex
-	live map[*process]struct{} // all processes that are not yet known to have exited
-	idle []*process            // a stack: the most recently used process is reused first
+	mu          sync.Mutex
+	live        map[*process]struct{} // all processes that are not yet known to have exited
+	idle        []*process            // a stack: the most recently used process is reused first
+	shrinkTimer *time.Timer           // non-nil while a call of shrink is pending or running
 }
 
 var errClosed = errors.New("the agent is shut down")
 
 // NewExec returns an Exec that runs command for the named agent. It starts no process until a step needs one.
 func NewExec(name, command string, o ExecOptions) *Exec {
-	if o.Procs <= 0 {
-		o.Procs = runtime.NumCPU()
+	baseProcs, maxProcs := poolSize(o.Procs, runtime.NumCPU())
+	if o.IdleTimeout <= 0 {
+		o.IdleTimeout = 30 * time.Second
 	}
 	if o.StepTimeout <= 0 {
-		o.StepTimeout = 60 * time.Second
+		o.StepTimeout = defaultStepTimeout
 	}
 	if o.CloseGrace <= 0 {
 		o.CloseGrace = 5 * time.Second
@@ -64,15 +75,20 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Exec{
-		name:    name,
-		command: command,
-		o:       o,
-		log:     o.Logger.With("component", "exec", "agent", name),
-		slots:   make(chan struct{}, o.Procs),
-		closing: make(chan struct{}),
-		live:    make(map[*process]struct{}),
+	e := &Exec{
+		baseProcs: baseProcs,
+		name:      name,
+		command:   command,
+		o:         o,
+		log:       o.Logger.With("component", "exec", "agent", name),
+		slots:     make(chan struct{}, maxProcs),
+		closing:   make(chan struct{}),
+		live:      make(map[*process]struct{}),
 	}
+	if o.Reload {
+		e.watcher = &watcher{commands: splitCommand(command), log: e.log}
+	}
+	return e
 }
 
 // Stale returns the number of replies that were dropped because their ID did not match the step in flight.
@@ -90,9 +106,9 @@ func (e *Exec) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 }
 
 func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
-	frame := appendFrame(make([]byte, 0, len(s.State)+1024), s)
-	if len(frame)-1 > maxFrame {
-		return agent.Effects{}, fmt.Errorf("request has %d bytes; at most %d are allowed", len(frame)-1, maxFrame)
+	frame, err := newFrame(s)
+	if err != nil {
+		return agent.Effects{}, err
 	}
 	select {
 	case e.slots <- struct{}{}:
@@ -103,7 +119,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		return agent.Effects{}, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
 	}
 	for ctx.Err() == nil {
-		p, err := e.acquire()
+		p, err := e.acquire(ctx)
 		if err != nil {
 			return agent.Effects{}, err
 		}
@@ -119,36 +135,94 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	return agent.Effects{}, context.Cause(ctx)
 }
 
-func (e *Exec) acquire() (*process, error) {
+// newFrame returns the request for a step, unless it is too large.
+func newFrame(s agent.Step) ([]byte, error) {
+	frame := appendFrame(make([]byte, 0, len(s.State)+1024), s)
+	if len(frame)-1 > maxFrame {
+		return nil, fmt.Errorf("request has %d bytes; at most %d are allowed", len(frame)-1, maxFrame)
+	}
+	return frame, nil
+}
+
+// acquire returns a process for one step. It first stops the idle processes that run outdated code, because they count
+// toward the limit and may hold a port or a device that their successor needs.
+func (e *Exec) acquire(ctx context.Context) (*process, error) {
+	version := 0
+	if w := e.watcher; w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		version = w.check()
+	}
+	for {
+		p, outdated, err := e.take(version)
+		if len(outdated) == 0 {
+			return p, err
+		}
+		e.stop(ctx, outdated)
+	}
+}
+
+// take returns an idle or new process. If idle processes have another version, it removes and returns those instead.
+func (e *Exec) take(version int) (p *process, outdated []*process, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.isClosing() {
+		return nil, nil, errClosed
+	}
+	e.idle = slices.DeleteFunc(e.idle, func(p *process) bool {
+		if p.version != version {
+			outdated = append(outdated, p)
+		}
+		return p.version != version
+	})
+	switch n := len(e.idle); {
+	case len(outdated) > 0:
+		return nil, outdated, nil
+	case n > 0:
+		p, e.idle = e.idle[n-1], e.idle[:n-1]
+	default:
+		// Start under the lock, so that Close cannot miss a process that is still starting.
+		if p, err = startProcess(e.command, e.o.KillGrace, e.log, &e.stale); err != nil {
+			return nil, nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
+		}
+		p.version = version
+		e.live[p] = struct{}{}
+	}
+	p.usage.beginStep(time.Now())
+	return p, nil, nil
+}
+
+func (e *Exec) isClosing() bool {
 	select {
 	case <-e.closing:
-		return nil, errClosed
+		return true
 	default:
+		return false
 	}
-	if n := len(e.idle); n > 0 {
-		p := e.idle[n-1]
-		e.idle = e.idle[:n-1]
-		return p, nil
-	}
-	// Start under the lock, so that Close cannot miss a process that is still starting.
-	p, err := startProcess(e.command, e.o.KillGrace, e.log, &e.stale)
-	if err != nil {
-		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
-	}
-	e.live[p] = struct{}{}
-	return p, nil
 }
 
 func (e *Exec) release(p *process, keep bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if keep {
-		e.idle = append(e.idle, p)
-	} else {
+	if !keep {
 		delete(e.live, p)
+		return
 	}
+	p.usage.endStep(time.Now())
+	e.idle = append(e.idle, p)
+	e.scheduleShrink()
+}
+
+// stop shuts down processes that are no longer in e.idle, and waits until they have exited.
+func (e *Exec) stop(ctx context.Context, processes []*process) {
+	var all sync.WaitGroup
+	for _, p := range processes {
+		all.Go(func() {
+			p.shutdown(ctx, e.o.CloseGrace)
+			e.release(p, false)
+		})
+	}
+	all.Wait()
 }
 
 // Close shuts down all processes. It closes their stdin, sends SIGTERM after CloseGrace, and sends SIGKILL after KillGrace.
@@ -158,21 +232,19 @@ func (e *Exec) Close(ctx context.Context) error {
 	e.closed.Do(func() {
 		e.mu.Lock()
 		close(e.closing)
-		var all sync.WaitGroup
-		for p := range e.live {
-			all.Go(func() { p.shutdown(ctx, e.o.CloseGrace) })
+		if e.shrinkTimer != nil && e.shrinkTimer.Stop() {
+			e.shrinking.Done()
 		}
+		live := slices.Collect(maps.Keys(e.live))
 		e.mu.Unlock()
-		all.Wait()
+		e.stop(ctx, live)
+		e.shrinking.Wait()
 		for range cap(e.slots) {
 			e.slots <- struct{}{}
 		}
 	})
 	return nil
 }
-
-// Slots returns the maximum number of concurrent steps.
-func (e *Exec) Slots() int { return e.o.Procs }
 
 // Kind returns "exec".
 func (e *Exec) Kind() string { return "exec" }

@@ -284,18 +284,15 @@ func TestCancelledStepKillsItsProcessAndReportsTheCause(t *testing.T) {
 	fifo.waitAllExited()
 }
 
-func TestNonJSONOnStdoutIsQuotedInAProtocolError(t *testing.T) {
+func TestBrokenJSONOnStdoutIsQuotedInAProtocolError(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, odd("garbage"), ExecOptions{})
+	h := newHost(t, odd("say", `"state":`), ExecOptions{})
 	for range 2 { // the second step gets a new process
-		h.fails("x", `protocol error: not JSON: `, `in the line "Traceback (most recent \"call\" last)"`)
+		h.fails("x", `protocol error: not JSON: `, `in the line "{\"id\":\"t/r/b/1/x\",\"state\":}"`)
 	}
-	h = newHost(t, odd("banner"), ExecOptions{})
-	h.fails("x", `protocol error: not JSON: `, `in the line "Loading the model"`)
-	h = newHost(t, `while read -r line; do printf '"\001%0300d"\n' 7; done`, ExecOptions{})
-	h.fails("x", "protocol error", `in the line "\"\x01`+strings.Repeat("0", 198)+`"…`)
-	h = newHost(t, `read -r line; echo; read -r line`, ExecOptions{})
-	h.fails("x", "protocol error", `in the line ""`)
+	h.waitLog("agent process started", 2)
+	h = newHost(t, `while read -r line; do printf '{"\001%0300d"\n' 7; done`, ExecOptions{})
+	h.fails("x", "protocol error", `in the line "{\"\x01`+strings.Repeat("0", 197)+`"…`)
 }
 
 func TestALongLineIsAProtocolErrorAndNotBuffered(t *testing.T) {
@@ -354,9 +351,9 @@ func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
 func TestProcessFailureBetweenStepsFailsNoStep(t *testing.T) {
 	t.Parallel()
 	for after, seen := range map[string]string{
-		`echo garbage`:  "agent process will be replaced",
-		`exit 7`:        "status=\"exit status 7\"",
-		`kill -KILL $$`: "status=\"signal: killed\"",
+		`echo {\"broken`: "agent process will be replaced",
+		`exit 7`:         "status=\"exit status 7\"",
+		`kill -KILL $$`:  "status=\"signal: killed\"",
 	} {
 		h := newHost(t, odd("then", after), ExecOptions{})
 		first := h.pid("x")

@@ -1,5 +1,6 @@
-// Package kind hosts agents. A kind is a way to run code behind the agent.Agent interface: go (compiled into the binary) or
-// exec (child processes that exchange JSON lines). The package does not depend on the database or the broker.
+// Package kind hosts agents. A kind is a way to run code behind the agent.Agent interface: go (compiled into the binary),
+// exec (child processes that exchange JSON lines) or http (a web service that receives the same JSON). The package does not
+// depend on the database or the broker.
 package kind
 
 import (
@@ -28,18 +29,22 @@ var builtin = map[string]func() agent.Agent{
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// ParseSpec parses a value of the --agent flag, which has the form NAME=KIND:SPEC.
+// ParseSpec parses a value of the --agent flag, which has the form NAME=KIND:SPEC. NAME=URL is short for
+// NAME=http:URL.
 func ParseSpec(s string) (name, kind, spec string, err error) {
 	name, rest, ok := strings.Cut(s, "=")
 	if !ok {
-		return "", "", "", fmt.Errorf("agent %q: want NAME=KIND:SPEC, such as counter=exec:./counter.py", s)
+		return "", "", "", fmt.Errorf("agent %q: want NAME=KIND:SPEC, such as counter=exec:./counter.py", Redact(s))
 	}
 	if !validName.MatchString(name) {
-		return "", "", "", fmt.Errorf("agent %q: name %q must be 1 to 64 characters from A-Z a-z 0-9 _ -", s, name)
+		return "", "", "", fmt.Errorf("agent %q: name %q must be 1 to 64 characters from A-Z a-z 0-9 _ -", Redact(s), Redact(name))
 	}
 	kind, spec, ok = strings.Cut(rest, ":")
 	if !ok || kind == "" || strings.TrimSpace(spec) == "" {
-		return "", "", "", fmt.Errorf("agent %q: want NAME=KIND:SPEC, such as counter=exec:./counter.py", s)
+		return "", "", "", fmt.Errorf("agent %q: want NAME=KIND:SPEC, such as counter=exec:./counter.py", Redact(s))
+	}
+	if scheme := strings.ToLower(kind); (scheme == "http" || scheme == "https") && strings.HasPrefix(spec, "//") {
+		return name, "http", rest, nil
 	}
 	return name, kind, spec, nil
 }
@@ -53,6 +58,12 @@ func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 			return nil, fmt.Errorf("agent %s: %w", name, err)
 		}
 		return NewExec(name, spec, o), nil
+	case "http":
+		h, err := NewHTTP(name, spec, o)
+		if err != nil {
+			return nil, err
+		}
+		return h, nil
 	case "go":
 		if newAgent, ok := builtin[spec]; ok {
 			return goHost{newAgent()}, nil
@@ -60,7 +71,7 @@ func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 		return nil, fmt.Errorf("agent %s: unknown Go agent %q; available: %s", name, spec,
 			strings.Join(slices.Sorted(maps.Keys(builtin)), ", "))
 	}
-	return nil, fmt.Errorf("agent %s: unknown kind %q; must be exec or go", name, kind)
+	return nil, fmt.Errorf("agent %s: unknown kind %q; must be exec, http or go", name, kind)
 }
 
 // goHost runs an agent in this process. It does not recover from panics: the executor does, and logs the stack trace.

@@ -7,6 +7,15 @@ import (
 	"time"
 )
 
+// logSource says how a process wrote a line for the log.
+type logSource int
+
+const (
+	fromStderr   logSource = iota
+	fromStdout             // plain text
+	fromLogField           // {"log": "text"}
+)
+
 func (p *process) readStderr() {
 	r := bufio.NewReaderSize(p.stderr, maxLogLine)
 	for {
@@ -17,7 +26,7 @@ func (p *process) readStderr() {
 		}
 		if text != "" {
 			p.lastStderr = text
-			p.logLine(true, text)
+			p.logLine(fromStderr, text)
 		}
 		if err != nil {
 			return
@@ -27,7 +36,7 @@ func (p *process) readStderr() {
 
 // logLine logs a line from the process. Lines beyond maxLogRate per second are dropped and counted, so that a noisy agent
 // cannot fill the disk.
-func (p *process) logLine(stderr bool, text string) {
+func (p *process) logLine(from logSource, text string) {
 	p.logMu.Lock()
 	defer p.logMu.Unlock()
 	if now := time.Now(); now.Sub(p.logWindowStart) >= time.Second {
@@ -45,11 +54,14 @@ func (p *process) logLine(stderr bool, text string) {
 		p.logLastDropped = text
 		return
 	}
-	if stderr {
+	switch from {
+	case fromStderr:
 		p.log.Info("agent stderr", "text", text)
-		return
+	case fromStdout:
+		p.log.Info("agent stdout", "text", text)
+	case fromLogField:
+		p.log.Info("agent log", "text", text)
 	}
-	p.log.Info("agent log", "text", text)
 }
 
 // reportDropped logs how many lines logLine has dropped. The caller holds logMu.

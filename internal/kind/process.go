@@ -23,13 +23,15 @@ const (
 // neither blocks the agent nor is mistaken for a reply.
 //
 //	supervise ── start ── wait for the child ── TERM the rest ── KILL the rest ── close the pipes ── done
-//	readStdout ── line ── log | stale | heartbeat | result | fault ──► call
+//	readStdout ── line ── text | log | stale | heartbeat | result | fault ──► call
 //	readStderr ── line ── log
 type process struct {
-	grace  time.Duration // time between SIGTERM and SIGKILL
-	log    *slog.Logger
-	stale  *atomic.Int64
-	served bool // the process has handled a step; only the step in flight accesses this field
+	grace   time.Duration // time between SIGTERM and SIGKILL
+	log     *slog.Logger
+	stale   *atomic.Int64
+	served  bool // the process has handled a step; only the step in flight accesses this field
+	usage   usage
+	version int // of the agent's code when the process started; see watcher
 
 	cmd            *exec.Cmd
 	stdin          io.WriteCloser
@@ -38,7 +40,8 @@ type process struct {
 	status         string        // exit status; this and the next three fields are valid after done is closed
 	success        bool          // the exit status was 0
 	lastStderr     string        // last non-empty line on stderr
-	partialLine    []byte        // start of a final stdout line that had no line feed
+	partialLine    []byte        // start of a final reply that had no line feed
+	warnedOfPrefix bool          // only readStdout accesses this field
 
 	mu     sync.Mutex
 	call   *call // the step in flight, until its reply arrives

@@ -80,7 +80,7 @@ func parseInterval(text string) (time.Duration, error) {
 
 func parseCron(text string, zone *time.Location) (*cron.SpecSchedule, error) {
 	// Nine years reach the next February 29, also across the year 2100.
-	parsed, err := cron.NewParser(dialect).WithMaxSearchYears(9).Parse(text)
+	parsed, err := cron.MustNewParser(dialect).WithMaxSearchYears(9).Parse(text)
 	if err != nil {
 		return nil, err
 	}

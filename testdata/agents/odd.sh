@@ -25,7 +25,7 @@ last) ask && say '{"log":"in flight"}' && cat && ok ;; # replies only after EOF 
 flaky) ask && case $line in *'"attempt":1'*) hang ;; *) ok; serve ;; esac ;;
 stopped) ask && say '{"log":"in flight"}' && kill -STOP $$ ;;
 say) while ask; do say '{"id":'"$id,$2"'}'; done ;; # ARG: the fields that follow the ID in every reply
-garbage) ask && say 'Traceback (most recent "call" last)' && serve ;;
+garbage) ask && say 'Traceback (most recent "call" last)' && ok && serve ;;
 long) ask && head -c 33554433 /dev/zero | tr '\0' x && echo && serve ;;
 noend) ask && printf '{"id":%s}' "$id" ;;
 crash) ask && echo 'first line' >&2 && echo 'boom: it "broke"' >&2 && exit 3 ;;
@@ -34,6 +34,13 @@ then) # ARG: a command to run after each reply
 	while ask; do
 		ok
 		eval "$2"
+	done
+	;;
+gated) # ARG: a file that must exist before the agent replies
+	while ask; do
+		say '{"log":"in flight"}'
+		until [ -e "$2" ]; do sleep 0.1; done
+		ok
 	done
 	;;
 stale) while ask; do

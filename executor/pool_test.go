@@ -1,0 +1,101 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/agent"
+)
+
+// growing is an agent whose steps take two seconds, and whose extra slots the test sets.
+type growing struct {
+	slots           int
+	extra, inFlight atomic.Int64
+}
+
+func (g *growing) Slots() int      { return g.slots }
+func (g *growing) ExtraSlots() int { return int(g.extra.Load()) }
+
+func (g *growing) Step(ctx context.Context, _ agent.Step) (agent.Effects, error) {
+	g.inFlight.Add(1)
+	defer g.inFlight.Add(-1)
+	select {
+	case <-time.After(2 * time.Second):
+	case <-ctx.Done():
+	}
+	return agent.Effects{}, nil
+}
+
+// advance lets time pass in a bubble, until all other goroutines are blocked.
+func advance(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+func TestPoolFollowsTheAgentsExtraSlots(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := &growing{slots: 2}
+		n := newNode(t, map[string]agent.Agent{"a": a}, Options{})
+		n.sendMany(50, 50)
+		n.start(t)
+		for _, c := range []struct {
+			extra int64
+			after time.Duration
+			want  int64
+		}{{0, growthPoll, 2}, {14, growthPoll, 16}, {1, growthPoll, 16}, {1, 2 * time.Second, 3}} {
+			a.extra.Store(c.extra)
+			advance(c.after)
+			if got, claimed := a.inFlight.Load(), n.value("SELECT count(*) FROM run WHERE status = 'running'"); got != c.want || claimed != fmt.Sprint(got) {
+				t.Errorf("%v after %d extra slots: %d steps in flight and %s claims, want %d", c.after, c.extra, got, claimed, c.want)
+			}
+		}
+	})
+}
+
+// Shrinking also limits the runs that are already claimed, as many are for a fast agent.
+func TestShrunkPoolRemovesSlotsThatWereInUse(t *testing.T) {
+	t.Parallel()
+	p := newPool(&growing{slots: 1}, 8, 1)
+	p.resize(3)
+	p.withSlot(t.Context(), func(bool) {
+		p.withSlot(t.Context(), func(bool) { p.resize(1) })
+		if len(p.free) != 0 {
+			t.Errorf("%d slots are free while the only one is in use", len(p.free))
+		}
+	})
+	if len(p.free) != 1 {
+		t.Errorf("%d slots are free, want 1", len(p.free))
+	}
+}
+
+func TestGrowingPoolLeavesOtherAgentsTheirWorkers(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		otherSlots      int
+		want, wantOther int64
+	}{
+		"few slots": {3, 9, 3},
+		"no limit":  {0, 6, 6},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			a, other := &growing{}, &growing{slots: c.otherSlots}
+			a.extra.Store(math.MaxInt32)
+			n := newNode(t, map[string]agent.Agent{"a": a, "other": other}, Options{Workers: 12})
+			n.sendMany(20, 20)
+			n.start(t)
+			for i := range 10 {
+				n.send("other", fmt.Sprint("o", i), "", "{}")
+			}
+			advance(time.Second)
+			if a.inFlight.Load() != c.want || other.inFlight.Load() != c.wantOther {
+				t.Errorf("%d and %d steps are in flight, want %d and %d", a.inFlight.Load(), other.inFlight.Load(), c.want, c.wantOther)
+			}
+		})
+	}
+}

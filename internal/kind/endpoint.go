@@ -1,0 +1,74 @@
+package kind
+
+import (
+	"encoding/base64"
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// parseEndpoint parses the URL of an HTTP agent. Its errors do not quote the URL, which may contain secrets.
+func parseEndpoint(s string) (*url.URL, error) {
+	u, err := url.Parse(strings.TrimSpace(s))
+	switch {
+	case err != nil:
+		return nil, errors.New("the URL is invalid; check its port, and percent-encode special characters in a password")
+	case u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+		return nil, errors.New("the URL must start with http://HOST or https://HOST")
+	case u.Fragment != "":
+		return nil, errors.New("the URL must not have a fragment; write # as %23")
+	}
+	if port, err := strconv.ParseUint(u.Port(), 10, 16); u.Port() != "" && (err != nil || port == 0) {
+		return nil, errors.New("the URL's port must be from 1 to 65535")
+	}
+	return u, nil
+}
+
+// urlDetails matches the first URL in a text, and everything after it.
+var urlDetails = regexp.MustCompile(`(?s)://.*`)
+
+// Redact returns a value of the --agent flag for use in a message. It cuts the value at a URL, which may contain secrets.
+func Redact(spec string) string { return urlDetails.ReplaceAllString(spec, "://…") }
+
+// minSecret is the length from which a query value or a user name is treated as a secret. Hiding shorter values, such as
+// the 1 in v=1, would garble messages.
+const minSecret = 6
+
+// secretHider returns a replacer that hides the credentials and query values of u, in text that a service has sent back.
+func secretHider(u *url.URL) *strings.Replacer {
+	var secrets []string
+	if u.User != nil {
+		password, _ := u.User.Password()
+		secrets = append(secrets, password, base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)))
+	}
+	values := []string{u.User.Username(), u.RawQuery}
+	for pair := range strings.SplitSeq(u.RawQuery, "&") {
+		value := pair[strings.IndexByte(pair, '=')+1:]
+		decoded, _ := url.QueryUnescape(value)
+		values = append(values, value, decoded)
+	}
+	secrets = append(secrets, slices.DeleteFunc(values, func(s string) bool { return len(s) < minSecret })...)
+	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // the replacer takes the first match
+	var pairs []string
+	for _, s := range secrets {
+		if s != "" {
+			pairs = append(pairs, s, "xxxxx")
+		}
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+// proxyFor returns how to choose a proxy for a host. A proxy would resolve any name for this machine to itself, and
+// net/http exempts only some of those names.
+func proxyFor(host string) func(*http.Request) (*url.URL, error) {
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	if ip := net.ParseIP(host); ip.IsLoopback() || ip.IsUnspecified() || host == "localhost" || strings.HasSuffix(host, ".localhost") {
+		return nil
+	}
+	return http.ProxyFromEnvironment
+}

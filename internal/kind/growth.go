@@ -1,0 +1,124 @@
+package kind
+
+import (
+	"context"
+	"time"
+)
+
+// Without an explicit limit, an Exec has one slot per core, and one more for each process whose steps wait instead of
+// computing. More processes would not speed up an agent that is fast or CPU-bound, and would cost memory.
+const (
+	maxGrownProcs = 16
+
+	minWait          = 20 * time.Millisecond // shorter steps never count as waiting; also the minimum time between samples
+	samplesToConfirm = 2                     // one sample may catch a fast process whose reply the node has not read yet
+	resampleInterval = time.Second           // for a process that is known to wait
+)
+
+// poolSize returns the initial and the maximum number of processes, given the explicit limit or 0.
+func poolSize(limit, cores int) (base, maximum int) {
+	if limit > 0 {
+		return limit, limit
+	}
+	return cores, max(cores, maxGrownProcs)
+}
+
+// usage records how an Exec uses a process. Exec.mu guards it.
+type usage struct {
+	busy    bool      // a step is in flight
+	since   time.Time // when busy last changed
+	asleep  int       // consecutive samples that found a slow step using no CPU
+	sampled time.Time
+}
+
+func (u *usage) waits() bool { return u.asleep >= samplesToConfirm }
+
+func (u *usage) needsSample(now time.Time) bool {
+	interval := minWait
+	if u.waits() {
+		interval = resampleInterval
+	}
+	return u.busy && now.Sub(u.since) >= minWait && now.Sub(u.sampled) >= interval
+}
+
+func (u *usage) beginStep(now time.Time) { u.busy, u.since = true, now }
+
+func (u *usage) endStep(now time.Time) {
+	if now.Sub(u.since) < minWait {
+		u.asleep = 0
+	}
+	u.busy, u.since = false, now
+}
+
+// Slots returns the number of concurrent steps that the agent can always take.
+func (e *Exec) Slots() int { return e.baseProcs }
+
+// ExtraSlots returns the number of concurrent steps that the agent can take now in addition to Slots. It samples the
+// processes, so the pool grows only while the executor calls it.
+func (e *Exec) ExtraSlots() int {
+	limit := cap(e.slots) - e.baseProcs
+	if limit == 0 {
+		return 0
+	}
+	e.sample(time.Now())
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	waiting := 0
+	for p := range e.live {
+		if p.usage.waits() {
+			waiting++
+		}
+	}
+	return min(waiting, limit)
+}
+
+// sample checks which of the processes with a slow step in flight are asleep.
+func (e *Exec) sample(now time.Time) {
+	groups := map[int]*process{}
+	e.mu.Lock()
+	for p := range e.live {
+		if p.usage.needsSample(now) {
+			groups[p.cmd.Process.Pid] = p
+		}
+	}
+	e.mu.Unlock()
+	if len(groups) == 0 {
+		return
+	}
+	active := activeGroups(groups)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for group, p := range groups {
+		if !p.usage.needsSample(now) {
+			continue // its step has ended meanwhile
+		}
+		p.usage.sampled = now
+		if p.usage.asleep++; active[group] {
+			p.usage.asleep = 0
+		}
+	}
+}
+
+// scheduleShrink arranges a call of shrink, if the pool has grown and none is pending. The caller holds e.mu.
+func (e *Exec) scheduleShrink() {
+	if e.shrinkTimer == nil && len(e.live) > e.baseProcs && len(e.idle) > 0 && !e.isClosing() {
+		e.shrinking.Add(1)
+		e.shrinkTimer = time.AfterFunc(e.o.IdleTimeout-time.Since(e.idle[0].usage.since), e.shrink)
+	}
+}
+
+// shrink stops the processes beyond baseProcs that have been idle for IdleTimeout.
+func (e *Exec) shrink() {
+	defer e.shrinking.Done()
+	var unused []*process
+	e.mu.Lock()
+	for len(e.idle) > 0 && len(e.live)-len(unused) > e.baseProcs && time.Since(e.idle[0].usage.since) >= e.o.IdleTimeout {
+		unused, e.idle = append(unused, e.idle[0]), e.idle[1:]
+	}
+	e.mu.Unlock()
+	e.stop(context.Background(), unused)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.shrinkTimer = nil
+	e.scheduleShrink()
+}

@@ -1,0 +1,195 @@
+package kind
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"postrider/agent"
+)
+
+// connectTimeout limits the DNS lookup with the TCP handshake, and then the TLS handshake.
+const connectTimeout = 5 * time.Second
+
+// HTTP hosts an agent of kind http. It posts each step to a URL and reads the reply from the response.
+//
+// A failure before the request is sent cannot be the input's fault, so it is an *agent.OutageError. A later failure counts
+// as an attempt, so that an input that crashes the service is not retried forever. Each step has its own connection, because
+// on a reused one, a service that stopped before the request looks the same as one that the request crashed.
+type HTTP struct {
+	name      string
+	url       *url.URL
+	limit     int // concurrent steps; 0: no limit
+	timeout   time.Duration
+	transport *http.Transport
+	secrets   *strings.Replacer
+	answering atomic.Bool // the service has replied since the last outage or status 502
+}
+
+// NewHTTP returns an HTTP that posts the steps of the named agent to rawURL. Of the options, it uses Procs and StepTimeout.
+func NewHTTP(name, rawURL string, o ExecOptions) (*HTTP, error) {
+	u, err := parseEndpoint(rawURL)
+	if err != nil {
+		return nil, fmt.Errorf("agent %s: %w", name, err)
+	}
+	return &HTTP{
+		name: name, url: u, limit: o.Procs, timeout: cmp.Or(o.StepTimeout, defaultStepTimeout), secrets: secretHider(u),
+		transport: &http.Transport{
+			Proxy:                  proxyFor(u.Hostname()),
+			DialContext:            (&net.Dialer{Timeout: connectTimeout}).DialContext,
+			TLSClientConfig:        &tls.Config{ClientSessionCache: tls.NewLRUClientSessionCache(1)},
+			TLSHandshakeTimeout:    connectTimeout,
+			DisableKeepAlives:      true,
+			MaxResponseHeaderBytes: 1 << 20,
+		},
+	}, nil
+}
+
+// Step implements agent.Agent. A failure that the agent reports is returned as an *agent.Error. Other errors name only the
+// URL's host, because the rest may be secret.
+func (h *HTTP) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	wasAnswering := h.answering.Load()
+	resp, body, err := h.post(ctx, s)
+	var eff agent.Effects
+	if err == nil {
+		eff, err = h.decode(s, resp, body, wasAnswering)
+	}
+	if _, fromAgent := errors.AsType[*agent.Error](err); err == nil || fromAgent {
+		h.answering.Store(true)
+		return eff, err
+	}
+	if outage, ok := errors.AsType[*agent.OutageError](err); ok {
+		h.answering.Store(false)
+		return agent.Effects{}, &agent.OutageError{Err: fmt.Errorf("POST to %s: %w", h.url.Host, outage.Err), RetryAfter: outage.RetryAfter}
+	}
+	return agent.Effects{}, fmt.Errorf("agent %s, step %s: POST to %s: %w", h.name, s.ID(), h.url.Host, err)
+}
+
+// post sends one step and reads the whole response. It does not follow redirects.
+func (h *HTTP) post(ctx context.Context, s agent.Step) (*http.Response, []byte, error) {
+	if deadline := s.Now.Add(h.timeout); deadline.Before(s.Deadline) {
+		s.Deadline = deadline
+	}
+	frame, err := newFrame(s)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, h.timeout, fmt.Errorf("no reply within %v", h.timeout))
+	defer cancel()
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.url.String(), bytes.NewReader(frame))
+	if err != nil {
+		return nil, nil, errors.New("the URL is invalid") // err quotes the URL
+	}
+	req.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json"}, "User-Agent": {"postrider"}}
+	if user := h.url.User; user != nil {
+		password, _ := user.Password()
+		req.SetBasicAuth(user.Username(), password)
+	}
+	var body []byte
+	resp, err := h.transport.RoundTrip(req)
+	if err == nil {
+		defer resp.Body.Close()
+		body, err = io.ReadAll(io.LimitReader(resp.Body, maxFrame+1))
+	}
+	switch {
+	case err == nil && len(body) > maxFrame:
+		return nil, nil, fmt.Errorf("the response is longer than %d bytes", maxFrame)
+	case err == nil:
+		return resp, body, nil
+	case !connected.Load() && !errors.Is(ctx.Err(), context.Canceled):
+		return nil, nil, &agent.OutageError{Err: fmt.Errorf("connect: %w", err)}
+	case ctx.Err() != nil:
+		return nil, nil, context.Cause(ctx)
+	}
+	return nil, nil, fmt.Errorf("the connection failed before the reply was complete: %s", h.secrets.Replace(err.Error()))
+}
+
+// errBadGateway is how a reverse proxy reports both a stopped service and one that the request crashed.
+var errBadGateway = errors.New("status 502 Bad Gateway")
+
+// decode interprets a response. An error reply counts with any status, because services often send it with 4xx or 5xx.
+func (h *HTTP) decode(s agent.Step, resp *http.Response, body []byte, wasAnswering bool) (agent.Effects, error) {
+	r, err := agent.DecodeReply(trimBOM(body))
+	code := resp.StatusCode
+	switch {
+	case err == nil && r.ID == s.ID() && r.Error != nil:
+		r.Error.Message = h.secrets.Replace(r.Error.Message) // it is published if the run is paused
+		return agent.Effects{}, r.Error
+	case code == http.StatusBadGateway && wasAnswering && strings.HasSuffix(s.LastError, errBadGateway.Error()):
+		// The service has answered another step since this one last failed in the same way, so the input is to blame.
+		h.answering.Store(false)
+		return agent.Effects{}, errBadGateway
+	case code == http.StatusBadGateway:
+		return agent.Effects{}, &agent.OutageError{Err: errBadGateway, RetryAfter: retryAfter(resp)}
+	case code == http.StatusServiceUnavailable, code == http.StatusTooManyRequests:
+		return agent.Effects{}, &agent.OutageError{Err: errors.New(statusText(code)), RetryAfter: retryAfter(resp)}
+	case code/100 == 3:
+		target, _, _ := strings.Cut(resp.Header.Get("Location"), "?")
+		return agent.Effects{}, fmt.Errorf("%s to %s; redirects are not followed, so give the agent its final URL", statusText(code), h.quote([]byte(target)))
+	case code/100 != 2:
+		return agent.Effects{}, fmt.Errorf("%s with the body %s", statusText(code), h.quote(body))
+	case err != nil:
+		return agent.Effects{}, fmt.Errorf("invalid reply: %s in the body %s", h.secrets.Replace(err.Error()), h.quote(body))
+	case r.Log != nil || r.Heartbeat:
+		return agent.Effects{}, errors.New("invalid reply: log and heartbeat are only for exec agents")
+	case r.ID != s.ID():
+		return agent.Effects{}, fmt.Errorf("invalid reply: its ID %s does not match this step", h.quote([]byte(r.ID)))
+	}
+	return r.Effects, nil
+}
+
+// quote quotes text from the service, which may repeat the request's URL.
+func (h *HTTP) quote(b []byte) string {
+	return quote([]byte(h.secrets.Replace(string(b[:min(len(b), 64<<10)]))))
+}
+
+func statusText(code int) string {
+	return strings.TrimSpace(fmt.Sprintf("status %d %s", code, http.StatusText(code)))
+}
+
+// retryAfter returns the delay that a response's Retry-After header requests, or 0.
+func retryAfter(resp *http.Response) time.Duration {
+	value := resp.Header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
+		return time.Duration(seconds) * time.Second
+	}
+	if at, err := http.ParseTime(value); err == nil {
+		return max(time.Until(at), 0)
+	}
+	return 0
+}
+
+// Slots returns the explicit limit of concurrent steps, or 0 to request the agent's share of the workers.
+func (h *HTTP) Slots() int { return h.limit }
+
+// ExtraSlots lets an agent without a limit also use the workers that other agents cannot use.
+func (h *HTTP) ExtraSlots() int {
+	if h.limit > 0 {
+		return 0
+	}
+	return math.MaxInt
+}
+
+// Kind returns "http".
+func (h *HTTP) Kind() string { return "http" }
+
+// Close cancels the connection attempts that cancelled steps have left behind.
+func (h *HTTP) Close(context.Context) error {
+	h.transport.CloseIdleConnections()
+	return nil
+}

@@ -1,0 +1,109 @@
+package kind
+
+import (
+	"hash/crc32"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// watcher detects edits to an agent's code. It compares the files before each step instead of subscribing to events, so a
+// step that starts after a save never runs the old code, however the editor saves.
+type watcher struct {
+	commands [][]string
+	log      *slog.Logger
+
+	mu      sync.Mutex // held from a check until the step has a process of that version
+	files   map[string]fileState
+	version int // counts the checks that found an edit
+}
+
+// fileState is what a check saw of a file.
+type fileState struct {
+	stamp  fileStamp
+	recent bool   // the file was so new that another edit could leave the same stamp
+	sum    uint32 // of its content, if recent
+}
+
+type fileStamp struct {
+	inode        uint64
+	size         int64
+	mtime, ctime unix.Timespec
+}
+
+// timestampResolution exceeds the coarsest resolution of file times, which is FAT's two seconds.
+const timestampResolution = 3 * time.Second
+
+// check returns the current version of the code. The caller holds w.mu. A missing file is not an edit, because some editors
+// remove a file for a moment while they save it.
+func (w *watcher) check() int {
+	first := w.files == nil
+	if first {
+		w.files = map[string]fileState{}
+	}
+	var edited []string
+	for _, path := range findSources(".", w.commands) {
+		if w.update(path) && !first {
+			edited = append(edited, path)
+			removeBytecode(path)
+		}
+	}
+	switch {
+	case first && len(w.files) == 0:
+		w.log.Info("the agent's command names no source file, so edits are not reloaded")
+	case len(edited) > 0:
+		w.version++
+		w.log.Info("agent code changed; reloading", "file", edited[0], "files", len(edited))
+	}
+	return w.version
+}
+
+// update stores the state of a file, and reports whether the file is new or has changed.
+func (w *watcher) update(path string) bool {
+	var st unix.Stat_t
+	if unix.Stat(path, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return false
+	}
+	old := w.files[path]
+	now := fileState{
+		stamp:  fileStamp{st.Ino, st.Size, st.Mtim, st.Ctim},
+		recent: time.Since(time.Unix(st.Ctim.Unix())) < timestampResolution,
+	}
+	if now.recent || old.recent {
+		now.sum = checksum(path)
+	}
+	w.files[path] = now
+	return now.stamp != old.stamp || old.recent && now.sum != old.sum
+}
+
+// checksum returns the CRC of as much of a file as can be read.
+func checksum(path string) uint32 {
+	sum := crc32.NewIEEE()
+	if f, err := os.Open(path); err == nil {
+		defer f.Close()
+		_, _ = io.Copy(sum, f)
+	}
+	return sum.Sum32()
+}
+
+// removeBytecode removes Python's cached bytecode for a source file. Python would reuse it after an edit that kept the size
+// and the second of the modification time.
+func removeBytecode(path string) {
+	module, isPython := strings.CutSuffix(filepath.Base(path), ".py")
+	if !isPython {
+		return
+	}
+	cache := filepath.Join(filepath.Dir(path), "__pycache__")
+	entries, _ := os.ReadDir(cache) // there may be none
+	for _, entry := range entries {
+		if name := entry.Name(); strings.HasPrefix(name, module+".") && strings.HasSuffix(name, ".pyc") {
+			_ = os.Remove(filepath.Join(cache, name))
+		}
+	}
+}

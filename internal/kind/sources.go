@@ -1,0 +1,134 @@
+package kind
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// sourceExtensions identify code. Other files that a command names may be data that the agent writes in every step.
+var sourceExtensions = []string{".py", ".js", ".mjs", ".cjs", ".ts", ".mts", ".cts", ".go", ".sh", ".bash", ".rb", ".pl", ".php", ".lua",
+	".java", ".jar", ".exs", ".jl", ".R", ".tcl"}
+
+// interpreter matches the programs whose first operand is code, whatever its name.
+var interpreter = regexp.MustCompile(`^(python[\d.]*|node|bun|deno|go|(ba|da|z)?sh|ruby|perl|php|lua[\d.]*)$`)
+
+// shellCommandFlag matches a shell's -c, alone or after other flags.
+var shellCommandFlag = regexp.MustCompile(`^-[a-z]*c$`)
+
+// skippedDirs hold dependencies or generated files.
+var skippedDirs = []string{"node_modules", "vendor", "venv", "testdata", "__pycache__"}
+
+// maxSourceDirs bounds the search in a directory tree, which is repeated before every step.
+const maxSourceDirs = 64
+
+// findSources returns the files that hold the code of the given simple commands, when they start in dir.
+func findSources(dir string, commands [][]string) (files []string) {
+	for _, words := range commands {
+		for len(words) > 0 && (words[0] == "exec" || words[0] == "env" || strings.Contains(words[0], "=")) {
+			words = words[1:]
+		}
+		switch {
+		case len(words) > 1 && words[0] == "cd":
+			dir = resolve(dir, words[len(words)-1])
+		case len(words) > 0:
+			files = append(files, commandSources(dir, words)...)
+		}
+	}
+	return files
+}
+
+// commandSources returns the code of one simple command.
+func commandSources(dir string, words []string) (files []string) {
+	program := ""      // the last interpreter that was named; a wrapper such as "uv run" may precede it
+	wantsCode := false // that interpreter's first operand is still to come
+	for i := 0; i < len(words); i++ {
+		word, next := words[i], ""
+		if i+1 < len(words) {
+			next = words[i+1]
+		}
+		var found []string
+		switch path := resolve(dir, word); {
+		case !wantsCode && files == nil && interpreter.MatchString(filepath.Base(word)):
+			program, wantsCode = filepath.Base(word), true
+		case wantsCode && word == "run":
+		case wantsCode && program == "go" && word == "-C":
+			dir = resolve(dir, next)
+			i++
+		case wantsCode && program == "go" && strings.HasPrefix(word, "-C="):
+			dir = resolve(dir, word[len("-C="):])
+		case wantsCode && strings.HasSuffix(program, "sh") && shellCommandFlag.MatchString(word):
+			return append(files, findSources(dir, splitCommand(next))...)
+		case wantsCode && strings.HasPrefix(program, "python") && word == "-m":
+			module, _, _ := strings.Cut(next, ".")
+			found = append(fileSources(resolve(dir, module+".py")), treeSources(resolve(dir, module))...)
+			wantsCode = false
+		case wantsCode && (word == "-c" || word == "-e" && !strings.HasSuffix(program, "sh")): // the code is in the command
+			wantsCode = false
+		case wantsCode && strings.HasPrefix(word, "-"):
+		case wantsCode:
+			found = append(fileSources(path), treeSources(path)...)
+			if found == nil && program == "node" {
+				found = fileSources(path + ".js")
+			}
+			// A word after a flag may be the flag's value. Any other word is the code, even if it is missing or installed elsewhere.
+			wantsCode = found == nil && !isSource(word) && strings.HasPrefix(words[i-1], "-")
+		case isSource(word), i == 0 && strings.Contains(word, "/"):
+			found = fileSources(path)
+		}
+		files = append(files, found...)
+	}
+	return files
+}
+
+func resolve(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}
+
+// isSource reports whether a file is named like code. Hidden files include the lock files of editors.
+func isSource(path string) bool {
+	return slices.Contains(sourceExtensions, filepath.Ext(path)) && !strings.HasPrefix(filepath.Base(path), ".")
+}
+
+// fileSources returns a regular file and the source files beside it that have its extension, which it may import.
+func fileSources(path string) []string {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	files := []string{path}
+	if isSource(path) {
+		dir := filepath.Dir(path)
+		entries, _ := os.ReadDir(dir) // the file itself is enough
+		for _, entry := range entries {
+			if name := entry.Name(); filepath.Ext(name) == filepath.Ext(path) && isSource(name) && name != filepath.Base(path) {
+				files = append(files, filepath.Join(dir, name))
+			}
+		}
+	}
+	return files
+}
+
+// treeSources returns the source files in and below a directory, breadth first.
+func treeSources(root string) (files []string) {
+	if info, err := os.Stat(root); err != nil || !info.IsDir() {
+		return nil
+	}
+	dirs := []string{root}
+	for i := 0; i < min(len(dirs), maxSourceDirs); i++ {
+		entries, _ := os.ReadDir(dirs[i]) // the agent cannot read it either
+		for _, entry := range entries {
+			switch name := entry.Name(); {
+			case !entry.IsDir() && (isSource(name) || name == "go.mod"):
+				files = append(files, filepath.Join(dirs[i], name))
+			case entry.IsDir() && !strings.HasPrefix(name, ".") && !slices.Contains(skippedDirs, name):
+				dirs = append(dirs, filepath.Join(dirs[i], name))
+			}
+		}
+	}
+	return files
+}

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httptest"
+
+	"github.com/rogpeppe/go-internal/testscript"
+)
+
+// httpAgent is the script command httpagent; see TestScript.
+func httpAgent(ts *testscript.TestScript, _ bool, args []string) {
+	l, err := net.Listen("tcp", args[0])
+	ts.Check(err)
+	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var step struct {
+			ID    string
+			Input struct{ Type string }
+		}
+		if err := json.NewDecoder(r.Body).Decode(&step); err != nil || step.Input.Type == "crash" {
+			panic(http.ErrAbortHandler)
+		}
+		json.NewEncoder(w).Encode(map[string]string{"id": step.ID, "state": "served"})
+	})}}
+	s.Start()
+	ts.Defer(s.Close)
+}
