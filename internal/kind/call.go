@@ -10,14 +10,19 @@ import (
 	"postrider/agent"
 )
 
-// call is one step in flight. Both channels are buffered, so that the stdout reader never blocks.
+// call is one step in flight. Its channels are buffered, so that the stdout reader never blocks.
 type call struct {
 	id        string
 	result    chan result
 	heartbeat chan struct{}
+	notJSON   chan string              // a quoted line that is the reply in another notation
 	staleID   atomic.Pointer[string]   // ID of the last reply that was for another step
 	text      atomic.Pointer[textLine] // the last plain text on stdout; a line with the step's ID takes precedence
 }
+
+// notJSONGrace is how long a step waits for its reply after the agent has printed it in another notation, such as Python's.
+// If that line was only debug output, the real reply follows at once.
+const notJSONGrace = 2 * time.Second
 
 // textLine is a line of plain text, quoted for an error.
 type textLine struct {
@@ -68,7 +73,7 @@ var errRetired = errors.New("process retired")
 
 // invoke sends one step to the process and waits for its result. After a fault the process has been killed.
 func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout time.Duration) result {
-	c := &call{id: id, result: make(chan result, 1), heartbeat: make(chan struct{}, 1)}
+	c := &call{id: id, result: make(chan result, 1), heartbeat: make(chan struct{}, 1), notJSON: make(chan string, 1)}
 	p.mu.Lock()
 	fault, used := p.fault, p.served && p.exited
 	p.call = c
@@ -100,6 +105,8 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 	defer timer.Stop()
 	var got *result
 	sawHeartbeat := false
+	var notJSON string
+	var notJSONTimeout <-chan time.Time
 	for got == nil || wrote != nil {
 		select {
 		case a := <-c.result:
@@ -110,8 +117,14 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 		case <-wrote:
 			wrote = nil
 		case <-c.heartbeat:
-			sawHeartbeat = true
+			sawHeartbeat, notJSONTimeout = true, nil
 			timer.Reset(timeout)
+		case notJSON = <-c.notJSON:
+			notJSONTimeout = time.After(notJSONGrace)
+		case <-notJSONTimeout:
+			if got == nil && len(c.result) == 0 {
+				return result{fault: fmt.Errorf("%w: the reply %s is not JSON; print it with json.dumps or JSON.stringify", errProtocol, notJSON)}
+			}
 		case <-timer.C:
 			return result{fault: c.timedOut(fmt.Errorf("no reply or heartbeat for %v (log lines do not count)", timeout))}
 		case <-ctx.Done():

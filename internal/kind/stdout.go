@@ -27,7 +27,7 @@ func (p *process) readStdout() {
 			return
 		}
 		if err != nil {
-			if line = trimBOM(line); startsJSONObject(line) {
+			if line = trimBOM(line); meantAsJSON(line) {
 				p.partialLine = line[:min(len(line), maxQuote+1)]
 			} else {
 				p.handleText(line)
@@ -39,7 +39,7 @@ func (p *process) readStdout() {
 
 // handleLine dispatches one line of stdout. Any error is a protocol error.
 func (p *process) handleLine(b []byte) error {
-	if b = trimBOM(b); !startsJSONObject(b) {
+	if b = trimBOM(b); !meantAsJSON(b) {
 		p.handleText(b)
 		return nil
 	}
@@ -76,37 +76,6 @@ func (p *process) handleLine(b []byte) error {
 }
 
 func trimBOM(b []byte) []byte { return bytes.TrimPrefix(b, []byte("\ufeff")) }
-
-// startsJSONObject reports whether a line starts with a brace and a double quote, as every reply does. The objects that
-// Python, Node.js and Go print for debugging do not.
-func startsJSONObject(line []byte) bool {
-	const space = " \t\r"
-	rest, ok := bytes.CutPrefix(bytes.TrimLeft(line, space), []byte("{"))
-	return ok && bytes.HasPrefix(bytes.TrimLeft(rest, space), []byte(`"`))
-}
-
-// handleText logs a line of plain text. The line may have been meant as the reply, so the step in flight keeps it for its
-// error. A reply inside the line is never accepted, because it cannot be told from a debug copy of a draft.
-func (p *process) handleText(line []byte) {
-	if line = bytes.TrimRight(line, " \t\r"); len(line) == 0 {
-		return
-	}
-	p.logLine(fromStdout, string(line[:min(len(line), maxLogLine)]))
-	c := p.inFlight()
-	if c == nil {
-		return
-	}
-	hasID := bytes.Contains(line, []byte(c.id))
-	if kept := c.text.Load(); hasID || kept == nil || !kept.hasID {
-		c.text.Store(&textLine{quote(line), hasID})
-	}
-	if brace := bytes.IndexByte(line, '{'); hasID && brace > 0 && !p.warnedOfPrefix {
-		if r, err := agent.DecodeReply(line[brace:]); err == nil && r.ID == c.id {
-			p.warnedOfPrefix = true
-			p.log.Warn("a reply after plain text on the same line is ignored; end debug output with a newline", "line", quote(line))
-		}
-	}
-}
 
 // readLine returns the next line, without its line feed, in a new slice. If the line is longer than limit, readLine stops
 // buffering it and returns a protocol error that quotes its start.

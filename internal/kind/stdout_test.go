@@ -21,7 +21,7 @@ func awaitOutput(t *testing.T, output ...string) (got result, took time.Duration
 	log = new(testkit.Log)
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
-		pending := &call{id: "t/r/b/1/x", result: make(chan result, 1), heartbeat: make(chan struct{}, 1)}
+		pending := &call{id: "t/r/b/1/x", result: make(chan result, 1), heartbeat: make(chan struct{}, 1), notJSON: make(chan string, 1)}
 		p := &process{stdout: r, call: pending, log: log.Logger()}
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -83,8 +83,10 @@ func TestBrokenJSONIsAProtocolError(t *testing.T) {
 		` { "id": "t/r/b/1/x", "state": NaN}`:       "not JSON",
 		doneReply + "done":                          "not JSON",
 		"{\"id\":\"t/r/b/1/x\",\"state\":\"\xe9\"}": "not UTF-8",
-		`{"state":1}`:                               "id: missing",
-		`{"level":30,"msg":"hello"}`:                "write other JSON to stderr",
+		`{not json`:                  "not JSON",
+		`{{"id":"t/r/b/1/x"}}`:       "not JSON",
+		`{"state":1}`:                "id: missing",
+		`{"level":30,"msg":"hello"}`: "write other JSON to stderr",
 	} {
 		got, took, _ := awaitOutput(t, line+"\n")
 		if !errors.Is(got.fault, errProtocol) || took != 0 {
@@ -103,7 +105,7 @@ func TestTimeoutSuggestsARemedy(t *testing.T) {
 		{[]string{doneReply}, []string{flush, "newline"}},
 		{[]string{"one\n", "two\n"}, []string{flush, `plain text "two"`}},
 		{[]string{"working...", doneReply + "\n", "idle\n"}, []string{oneLine, `plain text "working...{\"id\"`}},
-		{[]string{"{'id': 't/r/b/1/x'}\n"}, []string{oneLine, `plain text "{'id'`}},
+		{[]string{"{'id': 't/r/b/1/x', 'tenant': 't', 'state': None}\n"}, []string{oneLine, `plain text "{'id'`}},
 		{[]string{"{\n", `  "id": "t/r/b/1/x"` + "\n", "}\n"}, []string{oneLine, `plain text "  \"id\"`}},
 	} {
 		got, took, _ := awaitOutput(t, c.output...)
@@ -111,6 +113,21 @@ func TestTimeoutSuggestsARemedy(t *testing.T) {
 			t.Errorf("%q: timed out after %v", c.output, took)
 		}
 		checkError(t, got.fault, append(c.want, "no reply or heartbeat for 1m0s")...)
+	}
+}
+
+func TestReplyInAnotherNotationFailsWithoutTheTimeout(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"{'id': 't/r/b/1/x'}", "{'id': 't/r/b/1/x', 'state': None}", "{ id: 't/r/b/1/x', next: 'done' }"} {
+		got, took, _ := awaitOutput(t, line+"\n")
+		if !errors.Is(got.fault, errProtocol) || took != notJSONGrace {
+			t.Errorf("%q: %+v after %v", line, got, took)
+		}
+		checkError(t, got.fault, "is not JSON", "json.dumps")
+		heartbeat := `{"id":"t/r/b/1/x","heartbeat":true}` + "\n"
+		if got, _, _ := awaitOutput(t, line+"\n", heartbeat, "", "", "", doneReply+"\n"); got.fault != nil {
+			t.Errorf("%q, then a heartbeat: %v", line, got.fault)
+		}
 	}
 }
 
