@@ -189,22 +189,40 @@ func TestVersion3IsReadWithoutAnUpgrade(t *testing.T) {
 	original.run("restore backup.db --db restored.db")
 }
 
+// loadVersion creates a database from the fixture of a format that came after the release.
+func (b binary) loadVersion(fixture, version int) {
+	f := fixtures[fixture]
+	name := fixtureDir + strings.Replace(f.name, "3", fmt.Sprint(version), 1)
+	b.execSQL(f.file, fmt.Sprintf(`PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; BEGIN; %s %s
+		PRAGMA application_id = %d; PRAGMA user_version = %d; COMMIT`, readFile(b.t, name+".sql"), readFile(b.t, name+"-rows.sql"), f.appID, version))
+}
+
 // The version 4 fixtures are the version 3 ones after an upgrade, a restore and some steps.
 func TestVersion4FixturesOpen(t *testing.T) {
 	t.Parallel()
 	b := current(t, t.TempDir())
-	for _, f := range fixtures {
-		name := fixtureDir + strings.Replace(f.name, "3", "4", 1)
-		b.execSQL(f.file, fmt.Sprintf(`PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; BEGIN; %s %s
-			PRAGMA application_id = %d; PRAGMA user_version = 4; COMMIT`, readFile(t, name+".sql"), readFile(t, name+"-rows.sql"), f.appID))
+	for i := range fixtures {
+		b.loadVersion(i, 4)
 	}
-	for _, read := range []string{"runs show rewound", "inbox ls --state all --data", "inbox ls --run rewound --state all", "outbox ls", "outbox stats", "backup old.db"} {
-		b.run(read) // without an upgrade
-	}
+	b.expect("inbox ls --run timers --data -o json", `"state":"waiting"`) // without an upgrade
+	b.expect("outbox stats -o json", `"superseded":0`)
 	b.upgrade().expectHealthyFile()
 	b.expectHistory("rewound", "kept", "after", "upgraded")
 	b.expect("fold verify -o json --against "+nodeDB, `"gaps":0`, `"faults":0`)
 	b.run("backup backup.db") // verifies the checksums
+}
+
+// The version 5 fixture is the version 4 node after an upgrade, with a schedule, CloudEvent attributes and a retained message.
+func TestVersion5FixtureOpens(t *testing.T) {
+	t.Parallel()
+	b := current(t, t.TempDir())
+	b.loadVersion(0, 5)
+	b.expectHealthyFile()
+	b.expect("inbox ls --run event --data -o json", `"attributes":{"subject":"line-7","extensions":{"unit":"celsius"}}`)
+	b.run("backup backup.db") // verifies the checksums, one of which covers attributes
+	if got := b.try([]string{"runs", "show", "Living Room", "-o", "json"}); !strings.Contains(got.stdout, `"state":{"n":1}`) {
+		t.Errorf("the scheduled run: %+v", got)
+	}
 }
 
 func TestVersion3NodeAndFoldContinue(t *testing.T) {

@@ -185,3 +185,18 @@ func TestUpgradedFoldShowsWhatTheReleaseHid(t *testing.T) {
 		upgraded.start("fold --broker " + broker).stop()
 	}
 }
+
+// The release stores a message as a dead letter if its topic does not give a valid run name.
+func TestReleasesMisnamedDeadLettersCanBeRequeued(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	old, upgraded := release(t, dir), current(t, dir)
+	publish(t, broker, "zigbee2mqtt/Küche", true, `{"temperature":21.50}`)
+	node := old.start("serve --node n1 --agent e=go:counter --subscribe zigbee2mqtt/+=e/{1} --broker " + broker)
+	old.awaitSQL(`SELECT count(*) > 0 FROM inbox WHERE outcome = 'dead'`)
+	node.stop()
+	upgraded.expect("inbox requeue 1 -o json", `"run":"Kuche-vhwioltgde"`)
+	upgraded.start("serve --agent e=go:counter --no-relay")
+	upgraded.awaitStep("Küche", 1)
+	upgraded.expect("inbox ls --run Küche --state consumed --data -o json", `{"topic":"zigbee2mqtt/Küche","json":{"temperature":21.50},"retained":false}`)
+}
