@@ -81,6 +81,9 @@ func TestCompletionChoicesAreAcceptedByTheirFlags(t *testing.T) {
 			if name == "state" || name == "kind" {
 				args = append([]string{"outbox", "ls", "--db", t.TempDir() + "/none.db"}, args[1:]...)
 			}
+			if name == "lang" {
+				args = append([]string{"init", t.TempDir()}, args[1:]...)
+			}
 			_, err := run(t, args...)
 			if _, usage := errors.AsType[*usageError](err); usage != (value == "nonsense") {
 				t.Errorf("%q: %v", args, err)
