@@ -183,7 +183,7 @@ func TestMalformedNeverBlocks(t *testing.T) {
 	send := newPublisher(t, b.URL())
 	send(nodeTopic, orderEvent(1), "garbage", orderEvent(1), strings.Replace(orderEvent(1), `"data":1`, `"data":2`, 1), strings.Replace(orderEvent(9), "counter", "nobody", 1), orderEvent(2))
 	send(agentTopic, "\xff\x00", strings.Repeat("x", 10<<20), orderEvent(3))
-	send("plant/a b/temp", "1") // an invalid run name for the first rule, but valid for the second rule
+	send("plant/a b/temp", "1") // the first rule derives a run name
 	send("plant/a/temp", "2")
 	proxy.Await("all PUBACKs", func(c mqtttest.Counts) bool { return c.ClientPubacks == 11 })
 	got := map[string]float64{}
@@ -198,15 +198,15 @@ func TestMalformedNeverBlocks(t *testing.T) {
 			}
 		}
 	}
-	// stored: events 1 and 2, the binary payload, event 3, one input from the first plant message and two from the second
-	want := map[string]float64{"stored": 7, "duplicate": 1, "conflict": 1, "dead": 4, "unmatched": 0}
+	// stored: events 1 and 2, the binary payload, event 3, and two inputs from each plant message
+	want := map[string]float64{"stored": 8, "duplicate": 1, "conflict": 1, "dead": 3, "unmatched": 0}
 	for outcome, n := range want {
 		if got[outcome] != n {
 			t.Errorf("%s: %g, want %g; %v", outcome, got[outcome], n, got)
 		}
 	}
 	var dead int
-	if err := db.store.Get(t.Context(), "SELECT count(*) FROM inbox WHERE outcome = 'dead' AND reason <> ''", nil, &dead); err != nil || dead != 5 {
+	if err := db.store.Get(t.Context(), "SELECT count(*) FROM inbox WHERE outcome = 'dead' AND reason <> ''", nil, &dead); err != nil || dead != 4 {
 		t.Errorf("%d dead letters with reasons, %v", dead, err)
 	}
 	if problems, err := testutil.GatherAndLint(reg); err != nil || len(problems) > 0 {

@@ -197,6 +197,6 @@ func TestReleasesMisnamedDeadLettersCanBeRequeued(t *testing.T) {
 	node.stop()
 	upgraded.expect("inbox requeue 1 -o json", `"run":"Kuche-vhwioltgde"`)
 	upgraded.start("serve --agent e=go:counter --no-relay")
-	upgraded.awaitStep("Küche", 1)
+	upgraded.awaitStep("Kuche-vhwioltgde", 1)
 	upgraded.expect("inbox ls --run Küche --state consumed --data -o json", `{"topic":"zigbee2mqtt/Küche","json":{"temperature":21.50},"retained":false}`)
 }
