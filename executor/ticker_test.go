@@ -279,6 +279,15 @@ func TestSettingTheClockRepeatsNoTick(t *testing.T) {
 		n.runFor(3*time.Hour, time.Hour)
 		n.expect("03-01T13:00:00Z", "03-01T14:00:00Z")
 	})
+	runInBubble(t, "back by five hours", func(t *testing.T) {
+		n := newTickedNode(t, today, hourly)
+		n.restartAfter(t, 5*time.Hour)
+		n.machine.set(today)
+		n.runFor(0, time.Hour)
+		n.restartAfter(t, 4*time.Hour)
+		n.runFor(2*time.Hour, time.Hour) // 17:00 comes again, with another number of missed ticks
+		n.expect("03-01T17:00:00Z missed 4", "03-01T16:00:00Z missed 3", "03-01T18:00:00Z")
+	})
 	runInBubble(t, "years ahead and back", func(t *testing.T) {
 		n := newTickedNode(t, today, hourly)
 		n.runFor(time.Hour, time.Hour)

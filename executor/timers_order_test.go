@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"postrider/executor/internal/inbox"
+	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // Timers with the same time fire in arrival order, although no two readings of the clocks agree to the microsecond. That
@@ -61,6 +63,25 @@ func TestTimersWithTheSameTimeFireInArrivalOrder(t *testing.T) {
 			}
 		})
 	}
+}
+
+// No executor has to reschedule the timers of other processes, such as postrider send.
+func TestProcessesAgreeOnATimersDueTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeMachine(today)
+		n := newNodeOn(t, w, t.TempDir(), singleAgent(scripted), noBackoff)
+		for range 3 {
+			w.set(w.now().Add(time.Millisecond))
+			store := testkit.OpenStore(t, n.path, "n1", sqlite.Options{Clocks: w.clocks()})
+			if _, err := Submit(t.Context(), store, Input{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("{}"), AtUS: today.Add(time.Hour).UnixMicro()}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := n.value("SELECT count(DISTINCT due_us) FROM inbox"); got != "1" {
+			t.Errorf("the timers have %s due times, want 1", got)
+		}
+	})
 }
 
 // When the clock is set, timers move in several transactions. Those with the same time must still get the same due time.
