@@ -159,7 +159,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	case run == "":
 		return fmt.Errorf("run: is required unless the command is for the same agent on this node")
 	}
-	if err := record.CheckName(run); err != nil {
+	if err := record.CheckRunText(run); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
 	if err := validate.Type(cmd.Type); err != nil {

@@ -40,7 +40,7 @@ func (o *Options) checkSchedule(s executor.Schedule, earlier []executor.Schedule
 	if _, routed := o.Routes[s.Agent]; !routed && o.Agents[s.Agent] == nil {
 		return fmt.Errorf("agent %.80q is not hosted here and has no route", s.Agent)
 	}
-	if err := record.CheckName(s.Run); err != nil {
+	if err := record.CheckRunText(s.Run); err != nil {
 		return fmt.Errorf("run %w", err)
 	}
 	if i := slices.IndexFunc(earlier, func(e executor.Schedule) bool { return e.Run == s.Run && e.Agent != s.Agent }); i >= 0 {

@@ -5,7 +5,7 @@ const readline = require("node:readline");
 
 /**
  * @typedef {{charges: number, cents: number}} Account
- * @typedef {{id: string, state: Account | null, input: {data: {order: string, cents: number}}}} Step
+ * @typedef {{id: string, state: Account | null, input: {type: string, data: {order: string, cents: number}}}} Step
  */
 
 /**
@@ -13,6 +13,9 @@ const readline = require("node:readline");
  * @returns {object} the effects of the step
  */
 function handle({ state, input }) {
+  if (input.type !== "charge") {
+    return { error: { code: "terminal", message: `unexpected input ${input.type}` } };
+  }
   const { order, cents } = input.data;
   const account = { charges: (state?.charges ?? 0) + 1, cents: (state?.cents ?? 0) + cents };
   return {

@@ -48,7 +48,7 @@ func dryRunAgent(ctx context.Context, spec string, topics record.Topics, timeout
 	if _, outage := errors.AsType[*agent.OutageError](err); outage {
 		err = withHint(err, "check that the service is running at this address; a node would wait for it")
 	} else if errors.Is(err, kind.ErrNoReply) {
-		err = withHint(err, "flush stdout after each reply, in Python with print(reply, flush=True); for a slow agent, raise --step-timeout")
+		err = withHint(err, "for a slow agent, raise --step-timeout")
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout/2)
 	defer cancel()

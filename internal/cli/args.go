@@ -47,7 +47,7 @@ func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.Posi
 
 // args accepts between least and len(names) positional arguments, none of them empty. Error messages use the names. An
 // argument named RUN may be a device's own name, which is replaced by the name of its run.
-func args(least int, names ...string) cobra.PositionalArgs {
+func (a *app) args(least int, names ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, given []string) error {
 		var err error
 		switch {
@@ -59,12 +59,21 @@ func args(least int, names ...string) cobra.PositionalArgs {
 			err = usagef("%s: %s must not be empty", commandName(c), names[slices.Index(given, "")])
 		default:
 			if i := slices.Index(names[:len(given)], "RUN"); i >= 0 {
-				given[i] = record.ResolveRun(given[i])
+				given[i] = a.resolveRun(given[i])
 			}
 			return nil
 		}
 		return withHint(err, "usage: %s", c.UseLine())
 	}
+}
+
+// resolveRun returns the run for a name that may be a device's own, and remembers the latter for error messages.
+func (a *app) resolveRun(name string) string {
+	run := record.ResolveRun(name)
+	if run != name {
+		a.deviceName = name
+	}
+	return run
 }
 
 // group adds subcommands to c and makes it a usage error to run c without one.

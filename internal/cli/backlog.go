@@ -23,6 +23,8 @@ func parseBacklog(s string) (total, tenant int64, err error) {
 	switch {
 	case total > 0 && tenant > total:
 		return 0, 0, usagef(ambiguous+"%d for a limit of %[3]d in total, or 0,%d for a limit of %[4]d for each tenant", s, first+second, total, tenant)
+	case len(second) > 1 && tenant == 0:
+		return 0, 0, usagef(ambiguous+"%d for a limit of %[3]d", s, first+second, total)
 	case len(second) > 1 && second[0] == '0':
 		return 0, 0, usagef(ambiguous+"%d,%d for separate limits for the node and for each tenant", s, first+second, total, tenant)
 	}

@@ -25,7 +25,7 @@ postrider restore first.
 A backup fails if the database is damaged. With --salvage, it keeps everything that is readable instead, and lists the
 records and steps that are lost. A lost event becomes a mark. The node must be stopped for this (exit code 4).`,
 		Example: "  postrider backup /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider backup \"node-$(date +%F).backup\" -o json",
-		Args:    a.rejectFlags(args(1, "FILE"), "tenant"),
+		Args:    a.rejectFlags(a.args(1, "FILE"), "tenant"),
 		RunE: func(c *cobra.Command, given []string) error {
 			if salvage {
 				return untilSignal(c.Context(), a, a.salvage, given[0])

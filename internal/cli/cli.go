@@ -12,11 +12,15 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"postrider/executor"
+	"postrider/fold"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -51,6 +55,8 @@ type app struct {
 	ignoredFlags        []string // flags that the running command does not take from the environment
 	fromEnv             []string // flags that were set from the environment
 
+	deviceName string // what the user typed for the run, if the run's name was derived from it
+
 	help helpOutput
 
 	// intercept, if set by a test, receives the parsed options of a long-running command instead of that command.
@@ -66,6 +72,11 @@ func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 			hint = other + "; " + hint
 		}
 		err = withHint(err, "%s", hint)
+	}
+	if a.deviceName != "" && (errors.Is(err, executor.ErrNotFound) || errors.Is(err, fold.ErrNotFound)) {
+		if run := record.RunName(a.deviceName); strings.Contains(err.Error(), run) {
+			err = withHint(err, "%s is the run for %q; a device's name must match exactly, including case; run postrider runs ls to list the runs", run, a.deviceName)
+		}
 	}
 	return errors.Join(err, a.help.err)
 }

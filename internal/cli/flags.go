@@ -85,7 +85,7 @@ func (a *app) prepare(c *cobra.Command) error {
 		return usagef("--db must not be empty")
 	}
 	if f := c.Flags().Lookup("run"); f != nil { // it may be a device's own name
-		if err := f.Value.Set(record.ResolveRun(f.Value.String())); err != nil {
+		if err := f.Value.Set(a.resolveRun(f.Value.String())); err != nil {
 			return err
 		}
 	}

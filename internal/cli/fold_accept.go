@@ -21,7 +21,7 @@ and no longer reports them in /readyz and fold verify. This cannot be undone.
 
 If the node is announced as online but does not answer probes, that is no longer reported until it ships more.`,
 		Example: "  postrider fold accept edge-1\n  postrider fold accept edge-1 --db east.db -o json",
-		Args:    a.rejectFlags(args(1, "NODE"), "tenant"),
+		Args:    a.rejectFlags(a.args(1, "NODE"), "tenant"),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return a.openFold(c, fullScanTimeout, false, func(ctx context.Context, f *fold.Fold) error {

@@ -29,7 +29,7 @@ node name. The command shows the one with the newest event, and lists the others
 With --branches, show every branch of the run instead: where it forked, whether it is live, and how many of its events
 are shown, parked behind a gap or abandoned. JSON output also includes the events themselves.`,
 		Example:           "  postrider fold show run-1\n  postrider fold show run-1 --node line-1 -o json\n  postrider fold show run-1 --branches",
-		Args:              args(1, "RUN"),
+		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeFolded,
 	}
 	c.Flags().StringVar(&node, "node", "", "`NAME` of the run's node; required if several nodes have a run with this name")

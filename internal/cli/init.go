@@ -27,7 +27,7 @@ of each run and publishes an event for each. It is named after DIR, and needs no
 DIR is created if it does not exist. No file is overwritten: an existing go.mod is kept, and if the agent's source file
 exists, the command fails with exit code 4.`,
 		Example: "  postrider init counter --lang python\n  postrider init . --lang go",
-		Args:    a.rejectFlags(args(1, "DIR"), "db", "tenant"),
+		Args:    a.rejectFlags(a.args(1, "DIR"), "db", "tenant"),
 		RunE:    func(_ *cobra.Command, given []string) error { return a.initAgent(given[0], lang) },
 
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),

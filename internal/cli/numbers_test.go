@@ -91,7 +91,7 @@ func TestInvalidNumbersAreUsageErrorsWithACause(t *testing.T) {
 		"--max-backlog=1,000,000": "thousands separators",
 		"--max-backlog=10.000":    "thousands separators",
 		"--max-backlog=5,-1":      "is not N or N,M",
-		"--max-backlog=10,000":    `"10,000" is ambiguous; write 10000 for one limit of that many records, or 10,0 for separate limits`,
+		"--max-backlog=10,000":    `"10,000" is ambiguous; write 10000 for one limit of that many records, or 10 for a limit of 10`,
 		"--max-backlog=100,050":   "write 100050 for one limit of that many records, or 100,50 for separate limits",
 		"--max-backlog=0,050":     "ambiguous",
 		"--max-backlog=1,500":     "write 1500 for one limit of that many records, or 1 for a limit of 1 in total, or 0,500 for a limit of 500 for each tenant",

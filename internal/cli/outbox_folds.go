@@ -74,7 +74,7 @@ The fold becomes known again if it sends another sync request. The node may be r
 
 A node also forgets a fold that has sent no request for --keep-shipped plus 7 days.`,
 		Example: "  postrider outbox forget east",
-		Args:    a.rejectFlags(args(1, "FOLD"), "tenant"),
+		Args:    a.rejectFlags(a.args(1, "FOLD"), "tenant"),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {

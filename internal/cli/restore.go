@@ -45,7 +45,7 @@ new branch, because their keys may have been used before the rollback. An ordina
 The new epoch must be higher than all earlier ones. A correct system clock ensures this. With --broker, restore also
 reads the node's last epoch from the broker.`,
 		Example: "  postrider restore /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider restore line-1.db --db line-1.db --broker tcp://broker:1883",
-		Args:    a.rejectFlags(args(1, "FILE"), "tenant"),
+		Args:    a.rejectFlags(a.args(1, "FILE"), "tenant"),
 	}
 	brokerFlags(c.Flags(), &broker, "; used to look up the node's last epoch")
 	topicRootFlag(c.Flags(), &topics.Root)

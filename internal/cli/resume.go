@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -26,9 +27,9 @@ postrider inbox drop N instead.`,
 		admin.Resume, "run postrider runs show %s to see its status", "paused")
 	c.Use = "resume {RUN | --all}"
 	var all bool
-	var agent string
+	var agents []string
 	c.Flags().BoolVar(&all, "all", false, "resume all paused runs of the tenant")
-	c.Flags().StringVar(&agent, "agent", "", "with --all, resume only the runs of the agent with this `NAME`")
+	c.Flags().StringArrayVar(&agents, "agent", nil, "with --all, resume only the runs of the agent with this `NAME`; may be repeated")
 	oneArg, resumeOne := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, given []string) error {
 		a.ignoredFlags = []string{"all", "agent"} // their variables are meant for other commands, such as serve
@@ -36,7 +37,7 @@ postrider inbox drop N instead.`,
 		switch filtered := c.Flags().Changed("agent"); {
 		case filtered && !all:
 			err = usagef("--agent requires --all")
-		case filtered && agent == "":
+		case slices.Contains(agents, ""):
 			err = usagef("--agent must not be empty")
 		case !all:
 			return oneArg(c, given)
@@ -51,8 +52,17 @@ postrider inbox drop N instead.`,
 		if !all {
 			return resumeOne(c, given)
 		}
+		if len(agents) == 0 {
+			agents = []string{""} // every agent
+		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			resumed, err := admin.ResumeAll(ctx, store, a.tenant, agent, c.Flag("reason").Value.String())
+			var resumed []admin.Resumed
+			var err error
+			for i := 0; i < len(agents) && err == nil; i++ {
+				var some []admin.Resumed
+				some, err = admin.ResumeAll(ctx, store, a.tenant, agents[i], c.Flag("reason").Value.String())
+				resumed = append(resumed, some...)
+			}
 			switch {
 			case err == nil:
 				return a.printResumed(resumed)

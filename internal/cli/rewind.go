@@ -39,7 +39,7 @@ The exit code is 3 if the run, the step or a selected input is not found. It is 
 if an input cannot be injected or redelivered.`,
 		Example: "  postrider rewind run-1 --to 3 --dry-run\n  postrider rewind run-1 --to 0 --reason 'wrong model' --inputs all\n" +
 			"  postrider rewind run-1 --to 3 --inputs order-17,order-18 --inject 'hint={\"careful\": true}'",
-		Args:              args(1, "RUN"),
+		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 	}
 	f := c.Flags()

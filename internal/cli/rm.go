@@ -27,7 +27,7 @@ or commands that are awaiting a receipt.
 
 A later run with the same name is a new run, and folds keep the events of both.`,
 		Example:           "  postrider runs rm run-1\n  postrider runs rm run-1 --reason 'customer asked for it'",
-		Args:              args(1, "RUN"),
+		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn("done", "failed"),
 	}
 	c.Flags().StringVar(&reason, "reason", "", "`TEXT` to record in the audit table")

@@ -90,7 +90,7 @@ shows at most 20 outputs per step; -o json has them all.
 CORRELATION is shared by everything that descends from the same original input, on every node. CAUSATION is the ID of
 the input that directly caused the row's record or input. An external input has one only if its sender set it.`,
 		Example:           "  postrider runs show run-1\n  postrider runs show run-1 -o json | jq .state",
-		Args:              args(1, "RUN"),
+		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 		RunE: func(c *cobra.Command, given []string) error {
 			if err := a.requireTenant(); err != nil {
@@ -208,7 +208,7 @@ func (a *app) restartCommand(name, short, long, example string, do func(context.
 		Short:             short,
 		Long:              long,
 		Example:           example,
-		Args:              args(1, "RUN"),
+		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn(statuses...),
 	}
 	c.Flags().StringVar(&reason, "reason", "", "`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
@@ -250,7 +250,7 @@ func (a *app) runsSteps() *cobra.Command {
 		Use:               "steps RUN",
 		Short:             "List the steps of a run's live lineage, newest first",
 		Example:           "  postrider runs steps run-1\n  postrider runs steps run-1 --before 100 --limit 20 -o jsonl",
-		Args:              args(1, "RUN"),
+		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 	}
 	c.Flags().IntVar(&limit, "limit", 50, "maximum `NUMBER` of steps to list")

@@ -48,7 +48,7 @@ the run ends without consuming it. The exit code is 124 if --timeout expires; th
 			"  postrider send counter run-1 --wait --timeout 10s -o json\n" +
 			"  postrider send billing@hq inv-7 --data '{\"amount\": 12}'\n" +
 			"  date +'\"%F\"' | postrider send counter run-1 --data - --in 5m",
-		Args:              args(1, "AGENT", "RUN"),
+		Args:              a.args(1, "AGENT", "RUN"),
 		ValidArgsFunction: a.completeSend,
 	}
 	f := c.Flags()

@@ -171,6 +171,9 @@ func (n *serveFlags) parseSchedule(s string) error {
 	if !ok {
 		return withHint(usagef("--schedule: %.80q is not SPEC=AGENT/RUN", s), "for example, --schedule '0 22 * * *=thermostat/kitchen'")
 	}
+	if strings.ContainsAny(run, "={}") { // any text is a valid run, so these mistakes would go unnoticed
+		return withHint(usagef("--schedule: the run %.80q contains = or braces", run), "a schedule has one fixed run; repeat the flag for more")
+	}
 	spec := strings.TrimSuffix(strings.TrimSpace(s), "="+to)
 	n.Schedules = append(n.Schedules, node.Schedule{Spec: spec, Agent: strings.TrimSpace(agent), Run: run})
 	return nil

@@ -44,7 +44,7 @@ same, because the stream has no end. With --until-done, the exit code is 0 wheth
 		Example: "  postrider runs tail run-1\n" +
 			"  postrider runs tail run-1 --last 0 --data\n" +
 			"  postrider runs tail run-1 --until-done -o jsonl | jq 'select(.kind == \"step\")'",
-		Args:              args(1, "RUN"),
+		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 	}
 	c.Flags().IntVar(&o.Last, "last", 10, "`NUMBER` of past steps and rewinds to print first; 0 prints only new activity")

@@ -103,6 +103,9 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 	if in.RunStatus == "" { // the run does not exist on this node
 		hint = "run postrider inbox ls --run " + in.Run + " --state all to see the input's state; the input stays queued"
 	}
+	if in.State == query.InputRunning && in.LastError == "" {
+		hint = "the agent has not replied yet; an exec agent must flush stdout after each reply; " + hint
+	}
 	if in.State == query.InputPending && in.LastError == "" && in.Reason == "" {
 		hint = "check that a node is running on this database; the input stays queued"
 	}

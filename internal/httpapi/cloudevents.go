@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"unicode/utf8"
 
 	"postrider/executor"
 	"postrider/internal/record"
@@ -81,6 +82,13 @@ func binaryInput(request executor.Input, h http.Header) (executor.Input, *proble
 // decodeAttribute removes the quotes and the percent-encoding of a ce- header. Some senders, including the Go SDK, do not
 // encode their values, so a value is kept as it is if it cannot be the result of encoding.
 func decodeAttribute(name, value string) string {
+	if !utf8.ValidString(value) { // JavaScript and Python send headers in Latin-1
+		letters := make([]rune, len(value))
+		for i := range letters {
+			letters[i] = rune(value[i])
+		}
+		value = string(letters)
+	}
 	if strings.HasPrefix(value, `"`) {
 		if unquoted, err := unquote(value); err == nil {
 			value = unquoted

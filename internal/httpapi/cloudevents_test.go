@@ -161,6 +161,7 @@ func TestEventBecomesAnInput(t *testing.T) {
 		{"form", binaryEvent("", "a=1", "Content-Type", "application/x-www-form-urlencoded"), "data", `{"datacontenttype":"application/x-www-form-urlencoded","base64":"YT0x"}`},
 		{"text in another charset", binaryEvent("", "a\x00", "Content-Type", "text/plain;charset=utf-16le"), "data", `{"datacontenttype":"text/plain;charset=utf-16le","base64":"YQA="}`},
 		{"padded JSON", request{body: "\ufeff {}\x00"}, "data", " {}"},
+		{"Latin-1 header", binaryEvent("", "", "Ce-Subject", "K\xfcche"), "attributes", `{"subject":"Küche"}`},
 		{"padded data", binaryEvent("", "\ufeff {}\x00"), "data", "{}"},
 		{"padded event", structuredEvent("", "\ufeff"+eventJSON("7", "")+"\x00"), "input_id", "/s 7"},
 		{"event as plain JSON", request{body: eventJSON("7", "")}, "type", "message"},

@@ -31,7 +31,7 @@ type textLine struct {
 }
 
 // ErrNoReply is wrapped by the error of a step whose process did not reply in time.
-var ErrNoReply = errors.New("end the reply with a newline and flush stdout")
+var ErrNoReply = errors.New("end the reply with a newline and flush stdout, in Python with print(reply, flush=True)")
 
 // timedOut adds the likely causes to the error of a call that got no reply in time.
 func (c *call) timedOut(err error) error {

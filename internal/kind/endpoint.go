@@ -16,9 +16,9 @@ import (
 func parseEndpoint(s string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(s))
 	switch {
-	case err != nil:
+	case err != nil && strings.Contains(s, "://"):
 		return nil, errors.New("the URL is invalid; check its port, and percent-encode special characters in a password")
-	case u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+	case err != nil, u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
 		return nil, errors.New("the URL must start with http://HOST or https://HOST")
 	case u.Fragment != "":
 		return nil, errors.New("the URL must not have a fragment; write # as %23")

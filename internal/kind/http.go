@@ -143,6 +143,8 @@ func (h *HTTP) decode(s agent.Step, resp *http.Response, body []byte, wasAnsweri
 		return agent.Effects{}, fmt.Errorf("%s to %s; redirects are not followed, so give the agent its final URL", statusText(code), h.quote([]byte(target)))
 	case code/100 != 2:
 		return agent.Effects{}, fmt.Errorf("%s with the body %s", statusText(code), h.quote(body))
+	case len(bytes.TrimSpace(body)) == 0:
+		return agent.Effects{}, fmt.Errorf(`invalid reply: %s without a body; reply with at least {"id": …}`, statusText(code))
 	case err != nil:
 		return agent.Effects{}, fmt.Errorf("invalid reply: %s in the body %s", h.secrets.Replace(err.Error()), h.quote(body))
 	case r.Log != nil || r.Heartbeat:

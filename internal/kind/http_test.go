@@ -136,7 +136,7 @@ func TestBadHTTPResponseUsesAnAttempt(t *testing.T) {
 		{500, doneReply, "status 500 Internal Server Error"},
 		{504, "", "status 504 Gateway Timeout"},
 		{404, "no /step?v=1&token=hunter%2F3 for hunter@2", `status 404 Not Found with the body "no /step?xxxxx for xxxxx"`},
-		{204, "", "invalid reply: not JSON"},
+		{204, "", "invalid reply: status 204 No Content without a body"},
 		{200, "<html>", `in the body "<html>"`},
 		{200, `{"state":1}`, "invalid reply: id: missing"},
 		{200, `{"id":"other"}`, `its ID "other" does not match`},

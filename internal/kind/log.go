@@ -3,6 +3,7 @@ package kind
 import (
 	"bufio"
 	"errors"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -16,6 +17,9 @@ const (
 	fromLogField           // {"log": "text"}
 )
 
+// crashDetail matches the lines that Node.js writes after the message of an uncaught exception.
+var crashDetail = regexp.MustCompile(`^(\s|\}$|Node\.js v\d)`)
+
 func (p *process) readStderr() {
 	r := bufio.NewReaderSize(p.stderr, maxLogLine)
 	for {
@@ -25,7 +29,9 @@ func (p *process) readStderr() {
 			_, err = r.ReadSlice('\n')
 		}
 		if text != "" {
-			p.lastStderr = text
+			if p.lastStderr == "" || !crashDetail.MatchString(text) {
+				p.lastStderr = text
+			}
 			p.logLine(fromStderr, text)
 		}
 		if err != nil {

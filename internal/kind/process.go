@@ -39,7 +39,7 @@ type process struct {
 	done           chan struct{} // closed when the group has exited and the readers have returned
 	status         string        // exit status; this and the next three fields are valid after done is closed
 	success        bool          // the exit status was 0
-	lastStderr     string        // last non-empty line on stderr
+	lastStderr     string        // last non-empty line on stderr, apart from a stack trace
 	partialLine    []byte        // start of a final reply that had no line feed
 	warnedOfPrefix bool          // only readStdout accesses this field
 

@@ -4,8 +4,10 @@ import (
 	"hash/crc32"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -56,7 +58,9 @@ func (w *watcher) check() int {
 	}
 	switch {
 	case first && len(w.files) == 0:
-		w.log.Info("the agent's command names no source file, so edits are not reloaded")
+		w.log.Info("found no source file in the agent's command, so edits are not reloaded")
+	case first:
+		w.log.Info("watching the agent's code for edits", "file", slices.Min(slices.Collect(maps.Keys(w.files))), "files", len(w.files))
 	case len(edited) > 0:
 		w.version++
 		w.log.Info("agent code changed; reloading", "file", edited[0], "files", len(edited))

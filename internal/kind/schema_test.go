@@ -97,14 +97,15 @@ func TestDocumentedExamplesMatchTheSchemas(t *testing.T) {
 type replyGenerator struct{ *rand.Rand }
 
 var (
-	durations   = []any{"90s", "1h30m", "1.5ms", "2µs"}
+	durations   = []any{"90s", "1h30m", "1.5ms", "2µs", "7d", "1w 2d", " 5 m", ".5h"}
 	validValues = map[string][]any{
 		"next": {"wait", "continue", "done", "fail"}, "code": {"retryable", "terminal", "busy"}, "heartbeat": {true}, "retain": {true, false},
 		"in": append([]any{"0"}, durations...), "expires_in": durations, "retry_after": durations, "base64": {"AP8="},
-		"at": {"2030-01-01T07:00:00Z", "2030-01-01T07:00:00.5+01:00"}, "cancel": {[]any{}, []any{"x", ""}},
-		"state": {1, "x", map[string]any{"a": nil}}, "data": {1, "x", []any{nil}},
+		"at":     {"2030-01-01T07:00:00Z", "2030-01-01T07:00:00.5+01:00", "2030-01-01 07:00:00+01", "2030-01-01 07:00:00 +0100", "2030-01-01 06:00 UTC"},
+		"cancel": {[]any{}, []any{"x", ""}},
+		"state":  {1, "x", map[string]any{"a": nil}}, "data": {1, "x", []any{nil}},
 	}
-	oddValues = []any{nil, false, 5, "", "90 seconds", "2030-01-01", []any{}, []any{nil}, map[string]any{}}
+	oddValues = []any{nil, false, 5, "", "90 seconds", "1.2.3s", "2030-01-01", "2030-01-01 07:00:00", []any{}, []any{nil}, map[string]any{}}
 	// knownFields come from the decoder, so that the test notices a field that only one side has.
 	knownFields = []string{"id", "state", "events", "commands", "messages", "cancel", "next", "error", "heartbeat", "log", "type", "data", "subject",
 		"agent", "run", "in", "at", "expires_in", "topic", "text", "base64", "retain", "code", "message", "retry_after", "unknown"}

@@ -95,7 +95,7 @@ func isSource(path string) bool {
 	return slices.Contains(sourceExtensions, filepath.Ext(path)) && !strings.HasPrefix(filepath.Base(path), ".")
 }
 
-// fileSources returns a regular file and the source files beside it that have its extension, which it may import.
+// fileSources returns a regular file and the source files beside it that are in its language, which it may import.
 func fileSources(path string) []string {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil
@@ -105,12 +105,21 @@ func fileSources(path string) []string {
 		dir := filepath.Dir(path)
 		entries, _ := os.ReadDir(dir) // the file itself is enough
 		for _, entry := range entries {
-			if name := entry.Name(); filepath.Ext(name) == filepath.Ext(path) && isSource(name) && name != filepath.Base(path) {
+			if name := entry.Name(); language(name) == language(path) && isSource(name) && name != filepath.Base(path) {
 				files = append(files, filepath.Join(dir, name))
 			}
 		}
 	}
 	return files
+}
+
+// language returns a file's extension, or .js for all those that can import each other.
+func language(path string) string {
+	ext := filepath.Ext(path)
+	if slices.Contains([]string{".mjs", ".cjs", ".ts", ".mts", ".cts"}, ext) {
+		return ".js"
+	}
+	return ext
 }
 
 // treeSources returns the source files in and below a directory, breadth first.

@@ -161,6 +161,12 @@ func TestDebugOutputKeepsTheProcess(t *testing.T) {
 	}
 }
 
+func TestExitQuotesTheExceptionAndNotItsStackTrace(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, `read -r line; printf 'TypeError: no\n    at step (agent.js:1:1) {\n  code: 1\n}\n\nNode.js v20.0.0\n' >&2; exit 1`, ExecOptions{})
+	h.fails("x", `last stderr line "TypeError: no"`)
+}
+
 func TestExitAfterPlainTextQuotesIt(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, `read -r line; printf 'no API key'`, ExecOptions{})

@@ -41,7 +41,7 @@ func bodyData(contentType string, body []byte) ([]byte, error) {
 	data, err := jsonContent(contentType, body)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the body is not valid JSON, although Content-Type declares JSON: %w", err)
+		return nil, fmt.Errorf("the body is not valid JSON, although Content-Type declares JSON: %w; for other data, set the event's datacontenttype", err)
 	case data != nil:
 		return data, nil
 	case isTextType(contentType) && utf8.Valid(body):

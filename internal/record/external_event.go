@@ -115,7 +115,9 @@ func (e *externalEvent) setAttribute(a attr, value []byte) {
 	case aSpecversion, aID, aSource, aType, aDatacontenttype, aCorrelationid, aCausationid, aTraceparent, aToagent, aTorun, aInputid,
 		aExpirytime, aDataBase64:
 		text, _, err := stringAt(value, 0)
-		if err != nil {
+		if value[0] != '"' {
+			e.fail("%s: not a string: %.40s", attrNames[a], value)
+		} else if err != nil {
 			e.fail("%s: %w", attrNames[a], err)
 		}
 		e.text[a] = text
@@ -152,11 +154,11 @@ func (e *externalEvent) name(a attr) (string, error) {
 	if e.err != nil || !e.has(a) {
 		return "", e.err
 	}
-	s := string(e.text[a])
+	s, check := string(e.text[a]), CheckName
 	if a == aTorun {
-		s = ResolveRun(s)
+		s, check = ResolveRun(s), CheckRunText
 	}
-	if err := CheckName(s); err != nil {
+	if err := check(s); err != nil {
 		return "", fmt.Errorf("%s %w", attrNames[a], err)
 	}
 	return s, nil

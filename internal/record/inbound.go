@@ -127,7 +127,7 @@ func (e *externalEvent) input(i Inbound) (Inbound, error) {
 	switch {
 	case e.has(aInputid):
 	case strings.Contains(i.Source, " "):
-		return Inbound{}, fmt.Errorf("source %.40q contains a space, so it is not a valid URI reference", i.Source)
+		return Inbound{}, fmt.Errorf("source %.40q contains a space, so it is not a valid URI reference; write it as %%20", i.Source)
 	default:
 		i.ID = i.Source + " " + string(e.text[aID])
 	}

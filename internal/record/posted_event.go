@@ -1,6 +1,7 @@
 package record
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,7 +18,10 @@ type Posted struct {
 
 // Structured converts an event in the JSON format. The input's Data may be a subslice of b.
 func (p Posted) Structured(b []byte) (Inbound, error) {
-	e, err := parseExternalEvent(TrimPadding(b))
+	if b = TrimPadding(b); bytes.HasPrefix(trimSpace(b), []byte("[")) {
+		return Inbound{}, errors.New("not a CloudEvent: not a JSON object; a batch is one array, sent as application/cloudevents-batch+json")
+	}
+	e, err := parseExternalEvent(b)
 	if err != nil {
 		return Inbound{}, fmt.Errorf("not a CloudEvent: %w", err)
 	}

@@ -33,7 +33,7 @@ func (r *Rule) check() error {
 	if err != nil {
 		return fmt.Errorf("run %w", err)
 	}
-	if err := CheckName(ResolveRun(run)); err != nil && run != "" {
+	if err := CheckRunText(run); err != nil && run != "" {
 		return fmt.Errorf("run %w", err)
 	}
 	return nil
@@ -51,7 +51,9 @@ func ParseRule(s string) (Rule, error) {
 	if hasRun && r.Run == "" {
 		return Rule{}, fmt.Errorf("%.80q has no run after the slash", s)
 	}
-	if err := r.check(); err != nil {
+	if err := r.check(); err != nil && strings.Contains(r.Filter, "=") {
+		return Rule{}, fmt.Errorf("%.80q: %w; the filter extends to the last =", s, err)
+	} else if err != nil {
 		return Rule{}, fmt.Errorf("%.80q: %w", s, err)
 	}
 	return r, nil

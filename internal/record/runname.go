@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/base32"
+	"errors"
+	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -43,14 +45,27 @@ func RunName(text string) string {
 	return cmp.Or(readable, "run") + "-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:runHashLength])
 }
 
-// ResolveRun returns the run that a sender or an operator means by a name, which may be a device's own. Text that cannot be
-// a device's name is returned unchanged, for CheckName to reject: the empty string, NodeRun, and text that no topic could
-// contain.
-func ResolveRun(name string) string {
-	if name == "" || name == NodeRun || len(name) > maxTopic || CheckText(name) != nil {
-		return name
+// CheckRunText validates the text by which a sender names a run. It may be anything that a topic could contain, except the
+// reserved NodeRun. The error text is meant to follow a noun.
+func CheckRunText(text string) error {
+	switch {
+	case text == "":
+		return errors.New("is empty")
+	case text == NodeRun:
+		return fmt.Errorf("%q is reserved for the node", text)
+	case len(text) > maxTopic:
+		return fmt.Errorf("%.20q… is longer than %d bytes", text, maxTopic)
 	}
-	return RunName(name)
+	return CheckText(text)
+}
+
+// ResolveRun returns the run that a sender or an operator means by a name, which may be a device's own. Text that
+// CheckRunText rejects is returned unchanged.
+func ResolveRun(text string) string {
+	if CheckRunText(text) != nil {
+		return text
+	}
+	return RunName(text)
 }
 
 // transliterations maps lower-case Latin, Greek and Cyrillic letters to ASCII. It is not taken from a library, because an

@@ -2,8 +2,8 @@
 package schedule
 
 import (
-	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // small devices often have no time zone database
@@ -46,15 +46,20 @@ func Parse(text string) (Spec, error) {
 	}
 	var err error
 	switch {
-	case len(fields) > 0 && fields[0] == "@every":
+	case len(fields) > 0 && strings.EqualFold(fields[0], "@every"):
 		s.interval, err = parseInterval(strings.Join(fields[1:], " "))
-	case len(fields) == 5, len(fields) == 1 && fields[0][0] == '@':
-		s.cron, err = parseCron(strings.Join(fields, " "), zone)
+	case len(fields) > 0 && fields[0][0] == '@':
+		s.cron, err = parseDescriptor(strings.ToLower(strings.Join(fields, " ")))
+	case len(fields) == len(cronFields):
+		s.cron, err = parseCron(fields)
 	default:
-		err = fmt.Errorf("want 5 fields (minute, hour, day of month, month, day of week) or @every DURATION, not %d fields", len(fields))
+		err = fmt.Errorf("want 5 fields (minute, hour, day of month, month, day of week) or @every DURATION; it has %d", len(fields))
 	}
 	if err != nil {
 		return Spec{}, err
+	}
+	if s.cron != nil {
+		s.cron.Location = zone
 	}
 	return s, nil
 }
@@ -78,18 +83,42 @@ func parseInterval(text string) (time.Duration, error) {
 	return d, nil
 }
 
-func parseCron(text string, zone *time.Location) (*cron.SpecSchedule, error) {
-	// Nine years reach the next February 29, also across the year 2100.
-	parsed, err := cron.MustNewParser(dialect).WithMaxSearchYears(9).Parse(text)
+// cronFields describes the five fields of an expression.
+var cronFields = [...]struct {
+	name, values string
+	size         int
+}{{"minute", "0 to 59", 60}, {"hour", "0 to 23", 24}, {"day of month", "1 to 31", 31}, {"month", "1 to 12 or JAN to DEC", 12}, {"day of week", "0 to 7 or SUN to SAT", 7}}
+
+// Nine years reach the next February 29, also across the year 2100.
+var parser = cron.MustNewParser(dialect).WithMaxSearchYears(9)
+
+func parseDescriptor(text string) (*cron.SpecSchedule, error) {
+	parsed, _ := parser.Parse(text) // its errors do not list the choices
+	if spec, ok := parsed.(*cron.SpecSchedule); ok {
+		return spec, nil
+	}
+	return nil, fmt.Errorf("want @hourly, @daily, @weekly, @monthly, @yearly or @every DURATION, not %.40q", text)
+}
+
+func parseCron(fields []string) (*cron.SpecSchedule, error) {
+	for i, f := range cronFields { // each on its own, because the parser's errors do not name the field
+		alone := []string{"*", "*", "*", "*", "*"}
+		alone[i] = fields[i]
+		if _, err := parser.Parse(strings.Join(alone, " ")); err != nil {
+			return nil, fmt.Errorf("%s: want * or values from %s, with lists, ranges and steps, not %.40q", f.name, f.values, fields[i])
+		}
+		for item := range strings.SplitSeq(fields[i], ",") {
+			_, text, _ := strings.Cut(item, "/")
+			if step, _ := strconv.Atoi(text); step > f.size { // */90 would mean once an hour
+				return nil, fmt.Errorf("%s: a step is at most %d, not %d; use @every for a longer interval", f.name, f.size, step)
+			}
+		}
+	}
+	parsed, err := parser.Parse(strings.Join(fields, " "))
 	if err != nil {
 		return nil, err
 	}
-	spec, ok := parsed.(*cron.SpecSchedule)
-	if !ok {
-		return nil, errors.New("want @hourly, @daily, @weekly, @monthly, @yearly or @every DURATION")
-	}
-	spec.Location = zone
-	return spec, nil
+	return parsed.(*cron.SpecSchedule), nil
 }
 
 // String returns the parsed text, with single spaces between its fields.

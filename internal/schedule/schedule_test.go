@@ -23,6 +23,7 @@ func TestTicks(t *testing.T) {
 		{"names, Sunday as 7, extra spaces", " CRON_TZ=\"UTC\"\t0  7 * jan 7 ", "2027-01-01T00:00:00Z", "01-03 07:00+0000"},
 		{"a step as long as its range", "TZ=UTC */60 * * * *", "2027-01-01T00:00:00Z", "01-01 01:00+0000"},
 		{"eight years to February 29", "TZ=UTC 0 0 29 2 *", "2096-03-01T00:00:00Z", "02-29 00:00+0000"},
+		{"a range that wraps", "TZ=UTC 0 23-1 * * *", "2027-01-01T12:00:00Z", "01-01 23:00+0000, 01-02 00:00+0000, 01-02 01:00+0000, 01-02 23:00+0000"},
 		{"interval", berlin + "@every 1d", "2027-03-27T12:10:00Z", "03-28 12:10+0000, 03-29 12:10+0000"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -47,13 +48,18 @@ func TestTicks(t *testing.T) {
 }
 
 var invalid = map[string]string{
-	"":                               "not 0 fields",
-	"* * * *":                        "not 4 fields",
-	"0 * * * * *":                    "not 6 fields",
-	"CRON_TZ=UTC":                    "not 0 fields",
+	"":                               "it has 0",
+	"* * * *":                        "it has 4",
+	"0 * * * * *":                    "it has 6",
+	"CRON_TZ=UTC":                    "it has 0",
 	"CRON_TZ=Mars/Olympus * * * * *": "unknown time zone",
 	"CRON_TZ= * * * * *":             "unknown time zone",
-	"61 * * * *":                     "61",
+	"61 * * * *":                     "minute: want * or values from 0 to 59",
+	"0 6 * * Monday":                 "day of week: want * or values from 0 to 7 or SUN to SAT",
+	"0 0 L * *":                      "day of month",
+	"*/90 * * * *":                   "a step is at most 60",
+	"TZ=UTC TZ=UTC * * * *":          "minute",
+	"@every_start 1h":                "want @hourly",
 	"0 0 30 2 *":                     "never occurs",
 	"@reboot":                        "@reboot",
 	"@manual":                        "want @hourly",

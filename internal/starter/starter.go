@@ -49,12 +49,12 @@ func interpretedBy(program string) func(dir, source string) []string {
 	return func(dir, source string) []string { return []string{program, operand(filepath.Join(dir, source))} }
 }
 
-// goRun names the file instead of the package, which also works below a go.work that does not list the module.
-func goRun(dir, source string) []string {
+// goRun names the package, so that the agent can grow to several files.
+func goRun(dir, _ string) []string {
 	if dir == "." {
-		return []string{"go", "run", source}
+		return []string{"go", "run", "."}
 	}
-	return []string{"go", "run", "-C", operand(dir), source}
+	return []string{"go", "run", "-C", operand(dir), "."}
 }
 
 // operand keeps a program from reading a path as an option.

@@ -133,7 +133,7 @@ func (in *Input) Validate() error {
 		return &validate.FieldError{Field: "agent", Err: fmt.Errorf("its node %w", err)}
 	}
 	if in.Run != "" {
-		if err := record.CheckName(record.ResolveRun(in.Run)); err != nil {
+		if err := record.CheckRunText(in.Run); err != nil {
 			return &validate.FieldError{Field: "run", Err: err}
 		}
 	}

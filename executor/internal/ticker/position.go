@@ -27,11 +27,12 @@ const (
 // position is how far a schedule has ticked. Times are microseconds on the schedule's clock.
 type position struct {
 	Schedule
-	loaded   bool
-	due      int64 // ticks since the last one that was stored
-	latest   int64 // the last of those; if there are none, the stored position
-	next     int64 // the tick after latest
-	counting bool  // more ticks are due than advance has counted
+	loaded    bool
+	announced bool  // the start is logged
+	due       int64 // ticks since the last one that was stored
+	latest    int64 // the last of those; if there are none, the stored position
+	next      int64 // the tick after latest
+	counting  bool  // more ticks are due than advance has counted
 }
 
 // Register deletes the positions of schedules that are no longer configured.
@@ -70,7 +71,11 @@ func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
 		return fmt.Errorf("load schedule %q: %w", p.Spec, err)
 	}
 	p.due = 0
-	p.moveTo(last)
+	if p.moveTo(last); !p.announced {
+		p.announced = true
+		next := time.UnixMicro(p.next + t.now().wallOffset(p)).In(p.Spec.Zone())
+		t.log.Info("schedule started", "schedule", p.Spec.String(), "agent", p.Agent, "run", p.Run, "next", next)
+	}
 	return nil
 }
 

@@ -169,5 +169,8 @@ func (c clocks) of(p *position) int64 {
 	return c.wall
 }
 
+// wallOffset converts a time on a schedule's own clock to the wall clock.
+func (c clocks) wallOffset(p *position) int64 { return c.wall - c.of(p) }
+
 // wallTime returns the wall-clock time of a schedule's latest due tick.
-func (c clocks) wallTime(p *position) int64 { return p.latest + c.wall - c.of(p) }
+func (c clocks) wallTime(p *position) int64 { return p.latest + c.wallOffset(p) }

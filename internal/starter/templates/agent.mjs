@@ -3,7 +3,7 @@
 
 /**
  * @typedef {{count: number}} State
- * @typedef {{id: string, run: string, state: State | null, input: {type: string, data: unknown}}} Request
+ * @typedef {{id: string, run: string, state: State | null, input: {type: string, data: unknown} | null}} Request
  * @typedef {{id: string, state: State, events: {type: string, data: unknown}[]}} Reply
  */
 
@@ -16,8 +16,9 @@ async function step(request) {
   const state = request.state ?? { count: 0 }; // null in the first step of a run
   state.count += 1;
 
-  // The sender's JSON is in request.input.data. Stderr goes to the node's log.
-  console.error(`run ${request.run} got an input of type ${request.input.type}`);
+  // The sender's JSON is in request.input.data. The input is null after a reply with "next": "continue".
+  // Stderr goes to the node's log.
+  console.error(`run ${request.run} got an input of type ${request.input?.type}`);
 
   // Postrider commits the state and the events together, and then publishes the events.
   // A reply may also have "commands" for timers and other agents, and "messages" for devices.

@@ -14,7 +14,8 @@ def step(request: dict[str, Any]) -> dict[str, Any]:
     state["count"] += 1
 
     # The sender's JSON is in request["input"]["data"]. Stderr goes to the node's log.
-    print(f"run {request['run']} got an input of type {request['input']['type']}", file=sys.stderr)
+    if request["input"]:  # None after a reply with "next": "continue"
+        print(f"run {request['run']} got an input of type {request['input']['type']}", file=sys.stderr)
 
     # Postrider commits the state and the events together, and then publishes the events.
     # A reply may also have "commands" for timers and other agents, and "messages" for devices.
