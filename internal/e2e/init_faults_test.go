@@ -27,6 +27,9 @@ func TestStarterAgents(t *testing.T) {
 				for file, text := range map[string]string{
 					"go.work": "go 1.21\n", "package.json": `{"type": "commonjs"}`, "long.json": `"` + strings.Repeat("é\u2028", 1<<20) + `"`,
 				} {
+					if name == "plain" && file == "go.work" {
+						continue // the command is different without a workspace
+					}
 					if err := os.WriteFile(filepath.Join(work, file), []byte(text), 0o644); err != nil {
 						t.Fatal(err)
 					}

@@ -49,12 +49,27 @@ func interpretedBy(program string) func(dir, source string) []string {
 	return func(dir, source string) []string { return []string{program, operand(filepath.Join(dir, source))} }
 }
 
-// goRun names the package, so that the agent can grow to several files.
-func goRun(dir, _ string) []string {
-	if dir == "." {
-		return []string{"go", "run", "."}
+// goRun names the package, so that the agent can grow to several files. Below a go.work, which may not list the module, only
+// naming the file works.
+func goRun(dir, source string) []string {
+	if !inWorkspace(dir) {
+		source = "."
 	}
-	return []string{"go", "run", "-C", operand(dir), "."}
+	if dir == "." {
+		return []string{"go", "run", source}
+	}
+	return []string{"go", "run", "-C", operand(dir), source}
+}
+
+// inWorkspace reports whether dir or a directory above it has a go.work.
+func inWorkspace(dir string) bool {
+	dir, _ = filepath.Abs(dir) // the agent was just written there
+	for previous := ""; dir != previous; previous, dir = dir, filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "go.work")); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // operand keeps a program from reading a path as an option.
