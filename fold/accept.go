@@ -53,10 +53,18 @@ func (f *Fold) Accept(ctx context.Context, node string) (a Accepted, err error) 
 	})
 	if err == nil {
 		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+			feed, err := f.beginFeed(ctx, tx)
+			if err != nil {
+				return err
+			}
 			for _, r := range lost {
 				if err := r.store(ctx, tx); err != nil {
 					return err
 				}
+				feed.touch(r.run)
+			}
+			if err := feed.finish(ctx, tx); err != nil {
+				return err
 			}
 			n, _, err := tx.Exec(ctx, "UPDATE alarm SET accepted = 1 WHERE node = ? AND kind = 'silent' AND accepted = 0", node)
 			a.Silent = n > 0
@@ -72,7 +80,8 @@ func (f *Fold) Accept(ctx context.Context, node string) (a Accepted, err error) 
 // listGapRanges returns, for each gap of a node, the range that closes it.
 func listGapRanges(ctx context.Context, tx *sql.Tx, s scope, node int64) (list []lostRange, err error) {
 	rows, err := tx.QueryContext(ctx, `WITH g AS MATERIALIZED (SELECT run, head, after, missing FROM gap)
-		SELECT DISTINCT r.tenant, r.name, r.id, c.branch, min(max(g.after, c.lo) + 1, g.missing), g.missing
+		SELECT DISTINCT r.tenant, r.name, r.id, c.branch,
+			min(max(g.after, c.lo, coalesce((SELECT max(hi) FROM pruned WHERE branch = c.branch AND hi < g.missing), 0)) + 1, g.missing), g.missing
 		FROM g JOIN run r ON r.id = g.run JOIN lineage c ON c.head = g.head AND g.missing > c.lo AND g.missing <= c.hi WHERE r.node = ?`, node)
 	if err != nil {
 		return nil, err

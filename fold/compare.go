@@ -14,15 +14,16 @@ import (
 // the output of `postrider fold verify --against FILE -o json`.
 type Comparison struct {
 	Node        string       `json:"node"`
-	Same        int64        `json:"same"`            // events with the same content and position on both sides
-	Marks       int64        `json:"marks"`           // marks in the fold for events that the node dead-lettered or lost
-	Pending     int64        `json:"pending"`         // events that the node has not shipped yet
-	Withheld    int64        `json:"withheld"`        // events that the node will not ship because of a rewind
-	Removed     int64        `json:"removed"`         // events that the node has since deleted, by retention, with their run or through damage
-	Undone      int64        `json:"undone"`          // events from an earlier epoch of the node that a restore has undone
-	Other       int64        `json:"other,omitempty"` // events from another database with the same node name
-	Faults      int64        `json:"faults"`          // all other differences
-	Differences []Difference `json:"differences"`     // the first 1,000 faults
+	Same        int64        `json:"same"`             // events with the same content and position on both sides
+	Marks       int64        `json:"marks"`            // marks in the fold for events that the node dead-lettered or lost
+	Pending     int64        `json:"pending"`          // events that the node has not shipped yet
+	Withheld    int64        `json:"withheld"`         // events that the node will not ship because of a rewind
+	Removed     int64        `json:"removed"`          // events that the node has since deleted, by retention, with their run or through damage
+	Undone      int64        `json:"undone"`           // events from an earlier epoch of the node that a restore has undone
+	Other       int64        `json:"other,omitempty"`  // events from another database with the same node name
+	Pruned      int64        `json:"pruned,omitempty"` // events that the fold had, and its retention has deleted
+	Faults      int64        `json:"faults"`           // all other differences
+	Differences []Difference `json:"differences"`      // the first 1,000 faults
 }
 
 // Difference is one fault found by Compare. Kind is one of:
@@ -95,12 +96,15 @@ type Comparer struct {
 	events     *sql.Rows
 	event      *record.Record
 
+	pruned []prunedRange // of the branch that events is from, newest first
+
 	nodeBranch *record.Branch // the node's branch that events is compared with; nil if the node does not have it
 }
 
 type storedBranch struct {
 	id      int64
 	known   bool
+	pruned  bool          // retention has deleted some of its events
 	foreign bool          // belongs to another database
 	record  record.Branch // the fields that only the node knows are zero
 }
@@ -119,7 +123,7 @@ func (c *Comparer) Begin(node string, epoch int64) (err error) {
 	}
 	// A branch with epoch 0 has only been named as a parent and has no stored events.
 	//nolint:rowserrcheck // nextBranch checks Err
-	c.branches, err = c.tx.QueryContext(c.ctx, `SELECT b.id, b.known, r.tenant, r.name, b.ulid, b.gen, b.epoch, coalesce(p.ulid, ''), b.fork_lsn,
+	c.branches, err = c.tx.QueryContext(c.ctx, `SELECT b.id, b.known, `+lastPrunedSQL+` > 0, r.tenant, r.name, b.ulid, b.gen, b.epoch, coalesce(p.ulid, ''), b.fork_lsn,
 			b.known AND EXISTS (SELECT 1 FROM head h WHERE h.branch = b.id),
 			e.owner <> ?2 AND NOT EXISTS (SELECT 1 FROM epoch o WHERE o.node = e.node AND o.owner = e.owner AND o.epoch IN (?3, ?4, ?5)
 				AND (?2 = '' OR o.owner LIKE '`+unnamedOwner+`%'))
@@ -154,7 +158,7 @@ func (c *Comparer) nextBranch() error {
 	h := &storedBranch{}
 	c.branch = h
 	b := &h.record
-	return c.branches.Scan(&h.id, &h.known, &b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &h.foreign)
+	return c.branches.Scan(&h.id, &h.known, &h.pruned, &b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &h.foreign)
 }
 
 func (c *Comparer) nextEvent() error {
@@ -169,6 +173,11 @@ func (c *Comparer) nextEvent() error {
 // enterBranch starts reading the events of the next stored branch.
 func (c *Comparer) enterBranch() (h *storedBranch, err error) {
 	h = c.branch
+	if h.pruned {
+		if c.pruned, err = readPruned(c.ctx, c.tx, h.id); err != nil {
+			return nil, err
+		}
+	}
 	if c.events, err = c.eventsStmt.QueryContext(c.ctx, h.id); err != nil { //nolint:rowserrcheck // nextEvent checks Err
 		return nil, err
 	}
@@ -235,7 +244,7 @@ func (c *Comparer) Branch(b *record.Branch) error {
 		}
 		return nil
 	}
-	c.nodeBranch = b
+	c.nodeBranch, c.pruned = b, nil
 	var held record.Branch
 	if c.branch != nil && c.branch.record.Key == b.Key {
 		h, err := c.enterBranch()
@@ -271,8 +280,13 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 	if err := c.skipEvents(c.nodeBranch, r.LSN); err != nil {
 		return err
 	}
+	for len(c.pruned) > 0 && c.pruned[0].lo > r.LSN {
+		c.pruned = c.pruned[1:]
+	}
 	if c.event == nil || c.event.LSN < r.LSN {
 		switch {
+		case len(c.pruned) > 0 && c.pruned[0].hi >= r.LSN:
+			c.Pruned++
 		case r.LSN > c.nodeBranch.Exportable: // even if it was shipped before the rewind, because the node will not resend it
 			c.Withheld++
 		case r.LSN <= c.nodeBranch.Shipped:

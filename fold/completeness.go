@@ -143,7 +143,7 @@ func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
 		}
 		// The start of an unplaced branch is requested even if it is in a hole.
 		var givenUp bool
-		if givenUp, err = inHole(ctx, tx, []segment{{branch: m.branch, hi: m.To}}, m.To); !givenUp {
+		if givenUp, err = isWaived(ctx, tx, []segment{{branch: m.branch, hi: m.To}}, m.To); !givenUp {
 			return err == nil, err
 		}
 	}

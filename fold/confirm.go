@@ -58,15 +58,19 @@ func (b *batch) confirm(ctx context.Context, tx *sqlite.Tx, row *branchRow, r *r
 		return err
 	}
 	b.f.confirmedBranches.Store(branch, true)
-	if err := reselect(ctx, tx, branch, c.lo, c.hi); err != nil {
+	if err := b.reselect(ctx, tx, row.run, branch, c.lo, c.hi); err != nil {
 		return err
 	}
 	return queueGapCheck(ctx, tx, row.run)
 }
 
 // reselect decides again which versions in (lo, hi] of a branch are superseded and which are shown.
-func reselect(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) error {
+func (b *batch) reselect(ctx context.Context, tx *sqlite.Tx, run, branch, lo, hi int64) error {
 	versions, err := storedVersions(ctx, tx, branch, lo, hi)
+	if err != nil {
+		return err
+	}
+	s, err := b.feed.span(ctx, tx, branch) // before any version changes
 	if err != nil {
 		return err
 	}
@@ -74,7 +78,7 @@ func reselect(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) error {
 		return err
 	}
 	slices.SortFunc(versions, func(a, b version) int { return a.compare(b.rank) })
-	shown := map[int64]bool{}
+	shown := map[int64]int64{} // the record under each LSN
 	for i := range versions {
 		v := &versions[i]
 		var c confirmation
@@ -86,15 +90,15 @@ func reselect(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) error {
 		}
 		if c.hi > 0 && !c.allows(v) {
 			_, _, err = tx.Exec(ctx, "INSERT INTO superseded (record) VALUES (?) ON CONFLICT DO NOTHING", v.id)
-		} else if _, _, err = tx.Exec(ctx, "DELETE FROM superseded WHERE record = ?", v.id); err == nil && !shown[v.lsn] {
-			shown[v.lsn] = true
+		} else if _, _, err = tx.Exec(ctx, "DELETE FROM superseded WHERE record = ?", v.id); err == nil && shown[v.lsn] == 0 {
+			shown[v.lsn] = v.id
 			_, _, err = tx.Exec(ctx, "UPDATE record SET shown = 1 WHERE id = ?", v.id)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return b.feed.reselected(ctx, tx, run, branch, s, versions, shown)
 }
 
 // loadConfirmedBranches fills Fold.confirmedBranches.
@@ -117,7 +121,7 @@ func (p *segment) firstDisputed(ctx context.Context, tx sqlite.ReadTx, latest, s
 			UNION ALL SELECT ?5) d
 		WHERE d.lsn > ?2 AND d.lsn <= ?3
 			AND coalesce((SELECT lo >= d.lsn FROM confirmed WHERE branch = ?1 AND hi >= d.lsn AND epoch = ?4 ORDER BY hi LIMIT 1), 1)
-			AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = ?1 AND d.lsn BETWEEN o.lo AND o.hi)`, p.branch, p.lo, p.hi, latest, skipped).Scan(&lsn)
+			AND NOT EXISTS (SELECT 1 FROM waived o WHERE o.branch = ?1 AND d.lsn BETWEEN o.lo AND o.hi)`, p.branch, p.lo, p.hi, latest, skipped).Scan(&lsn)
 	if err != nil {
 		return 0, fmt.Errorf("find disputed events: %w", err)
 	}

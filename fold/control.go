@@ -7,6 +7,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
+// legacyHeadsPage is the number of branches from which the heads of an earlier version may be followed by more. Such nodes
+// do not mark their messages as partial.
+const legacyHeadsPage = 256
+
 // applyControl stores the contents of a control message.
 func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessage) error {
 	switch {
@@ -49,6 +53,9 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 		if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)", []any{id, head.EventLSN}, &held); err != nil {
 			return err
 		}
+		if head.Epoch < h.Epoch {
+			b.feed.touch(run)
+		}
 		// Runs that a restore had ended were not checked for gaps.
 		if !held && head.EventLSN > 0 || head.Epoch < h.Epoch {
 			if err := queueGapCheck(ctx, tx, run); err != nil {
@@ -61,8 +68,12 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 			OR EXISTS (SELECT 1 FROM cursor WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND db = ?7 AND seq >= ?6)
 		ON CONFLICT DO UPDATE SET epoch = excluded.epoch, seq = excluded.seq, db = excluded.db, partial = excluded.partial
 			WHERE (excluded.epoch, excluded.seq) > (epoch, seq) OR excluded.db <> db OR db = '' AND excluded.epoch <> epoch`,
-		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB, bit(h.Partial))
-	return err
+		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB, bit(h.Partial || h.DB == "" && len(h.Runs) >= legacyHeadsPage))
+	if err != nil {
+		return err
+	}
+	b.feed.decide[nodePartition{node, partition{where.Tenant, where.Part}}] = true
+	return nil
 }
 
 // applyHead records the head of one branch, unless a newer head is stored. If the head reports a new requeue, applyHead
@@ -101,6 +112,7 @@ func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic
 		}
 		db = ""
 	}
+	b.feed.touch(run)
 	branch, err := b.linkBranchFromHead(ctx, tx, node, run, db, record.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)

@@ -11,16 +11,26 @@ import (
 
 // insert stores a record unless it is a duplicate. The common case, a new key, takes one statement and no hashing.
 func (b *batch) insert(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) (added bool, err error) {
+	s, err := b.feed.span(ctx, tx, branch.id)
+	if err != nil {
+		return false, err
+	}
+	if r.LSN <= s.pruned {
+		if pruned, err := isPruned(ctx, tx, branch.id, r.LSN); pruned || err != nil {
+			b.result.Duplicates++
+			return false, err
+		}
+	}
 	if _, confirmed := b.f.confirmedBranches.Load(branch.id); confirmed { // the event may be superseded
 		return b.insertVersion(ctx, tx, branch, r)
 	}
-	n, _, err := tx.Exec(ctx, insertRecord+" ON CONFLICT (branch, lsn) WHERE shown = 1 DO NOTHING", columns(tx, branch.id, r, true)...)
+	n, id, err := tx.Exec(ctx, insertRecord+" ON CONFLICT (branch, lsn) WHERE shown = 1 DO NOTHING", columns(tx, branch.id, r, true)...)
 	if err != nil {
 		return false, err
 	}
 	if n == 1 {
 		b.result.Stored++
-		return true, nil
+		return true, b.feed.stored(ctx, tx, branch, s, id, r)
 	}
 	return b.insertVersion(ctx, tx, branch, r)
 }
@@ -91,18 +101,19 @@ func (b *batch) insertVersion(ctx context.Context, tx *sqlite.Tx, branch *branch
 			return false, err
 		}
 	}
-	return true, reselect(ctx, tx, branch.id, r.LSN-1, r.LSN)
+	return true, b.reselect(ctx, tx, branch.run, branch.id, r.LSN-1, r.LSN)
 }
 
 // version is a row of table record.
 type version struct {
 	rank
 	id, lsn, occurred int64
+	shown             bool
 }
 
 // storedVersions returns all versions of the keys (lo, hi] of a branch.
 func storedVersions(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (list []version, err error) {
-	const query = "SELECT id, lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND shown = "
+	const query = "SELECT id, shown, lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND shown = "
 	rows, err := tx.Query(ctx, query+"1 UNION ALL "+query+"0", branch, lo, hi)
 	if err != nil {
 		return nil, err
@@ -111,10 +122,11 @@ func storedVersions(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (l
 	for rows.Next() {
 		r := record.Record{Kind: record.Event}
 		var id int64
-		if err := rows.Scan(&id, &r.LSN, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data); err != nil {
+		var shown bool
+		if err := rows.Scan(&id, &shown, &r.LSN, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data); err != nil {
 			return nil, err
 		}
-		list = append(list, version{rankOf(&r), id, r.LSN, r.Occurred})
+		list = append(list, version{rankOf(&r), id, r.LSN, r.Occurred, shown})
 	}
 	return list, rows.Err()
 }

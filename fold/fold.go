@@ -47,6 +47,8 @@ type Fold struct {
 
 	regroups atomic.Int64 // counts the batches that may have changed which database a branch belongs to
 
+	spans spanCache
+
 	mu          sync.Mutex
 	cached      map[branchName]branchRow // holds committed rows only
 	sharedNames map[string]int           // number of databases, for each node name that has several
@@ -89,9 +91,9 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 
 func schema(name string) sqlite.Schema {
 	return sqlite.Schema{
-		Name: "Postrider fold", AppID: 0x50534644, Version: 4, Text: schemaText,
-		Upgrades:  map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}},
-		Backfills: map[int]string{3: backfillIdentitySQL}, OldestReadable: 3, Locks: []string{".fold"}, Begin: queueAllOnce,
+		Name: "Postrider fold", AppID: 0x50534644, Version: 5, Text: schemaText,
+		Upgrades:  map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}},
+		Backfills: map[int]string{3: backfillIdentitySQL}, Derived: derivedTables, OldestReadable: 3, Locks: []string{".fold"}, Begin: queueAllOnce,
 		Init: func(ctx context.Context, tx *sqlite.Tx) error {
 			suffix := strings.ToLower(rand.Text()[:8])
 			host := name
@@ -103,6 +105,9 @@ func schema(name string) sqlite.Schema {
 			// share a client ID and keep disconnecting each other.
 			_, _, err := tx.Exec(ctx, `INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted)
 				VALUES (1, ?, ?, '', ?, 0, ?, ?, 0, 1)`, name, "postrider-fold-"+host+"-"+suffix, tx.NowUS, tx.WallUS, tx.SteadyUS)
+			if err == nil {
+				_, _, err = tx.Exec(ctx, "INSERT INTO feed "+newFeedSQL)
+			}
 			return err
 		},
 	}

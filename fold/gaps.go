@@ -107,7 +107,7 @@ func (l *lineage) findMissing(ctx context.Context, tx sqlite.ReadTx, add func(p 
 			return 0, err
 		}
 		for _, g := range gaps {
-			if in, err := inHole(ctx, tx, l.segments, g.missing); err != nil {
+			if in, err := isWaived(ctx, tx, l.segments, g.missing); err != nil {
 				return 0, err
 			} else if in {
 				continue
@@ -116,14 +116,14 @@ func (l *lineage) findMissing(ctx context.Context, tx sqlite.ReadTx, add func(p 
 				skipped = g.after
 			}
 			for _, q := range l.segments {
-				if from := max(g.after, q.lo) + 1; g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
+				if from := q.firstWanted(max(g.after, q.lo)+1, g.missing); g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
 					add(q, from, g.missing)
 				}
 			}
 		}
 	}
 	live, end := l.head(), l.shipped
-	from := max(last, live.lo) + 1
+	from := live.firstWanted(max(last, live.lo)+1, end)
 	if end < from {
 		return skipped, nil
 	}
@@ -132,7 +132,7 @@ func (l *lineage) findMissing(ctx context.Context, tx sqlite.ReadTx, add func(p 
 	if end-from >= maxPieceLSNs {
 		from = end
 	}
-	in, err := inHole(ctx, tx, l.segments, end)
+	in, err := isWaived(ctx, tx, l.segments, end)
 	if err == nil && !in {
 		add(live, from, end)
 	}

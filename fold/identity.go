@@ -83,7 +83,7 @@ func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, ins
 	if err != nil || n == 0 {
 		return err
 	}
-	b.regrouped = true
+	b.regrouped, b.feed.regrouped[node] = true, true
 	for _, query := range regroupSQL {
 		if _, _, err := tx.Exec(ctx, query, node, node); err != nil {
 			return fmt.Errorf("group epochs by database: %w", err)

@@ -16,6 +16,18 @@ type segment struct {
 	ulid       string
 	epoch, gen int64
 	lo, hi     int64
+	pruned     int64 // the greatest LSN of the branch that retention has deleted; 0 if none
+}
+
+// lastPrunedSQL is segment.pruned for the row b of table branch.
+const lastPrunedSQL = "coalesce((SELECT max(hi) FROM pruned WHERE branch = b.id), 0)"
+
+// firstWanted returns where a request for the events from one LSN to another starts, so that it leaves out pruned events.
+func (p *segment) firstWanted(from, to int64) int64 {
+	if p.pruned < to {
+		return max(from, p.pruned+1)
+	}
+	return from
 }
 
 // lineage is the history that ends on one row of the view head.
@@ -36,7 +48,7 @@ func (l *lineage) contains(branch, lsn int64) bool {
 
 // lineages returns the lineages of one run, oldest first. It repeats the logic of the lineage view, because SQLite would
 // evaluate that recursive view for all runs before selecting one. TestOrderNeverMatters checks that the two agree.
-func lineages(ctx context.Context, tx sqlite.ReadTx, run int64) ([]lineage, error) {
+func lineages(ctx context.Context, tx sqlite.ContextQuerier, run int64) ([]lineage, error) {
 	list, err := listHeads(ctx, tx, run)
 	for i := 0; i < len(list) && err == nil; i++ {
 		err = list[i].addAncestors(ctx, tx)
@@ -49,9 +61,9 @@ func lineages(ctx context.Context, tx sqlite.ReadTx, run int64) ([]lineage, erro
 }
 
 // listHeads returns the lineages of a run with only their last segments.
-func listHeads(ctx context.Context, tx sqlite.ReadTx, run int64) (list []lineage, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT h.owner, h.latest, b.known, coalesce(b.heads_lsn, 0), b.id, b.ulid, b.epoch, b.gen, coalesce(b.parent, 0), b.fork_lsn
-		FROM head h CROSS JOIN branch b ON b.id = h.branch WHERE h.run = ?`, run)
+func listHeads(ctx context.Context, tx sqlite.ContextQuerier, run int64) (list []lineage, err error) {
+	rows, err := tx.QueryContext(ctx, `SELECT h.owner, h.latest, b.known, coalesce(b.heads_lsn, 0), b.id, b.ulid, b.epoch, b.gen, coalesce(b.parent, 0), b.fork_lsn,
+		`+lastPrunedSQL+` FROM head h CROSS JOIN branch b ON b.id = h.branch WHERE h.run = ?`, run)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +71,7 @@ func listHeads(ctx context.Context, tx sqlite.ReadTx, run int64) (list []lineage
 	for rows.Next() {
 		l := lineage{segments: []segment{{hi: math.MaxInt64}}}
 		p := &l.segments[0]
-		if err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped, &p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo); err != nil {
+		if err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped, &p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned); err != nil {
 			return nil, err
 		}
 		list = append(list, l)
@@ -68,11 +80,11 @@ func listHeads(ctx context.Context, tx sqlite.ReadTx, run int64) (list []lineage
 }
 
 // addAncestors completes a lineage that has only its last segment.
-func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ReadTx) error {
+func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ContextQuerier) error {
 	for child := l.segments[0]; child.parent != 0; {
 		p := segment{branch: child.parent, hi: min(child.lo, child.hi)}
-		err := tx.QueryRowContext(ctx, "SELECT ulid, epoch, gen, coalesce(parent, 0), fork_lsn FROM branch WHERE id = ?", p.branch).
-			Scan(&p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo)
+		err := sqlite.GetRow(ctx, tx, "SELECT ulid, epoch, gen, coalesce(parent, 0), fork_lsn, "+lastPrunedSQL+" FROM branch b WHERE id = ?",
+			[]any{p.branch}, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned)
 		if err != nil {
 			return err
 		}
@@ -85,12 +97,13 @@ func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ReadTx) error {
 	return nil
 }
 
-func inHole(ctx context.Context, tx sqlite.ReadTx, segments []segment, lsn int64) (in bool, err error) {
+// isWaived reports whether an LSN of a lineage is in a hole or has been pruned.
+func isWaived(ctx context.Context, tx sqlite.ContextQuerier, segments []segment, lsn int64) (in bool, err error) {
 	for _, p := range segments {
 		if lsn <= p.lo || lsn > p.hi {
 			continue
 		}
-		err = tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM hole WHERE branch = ? AND ? BETWEEN lo AND hi)", p.branch, lsn).Scan(&in)
+		err = sqlite.GetRow(ctx, tx, "SELECT EXISTS (SELECT 1 FROM waived WHERE branch = ?1 AND lo <= ?2 AND hi >= ?2)", []any{p.branch, lsn}, &in)
 		if err != nil || in {
 			return in, err
 		}

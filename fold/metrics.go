@@ -4,6 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 type metrics struct {
 	records, duplicates, conflicts, malformed prometheus.Counter
+	pruned                                    prometheus.Counter
 	connected, sharedNames                    prometheus.Gauge
 	silentNodes, incompleteRuns, undelivered  prometheus.Gauge
 }
@@ -20,6 +21,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		duplicates:     counter("duplicates_total", "Redelivered records that were already stored."),
 		conflicts:      counter("conflicts_total", "Records whose key was already stored with different content."),
 		malformed:      counter("malformed_total", "Messages that were not a valid event or control message for their topic."),
+		pruned:         counter("pruned_events_total", "Events that retention has deleted."),
 		connected:      gauge("connected", "1 while the fold is subscribed at the broker, otherwise 0."),
 		sharedNames:    gauge("shared_node_names", "Node names that more than one database has used."),
 		silentNodes:    gauge("silent_nodes", "Nodes that did not answer the fold's probes while they were online."),
@@ -29,7 +31,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	if reg == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered} {
+	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.pruned, m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}

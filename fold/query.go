@@ -40,6 +40,7 @@ type Shown struct {
 	LSN               int64  // LSN of the last record; 0 if there are no records
 	Records           []ShownRecord
 	Holes             [][2]int64 // first and last LSN of each range the node had deleted when it was requested; not in the JSON
+	PrunedLSN         int64      // the last LSN of the lineage that the fold's retention has deleted; 0 if there is none
 
 	// Histories lists all runs that have had this name on the node, and History is the number of the one shown. Both are set
 	// only if there are several.
@@ -63,14 +64,18 @@ func (r *ShownRecord) AppendJSON(dst []byte) []byte {
 	return append(append(append(dst, `,"data":`...), r.Data...), '}')
 }
 
-// AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]} to dst, with "history" and "histories" if there
-// are several. Shown does not implement MarshalJSON, because encoding/json would reformat the event data.
+// AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]} to dst, with "pruned_lsn" if it is not 0, and
+// "history" and "histories" if there are several. Shown does not implement MarshalJSON, because encoding/json would
+// reformat the event data.
 func (s *Shown) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"tenant":`...), s.Tenant)
 	dst = appendString(append(dst, `,"node":`...), s.Node)
 	dst = appendString(append(dst, `,"run":`...), s.Run)
 	dst = appendString(append(dst, `,"branch":`...), s.Branch)
 	dst = strconv.AppendInt(append(dst, `,"lsn":`...), s.LSN, 10)
+	if s.PrunedLSN > 0 {
+		dst = strconv.AppendInt(append(dst, `,"pruned_lsn":`...), s.PrunedLSN, 10)
+	}
 	if len(s.Histories) > 0 {
 		dst = strconv.AppendInt(append(dst, `,"history":`...), int64(s.History), 10)
 		separator := `,"histories":[`
@@ -149,6 +154,9 @@ func (f *Fold) ShowHistory(ctx context.Context, tenant, run, node string, number
 func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, segments []segment) error {
 	for i := range segments {
 		s.Branch = segments[len(segments)-1].ulid
+		if p := segments[i]; p.pruned > p.lo && p.hi > p.lo {
+			s.PrunedLSN = min(p.pruned, p.hi)
+		}
 		if more, err := s.readSegment(ctx, tx, segments, i); err != nil || !more {
 			return err
 		}
@@ -217,7 +225,7 @@ func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment,
 			return false, err
 		}
 		if prev != s.LSN {
-			in, err := inHole(ctx, tx, segments, prev)
+			in, err := isWaived(ctx, tx, segments, prev)
 			if err != nil || !in {
 				return false, err
 			}
@@ -249,11 +257,11 @@ func (s *Shown) readHoles(ctx context.Context, tx *sql.Tx, p segment) error {
 	return rows.Err()
 }
 
-// Held returns the greatest stored LSN of a branch, or 0 if none of its events are stored.
+// Held returns the greatest LSN of a branch that is stored or has been pruned, or 0 if there is none.
 func (f *Fold) Held(ctx context.Context, node string, key record.BranchKey) (lsn int64, err error) {
-	err = f.store.Reader().QueryRowContext(ctx, `SELECT coalesce(max(r.lsn), 0) FROM record r WHERE r.shown = 1 AND r.branch =
-		(SELECT b.id FROM branch b JOIN run u ON u.id = b.run JOIN node n ON n.id = u.node
-		 WHERE n.name = ? AND u.tenant = ? AND u.name = ? AND b.ulid = ?)`, node, key.Tenant, key.Run, key.Branch).Scan(&lsn)
+	err = f.store.Reader().QueryRowContext(ctx, `SELECT coalesce(max(`+lastHeldSQL+`), 0)
+		FROM branch b JOIN run u ON u.id = b.run JOIN node n ON n.id = u.node
+		WHERE n.name = ? AND u.tenant = ? AND u.name = ? AND b.ulid = ?`, node, key.Tenant, key.Run, key.Branch).Scan(&lsn)
 	if err != nil {
 		return 0, fmt.Errorf("read last stored LSN of branch %s: %w", key.Branch, err)
 	}

@@ -30,6 +30,9 @@ type headsRequester struct {
 	covered   map[string]bool            // tenants that were queued in or since the last round
 	announced map[string]map[string]bool // the tenants of each online node, from all parts of its birth message
 	listings  map[listingKey]*listing
+
+	regroups     int64 // Fold.regroups when table undecided was last read
+	undecidedDue bool  // a node has connected, or a round has begun, since then
 }
 
 type listingKey struct {
@@ -75,6 +78,7 @@ func (r *headsRequester) observeBirth(b *record.Birth) {
 		return
 	}
 	if r.announced[b.Node] == nil {
+		r.undecidedDue = true
 		r.announced[b.Node] = map[string]bool{}
 	}
 	for _, tenant := range b.Tenants {
@@ -119,6 +123,7 @@ func (r *headsRequester) askNode(key listingKey, cursor record.Cursor) error {
 
 // onTick retries the listings that have stalled, and queues a round of requests if one is due or now is set.
 func (r *headsRequester) onTick(ctx context.Context, now bool) (err error) {
+	err = r.awaitUndecided(ctx)
 	for key, l := range r.listings {
 		if l.retryAt > r.tick || l.retries >= maxHeadsRetries {
 			continue
@@ -143,6 +148,35 @@ func (r *headsRequester) onTick(ctx context.Context, now bool) (err error) {
 	return errors.Join(err, r.queueRound(ctx))
 }
 
+// awaitUndecided schedules a request for the heads that will tell which runs a restore has discarded.
+func (r *headsRequester) awaitUndecided(ctx context.Context) error {
+	regroups := r.s.fold.regroups.Load()
+	if regroups == r.regroups && !r.undecidedDue {
+		return nil
+	}
+	keys, err := r.s.fold.listUndecided(ctx)
+	if err != nil {
+		return err
+	}
+	own := newScope(r.s.o.Tenant, r.s.o.Partitions)
+	for _, key := range keys {
+		state, _ := r.s.presence.get(key.node)
+		if l := r.listings[key]; !state.Online || !own.hasPartition(key.partition) || l != nil && l.retries < maxHeadsRetries {
+			continue
+		}
+		cursor, err := r.s.fold.readCursor(ctx, key)
+		if err != nil {
+			return err
+		}
+		if cursor.Node == "" { // a cursor from an earlier epoch makes the node reply even if it has no runs left in the tenant
+			cursor = record.Cursor{Node: key.node, DB: state.DB, Epoch: max(state.Epoch-1, 0)}
+		}
+		r.listings[key] = &listing{asked: cursor, incomplete: true, paged: state.DB != "", retryAt: r.tick}
+	}
+	r.regroups, r.undecidedDue = regroups, false
+	return nil
+}
+
 // queueRound queues the requests for every tenant that is known from events or birth messages.
 func (r *headsRequester) queueRound(ctx context.Context) error {
 	tenants := []string{r.s.o.Tenant}
@@ -155,7 +189,7 @@ func (r *headsRequester) queueRound(ctx context.Context) error {
 			tenants = slices.AppendSeq(tenants, maps.Keys(announced))
 		}
 	}
-	r.lastRound, r.queue, r.covered = time.Now(), nil, map[string]bool{}
+	r.lastRound, r.queue, r.covered, r.undecidedDue = time.Now(), nil, map[string]bool{}, true
 	for _, tenant := range tenants {
 		r.cover(tenant)
 	}

@@ -22,9 +22,13 @@
 --  5. The lineage of a live branch is that branch, then its parent up to the fork LSN, and so on to the root (view lineage).
 --     Events outside every lineage were undone by a rewind or a restore (view abandoned).
 --  6. The lineage is shown in LSN order for as long as each event's prevlsn is the LSN of the event before it, or points
---     into a hole: a range that the node has deleted. Any other prevlsn is a gap (view gap). LSNs alone do not reveal gaps,
---     because commands and raw messages use LSNs too and are not sent to the fold.
+--     into a range that the node has deleted (a hole) or the fold has pruned. Any other prevlsn is a gap (view gap). LSNs
+--     alone do not reveal gaps, because commands and raw messages use LSNs too and are not sent to the fold.
 --  7. Events after the first gap are stored but not shown until the gap is filled (view parked).
+--
+-- The view events, at the end of this file, is the stable interface for queries. It reads table visible, which the fold
+-- updates together with the change feed. That table follows the rule with one difference: an event that has been visible
+-- stays so until there is evidence that it was undone or replaced. A higher epoch or a new gap is not such evidence.
 --
 -- Times are INTEGER microseconds since 1970, UTC, in columns named *_us. Event data is stored byte for byte, in a BLOB
 -- that is the last column. Table record is a rowid heap in order of arrival, because with a clustered key each commit would
@@ -103,6 +107,8 @@ CREATE TABLE run (
   node        INTEGER NOT NULL REFERENCES node (id),
   UNIQUE (tenant, name, node)                         -- node comes last, because users often look up a run without it
 ) STRICT;
+CREATE INDEX run_name ON run (name);
+CREATE INDEX run_node ON run (node);
 
 -- The branches of each run. A row is created as soon as any message refers to the branch, even if only as a parent. A branch
 -- can become live only once it is known, because until then its position in the run is undetermined.
@@ -155,6 +161,66 @@ CREATE TABLE record (
 CREATE UNIQUE INDEX record_key ON record (branch, lsn) WHERE shown = 1;
 CREATE INDEX record_beside ON record (branch, lsn) WHERE shown = 0;
 CREATE INDEX record_mark ON record (branch, lsn) WHERE mark = 1 AND shown = 1;
+-- The expression must be exactly that of events.time. Counting from the year 0 makes the division round down before 1970 too.
+CREATE INDEX record_time ON record (
+  strftime('%Y-%m-%dT%H:%M:%S', (occurred_us + 62167219200000000) / 1000000 - 62167219200, 'unixepoch')
+    || printf('.%06dZ', (occurred_us + 62167219200000000) % 1000000));
+
+-- The part of each branch that is in the view events: the shown records with an LSN in (lo, hi]. The change feed has
+-- appended exactly these, and the pruned ones. While a live branch has no gap, hi is the greatest integer, so that storing
+-- its next event needs no update here.
+CREATE TABLE visible (
+  branch      INTEGER PRIMARY KEY REFERENCES branch (id),
+  db          TEXT    NOT NULL,                       -- epoch.owner when the first event became visible
+  lo          INTEGER NOT NULL,
+  hi          INTEGER NOT NULL CHECK (hi >= lo),
+  undone      INTEGER,                                -- a rewind or a restore has undone the events after this LSN; NULL: none
+  undone_seq  INTEGER NOT NULL                        -- change.seq of the last 'undo' of this branch; 0: none
+) STRICT;
+
+-- The runs that a restore may have discarded. The complete heads of their node and partition will tell.
+CREATE TABLE undecided (
+  node        INTEGER NOT NULL REFERENCES node (id),
+  tenant      TEXT    NOT NULL,
+  part        INTEGER NOT NULL,
+  run         INTEGER NOT NULL REFERENCES run (id),
+  PRIMARY KEY (node, tenant, part, run)
+) STRICT, WITHOUT ROWID;
+
+-- The change feed. Each entry has a sequence number. A row holds one retraction, or the appends of consecutive rows of table
+-- record, so a batch that arrives in order takes one row.
+CREATE TABLE change (
+  seq         INTEGER PRIMARY KEY,                    -- sequence number of the row's last entry
+  steady_us   INTEGER NOT NULL,                       -- meta.steady_us of the transaction
+  kind        TEXT    NOT NULL CHECK (kind IN ('append', 'undo', 'replace')),
+  entries     INTEGER NOT NULL CHECK (entries > 0),
+  record      INTEGER,                                -- append: the first record
+  branch      INTEGER REFERENCES branch (id),         -- retraction: the LSNs lo to hi, inclusive, of this branch
+  lo          INTEGER,
+  hi          INTEGER                                 -- NULL for an 'undo' of events that this fold never appended
+) STRICT;
+CREATE INDEX change_record ON change (record) WHERE record IS NOT NULL;
+
+-- The state of the change feed and of retention. The table has exactly one row.
+CREATE TABLE feed (
+  id          INTEGER PRIMARY KEY CHECK (id = 1),
+  name        TEXT    NOT NULL,                       -- random; every cursor starts with it
+  last_seq    INTEGER NOT NULL,                       -- sequence number of the newest entry
+  version     INTEGER NOT NULL,                       -- raised by every change of visible, change or pruned; validates caches
+  start_seq   INTEGER NOT NULL,                       -- the last append that retention has removed; earlier cursors have expired
+  start_us    INTEGER NOT NULL,                       -- its change.steady_us
+  swept_seq   INTEGER NOT NULL,                       -- retention has examined the entries up to here
+  sink_seq    INTEGER                                 -- the sink has the entries up to here; NULL: there is no sink
+) STRICT;
+
+-- Ranges of LSNs, lo to hi inclusive, whose events the fold had and its retention has deleted. Like holes, they are not gaps.
+CREATE TABLE pruned (
+  branch      INTEGER NOT NULL REFERENCES branch (id),
+  hi          INTEGER NOT NULL,
+  lo          INTEGER NOT NULL CHECK (lo <= hi),
+  events      INTEGER NOT NULL,                       -- how many events the range had, at least
+  PRIMARY KEY (branch, hi)
+) STRICT, WITHOUT ROWID;
 
 -- What a restored node has stated about disputed keys: in this epoch, it has no event between lo and hi, exclusive, and the
 -- given event at hi. If several rows cover an LSN, the one with the greatest epoch counts.
@@ -280,6 +346,10 @@ FROM lineage c
 JOIN branch h ON h.id = c.head
 JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi;
 
+-- The ranges whose events are not stored, and are not missing either.
+CREATE VIEW waived AS
+SELECT branch, lo, hi FROM hole UNION ALL SELECT branch, lo, hi FROM pruned;
+
 -- The gaps in the history of each head. Column after is the last event before the gap (0 if none), missing is the LSN of an
 -- event that must exist, and next is the first event after the gap. The second SELECT finds a missing tail: heads report
 -- that the node shipped an event, but neither that event nor a later one has arrived. In that case next is NULL.
@@ -287,13 +357,13 @@ CREATE VIEW gap AS
 SELECT l.run, l.head, l.branch, max(l.before, 0) AS after, l.prevlsn AS missing, l.lsn AS next
 FROM line l
 WHERE l.prevlsn <> l.before
-  AND NOT EXISTS (SELECT 1 FROM hole o JOIN lineage c ON c.branch = o.branch AND c.head = l.head
+  AND NOT EXISTS (SELECT 1 FROM waived o JOIN lineage c ON c.branch = o.branch AND c.head = l.head
                   WHERE l.prevlsn BETWEEN o.lo AND o.hi AND l.prevlsn > c.lo AND l.prevlsn <= c.hi)
 UNION ALL
 SELECT b.run, b.id, b.id, coalesce((SELECT max(r.lsn) FROM record r WHERE r.branch = b.id AND r.shown = 1), 0) AS last, b.heads_lsn, NULL
 FROM head v JOIN branch b ON b.id = v.branch
 WHERE b.heads_lsn > last AND b.heads_lsn > b.fork_lsn
-  AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND b.heads_lsn BETWEEN o.lo AND o.hi);
+  AND NOT EXISTS (SELECT 1 FROM waived o WHERE o.branch = b.id AND b.heads_lsn BETWEEN o.lo AND o.hi);
 
 -- The events that follow the first gap in the history of a head. They are stored but not shown.
 CREATE VIEW parked AS
@@ -318,3 +388,14 @@ LEFT JOIN epoch e ON e.node = u.node AND e.db = b.db AND e.epoch = b.epoch
 WHERE r.shown = 0 AND r.mark = 0 AND r.id NOT IN (SELECT record FROM superseded)
   AND (b.epoch = e.latest OR EXISTS (SELECT 1 FROM lineage c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi))
 GROUP BY r.branch, r.lsn;
+
+-- The visible history of all runs. Later versions may add columns, but keep these. Column time is RFC 3339 text in UTC with
+-- microseconds, so it sorts as text. The + keeps SQLite from searching by tenant or node when a condition on time or run is
+-- more selective; see TestEventsViewUsesIndexes.
+CREATE VIEW events AS
+SELECT +u.tenant AS tenant, +n.name AS node, v.db AS database, u.name AS run, b.ulid AS branch, r.lsn, r.step, r.type, r.subject,
+       strftime('%Y-%m-%dT%H:%M:%S', (r.occurred_us + 62167219200000000) / 1000000 - 62167219200, 'unixepoch')
+         || printf('.%06dZ', (r.occurred_us + 62167219200000000) % 1000000) AS time,
+       r.correlation, CAST(r.data AS TEXT) AS data
+FROM run u JOIN node n ON n.id = u.node JOIN branch b ON b.run = u.id JOIN visible v ON v.branch = b.id
+JOIN record r ON r.branch = b.id AND r.shown = 1 AND +r.lsn > v.lo AND +r.lsn <= v.hi;

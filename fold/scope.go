@@ -30,7 +30,11 @@ func newScope(tenant string, parts []int) scope {
 func (s scope) hasTenant(tenant string) bool { return s.tenant == "" || s.tenant == tenant }
 
 func (s scope) hasRun(tenant, run string) bool {
-	return s.hasTenant(tenant) && s.parts&(1<<record.Partition(tenant, run)) != 0
+	return s.hasPartition(partition{tenant, record.Partition(tenant, run)})
+}
+
+func (s scope) hasPartition(p partition) bool {
+	return s.hasTenant(p.tenant) && s.parts&(1<<p.part) != 0
 }
 
 // readScope returns the scope of the subscriber that ran last.

@@ -35,7 +35,7 @@ type branchRow struct {
 // Result counts the messages of one batch by outcome. The counts add up to the length of the batch.
 type Result struct {
 	Stored     int // events and marks stored under a new key
-	Duplicates int // events and marks that were already stored with the same content
+	Duplicates int // events and marks that were already stored with the same content, or have been pruned
 	Conflicts  int // events whose key holds an event with different content; both are kept
 	Marks      int // marks added under an existing key, and events that replaced a mark; these are not conflicts
 	Malformed  int // invalid messages, stored in the malformed table
@@ -52,6 +52,7 @@ type conflict struct {
 // new batch.
 type batch struct {
 	f         *Fold
+	feed      *feedWriter
 	result    Result
 	branches  map[branchName]*branchRow
 	epochs    map[epochKey]bool // rows that table epoch is known to have
@@ -68,13 +69,20 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 		return Result{}, nil
 	}
 	var b *batch
-	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		b = &batch{f: f, branches: map[branchName]*branchRow{}, epochs: map[epochKey]bool{}}
-		return b.apply(ctx, tx, arrived)
+		if b.feed, err = f.beginFeed(ctx, tx); err != nil {
+			return err
+		}
+		if err := b.apply(ctx, tx, arrived); err != nil {
+			return err
+		}
+		return b.feed.finish(ctx, tx)
 	})
 	if err != nil {
 		return Result{}, fmt.Errorf("apply %d records: %w", len(arrived), err)
 	}
+	f.spans.update(b.feed)
 	f.mu.Lock()
 	if len(f.cached)+len(b.branches) > maxCached {
 		clear(f.cached)
@@ -147,7 +155,7 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 	}
 	switch {
 	case r.LSN == 1:
-		if _, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ?", branch.id); err == nil {
+		if _, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ? AND known = 0", branch.id); err == nil {
 			err = b.placed(ctx, tx, branch)
 		}
 	case opened.Parent != "":

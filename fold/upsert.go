@@ -30,6 +30,7 @@ func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow,
 		RETURNING id, db, epoch, gen, EXISTS (SELECT 1 FROM branch o WHERE o.run = ?1 AND o.ulid <> ?2)`,
 		[]any{row.run, ulid, row.db, row.epoch, row.gen}, &row.id, &row.db, &row.epoch, &row.gen, &related)
 	if err == nil && related {
+		b.feed.touch(row.run)
 		err = b.addForkRestores(ctx, tx, row.node, row.run, row.id)
 	}
 	return err
@@ -82,6 +83,7 @@ func (b *batch) linkBranchFromEvent(ctx context.Context, tx *sqlite.Tx, row *bra
 	if err != nil {
 		return err
 	}
+	b.feed.touch(row.run)
 	return b.placed(ctx, tx, row)
 }
 
@@ -91,6 +93,7 @@ func (b *batch) placed(ctx context.Context, tx *sqlite.Tx, row *branchRow) error
 	if row.gen == 1 {
 		return nil
 	}
+	b.feed.touch(row.run)
 	if err := b.addForkRestores(ctx, tx, row.node, row.run, row.id); err != nil {
 		return err
 	}

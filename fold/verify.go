@@ -20,6 +20,8 @@ type Verification struct {
 	Marks      int64 `json:"marks"`     // keys for which only a mark is stored; included in Records
 	Malformed  int64 `json:"malformed"` // invalid messages; they belong to no run and do not affect OK
 
+	// Pruned counts the events that retention has deleted. They are not included in Records.
+	Pruned int64 `json:"pruned,omitempty"`
 	// Superseded counts the versions that a restored node has disowned. They are not included in Records.
 	Superseded int64 `json:"superseded,omitempty"`
 	// Databases lists up to 1,000 databases that have used the same node name as another. They do not affect OK.
@@ -136,10 +138,10 @@ func verifyIn(ctx context.Context, tx *sql.Tx) (*Verification, error) {
 	v := &Verification{}
 	err := tx.QueryRowContext(ctx, `SELECT (SELECT count(*) FROM live), (SELECT count(*) FROM superseded), count(*), coalesce(sum(mark), 0),
 		(SELECT duplicates FROM meta WHERE id = 1), (SELECT count(*) FROM conflict), (SELECT count(*) FROM hole),
-		(SELECT coalesce(max(id), 0) FROM malformed),
+		(SELECT coalesce(sum(events), 0) FROM pruned), (SELECT coalesce(max(id), 0) FROM malformed),
 		(SELECT count(*) FROM lineage c JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi)
 		FROM record WHERE shown = 1`).
-		Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts, &v.Holes, &v.Malformed, &v.Abandoned)
+		Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts, &v.Holes, &v.Pruned, &v.Malformed, &v.Abandoned)
 	if err == nil {
 		v.Abandoned = v.Records - v.Abandoned
 		v.Databases, err = sharedDatabases(ctx, tx)

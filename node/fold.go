@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/oklog/run"
 	"github.com/prometheus/client_golang/prometheus"
@@ -22,9 +23,11 @@ type FoldOptions struct {
 	Tenant     string // the only tenant to store; default all
 	Partitions []int  // from 0 to 15; nil means all
 	RetryMarks bool   // request again every event for which the fold holds a mark
-	Listen     string // metrics and health only
-	TLS        TLS
-	Logger     *slog.Logger
+	// KeepFor is how long events stay in the database after they became visible. Zero keeps them forever.
+	KeepFor time.Duration
+	Listen  string // metrics and health only
+	TLS     TLS
+	Logger  *slog.Logger
 
 	NoLegacyTopics bool
 }
@@ -70,6 +73,9 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 
 	var g run.Group
 	g.Add(actor(ctx, subscriber.Run))
+	if o.KeepFor > 0 {
+		g.Add(actor(ctx, func(ctx context.Context) error { return f.RunRetention(ctx, o.KeepFor) }))
+	}
 	g.Add(actor(ctx, http.serve))
 	g.Add(actor(ctx, watchFile(f.Check)))
 	return g.Run()

@@ -36,7 +36,8 @@ const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b
 
 // Heads reports how far the branches in one partition of a tenant were shipped. It lists the branches whose last shipment
 // is after the consumer's cursor, oldest shipment first. The zero cursor, or a cursor from another epoch or database,
-// starts at the beginning. Heads never reports a record that is still pending.
+// starts at the beginning. Heads never reports a record that is still pending. After a restore, it reports nothing from the
+// beginning until each of the partition's restored branches has been shipped at least once.
 //
 // If more is true, call Heads again with a cursor at h.Seq. h is nil if there is nothing to report.
 func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after record.Cursor) (h *record.Heads, more bool, err error) {
@@ -47,12 +48,20 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 	var behind map[int]headPlace
 	var news bool
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
-		if err := tx.QueryRowContext(ctx, "SELECT epoch, ("+lastShipmentQuery+") FROM meta WHERE id = 1").Scan(&h.Epoch, &h.Seq); err != nil {
+		var restored bool
+		if err := tx.QueryRowContext(ctx, "SELECT epoch, backup_epoch > 0, ("+lastShipmentQuery+") FROM meta WHERE id = 1").Scan(&h.Epoch, &restored, &h.Seq); err != nil {
 			return err
 		}
 		known := (after.DB == "" || after.DB == h.DB) && after.Epoch == h.Epoch && after.Seq <= h.Seq
 		if known {
 			h.After = after.Seq
+		}
+		if h.After == 0 && restored {
+			if incomplete, err := hasUnlistedBranch(ctx, tx, tenant, part, h.Epoch); incomplete || err != nil {
+				return err
+			}
+			// A consumer from before the restore must learn that its runs are gone, even if the tenant has none left.
+			news = !known && after.DB == h.DB
 		}
 		var page []int64
 		err := eachShipped(ctx, tx, tenant, h.After, func(seq int64, partition int) bool {
@@ -82,6 +91,25 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 		}
 	}
 	return h, more, nil
+}
+
+// hasUnlistedBranch reports whether a partition has a branch from before the given epoch that has pending records and was never
+// shipped. The node may have shipped it after the backup. Heads would not list it, and a fold would conclude from them that the
+// restore has discarded it.
+func hasUnlistedBranch(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, epoch int64) (bool, error) {
+	rows, err := tx.QueryContext(ctx, `SELECT r.name FROM branch b JOIN run r ON r.id = b.run
+		WHERE b.tenant = ? AND b.shipped < b.exportable AND b.ship_seq = 0 AND b.epoch < ?`, tenant, epoch)
+	if err != nil {
+		return false, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var run string
+		if err := rows.Scan(&run); err != nil || record.Partition(tenant, run) == part {
+			return err == nil, err
+		}
+	}
+	return false, rows.Err()
 }
 
 // ShippedPartitions returns the partitions of a tenant in which a branch was shipped after the given ship sequence number.

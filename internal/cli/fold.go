@@ -38,8 +38,9 @@ The mark's reason is "acknowledged but not delivered".
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of partitions to consume, such as 0-3,7")
 	c.Flags().StringVar(&o.Tenant, "tenant", "", "consume only the events of tenant `NAME` (default: all tenants)")
 	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "request a resend of every event that was replaced by a mark")
+	c.Flags().DurationVar(&o.KeepFor, "keep-for", 0, "delete events this `DURATION` after they became visible, such as 30d (default: keep them forever)")
 	setFlagGroup(c.PersistentFlags(), groupFold, "db")
-	setFlagGroup(c.Flags(), groupFold, "name", "partitions", "tenant", "retry-marks")
+	setFlagGroup(c.Flags(), groupFold, "name", "partitions", "tenant", "retry-marks", "keep-for")
 	topicRootFlag(c.Flags(), &o.TopicRoot)
 	legacyTopicsFlag(c.Flags(), &o.NoLegacyTopics)
 	listenFlag(c.Flags(), &o.Listen, "127.0.0.1:8422")
@@ -47,6 +48,9 @@ The mark's reason is "acknowledged but not delivered".
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Partitions, err = record.ParsePartitions(partitions); err != nil {
 			return usagef("--%w", err)
+		}
+		if o.KeepFor < 0 {
+			return usagef("--keep-for must not be negative")
 		}
 		if o.Name != "" {
 			if err := record.CheckName(o.Name); err != nil {

@@ -100,6 +100,9 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	if len(holes) > 0 {
 		fields = append(fields, "holes", "LSN "+strings.Join(holes, ", ")+": deleted on the node before this fold requested them")
 	}
+	if s.PrunedLSN > 0 {
+		fields = append(fields, "pruned", "events up to LSN "+number(s.PrunedLSN)+" were deleted by --keep-for")
+	}
 	if len(s.Histories) > 0 {
 		fields = append(fields, "history", which)
 	}

@@ -141,6 +141,7 @@ func (a *app) verification(v verified) error {
 	counts := appendCount([]string{"runs", number(v.Runs), "records", number(v.Records), "duplicates", number(v.Duplicates), "gaps", number(v.Gaps),
 		"parked", number(v.Parked), "conflicts", number(v.Conflicts), "holes", number(v.Holes), "abandoned", number(v.Abandoned),
 		"marks", number(v.Marks), "malformed", number(v.Malformed)}, "superseded", v.Superseded)
+	counts = appendCount(counts, "pruned", v.Pruned)
 	err := a.fields(appendCount(appendCount(counts, "undelivered", v.Undelivered), "other_gaps", v.OtherGaps)...)
 	if err == nil && len(v.Silent) > 0 {
 		rows := make([][]string, len(v.Silent))
@@ -172,8 +173,9 @@ func (a *app) verification(v verified) error {
 		return err
 	}
 	w := v.Against
-	err = errors.Join(a.blank(), a.fields(appendCount([]string{"against", w.Node, "same", number(w.Same), "marks", number(w.Marks), "pending", number(w.Pending),
-		"withheld", number(w.Withheld), "removed", number(w.Removed), "undone", number(w.Undone), "faults", number(w.Faults)}, "other", w.Other)...))
+	counts = appendCount([]string{"against", w.Node, "same", number(w.Same), "marks", number(w.Marks), "pending", number(w.Pending),
+		"withheld", number(w.Withheld), "removed", number(w.Removed), "undone", number(w.Undone), "faults", number(w.Faults)}, "other", w.Other)
+	err = errors.Join(a.blank(), a.fields(appendCount(counts, "pruned", w.Pruned)...))
 	if err != nil || w.Faults == 0 {
 		return err
 	}

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -9,6 +10,24 @@ import (
 // Querier is a Store or a Tx. Both cache prepared statements, so queries must come from a small fixed set.
 type Querier interface {
 	Query(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// ContextQuerier is a read or a write transaction: a *Snapshot, a *sql.Tx or a *Tx.
+type ContextQuerier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// GetRow scans the first row of a query into dest. It returns sql.ErrNoRows if there is no row.
+func GetRow(ctx context.Context, from ContextQuerier, query string, args []any, dest ...any) error {
+	rows, err := from.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	if !rows.Next() {
+		return cmp.Or(rows.Err(), sql.ErrNoRows)
+	}
+	return rows.Scan(dest...)
 }
 
 // EachRow runs a query and calls scan for each row. Errors are prefixed with operation.

@@ -21,6 +21,9 @@ type Schema struct {
 	// Backfills maps an older version to SQL statements that fill the tables which its upgrade step adds. They run in the
 	// upgrade's transaction, after all tables have their current form. They must not write to other tables.
 	Backfills map[int]string
+	// Derived lists the tables whose first rows can be computed from a file that does not have them yet. An upgrade fills them
+	// in this order, after the Backfills. A read-only store defines them as views, so that only their readers pay for them.
+	Derived []DerivedTable
 	// OldestReadable is the oldest version that a read-only store can read without an upgrade. Zero means only Version.
 	OldestReadable int
 	// Locks lists the suffixes of the lock files that long-running processes hold next to the database. An upgrade fails
@@ -30,6 +33,12 @@ type Schema struct {
 	Init func(ctx context.Context, tx *Tx) error
 	// Begin runs in the first transaction of every store that is opened for writing. It may be nil.
 	Begin func(ctx context.Context, tx *Tx) error
+}
+
+// DerivedTable is a table that an upgrade from a version before Since adds, and a query for its rows with all columns named.
+type DerivedTable struct {
+	Name, Select string
+	Since        int
 }
 
 // schemaObject is a table, index, view or trigger in sqlite_master, other than SQLite's internal ones.

@@ -134,6 +134,11 @@ func (tx *Tx) Query(ctx context.Context, query string, args ...any) (*sql.Rows, 
 	return rows, nil
 }
 
+// QueryContext is Query under the name that ContextQuerier requires.
+func (tx *Tx) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	return tx.Query(ctx, query, args...)
+}
+
 // Get scans the first row of a query into dest. It returns sql.ErrNoRows if there is no row.
 func (tx *Tx) Get(ctx context.Context, query string, args []any, dest ...any) error {
 	ctx = uncancelled(ctx)

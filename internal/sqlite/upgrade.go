@@ -99,6 +99,11 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 				up.exec(ctx, statements)
 			}
 		}
+		for _, table := range schema.Derived {
+			if from < table.Since && err == nil {
+				up.exec(ctx, "INSERT INTO "+table.Name+" "+table.Select)
+			}
+		}
 		up.exec(ctx, fmt.Sprintf("PRAGMA user_version = %d", schema.Version))
 		err = cmp.Or(err, up.err)
 	}

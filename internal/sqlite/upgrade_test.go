@@ -30,7 +30,7 @@ func schemaFile(elem ...string) string {
 func schemas(path string) map[string]Schema {
 	return map[string]Schema{
 		"node": NodeSchema("n1", path),
-		"fold": {Name: "fold", AppID: 0x50534644, Version: 4, Text: schemaFile("fold", "schema.sql"), Upgrades: map[int]Fill{1: FillClocks, 2: {}, 3: {}}, Locks: []string{".fold"}},
+		"fold": {Name: "fold", AppID: 0x50534644, Version: 5, Text: schemaFile("fold", "schema.sql"), Upgrades: map[int]Fill{1: FillClocks, 2: {}, 3: {}, 4: {}}, Locks: []string{".fold"}},
 	}
 }
 
@@ -528,7 +528,7 @@ func TestUpgradeIsSkippedIfAnotherProcessUpgradedFirst(t *testing.T) {
 // successfully and fail later.
 func TestChangedSchemaHasANewVersion(t *testing.T) {
 	t.Parallel()
-	known := map[string]uint32{"node 5": 0x88dae893, "fold 4": 0xe6981c71}
+	known := map[string]uint32{"node 5": 0x88dae893, "fold 5": 0x5f9fcbe1}
 	for kind, schema := range schemas("") {
 		words := strings.Join(sqlTokens(schema.Text), " ")
 		if name, sum := fmt.Sprint(kind, " ", schema.Version), crc32.ChecksumIEEE([]byte(words)); known[name] != sum {

@@ -1,0 +1,265 @@
+package fold
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"slices"
+
+	"postrider/internal/sqlite"
+)
+
+// The fold rule hides a run whenever its history is in doubt: after a higher epoch, or while a branch's start is missing. A
+// consumer of the feed cannot take back a deletion, so table visible shrinks only on one of these pieces of evidence:
+//
+//   - A lineage leaves the branch at a fork. The events after the fork are undone.
+//   - The branch descends from a lineage whose head is newer. All of its events are undone.
+//   - The branch is from before a restore, and the node's complete heads list neither it nor a descendant. See undecided.go.
+//
+// Table visible grows as the rule says.
+
+// settlePage is how many parked events settle reads at a time.
+const settlePage = 512
+
+// settledBranch is a branch with its row of table visible.
+type settledBranch struct {
+	segment
+	owner     string // empty if the branch was only named as a parent
+	latest    int64
+	surviving bool
+
+	stored, visible visibleRow // as in the table, and as settle wants it
+}
+
+// visibleRow is a row of table visible. A branch without one has the zero range, and nothing undone.
+type visibleRow struct {
+	lo, hi    int64
+	undone    int64 // unbounded for NULL
+	undoneSeq int64
+}
+
+func (b *settledBranch) isOlder(o *settledBranch) bool {
+	return cmp.Or(cmp.Compare(b.epoch, o.epoch), cmp.Compare(b.gen, o.gen), cmp.Compare(b.ulid, o.ulid)) < 0
+}
+
+// settledRun is the branches of one run, oldest first.
+type settledRun struct {
+	id       int64
+	branches []*settledBranch
+	byID     map[int64]*settledBranch
+}
+
+// parent returns nil for a root, and wherever a lineage would end.
+func (r *settledRun) parent(b *settledBranch) *settledBranch {
+	if p := r.byID[b.parent]; p != nil && p.gen < b.gen {
+		return p
+	}
+	return nil
+}
+
+// settle brings a run's rows of table visible up to date, and adds the differences to the feed: retractions first.
+func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error {
+	run, err := readSettledRun(ctx, tx, id)
+	if err != nil {
+		return err
+	}
+	live, err := lineages(ctx, tx, id)
+	if err != nil {
+		return err
+	}
+	live = slices.DeleteFunc(live, func(l lineage) bool { return !l.known })
+	limits, err := run.limits(ctx, tx, live)
+	if err != nil {
+		return err
+	}
+	for _, b := range run.branches {
+		if limit, ok := limits[b]; ok {
+			if err := w.applyLimit(ctx, tx, id, b, limit); err != nil {
+				return err
+			}
+		}
+	}
+	for i := range live {
+		if err := w.extend(ctx, tx, run, &live[i]); err != nil {
+			return err
+		}
+	}
+	for _, b := range run.branches {
+		if err := w.save(ctx, tx, b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readSettledRun(ctx context.Context, tx *sqlite.Tx, id int64) (*settledRun, error) {
+	run := &settledRun{id: id, byID: map[int64]*settledBranch{}}
+	return run, sqlite.EachRow(ctx, tx, "read branches", `SELECT b.id, coalesce(b.parent, 0), b.ulid, b.epoch, b.gen, b.fork_lsn,
+			coalesce(e.owner, ''), coalesce(e.latest, 0), EXISTS (SELECT 1 FROM surviving s WHERE s.branch = b.id),
+			coalesce(v.lo, 0), coalesce(v.hi, 0), coalesce(v.undone, ?2), coalesce(v.undone_seq, 0)
+		FROM run r CROSS JOIN branch b ON b.run = r.id LEFT JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
+		LEFT JOIN visible v ON v.branch = b.id WHERE r.id = ?1 ORDER BY b.epoch, b.gen, b.ulid`, []any{id, int64(unbounded)}, func(rows *sql.Rows) error {
+		b := &settledBranch{}
+		v := &b.stored
+		err := rows.Scan(&b.branch, &b.parent, &b.ulid, &b.epoch, &b.gen, &b.lo, &b.owner, &b.latest, &b.surviving, &v.lo, &v.hi, &v.undone, &v.undoneSeq)
+		b.visible, run.branches, run.byID[b.branch] = b.stored, append(run.branches, b), b
+		return err
+	})
+}
+
+// limits returns the LSN after which each branch is undone. It leaves out the branches about which there is no evidence, and
+// records whether complete heads would provide more.
+func (r *settledRun) limits(ctx context.Context, tx *sqlite.Tx, live []lineage) (map[*settledBranch]int64, error) {
+	var listing headsListing
+	if slices.ContainsFunc(r.branches, func(b *settledBranch) bool { return b.epoch < b.latest }) {
+		if err := listing.read(ctx, tx, r.id); err != nil {
+			return nil, err
+		}
+	}
+	limits, heads, undecided := map[*settledBranch]int64{}, map[*settledBranch]*settledBranch{}, false
+	for _, l := range live {
+		head := r.byID[l.head().branch]
+		for _, p := range l.segments {
+			b, limit := r.byID[p.branch], p.hi
+			// Heads that list an old branch may be followed by heads that list its child, so they do not reverse a rewind yet.
+			if head.epoch < head.latest && listing.owner != l.owner && limit > b.stored.undone {
+				limit, undecided = b.stored.undone, true
+			}
+			limits[b], heads[b], b.owner = max(limits[b], limit), head, cmp.Or(b.owner, l.owner)
+		}
+	}
+	kept := map[*settledBranch]bool{}
+	for _, b := range r.branches {
+		for p := b; b.surviving && p != nil && !kept[p]; p = r.parent(p) {
+			kept[p] = true
+		}
+	}
+	for _, b := range r.branches {
+		if heads[b] != nil || b.stored.undone == 0 {
+			continue
+		}
+		ancestor := r.parent(b)
+		for ancestor != nil && heads[ancestor] == nil {
+			ancestor = r.parent(ancestor)
+		}
+		mayBeDiscarded := b.epoch < b.latest && !kept[b]
+		if ancestor != nil && b.isOlder(heads[ancestor]) || mayBeDiscarded && listing.owner == b.owner {
+			limits[b] = 0
+		} else if mayBeDiscarded {
+			undecided = true
+		}
+	}
+	return limits, listing.setUndecided(ctx, tx, r.id, undecided)
+}
+
+// applyLimit makes limit the LSN after which a branch is undone.
+func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b *settledBranch, limit int64) error {
+	v := &b.visible
+	if v.hi == unbounded && (limit < v.undone || v.lo != b.lo) {
+		s, err := w.span(ctx, tx, b.branch)
+		if err != nil {
+			return err
+		}
+		v.hi = max(s.last, v.lo)
+	}
+	if v.lo != b.lo {
+		if err := w.moveStart(ctx, tx, b); err != nil {
+			return err
+		}
+	}
+	previous := v.undone
+	switch v.undone = limit; {
+	case limit < previous:
+		end := max(limit, v.lo)
+		err := w.retract(ctx, tx, undoKind, b.branch, end+1, v.hi)
+		v.hi, v.undoneSeq = min(v.hi, end), w.seq
+		return err
+	case limit > previous: // a restore has reversed a rewind; consumers have deleted the events, so pruned ones are missing again
+		if err := forgetPruned(ctx, tx, b.branch, previous); err != nil {
+			return err
+		}
+		return queueGapCheck(ctx, tx, run)
+	}
+	return nil
+}
+
+// moveStart makes a branch's visible range start at its fork. If that moves the start across stored events, which takes
+// contradictory messages, the range starts again empty.
+func (w *feedWriter) moveStart(ctx context.Context, tx *sqlite.Tx, b *settledBranch) (err error) {
+	v := &b.visible
+	restart := v.hi == v.lo
+	if !restart {
+		err = tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?)",
+			[]any{b.branch, min(v.lo, b.lo), max(v.lo, b.lo)}, &restart)
+		if err == nil && restart {
+			err = w.retract(ctx, tx, replaceKind, b.branch, v.lo+1, v.hi)
+		}
+	}
+	if v.lo = b.lo; restart || v.hi < v.lo {
+		v.hi = v.lo
+	}
+	return err
+}
+
+// extend appends the events of a lineage that are not visible yet, up to its first gap.
+func (w *feedWriter) extend(ctx context.Context, tx *sqlite.Tx, run *settledRun, l *lineage) error {
+	var last int64 // the last stored event that is visible
+	for _, p := range l.segments {
+		v := &run.byID[p.branch].visible
+		limit := min(p.hi, v.undone)
+		err := tx.Get(ctx, "SELECT coalesce(max(lsn), ?4) FROM record WHERE branch = ?1 AND shown = 1 AND lsn > ?2 AND lsn <= ?3",
+			[]any{p.branch, v.lo, min(v.hi, limit), last}, &last)
+		if err != nil {
+			return err
+		}
+		for more := v.hi < limit; more; {
+			page, err := readParked(ctx, tx, p.branch, v.hi, limit)
+			if err != nil {
+				return err
+			}
+			for _, e := range page {
+				if e.prevLSN != last {
+					if waived, err := isWaived(ctx, tx, l.segments, e.prevLSN); !waived {
+						return err
+					}
+				}
+				if err := w.append(ctx, tx, e.id); err != nil {
+					return err
+				}
+				v.hi, last = e.lsn, e.lsn
+			}
+			more = len(page) == settlePage
+		}
+		if limit == unbounded && v.hi > v.lo {
+			v.hi = unbounded
+		}
+	}
+	return nil
+}
+
+type parkedEvent struct{ id, lsn, prevLSN int64 }
+
+// readParked returns the first page of the events in (lo, hi] of a branch.
+func readParked(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (page []parkedEvent, err error) {
+	err = sqlite.EachRow(ctx, tx, "read parked events", "SELECT id, lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn LIMIT ?",
+		[]any{branch, lo, hi, settlePage}, func(rows *sql.Rows) error {
+			var e parkedEvent
+			err := rows.Scan(&e.id, &e.lsn, &e.prevLSN)
+			page = append(page, e)
+			return err
+		})
+	return page, err
+}
+
+// save writes a branch's row of table visible, if it has changed.
+func (w *feedWriter) save(ctx context.Context, tx *sqlite.Tx, b *settledBranch) error {
+	v := b.visible
+	if v == b.stored {
+		return nil
+	}
+	w.spans[b.branch], w.changed = nil, true
+	_, _, err := tx.Exec(ctx, `INSERT INTO visible (branch, db, lo, hi, undone, undone_seq) VALUES (?, ?, ?, ?, nullif(?, ?), ?)
+		ON CONFLICT DO UPDATE SET db = iif(hi = lo, excluded.db, db), lo = excluded.lo, hi = excluded.hi, undone = excluded.undone, undone_seq = excluded.undone_seq`,
+		b.branch, b.owner, v.lo, v.hi, v.undone, int64(unbounded), v.undoneSeq)
+	return err
+}
