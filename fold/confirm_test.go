@@ -36,7 +36,7 @@ func TestRestoreSettlesAnUndetectedRollback(t *testing.T) {
 		second, secondEnd := timeline(t, shared, snapshot, 200)
 		f := tempFold(t, dir)
 		defer func() { f.remove() }()
-		shipped := slices.Concat(first, second)
+		shipped, consumer, sink := slices.Concat(first, second), newReplica(), newReplica()
 		for i, kept := range []struct {
 			branch string
 			events []record.Record
@@ -61,6 +61,11 @@ func TestRestoreSettlesAnUndetectedRollback(t *testing.T) {
 			if v := verifyRapid(t, f.Fold); !same || !v.OK() {
 				t.Fatalf("restore %d: the fold shows %s; %+v", i+1, s.AppendJSON(nil), v)
 			}
+			f.mustShowTheView(t)
+			consumer.follow(t, f.Fold, 5)
+			consumer.events.mustEqual(t, "a consumer of the feed", readView(t, f.Fold))
+			sink.sync(t, f.Fold, 5)
+			sink.events.mustEqual(t, "a sink", consumer.events)
 		}
 	})
 }

@@ -22,6 +22,8 @@ type history struct {
 
 	db                     string     // the ID that the database sends once it has been upgraded
 	removed, backupRemoved []runState // runs whose names are free again, oldest first
+
+	undone map[eventID]bool // the events that were outside the visible history at some time
 }
 
 func (h *history) draw(n int, what string) int { return rapid.IntRange(0, n-1).Draw(h.t, what) }
@@ -112,6 +114,16 @@ func (h *history) visible() []runState {
 	return slices.AppendSeq(slices.Clone(h.removed), maps.Values(h.runs))
 }
 
+func (h *history) visibleIDs() map[eventID]bool {
+	ids := map[eventID]bool{}
+	for _, r := range h.visible() {
+		for _, e := range r.events() {
+			ids[recordID(e)] = true
+		}
+	}
+	return ids
+}
+
 // sent returns the events that the node sent: all of each live lineage, and a random prefix of each undone branch. If a
 // branch has sent events, its parent's events up to the fork are included.
 func (h *history) sent() (list []record.Record) {
@@ -187,7 +199,7 @@ func newHistory(t *rapid.T, node string) *history {
 
 // generate performs random actions. With remove, they include runs rm.
 func (h *history) generate(remove bool) *history {
-	h.runs = map[string]runState{}
+	h.runs, h.undone = map[string]runState{}, map[eventID]bool{}
 	for range rapid.IntRange(1, 14).Draw(h.t, "actions") {
 		name := []string{"r1", "r2"}[h.draw(2, "run")]
 		if r, ok := h.runs[name]; ok && remove && h.draw(4, "remove") == 0 {
@@ -203,6 +215,12 @@ func (h *history) generate(remove bool) *history {
 			h.backup, h.backupRemoved = maps.Clone(h.runs), slices.Clone(h.removed)
 		default:
 			h.step(name)
+		}
+		visible := h.visibleIDs()
+		for _, l := range h.all {
+			for _, e := range l.events {
+				h.undone[recordID(e)] = h.undone[recordID(e)] || !visible[recordID(e)]
+			}
 		}
 	}
 	return h

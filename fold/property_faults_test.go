@@ -14,3 +14,7 @@ func TestEveryHistoryStaysVisibleFull(t *testing.T) { TestEveryHistoryStaysVisib
 func TestRestoreSettlesAnUndetectedRollbackFull(t *testing.T) {
 	TestRestoreSettlesAnUndetectedRollback(t)
 }
+
+func TestFeedReplaysToTheViewFull(t *testing.T) { TestFeedReplaysToTheView(t) }
+
+func TestRetentionLosesNothingAtASinkFull(t *testing.T) { TestRetentionLosesNothingAtASink(t) }

@@ -331,3 +331,31 @@ func TestSmallBrokerQueueCausesNoMarks(t *testing.T) {
 	m.tick(50)
 	m.expect(1500, 0)
 }
+
+func TestRestoreTriggersAHeadsRequest(t *testing.T) {
+	t.Parallel()
+	f := openNew(t, Options{})
+	s, err := NewSubscriber(f, SubscriberOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var cursors []record.Cursor
+	r := newRequester(s, func(topic string, payload []byte) error {
+		q, err := record.ParseSync(payload)
+		if topic == s.o.Topics.Sync("acme", record.Partition("acme", "r1")) {
+			cursors = append(cursors, q.After...)
+		}
+		return err
+	})
+	apply(t, f, ev("A", 1, 0, db("a")))
+	birth := record.Birth{Node: "n1", DB: strings.Repeat("a", 12), Epoch: 2, BackupEpoch: 1, Online: true}
+	applyMessages(t, f, birthMessage(birth))
+	s.presence.update(&birth)
+	if err := r.step(t.Context(), true); err != nil || !slices.Equal(cursors, []record.Cursor{{Node: "n1", DB: birth.DB, Epoch: 1}}) {
+		t.Fatalf("the fold asked with the cursors %+v: %v", cursors, err)
+	}
+	applyMessages(t, f, restoredHeads(false))
+	if keys, err := f.listUndecided(t.Context()); len(keys) > 0 || err != nil {
+		t.Errorf("after the reply, the fold still waits for %+v: %v", keys, err)
+	}
+}

@@ -161,3 +161,36 @@ func TestHeadsPageSeeksToItsCursor(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// A fold retracts the runs that the complete heads of a restored node do not list.
+func TestRestoredNodeReportsHeadsOnlyWhenTheyAreComplete(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.fill(b.root("a"), 1)
+	b.ship()
+	b.fill(b.root("a"), 1) // pending in the backup
+	b.exec("UPDATE run SET live = (SELECT id FROM branch WHERE run = run.id)")
+	b.exec("UPDATE meta SET backup_epoch = epoch, epoch = epoch + 1")
+	heads := func(tenant, run string, after record.Cursor) *record.Heads {
+		h, _, err := b.Heads(t.Context(), tenant, record.Partition(tenant, run), after)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return h
+	}
+	shipped := heads("a", "r0", record.Cursor{})
+	if pending := heads("a", "r1", record.Cursor{}); shipped == nil || len(shipped.Runs) != 1 || pending != nil {
+		t.Fatalf("the shipped run has heads %+v, and the pending one %+v", shipped, pending)
+	}
+	b.ship()
+	if h := heads("a", "r1", record.Cursor{}); h == nil || len(h.Runs) != 1 {
+		t.Errorf("after it was shipped: %+v", h)
+	}
+
+	if h := heads("gone", "r0", record.Cursor{}); h != nil {
+		t.Errorf("a tenant that the node never had: %+v", h)
+	}
+	if h := heads("gone", "r0", record.Cursor{DB: shipped.DB, Epoch: shipped.Epoch - 1}); h == nil || h.After != 0 || len(h.Runs) != 0 {
+		t.Errorf("a tenant whose runs the restore discarded: %+v", h)
+	}
+}
