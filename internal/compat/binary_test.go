@@ -46,7 +46,7 @@ type build struct {
 var currentBuild build
 
 // in returns the binary, set up to run in dir. The first call compiles the module that source returns.
-func (b *build) in(t *testing.T, dir string, source func(*testing.T) string) binary {
+func (b *build) in(t testing.TB, dir string, source func(testing.TB) string) binary {
 	t.Helper()
 	b.once.Do(func() {
 		out, err := os.MkdirTemp(buildDir, "")
@@ -71,11 +71,11 @@ func runTool(dir, name string, args ...string) error {
 }
 
 // current returns the binary under test.
-func current(t *testing.T, dir string) binary { return currentBuild.in(t, dir, sourceDir) }
+func current(t testing.TB, dir string) binary { return currentBuild.in(t, dir, sourceDir) }
 
 // binary runs one version of postrider in one directory. Its methods split command lines at spaces.
 type binary struct {
-	t         *testing.T
+	t         testing.TB
 	path, dir string
 }
 
@@ -150,7 +150,7 @@ func (b binary) expectHistory(run string, want ...string) {
 
 // process is a command that runs in the background.
 type process struct {
-	t      *testing.T
+	t      testing.TB
 	cmd    *exec.Cmd
 	output testkit.Log
 	exited chan struct{}

@@ -21,7 +21,7 @@ var pin = flag.String("pin", "", "rewrite the files in testdata/compat from the 
 //
 // Go's test cache does not see the files that a child process such as go build reads. It does record the size and
 // modification time of every file in a directory that the test lists, so listing them all prevents a stale pass.
-func sourceDir(t *testing.T) string {
+func sourceDir(t testing.TB) string {
 	t.Helper()
 	must(t, filepath.WalkDir(repoRoot, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && path != repoRoot && strings.HasPrefix(d.Name(), ".") {
@@ -89,14 +89,14 @@ func (f *facts) addValue(path string, v any) {
 	}
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func readFile(t *testing.T, path string) string {
+func readFile(t testing.TB, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	must(t, err)

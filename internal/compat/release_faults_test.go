@@ -19,11 +19,11 @@ const releaseCommit = "ff44241bedc14bb0da0539f9aa2ff3487fcfa130"
 var releaseBuild build
 
 // release returns the released binary, built from git history.
-func release(t *testing.T, dir string) binary { return releaseBuild.in(t, dir, extractRelease) }
+func release(t testing.TB, dir string) binary { return releaseBuild.in(t, dir, extractRelease) }
 
 // extractRelease returns a directory with the release's source. It stays in the user's cache directory, because Go's
 // build cache reuses a compiled package only for the same path.
-func extractRelease(t *testing.T) string {
+func extractRelease(t testing.TB) string {
 	archive := filepath.Join(t.TempDir(), "release.tar")
 	if err := runTool(repoRoot, "git", "archive", "-o", archive, releaseCommit); err != nil {
 		t.Fatalf("this test needs commit %.7s in the git history; in a shallow clone, run git fetch --unshallow\n%v", releaseCommit, err)

@@ -14,7 +14,7 @@ import (
 // database reads and writes a file directly, as an outside program would.
 type database struct {
 	*sql.DB
-	t *testing.T
+	t testing.TB
 }
 
 func (b binary) open(file string) database {
