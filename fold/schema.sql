@@ -163,7 +163,7 @@ CREATE INDEX record_beside ON record (branch, lsn) WHERE shown = 0;
 CREATE INDEX record_mark ON record (branch, lsn) WHERE mark = 1 AND shown = 1;
 -- The expression must be exactly that of events.time. Counting from the year 0 makes the division round down before 1970 too.
 CREATE INDEX record_time ON record (
-  strftime('%Y-%m-%dT%H:%M:%S', (occurred_us + 62167219200000000) / 1000000 - 62167219200, 'unixepoch')
+  replace(datetime((occurred_us + 62167219200000000) / 1000000 - 62167219200, 'unixepoch'), ' ', 'T')
     || printf('.%06dZ', (occurred_us + 62167219200000000) % 1000000));
 
 -- The part of each branch that is in the view events: the shown records with an LSN in (lo, hi]. The change feed has
@@ -394,7 +394,7 @@ GROUP BY r.branch, r.lsn;
 -- more selective; see TestEventsViewUsesIndexes.
 CREATE VIEW events AS
 SELECT +u.tenant AS tenant, +n.name AS node, v.db AS database, u.name AS run, b.ulid AS branch, r.lsn, r.step, r.type, r.subject,
-       strftime('%Y-%m-%dT%H:%M:%S', (r.occurred_us + 62167219200000000) / 1000000 - 62167219200, 'unixepoch')
+       replace(datetime((r.occurred_us + 62167219200000000) / 1000000 - 62167219200, 'unixepoch'), ' ', 'T')
          || printf('.%06dZ', (r.occurred_us + 62167219200000000) % 1000000) AS time,
        r.correlation, CAST(r.data AS TEXT) AS data
 FROM run u JOIN node n ON n.id = u.node JOIN branch b ON b.run = u.id JOIN visible v ON v.branch = b.id

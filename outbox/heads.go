@@ -48,15 +48,14 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after recor
 	var behind map[int]headPlace
 	var news bool
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
-		var restored bool
-		if err := tx.QueryRowContext(ctx, "SELECT epoch, backup_epoch > 0, ("+lastShipmentQuery+") FROM meta WHERE id = 1").Scan(&h.Epoch, &restored, &h.Seq); err != nil {
+		if err := tx.QueryRowContext(ctx, "SELECT epoch, ("+lastShipmentQuery+") FROM meta WHERE id = 1").Scan(&h.Epoch, &h.Seq); err != nil {
 			return err
 		}
 		known := (after.DB == "" || after.DB == h.DB) && after.Epoch == h.Epoch && after.Seq <= h.Seq
 		if known {
 			h.After = after.Seq
 		}
-		if h.After == 0 && restored {
+		if h.After == 0 {
 			if incomplete, err := hasUnlistedBranch(ctx, tx, tenant, part, h.Epoch); incomplete || err != nil {
 				return err
 			}

@@ -170,7 +170,7 @@ func TestRestoredNodeReportsHeadsOnlyWhenTheyAreComplete(t *testing.T) {
 	b.ship()
 	b.fill(b.root("a"), 1) // pending in the backup
 	b.exec("UPDATE run SET live = (SELECT id FROM branch WHERE run = run.id)")
-	b.exec("UPDATE meta SET backup_epoch = epoch, epoch = epoch + 1")
+	b.exec("UPDATE meta SET epoch = epoch + 1")
 	heads := func(tenant, run string, after record.Cursor) *record.Heads {
 		h, _, err := b.Heads(t.Context(), tenant, record.Partition(tenant, run), after)
 		if err != nil {
