@@ -80,6 +80,7 @@ func TestFeedReplaysToTheView(t *testing.T) {
 			applyMessages(t, f.Fold, batch...)
 			consumer.follow(t, f.Fold, page)
 			consumer.events.mustEqual(t, "the consumer", readView(t, f.Fold))
+			f.mustHaveNoVisibleGap(t)
 			switch rapid.IntRange(0, 9).Draw(t, "event") {
 			case 0:
 				f.reopen(t)
@@ -101,6 +102,17 @@ func TestFeedReplaysToTheView(t *testing.T) {
 		all.mustHaveTruth(t, "the sink", sink)
 		f.mustShowTheView(t)
 	})
+}
+
+// mustHaveNoVisibleGap checks that the view has the predecessor of each of its events.
+func (f *rapidFold) mustHaveNoVisibleGap(t *rapid.T) {
+	t.Helper()
+	var orphans int
+	err := f.Reader().QueryRow(`SELECT count(*) FROM events e JOIN branch b ON b.ulid = e.branch JOIN record r ON r.branch = b.id AND r.lsn = e.lsn AND r.shown = 1
+		WHERE r.prevlsn > 0 AND NOT EXISTS (SELECT 1 FROM events p WHERE p.run = e.run AND p.lsn = r.prevlsn)`).Scan(&orphans)
+	if err != nil || orphans > 0 {
+		t.Fatalf("%d events of %s follow a gap (%v)", orphans, readView(t, f.Fold), err)
+	}
 }
 
 // mustShowTheView checks that Show and the view events have the same versions of the same events.

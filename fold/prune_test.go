@@ -138,6 +138,25 @@ func TestRewindReachesPrunedEvents(t *testing.T) {
 	}
 }
 
+func TestRetentionOfEventsThatARestoreBroughtBack(t *testing.T) {
+	t.Parallel()
+	f, sink := openNew(t, Options{}), newReplica()
+	apply(t, f, chain("A", 1, 3, db("a"))...)
+	apply(t, f, opened("B", "A", 1, 1, gen(2, 1), db("a")))
+	sink.sync(t, f, 10)
+	apply(t, f, opened("C", "A", 3, 3, gen(2, 2), db("a")))
+	prune(t, f) // the first appends of A.2 and A.3, but not the second
+	mustHaveView(t, f, "A.2 A.3 C.4")
+	sink.sync(t, f, 10)
+	prune(t, f)
+	mustHaveView(t, f, "")
+
+	sink.cursor = "" // the feed still has the rewind's retraction
+	if sink.sync(t, f, 10); sink.events.String() != "A.1 A.2 A.3 C.4" {
+		t.Errorf("the sink has %s", sink.events)
+	}
+}
+
 func TestRetentionDeletesUndoneEventsInBatches(t *testing.T) {
 	t.Parallel()
 	const last = pruneBatch + 10
