@@ -50,7 +50,7 @@ func (b *Branches) AppendJSON(dst []byte) []byte {
 }
 
 // AppendJSON appends {"branch","gen","epoch","known","live","parent","fork_step","fork_lsn","shown","parked","abandoned",
-// "records":[{"lsn","state","type","data"}]} to dst.
+// "records":[{"lsn","state","type","data","subject","time"}]} to dst.
 func (b *Branch) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"branch":`...), b.Branch)
 	dst = strconv.AppendInt(append(dst, `,"gen":`...), b.Gen, 10)
@@ -69,9 +69,7 @@ func (b *Branch) AppendJSON(dst []byte) []byte {
 			dst = append(dst, ',')
 		}
 		dst = strconv.AppendInt(append(dst, `{"lsn":`...), r.LSN, 10)
-		dst = appendString(append(dst, `,"state":`...), r.State)
-		dst = appendString(append(dst, `,"type":`...), r.Type)
-		dst = append(append(append(dst, `,"data":`...), r.Data...), '}')
+		dst = r.appendContent(appendString(append(dst, `,"state":`...), r.State))
 	}
 	return append(dst, "]}"...)
 }
@@ -145,14 +143,14 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 
 // read loads the events of a branch into b, and uses state to classify each one.
 func (b *Branch) read(ctx context.Context, tx *sql.Tx, branch int64, state func(lsn int64) string) error {
-	rows, err := tx.QueryContext(ctx, "SELECT lsn, type, data FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn", branch)
+	rows, err := tx.QueryContext(ctx, "SELECT lsn, type, data, subject, occurred_us FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn", branch)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
 	for rows.Next() {
 		r := BranchRecord{ShownRecord: ShownRecord{Branch: b.Branch}}
-		if err := rows.Scan(&r.LSN, &r.Type, &r.Data); err != nil {
+		if err := rows.Scan(&r.LSN, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
 			return err
 		}
 		r.State = state(r.LSN)

@@ -213,7 +213,7 @@ func TestExampleConsumerFollowsTheRule(t *testing.T) {
 		{"conflict in prevlsn or time only", []record.Record{started, second, ev("A", 2, 0), ev("A", 2, 1, func(r *record.Record) { r.Occurred++ })}, "", 2},
 		{"conflict under a key that has a mark", []record.Record{started, poison, conflicting(second), second}, `"lsn":2,"type":"counted"`, 1},
 		{"different subject is a conflict", []record.Record{started, second, ev("A", 2, 1, func(r *record.Record) { r.Subject = "s" })}, "", 1},
-		{"data is preserved byte for byte", []record.Record{ev("A", 1, 0, data(`{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }`))}, `"data":{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }}`, 0},
+		{"data is preserved byte for byte", []record.Record{ev("A", 1, 0, data(`{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 }`))}, `"data":{ "a" : 1e2,  "data":["<\u00e9&>"] , "n": 12345678901234567890 },"subject":""`, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			in := onWire(c.in...)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"pgregory.net/rapid"
@@ -100,7 +101,7 @@ func TestEveryHistoryStaysVisible(t *testing.T) {
 			for _, r := range h.visible() {
 				s := Shown{Branch: r.live.key.Branch}
 				for _, e := range r.events() {
-					s.Records = append(s.Records, ShownRecord{e.Key.Branch, e.LSN, e.Type, e.Data})
+					s.Records = append(s.Records, ShownRecord{e.Key.Branch, e.LSN, e.Type, e.Data, e.Subject, time.UnixMicro(e.Occurred)})
 				}
 				want = append(want, string(s.AppendJSON(nil)))
 			}

@@ -17,6 +17,8 @@ type Arrived struct {
 	Topic     string
 	Payload   []byte
 	resent    bool // it arrived on a resend topic
+	retained  bool // the broker sent it because of a new subscription
+	added     bool // Apply stored the event, which was not a duplicate
 	discarded int  // bytes that were cut off the end of Payload
 }
 

@@ -10,6 +10,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -50,18 +51,27 @@ type Shown struct {
 
 // ShownRecord is one event of a lineage.
 type ShownRecord struct {
-	Branch string
-	LSN    int64
-	Type   string
-	Data   []byte // JSON, exactly as the agent wrote it
+	Branch  string
+	LSN     int64
+	Type    string
+	Data    []byte    // JSON, exactly as the agent wrote it
+	Subject string    // empty if the event has none
+	Time    time.Time // see Event.Time
 }
 
-// AppendJSON appends {"branch","lsn","type","data"} to dst. The data is copied byte for byte.
+// AppendJSON appends {"branch","lsn","type","data","subject","time"} to dst. The data is copied byte for byte.
 func (r *ShownRecord) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"branch":`...), r.Branch)
 	dst = strconv.AppendInt(append(dst, `,"lsn":`...), r.LSN, 10)
+	return r.appendContent(dst)
+}
+
+// appendContent appends the members from "type" on, and closes the object.
+func (r *ShownRecord) appendContent(dst []byte) []byte {
 	dst = appendString(append(dst, `,"type":`...), r.Type)
-	return append(append(append(dst, `,"data":`...), r.Data...), '}')
+	dst = append(append(dst, `,"data":`...), r.Data...)
+	dst = appendString(append(dst, `,"subject":`...), r.Subject)
+	return append(record.AppendTime(append(dst, `,"time":"`...), r.Time.UnixMicro()), `"}`...)
 }
 
 // AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]} to dst, with "pruned_lsn" if it is not 0, and
@@ -103,6 +113,9 @@ func (s *Shown) WriteJSON(w io.Writer) error {
 // appendString appends s as a JSON string. Unlike json.Marshal, it does not escape HTML. It does escape DEL, U+0080 to
 // U+009F and the bidirectional control characters, because a terminal would interpret them.
 func appendString(dst []byte, s string) []byte {
+	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+		return append(append(append(dst, '"'), s...), '"')
+	}
 	b := bytes.NewBuffer(nil)
 	enc := json.NewEncoder(b)
 	enc.SetEscapeHTML(false)
@@ -117,6 +130,24 @@ func appendString(dst []byte, s string) []byte {
 		}
 	}
 	return dst
+}
+
+// storedTime scans a column named *_us, or the column time of the view events. NULL is the zero time.
+type storedTime time.Time
+
+func (t *storedTime) Scan(value any) (err error) {
+	var parsed time.Time
+	switch v := value.(type) {
+	case nil:
+	case int64:
+		parsed = time.UnixMicro(v).UTC()
+	case string:
+		parsed, err = time.Parse(time.RFC3339, v)
+	default:
+		err = fmt.Errorf("%T is not a time", value)
+	}
+	*t = storedTime(parsed)
+	return err
 }
 
 // Show returns a run's live lineage up to its first gap. If node is empty and several nodes have a run with that name, the
@@ -166,20 +197,8 @@ func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, segments []segment)
 
 // RunNames returns up to limit distinct names of a tenant's runs that start with prefix, in ascending order.
 func (f *Fold) RunNames(ctx context.Context, tenant, prefix string, limit int) (names []string, err error) {
-	rows, err := f.store.Reader().QueryContext(ctx, "SELECT DISTINCT name FROM run WHERE tenant = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?",
+	return f.names(ctx, "list runs", "SELECT DISTINCT name FROM run WHERE tenant = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?",
 		tenant, prefix, prefix+"\U0010ffff", limit)
-	if err != nil {
-		return nil, fmt.Errorf("list runs: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var name string
-		if err := rows.Scan(&name); err != nil {
-			return nil, fmt.Errorf("list runs: %w", err)
-		}
-		names = append(names, name)
-	}
-	return names, rows.Err()
 }
 
 // findRun sets s.Node and returns the run's row ID.
@@ -212,7 +231,7 @@ func findRun(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, 
 // readSegment appends the events of segments[i] to s. more is false if it stopped at a gap.
 func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment, i int) (more bool, err error) {
 	p := segments[i]
-	rows, err := tx.QueryContext(ctx, `SELECT lsn, prevlsn, type, data FROM record
+	rows, err := tx.QueryContext(ctx, `SELECT lsn, prevlsn, type, data, subject, occurred_us FROM record
 		WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn`, p.branch, p.lo, p.hi)
 	if err != nil {
 		return false, err
@@ -221,7 +240,7 @@ func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment,
 	for rows.Next() {
 		r := ShownRecord{Branch: p.ulid}
 		var prev int64
-		if err := rows.Scan(&r.LSN, &prev, &r.Type, &r.Data); err != nil {
+		if err := rows.Scan(&r.LSN, &prev, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
 			return false, err
 		}
 		if prev != s.LSN {

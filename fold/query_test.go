@@ -18,7 +18,7 @@ func TestShownJSONHasNoRawControlCharacters(t *testing.T) {
 	s := Shown{Tenant: "t", Records: []ShownRecord{{Type: "a\x7f\u0080\u009f\u202e\u00a0é\x1b<", Data: []byte("\"\u009b\"")}}}
 	got := string(s.AppendJSON(nil))
 	want := `{"tenant":"t","node":"","run":"","branch":"","lsn":0,"records":[{"branch":"","lsn":0,"type":"a\u007f\u0080\u009f\u202e` +
-		"\u00a0é" + `\u001b<","data":"` + "\u009b" + `"}]}`
+		"\u00a0é" + `\u001b<","data":"` + "\u009b" + `","subject":"","time":"0001-01-01T00:00:00.000000Z"}]}`
 	if got != want || !json.Valid([]byte(got)) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -60,7 +60,7 @@ func TestShowWritesDataUnchanged(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0, data(`{ "a" : 1e2,  "b":"<\u00e9&>" , "n": 12345678901234567890 }`)),
-		ev("A", 2, 1, func(r *record.Record) { r.Type, r.Data = "a<\"\n>", nil }))
+		ev("A", 2, 1, func(r *record.Record) { r.Type, r.Data, r.Subject = "a<\"\n>", nil, "Küche" }))
 	s, err := f.Show(t.Context(), "acme", "r1", "")
 	if err != nil {
 		t.Fatal(err)
@@ -70,8 +70,8 @@ func TestShowWritesDataUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `{"tenant":"acme","node":"n1","run":"r1","branch":"` + ulid("A") + `","lsn":2,"records":[` +
-		`{"branch":"` + ulid("A") + `","lsn":1,"type":"postrider.run.started","data":{ "a" : 1e2,  "b":"<\u00e9&>" , "n": 12345678901234567890 }},` +
-		`{"branch":"` + ulid("A") + `","lsn":2,"type":"a<\"\n>","data":null}]}` + "\n"
+		`{"branch":"` + ulid("A") + `","lsn":1,"type":"postrider.run.started","data":{ "a" : 1e2,  "b":"<\u00e9&>" , "n": 12345678901234567890 },"subject":"","time":"2001-09-09T01:46:40.000001Z"},` +
+		`{"branch":"` + ulid("A") + `","lsn":2,"type":"a<\"\n>","data":null,"subject":"Küche","time":"2001-09-09T01:46:40.000002Z"}]}` + "\n"
 	if b.String() != want {
 		t.Errorf("got  %swant %s", b.String(), want)
 	}

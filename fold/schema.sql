@@ -285,6 +285,24 @@ CREATE TABLE alarm (
   PRIMARY KEY (node, tenant, kind)
 ) STRICT, WITHOUT ROWID;
 
+-- What the running fold has heard from each node, for other processes to read. No history is derived from it.
+CREATE TABLE presence (
+  node        TEXT    PRIMARY KEY,                    -- name
+  announced   TEXT    NOT NULL CHECK (announced IN ('', 'online', 'offline')), -- its last birth or will; '': none, or deleted
+  fresh       INTEGER NOT NULL CHECK (fresh IN (0, 1)), -- that state arrived on the fold's latest connection
+  seen_us     INTEGER,                                -- when the node was last known to be active; NULL: never
+  delay_us    INTEGER,                                -- from commit to arrival, for the last event stored; NULL: there is none
+  db          TEXT    NOT NULL,                       -- the database ID and epoch to which ship_seq and heads_seq belong
+  epoch       INTEGER NOT NULL,
+  ship_seq    INTEGER NOT NULL,                       -- the greatest ship sequence number that the node has announced
+  heads_seq   INTEGER NOT NULL                        -- the greatest one in its heads
+) STRICT, WITHOUT ROWID;
+
+-- Has a row while the fold is subscribed. A fold that is killed leaves the row behind, so readers also test the lock file.
+CREATE TABLE subscribed (
+  id          INTEGER PRIMARY KEY CHECK (id = 1)
+) STRICT;
+
 -- Messages that are not a valid event or control message for their topic. Only the newest rows are kept, each with the
 -- start of its payload. The greatest id is the total number of malformed messages.
 CREATE TABLE malformed (

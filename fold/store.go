@@ -146,6 +146,7 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 		return err
 	}
 	added, err := b.insert(ctx, tx, branch, r)
+	a.added = added
 	// Only a restored node may supersede events. A branch.opened event confirms the end of its parent, which is older.
 	if err == nil && (r.Confirmed > r.Epoch || r.Confirmed > 0 && opened.Parent != "") {
 		err = b.confirm(ctx, tx, branch, r, opened)

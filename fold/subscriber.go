@@ -48,6 +48,7 @@ type Subscriber struct {
 
 	health   healthState
 	presence presenceTable
+	recorder presenceRecorder
 	monitor  monitor
 }
 
@@ -98,6 +99,7 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 		},
 	}
 	own := newScope(o.Tenant, o.Partitions)
+	s.recorder = presenceRecorder{fold: f, scope: own, log: log}
 	s.monitor = monitor{s: s, prober: prober{scope: own}, open: completeness{scope: own, runs: map[int64]*incompleteRun{}}}
 	return s, nil
 }
@@ -116,6 +118,9 @@ func (s *Subscriber) Announce(ctx context.Context) error {
 // Run receives events until ctx is done, and then returns nil. It keeps one session open at a time and reconnects after any
 // error or panic. Run must not be called concurrently.
 func (s *Subscriber) Run(ctx context.Context) error {
+	var recorder sync.WaitGroup
+	defer recorder.Wait()
+	recorder.Go(func() { s.recorder.run(ctx, s.o.CheckEvery) })
 	var throttle retry.Throttle
 	for failures := 0; ; failures++ {
 		s.health.heartbeat()
@@ -180,6 +185,8 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	if err := s.monitor.connected(ctx); err != nil {
 		return &internalError{err}
 	}
+	s.recorder.setConnected(true)
+	defer s.recorder.setConnected(false)
 	s.health.connected(conn.Refused)
 	requestCtx, cancel := context.WithCancel(ctx)
 	requester := newRequester(s, conn.PublishQoS0)
@@ -220,6 +227,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 			return &internalError{err}
 		}
 		s.monitor.observe(b.arrived, result)
+		s.recorder.observe(b.arrived, s.fold.store.NowUS())
 		for i := range b.arrived {
 			if t := b.arrived[i].control; t != nil && t.birth != nil {
 				s.presence.update(t.birth)
@@ -257,6 +265,7 @@ func (b *receiveBatch) add(m mqtt.Message) {
 	} else if a = Arrive(b.topics, m.Topic, m.Payload); b.filter.drops(&a) {
 		a = Arrived{control: &controlMessage{}} // keeps its place, so that it is acknowledged in order
 	}
+	a.retained = m.Retained
 	b.arrived = append(b.arrived, a)
 	b.acks = append(b.acks, m.Ack)
 	b.bytes += len(m.Payload)

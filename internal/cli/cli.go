@@ -92,7 +92,8 @@ whenever the broker is reachable. On the consuming side, a fold counts every eve
 
 Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
-command line takes precedence over the environment. The exceptions are --all and --agent of runs resume.
+command line takes precedence over the environment. The exceptions are --all and --agent of runs resume, and the
+flags that select the output of fold ls and fold events.
 
 A DURATION is written as 90s, 1h30m or 7d, BYTES as 4096, 500MB or 256MiB, and a TIME as 2030-01-01T06:00:00Z or
 '2030-01-01 07:00:00+01:00'.
@@ -126,7 +127,7 @@ Exit codes:
 	f := root.PersistentFlags()
 	f.StringVar(&a.db, "db", "postrider.db", "database `FILE`")
 	f.StringVar(&a.tenant, "tenant", "default", "tenant `NAME`; in commands that list or count, '' selects all tenants")
-	f.StringVarP(&a.output, "output", "o", "table", "output `FORMAT`: table, json or jsonl")
+	f.StringVarP(&a.output, "output", "o", "table", "output `FORMAT`: table, json or jsonl; csv for fold events, ls and nodes")
 	f.StringVar(&a.logLevel, "log-level", "info", "minimum `LEVEL` to log to stderr: debug, info, warn or error")
 	f.StringVar(&a.logFormat, "log-format", "text", "log `FORMAT`: text or json")
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added

@@ -24,7 +24,6 @@ const (
 
 // choices maps the name of a flag to its fixed set of values.
 var choices = map[string][]string{
-	"output":       {"table", "json", "jsonl"},
 	"log-level":    {"debug", "info", "warn", "error"},
 	"log-format":   {"text", "json"},
 	"on-exhausted": {"pause", "dead-letter"},
@@ -68,14 +67,16 @@ func registerCompletions(c *cobra.Command) {
 		flags.SortFlags = false
 		flags.VisitAll(func(f *pflag.Flag) {
 			offer := cobra.FixedCompletions(choices[f.Name], cobra.ShellCompDirectiveNoFileComp)
-			if f.Name == "db" {
+			switch f.Name {
+			case "db":
 				offer = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
+			case "output":
+				offer = func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
+					return outputFormats(c), cobra.ShellCompDirectiveNoFileComp
+				}
 			}
-			if _, own := c.GetFlagCompletionFunc(f.Name); own {
-				return
-			}
-			if err := c.RegisterFlagCompletionFunc(f.Name, offer); err != nil {
-				panic(err) // only possible if the flag does not exist or is already registered
+			if _, own := c.GetFlagCompletionFunc(f.Name); !own {
+				completeFlag(c, f.Name, offer)
 			}
 		})
 	}
@@ -84,6 +85,13 @@ func registerCompletions(c *cobra.Command) {
 	}
 	for _, sub := range c.Commands() {
 		registerCompletions(sub)
+	}
+}
+
+// completeFlag sets the completion of one of c's flags.
+func completeFlag(c *cobra.Command, name string, offer cobra.CompletionFunc) {
+	if err := c.RegisterFlagCompletionFunc(name, offer); err != nil {
+		panic(err) // only possible if the flag does not exist or is already registered
 	}
 }
 
@@ -188,9 +196,26 @@ func (a *app) lookUp(c *cobra.Command, list func(ctx context.Context, store *sql
 
 // completeFolded completes the names of runs in the fold database.
 func (a *app) completeFolded(c *cobra.Command, given []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	if len(given) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return a.lookUpInFold(c, func(ctx context.Context, f *fold.Fold) ([]string, error) {
+		return f.RunNames(ctx, a.tenant, prefix, maxCompletions)
+	})
+}
+
+// completeFoldedNode completes the names of nodes in the fold database.
+func (a *app) completeFoldedNode(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return a.lookUpInFold(c, func(ctx context.Context, f *fold.Fold) ([]string, error) {
+		return f.NodeNames(ctx, prefix, maxCompletions)
+	})
+}
+
+// lookUpInFold is like lookUp, for the fold database.
+func (a *app) lookUpInFold(c *cobra.Command, list func(ctx context.Context, f *fold.Fold) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
-	if len(given) > 0 || a.applyEnvironment(c) != nil {
+	if a.applyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true}})
@@ -198,7 +223,7 @@ func (a *app) completeFolded(c *cobra.Command, given []string, prefix string) ([
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer f.Close()
-	names, err := f.RunNames(ctx, a.tenant, prefix, maxCompletions)
+	names, err := list(ctx, f)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

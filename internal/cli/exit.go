@@ -46,6 +46,8 @@ var exitStatuses = []struct {
 	{executor.ErrNotFound, exitNotFound, ""},
 	{fold.ErrNotFound, exitNotFound, ""},
 	{fold.ErrUnknownNode, exitNotFound, ""},
+	{fold.ErrCursorExpired, exitNotFound, ""},
+	{fold.ErrForeignCursor, exitConflict, ""},
 	{outbox.ErrUnknownFold, exitNotFound, ""},
 	{os.ErrNotExist, exitNotFound, ""},
 	{kind.ErrNoProgram, exitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},

@@ -89,10 +89,9 @@ func (a *app) prepare(c *cobra.Command) error {
 			return err
 		}
 	}
-	switch a.output {
-	case "table", "json", "jsonl":
-	default:
-		return usagef("--output: %q is not table, json or jsonl", a.output)
+	if formats := outputFormats(c); !slices.Contains(formats, a.output) {
+		last := len(formats) - 1
+		return usagef("--output: %q is not %s or %s", a.output, strings.Join(formats[:last], ", "), formats[last])
 	}
 	if a.tenant != "" {
 		if err := record.CheckName(a.tenant); err != nil {

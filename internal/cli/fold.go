@@ -74,7 +74,7 @@ The mark's reason is "acknowledged but not delivered".
 		o.Logger = a.Log
 		return untilSignal(c.Context(), a, a.runFold, o)
 	}
-	c.AddCommand(a.foldShow(), a.foldVerify(), a.foldAccept())
+	c.AddCommand(a.foldLs(), a.foldNodes(), a.foldEvents(), a.foldShow(), a.foldVerify(), a.foldAccept())
 	return c
 }
 

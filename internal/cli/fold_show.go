@@ -35,6 +35,7 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 	c.Flags().StringVar(&node, "node", "", "`NAME` of the run's node; required if several nodes have a run with this name")
 	c.Flags().BoolVar(&branches, "branches", false, "show all branches, including abandoned events and events parked behind a gap")
 	c.Flags().IntVar(&history, "history", 0, "`NUMBER` of the history to show, from 1 for the oldest (default: the one with the newest event)")
+	completeFlag(c, "node", a.completeFoldedNode)
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -111,9 +112,9 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	}
 	rows := make([][]string, len(s.Records))
 	for i, r := range s.Records {
-		rows[i] = []string{number(r.LSN), r.Branch, r.Type, truncate(string(r.Data), 200)}
+		rows[i] = []string{number(r.LSN), r.Branch, eventTime(r.Time), r.Type, truncate(r.Subject, 80), truncate(string(r.Data), 200)}
 	}
-	return a.table([]string{"LSN", "BRANCH", "TYPE", "DATA"}, rows)
+	return a.table([]string{"LSN", "BRANCH", "TIME", "TYPE", "SUBJECT", "DATA"}, rows)
 }
 
 // histories prints the histories of a run name, if there are several.

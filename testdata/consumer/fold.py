@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 SCHEMA = """PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
 -- Every distinct version of an event. Two rows with the same key (source, lsn) are a conflict, unless one is a mark.
 CREATE TABLE IF NOT EXISTS record (source TEXT, lsn INTEGER, mark INTEGER, hash TEXT, prevlsn INTEGER, epoch INTEGER,
-  gen INTEGER, type TEXT, data TEXT, PRIMARY KEY (source, lsn, mark, hash, prevlsn));
+  gen INTEGER, type TEXT, data TEXT, subject TEXT, time TEXT, PRIMARY KEY (source, lsn, mark, hash, prevlsn));
 -- The version that counts for each key: a real event in preference to a mark, then the smaller hash.
 CREATE VIEW IF NOT EXISTS event AS SELECT * FROM (
   SELECT *, row_number() OVER (PARTITION BY source, lsn ORDER BY mark, hash, prevlsn) AS place FROM record) WHERE place = 1;
@@ -64,9 +64,9 @@ def fold(db, topic, payload):
         time = datetime.strptime(e["time"], "%Y-%m-%dT%H:%M:%S.%fZ") - datetime(1970, 1, 1)
         content = e["type"], e.get("subject") or "", str(time // timedelta(microseconds=1)), "", e["data"]
         hashed = hashlib.sha256(b"".join(len(b).to_bytes(8, "big") + b for b in map(str.encode, content))).hexdigest()
-        row = e["source"], lsn, e["type"] == "postrider.record.dead", hashed, prevlsn, epoch, gen, e["type"], e["data"]
+        row = e["source"], lsn, e["type"] == "postrider.record.dead", hashed, prevlsn, epoch, gen, e["type"], e["data"], content[1], e["time"]
         with db:  # one transaction
-            new = db.execute("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", row).rowcount
+            new = db.execute("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", row).rowcount
             if e.get("nodedb"):
                 db.execute("INSERT INTO origin VALUES (?, ?) ON CONFLICT DO NOTHING", (e["source"], e["nodedb"]))
     except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:  # not sqlite3.Error
@@ -112,20 +112,20 @@ def live_branches(branches: dict[str, Branch], run: str) -> list[Branch]:
     return [b for b in known if next((not later.parent for later in known if later > b and later.db == b.db), True)]
 
 
-def lineage(db: sqlite3.Connection, branches: dict[str, Branch], live: Branch) -> list[tuple[str, int, str, str]]:
-    """Returns (source, lsn, type, data) for each event of a history up to the first gap."""
+def lineage(db: sqlite3.Connection, branches: dict[str, Branch], live: Branch) -> list[tuple[str, int, str, str, str, str]]:
+    """Returns (source, lsn, type, data, subject, time) for each event of a history up to the first gap."""
     b, pieces = live, [(live.source, live.fork_lsn, 1 << 62)]  # the LSN range (start, end] of each branch, root first
     while b.parent in branches and branches[b.parent].gen < b.gen:
         b = branches[b.parent]
         pieces.insert(0, (b.source, b.fork_lsn, min(pieces[0][1:])))
 
-    shown: list[tuple[str, int, str, str]] = []
+    shown: list[tuple[str, int, str, str, str, str]] = []
     for piece in pieces:
-        for lsn, prevlsn, kind, data in db.execute(
-                "SELECT lsn, prevlsn, type, data FROM event WHERE source = ? AND lsn > ? AND lsn <= ? ORDER BY lsn", piece):
+        for lsn, prevlsn, kind, data, subject, time in db.execute(
+                "SELECT lsn, prevlsn, type, data, subject, time FROM event WHERE source = ? AND lsn > ? AND lsn <= ? ORDER BY lsn", piece):
             if prevlsn != (shown[-1][1] if shown else 0):
                 return shown  # a gap: later events are parked
-            shown.append((piece[0], lsn, kind, data))
+            shown.append((piece[0], lsn, kind, data, subject, time))
     return shown
 
 
@@ -141,8 +141,8 @@ def show(db: sqlite3.Connection, run: str) -> str:
     branches, lines = read_branches(db, node), []
     for live in live_branches(branches, run) or [Branch(0, 0, "", "", False)]:
         events = lineage(db, branches, live)
-        records = ",".join(f'{{"branch":{branch(source)},"lsn":{lsn},"type":{text(kind)},"data":{data}}}'
-                           for source, lsn, kind, data in events)
+        records = ",".join(f'{{"branch":{branch(source)},"lsn":{lsn},"type":{text(kind)},"data":{data},"subject":{text(subject)},"time":{text(time)}}}'
+                           for source, lsn, kind, data, subject, time in events)
         lines.append(f'{{"tenant":{text(tenant)},"node":{text(node)},"run":{text(name)},"branch":{branch(live.source)},'
                      f'"lsn":{events[-1][1] if events else 0},"records":[{records}]}}')
     return "\n".join(lines)

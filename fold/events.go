@@ -1,0 +1,180 @@
+package fold
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"time"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// EventFilter selects events. A field with its zero value selects all.
+type EventFilter struct {
+	Tenant, Node, Run string
+	Type              string
+	Since, Until      time.Time // Since is inclusive, and Until is exclusive
+}
+
+// Matches reports whether the filter selects a change. Type, Since and Until apply only to appends, because a retraction may
+// cover events of any type and time.
+func (q *EventFilter) Matches(c *Change) bool {
+	is := func(want, value string) bool { return want == "" || want == value }
+	if !is(q.Tenant, c.Tenant) || !is(q.Node, c.Node) || !is(q.Run, c.Run) {
+		return false
+	}
+	since, until := q.bounds()
+	return c.Op == Retract || is(q.Type, c.Type) && c.Time.UnixMicro() >= since && c.Time.UnixMicro() <= until
+}
+
+// bounds returns the first and the last microsecond that the filter selects.
+func (q *EventFilter) bounds() (since, until int64) {
+	since, until = -unbounded, unbounded
+	if !q.Since.IsZero() {
+		since = q.Since.Add(time.Microsecond - 1).UnixMicro()
+	}
+	if !q.Until.IsZero() {
+		until = q.Until.Add(-1).UnixMicro()
+	}
+	return since, until
+}
+
+// Events returns a page of the view events: up to limit rows, and fewer if they are large. If more is true, further events may
+// follow. To continue, pass the page's last event as after, of which only Time, Tenant, Node, Run, Branch and LSN are needed.
+// after is nil for the first page.
+//
+// If the filter names a run, its events are in the order of its history, and runs of that name are sorted by tenant and node.
+// Otherwise events are sorted by time, tenant, node, run, LSN and branch. Each page is read in its own transaction, so a
+// listing is not a snapshot. Use Changes to keep a copy of the view.
+func (f *Fold) Events(ctx context.Context, q EventFilter, after *Event, limit int) (list []Event, more bool, err error) {
+	page := eventPage{limit: max(limit, 1)}
+	if after == nil {
+		after = &Event{}
+	}
+	err = f.snapshot(ctx, func(tx *sql.Tx) error {
+		if q.Run != "" {
+			return page.readHistories(ctx, tx, &q, after)
+		}
+		return page.readByTime(ctx, tx, &q, after)
+	})
+	if err != nil {
+		return nil, false, fmt.Errorf("list events: %w", err)
+	}
+	return page.list, page.full(), nil
+}
+
+// eventPage collects events up to a number and a size.
+type eventPage struct {
+	list         []Event
+	limit, bytes int
+}
+
+func (p *eventPage) full() bool { return len(p.list) >= p.limit || p.bytes >= maxPageBytes }
+
+// read adds the rows of a query until the page is full. The query returns the columns of the view events.
+func (p *eventPage) read(ctx context.Context, tx *sql.Tx, query string, args ...any) error {
+	rows, err := tx.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var e Event
+	dest := []any{&e.Tenant, &e.Node, &e.Database, &e.Run, &e.Branch, &e.LSN, &e.Step, &e.Type, &e.Subject, (*storedTime)(&e.Time), &e.Correlation, &e.Data}
+	for !p.full() && rows.Next() {
+		if err := rows.Scan(dest...); err != nil {
+			return err
+		}
+		p.list = append(p.list, e)
+		p.bytes += len(e.Data) + len(e.Type) + len(e.Subject) + len(e.Correlation)
+	}
+	return rows.Err()
+}
+
+// eventsByTimeSQL walks the index on time, and sorts only the events that share a microsecond; see TestListingsUseIndexes.
+const eventsByTimeSQL = `SELECT tenant, node, database, run, branch, lsn, step, type, subject, time, correlation, data FROM events
+	WHERE time >= ?1 AND time <= ?2 AND ?3 IN ('', tenant) AND ?4 IN ('', node) AND ?5 IN ('', type)
+		AND (+time, tenant, node, run, lsn, branch) > (?6, ?7, ?8, ?9, ?10, ?11)
+	ORDER BY time, tenant, node, run, lsn, branch LIMIT ?12`
+
+func (p *eventPage) readByTime(ctx context.Context, tx *sql.Tx, q *EventFilter, after *Event) error {
+	text := func(us int64) string { return string(record.AppendTime(nil, us)) }
+	since, until := q.bounds()
+	last := ""
+	if after.Branch != "" {
+		last = text(after.Time.UnixMicro())
+	}
+	return p.read(ctx, tx, eventsByTimeSQL, max(text(since), last), text(until), q.Tenant, q.Node, q.Type,
+		last, after.Tenant, after.Node, after.Run, after.LSN, after.Branch, p.limit)
+}
+
+// historyOrderSQL sorts the branches b of one run u by their rows v of table visible: one database after another, and each
+// parent before its child.
+const historyOrderSQL = "(SELECT min(e.epoch) FROM epoch e WHERE e.node = u.node AND e.owner = v.db), v.db, b.epoch, b.gen, b.ulid"
+
+// historyBranchesSQL also returns the branches that are undone, because the previous page may have ended on one.
+const historyBranchesSQL = `SELECT u.tenant, n.name, v.db, b.ulid, b.id, v.lo, v.hi
+	FROM run u CROSS JOIN node n ON n.id = u.node CROSS JOIN branch b ON b.run = u.id CROSS JOIN visible v ON v.branch = b.id
+	WHERE u.name = ?1 AND ?2 IN ('', u.tenant) AND ?3 IN ('', n.name) AND (+u.tenant, +n.name) >= (?4, ?5)
+	ORDER BY +u.tenant, n.name, ` + historyOrderSQL
+
+const branchEventsSQL = `SELECT ?1, ?2, ?3, ?4, ?5, lsn, step, type, subject, occurred_us, correlation, data FROM record
+	WHERE branch = ?6 AND shown = 1 AND lsn > ?7 AND lsn <= ?8 AND ?9 IN ('', type) AND occurred_us BETWEEN ?10 AND ?11 ORDER BY lsn`
+
+func (p *eventPage) readHistories(ctx context.Context, tx *sql.Tx, q *EventFilter, after *Event) error {
+	var branches []feedBranch
+	err := sqlite.EachRow(ctx, txQuerier{tx}, "list the branches of run "+q.Run, historyBranchesSQL,
+		[]any{q.Run, q.Tenant, q.Node, after.Tenant, after.Node}, func(rows *sql.Rows) error {
+			var b feedBranch
+			err := rows.Scan(&b.names.Tenant, &b.names.Node, &b.names.Database, &b.names.Branch, &b.id, &b.lo, &b.hi)
+			branches = append(branches, b)
+			return err
+		})
+	if err != nil {
+		return err
+	}
+	if after.Branch != "" {
+		i := slices.IndexFunc(branches, func(b feedBranch) bool {
+			return b.names.Tenant == after.Tenant && b.names.Node == after.Node && b.names.Branch == after.Branch
+		})
+		if i < 0 {
+			return fmt.Errorf("continue after branch %s, which is not in the history of run %s", after.Branch, q.Run)
+		}
+		branches = branches[i:]
+		branches[0].lo = max(branches[0].lo, after.LSN)
+	}
+	since, until := q.bounds()
+	for i := 0; i < len(branches) && err == nil && !p.full(); i++ {
+		b, e := &branches[i], &branches[i].names
+		err = p.read(ctx, tx, branchEventsSQL, e.Tenant, e.Node, e.Database, q.Run, e.Branch, b.id, b.lo, b.hi, q.Type, since, until)
+	}
+	return err
+}
+
+// txQuerier lets sqlite.EachRow read from a transaction of Fold.snapshot.
+type txQuerier struct{ tx *sql.Tx }
+
+func (q txQuerier) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	return q.tx.QueryContext(ctx, query, args...)
+}
+
+// CatchUp is like Follow, but returns once it has passed every change that the feed had when CatchUp was called.
+func (f *Fold) CatchUp(ctx context.Context, after Cursor, handle func([]Change) error) error {
+	last, err := f.LastCursor(ctx)
+	if err != nil {
+		return err
+	}
+	end, err := last.parse()
+	for reached := (position{seq: -1}); err == nil && reached.seq < end.seq; {
+		var list []Change
+		if list, err = f.Changes(ctx, after, followPage); err != nil || len(list) == 0 {
+			break
+		}
+		after = list[len(list)-1].Cursor
+		if err = handle(list); err == nil {
+			reached, err = after.parse()
+		}
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"postrider/fold"
+)
+
+func (a *app) foldLs() *cobra.Command {
+	var filter fold.RunFilter
+	c := &cobra.Command{
+		Use:   "ls",
+		Short: "List the fold's runs, sorted by tenant and name",
+		Long: `List the runs that the fold knows, with the number of visible events and the time of the last one.
+
+STATUS is open, paused, done or failed, according to the run's last visible events, and unknown if they do not tell.
+After a restore of its node, a run is undecided until the fold learns whether the backup had it, and discarded if not.
+MISSING says whether the fold knows of events that it has not received. PARKED counts the events that wait for them.`,
+		Example:     "  postrider fold ls\n  postrider fold ls --node edge-1 --prefix order-\n  postrider fold ls --tenant '' -o csv",
+		Annotations: map[string]string{printsCSV: ""},
+		Args: func(c *cobra.Command, given []string) error {
+			a.ignoredFlags = []string{"node", "prefix"} // POSTRIDER_NODE is meant for a node on the same machine
+			return a.noArgs(c, given)
+		},
+	}
+	c.Flags().StringVar(&filter.Node, "node", "", "list only the runs of node `NAME`")
+	c.Flags().StringVar(&filter.Prefix, "prefix", "", "list only the runs whose names start with `TEXT`")
+	completeFlag(c, "node", a.completeFoldedNode)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		filter.Tenant = a.tenant
+		return a.withFold(c, untimed, func(ctx context.Context, f *fold.Fold) error {
+			out := newListing(a, a.output, runLayout())
+			err := printPages(ctx, out, func(ctx context.Context, after *fold.RunInfo) ([]fold.RunInfo, bool, error) {
+				runs, err := f.Runs(ctx, filter, after, page)
+				return runs, len(runs) == page, err
+			})
+			if err != nil {
+				return err
+			}
+			return a.hintAtOtherTenants(ctx, c, f)
+		})
+	}
+	return c
+}
+
+// hintAtOtherTenants tells a user who has not selected a tenant on the command line that the listing has left some out.
+func (a *app) hintAtOtherTenants(ctx context.Context, c *cobra.Command, f *fold.Fold) error {
+	if a.onCommandLine(c, "tenant") {
+		return nil
+	}
+	tenants, err := f.Tenants(ctx, 2)
+	if slices.ContainsFunc(tenants, func(t string) bool { return t != a.tenant }) {
+		fmt.Fprintf(a.Stderr, "hint: this lists only tenant %s, and the fold has others; use --tenant '' to list all\n", a.tenant)
+	}
+	return err
+}
+
+func runLayout() layout[fold.RunInfo] {
+	return layout[fold.RunInfo]{
+		tableHead: []string{"TENANT", "NODE", "RUN", "STATUS", "EVENTS", "LAST EVENT", "MISSING", "PARKED"},
+		tableRow: func(r *fold.RunInfo) []string {
+			return []string{r.Tenant, r.Node, r.Run, r.Status, number(r.Events), optionalTime(r.LastEvent), yesNo(r.Missing), number(r.Parked)}
+		},
+		csvHead: []string{"tenant", "node", "run", "status", "events", "last_event_at", "missing", "parked"},
+		csvRow: func(r *fold.RunInfo) []string {
+			return []string{csvText(r.Tenant), csvText(r.Node), csvText(r.Run), r.Status, number(r.Events), optionalTime(r.LastEvent),
+				strconv.FormatBool(r.Missing), number(r.Parked)}
+		},
+		json: func(r *fold.RunInfo, dst []byte) []byte {
+			return append(dst, object("tenant", r.Tenant, "node", r.Node, "run", r.Run, "status", r.Status, "events", r.Events,
+				"last_event_at", orNull(optionalTime(r.LastEvent)), "missing", r.Missing, "parked", r.Parked)...)
+		},
+	}
+}

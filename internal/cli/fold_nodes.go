@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"postrider/fold"
+)
+
+func (a *app) foldNodes() *cobra.Command {
+	return &cobra.Command{
+		Use:   "nodes",
+		Short: "List the nodes, whether they are online, and how far the fold is behind each",
+		Long: `List the nodes that the fold has heard of, in all tenants.
+
+  STATUS       online, offline, or silent if the node is announced as online but does not answer the fold's probes;
+               unknown while the fold is not running, is not connected, or has not received the node's state
+  LAST SEEN    when a live message from the node arrived, or when it committed its newest event
+  DELAY        from the commit of the last stored event to its arrival, including any difference between the clocks
+  UNCONFIRMED  shipments that the node has announced, but whose contents it has not reported to the fold yet
+  INCOMPLETE   runs in which events are known to be missing; fold ls shows which
+  PARKED       events that are stored, but hidden until the missing ones arrive
+
+The running fold records a change of status within about a second, and the next three columns within 15 seconds.`,
+		Example:     "  postrider fold nodes\n  postrider fold nodes -o jsonl | jq 'select(.status != \"online\")'",
+		Annotations: map[string]string{printsCSV: ""},
+		Args:        a.rejectFlags(a.noArgs, "tenant"),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.withFold(c, untimed, func(ctx context.Context, f *fold.Fold) error {
+				var subscribed bool
+				out := newListing(a, a.output, nodeLayout())
+				err := printPages(ctx, out, func(ctx context.Context, after *fold.NodeInfo) (nodes []fold.NodeInfo, more bool, err error) {
+					nodes, subscribed, err = f.Nodes(ctx, cmp.Or(after, &fold.NodeInfo{}).Node, page)
+					return nodes, len(nodes) == page, err
+				})
+				if err == nil && !subscribed {
+					fmt.Fprintln(a.Stderr, "hint: the status is unknown, because the fold is not running, is not connected to its broker, or is of an earlier version")
+				}
+				return err
+			})
+		},
+	}
+}
+
+func nodeLayout() layout[fold.NodeInfo] {
+	seconds := func(d *time.Duration) string {
+		if d == nil {
+			return ""
+		}
+		return strconv.FormatFloat(d.Seconds(), 'f', 6, 64)
+	}
+	return layout[fold.NodeInfo]{
+		tableHead: []string{"NODE", "STATUS", "LAST SEEN", "DELAY", "UNCONFIRMED", "INCOMPLETE", "PARKED"},
+		tableRow: func(n *fold.NodeInfo) []string {
+			status, delay := n.Status, ""
+			if status == "unknown" && n.Announced != "" {
+				status += " (was " + n.Announced + ")"
+			}
+			if n.Delay != nil {
+				delay = n.Delay.Round(time.Millisecond).String()
+			}
+			return []string{n.Node, status, optionalTime(n.LastSeen), delay, number(n.Unconfirmed), number(n.IncompleteRuns), number(n.Parked)}
+		},
+		csvHead: []string{"node", "status", "announced", "last_seen_at", "delay_seconds", "unconfirmed", "incomplete_runs", "parked"},
+		csvRow: func(n *fold.NodeInfo) []string {
+			return []string{csvText(n.Node), n.Status, n.Announced, optionalTime(n.LastSeen), seconds(n.Delay), number(n.Unconfirmed),
+				number(n.IncompleteRuns), number(n.Parked)}
+		},
+		json: func(n *fold.NodeInfo, dst []byte) []byte {
+			return append(dst, object("node", n.Node, "status", n.Status, "announced", orNull(n.Announced), "last_seen_at", orNull(optionalTime(n.LastSeen)),
+				"delay_seconds", raw(cmp.Or(seconds(n.Delay), "null")), "unconfirmed", n.Unconfirmed, "incomplete_runs", n.IncompleteRuns, "parked", n.Parked)...)
+		},
+	}
+}
