@@ -7,7 +7,7 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores.
 SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
-PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates examples/thermostat
+PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates examples/thermostat examples/feed
 JS_SOURCE = internal/starter/templates/agent.mjs $(wildcard examples/order/*.js)
 JS_TOOLS = .ci/js
 
@@ -45,7 +45,8 @@ lint: # builds the linter on first use
 
 lint-python:
 	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE)
-	mypy --cache-dir /dev/null --ignore-missing-imports $(PYTHON_SOURCE)
+	mypy --cache-dir /dev/null --ignore-missing-imports $(filter-out examples/feed,$(PYTHON_SOURCE))
+	mypy --cache-dir /dev/null examples/feed # separately, because testdata/consumer also has a module named consumer
 
 lint-js: $(JS_TOOLS)/node_modules/.package-lock.json # installs the tools on first use
 	$(JS_TOOLS)/node_modules/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0 $(JS_SOURCE)

@@ -70,6 +70,7 @@ var arrows = map[string][]string{
 	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite", "internal/starter"},
 	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/record", "internal/schedule", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
+	"examples/embed/follow":       {"fold"},
 	"internal/e2e":                {},
 	"executor":                    {"executor/admin", "executor/query", "executor/internal/ticker", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
 	"executor/internal/ticker":    {"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite"},
@@ -119,7 +120,7 @@ var onlyImporters = map[string][]string{
 	"github.com/oklog/run":           {"node", "relay"},
 	"github.com/klauspost/compress":  {"internal/delta"},
 	"github.com/netresearch/go-cron": {"internal/schedule"},
-	"os/signal":                      {"internal/cli", "examples/embed"},
+	"os/signal":                      {"internal/cli", "examples/embed", "examples/embed/follow"},
 	"os/exec":                        {"internal/kind", "internal/benchtest"},
 	"net/http":                       {"internal/httpapi", "internal/kind", "internal/mqtt", "internal/testkit"}, // mqtt: for websockets
 	"github.com/cloudevents/sdk-go":  nil,                                                                        // an independent reader, for tests
