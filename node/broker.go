@@ -3,6 +3,8 @@ package node
 import (
 	"cmp"
 	"errors"
+	"log/slog"
+	"strings"
 	"time"
 
 	"postrider/internal/mqtt"
@@ -12,7 +14,10 @@ import (
 // Broker specifies how to connect to an MQTT broker. The files are read for every connection, so updated credentials are used
 // without a restart.
 type Broker struct {
-	URL          string // tcp://, mqtt://, tls://, ssl://, mqtts://, ws://, wss:// or host:port
+	// URL starts with tcp://, mqtt://, tls://, ssl://, mqtts://, ws:// or wss://, or is host:port. For a cluster, it is a
+	// comma-separated list of up to 16 addresses. Connections use one of them, and fail over to the others.
+	URL string
+
 	ClientID     string // default an ID stored in the database; a node also connects as ID-in and ID-look
 	User         string
 	PasswordFile string // one line with the password or token; mode 0600 or 0640
@@ -62,6 +67,13 @@ func (b Broker) clientOptions() mqtt.Options {
 		Limits: mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate}}
 }
 
+// failoverOptions is clientOptions for a process that reconnects, and so must remember which address works.
+func (b Broker) failoverOptions(log *slog.Logger) mqtt.Options {
+	o := b.clientOptions()
+	o.Failover = mqtt.NewFailover(b.URL, log)
+	return o
+}
+
 // validate rejects settings with which no connection could succeed. It does not connect.
 func (b Broker) validate() error {
 	if (b.CertFile == "") != (b.KeyFile == "") {
@@ -86,12 +98,15 @@ func (b Broker) validate() error {
 	)
 }
 
-// redactedURL is the URL for logs: without the password, and without the query, which may contain a token.
+// redactedURL is the URL for logs, without the secrets of any address.
 func (b Broker) redactedURL() string {
-	u, err := mqtt.ParseBroker(b.URL)
+	addresses, err := mqtt.ParseBrokers(b.URL)
 	if err != nil {
 		return "?"
 	}
-	u.RawQuery = ""
-	return u.Redacted()
+	shown := make([]string, len(addresses))
+	for i, u := range addresses {
+		shown[i] = mqtt.Redacted(u)
+	}
+	return strings.Join(shown, ",")
 }

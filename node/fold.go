@@ -55,7 +55,7 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	if err := topics.CheckCloudLimits(o.Tenant, f.Name(), ""); err != nil {
 		log.Warn("some brokers would refuse this fold's topics", "err", err)
 	}
-	subscriber, err := fold.NewSubscriber(f.Fold, fold.SubscriberOptions{Broker: o.Broker.clientOptions(), Topics: topics,
+	subscriber, err := fold.NewSubscriber(f.Fold, fold.SubscriberOptions{Broker: o.Broker.failoverOptions(log), Topics: topics,
 		Partitions: o.Partitions, Tenant: o.Tenant, Logger: log.With("broker", o.Broker.redactedURL())})
 	if err != nil {
 		return err

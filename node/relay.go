@@ -76,10 +76,11 @@ func receiveOnceRegistered(store *Store) relay.Receive {
 // newRelay builds a relay with its three connections: one publishes, one receives inputs, and one reads the node's retained
 // state. It registers the relay's metrics and health checks with http.
 func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.FoldTracker, http *httpServer) *relay.Relay {
+	failover := mqtt.NewFailover(o.Broker.URL, o.Logger)
 	client := func(b Broker, suffix string) mqtt.Options {
 		c := b.clientOptions()
 		c.ClientID = cmp.Or(c.ClientID, db.id.ClientID) + suffix
-		c.Prompt = o.Dev != nil
+		c.Prompt, c.Failover = o.Dev != nil, failover
 		return c
 	}
 	log := o.Logger.With("broker", o.Broker.redactedURL())

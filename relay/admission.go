@@ -139,7 +139,7 @@ func (v *Receiver) discardSession(ctx context.Context, other *record.Birth) erro
 	if other.Session == sessionHash(&v.broker) || other.Session == "" && v.o.Session != "" || v.o.Birth.sharedID.Load() {
 		return nil
 	}
-	if has, err := v.box.HasSession(ctx, v.sessionKey); !has || err != nil {
+	if known, err := v.stored.knownKeys(ctx); len(known) == 0 || err != nil {
 		return err
 	}
 	clean, err := mqtt.Dial(ctx, v.broker)
@@ -149,7 +149,7 @@ func (v *Receiver) discardSession(ctx context.Context, other *record.Birth) erro
 	clean.Close()
 	v.filtersLoaded = false
 	v.log.Warn("discarded the inputs queued for this database, because they belong to an older database with this node's name", "other_db", other.DB)
-	return v.box.SessionDiscarded(ctx, v.sessionKey)
+	return v.stored.discarded(ctx)
 }
 
 // sessionHash identifies the persistent session of a Receiver without publishing its client ID. It is empty for nil.

@@ -23,6 +23,7 @@ func (r *Relay) adaptDial(dial func(context.Context) (Conn, error)) func(context
 		if c, ok := conn.(interface{ RoundTrip() time.Duration }); ok {
 			r.minAckTimeout = max(r.minAckTimeout, ackRoundTrips*c.RoundTrip())
 		}
+		r.server, _ = conn.(clusterConn)
 		r.ackTimeout = max(r.ackTimeout, r.minAckTimeout)
 		closed, stop := context.WithCancel(context.WithoutCancel(ctx))
 		c := &interruptibleConn{Conn: conn, stop: stop, stopped: make(chan struct{})}
@@ -33,6 +34,9 @@ func (r *Relay) adaptDial(dial func(context.Context) (Conn, error)) func(context
 		return c, nil
 	}
 }
+
+// clusterConn is a connection that can make the next one use another server of a cluster.
+type clusterConn interface{ AvoidServer(error) error }
 
 // interruptibleConn kills its connection if a Publish is still blocked after the grace period of a shutdown. Publish blocks
 // while the link is stalled or the connection's limits are reached.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/oklog/run"
@@ -56,7 +55,7 @@ type Receiver struct {
 	o             ReceiverOptions
 	log           *slog.Logger
 	sub           mqtt.Subscription
-	sessionKey    string                                   // broker host and Session: the key in the subscription table
+	stored        storedSession
 	staleFilters  []string                                 // no longer configured, but possibly still in the broker's session
 	filtersLoaded bool                                     // staleFilters has been read from the database
 	onSync        func(topic record.Topic, payload []byte) // passes a fold's request to the Relay
@@ -92,13 +91,9 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	host := ""
-	if u, err := mqtt.ParseBroker(broker.Broker); err == nil { // with an invalid URL, the receiver never connects anyway
-		host = strings.TrimSpace(u.Host + " " + o.Session)
-	}
 	v := &Receiver{
-		sessionKey: host,
-		box:        box, ingress: ingress, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
+		stored: newStoredSession(box, broker.Broker, o.Session),
+		box:    box, ingress: ingress, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
 		sub: inboundSubscription(ingress, box.Node()),
 		connected: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected",
 			Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0."}),
@@ -118,7 +113,7 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 	}
 	v.sub.BeforeConnect = func(ctx context.Context) error {
 		v.sub.Resume = false
-		return box.Connecting(ctx, host)
+		return v.stored.connecting(ctx)
 	}
 	v.unmatched = v.messages.WithLabelValues("unmatched")
 	if o.Metrics != nil {
@@ -173,7 +168,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
 	v.health.loop.beat()
 	// A refused CONNECT leaves the broker's session unchanged, so the session can still be resumed.
-	if refused := (*mqtt.RefusedError)(nil); resume && errors.As(err, &refused) {
+	if resume && !v.sub.Resume && mqtt.LeftSessionUnchanged(err) {
 		v.sub.Resume = true
 		return errors.Join(err, v.recordSubscribed(ctx))
 	}
@@ -247,7 +242,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 func (v *Receiver) recordSubscribed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	return v.box.Subscribed(ctx, v.sessionKey, without(v.sub.Filters, v.sub.Added))
+	return v.stored.subscribed(ctx, without(v.sub.Filters, v.sub.Added))
 }
 
 func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error {
@@ -259,7 +254,7 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 			return err
 		}
 	}
-	if err := v.box.Unsubscribed(ctx, v.sessionKey, v.staleFilters); err != nil {
+	if err := v.stored.unsubscribed(ctx, v.staleFilters); err != nil {
 		return err
 	}
 	v.log.Info("removed subscriptions that are no longer configured", "filters", len(v.staleFilters))

@@ -25,10 +25,14 @@ func inboundSubscription(in *record.Ingress, node string) mqtt.Subscription {
 // loadFilters compares the configured filters with those that the database lists for the broker's session. If only inbox
 // filters are missing, as after an upgrade, the others are not subscribed again, which would repeat their retained messages.
 func (v *Receiver) loadFilters(ctx context.Context) error {
-	stale, granted, err := v.box.Subscribing(ctx, v.sessionKey, v.sub.Filters)
+	known, err := v.stored.knownKeys(ctx)
+	if err != nil {
+		return err
+	}
+	stale, granted, err := v.stored.subscribing(ctx, known, v.sub.Filters)
 	inboxes := v.ingress.Topics.Accepted(v.ingress.Topics.NodeInboxFilter("", v.ingress.Node))
 	if others := without(v.sub.Filters, inboxes); err == nil && !granted && len(others) > 0 {
-		if _, granted, err = v.box.Subscribing(ctx, v.sessionKey, others); granted {
+		if _, granted, err = v.stored.subscribing(ctx, known, others); granted {
 			v.sub.Added = inboxes
 		}
 	}

@@ -63,6 +63,7 @@ type Relay struct {
 	metrics       *metrics
 	wake          chan struct{}
 	ackTimeout    time.Duration   // current PUBACK timeout; doubles after each session that times out without progress
+	server        clusterConn     // the last connection; nil if it cannot fail over
 	minAckTimeout time.Duration   // Options.AckTimeout, extended for the round trip of the current connection
 	unacked       map[int64]int64 // per branch, the highest LSN that earlier sessions published but did not acknowledge
 	probation     probation

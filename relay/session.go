@@ -162,6 +162,9 @@ func (s *session) run(ctx context.Context) sessionResult {
 			end.err = errEnded
 		}
 	}
+	if errors.Is(end.err, mqtt.ErrTimeout) && s.r.server != nil { // a server without a quorum may answer pings but send no PUBACK
+		end.err = s.r.server.AvoidServer(end.err)
+	}
 	end.progress = s.acked.Load()
 	for f := range s.inFlight { // closed by the publisher
 		s.markUnacked(f)

@@ -21,7 +21,8 @@ restart. Messages that the broker has queued for one --broker-client-id are not 
 
 // brokerFlags defines the flags for connecting to a broker. It appends more to the help text of --broker.
 func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
-	f.StringVar(&b.URL, "broker", "", "broker `URL`: tcp://, mqtt://, tls://, ssl://, mqtts://, ws://, wss:// or host:port"+more)
+	f.Var((*brokerList)(&b.URL), "broker",
+		"broker `URL`: tcp://, mqtt://, tls://, ssl://, mqtts://, ws://, wss:// or host:port; for a cluster, list up to 16 with commas or repeat the flag"+more)
 	f.StringVar(&b.User, "broker-user", "", "user `NAME` for the broker")
 	f.StringVar(&b.PasswordFile, "broker-password-file", "", "`FILE` with the broker password or token on one line; mode 0600 or 0640")
 	f.StringVar(&b.CAFile, "broker-ca", "", "CA certificate `FILE` for the broker, in PEM format (default: system roots)")
@@ -38,6 +39,29 @@ func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
 	f.IntVar(&b.MaxRate, "broker-max-rate", 0, "publish at most `N` messages per second on a connection (default: no limit)")
 	setFlagGroup(f, groupBroker, "broker", "broker-user", "broker-password-file", "broker-ca", "broker-cert", "broker-key", "broker-client-id",
 		"broker-alpn", "broker-timeout", "broker-max-inflight", "broker-max-inflight-bytes", "broker-max-rate")
+}
+
+// brokerList is the value of --broker, to which each use of the flag adds addresses. It is a pflag.SliceValue, so its
+// environment variable may have one value on each line.
+type brokerList string
+
+func (l *brokerList) Type() string          { return "string" }
+func (l *brokerList) String() string        { return string(*l) }
+func (l *brokerList) GetSlice() []string    { return mqtt.SplitBrokers(string(*l)) }
+func (l *brokerList) Append(s string) error { return l.Set(s) }
+
+// Set does not validate, because pflag's error would repeat the value with its password.
+func (l *brokerList) Set(s string) error {
+	*l = brokerList(mqtt.JoinBrokers(string(*l), s))
+	return nil
+}
+
+func (l *brokerList) Replace(values []string) error {
+	*l = ""
+	for _, s := range values {
+		_ = l.Set(s)
+	}
+	return nil
 }
 
 // inboundFlags defines the flags for separate credentials of the connection that receives inputs.
@@ -87,7 +111,7 @@ func checkBrokerFlags(b node.Broker) error {
 // that a command fails before it creates a database.
 func brokerOptions(b node.Broker) (mqtt.Options, error) {
 	o := mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
-		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile, ALPN: b.ALPN,
+		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile, ALPN: b.ALPN, Failover: mqtt.NewFailover(b.URL, nil),
 		ConnectTimeout: b.Timeout, PingTimeout: b.Timeout, WriteTimeout: b.Timeout,
 		Limits: mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate}}
 	err := o.Check()

@@ -51,7 +51,8 @@ has one line for each damaged branch.
 With --broker, also check the broker by publishing a test message on the node's own topic and waiting to receive it.
 Report another database that uses the node's name, and a broker that refuses retained messages, wills or two
 connections. Then test whether the broker allows the node's topics for events, resends, heads, commands, receipts and
-sync requests. Use the node's credentials. Nodes and folds ignore the test messages.
+sync requests. Use the node's credentials. Nodes and folds ignore the test messages. With several addresses, check each
+one, and then whether they share their sessions.
 
 With --agent, which has the same format as for serve, also start each agent and invoke it for one step of a nonexistent
 run named doctor-…, with an input whose data is null. The reply is discarded, but the agent's own side effects, such as
@@ -101,7 +102,7 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	var each sync.WaitGroup // the broker and agent checks can be slow, so they run concurrently
 	var broker []finding
 	rest := make([]finding, len(d.Agents))
-	each.Go(func() { broker = a.checkBroker(ctx, d, node) })
+	each.Go(func() { broker = a.checkBrokers(ctx, d, node) })
 	for i, agent := range d.Agents {
 		each.Go(func() { rest[i] = checkAgent(ctx, d, agent) })
 	}

@@ -18,7 +18,7 @@ import (
 
 const nameInUseHint = "check --db and --node; if this database replaces the other, stop the other node"
 
-// checkBroker returns the finding "broker", followed by those about the broker's sessions, features and topics.
+// checkBroker checks one address. It returns the finding "broker", followed by those about the broker's sessions, features and topics.
 func (a *app) checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node) []finding {
 	if d.Broker.URL == "" {
 		return []finding{a.checkLastFailure(ctx, node, "no broker specified", "use --broker URL to check a broker")}

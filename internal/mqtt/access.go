@@ -38,7 +38,7 @@ type AccessTester struct {
 	conn    *accessConn // nil until the first test, and after a disconnect
 }
 
-// NewAccessTester returns a tester that connects on first use. Close it afterwards.
+// NewAccessTester returns a tester for one address. It connects on first use. Close it afterwards.
 func NewAccessTester(o Options) *AccessTester { return &AccessTester{o: o, version: version5} }
 
 // Close disconnects.

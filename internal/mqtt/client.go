@@ -13,13 +13,15 @@ type Client struct{ *session }
 
 // Dial connects and waits for the CONNACK, until it times out (see Options.ConnectTimeout) or ctx is done. Invalid options
 // return the same errors as Options.Check. Connection errors wrap ErrUnreachable, ErrTimeout, ErrPeerClosed, ErrProtocol, a
-// *RefusedError or the cause of ctx.
+// *RefusedError or the cause of ctx. With several addresses, Dial tries each once; see FirstWorking.
 func Dial(ctx context.Context, o Options) (*Client, error) {
-	s, err := dial(ctx, o, true, nil, func(*session, Message) {})
-	if err != nil {
-		return nil, err
-	}
-	return &Client{s}, nil
+	return FirstWorking(ctx, o, func(o Options) (*Client, error) {
+		s, err := dial(ctx, o, true, nil, func(*session, Message) {})
+		if err != nil {
+			return nil, err
+		}
+		return &Client{s}, nil
+	})
 }
 
 // Delivery tracks the outcome of one published message.

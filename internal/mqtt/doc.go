@@ -8,6 +8,8 @@
 // only when its consumer calls Ack. The two must not share a client ID, because the packet IDs of the two directions would
 // collide in the broker.
 //
+// A broker may be a cluster with several addresses. Connecting then tries each address once, in the order of a [Failover].
+//
 // Timeouts adapt to the round trip that is measured while connecting. A malformed packet from the broker ends the connection
 // with [ErrProtocol], and never reaches paho. Memory use does not depend on what the broker sends; see [MaxPayload].
 package mqtt

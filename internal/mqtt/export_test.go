@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"cmp"
+	"log/slog"
 	"time"
 
 	"postrider/internal/testkit"
@@ -20,6 +21,13 @@ func WithTestTimeouts(o Options) Options {
 	o.SubscribeRate = cmp.Or(o.SubscribeRate, 1000)
 	o.hooks = &testHooks{closeTimeout: long}
 	return o
+}
+
+// OrderedFailover returns a Failover that tries the addresses in the order of the list.
+func OrderedFailover(list string, log *slog.Logger) *Failover {
+	f := NewFailover(list, log)
+	f.addresses, _ = ParseBrokers(list)
+	return f
 }
 
 // Ping sends a PINGREQ without waiting for the keepalive interval.

@@ -19,6 +19,10 @@ type Observer struct {
 
 // Observe connects like Dial, but ignores Options.Will.
 func Observe(ctx context.Context, o Options) (*Observer, error) {
+	return FirstWorking(ctx, o, func(o Options) (*Observer, error) { return observe(ctx, o) })
+}
+
+func observe(ctx context.Context, o Options) (*Observer, error) {
 	o.Will = nil
 	v := &Observer{timeout: o.withDefaults().ConnectTimeout, c: make(chan Message, 64)}
 	s, err := dial(ctx, o, true, nil, v.deliver)

@@ -14,7 +14,7 @@ import (
 
 // Options configures one connection. Broker and ClientID are required. The other fields may be left zero.
 type Options struct {
-	Broker   string // address in a form that ParseBroker accepts
+	Broker   string // one address, or those of a cluster, in a form that ParseBrokers accepts
 	ClientID string // must be unique on the broker: a second connection with the same ID disconnects the first
 	Username string // Username and Password override credentials in the Broker address
 	Password string
@@ -27,6 +27,10 @@ type Options struct {
 
 	ALPN string // application protocol to request in the TLS handshake; default none
 
+	// Failover selects among several addresses; pass the same one to each connection. If it is nil, each connection tries the
+	// addresses in a new order.
+	Failover *Failover
+
 	Limits        Limits
 	Throttle      *Throttle // lowers Limits if the broker discards messages; pass the same one to each new connection; may be nil
 	SubscribeRate int       // SUBSCRIBE and UNSUBSCRIBE requests per second; default 5, the limit of Azure Event Grid
@@ -38,6 +42,7 @@ type Options struct {
 	// as the embedded broker does. Callers then need not wait for either.
 	Prompt bool
 
+	server     *server     // set if Broker is one address of a cluster
 	tls        *tls.Config // built from the files
 	subscriber *Subscriber // limits the payloads in memory; nil for other connections
 	handshake  *handshake  // set while connecting
@@ -79,46 +84,62 @@ func (o Options) withDefaults() Options {
 // Check reports problems that would make every connection fail, as far as they can be detected without connecting.
 // Examples are an invalid address, a missing file (os.ErrNotExist), and a key that does not match the certificate.
 func (o Options) Check() error {
-	_, err := o.prepare()
+	addresses, err := ParseBrokers(o.Broker)
+	for _, u := range addresses {
+		one := o
+		if err := one.prepareFor(u); err != nil {
+			if len(addresses) > 1 {
+				err = fmt.Errorf("broker address %s: %w", u.Host, err)
+			}
+			return err
+		}
+	}
 	return err
 }
 
-// prepare validates the options that paho does not, loads the credentials, and returns the address without user information.
+// prepare calls prepareFor with the first address, and returns that address.
 func (o *Options) prepare() (*url.URL, error) {
-	u, err := ParseBroker(o.Broker)
+	addresses, err := ParseBrokers(o.Broker)
 	if err != nil {
 		return nil, err
 	}
+	return addresses[0], o.prepareFor(addresses[0])
+}
+
+// prepareFor validates the options that paho does not, loads the credentials, and removes the user information from u.
+func (o *Options) prepareFor(u *url.URL) error {
 	if u.User != nil {
 		password, _ := u.User.Password()
 		o.Username, o.Password = cmp.Or(o.Username, u.User.Username()), cmp.Or(o.Password, password)
 		u.User = nil
 	}
 	if err := o.loadCredentials(u); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrCredentials, err)
+		return fmt.Errorf("%w: %w", ErrCredentials, err)
 	}
 	if o.ALPN != "" {
 		if !encrypted(u) {
-			return nil, fmt.Errorf("ALPN requires tls:// or wss://; %s:// is not encrypted", u.Scheme)
+			return fmt.Errorf("ALPN requires tls:// or wss://; %s:// is not encrypted", u.Scheme)
 		}
 		if len(o.ALPN) > 255 {
-			return nil, errors.New("the ALPN protocol name is longer than 255 bytes")
+			return errors.New("the ALPN protocol name is longer than 255 bytes")
 		}
 		o.tls.NextProtos = []string{o.ALPN}
 	}
 	if o.Password != "" && o.Username == "" {
-		return nil, errors.New("a broker password needs a user name")
+		return errors.New("a broker password needs a user name")
 	}
 	for what, s := range map[string]string{"client ID": o.ClientID, "user name": o.Username, "password": o.Password} {
 		if len(s) > maxString {
-			return nil, fmt.Errorf("the %s is longer than %d bytes", what, maxString)
+			return fmt.Errorf("the %s is longer than %d bytes", what, maxString)
 		}
 	}
 	if o.Will != nil && (o.Will.Topic == "" || len(o.Will.Topic) > maxString || len(o.Will.Payload) > maxString) {
-		return nil, fmt.Errorf("the will requires a topic, and its topic and payload must each be at most %d bytes", maxString)
+		return fmt.Errorf("the will requires a topic, and its topic and payload must each be at most %d bytes", maxString)
 	}
-	return u, nil
+	return nil
 }
+
+var errEmptyAddress = errors.New("broker address is empty")
 
 // schemes maps each accepted URL scheme to its canonical scheme and default port.
 var schemes = map[string]struct{ scheme, port string }{
@@ -132,7 +153,7 @@ var schemes = map[string]struct{ scheme, port string }{
 func ParseBroker(s string) (*url.URL, error) {
 	s = strings.TrimSpace(s)
 	if s == "" {
-		return nil, errors.New("broker address is empty")
+		return nil, errEmptyAddress
 	}
 	shown := s // the part of the address that is safe to show in an error
 	if i := strings.LastIndexByte(s, '@'); i >= 0 {
@@ -144,6 +165,9 @@ func ParseBroker(s string) (*url.URL, error) {
 	}
 	for _, r := range s {
 		if r <= ' ' || r == 0x7f {
+			if strings.Contains(s, ",") && strings.Contains(s, "@") {
+				return nil, bad("contains a space or control character; in a list, an address with credentials must start with its scheme")
+			}
 			return nil, bad("contains a space or control character")
 		}
 	}

@@ -25,7 +25,8 @@ const (
 // session is one connection and the paho client that uses it. It ends in this order: conn ends with a reason; lost is
 // closed; paho notices, stops its goroutines and fails its tokens; paho's connection-lost handler closes stopped.
 type session struct {
-	host    string // host:port
+	host    string  // host:port
+	server  *server // nil unless the broker is a cluster
 	paho    paho.Client
 	conn    *conn
 	present bool          // the broker had a stored session for this client
@@ -78,10 +79,10 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 	if connecting != nil {
 		if err := connecting(parent); err != nil {
 			l.Close()
-			return nil, err
+			return nil, localError{err}
 		}
 	}
-	s := &session{host: u.Host, stopped: make(chan struct{}), lost: make(chan struct{})}
+	s := &session{host: u.Host, server: o.server, stopped: make(chan struct{}), lost: make(chan struct{})}
 	s.conn = newConn(l, o, s.fail)
 	if o.subscriber != nil {
 		s.conn.awaitConsumer = func(size int) { o.subscriber.awaitConsumer(s, size) }
@@ -151,14 +152,18 @@ func (s *session) pahoOptions(u *url.URL, o Options, clean bool) *paho.ClientOpt
 	return p
 }
 
-// fail sets the reason once and closes lost. It never blocks.
+// fail sets the reason once and closes lost. In a cluster, a lost connection first moves the next one to another address.
 func (s *session) fail(reason error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err == nil {
-		s.err = reason
-		close(s.lost)
+	if s.err != nil {
+		return
 	}
+	if s.conn.connack.Load() == 1+packets.Accepted && !errors.Is(reason, ErrClosed) { // FirstWorking reports a failure to connect
+		reason = s.AvoidServer(reason)
+	}
+	s.err = reason
+	close(s.lost)
 }
 
 // Lost returns a channel that is closed when the connection ends for any reason. Deliveries in flight fail shortly after.

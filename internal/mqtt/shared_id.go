@@ -51,6 +51,25 @@ func SharesClientID(ctx context.Context, a, b Options, onlyIfStored bool) (share
 	return false, second.Err()
 }
 
+// SharesSessions reports whether the address of b finds a persistent session that was created at the address of a. Both must
+// have the same client ID, which no other client may use. It leaves no session behind.
+func SharesSessions(ctx context.Context, a, b Options) (bool, error) {
+	removeSession(ctx, b)
+	first, err := resume(ctx, a)
+	if err != nil {
+		return false, err
+	}
+	first.Close()
+	defer removeSession(ctx, a)
+	second, err := resume(ctx, b)
+	if err != nil {
+		return false, err
+	}
+	second.Close()
+	removeSession(ctx, b)
+	return second.present, nil
+}
+
 func resume(ctx context.Context, o Options) (*Client, error) {
 	o.KeepSession, o.Will = true, nil
 	return Dial(ctx, o)
@@ -58,9 +77,12 @@ func resume(ctx context.Context, o Options) (*Client, error) {
 
 // leave closes a connection from resume, and removes its session unless the broker had stored one before.
 func (c *Client) leave(ctx context.Context, o Options) {
-	if c.Close(); c.present {
-		return
+	if c.Close(); !c.present {
+		removeSession(ctx, o)
 	}
+}
+
+func removeSession(ctx context.Context, o Options) {
 	o.KeepSession, o.Will = false, nil
 	if clean, err := Dial(ctx, o); err == nil {
 		clean.Close()

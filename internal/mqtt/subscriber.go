@@ -36,7 +36,7 @@ type Subscription struct {
 	//
 	// A broker that has no session creates an empty one on CONNECT, and reports it as present on the next connection. The
 	// caller must therefore clear its Resume flag here, including any copy on disk, until Subscriber.Confirmed reports true.
-	// The previous value remains valid only if Subscribe fails with a *RefusedError.
+	// The previous value remains valid only if LeftSessionUnchanged reports true for the error of Subscribe.
 	BeforeConnect func(ctx context.Context) error
 	// Buffer is the number of messages that can wait for the consumer before reading from the network pauses; default 1024.
 	Buffer int
@@ -91,6 +91,24 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	if o.ClientID == "" || len(sub.Filters) == 0 {
 		return nil, errors.New("a subscriber requires a client ID and at least one filter")
 	}
+	return FirstWorking(ctx, o, func(o Options) (*Subscriber, error) {
+		connectSent, attempt := false, sub
+		attempt.BeforeConnect = func(ctx context.Context) error {
+			if connectSent = true; sub.BeforeConnect == nil {
+				return nil
+			}
+			return sub.BeforeConnect(ctx)
+		}
+		s, err := subscribeAt(ctx, o, attempt)
+		if connectSent && !LeftSessionUnchanged(err) {
+			sub.Resume = false // the next address may report the empty session that this attempt has created
+		}
+		return s, err
+	})
+}
+
+// subscribeAt is Subscribe for one address.
+func subscribeAt(ctx context.Context, o Options, sub Subscription) (*Subscriber, error) {
 	size := sub.Buffer
 	if size <= 0 {
 		size = 1024

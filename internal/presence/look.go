@@ -57,8 +57,17 @@ type Report struct {
 // Look reads what the broker knows about a node, on a connection of its own. It returns after one round of probes if the
 // retained state is that of q.Self. Otherwise it waits up to a few seconds for late retained messages and for live nodes.
 //
-// It returns the errors of mqtt.Dial, mqtt.ErrNotDelivered, or a *mqtt.SubscribeError.
+// It returns the errors of mqtt.Dial, mqtt.ErrNotDelivered, or a *mqtt.SubscribeError. In a cluster, any of these makes it ask
+// the next server.
 func Look(ctx context.Context, q Query) (Report, error) {
+	return mqtt.FirstWorking(ctx, q.Broker, func(server mqtt.Options) (Report, error) {
+		q.Broker = server
+		return lookAt(ctx, q)
+	})
+}
+
+// lookAt is Look for one address.
+func lookAt(ctx context.Context, q Query) (Report, error) {
 	l := &lookup{Query: q, progress: q.Topics.NodeProgress(q.Self.Node)}
 	err := l.run(ctx)
 	if l.conn != nil && errors.Is(err, mqtt.ErrPeerClosed) { // the progress topic is optional, and some brokers deny by disconnecting

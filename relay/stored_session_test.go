@@ -1,0 +1,38 @@
+package relay_test
+
+import (
+	"testing"
+
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
+	"postrider/relay"
+)
+
+// Subscribing again would make the broker repeat its retained messages, and a forgotten filter would never be removed.
+func TestSessionIsKeptWhenTheAddressesChange(t *testing.T) {
+	t.Parallel()
+	broker, db := startBroker(t), newDatabase(t)
+	counter := mqtttest.NewProxy(t, broker.Addr())
+	a, b, c := mqtttest.NewProxy(t, counter.Addr()).URL(), mqtttest.NewProxy(t, counter.Addr()).URL(), mqtttest.NewProxy(t, counter.Addr()).URL()
+	receive := func(list string, rules ...string) (stop func()) {
+		v := db.receiver(list, ingress(t, rules...), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+		stop = db.startReceiver(broker.URL(), v)
+		awaitHealthy(t, v)
+		testkit.Eventually(t, "the filters are granted", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
+		return stop
+	}
+	for _, list := range []string{a, a + "," + b, b + "," + a, c + "," + b, c} {
+		receive(list, "old/+=counter/{1}")()
+		awaitClosed(counter)
+		if n := counter.Counts().Subscribes; n != 1 {
+			t.Fatalf("%s: got %d SUBSCRIBEs in all, want 1", list, n)
+		}
+	}
+	receive(a + "," + b + "," + c)
+	testkit.Eventually(t, "the old filter is removed under every address", func() bool {
+		return db.count("SELECT count(*) FROM subscription WHERE filter = 'old/+'") == 0
+	})
+	if n := counter.Counts().Unsubscribes; n != 1 {
+		t.Errorf("got %d UNSUBSCRIBEs, want 1", n)
+	}
+}
