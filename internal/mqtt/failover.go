@@ -80,6 +80,7 @@ func FirstWorking[T any](ctx context.Context, o Options, try func(Options) (T, e
 	for i := range n {
 		s := &server{f, (first + i) % n}
 		o.Broker, o.Failover, o.server = f.addresses[s.index].String(), nil, s
+		o.Throttle = nil // a leader election looks like a quota, and would slow the node when it has to catch up
 		if result, err = try(o); err == nil {
 			if f.used.Swap(s.index) != s.index {
 				f.log.Info("using a broker address", "address", s.host())

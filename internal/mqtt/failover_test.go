@@ -148,3 +148,20 @@ func TestClientsSpreadOverTheAddresses(t *testing.T) {
 		t.Errorf("got the orders %v, want all 6", orders)
 	}
 }
+
+// While a NATS cluster elects a leader, its servers answer pings but send no PUBACK.
+func TestLeaderElectionIsNotTakenForAQuota(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {
+		o := network.Options(mqtt.Options{Throttle: &mqtt.Throttle{OnLower: func(n int) { t.Errorf("lowered to %d", n) }}})
+		o.Broker = "a,b"
+		c := dial(t, o)
+		publishAll(t, c, "t", 0, 200)
+		network.Broker.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })
+		for range 3 {
+			c.Publish("t", false, []byte("1"))
+		}
+		<-time.After(5 * time.Second)
+		c.Kill()
+	})
+}

@@ -32,7 +32,7 @@ type Options struct {
 	Failover *Failover
 
 	Limits        Limits
-	Throttle      *Throttle // lowers Limits if the broker discards messages; pass the same one to each new connection; may be nil
+	Throttle      *Throttle // lowers Limits if the broker discards messages; pass the same one to each new connection; may be nil; ignored in a cluster
 	SubscribeRate int       // SUBSCRIBE and UNSUBSCRIBE requests per second; default 5, the limit of Azure Event Grid
 
 	// KeepSession makes Dial and Observe connect without the clean session flag. It protects the persistent session of a
