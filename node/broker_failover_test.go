@@ -97,6 +97,26 @@ func TestNodeFailsOver(t *testing.T) {
 	}
 }
 
+// A cluster that has just lost a server closes several connections in a row, also on its other servers.
+func TestUnsettledClusterIsNotTakenToRefuseRetainedMessages(t *testing.T) {
+	t.Parallel()
+	c, o := newTestCluster(t, startBroker(t)), echoOptions(t)
+	cuts := 0
+	c.first.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+		if !p.Retain() || cuts == 4 { // two rounds, each with and without a will
+			return mqtttest.Pass
+		}
+		cuts++
+		return mqtttest.CutBefore
+	})
+	o.Broker, o.Logger = Broker{URL: c.broker.URL, Timeout: testkit.Timeout}, c.log.Logger()
+	start(t, open(t, newPath(t), o).Run)
+	c.awaitLog(t, "msg=connected")
+	if c.log.Count("the broker refuses") > 0 {
+		t.Error("the node has given up a feature")
+	}
+}
+
 func TestFoldFailsOver(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"dies", "hangs", "drops each session"} {

@@ -48,8 +48,14 @@ func (b *Birth) connect(ctx context.Context, dial func(context.Context) (Conn, e
 	}
 	last := b.features
 	conn, err := b.negotiate(ctx, dial)
-	if err == nil && b.features != (features{}) && b.features != last { // an outage may have ended between two attempts
-		conn.Close()
+	for _, delay := range b.confirmDelays() { // an outage may have ended between two attempts
+		if err != nil || b.features == (features{}) || b.features == last {
+			break
+		}
+		if conn.Close(); delay > 0 && !retry.Sleep(ctx, delay) {
+			err = context.Cause(ctx)
+			break
+		}
 		conn, err = b.negotiate(ctx, dial)
 	}
 	if err != nil {
@@ -63,6 +69,15 @@ func (b *Birth) connect(ctx context.Context, dial func(context.Context) (Conn, e
 		conn = unretainedConn{conn}
 	}
 	return conn, nil
+}
+
+// confirmDelays returns the delay before each negotiation that must confirm a new fallback. After the loss of a server, the
+// rest of a cluster closes connections for some seconds, which looks like a refusal.
+func (b *Birth) confirmDelays() []time.Duration {
+	if b.broker.Failover == nil {
+		return []time.Duration{0}
+	}
+	return []time.Duration{time.Second, 2 * time.Second, 4 * time.Second}
 }
 
 // disconnected makes the Receiver's next connection wait for a new check, because another database may take over meanwhile.
