@@ -98,6 +98,7 @@ var arrows = map[string][]string{
 	"internal/devbroker":          {"internal/freeport"},
 	"internal/freeport":           {},
 	"internal/mqtttest":           {"internal/freeport", "internal/testkit"},
+	"internal/pgtest":             {"internal/freeport", "internal/testkit"},
 	"internal/testkit":            {"internal/sqlite"},
 	"internal/retry":              {},
 	"internal/units":              {},
@@ -115,13 +116,14 @@ var onlyImporters = map[string][]string{
 	"modernc.org/":                   {"internal/sqlite"},
 	"github.com/eclipse/paho.mqtt":   {"internal/mqtt"},
 	"github.com/mochi-mqtt/":         {"internal/devbroker"},
+	"github.com/jackc/":              {"internal/pgtest"},
 	"github.com/spf13/":              {"internal/cli"},
 	"golang.org/x/term":              {"internal/demo"},
 	"github.com/oklog/run":           {"node", "relay"},
 	"github.com/klauspost/compress":  {"internal/delta"},
 	"github.com/netresearch/go-cron": {"internal/schedule"},
 	"os/signal":                      {"internal/cli", "examples/embed", "examples/embed/follow"},
-	"os/exec":                        {"internal/kind", "internal/benchtest"},
+	"os/exec":                        {"internal/kind", "internal/benchtest", "internal/pgtest"},
 	"net/http":                       {"internal/httpapi", "internal/kind", "internal/mqtt", "internal/testkit"}, // mqtt: for websockets
 	"github.com/cloudevents/sdk-go":  nil,                                                                        // an independent reader, for tests
 }
