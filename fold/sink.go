@@ -25,25 +25,65 @@ import (
 func (f *Fold) Updates(ctx context.Context, after Cursor, limit int) (list []Change, next Cursor, err error) {
 	next = after
 	err = f.readFeed(ctx, after, func(tx *sqlite.Snapshot, feed *feedState, seq int64) error {
-		page, examined := changePage{limit: limit}, 0
-		var end position
-		var failed error
-		err := eachEntry(ctx, tx, seq, func(e *entry) bool {
-			end = feed.at(e.seq, e.steadyUS)
-			var current bool
-			current, failed = e.makeCurrent(ctx, tx)
-			examined++
-			return failed == nil && (!current || page.add(&e.Change)) && examined < limit
-		})
-		if list = page.list; examined > 0 {
+		page, end, err := readUpdates(ctx, tx, feed, seq, limit)
+		if list = page.Updates; page.Next != seq {
 			next = end.cursor()
 		}
-		return errors.Join(err, failed)
+		return err
 	})
 	if err != nil {
 		return nil, after, err
 	}
 	return list, next, nil
+}
+
+// UpdatePage is a page of updates with their sequence numbers in the feed.
+type UpdatePage struct {
+	Updates []Change
+	Seqs    []int64 // one for each update
+	Next    int64   // the last entry that was examined; unchanged at the end of the feed
+	Last    int64   // the end of the feed when the page was read
+}
+
+// UpdatesAfter is Updates for a reader that audits a sink, and so does not hold back retention. It continues after a sequence
+// number, which does not expire: events that have been pruned meanwhile are left out. The feed starts after 0.
+func (f *Fold) UpdatesAfter(ctx context.Context, seq int64, limit int) (page UpdatePage, err error) {
+	err = f.readFeed(ctx, "", func(tx *sqlite.Snapshot, feed *feedState, _ int64) (err error) {
+		page, _, err = readUpdates(ctx, tx, feed, seq, limit)
+		return err
+	})
+	return page, err
+}
+
+// CursorSeq returns the sequence number of a cursor, even if it has expired.
+func (f *Fold) CursorSeq(ctx context.Context, c Cursor) (seq int64, err error) {
+	err = f.readFeed(ctx, c, func(_ *sqlite.Snapshot, _ *feedState, resolved int64) error {
+		seq = resolved
+		return nil
+	})
+	if errors.Is(err, ErrCursorExpired) {
+		p, err := c.parse()
+		return p.seq, err
+	}
+	return seq, err
+}
+
+// readUpdates examines up to limit entries after seq, and also returns the position of the last one.
+func readUpdates(ctx context.Context, tx *sqlite.Snapshot, feed *feedState, seq int64, limit int) (p UpdatePage, end position, err error) {
+	p = UpdatePage{Next: seq, Last: feed.lastSeq}
+	page, examined := changePage{limit: limit}, 0
+	var failed error
+	err = eachEntry(ctx, tx, seq, func(e *entry) bool {
+		p.Next, end = e.seq, feed.at(e.seq, e.steadyUS)
+		var current bool
+		if current, failed = e.makeCurrent(ctx, tx); current {
+			p.Seqs = append(p.Seqs, e.seq)
+		}
+		examined++
+		return failed == nil && (!current || page.add(&e.Change)) && examined < limit
+	})
+	p.Updates = page.list
+	return p, end, errors.Join(err, failed)
 }
 
 // makeCurrent turns an entry into an update. It reports false if a later entry has made it obsolete.
