@@ -67,8 +67,8 @@ func sources(t *testing.T) map[string]*source {
 // package that is missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite", "internal/starter"},
-	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/record", "internal/schedule", "internal/sqlite"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite", "internal/starter"},
+	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"examples/embed/follow":       {"fold"},
 	"internal/e2e":                {},
@@ -86,6 +86,7 @@ var arrows = map[string][]string{
 	"internal/presence":           {"internal/record", "internal/mqtt"},
 	"outbox":                      {"internal/record", "internal/sqlite"},
 	"fold":                        {"internal/record", "internal/mqtt", "internal/sqlite"},
+	"internal/postgres":           {"fold", "internal/record"},
 	"internal/kind":               {"agent"},
 	"agent":                       {},
 	"internal/delta":              {},
@@ -116,7 +117,7 @@ var onlyImporters = map[string][]string{
 	"modernc.org/":                   {"internal/sqlite"},
 	"github.com/eclipse/paho.mqtt":   {"internal/mqtt"},
 	"github.com/mochi-mqtt/":         {"internal/devbroker"},
-	"github.com/jackc/":              {"internal/pgtest"},
+	"github.com/jackc/":              {"internal/postgres", "internal/pgtest"},
 	"github.com/spf13/":              {"internal/cli"},
 	"golang.org/x/term":              {"internal/demo"},
 	"github.com/oklog/run":           {"node", "relay"},

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/fold"
+	"postrider/internal/postgres"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -25,9 +26,13 @@ type FoldOptions struct {
 	RetryMarks bool   // request again every event for which the fold holds a mark
 	// KeepFor is how long events stay in the database after they became visible. Zero keeps them forever.
 	KeepFor time.Duration
-	Listen  string // metrics and health only
-	TLS     TLS
-	Logger  *slog.Logger
+	// Postgres is a postgres:// URL or a list of key=value settings. If it is set, the fold also maintains the table
+	// postrider.events in that database, and prunes only what PostgreSQL has. That limit outlasts the process, until the fold
+	// runs with the value "off".
+	Postgres string
+	Listen   string // metrics and health only
+	TLS      TLS
+	Logger   *slog.Logger
 
 	NoLegacyTopics bool
 }
@@ -37,7 +42,7 @@ type FoldOptions struct {
 func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	log, root := cmp.Or(o.Logger, Defaults().Logger), cmp.Or(o.TopicRoot, Defaults().TopicRoot)
 	err = cmp.Or(o.Broker.validate(), optionalName("Name", o.Name), optionalName("Tenant", o.Tenant),
-		optionError("TopicRoot", record.CheckRoot(root)), optionError("Partitions", record.CheckPartitions(o.Partitions)))
+		optionError("TopicRoot", record.CheckRoot(root)), optionError("Partitions", record.CheckPartitions(o.Partitions)), o.checkPostgres())
 	if err != nil {
 		return err
 	}
@@ -67,18 +72,64 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 		}
 		log.Info("requesting the events that marks replaced", "marks", marks)
 	}
+	sink, err := o.newSink(ctx, f.Fold, log, http.metrics)
+	if err != nil {
+		return err
+	}
 	http.require("store", f.Health)
 	http.check("fold", func(context.Context) (string, error) { return subscriber.Health() })
+	if sink != nil {
+		http.check("postgres", sink.Health)
+	}
 	log.Info("fold runs", "fold", f.Name(), "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
 
 	var g run.Group
 	g.Add(actor(ctx, subscriber.Run))
+	if sink != nil {
+		g.Add(actor(ctx, sink.Run))
+	}
 	if o.KeepFor > 0 {
-		g.Add(actor(ctx, func(ctx context.Context) error { return f.RunRetention(ctx, o.KeepFor) }))
+		g.Add(actor(ctx, func(ctx context.Context) error {
+			if sink != nil {
+				select {
+				case <-sink.Resumed():
+				case <-ctx.Done():
+					return nil
+				}
+			}
+			return f.RunRetention(ctx, o.KeepFor)
+		}))
 	}
 	g.Add(actor(ctx, http.serve))
 	g.Add(actor(ctx, watchFile(f.Check)))
 	return g.Run()
+}
+
+func (o *FoldOptions) hasSink() bool { return o.Postgres != "" && o.Postgres != "off" }
+
+func (o *FoldOptions) checkPostgres() error {
+	if !o.hasSink() {
+		return nil
+	}
+	return optionError("Postgres", postgres.CheckURL(o.Postgres))
+}
+
+// newSink returns nil if the fold does not write to PostgreSQL.
+func (o *FoldOptions) newSink(ctx context.Context, f *fold.Fold, log *slog.Logger, metrics prometheus.Registerer) (*postgres.Sink, error) {
+	if o.hasSink() {
+		return postgres.New(f, postgres.Options{URL: o.Postgres, Tenant: o.Tenant, Partitions: o.Partitions, Logger: log, Metrics: metrics})
+	}
+	backlog, err := f.SinkBacklog(ctx)
+	switch {
+	case err != nil || backlog == nil:
+	case o.Postgres == "off":
+		log.Info("retention no longer waits for PostgreSQL", "pending", backlog.Changes)
+		err = f.ForgetSink(ctx)
+	case o.KeepFor > 0:
+		log.Warn("this fold has written to PostgreSQL before, so retention keeps every event that PostgreSQL does not have",
+			"hint", "start the fold with --postgres URL to go on writing, or once with --postgres off to stop for good")
+	}
+	return nil, err
 }
 
 // lockedFold is an open fold database with its lock. Two subscribers would share a client ID and disconnect each other.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/postgres"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/node"
@@ -28,6 +29,11 @@ the fold first started. A node can resend an event for as long as it keeps it (s
 still does not arrive after several resends, the fold requests a mark from the node and stores it in the event's place.
 The mark's reason is "acknowledged but not delivered".
 
+With --postgres, the fold also maintains the table postrider.events in a PostgreSQL database. Settings that the URL leaves
+out come from the PG* environment variables and ~/.pgpass, so "postgres://" alone is a valid URL. While PostgreSQL is
+down, the fold goes on and catches up later. --keep-for deletes only events that PostgreSQL has, even after a restart
+without --postgres. Use "--postgres off" to end that.
+
 ` + brokerHelp,
 		Example: "  postrider fold --broker tcp://broker:1883\n  postrider fold --broker tcp://broker:1883 --partitions 0-7 --name east --db east.db",
 		Args:    a.noArgs,
@@ -39,8 +45,9 @@ The mark's reason is "acknowledged but not delivered".
 	c.Flags().StringVar(&o.Tenant, "tenant", "", "consume only the events of tenant `NAME` (default: all tenants)")
 	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "request a resend of every event that was replaced by a mark")
 	c.Flags().DurationVar(&o.KeepFor, "keep-for", 0, "delete events this `DURATION` after they became visible, such as 30d (default: keep them forever)")
+	c.Flags().StringVar(&o.Postgres, "postgres", "", "also write the events to the PostgreSQL database at `URL`, such as postgres://user@host/db, or \"off\"")
 	setFlagGroup(c.PersistentFlags(), groupFold, "db")
-	setFlagGroup(c.Flags(), groupFold, "name", "partitions", "tenant", "retry-marks", "keep-for")
+	setFlagGroup(c.Flags(), groupFold, "name", "partitions", "tenant", "retry-marks", "keep-for", "postgres")
 	topicRootFlag(c.Flags(), &o.TopicRoot)
 	legacyTopicsFlag(c.Flags(), &o.NoLegacyTopics)
 	listenFlag(c.Flags(), &o.Listen, "127.0.0.1:8422")
@@ -51,6 +58,9 @@ The mark's reason is "acknowledged but not delivered".
 		}
 		if o.KeepFor < 0 {
 			return usagef("--keep-for must not be negative")
+		}
+		if err := checkPostgresFlag(c, o.Postgres); err != nil {
+			return err
 		}
 		if o.Name != "" {
 			if err := record.CheckName(o.Name); err != nil {
@@ -76,6 +86,19 @@ The mark's reason is "acknowledged but not delivered".
 	}
 	c.AddCommand(a.foldLs(), a.foldNodes(), a.foldEvents(), a.foldShow(), a.foldVerify(), a.foldAccept())
 	return c
+}
+
+func checkPostgresFlag(c *cobra.Command, url string) error {
+	switch {
+	case !c.Flags().Changed("postgres") || url == "off":
+		return nil
+	case url == "": // an unset shell variable must not silently turn PostgreSQL off
+		return usagef("--postgres must not be empty")
+	}
+	if err := postgres.CheckURL(url); err != nil {
+		return usagef("--postgres: %w", err)
+	}
+	return nil
 }
 
 func (a *app) runFold(ctx context.Context, o node.FoldOptions) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/postgres"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -22,7 +23,7 @@ var errVerifyFailed = errors.New("verification failed")
 const fullScanTimeout = 24 * time.Hour
 
 func (a *app) foldVerify() *cobra.Command {
-	var against, partitions string
+	var against, partitions, postgresURL string
 	c := &cobra.Command{
 		Use:   "verify",
 		Short: "Check a fold for missing and conflicting events, across all tenants",
@@ -42,8 +43,18 @@ Events that the node has not shipped yet, that a rewind or a restore undid, that
 another database with the same node name are counted but are not differences. Events still in transit are reported as
 missing; run the command again after they arrive.
 
+With --postgres, also compare the fold with the table postrider.events, in the partitions that the fold writes there.
+The fold may be running. The exit code is 1 if any event differs:
+
+  missing    written or pruned by the fold, but not in PostgreSQL
+  different  the event has different content on the two sides
+  undone     undone by a rewind or a restore, but still in PostgreSQL
+
+Changes that the fold has not written yet, and rows that only PostgreSQL has, are counted but are not differences.
+
 --tenant and --partitions require --against. Use them to limit the comparison to the events that this fold consumes.`,
-		Example: "  postrider fold verify -o json\n  postrider fold verify --against postrider.db\n  postrider fold verify --against postrider.db --partitions 0-7",
+		Example: "  postrider fold verify -o json\n  postrider fold verify --against postrider.db\n  postrider fold verify --against postrider.db --partitions 0-7\n" +
+			"  postrider fold verify --postgres postgres://postrider@db/events",
 		Args: func(c *cobra.Command, given []string) error {
 			if c.Flags().Changed("against") {
 				return a.noArgs(c, given)
@@ -53,9 +64,13 @@ missing; run the command again after they arrive.
 	}
 	c.Flags().StringVar(&against, "against", "", "node database `FILE` to compare the fold with")
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of partitions that this fold consumes; requires --against")
+	c.Flags().StringVar(&postgresURL, "postgres", "", "`URL` of the PostgreSQL database to compare the fold with, or \"off\"")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("against") && against == "" { // an unset shell variable must not silently skip the comparison
 			return usagef("--against must not be empty")
+		}
+		if err := checkPostgresFlag(c, postgresURL); err != nil {
+			return err
 		}
 		parts, err := record.ParsePartitions(partitions)
 		if err != nil {
@@ -66,13 +81,16 @@ missing; run the command again after they arrive.
 		}
 		return a.withFold(c, fullScanTimeout, func(ctx context.Context, f *fold.Fold) error {
 			v, err := a.verify(ctx, f, against, includes)
+			if err == nil && postgresURL != "" && postgresURL != "off" {
+				v.Postgres, err = postgres.Verify(ctx, f, postgresURL)
+			}
 			if err != nil {
 				return err
 			}
 			if a.output != "table" {
 				err = a.printJSON(appendJSON(nil, v))
-			} else {
-				err = a.verification(v)
+			} else if err = a.verification(v); err == nil && v.Postgres != nil {
+				err = a.postgresComparison(v.Postgres)
 			}
 			switch {
 			case err != nil:
@@ -81,6 +99,9 @@ missing; run the command again after they arrive.
 				return a.verifyFailed(v.Verification)
 			case v.Against != nil && v.Against.Faults > 0:
 				return fmt.Errorf("fold %s: %w: %d differences from node %s", a.foldDB, errVerifyFailed, v.Against.Faults, v.Against.Node)
+			case v.Postgres != nil && v.Postgres.Faults > 0:
+				return withHint(fmt.Errorf("fold %s: %w: %d differences from PostgreSQL at %s", a.foldDB, errVerifyFailed, v.Postgres.Faults, v.Postgres.Address),
+					"to have the fold write its events again, run UPDATE postrider.partitions SET cursor = ''")
 			}
 			return nil
 		})
@@ -108,7 +129,8 @@ func (a *app) verifyFailed(v *fold.Verification) error {
 // verified is the output of `fold verify -o json`.
 type verified struct {
 	*fold.Verification
-	Against *fold.Comparison `json:"against,omitempty"`
+	Against  *fold.Comparison     `json:"against,omitempty"`
+	Postgres *postgres.Comparison `json:"postgres,omitempty"`
 }
 
 // verify checks the fold, and compares it with the node database in file unless that is empty.
@@ -184,4 +206,18 @@ func (a *app) verification(v verified) error {
 		rows[i] = []string{d.Kind, d.Tenant, d.Run, d.Branch, number(d.LSN), d.Detail}
 	}
 	return errors.Join(a.blank(), a.table([]string{"DIFFERENCE", "TENANT", "RUN", "BRANCH", "LSN", "DETAIL"}, rows))
+}
+
+func (a *app) postgresComparison(p *postgres.Comparison) error {
+	counts := []string{"postgres", p.Address, "same", number(p.Same), "pending", number(p.Pending), "only_postgres", number(p.OnlyPostgres),
+		"missing", number(p.Missing), "different", number(p.Different), "undone", number(p.Undone), "faults", number(p.Faults)}
+	counts = appendCount(appendCount(appendCount(counts, "marks", p.Marks), "other", p.Other), "accepted", p.Accepted)
+	if err := errors.Join(a.blank(), a.fields(counts...)); err != nil || p.Faults == 0 {
+		return err
+	}
+	rows := make([][]string, len(p.Differences))
+	for i, d := range p.Differences {
+		rows[i] = []string{d.Kind, d.Tenant, d.Node, d.Run, d.Branch, number(d.FromLSN), number(d.Events)}
+	}
+	return errors.Join(a.blank(), a.table([]string{"DIFFERENCE", "TENANT", "NODE", "RUN", "BRANCH", "FROM_LSN", "EVENTS"}, rows))
 }

@@ -1,0 +1,168 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+const (
+	connectTimeout = 10 * time.Second // for each address, unless the URL sets connect_timeout
+	closeTimeout   = time.Second
+)
+
+// The SQLSTATE codes that the sink acts on.
+const (
+	uniqueViolation  = "23505"
+	stackDepthLimit  = "54001"
+	lockNotAvailable = "55P03"
+	queryCanceled    = "57014"
+)
+
+func hasCode(err error, code string) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == code
+}
+
+var keywordForm = regexp.MustCompile(`^\s*[a-z_]+\s*=`)
+
+// CheckURL returns an error if url, together with the PG* variables, does not describe a connection. The error never quotes url.
+func CheckURL(url string) error {
+	_, err := parseURL(url)
+	return err
+}
+
+func parseURL(url string) (*pgx.ConnConfig, error) {
+	isURL := strings.HasPrefix(url, "postgres://") || strings.HasPrefix(url, "postgresql://")
+	if !isURL && !keywordForm.MatchString(url) {
+		return nil, errors.New("not a postgres:// URL or a list of key=value settings")
+	}
+	config, err := pgx.ParseConfig(url)
+	if err != nil {
+		return nil, withoutURL(err)
+	}
+	// Part of such a password would be taken for a name, and names appear in logs.
+	if isURL && (strings.Contains(config.Host, "@") || strings.Contains(config.Database, "@") && !strings.Contains(url, "%40")) {
+		return nil, errors.New("the URL has a misplaced @; in a password, write @ as %40 and / as %2F")
+	}
+	config.DefaultQueryExecMode = pgx.QueryExecModeExec
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
+	config.RuntimeParams["client_encoding"] = "UTF8"
+	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "postrider")
+	return config, nil
+}
+
+// withoutURL keeps only the reason of a parse error. pgx quotes the URL and parts of it, and cannot find the password in a
+// malformed one.
+func withoutURL(err error) error {
+	reason := "cannot be parsed"
+	if bad, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
+		bad.ConnString = ""
+		reason, _, _ = strings.Cut(strings.TrimPrefix(bad.Error(), "cannot parse ``: "), " (")
+	}
+	if file, ok := errors.AsType[*fs.PathError](err); ok {
+		return fmt.Errorf("invalid connection settings: %s: %w", reason, file)
+	}
+	return fmt.Errorf("invalid connection settings: %s", reason)
+}
+
+// address names a database without its credentials.
+func address(config *pgx.ConnConfig) string {
+	return net.JoinHostPort(config.Host, strconv.Itoa(int(config.Port))) + "/" + cmp.Or(config.Database, config.User)
+}
+
+// conn is a connection that can be closed promptly even if the server hangs.
+type conn struct {
+	*pgx.Conn
+	closeSockets context.CancelFunc
+	timeout      time.Duration // of a transaction
+}
+
+// connect reads the password file and the certificates again each time, so that they can change while the fold runs.
+func connect(ctx context.Context, url string, timeout time.Duration) (*conn, error) {
+	config, err := parseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	// After an error, pgx cancels the statement through a second socket and waits for the server on both, in the background.
+	open, closeSockets := context.WithCancel(context.WithoutCancel(ctx))
+	dial := config.DialFunc
+	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(open, cancel)()
+		socket, err := dial(ctx, network, addr)
+		if err == nil {
+			context.AfterFunc(open, func() { _ = socket.Close() })
+		}
+		return socket, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(timeout, config.ConnectTimeout*time.Duration(1+len(config.Fallbacks))))
+	defer cancel()
+	c, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		closeSockets()
+		return nil, connectError{err}
+	}
+	return &conn{c, closeSockets, timeout}, nil
+}
+
+// connectError puts pgx's list of attempts on one line.
+type connectError struct{ error }
+
+func (e connectError) Error() string { return strings.Join(strings.Fields(e.error.Error()), " ") }
+
+func (c *conn) close() {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	_ = c.Close(ctx) // an open transaction is rolled back either way
+	select {
+	case <-c.PgConn().CleanupDone():
+	case <-ctx.Done():
+	}
+	c.closeSockets()
+}
+
+// transact runs do in a transaction that both sides give up after c.timeout.
+//
+// The isolation level must let a statement see what was committed while an earlier one waited for a lock. The commit must be
+// durable, because the fold then prunes the events.
+func (c *conn) transact(ctx context.Context, do func(ctx context.Context, tx pgx.Tx) error) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	begin := fmt.Sprintf(`BEGIN ISOLATION LEVEL READ COMMITTED;
+		SET LOCAL statement_timeout = %[1]d; SET LOCAL idle_in_transaction_session_timeout = %[1]d; SET LOCAL lock_timeout = %[2]d; SET LOCAL jit = off;
+		SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`,
+		c.timeout.Milliseconds(), c.lockTimeout().Milliseconds())
+	return pgx.BeginTxFunc(ctx, c.Conn, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error { return do(ctx, tx) })
+}
+
+func (c *conn) lockTimeout() time.Duration { return c.timeout / 3 }
+
+// querier is a connection or a transaction.
+type querier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+}
+
+// eachRow scans each row of a query into dest, and then calls visit.
+func eachRow(ctx context.Context, q querier, sql string, args, dest []any, visit func()) error {
+	rows, err := q.Query(ctx, sql, args...)
+	if err != nil {
+		return err
+	}
+	_, err = pgx.ForEachRow(rows, dest, func() error {
+		visit()
+		return nil
+	})
+	return err
+}

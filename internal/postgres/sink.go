@@ -1,0 +1,157 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/fold"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+)
+
+// Options configures a Sink. URL is required.
+type Options struct {
+	URL        string // a postgres:// URL or key=value settings; the PG* variables and .pgpass supply the rest
+	Tenant     string // the only tenant to write; default all
+	Partitions []int  // nil means all
+	Logger     *slog.Logger
+	Metrics    prometheus.Registerer // may be nil
+}
+
+// timing holds the intervals that tests shorten.
+type timing struct {
+	poll    time.Duration // between reads of the feed, once the sink has caught up
+	check   time.Duration // between checks of the schema, the claims and the missing events
+	store   time.Duration // between writes of the cursor to the fold, each of which is an fsync
+	timeout time.Duration // of a transaction; it doubles with each timeout in a row, so that a large retraction succeeds
+	backoff retry.Backoff
+}
+
+var defaultTiming = timing{100 * time.Millisecond, 2 * time.Second, time.Second, 30 * time.Second, retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}}
+
+const maxTimeoutDoublings = 6
+
+// errChanged means that postrider.partitions is not as the sink left it: another fold has claimed a partition, or PostgreSQL was
+// restored.
+var errChanged = errors.New("postrider.partitions has changed")
+
+// Sink writes a fold's events to PostgreSQL.
+type Sink struct {
+	fold     *fold.Fold
+	url      string
+	address  string
+	scope    scope
+	schema   *schema
+	timing   timing
+	log      *slog.Logger
+	throttle retry.Throttle
+	metrics  *metrics
+	resumed  chan struct{}
+
+	// Only Run uses these.
+	token    int64 // 0 until the first claim
+	fences   []fence
+	cursor   fold.Cursor // the last one that is known to be committed in PostgreSQL
+	failures int         // sessions in a row that made no progress
+	timeouts int         // how many of them timed out
+
+	mu     sync.Mutex
+	status status
+}
+
+// New returns a sink for f. It does not connect.
+func New(f *fold.Fold, o Options) (*Sink, error) {
+	config, err := parseURL(o.URL)
+	if err = cmp.Or(err, record.CheckPartitions(o.Partitions)); err != nil {
+		return nil, err
+	}
+	s := &Sink{fold: f, url: o.URL, address: address(config), scope: scope{o.Tenant, allPartitions()}, schema: &currentSchema, timing: defaultTiming, resumed: make(chan struct{})}
+	if o.Partitions != nil {
+		s.scope.partitions = slices.Compact(slices.Sorted(slices.Values(o.Partitions)))
+	}
+	s.log = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "postgres", "postgres", s.address)
+	s.metrics, err = newMetrics(o.Metrics, s)
+	return s, err
+}
+
+func allPartitions() (all []int) {
+	for p := range record.Partitions {
+		all = append(all, p)
+	}
+	return all
+}
+
+// Resumed is closed once the fold knows how far PostgreSQL is. Retention must wait for that, because the cursor that the fold
+// has stored may be from another database, or from before a restore.
+func (s *Sink) Resumed() <-chan struct{} { return s.resumed }
+
+// Run writes until ctx ends, and then returns nil. It logs every failure, including a panic, and retries. Call it once.
+func (s *Sink) Run(ctx context.Context) error {
+	for {
+		err := recovered(func() error { return s.runSession(ctx) })
+		if ctx.Err() != nil {
+			s.setStatus(func(st *status) { st.writing = false })
+			return nil
+		}
+		s.reportFailure(err)
+		if errors.Is(err, context.DeadlineExceeded) || hasCode(err, queryCanceled) {
+			s.timeouts = min(s.timeouts+1, maxTimeoutDoublings)
+		}
+		retry.Sleep(ctx, s.timing.backoff.Delay(s.failures))
+		s.failures++
+	}
+}
+
+// panicError is a panic with its stack, which goes only to the log.
+type panicError struct {
+	value any
+	stack []byte
+}
+
+func (e *panicError) Error() string { return fmt.Sprint("panic: ", e.value) }
+
+func recovered(f func() error) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = &panicError{value, debug.Stack()}
+		}
+	}()
+	return f()
+}
+
+// runSession connects, and writes until something fails.
+func (s *Sink) runSession(ctx context.Context) error {
+	// A fold that has never reached PostgreSQL has a backlog too, and must keep it even if it is restarted without a sink.
+	backlog, err := s.fold.SinkBacklog(ctx)
+	if err == nil && backlog == nil {
+		err = s.fold.SetSinkCursor(ctx, "")
+	}
+	if err != nil {
+		return err
+	}
+	c, err := connect(ctx, s.url, s.timing.timeout<<s.timeouts)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	session := &session{Sink: s, conn: c}
+	if err := session.resume(ctx); err != nil {
+		return err
+	}
+	err = session.follow(ctx)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+	defer cancel()
+	if !errors.Is(err, errChanged) {
+		_ = session.storeCursor(last) // an older cursor only delays retention
+	}
+	return err
+}

@@ -1,0 +1,157 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"postrider/fold"
+)
+
+// batch is the updates of one transaction. Their order does not matter; see fold.Updates.
+type batch struct {
+	events  []*fold.Event
+	encoded map[*fold.Event]bool
+	undone  []lsnRange
+	next    fold.Cursor
+	full    bool // more updates are probably waiting
+}
+
+// read returns the updates after a cursor that the lease covers.
+func (s *session) read(ctx context.Context, after fold.Cursor) (*batch, error) {
+	list, next, err := s.fold.Updates(ctx, after, batchSize)
+	if err != nil {
+		return nil, err
+	}
+	b, size := &batch{next: next, encoded: map[*fold.Event]bool{}}, 0
+	for i := range list {
+		c := &list[i]
+		switch size += len(c.Data) + len(c.Type) + len(c.Subject) + len(c.Correlation); {
+		case !s.lease.covers(c.Tenant, c.Run):
+		case c.Op == fold.Retract:
+			b.undone = append(b.undone, rangeOf(c))
+		default:
+			if b.events = append(b.events, &c.Event); encode(&c.Event) {
+				b.encoded[&c.Event] = true
+			}
+		}
+	}
+	b.full = len(list) >= batchSize/2 || size >= 1<<20
+	return b, nil
+}
+
+// write commits a batch with its cursor. It handles the two errors that the content can cause, and returns all others.
+func (s *session) write(ctx context.Context, b *batch) error {
+	for {
+		err := s.commit(ctx, b)
+		switch {
+		case hasCode(err, uniqueViolation) && !s.merging:
+			s.merging = true
+		case hasCode(err, stackDepthLimit) && b.encodeDeepData():
+		default:
+			return err
+		}
+	}
+}
+
+func (b *batch) encodeDeepData() (changed bool) {
+	for _, e := range b.events {
+		if encodeIfDeep(e) {
+			b.encoded[e], changed = true, true
+		}
+	}
+	return changed
+}
+
+func (s *session) commit(ctx context.Context, b *batch) error {
+	events := b.events
+	var deleted int64
+	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
+		var replaced []lsnRange
+		if s.merging && len(events) > 0 {
+			if events, replaced, err = merge(ctx, tx, events); err != nil {
+				return err
+			}
+		}
+		if deleted, err = deleteRows(ctx, tx, slices.Concat(b.undone, replaced)); err != nil {
+			return err
+		}
+		if err := forgetMissing(ctx, tx, b.undone); err != nil {
+			return err
+		}
+		if err := copyRows(ctx, tx, events); err != nil {
+			return err
+		}
+		_, err = tx.Exec(ctx, "UPDATE postrider.partitions SET cursor = $3 WHERE tenant = $1 AND partition = ANY ($2::int[])", s.lease.tenant, s.lease.partitions, string(b.next))
+		if err != nil {
+			return fmt.Errorf("store the cursor in postrider.partitions: %w", err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for i := range s.lease.own {
+		s.lease.own[i].cursor = b.next
+	}
+	s.cursor = b.next
+	if len(b.events) > 0 && len(events) == len(b.events) && deleted == 0 {
+		s.merging = false
+	}
+	s.metrics.inserted.Add(float64(len(events)))
+	s.metrics.deleted.Add(float64(deleted))
+	for _, e := range events {
+		if b.encoded[e] {
+			s.reportEncoded(e)
+		}
+	}
+	return nil
+}
+
+func (s *Sink) reportEncoded(e *fold.Event) {
+	if s.metrics.encoded.Inc(); s.throttle.Allow("encoded") {
+		s.log.Warn("stored part of an event in base64, because PostgreSQL cannot hold it unchanged", "tenant", e.Tenant, "node", e.Node, "run", e.Run, "branch", e.Branch, "lsn", e.LSN)
+	}
+}
+
+// merge returns the events that must be written, and the keys of the rows that they replace.
+func merge(ctx context.Context, tx pgx.Tx, events []*fold.Event) (write []*fold.Event, replaced []lsnRange, err error) {
+	matches, err := lookUp(ctx, tx, events)
+	if err != nil {
+		return nil, nil, err
+	}
+	seen := map[lsnRange]bool{}
+	for i, e := range events {
+		key := keyOf(e)
+		if seen[key] || matches[i] == same || matches[i] == outranked { // an event that became visible twice is in the feed twice
+			continue
+		}
+		if write, seen[key] = append(write, e), true; matches[i] == different {
+			replaced = append(replaced, key)
+		}
+	}
+	return write, replaced, nil
+}
+
+func deleteRows(ctx context.Context, tx pgx.Tx, ranges []lsnRange) (int64, error) {
+	if len(ranges) == 0 {
+		return 0, nil
+	}
+	tag, err := tx.Exec(ctx, "DELETE FROM postrider.events e USING "+rangesSQL+" WHERE "+inRangeSQL, rangeArgs(ranges)...)
+	if err != nil {
+		return 0, fmt.Errorf("delete from postrider.events: %w", err)
+	}
+	return tag.RowsAffected(), nil
+}
+
+func copyRows(ctx context.Context, tx pgx.Tx, events []*fold.Event) error {
+	if len(events) == 0 {
+		return nil
+	}
+	if _, err := tx.Conn().PgConn().CopyFrom(ctx, copyInput(events), copySQL); err != nil {
+		return fmt.Errorf("copy to postrider.events: %w", err)
+	}
+	return nil
+}
