@@ -106,6 +106,17 @@ func (l *lease) cursor() fold.Cursor {
 	return l.own[0].cursor
 }
 
+// lockTables waits only briefly for a session that has locked a table exclusively, well below PostgreSQL's deadlock timeout of one
+// second. A restore locks the tables one by one, and PostgreSQL could end a deadlock by aborting the restore.
+func (c *conn) lockTables(ctx context.Context, tx pgx.Tx) error {
+	_, err := tx.Exec(ctx, fmt.Sprintf(`SET LOCAL lock_timeout = 200;
+		LOCK postrider.schema_version, postrider.partitions, postrider.missing, postrider.events IN ACCESS SHARE MODE; SET LOCAL lock_timeout = %d`, c.lockTimeout().Milliseconds()))
+	if err != nil {
+		return fmt.Errorf("lock the tables of the schema postrider: %w", err)
+	}
+	return nil
+}
+
 func lockPartitions(ctx context.Context, tx pgx.Tx, function string, partitions []int) error {
 	_, err := tx.Exec(ctx, "SELECT "+function+"($1, p) FROM unnest($2::int[]) p", partitionLock, partitions)
 	if err != nil {
@@ -117,12 +128,15 @@ func lockPartitions(ctx context.Context, tx pgx.Tx, function string, partitions 
 // acquire writes the fold's claims wherever there is no later one. The first call chooses a token above all others. Later calls
 // keep it, so that reconnecting takes nothing back from a successor, but repairs claims that a restore has rolled back.
 func (s *Sink) acquire(ctx context.Context, c *conn) (l *lease, err error) {
-	var locked bool
+	var blocked bool
 	err = c.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		if err := lockPartitions(ctx, tx, "pg_advisory_xact_lock", s.scope.partitions); err != nil {
+		if err := c.lockTables(ctx, tx); err != nil {
 			return err
 		}
-		locked = true
+		if err := lockPartitions(ctx, tx, "pg_advisory_xact_lock", s.scope.partitions); err != nil {
+			blocked = hasCode(err, lockNotAvailable)
+			return err
+		}
 		claims, err := readClaims(ctx, tx, s.scope)
 		if err == nil && s.token == 0 { // kept even if the commit fails, because it may have succeeded
 			s.token, err = newToken(ctx, tx, claims)
@@ -141,7 +155,7 @@ func (s *Sink) acquire(ctx context.Context, c *conn) (l *lease, err error) {
 		l = newLease(s.scope, s.token, claims)
 		return err
 	})
-	if !locked && hasCode(err, lockNotAvailable) {
+	if blocked {
 		if failed := s.endStalledWriters(ctx, c); failed != nil {
 			return nil, fmt.Errorf("%w; end the session that holds them: %w", err, failed)
 		}
@@ -192,6 +206,9 @@ func (s *Sink) endStalledWriters(ctx context.Context, c *conn) error {
 // transact runs do in a transaction in which the lease is valid. It returns errChanged if the lease is not.
 func (s *session) transact(ctx context.Context, do func(ctx context.Context, tx pgx.Tx) error) error {
 	return s.conn.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if err := s.conn.lockTables(ctx, tx); err != nil {
+			return err
+		}
 		if err := lockPartitions(ctx, tx, "pg_advisory_xact_lock_shared", s.lease.partitions); err != nil {
 			return err
 		}

@@ -100,12 +100,13 @@ func TestFrozenFoldDoesNotBlockItsSuccessor(t *testing.T) {
 	t.Parallel()
 	db, fa, fb := server.CreateDatabase(t), newFold(t, "a"), newFold(t, "b")
 	p := newProxy(t, db)
+	apply(t, fa, event("r", "A", 1))
 	start(t, fa, Options{URL: p.url}, func(s *Sink) { s.timing.check, s.timing.timeout = time.Hour, time.Hour }).awaitHealthy()
 	p.freezeAfter.Store(200_000)
 	apply(t, fa, events("stale", "A", 1, batchSize)...)
 	awaitRows(t, db, "SELECT wait_event FROM pg_stat_activity WHERE datname = current_database() AND state = 'active' AND query LIKE 'COPY%'", "ClientRead")
 
-	apply(t, fb, event("r", "A", 1))
+	apply(t, fb, events("r", "A", 1, 2)...)
 	b := start(t, fb, Options{URL: db.URL}, func(s *Sink) { s.timing.timeout = 3 * time.Second }).awaitHealthy()
 	wantView(t, db, fb)
 	if b.logs.Count("ended a stalled PostgreSQL session") != 1 {

@@ -144,3 +144,19 @@ func TestUndoneEventsAreNoLongerMissing(t *testing.T) {
 	s.awaitHealthy()
 	wantHistory(t, db, "r", "A1 B2")
 }
+
+// A restore locks the tables one by one, in its own order. PostgreSQL would end the deadlock by aborting the restore.
+func TestSinkYieldsToARestoreInsteadOfDeadlocking(t *testing.T) {
+	t.Parallel()
+	db := server.CreateDatabase(t)
+	s := start(t, newFold(t, "a"), Options{URL: db.URL}).awaitHealthy()
+	db.Exec(t, `DO $$ BEGIN
+		LOCK postrider.missing;
+		WHILE NOT EXISTS (SELECT FROM pg_locks WHERE relation = 'postrider.missing'::regclass AND NOT granted) LOOP PERFORM pg_sleep(0.01); END LOOP;
+		LOCK postrider.partitions;
+	END $$`)
+	s.awaitHealthy()
+	if s.logs.Count("deadlock") > 0 {
+		t.Error("the sink was in a deadlock")
+	}
+}
