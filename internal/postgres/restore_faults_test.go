@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -158,5 +159,22 @@ func TestSinkYieldsToARestoreInsteadOfDeadlocking(t *testing.T) {
 	s.awaitHealthy()
 	if s.logs.Count("deadlock") > 0 {
 		t.Error("the sink was in a deadlock")
+	}
+}
+
+// Such a fold has no update to write, but must still store a cursor. Otherwise it could not notice when that is reset.
+func TestFoldThatHasPrunedEverythingNoticesALoss(t *testing.T) {
+	t.Parallel()
+	db, f := server.CreateDatabase(t), newFold(t, "a")
+	apply(t, f, events("r", "A", 1, 3)...)
+	s := start(t, f, Options{URL: db.URL}).awaitHealthy()
+	prune(t, f, 3)
+	for lsn := 1; lsn <= 2; lsn++ {
+		db.Exec(t, fmt.Sprintf("DELETE FROM postrider.events WHERE lsn = %d; UPDATE postrider.partitions SET cursor = ''", lsn))
+		s.awaitDegraded(fmt.Sprint(lsn, " events are missing"))
+		s.awaitWritten()
+		if wantRows(t, db, "SELECT DISTINCT cursor <> '' FROM postrider.partitions", "t"); t.Failed() {
+			return
+		}
 	}
 }

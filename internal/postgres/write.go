@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,12 +21,18 @@ type batch struct {
 }
 
 // read returns the updates after a cursor that the lease covers.
-func (s *session) read(ctx context.Context, after fold.Cursor) (*batch, error) {
+func (s *session) read(ctx context.Context, after fold.Cursor) (_ *batch, err error) {
+	var end fold.Cursor
+	if after == "" { // PostgreSQL gets a cursor even if the feed is empty, so that losing it can be noticed
+		if end, err = s.fold.LastCursor(ctx); err != nil {
+			return nil, err
+		}
+	}
 	list, next, err := s.fold.Updates(ctx, after, batchSize)
 	if err != nil {
 		return nil, err
 	}
-	b, size := &batch{next: next, encoded: map[*fold.Event]bool{}}, 0
+	b, size := &batch{next: cmp.Or(next, end), encoded: map[*fold.Event]bool{}}, 0
 	for i := range list {
 		c := &list[i]
 		switch size += len(c.Data) + len(c.Type) + len(c.Subject) + len(c.Correlation); {
