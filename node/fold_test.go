@@ -18,6 +18,7 @@ func TestBadFoldOptionIsNamedAndCreatesNothing(t *testing.T) {
 		"Broker:":                  {},
 		"Name:":                    {Broker: broker, Name: "a b"},
 		"Tenant:":                  {Broker: broker, Tenant: "a b"},
+		"Postgres:":                {Broker: broker, Postgres: "localhost"},
 		"TopicRoot:":               {Broker: broker, TopicRoot: "a/#"},
 		"Partitions: partition 16": {Broker: broker, Partitions: []int{0, 16}},
 		"Partitions: partition -1": {Broker: broker, Partitions: []int{-1}},
