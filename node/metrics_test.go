@@ -19,6 +19,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/kind"
 	"postrider/internal/mqtt"
+	"postrider/internal/postgres"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -89,6 +90,9 @@ func realMetrics(t *testing.T) map[string]*metric {
 		t.Fatal(err)
 	}
 	defer f.Close()
+	if _, err := postgres.New(f, postgres.Options{URL: "postgres://nobody.invalid", Metrics: other}); err != nil { // it is never run
+		t.Fatal(err)
+	}
 
 	for _, r := range []*registry{node, other} {
 		families, err := r.Gather()
