@@ -106,6 +106,24 @@ func (l *lease) cursor() fold.Cursor {
 	return l.own[0].cursor
 }
 
+// advance stores a cursor in place of the lease's. It checks those again, because an operator resets them without the locks.
+func (l *lease) advance(ctx context.Context, tx pgx.Tx, next fold.Cursor) error {
+	var partitions []int
+	var cursors []string
+	for _, c := range l.own {
+		partitions, cursors = append(partitions, c.partition), append(cursors, string(c.cursor))
+	}
+	tag, err := tx.Exec(ctx, `UPDATE postrider.partitions c SET cursor = $4 FROM unnest($2::int[], $3::text[]) was (partition, cursor)
+		WHERE c.tenant = $1 AND c.partition = was.partition AND c.cursor = was.cursor`, l.tenant, partitions, cursors, string(next))
+	if err != nil {
+		return fmt.Errorf("store the cursor in postrider.partitions: %w", err)
+	}
+	if tag.RowsAffected() != int64(len(l.partitions)) {
+		return errChanged
+	}
+	return nil
+}
+
 // lockTables waits only briefly for a session that has locked a table exclusively, well below PostgreSQL's deadlock timeout of one
 // second. A restore locks the tables one by one, and PostgreSQL could end a deadlock by aborting the restore.
 func (c *conn) lockTables(ctx context.Context, tx pgx.Tx) error {

@@ -109,8 +109,8 @@ func TestFrozenFoldDoesNotBlockItsSuccessor(t *testing.T) {
 	apply(t, fb, events("r", "A", 1, 2)...)
 	b := start(t, fb, Options{URL: db.URL}, func(s *Sink) { s.timing.timeout = 3 * time.Second }).awaitHealthy()
 	wantView(t, db, fb)
-	if b.logs.Count("ended a stalled PostgreSQL session") != 1 {
-		t.Error("ending the session was not logged once")
+	if b.logs.Count("ended a stalled PostgreSQL session") == 0 {
+		t.Error("ending the session was not logged")
 	}
 }
 

@@ -91,11 +91,7 @@ func (s *session) commit(ctx context.Context, b *batch) error {
 		if err := copyRows(ctx, tx, events); err != nil {
 			return err
 		}
-		_, err = tx.Exec(ctx, "UPDATE postrider.partitions SET cursor = $3 WHERE tenant = $1 AND partition = ANY ($2::int[])", s.lease.tenant, s.lease.partitions, string(b.next))
-		if err != nil {
-			return fmt.Errorf("store the cursor in postrider.partitions: %w", err)
-		}
-		return nil
+		return s.lease.advance(ctx, tx, b.next)
 	})
 	if err != nil {
 		return err
