@@ -106,7 +106,7 @@ func (s *session) step(ctx context.Context, b *batch) (following *batch, err err
 	if b != nil && b.next != s.cursor {
 		var reader sync.WaitGroup
 		var readErr error
-		if b.full {
+		if b.readAhead {
 			reader.Go(func() {
 				readErr = recovered(func() (err error) {
 					following, err = s.read(ctx, b.next)

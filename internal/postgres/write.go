@@ -11,13 +11,17 @@ import (
 	"postrider/fold"
 )
 
+// maxReadAhead is the size of a batch, in bytes, that only a very large event reaches.
+const maxReadAhead = 5 << 20
+
 // batch is the updates of one transaction. Their order does not matter; see fold.Updates.
 type batch struct {
 	events  []*fold.Event
 	encoded map[*fold.Event]bool
 	undone  []lsnRange
 	next    fold.Cursor
-	full    bool // more updates are probably waiting
+	// readAhead means that more updates are probably waiting, and that there is memory for them beside these.
+	readAhead bool
 }
 
 // read returns the updates after a cursor that the lease covers.
@@ -45,7 +49,7 @@ func (s *session) read(ctx context.Context, after fold.Cursor) (_ *batch, err er
 			}
 		}
 	}
-	b.full = len(list) >= batchSize/2 || size >= 1<<20
+	b.readAhead = (len(list) >= batchSize/2 || size >= 1<<20) && size < maxReadAhead
 	return b, nil
 }
 
