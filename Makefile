@@ -66,7 +66,7 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 			exit failed || !ok }'
 
 bars: # measures and prints the table of docs/performance.md; takes about 20 minutes
-	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./internal/e2e | awk -f testdata/bars.awk - docs/performance.md
+	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./internal/postgres ./internal/e2e | awk -f testdata/bars.awk - docs/performance.md
 
 # Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
 # here, one package at a time, because one test compares timings. A missing tool fails them; they never skip.
