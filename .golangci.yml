@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [faults]
+  build-tags: [faults, fleet]
 
 linters:
   default: none

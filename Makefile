@@ -11,7 +11,7 @@ PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates exa
 JS_SOURCE = internal/starter/templates/agent.mjs $(wildcard examples/order/*.js)
 JS_TOOLS = .ci/js
 
-.PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud ci
+.PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud test-fleet ci
 
 all: build test
 
@@ -35,7 +35,7 @@ race: # the race detector needs a C compiler and its headers; SQLite and its C r
 
 vet: # the last line is the only check for macOS
 	go vet ./...
-	go vet -tags faults ./...
+	go vet -tags faults,fleet ./...
 	go -C examples/embed vet .
 	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
 
@@ -82,8 +82,11 @@ E2E = go test -tags faults -count 1 -parallel 4 -timeout 15m ./internal/e2e -run
 
 test-brokers: test-nats test-rabbitmq test-cloud
 
+# A prefix for a command that needs nats-server in its PATH.
+WITH_NATS = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && PATH=$$dir:$$PATH
+
 test-nats: # builds nats-server; also runs the kill and hand-over tests against it
-	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && GOBIN=$$dir go install $(NATS) && PATH=$$dir:$$PATH POSTRIDER_TEST_BROKER=nats $(E2E) \
+	$(WITH_NATS) POSTRIDER_TEST_BROKER=nats $(E2E) \
 		'^Test(Contract|EverythingArrivesThroughARealBroker|FoldRecoversEventsLostByTheBroker|HandOverBetweenTwoNodes|RoutingLoopEndsInOneDeadLetter|StormOfKills)$$'
 
 test-rabbitmq: # starts a private instance of Debian's rabbitmq-server
@@ -91,5 +94,8 @@ test-rabbitmq: # starts a private instance of Debian's rabbitmq-server
 
 test-cloud: # Mosquitto behind a proxy that enforces the limits of AWS IoT Core and Azure Event Grid
 	POSTRIDER_TEST_BROKER=cloud $(E2E) '^TestContract$$'
+
+test-fleet: # 20 nodes, a NATS cluster, two folds and PostgreSQL, killed under load; not part of ci
+	$(WITH_NATS) go test -tags faults,fleet -count 1 -timeout 15m ./internal/e2e -run '^TestFleetSurvivesKills$$'
 
 ci: lint lint-python lint-js vet build test race test-faults
