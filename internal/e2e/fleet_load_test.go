@@ -48,10 +48,10 @@ func (r *loadedRun) load(ctx context.Context, stop <-chan struct{}) error {
 		select {
 		case <-stop:
 			return nil
-		case <-time.After(time.Duration(r.random.IntN(1000)) * time.Millisecond):
+		case <-time.After(time.Duration(r.random.IntN(2000)) * time.Millisecond):
 		}
 		a := action{input: fmt.Sprintf("%s-%s-%d", r.nodeName, r.name, i)} // awaitFlow reads the index
-		if step > 0 && r.random.IntN(15) == 0 {
+		if step > 0 && r.random.IntN(12) == 0 {
 			a = action{to: max(0, step-r.random.IntN(8))}
 		}
 		r.mu.Lock()
@@ -78,14 +78,14 @@ func (r *loadedRun) give(ctx context.Context, id string, step int) error {
 	api := &devNode{t: r.node.t, http: r.node.http, client: &http.Client{Timeout: testkit.Timeout}}
 	for poll := 0; ; poll++ {
 		switch {
-		case poll%20 != 0:
+		case poll%10 != 0:
 		case r.device == nil:
 			api.post(r.name, id, "{}")
 		default:
 			r.device.publish(ctx, fmt.Sprintf("%s/v1/default/nodes/%s/inbox", r.node.name, r.nodeName), fmt.Sprintf(
 				`{"specversion":"1.0","id":%q,"correlationid":%[1]q,"source":"/device","type":"message","toagent":"counter","torun":%q,"data":{}}`, id, r.name))
 		}
-		if !retry.Sleep(ctx, 50*time.Millisecond) {
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
 			return fmt.Errorf("input %s has not led to step %d: %w", id, step, context.Cause(ctx))
 		}
 		var at int

@@ -73,7 +73,7 @@ func (s *natsServer) launch() {
 // awaitCurrent waits until the server's replicas have caught up, so that the cluster can lose another server.
 func (s *natsServer) awaitCurrent() {
 	s.t.Helper()
-	(&fleet{t: s.t}).await(s.name+" has caught up", func() error {
+	awaitSlowly(s.t, s.name+" has caught up", func() error {
 		code, body, err := testkit.Fetch(s.t.Context(), "http://"+s.monitor+"/healthz")
 		if err == nil && code != http.StatusOK {
 			err = fmt.Errorf("status %d: %s", code, body)

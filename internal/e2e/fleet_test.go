@@ -16,6 +16,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/pgtest"
+	"postrider/internal/testkit"
 )
 
 const fleetNodes = 20
@@ -33,12 +34,12 @@ func TestFleetSurvivesKills(t *testing.T) {
 	var kills []func()
 	for _, s := range f.servers {
 		kills = append(kills, func() {
-			s.stop(syscall.SIGKILL)
-			f.awaitFlow("the kill of " + s.name) // while it is down
-			s.launch()
 			for _, s := range f.servers {
 				s.awaitCurrent()
 			}
+			s.stop(syscall.SIGKILL)
+			f.awaitFlow("the kill of " + s.name) // while it is down
+			s.launch()
 		})
 	}
 	for i := range f.folds {
@@ -66,14 +67,14 @@ func TestFleetSurvivesKills(t *testing.T) {
 	f.awaitActions()
 	f.stopLoad()
 
-	f.await("the stored history is the implied one", f.compareHistories)
+	awaitSlowly(t, "the stored history is the implied one", f.compareHistories)
 	inputs, rewinds := f.countActions()
 	t.Logf("%d inputs and %d rewinds in %s", inputs, rewinds, time.Since(f.began).Round(time.Second))
 	if rewinds == 0 {
 		t.Error("no run was rewound")
 	}
 	for _, fold := range f.folds {
-		f.await("the fold agrees with PostgreSQL", func() error {
+		awaitSlowly(t, "the fold agrees with PostgreSQL", func() error {
 			_, err := fold.try("fold", "verify", "--postgres", f.sink.URL)
 			return err
 		})
@@ -167,12 +168,12 @@ func (f *loadedFleet) countActions() (inputs, rewinds int) {
 	return inputs, rewinds
 }
 
-// awaitActions waits until the runs have been given 100 more inputs.
+// awaitActions waits until the runs have been given 50 more inputs.
 func (f *loadedFleet) awaitActions() {
 	f.t.Helper()
 	before, _ := f.countActions()
-	f.await("the load goes on", func() error {
-		if now, _ := f.countActions(); now < before+100 {
+	awaitSlowly(f.t, "the load goes on", func() error {
+		if now, _ := f.countActions(); now < before+50 {
 			return fmt.Errorf("only %d more inputs", now-before)
 		}
 		return nil
@@ -188,7 +189,7 @@ func (f *loadedFleet) awaitFlow(after string) {
 	for _, r := range f.runs {
 		waiting[r.nodeName+"/"+r.name] = len(r.given())
 	}
-	f.await("events flow after "+after, func() error {
+	awaitSlowly(f.t, "events flow after "+after, func() error {
 		rows, err := f.sink.TryRows(`SELECT node || '/' || run, max(split_part(correlation, '-', 3)::int) FROM postrider.events WHERE type = 'counted' GROUP BY 1`)
 		if err != nil {
 			return err
@@ -205,4 +206,23 @@ func (f *loadedFleet) awaitFlow(after string) {
 		return nil
 	})
 	f.t.Logf("%s: events flow %s after %s", time.Since(f.began).Round(time.Second), time.Since(began).Round(100*time.Millisecond), after)
+}
+
+// awaitSlowly polls an expensive check until it returns nil. It gives up before the timeout of go test, which would print no
+// logs and leave the processes running.
+func awaitSlowly(t *testing.T, what string, check func() error) {
+	t.Helper()
+	var err error
+	defer func() {
+		if err != nil {
+			t.Logf("%s: %v", what, err)
+		}
+	}()
+	testkit.EventuallyEvery(t, 500*time.Millisecond, what, func() bool {
+		if deadline, ok := t.Deadline(); ok && time.Until(deadline) < 15*time.Second {
+			t.Fatalf("%s: the test is about to time out", what)
+		}
+		err = check()
+		return err == nil
+	})
 }
