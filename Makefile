@@ -36,12 +36,12 @@ race: # the race detector needs a C compiler and its headers; SQLite and its C r
 vet: # the last line is the only check for macOS
 	go vet ./...
 	go vet -tags faults,fleet ./...
-	go -C examples/embed vet .
+	go -C examples/embed vet ./...
 	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
 
 lint: # builds the linter on first use
 	$(GOLANGCI) run ./...
-	cd examples/embed && $(GOLANGCI) run .
+	cd examples/embed && $(GOLANGCI) run ./...
 
 lint-python:
 	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE)
@@ -66,7 +66,8 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 			exit failed || !ok }'
 
 bars: # measures and prints the table of docs/performance.md; takes about 20 minutes
-	@go test -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./internal/postgres ./internal/e2e | awk -f testdata/bars.awk - docs/performance.md
+	@go test -tags faults -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold \
+		./internal/postgres ./internal/compat ./internal/e2e | awk -f testdata/bars.awk - docs/performance.md
 
 # Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
 # here, one package at a time, because one test compares timings. A missing tool fails them; they never skip.

@@ -72,6 +72,9 @@ func TestPrunedEventsAreNeitherRequestedNorCountedAgain(t *testing.T) {
 	if got, v := requests(5), verify(t, f); len(got) > 0 || !v.OK() || v.Pruned != 3 || v.Records != 0 || v.Holes != 0 {
 		t.Errorf("the fold requests %v; %+v", got, v)
 	}
+	if runs, err := f.Runs(t.Context(), RunFilter{}, nil, 1); err != nil || runs[0].Pruned != 3 || runs[0].Events != 0 {
+		t.Errorf("Runs returned %+v, %v", runs, err)
+	}
 	if held, err := f.Held(t.Context(), "n1", events[0].Key); held != 5 || err != nil {
 		t.Errorf("Held returned %d, %v", held, err)
 	}

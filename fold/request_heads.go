@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -182,7 +183,7 @@ func (r *headsRequester) queueRound(ctx context.Context) error {
 	tenants := []string{r.s.o.Tenant}
 	if r.s.o.Tenant == "" {
 		var err error
-		if tenants, err = r.s.fold.listTenants(ctx); err != nil {
+		if tenants, err = r.s.fold.Tenants(ctx, math.MaxInt); err != nil {
 			return err
 		}
 		for _, announced := range r.announced {
@@ -247,15 +248,4 @@ func (f *Fold) readCursor(ctx context.Context, key listingKey) (c record.Cursor,
 		return rows.Scan(&c.Node, &c.Epoch, &c.Seq, &c.DB)
 	})
 	return c, err
-}
-
-// listTenants returns the tenants that have runs. It needs one index lookup for each.
-func (f *Fold) listTenants(ctx context.Context) (list []string, err error) {
-	err = sqlite.EachRow(ctx, f.store, "list tenants", `WITH RECURSIVE t (tenant) AS (SELECT min(tenant) FROM run
-		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL)
-		SELECT tenant FROM t WHERE tenant IS NOT NULL`, nil, func(rows *sql.Rows) error {
-		list = append(list, "")
-		return rows.Scan(&list[len(list)-1])
-	})
-	return list, err
 }

@@ -27,6 +27,7 @@ type RunInfo struct {
 	LastEvent time.Time // time of the last of them in the order of the history; zero if there is none
 	Missing   bool      // the fold knows of events that it has not received
 	Parked    int64     // events that are stored, but not visible until the missing ones arrive
+	Pruned    int64     // events that retention has deleted
 }
 
 // Runs returns up to limit runs, sorted by tenant and name. Runs of the same name are in the order in which the fold first heard
@@ -38,7 +39,7 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 		queued := map[int64]bool{}
 		err := sqlite.EachRow(ctx, txQuerier{tx}, "read a page", query, args, func(rows *sql.Rows) error {
 			var b runBranch
-			err := rows.Scan(&b.id, &b.Tenant, &b.Node, &b.Run, &b.queued, &b.hasHead, &b.spansLSNs, &b.Events, (*storedTime)(&b.LastEvent), &b.lastType)
+			err := rows.Scan(&b.id, &b.Tenant, &b.Node, &b.Run, &b.queued, &b.hasHead, &b.spansLSNs, &b.Events, (*storedTime)(&b.LastEvent), &b.lastType, &b.Pruned)
 			if len(ids) == 0 || ids[len(ids)-1] != b.id {
 				ids, queued[b.id] = append(ids, b.id), b.queued
 				list = append(list, RunInfo{Tenant: b.Tenant, Node: b.Node, Run: b.Run})
@@ -59,7 +60,7 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 	return list, nil
 }
 
-// runBranch is a row of RunFilter.query: a run, with the Events and LastEvent of one of its branches.
+// runBranch is a row of RunFilter.query: a run, with the Events, LastEvent and Pruned of one of its branches.
 type runBranch struct {
 	RunInfo
 	id              int64
@@ -85,7 +86,8 @@ func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) 
 	}
 	return `SELECT u.id, u.tenant, n.name, u.name, EXISTS (SELECT 1 FROM doubt d WHERE d.run = u.id), EXISTS (SELECT 1 FROM head h WHERE h.run = u.id),
 			coalesce(v.hi > v.lo, 0), (SELECT count(*) ` + visibleRecordsSQL + `), (SELECT r.occurred_us ` + visibleRecordsSQL + ` ORDER BY r.lsn DESC LIMIT 1),
-			coalesce((SELECT r.type ` + visibleRecordsSQL + ` AND r.type NOT IN (?8, ?9) ORDER BY r.lsn DESC LIMIT 1), '')
+			coalesce((SELECT r.type ` + visibleRecordsSQL + ` AND r.type NOT IN (?8, ?9) ORDER BY r.lsn DESC LIMIT 1), ''),
+			(SELECT coalesce(sum(p.events), 0) FROM pruned p WHERE p.branch = b.id)
 		FROM (SELECT id, tenant, name, node FROM run WHERE ` + start + ` AND substr(name, 1, length(?3)) = ?3
 				AND (+tenant, +name, +node) > (?4, ?5, coalesce((SELECT id FROM node WHERE name = ?6), 0)) ORDER BY tenant, name, node LIMIT ?7) u
 		CROSS JOIN node n ON n.id = u.node LEFT JOIN branch b ON b.run = u.id LEFT JOIN visible v ON v.branch = b.id
@@ -95,6 +97,7 @@ func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) 
 
 // add accounts for the next branch of the run, in the order of its history.
 func (r *RunInfo) add(b *runBranch) {
+	r.Pruned += b.Pruned
 	if r.Events += b.Events; b.Events > 0 {
 		r.LastEvent = b.LastEvent
 	}

@@ -27,6 +27,15 @@ func newScope(tenant string, parts []int) scope {
 	return s
 }
 
+func (s scope) partitions() (list []int) {
+	for p := range record.Partitions {
+		if s.parts&(1<<p) != 0 {
+			list = append(list, p)
+		}
+	}
+	return list
+}
+
 func (s scope) hasTenant(tenant string) bool { return s.tenant == "" || s.tenant == tenant }
 
 func (s scope) hasRun(tenant, run string) bool {
@@ -46,13 +55,17 @@ func readScope(ctx context.Context, tx *sql.Tx) (s scope, err error) {
 	return s, err
 }
 
-// storeScope records the scope for other processes, unless it is unchanged.
-func (f *Fold) storeScope(ctx context.Context, s scope) error {
-	var stored scope
-	err := f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+func (f *Fold) storedScope(ctx context.Context) (stored scope, err error) {
+	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
 		stored, err = readScope(ctx, tx)
 		return err
 	})
+	return stored, err
+}
+
+// storeScope records the scope for other processes, unless it is unchanged.
+func (f *Fold) storeScope(ctx context.Context, s scope) error {
+	stored, err := f.storedScope(ctx)
 	if err == nil && stored != s {
 		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO scope (id, tenant, parts) VALUES (1, ?, ?)", s.tenant, s.parts)

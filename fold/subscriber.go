@@ -46,6 +46,8 @@ type Subscriber struct {
 	sub     mqtt.Subscription
 	backoff retry.Backoff
 
+	staleFilters []string // of an earlier configuration; the session may still have them
+
 	health   healthState
 	presence presenceTable
 	recorder presenceRecorder
@@ -182,6 +184,9 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	s.fold.metrics.connected.Set(1)
 	defer s.fold.metrics.connected.Set(0)
 	s.log.Info("subscribed", "client_id", s.o.Broker.ClientID, "session_kept", conn.SessionPresent())
+	if err := s.findStaleFilters(ctx); err != nil {
+		return &internalError{err}
+	}
 	if err := s.monitor.connected(ctx); err != nil {
 		return &internalError{err}
 	}
@@ -203,7 +208,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		}
 		requester.run(requestCtx, conn)
 	})
-	tasks.Go(func() { s.unsubscribeLegacy(requestCtx, conn) })
+	tasks.Go(func() { s.unsubscribeStale(requestCtx, conn) })
 	tasks.Go(func() { s.askForBirths(requestCtx, conn) })
 	defer func() { cancel(); conn.Close(); tasks.Wait() }() // closing ends a publish that is blocked
 	heartbeat := time.NewTicker(time.Second)

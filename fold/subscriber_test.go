@@ -403,6 +403,23 @@ func TestSubscriberReceivesOnlyItsPartitionsAndTenant(t *testing.T) {
 	}
 }
 
+func TestFoldWithFewerPartitionsLeavesTheOthers(t *testing.T) {
+	t.Parallel()
+	b, f := startBroker(t), openNew(t, Options{})
+	var log testkit.Log
+	o := subscriberOptions(b.URL())
+	subscribe(t, f, o)()
+	o.Tenant, o.Partitions, o.Logger = "acme", []int{record.Partition("acme", "r1")}, log.Logger()
+	subscribe(t, f, o)
+	testkit.Eventually(t, "the old subscriptions are removed", func() bool { return log.Count("removed subscriptions") == 1 })
+	publishRecords(t, b, ev("B", 1, 0, run("r2")), ev("C", 1, 0, func(r *record.Record) { r.Key.Tenant = "other" }))
+	publishRecords(t, b, ev("A", 1, 0)) // published last, so any earlier delivery arrives before it
+	testkit.Eventually(t, "the fold's own event arrives", func() bool { return strings.Contains(readView(t, f).String(), "A.1") })
+	if view := readView(t, f); len(view) != 1 {
+		t.Errorf("the fold has %s", view)
+	}
+}
+
 func TestSubscriberSurvivesAPanic(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)

@@ -34,11 +34,33 @@ func (s *Subscriber) readsTopics() string {
 	return record.ReadsBoth
 }
 
-// unsubscribeLegacy removes the legacy filters that an earlier configuration may have left in the session. A failure is
-// harmless, because messageFilter drops their messages.
-func (s *Subscriber) unsubscribeLegacy(ctx context.Context, conn *mqtt.Subscriber) {
-	if s.o.Topics.NoLegacy && conn.SessionPresent() {
+// findStaleFilters adds to staleFilters what the session may have from the stored tenant and partitions, but no longer needs. It
+// must be called before the monitor stores the new ones.
+func (s *Subscriber) findStaleFilters(ctx context.Context) error {
+	stored, err := s.fold.storedScope(ctx)
+	if err != nil || stored == newScope(s.o.Tenant, s.o.Partitions) {
+		return err
+	}
+	topics, parts := s.o.Topics, stored.partitions()
+	old := slices.Concat(topics.EventsFilters(stored.tenant, parts), topics.ResendFilters(stored.tenant, s.fold.name, parts),
+		topics.HeadsFilters(stored.tenant, parts), []string{topics.NamedHeadsFilter(stored.tenant)})
+	s.staleFilters = slices.DeleteFunc(old, func(f string) bool { return slices.Contains(s.sub.Filters, f) || slices.Contains(s.sub.QoS0Filters, f) })
+	return nil
+}
+
+// unsubscribeStale removes the filters that an earlier configuration may have left in the session. A failure is harmless:
+// messageFilter drops legacy heads, and the events of other partitions only take up space.
+func (s *Subscriber) unsubscribeStale(ctx context.Context, conn *mqtt.Subscriber) {
+	if !conn.SessionPresent() {
+		s.staleFilters = nil
+		return
+	}
+	if s.o.Topics.NoLegacy {
 		_ = conn.Unsubscribe(ctx, s.o.Topics.HeadsFilters(s.o.Tenant, s.o.Partitions)...)
+	}
+	if len(s.staleFilters) > 0 && conn.Unsubscribe(ctx, s.staleFilters...) == nil {
+		s.log.Info("removed subscriptions that are no longer configured", "filters", len(s.staleFilters))
+		s.staleFilters = nil
 	}
 }
 

@@ -20,7 +20,8 @@ func (a *app) foldLs() *cobra.Command {
 
 STATUS is open, paused, done or failed, according to the run's last visible events, and unknown if they do not tell.
 After a restore of its node, a run is undecided until the fold learns whether the backup had it, and discarded if not.
-MISSING says whether the fold knows of events that it has not received. PARKED counts the events that wait for them.`,
+MISSING says whether the fold knows of events that it has not received. PARKED counts the events that wait for them.
+PRUNED counts the events that --keep-for has deleted.`,
 		Example:     "  postrider fold ls\n  postrider fold ls --node edge-1 --prefix order-\n  postrider fold ls --tenant '' -o csv",
 		Annotations: map[string]string{printsCSV: ""},
 		Args: func(c *cobra.Command, given []string) error {
@@ -62,18 +63,18 @@ func (a *app) hintAtOtherTenants(ctx context.Context, c *cobra.Command, f *fold.
 
 func runLayout() layout[fold.RunInfo] {
 	return layout[fold.RunInfo]{
-		tableHead: []string{"TENANT", "NODE", "RUN", "STATUS", "EVENTS", "LAST EVENT", "MISSING", "PARKED"},
+		tableHead: []string{"TENANT", "NODE", "RUN", "STATUS", "EVENTS", "LAST EVENT", "MISSING", "PARKED", "PRUNED"},
 		tableRow: func(r *fold.RunInfo) []string {
-			return []string{r.Tenant, r.Node, r.Run, r.Status, number(r.Events), optionalTime(r.LastEvent), yesNo(r.Missing), number(r.Parked)}
+			return []string{r.Tenant, r.Node, r.Run, r.Status, number(r.Events), optionalTime(r.LastEvent), yesNo(r.Missing), number(r.Parked), number(r.Pruned)}
 		},
-		csvHead: []string{"tenant", "node", "run", "status", "events", "last_event_at", "missing", "parked"},
+		csvHead: []string{"tenant", "node", "run", "status", "events", "last_event_at", "missing", "parked", "pruned"},
 		csvRow: func(r *fold.RunInfo) []string {
 			return []string{csvText(r.Tenant), csvText(r.Node), csvText(r.Run), r.Status, number(r.Events), optionalTime(r.LastEvent),
-				strconv.FormatBool(r.Missing), number(r.Parked)}
+				strconv.FormatBool(r.Missing), number(r.Parked), number(r.Pruned)}
 		},
 		json: func(r *fold.RunInfo, dst []byte) []byte {
 			return append(dst, object("tenant", r.Tenant, "node", r.Node, "run", r.Run, "status", r.Status, "events", r.Events,
-				"last_event_at", orNull(optionalTime(r.LastEvent)), "missing", r.Missing, "parked", r.Parked)...)
+				"last_event_at", orNull(optionalTime(r.LastEvent)), "missing", r.Missing, "parked", r.Parked, "pruned", r.Pruned)...)
 		},
 	}
 }

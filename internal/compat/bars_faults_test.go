@@ -18,7 +18,7 @@ import (
 // BenchmarkBarReleasedFold compares the fold with that of the release. The events of 1,000 runs are queued in the fold's
 // persistent Mosquitto session beforehand. The time counts from the first stored event, because start-up is not measured.
 func BenchmarkBarReleasedFold(b *testing.B) {
-	const runs, records = 1000, 200_000 + 1000
+	const runs, records = 1000, 100_000 + 1000
 	n := benchtest.Backlog(b, runs, records-runs, sqlite.Options{})
 	rate := func(version func(testing.TB, string) binary) func() float64 {
 		return func() float64 {

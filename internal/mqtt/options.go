@@ -188,6 +188,8 @@ func ParseBroker(s string) (*url.URL, error) {
 	switch {
 	case host == "":
 		return nil, bad("host is missing")
+	case strings.Contains(host, ";"):
+		return nil, bad("separate several addresses with commas, not semicolons")
 	case strings.Contains(host, ":") && !strings.HasPrefix(u.Host, "["):
 		return nil, bad("an IPv6 address must be in brackets, as in [::1]:1883")
 	case port == "":

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -117,10 +118,18 @@ func connect(ctx context.Context, url string, timeout time.Duration) (*conn, err
 	return &conn{c, closeSockets, timeout}, nil
 }
 
-// connectError puts pgx's list of attempts on one line.
+// connectError puts pgx's list of attempts on one line. By default pgx tries each address with and without TLS, so it leaves out
+// repeated causes, and a refusal of TLS that was not the last word.
 type connectError struct{ error }
 
-func (e connectError) Error() string { return strings.Join(strings.Fields(e.error.Error()), " ") }
+func (e connectError) Error() string {
+	lines := strings.Split(e.error.Error(), "\n")
+	last := lines[len(lines)-1]
+	lines = slices.DeleteFunc(lines, func(line string) bool {
+		return line != last && strings.HasSuffix(line, "server refused TLS connection")
+	})
+	return strings.Join(strings.Fields(strings.Join(slices.Compact(lines), " ")), " ")
+}
 
 func (c *conn) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)

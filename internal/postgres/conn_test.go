@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -49,6 +50,19 @@ func TestInvalidUTF8AndJSONAreEncoded(t *testing.T) {
 		e := fold.Event{Type: "t", Subject: "\xff", Data: []byte(data)}
 		if !encode(&e) || e.Type != "t" || e.Subject != "postrider.base64:/w==" || string(e.Data) != `{"postrider.base64":"`+want+`"}` {
 			t.Errorf("%q is encoded as %q, %q, %s", data, e.Type, e.Subject, e.Data)
+		}
+	}
+}
+
+func TestConnectErrorNamesEachCauseOnce(t *testing.T) {
+	const noTLS = "\n\tdb:1: tls error: server refused TLS connection"
+	for attempts, want := range map[string]string{
+		noTLS + "\n\tdb:1: wrong password":   "failed: db:1: wrong password",
+		"\n\tdb:1: refused\n\tdb:1: refused": "failed: db:1: refused",
+		noTLS:                                "failed: db:1: tls error: server refused TLS connection",
+	} {
+		if got := (connectError{errors.New("failed:" + attempts)}).Error(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

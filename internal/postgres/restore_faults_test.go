@@ -99,7 +99,7 @@ func TestLossAfterARestoreIsReportedUntilAccepted(t *testing.T) {
 	s.awaitHealthy()
 
 	db.Restore(t, backup)
-	s.awaitDegraded("4 events are missing")
+	s.awaitDegraded("events are missing: 4;")
 	awaitHistory(t, db, "r", "A1 A2 A6")
 	s.awaitWritten().wantMetric("missing_events", 4)
 	wantRows(t, db, missingSQL, "marked|1|2|2|1|f", "r|1|5|5|3|f")
@@ -122,7 +122,7 @@ func TestLossAfterARestoreIsReportedUntilAccepted(t *testing.T) {
 	wantRows(t, db, missingSQL, "r|1|5|5|3|f")
 
 	s = start(t, f, Options{URL: db.URL})
-	s.awaitDegraded("3 events are missing")
+	s.awaitDegraded("events are missing: 3;")
 	db.Exec(t, "UPDATE postrider.missing SET accepted = true")
 	s.awaitHealthy().stop()
 	wantComparison(t, f, db, Comparison{Same: 1, OnlyPostgres: 6, Accepted: 3})
@@ -130,7 +130,7 @@ func TestLossAfterARestoreIsReportedUntilAccepted(t *testing.T) {
 	s = start(t, f, Options{URL: db.URL}).awaitHealthy()
 
 	db.Exec(t, "DELETE FROM postrider.events WHERE run = 'r' AND lsn = 1; UPDATE postrider.partitions SET cursor = ''")
-	s.awaitDegraded("4 events are missing") // more than was accepted
+	s.awaitDegraded("events are missing: 4;") // more than was accepted
 }
 
 func TestUndoneEventsAreNoLongerMissing(t *testing.T) {
@@ -140,7 +140,7 @@ func TestUndoneEventsAreNoLongerMissing(t *testing.T) {
 	s := start(t, f, Options{URL: db.URL}).awaitHealthy()
 	prune(t, f, 2)
 	db.Exec(t, "DELETE FROM postrider.events WHERE lsn = 3; UPDATE postrider.partitions SET cursor = ''")
-	s.awaitDegraded("1 events are missing")
+	s.awaitDegraded("events are missing: 1;")
 	apply(t, f, rewind("r", 1))
 	s.awaitHealthy()
 	wantHistory(t, db, "r", "A1 B2")
@@ -171,7 +171,7 @@ func TestFoldThatHasPrunedEverythingNoticesALoss(t *testing.T) {
 	prune(t, f, 3)
 	for lsn := 1; lsn <= 2; lsn++ {
 		db.Exec(t, fmt.Sprintf("DELETE FROM postrider.events WHERE lsn = %d; UPDATE postrider.partitions SET cursor = ''", lsn))
-		s.awaitDegraded(fmt.Sprint(lsn, " events are missing"))
+		s.awaitDegraded(fmt.Sprintf("events are missing: %d;", lsn))
 		s.awaitWritten()
 		if wantRows(t, db, "SELECT DISTINCT cursor <> '' FROM postrider.partitions", "t"); t.Failed() {
 			return

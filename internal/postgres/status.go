@@ -53,7 +53,7 @@ func (s *Sink) Health(ctx context.Context) (degraded string, err error) {
 		causes = append(causes, fmt.Sprintf("%d changes behind, since %s", backlog.Changes, backlog.Since.Format(time.RFC3339)))
 	}
 	if st.missing > 0 {
-		causes = append(causes, fmt.Sprintf("%d events are missing that the fold has already pruned; see the table postrider.missing", st.missing))
+		causes = append(causes, fmt.Sprintf("pruned events are missing: %d; see the table postrider.missing", st.missing))
 	}
 	return strings.Join(causes, "; "), nil
 }
