@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -162,7 +163,7 @@ func (j *pipeline) lineage(run string) string {
 	rows, err := j.store.Reader().Query(`WITH RECURSIVE line (branch, ulid, parent, fork, upto) AS (
 		SELECT b.id, b.ulid, b.parent, b.fork_lsn, b.head_lsn FROM run r JOIN branch b ON b.id = r.live WHERE r.name = ?
 		UNION ALL SELECT b.id, b.ulid, b.parent, b.fork_lsn, l.fork FROM line l JOIN branch b ON b.id = l.parent)
-		SELECT l.ulid, o.lsn, o.type, o.data FROM line l JOIN outbox o ON o.branch = l.branch AND o.lsn <= l.upto AND o.kind = 1 ORDER BY o.lsn`, run)
+		SELECT l.ulid, o.lsn, o.type, o.data, coalesce(o.subject, ''), o.occurred_us FROM line l JOIN outbox o ON o.branch = l.branch AND o.lsn <= l.upto AND o.kind = 1 ORDER BY o.lsn`, run)
 	if err != nil {
 		j.t.Fatalf("%v", err)
 	}
@@ -170,9 +171,11 @@ func (j *pipeline) lineage(run string) string {
 	s := fold.Shown{Tenant: "d", Node: "n1", Run: run}
 	for rows.Next() {
 		var r fold.ShownRecord
-		if err := rows.Scan(&r.Branch, &r.LSN, &r.Type, &r.Data); err != nil {
+		var occurred int64
+		if err := rows.Scan(&r.Branch, &r.LSN, &r.Type, &r.Data, &r.Subject, &occurred); err != nil {
 			j.t.Fatalf("%v", err)
 		}
+		r.Time = time.UnixMicro(occurred)
 		s.Records = append(s.Records, r)
 		s.Branch, s.LSN = r.Branch, r.LSN
 	}

@@ -38,8 +38,9 @@ type visibleRow struct {
 	undoneSeq int64
 }
 
-func (b *settledBranch) isOlder(o *settledBranch) bool {
-	return cmp.Or(cmp.Compare(b.epoch, o.epoch), cmp.Compare(b.gen, o.gen), cmp.Compare(b.ulid, o.ulid)) < 0
+// compare orders the branches of a run from the oldest to the newest.
+func (b *settledBranch) compare(o *settledBranch) int {
+	return cmp.Or(cmp.Compare(b.epoch, o.epoch), cmp.Compare(b.gen, o.gen), cmp.Compare(b.ulid, o.ulid))
 }
 
 // settledRun is the branches of one run, oldest first.
@@ -94,17 +95,19 @@ func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error 
 
 func readSettledRun(ctx context.Context, tx *sqlite.Tx, id int64) (*settledRun, error) {
 	run := &settledRun{id: id, byID: map[int64]*settledBranch{}}
-	return run, sqlite.EachRow(ctx, tx, "read branches", `SELECT b.id, coalesce(b.parent, 0), b.ulid, b.epoch, b.gen, b.fork_lsn,
+	err := sqlite.EachRow(ctx, tx, "read branches", `SELECT b.id, coalesce(b.parent, 0), b.ulid, b.epoch, b.gen, b.fork_lsn,
 			coalesce(e.owner, ''), coalesce(e.latest, 0), EXISTS (SELECT 1 FROM surviving s WHERE s.branch = b.id),
 			coalesce(v.lo, 0), coalesce(v.hi, 0), coalesce(v.undone, ?2), coalesce(v.undone_seq, 0)
 		FROM run r CROSS JOIN branch b ON b.run = r.id LEFT JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
-		LEFT JOIN visible v ON v.branch = b.id WHERE r.id = ?1 ORDER BY b.epoch, b.gen, b.ulid`, []any{id, int64(unbounded)}, func(rows *sql.Rows) error {
+		LEFT JOIN visible v ON v.branch = b.id WHERE r.id = ?1`, []any{id, int64(unbounded)}, func(rows *sql.Rows) error {
 		b := &settledBranch{}
 		v := &b.stored
 		err := rows.Scan(&b.branch, &b.parent, &b.ulid, &b.epoch, &b.gen, &b.lo, &b.owner, &b.latest, &b.surviving, &v.lo, &v.hi, &v.undone, &v.undoneSeq)
 		b.visible, run.branches, run.byID[b.branch] = b.stored, append(run.branches, b), b
 		return err
 	})
+	slices.SortFunc(run.branches, (*settledBranch).compare)
+	return run, err
 }
 
 // limits returns the LSN after which each branch is undone. It leaves out the branches about which there is no evidence, and
@@ -143,7 +146,7 @@ func (r *settledRun) limits(ctx context.Context, tx *sqlite.Tx, live []lineage) 
 			ancestor = r.parent(ancestor)
 		}
 		mayBeDiscarded := b.epoch < b.latest && !kept[b]
-		if ancestor != nil && b.isOlder(heads[ancestor]) || mayBeDiscarded && listing.owner == b.owner {
+		if ancestor != nil && b.compare(heads[ancestor]) < 0 || mayBeDiscarded && listing.owner == b.owner {
 			limits[b] = 0
 		} else if mayBeDiscarded {
 			undecided = true

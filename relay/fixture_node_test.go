@@ -303,16 +303,18 @@ func (n *node) lineage(k runKey) *fold.Shown {
 	rows, err := n.store.Reader().QueryContext(n.ctx, `WITH RECURSIVE line (branch, ulid, parent, forked, upto) AS (
 		SELECT b.id, b.ulid, b.parent, b.fork_lsn, b.head_lsn FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?
 		UNION ALL SELECT b.id, b.ulid, b.parent, b.fork_lsn, l.forked FROM line l JOIN branch b ON b.id = l.parent)
-		SELECT l.ulid, o.lsn, o.type, o.data FROM line l JOIN outbox o ON o.branch = l.branch AND o.lsn <= l.upto AND o.kind = 1 ORDER BY o.lsn`, k.tenant, k.run)
+		SELECT l.ulid, o.lsn, o.type, o.data, coalesce(o.subject, ''), o.occurred_us FROM line l JOIN outbox o ON o.branch = l.branch AND o.lsn <= l.upto AND o.kind = 1 ORDER BY o.lsn`, k.tenant, k.run)
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var r fold.ShownRecord
-		if err := rows.Scan(&r.Branch, &r.LSN, &r.Type, &r.Data); err != nil {
+		var occurred int64
+		if err := rows.Scan(&r.Branch, &r.LSN, &r.Type, &r.Data, &r.Subject, &occurred); err != nil {
 			n.t.Fatal(err)
 		}
+		r.Time = time.UnixMicro(occurred)
 		shown.Records = append(shown.Records, r)
 		shown.Branch, shown.LSN = r.Branch, r.LSN // the live branch has at least its branch.opened
 	}
