@@ -46,7 +46,7 @@ func TestStarterAgents(t *testing.T) {
 				awaitReady(t, addr)
 				sh.expect(send, `... counted ... {"count":1} ...`)
 				sh.expect(send+" --data @long.json", `... counted ... {"count":2} ...`)
-				sh.poll(`"$BIN" fold show run-1`, `... counted {"count":1} ... counted {"count":2}`)
+				sh.poll(`"$BIN" fold show run-1`, `... counted - {"count":1} ... counted - {"count":2}`)
 				sh.expect("kill $!; wait $!", "")
 			})
 		}
