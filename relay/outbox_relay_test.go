@@ -178,7 +178,8 @@ func survivesPanicMidBatch(t *testing.T, b *backlog) {
 	var repaired atomic.Bool
 	b.proxy.DropPubacks(-1) // so that the relay cannot know whether the records in flight arrived
 	b.startRelay(b.proxy.Addr(), func(c relay.Conn) relay.Conn {
-		if panics.Load() == 1 && !repaired.Swap(true) { // the session that panicked has ended and can acknowledge no more
+		// The first session has ended and can acknowledge no more. On a busy machine it may time out before its panic.
+		if published.Load() > 0 && !repaired.Swap(true) {
 			if s := b.stats(); s.Shipped != 0 {
 				t.Errorf("%d records are acknowledged in the outbox although no PUBACK arrived", s.Shipped)
 			}
