@@ -127,7 +127,7 @@ func (o *FoldOptions) newSink(ctx context.Context, f *fold.Fold, log *slog.Logge
 		err = f.ForgetSink(ctx)
 	case o.KeepFor > 0:
 		log.Warn("this fold has written to PostgreSQL before, so retention keeps every event that PostgreSQL does not have",
-			"hint", "start the fold with --postgres URL to go on writing, or once with --postgres off to stop for good")
+			"hint", "start the fold with --postgres URL to continue writing, or once with --postgres off to stop permanently")
 	}
 	return nil, err
 }

@@ -17,7 +17,7 @@ import (
 // proxy forwards connections to the shared server, and can disturb them.
 type proxy struct {
 	url string
-	// freezeAfter stops forwarding for good on a connection that has sent this many bytes, and keeps both sides open. 0: never.
+	// freezeAfter permanently stops forwarding on a connection that has sent this many bytes, and keeps both sides open. 0: never.
 	freezeAfter atomic.Int64
 	// loseReply cuts the client off as it commits the next COPY. The commit still reaches the server.
 	loseReply atomic.Bool
