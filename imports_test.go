@@ -67,7 +67,7 @@ func sources(t *testing.T) map[string]*source {
 // package that is missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite", "internal/starter"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite", "internal/starter", "internal/glob", "internal/llm", "internal/tool"},
 	"node":                        {"agent", "executor", "executor/query", "fold", "outbox", "relay", "internal/devbroker", "internal/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"examples/embed/follow":       {"fold"},
@@ -89,6 +89,8 @@ var arrows = map[string][]string{
 	"internal/postgres":           {"fold", "internal/record"},
 	"internal/kind":               {"agent"},
 	"agent":                       {},
+	"internal/glob":               {},
+	"internal/tool":               {"agent", "internal/glob", "internal/kind"},
 	"internal/delta":              {},
 	"internal/record":             {},
 	"internal/sqlite":             {},

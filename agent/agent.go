@@ -58,7 +58,7 @@ type Input struct {
 	ID, Type string
 	Data     json.RawMessage // the sender's JSON, byte for byte
 	At       time.Time       // time at which the input was stored, in UTC
-	Source   string          // a CloudEvents source, or one of cli, go, http, mqtt:<topic>, timer and schedule
+	Source   string          // a CloudEvents source, or one of cli, go, http, mqtt:<topic>, timer, schedule and call
 
 	// These fields are set only if the input is a CloudEvent that has them.
 	Subject    string
@@ -84,8 +84,10 @@ type Effects struct {
 	Events   []Event
 	Commands []Command
 	Messages []Message
+	Calls    []Call
 	Cancel   []string // Command.ID values of this run's commands to cancel if pending on this node; also frees the IDs of its own fired timers
-	Next     Next     // empty means Wait
+	Next     Next     // empty means Wait; Done and Fail are errors while the run has unfinished calls
+	Pause    string   // if set, the run pauses after this step with this reason, which is published; Next applies once it is resumed
 }
 
 // Event is a fact that is published as a CloudEvent on the run's events topic.

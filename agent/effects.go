@@ -80,7 +80,7 @@ func (r *Reply) check(seen map[string]bool) error {
 	if isNull(e.State) {
 		delete(seen, "state")
 	}
-	hasEffects := seen["state"] || seen["next"] || len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Cancel) > 0
+	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Calls)+len(e.Cancel) > 0
 	switch {
 	case seen["log"] && len(seen) > 1:
 		return errors.New("log: must be the only field")
@@ -102,6 +102,8 @@ func (e *Effects) fields() fields {
 		"events":   list(&e.Events, decodeEvent),
 		"commands": list(&e.Commands, decodeCommand),
 		"messages": list(&e.Messages, decodeMessage),
+		"calls":    list(&e.Calls, decodeCall),
+		"pause":    text(&e.Pause),
 		"cancel":   list(&e.Cancel, decodeString),
 		"next": func(path string, raw json.RawMessage) error {
 			s, err := decodeString(path, raw)

@@ -20,6 +20,9 @@ type Options struct {
 	// the method Close(context.Context) error, Run calls it after the last step.
 	Agents map[string]agent.Agent
 
+	// Tools perform the calls of the agents, and Calls says how.
+	Tools agent.Tools
+
 	// Routes specify which node receives the inputs for an agent that is not hosted here.
 	Routes map[string]Route
 

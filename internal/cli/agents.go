@@ -12,7 +12,7 @@ import (
 )
 
 // hostAgents creates an agent for each value of --agent. An agent starts no process before its first step.
-func hostAgents(specs []string, o kind.ExecOptions) (map[string]agent.Agent, error) {
+func hostAgents(specs []string, o kind.ExecOptions, _ agent.Tools) (map[string]agent.Agent, error) {
 	agents := map[string]agent.Agent{}
 	for _, spec := range specs {
 		name, hosted, err := hostAgent(spec, o)
@@ -26,6 +26,9 @@ func hostAgents(specs []string, o kind.ExecOptions) (map[string]agent.Agent, err
 	}
 	return agents, nil
 }
+
+// keyVariables lists the environment variables from which the agents read API keys.
+func keyVariables([]string) []string { return nil }
 
 func hostAgent(flag string, o kind.ExecOptions) (name string, hosted kind.Hosted, err error) {
 	name, kindName, spec, err := kind.ParseSpec(flag)

@@ -11,7 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/tool"
 	"postrider/node"
 )
 
@@ -22,6 +24,9 @@ type doctorFlags struct {
 	Topics      record.Topics
 	Agents      []string // NAME=KIND:SPEC
 	StepTimeout time.Duration
+	Tools       tool.Options
+
+	tools agent.Tools // set once they are checked
 }
 
 // finding is the result of one check.
@@ -69,6 +74,7 @@ otherwise. The command does not change or create a database. The node may be run
 	f.StringVar(&d.Node, "node", "", "node `NAME` for the broker check, if there is no database yet")
 	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, as `NAME=KIND:SPEC`; may be repeated")
 	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "maximum `DURATION` of an agent's test step")
+	toolFlags(f, &d.Tools)
 	topicRootFlag(f, &d.Topics.Root)
 	legacyTopicsFlag(f, &d.Topics.NoLegacy)
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -103,8 +109,12 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	var broker []finding
 	rest := make([]finding, len(d.Agents))
 	each.Go(func() { broker = a.checkBrokers(ctx, d, node) })
-	for i, agent := range d.Agents {
-		each.Go(func() { rest[i] = checkAgent(ctx, d, agent) })
+	tools, toolFindings, closeTools := a.checkTools(ctx, d)
+	defer closeTools()
+	withTools := d
+	withTools.tools = tools
+	for i, spec := range d.Agents {
+		each.Go(func() { rest[i] = checkAgent(ctx, withTools, spec) })
 	}
 	each.Wait()
 	if ctx.Err() != nil {
@@ -113,7 +123,7 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	if len(d.Agents) == 0 {
 		rest = append(rest, finding{"agents", stateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
-	all = slices.Concat(all, broker, rest)
+	all = slices.Concat(all, broker, toolFindings, rest)
 	if err := a.printFindings(all); err != nil {
 		return err
 	}

@@ -121,7 +121,10 @@ With --tls-cert and --tls-key, it starts with https://.`
 // serve runs a node until ctx is canceled.
 func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
 	f.Logger, f.exec.Logger = a.Log, a.Log
-	if f.Agents, err = hostAgents(f.agentSpecs, f.exec); err != nil {
+	if f.Tools, err = loadTools(f.tools, f.agentSpecs, a.Log); err != nil {
+		return err
+	}
+	if f.Agents, err = hostAgents(f.agentSpecs, f.exec, f.Tools); err != nil {
 		return err
 	}
 	n, err := node.Open(ctx, a.db, f.Options)

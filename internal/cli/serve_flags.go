@@ -14,6 +14,7 @@ import (
 	"postrider/internal/kind"
 	"postrider/internal/record"
 	"postrider/internal/schedule"
+	"postrider/internal/tool"
 	"postrider/node"
 )
 
@@ -31,6 +32,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "keep at most `N` runs in flight at once")
 	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "stop retrying a step after `N` failed attempts")
 	f.String("on-exhausted", "pause", "`ACTION` after the last failed attempt: pause or dead-letter")
+	toolFlags(f, &n.tools)
 	onPoisonFlag(f)
 	f.Int64Var(&n.Steps.MaxContinue, "max-continue", n.Steps.MaxContinue, "pause a run after `N` consecutive steps without input")
 	f.IntVar(&n.Steps.MaxRecord, "max-record", n.Steps.MaxRecord, "maximum size of a record's data, in `BYTES`")
@@ -193,6 +195,7 @@ type serveFlags struct {
 	node.Options
 	agentSpecs []string // NAME=KIND:SPEC
 	exec       kind.ExecOptions
+	tools      tool.Options
 	routes     []string // AGENT=NODE[,best-effort]
 	schedules  []string // SPEC=AGENT/RUN
 	maxBacklog string

@@ -20,6 +20,7 @@ const (
 	groupDefault   = "Flags"
 	groupNode      = "Node and agents"
 	groupSteps     = "Steps and retries"
+	groupTools     = "Tools and calls"
 	groupFold      = "Fold"
 	groupBroker    = "Broker"
 	groupMessaging = "MQTT inputs and routing"
@@ -31,7 +32,7 @@ const (
 
 // flagGroups lists the groups in the order in which help shows them.
 var flagGroups = []string{
-	groupDefault, groupNode, groupSteps, groupFold, groupBroker, groupMessaging, groupHTTP, groupRetention, groupLimits, groupGlobal,
+	groupDefault, groupNode, groupSteps, groupTools, groupFold, groupBroker, groupMessaging, groupHTTP, groupRetention, groupLimits, groupGlobal,
 }
 
 // setFlagGroup assigns the named flags to a group.

@@ -1,0 +1,42 @@
+package agent
+
+import "encoding/json"
+
+// Call asks the node to perform a tool call after the step has committed. Its outcome arrives as an input of type
+// [TypeCallResult]. The calls of one run are performed in order, and by default at most once.
+type Call struct {
+	ID   string          // returned in the result; unique within the step; generated if empty
+	Tool string          // required
+	Args json.RawMessage // nil means {}
+}
+
+// TypeCallResult is the type of the input that carries a [CallResult]. Only the node itself can create such an input.
+const TypeCallResult = "postrider.call.result"
+
+// CallStatus is the outcome of a call.
+type CallStatus string
+
+// Values of CallStatus.
+const (
+	CallOK       CallStatus = "ok"
+	CallError    CallStatus = "error"    // the tool failed, or the node has no such tool
+	CallRejected CallStatus = "rejected" // an operator refused the call, and it was not performed
+)
+
+// CallResult is the data of an input of type [TypeCallResult].
+type CallResult struct {
+	ID     string          `json:"id"` // Call.ID
+	Tool   string          `json:"tool"`
+	Status CallStatus      `json:"status"`
+	Result json.RawMessage `json:"result"` // the tool's JSON, byte for byte; null unless Status is CallOK
+	Error  string          `json:"error"`  // the tool's error, or the reason for the rejection
+}
+
+func decodeCall(path string, raw json.RawMessage) (c Call, err error) {
+	_, err = object(path, raw, fields{
+		"id":   text(&c.ID),
+		"tool": text(&c.Tool),
+		"args": rawJSON(&c.Args),
+	})
+	return c, err
+}

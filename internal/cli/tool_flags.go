@@ -1,0 +1,23 @@
+package cli
+
+import (
+	"log/slog"
+
+	"github.com/spf13/pflag"
+
+	"postrider/agent"
+	"postrider/internal/tool"
+)
+
+// toolFlags defines the flags that name the tools.
+func toolFlags(f *pflag.FlagSet, o *tool.Options) {
+	f.StringArrayVar(&o.Specs, "tool", nil, "tool that agents can call, as `NAME=KIND:SPEC`: NAME=exec:COMMAND or NAME=http:URL; may be repeated")
+	f.StringArrayVar(&o.MCPConfigs, "mcp-config", nil, "JSON `FILE` with mcpServers, whose tools are named SERVER.TOOL; may be repeated")
+	setFlagGroup(f, groupTools, "tool", "mcp-config")
+}
+
+// loadTools creates the tools for the agents in agentSpecs.
+func loadTools(o tool.Options, agentSpecs []string, log *slog.Logger) (agent.Tools, error) {
+	o.HiddenEnv, o.Logger = keyVariables(agentSpecs), log
+	return tool.Load(o)
+}

@@ -1,0 +1,48 @@
+// Package glob matches tool names against shell patterns. Unlike in a file path, * also matches a slash, so that no name
+// escapes a pattern that requires approval.
+package glob
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Check returns an error if pattern is empty or malformed.
+func Check(pattern string) error {
+	if pattern == "" {
+		return errors.New("the pattern is empty")
+	}
+	if strings.ContainsAny(pattern, "{}") {
+		return errors.New("braces are not supported; list each pattern separately")
+	}
+	if _, err := path.Match(goPattern(pattern), ""); err != nil {
+		return errors.New("malformed pattern; use * for any text, ? for one character and [abc] for a set")
+	}
+	return nil
+}
+
+// Match reports whether any of the patterns matches the whole name.
+func Match(patterns []string, name string) bool {
+	name = withoutSlashes(name)
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		ok, _ := path.Match(goPattern(pattern), name) // a malformed pattern matches nothing
+		return ok
+	})
+}
+
+// MatchServer reports whether pattern could match a tool of the server, whose tools are named SERVER.TOOL.
+func MatchServer(pattern, server string) bool {
+	for end := range len(pattern) + 1 {
+		if Match([]string{pattern[:end]}, server+".") {
+			return end < len(pattern) || strings.HasSuffix(pattern, "*")
+		}
+	}
+	return false
+}
+
+func withoutSlashes(s string) string { return strings.ReplaceAll(s, "/", "\x00") }
+
+// goPattern converts a shell pattern for path.Match, which negates a set with ^.
+func goPattern(pattern string) string { return strings.ReplaceAll(withoutSlashes(pattern), "[!", "[^") }
