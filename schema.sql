@@ -11,6 +11,7 @@
 --   Node        meta, writer, agent, route, audit
 --   History     run, branch, checkpoint, tombstone, removed_branch
 --   Inputs      inbox, seen, seen_lsn, subscription, schedule
+--   Tools       call
 --   Delivery    outbox, dead, damage, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
 --   Messages    retained, moved_message
 --   Retention   age, remains, fold
@@ -23,12 +24,13 @@
 --   recorded time   Follows the wall clock, but absorbs backward steps of up to two hours within one boot of the machine
 --                   (meta.clock_us). This is the clock of every column that is not listed below.
 --   steady time     Advances with the machine's uptime, even if the wall clock is set (meta.steady_us). Scheduling uses
---                   it: due_us, wake_us, hold_us, requeued_us, expires_us, alone_us, and next_us except in relay_lease.
+--                   it: due_us, wake_us, hold_us, requeued_us, expires_us, alone_us, restored_us, and next_us
+--                   except in relay_lease.
 --   observed time   Steady time minus meta.skip_us, so that a long downtime counts as one day. Retention and
 --                   deduplication windows use it: age.seen_us, fold.seen_us, seen.at_us.
 --   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us.
 --
--- meta.up_us, meta.skip_us and meta.keep_shipped_us are durations.
+-- meta.up_us, meta.skip_us, meta.keep_shipped_us and the columns named replay_us are durations.
 --
 -- Conventions
 --
@@ -69,6 +71,8 @@ CREATE TABLE meta (
   rewinds     INTEGER NOT NULL DEFAULT 0,             -- change counter; see above
   unchecked_id INTEGER NOT NULL DEFAULT 0,            -- highest outbox.id from before schema version 4; those have no checksum
   untracked_id INTEGER NOT NULL DEFAULT 0,            -- shipped messages up to this outbox.id may be missing from table retained
+  restored_us INTEGER NOT NULL DEFAULT 0,             -- when the database was last restored or found to be a copy; 0: never
+  restored_input INTEGER NOT NULL DEFAULT 0,          -- highest inbox.id at that time; inputs up to it are replayed (see inbox)
   receipt_timeout INTEGER NOT NULL DEFAULT 86400,     -- seconds, as last configured for the relay; see view overdue
   -- Limits as last configured for the node. They are stored here so that every process that accepts inputs applies them.
   keep_shipped_us INTEGER NOT NULL DEFAULT 0,         -- retention period of shipped records, as last configured; 0: forever
@@ -116,7 +120,7 @@ CREATE TABLE route (
 --   waiting    Nothing is due before wake_us: the run waits for a timer, or for the retry of a failed step. From then on,
 --              a worker can claim the run directly, without a change to ready.
 --   paused     The run reached the limit on failed attempts or on consecutive steps without input, or a step without input
---              failed with a terminal error. An operator must act.
+--              failed with a terminal error, or the agent paused it. An operator must act.
 --   done       The agent finished the run.
 --   failed     The agent ended the run as failed.
 --   unhosted   The node does not currently host the run's agent.
@@ -154,6 +158,7 @@ CREATE TABLE run (
   last_error  TEXT,                                   -- why the last attempt failed, or why the run is paused
   created_us  INTEGER NOT NULL,
   updated_us  INTEGER NOT NULL,
+  replay_us   INTEGER,                                -- like inbox.replay_us, for the next step if it has no input
   UNIQUE (tenant, name)
 ) STRICT;
 CREATE INDEX run_wake ON run (agent, wake_us, id) WHERE status IN ('ready', 'waiting');
@@ -444,7 +449,7 @@ CREATE TABLE fold (
 --   2   like 1, for steps that a rewind abandoned
 --   3   records
 --   4   records that are kept for now, because one of them is a dead letter or awaits a receipt
---   5   the inputs and input IDs of a removed run
+--   5   the inputs, input IDs and calls of a removed run
 --   6   only the inputs of steps; their checkpoints stay as bases of later states
 CREATE TABLE remains (
   run         INTEGER NOT NULL,                       -- run.id; the run may already be deleted
@@ -516,6 +521,8 @@ CREATE TABLE subscription (
 --   handed-over   It was passed to another node.
 --   withdrawn     The step that consumed it was abandoned by a rewind and then pruned. The row stays because a rewind of
 --                 the run that created the input needs it to free the input's ID.
+--
+-- An input is replayed if the history that a restore has lost may have consumed it too. The calls that it causes are uncertain.
 CREATE TABLE inbox (
   id               INTEGER PRIMARY KEY AUTOINCREMENT,
   run              INTEGER,                           -- NULL: unassigned, e.g. malformed or for another node
@@ -525,7 +532,7 @@ CREATE TABLE inbox (
   node             TEXT,                              -- node from an explicit agent@node address; NULL: none
   input_id         TEXT    NOT NULL,                  -- the input's public ID; see table seen
   type             TEXT    NOT NULL,
-  source           TEXT    NOT NULL,                  -- origin: a CloudEvents source, cli, http, mqtt:<topic>, timer or schedule
+  source           TEXT    NOT NULL,                  -- origin: a CloudEvents source, cli, http, mqtt:<topic>, timer, schedule or call
   hops             INTEGER NOT NULL DEFAULT 0,        -- number of hand-overs between nodes so far
   correlation      TEXT,                              -- correlation, causation and trace are as in table outbox
   causation        TEXT,
@@ -549,6 +556,7 @@ CREATE TABLE inbox (
   reason           TEXT,                              -- explanation of the outcome
   data             BLOB    NOT NULL,
   attributes       TEXT,                              -- JSON: subject, time and extensions of a CloudEvent; NULL: none
+  replay_us        INTEGER,                           -- if replayed, how long the lost history may have continued after it
   CHECK ((ended_us IS NULL) = (outcome IS NULL))
 ) STRICT;
 CREATE INDEX inbox_pending ON inbox (run, due_us, id) WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;
@@ -606,12 +614,56 @@ CREATE TABLE schedule (
   PRIMARY KEY (run_name, agent, spec)
 ) STRICT, WITHOUT ROWID;
 
+-- The tool calls that steps have requested. Package executor/internal/calls draws their statuses:
+--
+--   pending             waiting for its turn, for a retry, or for its tool to become reachable
+--   awaiting_approval   waiting for an operator to approve or reject it
+--   started             committed before the tool is invoked
+--   uncertain           may have been performed; waiting for an operator to retry or resolve it
+--   done                ended with the outcome ok or error
+--   rejected            refused by an operator
+--   cancelled           never performed, because a rewind undid its step
+--
+-- The transaction that makes a call done or rejected also stores the input with its result, unless the call is undone.
+CREATE TABLE call (
+  id            INTEGER PRIMARY KEY AUTOINCREMENT,
+  ulid          TEXT    NOT NULL UNIQUE,              -- the ID for operators, and the idempotency key
+  run           INTEGER NOT NULL,
+  branch        INTEGER NOT NULL,                     -- branch and step that requested the call
+  step          INTEGER NOT NULL,
+  call_id       TEXT    NOT NULL,                     -- the ID that the step gave it
+  tool          TEXT    NOT NULL,
+  status        TEXT    NOT NULL CHECK (status = 'pending' OR status = 'awaiting_approval' OR status = 'started' OR status = 'uncertain'
+                                     OR status = 'done' OR status = 'rejected' OR status = 'cancelled'),
+  finished      INTEGER NOT NULL CHECK (finished = (status = 'done' OR status = 'rejected' OR status = 'cancelled')),
+  first         INTEGER NOT NULL DEFAULT 0,           -- 1: the run has no earlier unfinished call
+  undone        INTEGER NOT NULL DEFAULT 0,           -- 1: a rewind has undone the step
+  approved      INTEGER NOT NULL DEFAULT 0,
+  doubt         INTEGER NOT NULL,                     -- a lost history may have performed it: 1 under this key, 2 under another
+  attempts      INTEGER NOT NULL DEFAULT 0,           -- invocations that may have reached the tool
+  failures      INTEGER NOT NULL DEFAULT 0,           -- attempts that timed out or lost their connection since the last calls retry
+  next_us       INTEGER NOT NULL,                     -- earliest time of the next attempt; its position in the tool's queue
+  replay_us     INTEGER NOT NULL,                     -- inbox.replay_us of the result; 0: none
+  reported_step INTEGER NOT NULL,                     -- the step that the call's last event follows; -1: no event yet
+  created_us    INTEGER NOT NULL,
+  updated_us    INTEGER NOT NULL,
+  correlation   TEXT    NOT NULL,                     -- as in table outbox; '': none
+  trace         TEXT    NOT NULL,
+  outcome       TEXT    NOT NULL,                     -- ok, error or rejected; '': none
+  error         TEXT    NOT NULL,                     -- the error of the result, or why the call is uncertain or delayed
+  args          BLOB    NOT NULL,
+  result        BLOB                                  -- NULL unless the outcome is ok
+) STRICT;
+CREATE INDEX call_step ON call (run, step);
+CREATE INDEX call_unfinished ON call (run, id) WHERE finished = 0;
+CREATE INDEX call_ready ON call (tool, next_us) WHERE status = 'pending' AND first = 1;
+
 -- The log of operator actions.
 CREATE TABLE audit (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   at_us       INTEGER NOT NULL,
-  action      TEXT    NOT NULL,                       -- such as rewind, resume, requeue, drop or remove
-  subject     TEXT    NOT NULL,                       -- the run, input or record that was affected
+  action      TEXT    NOT NULL,                       -- such as rewind, resume, requeue, drop, remove or approve
+  subject     TEXT    NOT NULL,                       -- the run, input, record or call that was affected
   detail      TEXT                                    -- the operator's reason, and any further details
 ) STRICT;
 

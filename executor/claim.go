@@ -34,6 +34,8 @@ type claim struct {
 	input         *claimedInput // nil: a step after next: continue
 	cause         cause         // from the step's input, or else from the run's last input
 	continues     int64
+	hasCalls      bool // the run may have unfinished calls
+	runReplays    bool // run.replay_us is set
 	lastError     string
 	startedUS     int64
 	readyUS       int64 // steady time at which the step became ready; its position in the queue
@@ -49,14 +51,17 @@ func (c *claim) inputRow() any {
 
 // cause links a record or input to its origin: the ID at the start of the chain, the ID of the input that directly caused
 // it, and a W3C traceparent.
-type cause struct{ correlation, causation, trace string }
+type cause struct {
+	correlation, causation, trace string
+	replayUS                      int64 // not 0 if the input is replayed after a restore; see package inbox
+}
 
 type claimedInput struct {
 	row int64 // inbox.id
 	agent.Input
 	atUS                            int64
 	correlation, causation, traceID string
-	hops                            int64
+	hops, dueUS, replayUS           int64
 	attributes                      string // see record.Attributes
 }
 
@@ -78,16 +83,17 @@ func (c *claimedInput) forAgent() (*agent.Input, error) {
 func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, info claimInfo) (*claim, error) {
 	c := claim{run: run, claimInfo: info}
 	var next string
-	var checkpointBranch int64
+	var checkpointBranch, replayUS int64
 	// The checkpoint is missing only if the database is damaged. The claim then has no state, and loadState reports that.
 	err := tx.Get(ctx, `SELECT r.tenant, r.name, r.agent, r.claim + 1, r.attempts + 1, r.continues, COALESCE(r.last_error, ''), r.status = 'running',
 		COALESCE(r.wake_us, 0), b.id, b.ulid, b.head_step + 1, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, b.head_id,
-		COALESCE(c.branch, 0), COALESCE(c.next, ''), iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL)
+		COALESCE(c.branch, 0), COALESCE(c.next, ''), iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL),
+		COALESCE(r.replay_us, 0), EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0)
 		FROM run r JOIN branch b ON b.id = r.live LEFT JOIN checkpoint c ON c.id = b.head_id
 		WHERE r.id = ? AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`,
 		[]any{run, tx.SteadyUS}, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated,
 		&c.readyUS, &c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
-		&checkpointBranch, &next, &c.state)
+		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -101,7 +107,7 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 		_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?", tx.NowUS, run)
 		return nil, err
 	}
-	c.ownHead = checkpointBranch == c.head.Branch
+	c.ownHead, c.runReplays = checkpointBranch == c.head.Branch, replayUS != 0
 	if c.state != nil {
 		c.bases = []history.Base{{ID: c.headID, Step: c.step - 1, Size: int64(len(c.state))}}
 	}
@@ -109,6 +115,7 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 		if c.cause, err = lastCause(ctx, tx, c.headID); err != nil {
 			return nil, err
 		}
+		c.cause.replayUS = replayUS
 	}
 	return recordClaim(ctx, tx, &c, agent.Next(next))
 }
@@ -146,7 +153,7 @@ func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (re
 	case err != nil:
 		return "", nil, err
 	case in != nil:
-		c.input, c.cause = in, cause{cmp.Or(in.correlation, in.ID), in.ID, in.traceID}
+		c.input, c.cause = in, cause{cmp.Or(in.correlation, in.ID), in.ID, in.traceID, c.restore.ReplayUS(in.row, in.dueUS, in.replayUS)}
 		return "", nil, nil
 	case due != 0:
 		return "waiting", due, nil
@@ -174,9 +181,10 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 		var due, expires int64
 		var data []byte
 		err := tx.Get(ctx, `SELECT id, due_us, COALESCE(expires_us, 0), input_id, type, data, source, arrived_us, COALESCE(correlation, ''),
-			COALESCE(causation, ''), COALESCE(trace, ''), hops, COALESCE(attributes, '') FROM inbox
+			COALESCE(causation, ''), COALESCE(trace, ''), hops, COALESCE(attributes, ''), COALESCE(replay_us, 0) FROM inbox
 			WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL ORDER BY due_us, id LIMIT 1`, []any{run},
-			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.causation, &in.traceID, &in.hops, &in.attributes)
+			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.causation, &in.traceID, &in.hops, &in.attributes,
+			&in.replayUS)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, 0, nil
 		}
@@ -187,7 +195,7 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 			return nil, due, nil
 		}
 		if expires == 0 || expires > tx.SteadyUS {
-			in.Data = data
+			in.Data, in.dueUS = data, due
 			return &in, 0, nil
 		}
 		if err := inbox.MarkDead(ctx, tx, in.row, "expired before its step"); err != nil {

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,14 +9,19 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
 
 // commitStep commits a step. In one transaction it consumes the input, stores the new state, delivers local commands,
-// appends the records, moves the branch head and, unless yield is set, claims the next step. Each guard is in a write's
-// WHERE clause. If the claim, branch, head or input is stale, it returns history.ErrFenced, which rolls everything back.
+// stores the calls, appends the records, moves the branch head and, unless yield is set, claims the next step. Each guard is
+// in a write's WHERE clause. If the claim, branch, head or input is stale, it returns history.ErrFenced, which rolls everything
+// back.
 func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yield bool, maxContinue int64) (next *claim, err error) {
+	if err := refreshHead(ctx, tx, c); err != nil {
+		return nil, err
+	}
 	if c.input != nil {
 		n, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?, consumed_step = ?, next_us = NULL
 			WHERE id = ? AND run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
@@ -38,7 +44,7 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 		switch {
 		case a.Routed:
 			records, err = inbox.DeliverRouted(ctx, tx, a, records, plan.occurred)
-		case a.Tenant == c.tenant && a.Run == c.name && (plan.next == agent.Done || plan.next == agent.Fail):
+		case a.Tenant == c.tenant && a.Run == c.name && plan.endsRun():
 			err = inbox.InsertDeadLetter(ctx, tx, a, "the run ended with the step that sent it")
 		default:
 			err = inbox.DeliverLocal(ctx, tx, a)
@@ -47,6 +53,15 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 			return nil, err
 		}
 	}
+	callEvents, err := commitCalls(ctx, tx, c, plan)
+	if err != nil {
+		return nil, err
+	}
+	runReplays, err := saveReplay(ctx, tx, c, plan.next)
+	if err != nil {
+		return nil, err
+	}
+	records = append(records, callEvents...)
 	head, err := outbox.Append(ctx, tx, c.head, c.step, records)
 	if err != nil {
 		return nil, err
@@ -80,7 +95,8 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 		continues = c.continues + 1
 	}
 	after := &claim{run: c.run, tenant: c.tenant, name: c.name, agent: c.agent, token: c.token + 1, claimInfo: c.claimInfo, branch: c.branch, step: c.step + 1, attempt: 1,
-		state: c.state, bases: c.bases, headID: checkpoint, ownHead: true, head: head, continues: continues, cause: c.cause, readyUS: tx.SteadyUS}
+		state: c.state, bases: c.bases, headID: checkpoint, ownHead: true, head: head, continues: continues, cause: c.cause, readyUS: tx.SteadyUS,
+		hasCalls: c.hasCalls || len(plan.calls) > 0, runReplays: runReplays}
 	if plan.state != nil {
 		after.state, after.bases = plan.state, plan.encoded.BasesWith(checkpoint, c.step)
 	}
@@ -91,7 +107,7 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 		restStatus = "done"
 	case plan.next == agent.Fail:
 		restStatus = "failed"
-	case plan.next == agent.Continue && continues >= maxContinue:
+	case plan.pause != "", plan.next == agent.Continue && continues >= maxContinue:
 		restStatus = "paused"
 	case yield:
 		restStatus, wakeUS = "ready", tx.SteadyUS
@@ -119,7 +135,7 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 	case restStatus == "":
 		return after, nil
 	case restStatus == "paused":
-		return nil, pauseRun(ctx, tx, c, head, c.step, fmt.Sprintf("%d steps in a row without input", continues), "")
+		return nil, pauseRun(ctx, tx, c, head, c.step, cmp.Or(validate.Truncate(plan.pause, 1024), fmt.Sprintf("%d steps in a row without input", continues)), "")
 	}
 	return nil, nil
 }

@@ -12,5 +12,6 @@
 //	worker.go    invokes the agent
 //	effects.go   validates what the agent returned
 //	commit.go    commits the step; or failure.go records a failed attempt
+//	calls.go     validates and stores its tool calls, which package runner then performs
 //	damage.go    stops the run if the database is damaged
 package executor

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
@@ -30,8 +31,12 @@ type stepPlan struct {
 	occurred int64
 	cancel   []string // command IDs
 	freed    []string // the input IDs of those commands
+	calls    []calls.Request
 	next     agent.Next
+	pause    string // the agent's reason to pause the run
 }
+
+func (p *stepPlan) endsRun() bool { return p.next == agent.Done || p.next == agent.Fail }
 
 // planner holds the limits and routes that effects are validated against.
 type planner struct {
@@ -40,12 +45,13 @@ type planner struct {
 	topics    record.Topics
 	maxRecord int
 	hosted    func(agent string) bool
+	runner    CallRunner // may be nil
 }
 
 // plan validates a step's effects before its transaction. An error names the invalid field. occurred is the time at which
 // the agent returned, in microseconds, and steady is the same moment in steady time.
 func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepPlan, error) {
-	p := &stepPlan{state: bytes.Clone(e.State), next: e.Next, cancel: e.Cancel, occurred: occurred}
+	p := &stepPlan{state: bytes.Clone(e.State), next: e.Next, cancel: e.Cancel, pause: e.Pause, occurred: occurred}
 	switch p.next {
 	case "":
 		p.next = agent.Wait
@@ -53,12 +59,15 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	default:
 		return nil, fmt.Errorf("next: %q is not wait, continue, done or fail", e.Next)
 	}
+	if p.pause != "" && p.endsRun() {
+		return nil, fmt.Errorf("pause: cannot be combined with next %s", p.next)
+	}
 	if e.State != nil {
 		if err := validate.JSON(e.State, maxState); err != nil {
 			return nil, fmt.Errorf("state: %w", err)
 		}
 	}
-	if n := len(e.Events) + len(e.Commands) + len(e.Messages); n > maxRecords {
+	if n := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls); n > maxRecords {
 		return nil, fmt.Errorf("effects: %d records; at most %d per step are allowed", n, maxRecords)
 	}
 	if n := len(e.Cancel); n > maxRecords {
@@ -95,8 +104,10 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		}
 		p.records = append(p.records, r)
 	}
-	switch p.next {
-	case agent.Done, agent.Fail:
+	if err := pl.planCalls(c, p, e.Calls); err != nil {
+		return nil, err
+	}
+	if p.endsRun() {
 		r := stamp
 		r.Kind, r.Type, r.Data = record.Event, record.TypeRunDone, []byte("null")
 		if p.next == agent.Fail {
@@ -110,6 +121,9 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	}
 	for i := range p.local {
 		total += len(p.local[i].Data)
+	}
+	for i := range p.calls {
+		total += len(p.calls[i].Args)
 	}
 	if total > maxBytes {
 		return nil, fmt.Errorf("effects: records hold %d bytes; at most %d per step are allowed", total, maxBytes)
@@ -162,7 +176,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if err := record.CheckRunText(run); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
-	if err := validate.Type(cmd.Type); err != nil {
+	if err := validate.InputType(cmd.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
 	if err := validate.JSON(orNull(cmd.Data), pl.maxRecord); err != nil {
@@ -199,7 +213,8 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	a := inbox.Arrival{Tenant: c.tenant, Run: run, Agent: name, Node: node, ID: id, ExplicitID: cmd.ID != "", Type: cmd.Type,
 		Source: "/" + pl.node + "/" + c.tenant + "/" + c.name + "/" + c.branch, Data: orNull(cmd.Data), In: cmd.In, AtUS: atUS,
 		Expires: expiryTime(steady, cmd.ExpiresIn), Correlation: stamp.Correlation, Causation: stamp.Causation,
-		Trace: stamp.Trace, CreatedBranch: c.head.Branch, CreatedStep: c.step, CommandID: cmd.ID, Routed: otherNode || !pl.hosted(name)}
+		Trace: stamp.Trace, CreatedBranch: c.head.Branch, CreatedStep: c.step, CommandID: cmd.ID, ReplayUS: c.cause.replayUS,
+		Routed: otherNode || !pl.hosted(name)}
 	if timer {
 		a.Source = "timer"
 	}

@@ -43,6 +43,7 @@ type Options struct {
 	Schedules    []Schedule       // their agents must be hosted or have a route
 	Limits       Limits           // thresholds at which outside inputs are refused
 	Topics       record.Topics    // the node's own topics, to which agents may not send messages
+	Calls        CallRunner       // nil: the node has no tools
 	Notify       func()           // called after a commit with records; must not block
 	Logger       *slog.Logger
 	Metrics      prometheus.Registerer // nil: none
@@ -59,7 +60,8 @@ func (o *Options) retentionPolicy() retention.Policy {
 type Executor struct {
 	store    *sqlite.Store
 	node     string
-	boot     string // boot ID of the machine
+	boot     string        // boot ID of the machine
+	restore  inbox.Restore // set before the first step
 	agents   map[string]agent.Agent
 	o        Options
 	log      *slog.Logger

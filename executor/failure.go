@@ -99,6 +99,9 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 	case f.status == "waiting":
 		return nil
 	case f.status == "paused" || c.input == nil:
+		if err := refreshHead(ctx, tx, c); err != nil {
+			return err
+		}
 		return pauseRun(ctx, tx, c, c.head, c.step-1, f.public, f.reason)
 	}
 	if err := inbox.MarkDead(ctx, tx, c.input.row, f.reason); err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
 )
 
@@ -25,10 +26,12 @@ import (
 // A clean shutdown never counts. An external kill (kill -9, the OOM killer) counts if a step was alone in flight; the
 // step's success then resets its attempts.
 
-// claimInfo is the data that a claim records for crash recovery.
+// claimInfo is the data that a claim needs for recovery from a crash or a restore.
 type claimInfo struct {
 	alone bool   // no other step was in flight in this process
 	boot  string // boot ID of the machine
+
+	restore inbox.Restore
 }
 
 // claimInfo returns the boot ID and whether the caller's step is the only one in flight. An active worker calls it inside
@@ -36,7 +39,7 @@ type claimInfo struct {
 func (e *Executor) claimInfo() claimInfo {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return claimInfo{alone: len(e.active) <= 1 && !e.stopping.Load(), boot: e.boot}
+	return claimInfo{alone: len(e.active) <= 1 && !e.stopping.Load(), boot: e.boot, restore: e.restore}
 }
 
 // markCleanShutdown clears the alone flag of the steps in flight, so that a kill during shutdown does not count against
@@ -68,6 +71,9 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	var retries int64
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if err := e.register(ctx, tx); err != nil {
+			return err
+		}
+		if e.restore, err = inbox.LastRestore(ctx, tx); err != nil {
 			return err
 		}
 		if suspect, err = crashSuspect(ctx, tx, e.boot); err != nil {

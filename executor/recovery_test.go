@@ -50,7 +50,7 @@ func (n *node) stepStatus(run string) string {
 func TestCrashCountsOnlyAgainstTheSoleStepInFlight(t *testing.T) {
 	t.Parallel()
 	const alone, beside = true, false
-	boot := func(n *node, alone bool) claimInfo { return claimInfo{alone, n.boot} }
+	boot := func(n *node, alone bool) claimInfo { return claimInfo{alone: alone, boot: n.boot} }
 	for name, c := range map[string]struct {
 		before func(n *node)
 		a, b   string // expected stepStatus of the two runs
@@ -58,7 +58,7 @@ func TestCrashCountsOnlyAgainstTheSoleStepInFlight(t *testing.T) {
 		"alone":                       {func(n *node) { n.claimWith("a", boot(n, alone)) }, "running, waits, 1", "ready, 0"},
 		"two steps in flight":         {func(n *node) { n.claimWith("a", boot(n, alone)); n.claimWith("b", boot(n, beside)) }, "running, waits, 0", "running, waits, 0"},
 		"the other step has finished": {func(n *node) { n.claimWith("a", boot(n, beside)) }, "running, waits, 0", "ready, 0"},
-		"another boot":                {func(n *node) { n.claimWith("a", claimInfo{alone, "before"}) }, "ready, 0", "ready, 0"},
+		"another boot":                {func(n *node) { n.claimWith("a", claimInfo{alone: alone, boot: "before"}) }, "ready, 0", "ready, 0"},
 		"an old database": {func(n *node) {
 			n.claimWith("a", boot(n, alone))
 			n.exec("UPDATE run SET claim_alone = NULL, claim_boot = NULL")
@@ -262,7 +262,7 @@ func crashedNode(t *testing.T, g *blockingAgent, o Options, runs ...string) *nod
 	for _, run := range runs {
 		n.send("a", run, "1", "{}")
 		n.send("a", run, "2", "{}")
-		n.claimWith(run, claimInfo{false, n.boot})
+		n.claimWith(run, claimInfo{alone: false, boot: n.boot})
 	}
 	n.restart(t, agents, o)
 	return n
@@ -436,8 +436,8 @@ func TestUnhostedRunDoesNotBlockIsolation(t *testing.T) {
 	n.send("gone", "g", "1", "{}")
 	n.send("gone", "h", "1", "{}")
 	n.send("a", "r", "1", "{}")
-	n.claimWith("g", claimInfo{true, n.boot})
-	n.claimWith("h", claimInfo{false, n.boot})
+	n.claimWith("g", claimInfo{alone: true, boot: n.boot})
+	n.claimWith("h", claimInfo{alone: false, boot: n.boot})
 	n.restart(t, singleAgent(scripted), noBackoff)
 	stop := n.start(t)
 	testkit.Eventually(t, "the hosted run takes its step and the others are unhosted", func() bool {
@@ -611,9 +611,9 @@ func TestFaultBetweenAnyTwoStatementsOfRecoveryLeavesNothing(t *testing.T) {
 			n := newNode(t, singleAgent(scripted), act.o)
 			n.send("a", "r0", "1", "{}")
 			n.send("a", "r1", "1", "{}")
-			n.claimWith("r0", claimInfo{act.alone, n.boot})
+			n.claimWith("r0", claimInfo{alone: act.alone, boot: n.boot})
 			if !act.alone {
-				n.claimWith("r1", claimInfo{false, n.boot})
+				n.claimWith("r1", claimInfo{alone: false, boot: n.boot})
 			}
 			if strings.HasPrefix(name, "end") {
 				n.takeOver(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
@@ -18,7 +19,7 @@ func Renew(ctx context.Context, tx *sqlite.Tx, epoch, backupEpoch int64) error {
 // RenewRestored updates the runs after a restore, in the transaction that starts the new epoch. Consumers may already have
 // seen records under the next LSNs, so every run continues on a new branch. After a possible rollback that also applies to the
 // pending records and to the IDs of their commands. Steps that were in flight did not commit, and are released without
-// counting an attempt.
+// counting an attempt. Unfinished calls become uncertain.
 func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err error) {
 	data := record.NodeRestored{Epoch: r.Epoch, BackupEpoch: r.BackupEpoch}
 	restored := record.Record{Kind: record.Event, Type: record.TypeNodeRestored, Data: data.AppendData(nil), Occurred: tx.NowUS}
@@ -26,6 +27,9 @@ func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err 
 		err = history.ForkAll(ctx, tx, "restore", restored)
 	} else if r.NewIDs, err = inbox.QualifyCommands(ctx, tx); err == nil {
 		r.NewKeys, err = history.Rekey(ctx, tx, "restore", restored)
+	}
+	if err == nil {
+		err = distrustHistory(ctx, tx)
 	}
 	if err != nil {
 		return err
@@ -43,5 +47,18 @@ func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err 
 
 // forkCopy forks all runs if the database is a copy. It must be the executor's first write. See sqlite.ForkCopy.
 func (e *Executor) forkCopy(ctx context.Context) error {
-	return sqlite.ForkCopy(ctx, e.store, func(ctx context.Context, tx *sqlite.Tx) error { return history.ForkAll(ctx, tx, "copy") })
+	return sqlite.ForkCopy(ctx, e.store, func(ctx context.Context, tx *sqlite.Tx) error {
+		if err := history.ForkAll(ctx, tx, "copy"); err != nil {
+			return err
+		}
+		return distrustHistory(ctx, tx)
+	})
+}
+
+// distrustHistory keeps a restored or copied database from repeating the calls that its original may have performed since.
+func distrustHistory(ctx context.Context, tx *sqlite.Tx) error {
+	if err := inbox.NoteRestore(ctx, tx); err != nil {
+		return err
+	}
+	return calls.Restored(ctx, tx)
 }

@@ -117,33 +117,14 @@ func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin ti
 	// The commit is not cancelled with the step: it is short, and its outcome counts.
 	commit := context.WithoutCancel(ctx)
 	outageDelay, isOutage := e.observeOutage(ctx, c, w, stepErr)
-	var plan *stepPlan
-	if stepErr == nil {
-		pl := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted}
-		if plan, stepErr = pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS()); stepErr != nil {
-			stepErr = fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, stepErr)
-		}
-	}
 	var next *claim
 	var err error
+	if stepErr == nil {
+		next, stepErr, err = e.commitEffects(ctx, c, w, effects)
+	}
 	outcome := "ok"
 	switch {
 	case stepErr == nil:
-		if plan.encoded, err = e.encode(commit, c, plan.state); err != nil {
-			e.stepLog(c).Warn("cannot read the base state; storing the full state", "err", err)
-		}
-		err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
-			c.claimInfo = e.claimInfo()
-			yield := w.isolated || w.pool.saturated.Load() || w.pool.outage.current() != "" || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil
-			next, err = commitStep(tctx, tx, c, plan, yield, e.o.MaxContinue)
-			return err
-		})
-		if err == nil && len(plan.records)+len(plan.local) > 0 { // a local command may start a run, which appends a record
-			e.o.Notify()
-		}
-		if err == nil && len(plan.local) > 0 {
-			e.Wake()
-		}
 	case errors.Is(context.Cause(ctx), errStopped):
 		outcome = "stopped"
 		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
@@ -170,6 +151,45 @@ func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin ti
 	e.m.steps.WithLabelValues(c.agent, outcome).Inc()
 	e.m.duration.Observe(time.Since(begin).Seconds())
 	return next, err
+}
+
+// commitEffects validates and commits the effects of a step. If they are invalid, nothing has changed and the attempt fails.
+// err is an error of the store.
+func (e *Executor) commitEffects(ctx context.Context, c *claim, w *worker, effects agent.Effects) (next *claim, invalid, err error) {
+	reject := func(cause error) (*claim, error, error) {
+		return nil, fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, cause), nil
+	}
+	pl := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted, runner: e.o.Calls}
+	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
+	if err != nil {
+		return reject(err)
+	}
+	commit := context.WithoutCancel(ctx)
+	if plan.encoded, err = e.encode(commit, c, plan.state); err != nil {
+		e.stepLog(c).Warn("cannot read the base state; storing the full state", "err", err)
+	}
+	err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
+		c.claimInfo = e.claimInfo()
+		yield := w.isolated || w.pool.saturated.Load() || w.pool.outage.current() != "" || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil
+		next, err = commitStep(tctx, tx, c, plan, yield, e.o.MaxContinue)
+		return err
+	})
+	if _, ok := errors.AsType[*unfinishedCallsError](err); ok {
+		return reject(err)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(plan.records)+len(plan.local)+len(plan.calls) > 0 || plan.pause != "" { // a local command may start a run, which appends a record
+		e.o.Notify()
+	}
+	if len(plan.local) > 0 {
+		e.Wake()
+	}
+	if len(plan.calls) > 0 && e.o.Calls != nil {
+		e.o.Calls.Wake()
+	}
+	return next, nil, nil
 }
 
 func (e *Executor) stepLog(c *claim) *slog.Logger {

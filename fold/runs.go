@@ -86,13 +86,13 @@ func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) 
 	}
 	return `SELECT u.id, u.tenant, n.name, u.name, EXISTS (SELECT 1 FROM doubt d WHERE d.run = u.id), EXISTS (SELECT 1 FROM head h WHERE h.run = u.id),
 			coalesce(v.hi > v.lo, 0), (SELECT count(*) ` + visibleRecordsSQL + `), (SELECT r.occurred_us ` + visibleRecordsSQL + ` ORDER BY r.lsn DESC LIMIT 1),
-			coalesce((SELECT r.type ` + visibleRecordsSQL + ` AND r.type NOT IN (?8, ?9) ORDER BY r.lsn DESC LIMIT 1), ''),
+			coalesce((SELECT r.type ` + visibleRecordsSQL + ` AND r.type NOT IN (?8, ?9) AND r.type NOT GLOB ?10 ORDER BY r.lsn DESC LIMIT 1), ''),
 			(SELECT coalesce(sum(p.events), 0) FROM pruned p WHERE p.branch = b.id)
 		FROM (SELECT id, tenant, name, node FROM run WHERE ` + start + ` AND substr(name, 1, length(?3)) = ?3
 				AND (+tenant, +name, +node) > (?4, ?5, coalesce((SELECT id FROM node WHERE name = ?6), 0)) ORDER BY tenant, name, node LIMIT ?7) u
 		CROSS JOIN node n ON n.id = u.node LEFT JOIN branch b ON b.run = u.id LEFT JOIN visible v ON v.branch = b.id
 		ORDER BY u.tenant, u.name, u.node, ` + historyOrderSQL,
-		[]any{q.Tenant, q.Node, q.Prefix, after.Tenant, after.Run, after.Node, max(limit, 1), record.TypeBranchOpened, record.TypeNodeRestored}
+		[]any{q.Tenant, q.Node, q.Prefix, after.Tenant, after.Run, after.Node, max(limit, 1), record.TypeBranchOpened, record.TypeNodeRestored, record.CallEventPrefix + "*"}
 }
 
 // add accounts for the next branch of the run, in the order of its history.

@@ -8,7 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"postrider/executor"
+	"postrider/executor/runner"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -19,6 +22,7 @@ type Node struct {
 	db       *database
 	http     *httpServer
 	executor *executor.Executor
+	runner   *runner.Runner
 	folds    *outbox.FoldTracker
 	relay    *relay.Relay // nil without a broker
 	dev      *devServices // nil without Options.Dev
@@ -37,7 +41,7 @@ type Node struct {
 // ErrLocked.
 func Open(ctx context.Context, path string, o Options) (*Node, error) {
 	o = o.withDefaults()
-	o.Agents = maps.Clone(o.Agents)
+	o.Agents, o.Tools = maps.Clone(o.Agents), maps.Clone(o.Tools)
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
@@ -78,7 +82,7 @@ func (n *Node) acquire(ctx context.Context, path string) (err error) {
 	return nil
 }
 
-// wire creates the relay and the executor, and registers metrics and health checks.
+// wire creates the relay, the executor and the call runner, and registers metrics and health checks.
 func (n *Node) wire() {
 	store := n.db.store
 	n.http.require("store", store.Health)
@@ -89,11 +93,21 @@ func (n *Node) wire() {
 		n.relay = newRelay(n.db, &n.o, n.receive, n.folds, n.http)
 		o.Notify = n.relay.Notify
 	}
+	n.runner = n.newRunner()
+	o.Calls = n.runner
 	n.executor = executor.New(store, n.Name(), n.o.Agents, o)
-	n.http.metrics.MustRegister(n.executor, outbox.New(store, n.Name()))
+	n.http.metrics.MustRegister(n.executor, n.runner, outbox.New(store, n.Name()))
+	for name, a := range n.o.Agents {
+		if collector, ok := a.(prometheus.Collector); ok {
+			if err := n.http.metrics.Register(collector); err != nil {
+				n.o.Logger.Warn("metrics of an agent could not be registered", "agent", name, "err", err)
+			}
+		}
+	}
 	n.http.require("executor", func(context.Context) error { return n.executor.Health() })
 	n.http.check("inputs", func(ctx context.Context) (string, error) { return executor.Intake(ctx, store, "") })
 	n.http.watch("agents", func(context.Context) (string, error) { return n.executor.Outages(), nil })
+	n.http.watch("calls", func(context.Context) (string, error) { return n.runner.Degraded(), nil })
 	n.http.watch("damage", damageCheck(n.db))
 	if n.dev != nil {
 		n.http.check("fold", n.dev.health)

@@ -17,11 +17,13 @@ type Options struct {
 	Name string
 
 	// Agents are the hosted agents by name. A panic in an agent is logged and counts as a failed attempt. If an agent has
-	// the method Close(context.Context) error, Run calls it after the last step.
+	// the method Close(context.Context) error, Run calls it after the last step. If it is a prometheus.Collector, its metrics
+	// are served with the node's.
 	Agents map[string]agent.Agent
 
-	// Tools perform the calls of the agents, and Calls says how.
+	// Tools perform the agents' calls. Their names follow the rules for Name.
 	Tools agent.Tools
+	Calls Calls
 
 	// Routes specify which node receives the inputs for an agent that is not hosted here.
 	Routes map[string]Route
@@ -108,6 +110,7 @@ func (o Options) withDefaults() Options {
 	o.Steps.MaxAttempts = cmp.Or(o.Steps.MaxAttempts, 5)
 	o.Steps.MaxContinue = cmp.Or(o.Steps.MaxContinue, 10_000)
 	o.Steps.MaxRecord = cmp.Or(o.Steps.MaxRecord, 256<<10)
+	o.Calls = o.Calls.withDefaults()
 	o.Retention.DedupWindow = cmp.Or(o.Retention.DedupWindow, 7*day)
 	o.Retention.KeepShipped = cmp.Or(o.Retention.KeepShipped, 7*day)
 	o.Limits.MinFree = cmp.Or(o.Limits.MinFree, 64<<20)

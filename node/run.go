@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -18,8 +19,8 @@ import (
 // Run runs the node until ctx ends or Close is called, and then returns nil. Agent and broker failures do not stop it; it
 // returns an error if the database is removed or cannot be used at startup. Run may be called only once.
 //
-// At shutdown, steps in flight get two seconds to finish before their context is cancelled. Run waits for them, so agents
-// must honor cancellation.
+// At shutdown, steps in flight get two seconds to finish before their context is cancelled, and calls get four. Run waits for
+// them, so agents and tools must honor cancellation.
 func (n *Node) Run(ctx context.Context) error {
 	if n.started.Swap(true) {
 		return errors.New("a node runs only once; close it and open it again")
@@ -42,19 +43,20 @@ func (n *Node) Run(ctx context.Context) error {
 // supervise runs each part as an actor. When one returns, the group stops the others. The relay restarts its own sessions
 // and returns only when it is stopped, so a broker outage never stops the executor.
 //
-//	  Send, HTTP, other processes
-//	       │ inputs
-//	┌──────▼──────── one SQLite file ───────────┐
-//	│ inbox, runs, checkpoints           outbox │
-//	└────▲──────────────────────────────────▲───┘
-//	     │ one transaction per step         │ drain, ack    (in this process with Dev)
-//	┌────┴─────┐   Notify, never blocks ┌───┴───┐  QoS 1  ┌────────┐       ┌──────┐
-//	│ executor ├────────────────────────▶ relay ├─────────▶ broker ├───────▶ fold │
-//	└────┬─────┘                        └───────┘         └────────┘       └──────┘
-//	   agents
+//	                  Send, HTTP, other processes
+//	                       │ inputs
+//	┌──────────────────────▼── one SQLite file ─────────────────┐
+//	│ calls           inbox, runs, checkpoints           outbox │
+//	└────▲───────────────▲──────────────────────────────────▲───┘
+//	     │ start, result │ one transaction per step         │ drain, ack    (in this process with Dev)
+//	┌────┴───┐ Wake ┌────┴─────┐   Notify, never blocks ┌───┴───┐  QoS 1  ┌────────┐       ┌──────┐
+//	│ runner ◀──────▶ executor ├────────────────────────▶ relay ├─────────▶ broker ├───────▶ fold │
+//	└────┬───┘      └────┬─────┘                        └───────┘         └────────┘       └──────┘
+//	   tools           agents
 func (n *Node) supervise(ctx context.Context) error {
 	var g run.Group
 	g.Add(actor(ctx, n.runExecutor))
+	g.Add(actor(ctx, n.runCalls))
 	switch {
 	case n.dev != nil:
 		// The fold stops after the relay, because the dev broker forgets what it has not delivered.
@@ -101,24 +103,28 @@ func watchFile(check func() error) func(context.Context) error {
 	}
 }
 
-// agentCloseTimeout fits into the command's ten seconds for shutdown, of which the executor needs up to four.
-const agentCloseTimeout = 5 * time.Second
+// closeTimeout fits into the command's ten seconds for shutdown, of which steps and calls need up to four.
+const closeTimeout = 5 * time.Second
 
-// runExecutor runs the executor, then closes the agents concurrently while the relay may still be stopping.
+// runExecutor runs the executor, then closes the agents while the relay may still be stopping.
 func (n *Node) runExecutor(ctx context.Context) error {
-	err := n.executor.Run(ctx)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), agentCloseTimeout)
+	defer closeAll(ctx, n.o.Logger, "agent", n.o.Agents)
+	return n.executor.Run(ctx)
+}
+
+// closeAll concurrently closes the agents or tools that have a Close method.
+func closeAll[T any](ctx context.Context, log *slog.Logger, kind string, byName map[string]T) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	var closing sync.WaitGroup
-	for name, a := range n.o.Agents {
-		if closer, ok := a.(interface{ Close(context.Context) error }); ok {
+	for name, v := range byName {
+		if closer, ok := any(v).(interface{ Close(context.Context) error }); ok {
 			closing.Go(func() {
 				if err := closer.Close(ctx); err != nil {
-					n.o.Logger.Error("agent could not be closed", "agent", name, "err", err)
+					log.Error(kind+" could not be closed", kind, name, "err", err) //nolint:sloglint // every caller passes a constant
 				}
 			})
 		}
 	}
 	closing.Wait()
-	return err
 }

@@ -22,6 +22,7 @@ func (o *Options) validate() error {
 		optionError("Agents", o.validateAgents()),
 		optionError("Routes", o.validateRoutes(o.newName())),
 		optionError("Schedules", o.validateSchedules()),
+		o.validateCalls(),
 		o.validateRelay(),
 		optionError("Messaging", o.validateRecipients()),
 		atLeast("Steps.Workers", o.Steps.Workers, 1),

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -75,6 +76,9 @@ type Birth struct {
 	advanced  signal     // the ship sequence has grown
 	wantParts signal     // the further parts of a long state must be published
 	yielded   chan error // ends the session, because another database takes precedence
+
+	checked     chan struct{} // closed after the first state check
+	checkedOnce sync.Once
 }
 
 // NewBirth returns the Birth for the node that owns box. public lists the agents that accept inputs from any MQTT client.
@@ -82,7 +86,8 @@ type Birth struct {
 func NewBirth(box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger) *Birth {
 	b := &Birth{box: box, topics: topics, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
 		log: log.With("component", "relay"), look: presence.Look,
-		wantParts: newSignal(), asked: newSignal(), replaced: newSignal(), advanced: newSignal(), yielded: make(chan error, 1)}
+		wantParts: newSignal(), asked: newSignal(), replaced: newSignal(), advanced: newSignal(), yielded: make(chan error, 1),
+		checked: make(chan struct{})}
 	b.admission.set(errNotChecked)
 	return b
 }

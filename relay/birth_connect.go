@@ -31,6 +31,7 @@ func (b *Birth) connect(ctx context.Context, dial func(context.Context) (Conn, e
 	default:
 	}
 	err := b.checkState(ctx)
+	b.checkedOnce.Do(func() { close(b.checked) })
 	if err == nil && b.topicErr != nil {
 		var conn Conn
 		if conn, err = b.connectUnchecked(ctx, dial); conn != nil {

@@ -125,6 +125,15 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 	return r
 }
 
+// StateChecked returns a channel that is closed once the relay has first tried to find out from the broker whether the database
+// is an older copy, and has stored what it found. Without Options.Birth, the channel is never closed.
+func (r *Relay) StateChecked() <-chan struct{} {
+	if r.o.Birth == nil {
+		return nil
+	}
+	return r.o.Birth.checked
+}
+
 // Notify wakes the relay to check for new records and for inputs to forward. It does no I/O and never blocks. It only
 // reduces latency: the relay also polls, so a missed call loses nothing.
 func (r *Relay) Notify() {

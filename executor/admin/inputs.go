@@ -29,7 +29,8 @@ func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason s
 // Drop discards dead or live inputs. Their rows stay in state dropped, with the reason, and their IDs still count for
 // deduplication. Both last for at least the deduplication window, counted from the input's arrival. A step in flight for a
 // dropped input is fenced, and a run that is paused at it resumes. Selection.Run and All select only dead letters. Errors:
-// ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed over).
+// ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed over, or is the result of a call of a run
+// that has not ended).
 func Drop(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, drop, deadInputs)
 }
@@ -66,13 +67,19 @@ type storedInput struct {
 	runAgent, runStatus string
 }
 
+// isCallResult reports whether the node created the input for a call. A sender can choose the type and source of a dead letter,
+// but cannot make a step its creator.
+func (stored *storedInput) isCallResult() bool {
+	return stored.Source == inbox.SourceCall && stored.CreatedBranch != 0
+}
+
 func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (stored storedInput, err error) {
 	stored.row, stored.ExplicitID = row, true
 	err = tx.Get(ctx, `SELECT i.tenant, i.run_name, i.agent, COALESCE(i.node, ''), i.input_id, i.type, i.source, i.hops, COALESCE(i.expires_us, 0), i.due_us, i.data,
-		COALESCE(i.run, 0), COALESCE(r.agent, ''), COALESCE(r.status, ''), COALESCE(i.reason, ''), `+inbox.StateSQL+`
+		COALESCE(i.created_branch, 0), COALESCE(i.created_step, 0), COALESCE(i.run, 0), COALESCE(r.agent, ''), COALESCE(r.status, ''), COALESCE(i.reason, ''), `+inbox.StateSQL+`
 		FROM inbox i `+inbox.StateJoinsSQL+` WHERE i.id = ?2 AND (?3 = '' OR i.tenant = ?3)`, []any{tx.SteadyUS, row, tenant},
 		&stored.Tenant, &stored.Run, &stored.Agent, &stored.Node, &stored.ID, &stored.Type, &stored.Source, &stored.Hops, &stored.Expires, &stored.dueUS, &stored.Data,
-		&stored.runID, &stored.runAgent, &stored.runStatus, &stored.reason, &stored.state)
+		&stored.CreatedBranch, &stored.CreatedStep, &stored.runID, &stored.runAgent, &stored.runStatus, &stored.reason, &stored.state)
 	if errors.Is(err, sql.ErrNoRows) {
 		return storedInput{}, fmt.Errorf("%w: there is no input %d", validate.ErrNotFound, row)
 	}
@@ -94,6 +101,9 @@ func (stored *storedInput) subject() string {
 // validate returns an error if the input cannot be delivered. A message that could not be parsed is stored without an ID,
 // because its own fields cannot be trusted, and so fails here.
 func (stored *storedInput) validate() error {
+	if stored.isCallResult() {
+		return nil
+	}
 	in := inbox.Input{Tenant: stored.Tenant, Agent: stored.Agent, Run: stored.Run, Type: stored.Type, Data: stored.Data}
 	if err := in.Validate(); err != nil {
 		return err
@@ -209,6 +219,10 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 		return h, nil
 	case query.InputConsumed, query.InputCancelled, query.InputHanded:
 		return h, &Refusal{row, fmt.Sprintf("input %d is %s", row, stored.state), ""}
+	}
+	if stored.isCallResult() && stored.runStatus != "done" && stored.runStatus != "failed" {
+		return h, &Refusal{row, fmt.Sprintf("input %d is the result of a call, which run %s waits for; to discard it, rewind the run to step %d or earlier",
+			row, stored.Run, stored.CreatedStep-1), ""}
 	}
 	if reason == "" {
 		reason = "by an operator"

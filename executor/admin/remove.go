@@ -38,9 +38,10 @@ func (k *Kept) Error() string {
 // Unwrap returns ErrConflict.
 func (k *Kept) Unwrap() error { return validate.ErrConflict }
 
-// RemoveRun deletes a done or failed run with all its rows and input IDs, so a later run of the same name accepts the same
+// RemoveRun deletes a done or failed run with all its rows, calls and input IDs, so a later run of the same name accepts the same
 // inputs again. The first transaction removes the run, and later ones delete its rows in batches. If they are interrupted,
-// the node finishes the work. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not ended), *Kept.
+// the node finishes the work. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not ended, or has an unfinished
+// call), *Kept.
 func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason string) (out RemovedRun, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return RemovedRun{}, err
@@ -72,14 +73,16 @@ const awaitedQuery = `WITH RECURSIVE walk (id, wanted) AS (
 func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (out RemovedRun, run int64, err error) {
 	out = RemovedRun{Tenant: tenant, Run: name}
 	var live, oldest, pending, dead, unreceipted int64
+	var unfinishedCall string
 	err = tx.Get(ctx, `SELECT r.id, r.status, r.live, r.oldest, l.head_step,
 		(SELECT sum(max(b.exportable - b.shipped, 0)) FROM branch b WHERE b.run = r.id),
 		(SELECT count(*) FROM branch b JOIN dead d ON d.branch = b.id WHERE b.run = r.id AND `+retention.UndeliveredSQL+`),
 		(SELECT count(*) FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = r.id),
 		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`),
-		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead')
+		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
+		COALESCE((SELECT ulid FROM call c WHERE c.run = r.id AND c.finished = 0 ORDER BY c.id LIMIT 1), '')
 		FROM run r JOIN branch l ON l.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`, []any{tenant, name, record.NodeRun},
-		&run, &out.Status, &live, &oldest, &out.Steps, &pending, &dead, &unreceipted, &out.Inputs, &out.DeadInputs)
+		&run, &out.Status, &live, &oldest, &out.Steps, &pending, &dead, &unreceipted, &out.Inputs, &out.DeadInputs, &unfinishedCall)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return out, 0, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)
@@ -87,6 +90,8 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 	case out.Status != "done" && out.Status != "failed":
 		return out, 0, fmt.Errorf("%w: run %s is %s, not done or failed", validate.ErrConflict, name, out.Status)
+	case unfinishedCall != "":
+		return out, 0, fmt.Errorf("%w: run %s cannot be removed: its call %s is unfinished and must be resolved first", validate.ErrConflict, name, unfinishedCall)
 	case pending > 0:
 		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are not shipped yet", pending), "pending", nil}
 	case dead > 0:

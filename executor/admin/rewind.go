@@ -52,6 +52,9 @@ type Rewound struct {
 	Injected  string        `json:"injected"`  // ID of the injected input; "": none, or a dry run
 	Sent      []outbox.Sent `json:"sent"`      // commands and messages that cannot be recalled
 	Inputs    []Undone      `json:"inputs"`    // inputs that abandoned steps touched, except those they both created and consumed
+
+	Calls          []PerformedCall `json:"calls"`           // calls of abandoned steps that were or may have been performed
+	CancelledCalls int64           `json:"cancelled_calls"` // their calls that had not started
 }
 
 // Rewind is shorthand for Rewinding.Do with default options.
@@ -64,7 +67,8 @@ var errDryRun = errors.New("dry run")
 
 // Do opens a new live branch at a step of the run's live lineage. In one transaction it fences the step in flight,
 // withholds unshipped records after the fork, undoes the abandoned steps' changes to the inbox (see Undone), and appends
-// postrider.branch.opened as the branch's first record.
+// postrider.branch.opened as the branch's first record. It cancels the calls of abandoned steps that have not started. The
+// results of their other calls are never delivered. The result of a kept step's call is pending again, like its commands.
 //
 // If the target step returned continue, the run takes its next step at once. If it ended the run, the run stays ended.
 // Otherwise the run takes its first input. A dry run executes the same transaction and rolls it back.
@@ -76,7 +80,7 @@ func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error)
 		return Rewound{}, err
 	}
 	if in := r.Inject; in != nil {
-		if err := validate.Type(in.Type); err != nil {
+		if err := validate.InputType(in.Type); err != nil {
 			return Rewound{}, fmt.Errorf("%w injected type: %w", validate.ErrInvalid, err)
 		}
 		if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
@@ -157,6 +161,9 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 	if err := tx.Get(ctx, "SELECT ulid, gen FROM branch WHERE id = ?", []any{live.Branch}, &out.Branch, &out.Gen); err != nil {
 		return Rewound{}, fmt.Errorf("read new branch: %w", err)
 	}
+	if err := rewindCalls(ctx, tx, run, &out); err != nil {
+		return Rewound{}, err
+	}
 	status := map[agent.Next]string{agent.Done: "done", agent.Fail: "failed"}[agent.Next(next)]
 	if r.Inject != nil {
 		if status != "" {
@@ -174,7 +181,7 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 	_, _, err = tx.Exec(ctx, "UPDATE inbox SET attempts = 0, next_us = NULL, last_error = NULL WHERE id = (SELECT claim_input FROM run WHERE id = ?)", run)
 	if err == nil {
 		_, _, err = tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0,
-			continues = 0, last_error = NULL, updated_us = ? WHERE id = ?`, status, wakeUS, tx.NowUS, run)
+			continues = 0, last_error = NULL, replay_us = NULL, updated_us = ? WHERE id = ?`, status, wakeUS, tx.NowUS, run)
 	}
 	if err != nil {
 		return Rewound{}, fmt.Errorf("rewind run: %w", err)

@@ -33,6 +33,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "stop retrying a step after `N` failed attempts")
 	f.String("on-exhausted", "pause", "`ACTION` after the last failed attempt: pause or dead-letter")
 	toolFlags(f, &n.tools)
+	callFlags(f, &n.Calls)
 	onPoisonFlag(f)
 	f.Int64Var(&n.Steps.MaxContinue, "max-continue", n.Steps.MaxContinue, "pause a run after `N` consecutive steps without input")
 	f.IntVar(&n.Steps.MaxRecord, "max-record", n.Steps.MaxRecord, "maximum size of a record's data, in `BYTES`")
@@ -100,6 +101,7 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 		{"max-attempts", int64(n.Steps.MaxAttempts), 1}, {"max-continue", n.Steps.MaxContinue, 1}, {"max-record", int64(n.Steps.MaxRecord), 1},
 		{"dedup-window", int64(n.Retention.DedupWindow), int64(time.Minute)}, {"receipt-timeout", int64(n.Messaging.ReceiptTimeout), int64(time.Minute)},
 		{"keep-shipped", int64(n.Retention.KeepShipped), int64(time.Minute)}, {"keep-steps", n.Retention.KeepSteps, 1}, {"keep-for", int64(n.Retention.KeepFor), int64(time.Minute)},
+		{"tool-timeout", int64(n.Calls.Timeout), int64(time.Millisecond)}, {"tool-max-result", int64(n.Calls.MaxResult), 1}, {"tool-concurrency", int64(n.Calls.Concurrency), 1},
 		{"min-free-disk", n.Limits.MinFree, 0}, {"max-wal", n.Limits.MaxWAL, 32 << 20},
 	} {
 		if flag.value == 0 && (strings.HasPrefix(flag.name, "keep-") || flag.name == "max-wal") {
@@ -113,6 +115,10 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	n.Retention.KeepShipped = cmp.Or(n.Retention.KeepShipped, -1)
 	n.Limits.MinFree = cmp.Or(n.Limits.MinFree, -1)
 	n.Limits.MaxWAL = cmp.Or(n.Limits.MaxWAL, -1)
+	if err := checkCallFlags(&n.Calls); err != nil {
+		return err
+	}
+	n.tools.MaxResult = n.Calls.MaxResult
 	var err error
 	if n.Limits.MaxBacklog, n.Limits.MaxTenantBacklog, err = parseBacklog(n.maxBacklog); err != nil {
 		return err

@@ -22,6 +22,9 @@ const (
 	TypeNodeRestored = "postrider.node.restored"
 )
 
+// CallEventPrefix starts the types of the events about tool calls. The call's status follows it.
+const CallEventPrefix = "postrider.call."
+
 // BranchOpened is the data of postrider.branch.opened, which is the first record of every branch except a run's first.
 type BranchOpened struct {
 	Parent   string `json:"parent"` // the branch that holds the checkpoint at which the new branch forks

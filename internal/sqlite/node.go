@@ -10,7 +10,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 5          // version of schema.sql
+	nodeVersion = 6          // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -28,6 +28,7 @@ var nodeUpgrades = map[int]Fill{
 	4: {
 		"meta.untracked_id": "coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)",
 	},
+	5: {},
 }
 
 // Node is the identity of a node's database.

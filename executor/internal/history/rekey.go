@@ -210,6 +210,7 @@ var stepReferences = []string{
 	"UPDATE inbox SET created_branch = ?1 WHERE created_branch = ?2 AND created_step = ?3",
 	"UPDATE inbox SET cancelled_branch = ?1 WHERE cancelled_branch = ?2 AND cancelled_step = ?3",
 	"UPDATE outbox SET creator_branch = ?1 WHERE creator_branch = ?2 AND creator_step = ?3",
+	"UPDATE call SET branch = ?1 WHERE run = (SELECT run FROM branch WHERE id = ?1) AND step = ?3 AND branch = ?2",
 }
 
 // moveSteps moves the steps of b after forkStep to the branch to, newest first.

@@ -29,7 +29,9 @@ type Arrival struct {
 	CreatedStep        int64
 	CreatedUS          int64 // when a step here or on another node created the command; 0: unknown or not needed
 	CommandID          string
-	Routed             bool // a step's command that may have to go to another node
+	ReplayUS           int64 // the mark of the replayed step or call that causes the input; see replay.go
+	OriginUS           int64 // by the wall clock, when a command or tick that may come again after a restore came into being
+	Routed             bool  // a step's command that may have to go to another node
 }
 
 // due returns max(arrival, due) in steady time.

@@ -92,7 +92,8 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 
 func arrivalOf(in *record.Inbound) Arrival {
 	a := Arrival{Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, ID: in.ID, ExplicitID: in.ID != "", Type: in.Type, Source: in.Source, Data: in.Data,
-		Hops: in.Hops, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace, Attributes: in.Attributes, CloudEvent: in.ID != ""}
+		Hops: in.Hops, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace, Attributes: in.Attributes, CloudEvent: in.ID != "",
+		OriginUS: in.Occurred}
 	if a.Data == nil {
 		a.Data = []byte{}
 	}

@@ -148,7 +148,7 @@ func (in *Input) Validate() error {
 			return &validate.FieldError{Field: "id", Err: fmt.Errorf("%q starts with %s, which is reserved for agents' commands", in.ID, validate.CommandIDPrefix)}
 		}
 	}
-	if err := validate.Type(in.Type); err != nil {
+	if err := validate.InputType(in.Type); err != nil {
 		return &validate.FieldError{Field: "type", Err: err}
 	}
 	for _, f := range []struct{ field, s string }{{"correlation", in.Correlation}, {"causation", in.Causation}, {"traceparent", in.Trace}} {

@@ -34,6 +34,7 @@ type passState struct {
 	run     int64         // last run examined for old steps
 	skipped pendingDelete // last pending delete that was skipped because of damage
 	input   int64         // last ended input deleted
+	callRun int64         // run of the last call deleted
 }
 
 // NewCleaner returns a Cleaner whose first pass is due at once.
@@ -47,7 +48,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	if begin.Before(p.next) {
 		return false, nil
 	}
-	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps, c.removeEndedInputs, c.unpinRecords, c.pruneRetained, c.sweepAll, c.vacuum}
+	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps, c.removeEndedInputs, c.removeOldCalls, c.unpinRecords, c.pruneRetained, c.sweepAll, c.vacuum}
 	more, err = stages[p.stage](ctx)
 	p.took += time.Since(begin)
 	if more && err == nil {

@@ -17,7 +17,7 @@ const (
 	kindAbandonedSteps = 2 // likewise, but inputs from another run stay, because a rewind of that run must free their IDs
 	kindRecords        = 3
 	kindPinnedRecords  = 4 // records kept for a dead letter or a missing receipt
-	kindRunInputs      = 5 // inputs of a removed run, with their IDs
+	kindRunInputs      = 5 // inputs of a removed run, with their IDs and its calls
 	kindStepInputs     = 6 // only the inputs of steps whose checkpoints stay as bases of later states
 )
 
@@ -184,6 +184,9 @@ func (d *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
 		n, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name, input_id) IN (
 			SELECT s.tenant, s.run_name, s.input_id FROM tombstone t JOIN seen s ON s.tenant = t.tenant AND s.run_name = t.name LEFT JOIN inbox i ON i.id = s.input
 			WHERE t.run = ? AND `+inbox.FreedIDSQL+` LIMIT ?)`, d.row, batchRows)
+		if err == nil && n < batchRows {
+			n, _, err = tx.Exec(ctx, "DELETE FROM call WHERE id IN (SELECT id FROM call WHERE run = ? LIMIT ?)", d.row, batchRows)
+		}
 		if err != nil || n == batchRows {
 			return err // there may be more
 		}

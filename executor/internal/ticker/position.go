@@ -118,5 +118,5 @@ func (p *position) input(wallUS int64) inbox.Arrival {
 	}{spec, time.UnixMicro(wallUS).In(p.Spec.Zone()).Format("2006-01-02T15:04:05.999Z07:00"), p.due - 1})
 	sum := sha256.Sum256([]byte(spec))
 	return inbox.Arrival{Tenant: record.DefaultTenant, Agent: p.Agent, Run: p.Run, Type: "schedule.tick", Source: "schedule", Data: data,
-		ID: fmt.Sprintf("tick-%x-%d", sum[:4], p.latest/1000), ExplicitID: true}
+		ID: fmt.Sprintf("tick-%x-%d", sum[:4], p.latest/1000), ExplicitID: true, OriginUS: wallUS}
 }

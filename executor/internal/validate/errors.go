@@ -12,7 +12,7 @@ var (
 )
 
 // FieldError is an ErrInvalid that names the invalid field of an Input: tenant, agent, run, id, type, data, in, at,
-// correlation, causation, traceparent or attributes.
+// correlation, causation, traceparent or attributes. For the decision on a call, it is result or error.
 type FieldError struct {
 	Field string
 	Err   error

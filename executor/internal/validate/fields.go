@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"postrider/agent"
 	"postrider/internal/record"
 )
 
@@ -35,6 +36,14 @@ func Type(s string) error {
 		return fmt.Errorf("has %d bytes; 1 to 255 are allowed", len(s))
 	}
 	return record.CheckText(s)
+}
+
+// InputType is Type for an input. It also rejects the type of call results, which only the node may create.
+func InputType(s string) error {
+	if s == agent.TypeCallResult {
+		return fmt.Errorf("%s is reserved for the results of the node's own calls", s)
+	}
+	return Type(s)
 }
 
 // JSON checks that b is one JSON value in UTF-8 of at most limit bytes.

@@ -1,0 +1,144 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"postrider/agent"
+	"postrider/executor/internal/calls"
+	"postrider/executor/internal/validate"
+	"postrider/executor/runner"
+	"postrider/internal/sqlite"
+)
+
+// Each function in this file applies one decision to the call with the given ID, and records it in the audit table with a
+// digest of the call's arguments. Errors: ErrInvalid, ErrNotFound, *CallConflict.
+
+// Decided is a call after an operator's decision.
+type Decided struct {
+	ID     string `json:"id"`
+	Tenant string `json:"tenant"`
+	Run    string `json:"run"`
+	Tool   string `json:"tool"`
+	Was    string `json:"was"` // the previous status
+	Status string `json:"status"`
+}
+
+// CallConflict is an ErrConflict: the decision does not apply to a call with this Status.
+type CallConflict struct {
+	ID, Status string
+	wanted     []string
+}
+
+// Error describes the conflict.
+func (c *CallConflict) Error() string {
+	return fmt.Sprintf("%s: call %s is %s, not %s", validate.ErrConflict, c.ID, c.Status, strings.Join(c.wanted, " or "))
+}
+
+// Unwrap returns ErrConflict.
+func (c *CallConflict) Unwrap() error { return validate.ErrConflict }
+
+// ApproveCall lets a call that awaits approval start.
+func ApproveCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
+	return decision{"approve", reason, []string{calls.AwaitingApproval}, (*calls.Call).Approve}.apply(ctx, store, id)
+}
+
+// RejectCall refuses a call that awaits approval. The agent receives the reason as the error of the result.
+func RejectCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
+	return decision{"reject", reason, []string{calls.AwaitingApproval}, func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
+		return c.Finish(ctx, tx, agent.CallRejected, nil, cmp.Or(reason, "rejected by an operator"))
+	}}.apply(ctx, store, id)
+}
+
+// RetryCall makes an uncertain call pending again, under the same idempotency key. If its tool needs approval and the call has
+// none, it then awaits approval.
+func RetryCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
+	return decision{"retry", reason, []string{calls.Uncertain}, (*calls.Call).Retry}.apply(ctx, store, id)
+}
+
+// ResolveCall ends an uncertain call as a success with the given JSON as its result, without performing it.
+func ResolveCall(ctx context.Context, store *sqlite.Store, id string, result []byte, reason string) (Decided, error) {
+	if err := calls.CheckResult(result, runner.ResultLimit); err != nil {
+		return Decided{}, &validate.FieldError{Field: "result", Err: err}
+	}
+	return decision{"resolve", reason, []string{calls.Uncertain}, func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
+		return c.Finish(ctx, tx, agent.CallOK, result, "")
+	}}.apply(ctx, store, id)
+}
+
+// FailCall ends an uncertain call with an error, without performing it. It also gives up on a pending call, for example if the
+// tool stays unreachable.
+func FailCall(ctx context.Context, store *sqlite.Store, id, text, reason string) (Decided, error) {
+	if strings.TrimSpace(text) == "" || len(text) > 4096 {
+		return Decided{}, &validate.FieldError{Field: "error", Err: fmt.Errorf("has %d bytes; 1 to 4096 bytes of text are allowed", len(strings.TrimSpace(text)))}
+	}
+	return decision{"resolve", reason, []string{calls.Uncertain, calls.Pending}, func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
+		return c.Finish(ctx, tx, agent.CallError, nil, text)
+	}}.apply(ctx, store, id)
+}
+
+type decision struct {
+	action, reason string
+	from           []string // the statuses that it applies to
+	change         func(*calls.Call, context.Context, *sqlite.Tx) error
+}
+
+func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (out Decided, err error) {
+	if err := validate.Reason(d.reason); err != nil {
+		return Decided{}, err
+	}
+	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		c, args, err := calls.Find(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(d.from, c.Status) {
+			return &CallConflict{c.ID, c.Status, d.from}
+		}
+		was := c.Status
+		if err := d.change(c, ctx, tx); err != nil {
+			return err
+		}
+		out = Decided{ID: c.ID, Tenant: c.Tenant, Run: c.RunName, Tool: c.Tool, Was: was, Status: c.Status}
+		detail := fmt.Sprintf("tool %s, arguments sha256:%x", c.Tool, sha256.Sum256(args))
+		if c.Outcome != "" {
+			detail += ", outcome " + string(c.Outcome)
+		}
+		if d.reason != "" {
+			detail += ": " + d.reason
+		}
+		return audit(ctx, tx, d.action, c.Tenant+"/"+c.RunName+" call "+c.ID, detail)
+	})
+	if err != nil {
+		return Decided{}, err
+	}
+	return out, nil
+}
+
+// PerformedCall is a call of an abandoned step that a rewind cannot undo. With the status started or uncertain, it may have
+// been performed, and it blocks the run's later calls until it is done.
+type PerformedCall struct {
+	ID      string `json:"id"`
+	Step    int64  `json:"step"`
+	Tool    string `json:"tool"`
+	Status  string `json:"status"`  // after the rewind
+	Outcome string `json:"outcome"` // ok or error; "": unknown
+}
+
+// rewindCalls undoes the calls of the abandoned steps, and reports them in out.
+func rewindCalls(ctx context.Context, tx *sqlite.Tx, run int64, out *Rewound) error {
+	undone, err := calls.Rewind(ctx, tx, run, out.ForkStep)
+	out.Calls = []PerformedCall{}
+	for _, c := range undone {
+		if c.MaybePerformed() {
+			out.Calls = append(out.Calls, PerformedCall{c.ID, c.Step, c.Tool, c.Status, string(c.Outcome)})
+		} else if c.Status == calls.Cancelled {
+			out.CancelledCalls++
+		}
+	}
+	return err
+}

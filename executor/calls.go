@@ -1,0 +1,121 @@
+package executor
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"postrider/agent"
+	"postrider/executor/internal/calls"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// CallRunner performs the calls that steps commit. Package runner provides it.
+type CallRunner interface {
+	// Lookup reports whether the node has a tool, and whether its calls need approval.
+	Lookup(tool string) (exists, needsApproval bool)
+	// Wake is called after a commit with calls. It must not block.
+	Wake()
+}
+
+// unfinishedCallsError rejects a step that ends its run while calls are unfinished.
+type unfinishedCallsError struct {
+	next  agent.Next
+	count int64
+}
+
+func (e *unfinishedCallsError) Error() string {
+	return fmt.Sprintf("next: %s is not allowed while the run has unfinished calls (%d); wait for their results", e.next, e.count)
+}
+
+// planCalls validates a step's calls and adds them to p.
+func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call) error {
+	if len(list) == 0 {
+		return nil
+	}
+	if p.endsRun() {
+		return &unfinishedCallsError{p.next, int64(len(list))}
+	}
+	used := map[string]bool{}
+	for i, call := range list {
+		if call.ID == "" {
+			call.ID = fmt.Sprintf("%d.%d", c.step, i)
+		}
+		if call.Args == nil {
+			call.Args = json.RawMessage("{}")
+		}
+		if err := validate.Type(call.ID); err != nil {
+			return fmt.Errorf("calls[%d].id: %w", i, err)
+		}
+		if used[call.ID] {
+			return fmt.Errorf("calls[%d].id: %q is used by another call of this step", i, call.ID)
+		}
+		used[call.ID] = true
+		if err := validate.Type(call.Tool); err != nil {
+			return fmt.Errorf("calls[%d].tool: %w", i, err)
+		}
+		if err := validate.JSON(call.Args, pl.maxRecord); err != nil {
+			return fmt.Errorf("calls[%d].args: %w", i, err)
+		}
+		var exists, needsApproval bool
+		if pl.runner != nil {
+			exists, needsApproval = pl.runner.Lookup(call.Tool)
+		}
+		p.calls = append(p.calls, calls.Request{Call: call, Unknown: !exists, NeedsApproval: needsApproval})
+	}
+	return nil
+}
+
+// refreshHead reads the head of the claim's branch again if the run has calls. Their events may have moved it while the step
+// was in flight.
+func refreshHead(ctx context.Context, tx *sqlite.Tx, c *claim) error {
+	if !c.hasCalls {
+		return nil
+	}
+	err := tx.Get(ctx, "SELECT head_lsn, event_lsn, tail_id, head_bytes FROM branch WHERE id = ? AND head_step = ?",
+		[]any{c.head.Branch, c.step - 1}, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
+	if errors.Is(err, sql.ErrNoRows) {
+		return history.ErrFenced
+	}
+	if err != nil {
+		return fmt.Errorf("read branch head: %w", err)
+	}
+	return nil
+}
+
+// commitCalls stores a step's calls and returns their events. It fails if the step ends its run too early.
+func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) ([]record.Record, error) {
+	if c.hasCalls && plan.endsRun() {
+		n, err := calls.Unfinished(ctx, tx, c.run)
+		if err == nil && n > 0 {
+			err = &unfinishedCallsError{plan.next, n}
+		}
+		return nil, err
+	}
+	if len(plan.calls) == 0 {
+		return nil, nil
+	}
+	return calls.Create(ctx, tx, calls.Origin{Run: c.run, Tenant: c.tenant, RunName: c.name, Agent: c.agent, Branch: c.head.Branch, Step: c.step,
+		Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace, ReplayUS: c.cause.replayUS}, plan.calls)
+}
+
+// saveReplay keeps the mark of a replayed step for the step without input that follows it, and otherwise removes it. It reports
+// whether the run has a mark afterwards. See package inbox.
+func saveReplay(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (marked bool, err error) {
+	var mark int64
+	if next == agent.Continue {
+		mark = c.cause.replayUS
+	}
+	if mark == 0 && !c.runReplays {
+		return false, nil
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE run SET replay_us = ? WHERE id = ?", sqlite.NullIfZero(mark), c.run); err != nil {
+		return false, fmt.Errorf("mark run %s as replayed: %w", c.name, err)
+	}
+	return mark != 0, nil
+}

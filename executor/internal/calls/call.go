@@ -1,0 +1,214 @@
+package calls
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"postrider/agent"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// The statuses of a call. The last three are final.
+const (
+	Pending          = "pending"
+	AwaitingApproval = "awaiting_approval"
+	Started          = "started"
+	Uncertain        = "uncertain"
+	Done             = "done"
+	Rejected         = "rejected"
+	Cancelled        = "cancelled"
+)
+
+// Values of Call.Doubt: what a history that was lost in a restore may have done with the call.
+const (
+	noDoubt       = 0
+	doubtSameKey  = 1 // it may have performed this very call
+	doubtOtherKey = 2 // it may have performed the same action under another key, so no retry is safe
+)
+
+// maxError limits the text of a call's error, in bytes.
+const maxError = 16 << 10
+
+// Call is a row of table call, without its arguments and result. It is valid only in the transaction that loaded it.
+type Call struct {
+	Row                    int64
+	ID                     string // the operator's ID, and the idempotency key
+	Run                    int64
+	Tenant, RunName, Agent string
+	Branch, Step           int64
+	CallID, Tool           string // as the agent gave them
+	Status                 string
+	Outcome                agent.CallStatus // empty unless the call is done or rejected
+	Error                  string
+	Undone, Approved       bool
+	Doubt                  int64
+	Attempts, Failures     int64
+	NextUS, ReplayUS       int64
+	Correlation, Trace     string
+
+	reportedStep int64
+}
+
+// Load reads the call in a row. It returns ErrNotFound if there is none, or if its run was removed.
+func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
+	c := Call{Row: row}
+	err := tx.Get(ctx, `SELECT c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error, c.outcome, c.undone, c.approved,
+		c.doubt, c.attempts, c.failures, c.next_us, c.replay_us, c.correlation, c.trace, c.reported_step FROM call c JOIN run r ON r.id = c.run WHERE c.id = ?`,
+		[]any{row}, &c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error, &c.Outcome, &c.Undone, &c.Approved,
+		&c.Doubt, &c.Attempts, &c.Failures, &c.NextUS, &c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep)
+	if errors.Is(err, sql.ErrNoRows) {
+		err = validate.ErrNotFound
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read call %d: %w", row, err)
+	}
+	return &c, nil
+}
+
+// Find reads the call with an operator's ID, and its arguments. It returns ErrNotFound if there is none.
+func Find(ctx context.Context, tx *sqlite.Tx, id string) (c *Call, args []byte, err error) {
+	var row int64
+	err = tx.Get(ctx, "SELECT c.id, c.args FROM call c JOIN run r ON r.id = c.run WHERE c.ulid = ?", []any{NormalizeID(id)}, &row, &args)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil, NotFound(id)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("look up call %.64q: %w", id, err)
+	}
+	c, err = Load(ctx, tx, row)
+	return c, args, err
+}
+
+// NormalizeID returns the stored form of an ID that an operator typed.
+func NormalizeID(id string) string { return strings.ToUpper(strings.TrimSpace(id)) }
+
+// NotFound returns the ErrNotFound for an ID.
+func NotFound(id string) error {
+	return fmt.Errorf("%w: there is no call %.64q", validate.ErrNotFound, id)
+}
+
+// each loads and visits the calls whose rows a query selects.
+func each(ctx context.Context, tx *sqlite.Tx, visit func(c *Call) error, query string, args ...any) error {
+	rows, err := sqlite.RowIDs(ctx, tx, "list calls", query, args...)
+	for i := 0; i < len(rows) && err == nil; i++ {
+		var c *Call
+		if c, err = Load(ctx, tx, rows[i]); err == nil {
+			err = visit(c)
+		}
+	}
+	return err
+}
+
+// Finished reports whether the call's status is final.
+func (c *Call) Finished() bool {
+	return c.Status == Done || c.Status == Rejected || c.Status == Cancelled
+}
+
+// MaybePerformed reports whether a tool has or may have received the call.
+func (c *Call) MaybePerformed() bool { return c.Attempts > 0 || c.Doubt != noDoubt }
+
+// change stores the call with a new status, and emits the event for it.
+func (c *Call) change(ctx context.Context, tx *sqlite.Tx, status string) error {
+	c.Status = status
+	if err := c.report(ctx, tx); err != nil {
+		return err
+	}
+	return c.save(ctx, tx)
+}
+
+// save stores the call. If it is finished, the run's next call becomes the first.
+func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
+	c.Error = cleanText(c.Error)
+	_, _, err := tx.Exec(ctx, `UPDATE call SET status = ?, error = ?, outcome = ?, undone = ?, approved = ?, doubt = ?, attempts = ?, failures = ?, next_us = ?,
+		replay_us = ?, reported_step = ?, finished = ?, updated_us = ? WHERE id = ?`,
+		c.Status, c.Error, string(c.Outcome), c.Undone, c.Approved, c.Doubt, c.Attempts, c.Failures, c.NextUS, c.ReplayUS, c.reportedStep, c.Finished(), tx.NowUS, c.Row)
+	if err != nil {
+		return fmt.Errorf("store call %s: %w", c.ID, err)
+	}
+	if c.Finished() {
+		return promote(ctx, tx, c.Run)
+	}
+	return nil
+}
+
+// promote lets the oldest unfinished call of a run start.
+func promote(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	_, _, err := tx.Exec(ctx, `UPDATE call SET first = 1, next_us = ?
+		WHERE id = (SELECT id FROM call WHERE run = ? AND finished = 0 ORDER BY id LIMIT 1) AND first = 0`, tx.SteadyUS, run)
+	if err != nil {
+		return fmt.Errorf("queue the next call of run %d: %w", run, err)
+	}
+	return nil
+}
+
+// report appends the event for the call's status to the run's live branch. A step may be in flight; its commit then reads
+// the branch's head again.
+func (c *Call) report(ctx context.Context, tx *sqlite.Tx) error {
+	var head outbox.Head
+	err := tx.Get(ctx, "SELECT b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
+		[]any{c.Run}, &c.reportedStep, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
+	if err == nil {
+		_, err = history.Append(ctx, tx, head, c.reportedStep, []record.Record{c.event(tx.NowUS)})
+	}
+	if err != nil {
+		return fmt.Errorf("report call %s: %w", c.ID, err)
+	}
+	return nil
+}
+
+// event describes the call's status. It leaves out the arguments, the result and the error, which may be confidential.
+func (c *Call) event(nowUS int64) record.Record {
+	data, _ := json.Marshal(struct { // strings always marshal
+		ID      string           `json:"id"`
+		Tool    string           `json:"tool"`
+		Status  string           `json:"status"`
+		Outcome agent.CallStatus `json:"outcome,omitempty"`
+	}{c.ID, c.Tool, c.Status, c.Outcome})
+	return record.Record{Kind: record.Event, Type: record.CallEventPrefix + c.Status, Subject: c.ID, Data: data, Occurred: nowUS, Correlation: c.Correlation, Trace: c.Trace}
+}
+
+// deliver stores the input that carries the call's result. A nil result is null.
+func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, result []byte) error {
+	if result == nil {
+		result = []byte("null")
+	}
+	// The result is not marshalled, because that would change its bytes.
+	data := fmt.Appendf(nil, `{"id":%s,"tool":%s,"status":"%s","result":%s,"error":%s}`, quote(c.CallID), quote(c.Tool), c.Outcome, result, quote(c.Error))
+	return inbox.DeliverResult(ctx, tx, c.Run, inbox.Arrival{Tenant: c.Tenant, Run: c.RunName, Agent: c.Agent, ID: validate.CommandIDPrefix + "call/" + c.ID,
+		Type: agent.TypeCallResult, Source: inbox.SourceCall, Data: data, Correlation: c.Correlation, Causation: c.ID, Trace: c.Trace,
+		CreatedBranch: c.Branch, CreatedStep: c.Step, ReplayUS: c.ReplayUS})
+}
+
+// CheckResult returns an error unless result is JSON of at most limit bytes that can be nested in an input.
+func CheckResult(result []byte, limit int) error {
+	if err := validate.JSON(result, limit); err != nil {
+		return err
+	}
+	if validate.JSON(fmt.Appendf(nil, "[[[[%s]]]]", result), limit+8) != nil { // an agent's request nests it three levels deep
+		return errors.New("is nested too deeply")
+	}
+	return nil
+}
+
+func quote(s string) []byte {
+	b, _ := json.Marshal(s) // a string always marshals
+	return b
+}
+
+// cleanText shortens a tool's text and repairs its UTF-8.
+func cleanText(s string) string {
+	const mark = "… (truncated)"
+	if s = strings.ToValidUTF8(s, "\uFFFD"); len(s) > maxError {
+		s = validate.Truncate(s, maxError-len(mark)) + mark
+	}
+	return s
+}

@@ -1,0 +1,69 @@
+package calls
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/oklog/ulid/v2"
+
+	"postrider/agent"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// Request is a validated call of a step.
+type Request struct {
+	agent.Call
+	Unknown       bool // the node has no such tool
+	NeedsApproval bool
+}
+
+// Origin is the step that requests calls.
+type Origin struct {
+	Run                           int64
+	Tenant, RunName, Agent        string
+	Branch, Step                  int64
+	Correlation, Causation, Trace string
+	ReplayUS                      int64 // see inbox.Arrival
+}
+
+// Create stores the calls of a step, and returns the events that the step must append for them.
+func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (events []record.Record, err error) {
+	for _, r := range requests {
+		c := Call{ID: ulid.Make().String(), Run: o.Run, Tenant: o.Tenant, RunName: o.RunName, Agent: o.Agent, Branch: o.Branch, Step: o.Step, CallID: r.ID,
+			Tool: r.Tool, Status: Pending, ReplayUS: o.ReplayUS, Correlation: o.Correlation, Trace: o.Trace, reportedStep: -1}
+		switch {
+		case r.Unknown:
+			c.Status, c.Outcome, c.Error = Done, agent.CallError, fmt.Sprintf("this node has no tool %q", r.Tool)
+			tx.Warn("agent called an unknown tool", "tenant", o.Tenant, "run", o.RunName, "agent", o.Agent, "tool", r.Tool)
+			if err := c.deliver(ctx, tx, nil); err != nil {
+				return nil, err
+			}
+		case o.ReplayUS != 0:
+			c.Status, c.Doubt, c.Error = Uncertain, doubtOtherKey, "its cause is older than the restore or copy of the database, so the action may have been performed already"
+		case r.NeedsApproval:
+			c.Status = AwaitingApproval
+		}
+		if c.Status != Pending {
+			event := c.event(tx.NowUS)
+			event.Causation, c.reportedStep = o.Causation, o.Step-1
+			events = append(events, event)
+		}
+		_, _, err := tx.Exec(ctx, `INSERT INTO call (ulid, run, branch, step, call_id, tool, status, finished, outcome, error, doubt, next_us, replay_us, reported_step,
+			correlation, trace, created_us, updated_us, args) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.Finished(), string(c.Outcome), c.Error, c.Doubt, tx.SteadyUS, c.ReplayUS, c.reportedStep,
+			c.Correlation, c.Trace, tx.NowUS, tx.NowUS, []byte(r.Args))
+		if err != nil {
+			return nil, fmt.Errorf("store call %s: %w", r.ID, err)
+		}
+	}
+	return events, promote(ctx, tx, o.Run)
+}
+
+// Unfinished counts the unfinished calls of a run's live lineage.
+func Unfinished(ctx context.Context, tx *sqlite.Tx, run int64) (n int64, err error) {
+	if err := tx.Get(ctx, "SELECT count(*) FROM call INDEXED BY call_unfinished WHERE run = ? AND finished = 0 AND undone = 0", []any{run}, &n); err != nil {
+		return 0, fmt.Errorf("count unfinished calls: %w", err)
+	}
+	return n, nil
+}

@@ -1,0 +1,107 @@
+package calls
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/internal/inbox"
+	"postrider/internal/sqlite"
+)
+
+// The methods in this file are the transitions of the package's diagram. The caller has checked the call's status.
+
+// Start marks a pending call as started, and returns its arguments.
+func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error) {
+	if err := tx.Get(ctx, "SELECT args FROM call WHERE id = ?", []any{c.Row}, &args); err != nil {
+		return nil, fmt.Errorf("read the arguments of call %s: %w", c.ID, err)
+	}
+	c.Status, c.Error = Started, ""
+	c.Attempts++
+	return args, c.save(ctx, tx)
+}
+
+// RequireApproval makes a pending call wait for an operator.
+func (c *Call) RequireApproval(ctx context.Context, tx *sqlite.Tx) error {
+	return c.change(ctx, tx, AwaitingApproval)
+}
+
+// Approve lets a call that awaits approval start.
+func (c *Call) Approve(ctx context.Context, tx *sqlite.Tx) error {
+	c.Approved, c.NextUS = true, tx.SteadyUS
+	return c.change(ctx, tx, Pending)
+}
+
+// Finish ends a call and delivers its result. result is JSON or nil, and text explains an error or a rejection.
+func (c *Call) Finish(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStatus, result []byte, text string) error {
+	status := Done
+	if outcome == agent.CallRejected {
+		status = Rejected
+	}
+	c.Outcome, c.Error = outcome, text
+	if err := c.change(ctx, tx, status); err != nil {
+		return err
+	}
+	if result != nil {
+		if _, _, err := tx.Exec(ctx, "UPDATE call SET result = ? WHERE id = ?", result, c.Row); err != nil {
+			return fmt.Errorf("store the result of call %s: %w", c.ID, err)
+		}
+	}
+	if c.Undone {
+		return nil
+	}
+	return c.deliver(ctx, tx, result)
+}
+
+// NotReached records that the tool did not receive a pending or started call. The call goes to the end of the tool's queue.
+func (c *Call) NotReached(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	c.Error, c.NextUS = reason, tx.SteadyUS
+	if c.Status == Started {
+		c.Status = Pending
+		if c.Attempts--; c.Undone {
+			return c.withdraw(ctx, tx)
+		}
+	}
+	return c.save(ctx, tx)
+}
+
+// MarkUncertain makes a call wait for an operator, because its outcome is unknown.
+func (c *Call) MarkUncertain(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	c.Error = reason
+	return c.change(ctx, tx, Uncertain)
+}
+
+// MayRepeat reports whether an idempotent tool can safely get the call again without an operator.
+func (c *Call) MayRepeat() bool { return !c.Undone && c.Doubt != doubtOtherKey }
+
+// Repeat schedules another attempt of a started or uncertain call.
+func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
+	c.Error, c.NextUS = reason, tx.SteadyUS+delay.Microseconds()
+	if c.Status == Uncertain {
+		return c.change(ctx, tx, Pending)
+	}
+	c.Status = Pending
+	return c.save(ctx, tx)
+}
+
+// Retry is Repeat for an operator, who states that the uncertain call has not had its effect. After a restore, the lost history
+// then did not get this far in the run, so whatever follows from the call, and the timers that the run has set since, are new.
+func (c *Call) Retry(ctx context.Context, tx *sqlite.Tx) error {
+	if c.ReplayUS != 0 {
+		if err := inbox.EndReplay(ctx, tx, c.Run); err != nil {
+			return err
+		}
+	}
+	c.Doubt, c.ReplayUS, c.Failures = noDoubt, 0, 0
+	return c.Repeat(ctx, tx, "", 0)
+}
+
+// withdraw handles a call of an undone step that is waiting to start.
+func (c *Call) withdraw(ctx context.Context, tx *sqlite.Tx) error {
+	if c.MaybePerformed() {
+		return c.MarkUncertain(ctx, tx, "its step was undone, and an earlier attempt may have had its effect")
+	}
+	c.Error = ""
+	return c.change(ctx, tx, Cancelled)
+}

@@ -1,0 +1,119 @@
+package query
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"postrider/executor/internal/calls"
+	"postrider/executor/internal/validate"
+	"postrider/internal/sqlite"
+)
+
+// The statuses of a call. The last three are final.
+const (
+	CallPending          = calls.Pending
+	CallAwaitingApproval = calls.AwaitingApproval
+	CallStarted          = calls.Started
+	CallUncertain        = calls.Uncertain
+	CallDone             = calls.Done
+	CallRejected         = calls.Rejected
+	CallCancelled        = calls.Cancelled
+)
+
+// CallStatuses lists all statuses of a call.
+var CallStatuses = []string{CallPending, CallAwaitingApproval, CallStarted, CallUncertain, CallDone, CallRejected, CallCancelled}
+
+// CallInfo is a tool call as an operator sees it.
+type CallInfo struct {
+	Row                int64  // position in the order of creation, for CallFilter.After
+	ID                 string // for operator actions; also the idempotency key
+	Tenant, Run, Agent string
+	Branch             string
+	Step               int64
+	CallID             string // the ID that the agent gave it
+	Tool               string
+	Args               json.RawMessage // byte for byte
+	Status             string
+	Outcome            string          // ok, error or rejected; "": unfinished or cancelled
+	Result             json.RawMessage // byte for byte; nil: none, or not read
+	Error              string          // the tool's error, the reason of a rejection, or why the call is uncertain or delayed
+	Attempts           int64
+	Approved           bool
+	Undone             bool   // a rewind has undone its step, so no result is delivered
+	Replayed           bool   // it may repeat an action from before a restore; see docs/calls.md
+	WaitsFor           string // ID of the run's unfinished call that must finish first; "": none
+	Correlation        string
+	CreatedUS          int64
+	UpdatedUS          int64
+}
+
+// Finished reports whether the call's status is final.
+func (c *CallInfo) Finished() bool { return slices.Contains(CallStatuses[4:], c.Status) }
+
+// CallFilter selects calls. Empty fields match all.
+type CallFilter struct {
+	Tenant, Run, Tool string
+	Statuses          []string
+	After             int64 // only calls with a higher Row
+	Limit             int   // 0: 100
+}
+
+const callColumns = `SELECT c.id, c.ulid, r.tenant, r.name, r.agent, COALESCE(b.ulid, ''), c.step, c.call_id, c.tool, c.args, c.status, c.outcome, c.error, c.attempts,
+	c.approved, c.undone, c.replay_us > 0, iif(c.finished OR c.first, '', COALESCE((SELECT ulid FROM call f WHERE f.run = c.run AND f.finished = 0 ORDER BY f.id LIMIT 1), '')),
+	c.correlation, c.created_us, c.updated_us, `
+
+const callJoins = " CROSS JOIN run r ON r.id = c.run LEFT JOIN branch b ON b.id = c.branch "
+
+// Calls lists calls in order of creation, without their results. It returns ErrInvalid for an unknown status.
+func Calls(ctx context.Context, store *sqlite.Store, f CallFilter) ([]CallInfo, error) {
+	unfinished := len(f.Statuses) > 0
+	for _, status := range f.Statuses {
+		if !slices.Contains(CallStatuses, status) {
+			return nil, fmt.Errorf("%w status %q: must be one of %s", validate.ErrInvalid, status, strings.Join(CallStatuses, ", "))
+		}
+		unfinished = unfinished && !(&CallInfo{Status: status}).Finished()
+	}
+	// The subquery narrows the rows through an index, so that neither case reads all calls of the node.
+	var rows string
+	switch ofRun := "SELECT id FROM run WHERE tenant = ?1 AND name = ?2"; {
+	case f.Tenant != "" && f.Run != "" && unfinished:
+		rows = "c.id IN (SELECT id FROM call WHERE finished = 0 AND run = (" + ofRun + ")) AND "
+	case f.Tenant != "" && f.Run != "":
+		rows = "c.id IN (SELECT id FROM call WHERE id > ?5 AND run = (" + ofRun + ")) AND "
+	case unfinished:
+		rows = "c.id IN (SELECT id FROM call WHERE finished = 0) AND "
+	}
+	if f.Limit <= 0 {
+		f.Limit = 100
+	}
+	return readCalls(ctx, store, callColumns+"NULL FROM call c"+callJoins+"WHERE "+rows+`c.id > ?5 AND ?1 IN ('', r.tenant) AND ?2 IN ('', r.name) AND ?3 IN ('', c.tool)
+		AND (?4 = '' OR instr(?4, c.status) > 0) ORDER BY c.id LIMIT ?6`, f.Tenant, f.Run, f.Tool, strings.Join(f.Statuses, ","), f.After, f.Limit)
+}
+
+// ReadCall reads one call with its result. IDs are unique across tenants, and case does not matter. It returns ErrNotFound if
+// there is no such call.
+func ReadCall(ctx context.Context, store *sqlite.Store, id string) (CallInfo, error) {
+	list, err := readCalls(ctx, store, callColumns+"c.result FROM call c"+callJoins+"WHERE c.ulid = ?", calls.NormalizeID(id))
+	if err != nil {
+		return CallInfo{}, err
+	}
+	if len(list) == 0 {
+		return CallInfo{}, calls.NotFound(id)
+	}
+	return list[0], nil
+}
+
+func readCalls(ctx context.Context, store *sqlite.Store, query string, args ...any) (list []CallInfo, err error) {
+	err = sqlite.EachRow(ctx, store, "list calls", query, args, func(rows *sql.Rows) error {
+		var c CallInfo
+		err := rows.Scan(&c.Row, &c.ID, &c.Tenant, &c.Run, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, (*[]byte)(&c.Args), &c.Status, &c.Outcome, &c.Error, &c.Attempts,
+			&c.Approved, &c.Undone, &c.Replayed, &c.WaitsFor, &c.Correlation, &c.CreatedUS, &c.UpdatedUS, (*[]byte)(&c.Result))
+		list = append(list, c)
+		return err
+	})
+	return list, err
+}

@@ -1,0 +1,219 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/internal/calls"
+	"postrider/executor/internal/validate"
+	"postrider/internal/glob"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+// minReadyTimeout is the least time that a tool gets to connect or to start its server.
+const minReadyTimeout = time.Minute
+
+var (
+	repeatBackoff = retry.Backoff{Min: 500 * time.Millisecond, Max: time.Minute}
+	writeBackoff  = retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
+)
+
+// The outcomes of an attempt.
+const (
+	outcomeOK          = "ok"
+	outcomeError       = "error"
+	outcomeUncertain   = "uncertain"
+	outcomeUnreachable = "unreachable"
+)
+
+// attempt is what became of one invocation of a tool.
+type attempt struct {
+	outcome    string
+	result     []byte
+	text       string // the error
+	retryAfter time.Duration
+}
+
+// perform makes one attempt of a call. Nothing is started once running ends, and inFlight limits the attempt itself.
+func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64) {
+	defer r.Wake()
+	defer q.leave(row)
+	tool, key := r.tools.Find(q.tool)
+	err := r.ready(running, tool)
+	if running.Err() != nil {
+		return
+	}
+	if err != nil {
+		r.settle(inFlight, q, key, row, unreachable(err))
+		return
+	}
+	request, err := r.start(running, row)
+	if err != nil && running.Err() == nil || errors.Is(err, sqlite.ErrCommitUnknown) {
+		r.settle(inFlight, q, key, row, unreachable(fmt.Errorf("store the start of the call: %w", err)))
+	}
+	if err != nil || request == nil {
+		return
+	}
+	begin := time.Now()
+	a := attempt{outcome: outcomeUncertain, text: "the tool called runtime.Goexit"}
+	defer func() {
+		if p := recover(); p != nil {
+			a.text = fmt.Sprintf("the tool panicked: %v", p)
+			r.log.Error("tool panicked", "tool", q.tool, "run", request.Run, "stack", string(debug.Stack()))
+		}
+		r.m.duration.Observe(time.Since(begin).Seconds())
+		r.settle(inFlight, q, key, row, a)
+	}()
+	a = r.invoke(inFlight, tool, *request)
+}
+
+// ready returns an error if the tool cannot be reached.
+func (r *Runner) ready(ctx context.Context, tool agent.Tool) (err error) {
+	if tool == nil {
+		return errors.New("the tool is no longer configured")
+	}
+	t, ok := tool.(interface{ Ready(context.Context) error })
+	if !ok {
+		return nil
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the tool panicked: %v", p)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, max(r.o.Timeout, minReadyTimeout))
+	defer cancel()
+	return t.Ready(ctx)
+}
+
+// start commits a call as started. It returns nil if the call is no longer due to start, or needs an approval that it lacks.
+func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolRequest, err error) {
+	var held bool
+	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		request, held = nil, false
+		c, err := calls.Load(ctx, tx, row)
+		if err != nil || c.Status != calls.Pending || c.NextUS > tx.SteadyUS {
+			return err
+		}
+		if err := checkCurrent(ctx, tx, ""); err != nil {
+			return err
+		}
+		// The patterns may have changed since the call's step, and a restore makes calls uncertain whether approved or not.
+		if held = !c.Approved && glob.Match(r.o.Approve, c.Tool); held {
+			return c.RequireApproval(ctx, tx)
+		}
+		request = &agent.ToolRequest{Tenant: c.Tenant, Run: c.RunName, Agent: c.Agent, Tool: c.Tool, Key: c.ID, Idempotent: glob.Match(r.o.Idempotent, c.Tool)}
+		request.Args, err = c.Start(ctx, tx)
+		return err
+	})
+	if errors.Is(err, errStale) || errors.Is(err, validate.ErrNotFound) {
+		return nil, nil // the next scan reports a stale database
+	}
+	if held {
+		r.o.Notify()
+	}
+	return request, err
+}
+
+// invoke calls the tool and classifies what it returns. See agent.Tool.
+func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.ToolRequest) attempt {
+	ctx, cancel := context.WithTimeoutCause(ctx, r.o.Timeout, fmt.Errorf("timeout: the tool did not finish within %s", r.o.Timeout))
+	defer cancel()
+	result, err := tool.Call(ctx, request)
+	_, uncertain := errors.AsType[*agent.UncertainError](err)
+	_, outage := errors.AsType[*agent.OutageError](err)
+	switch {
+	case err == nil:
+	case outage && !uncertain:
+		return unreachable(err)
+	case ctx.Err() != nil:
+		return attempt{outcome: outcomeUncertain, text: context.Cause(ctx).Error()}
+	case uncertain, errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return attempt{outcome: outcomeUncertain, text: err.Error()}
+	default:
+		return attempt{outcome: outcomeError, text: err.Error()}
+	}
+	if len(result) == 0 {
+		result = []byte("null")
+	}
+	if err := calls.CheckResult(result, r.o.MaxResult); err != nil {
+		return attempt{outcome: outcomeError, text: "the call was performed, but its result " + err.Error()}
+	}
+	return attempt{outcome: outcomeOK, result: result}
+}
+
+func unreachable(err error) attempt {
+	a := attempt{outcome: outcomeUnreachable, text: validate.Truncate(err.Error(), 1024)}
+	if outage, ok := errors.AsType[*agent.OutageError](err); ok {
+		a.retryAfter = outage.RetryAfter
+	}
+	return a
+}
+
+// settle commits the outcome of an attempt. It retries until the write succeeds or ctx ends, because otherwise the next process
+// finds the call started and the outcome is lost.
+func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a attempt) {
+	if a.outcome == outcomeUnreachable {
+		q.unreachable(row, a.text, a.retryAfter)
+		if r.throttle.Allow("outage of " + key) {
+			r.log.Warn("tool is unreachable; its calls wait", "tool", q.tool, "err", a.text)
+		}
+	} else if q.reached() {
+		r.log.Info("tool is reachable again", "tool", q.tool)
+	}
+	stopping := ctx.Err() != nil
+	var c *calls.Call
+	for failures := 0; ; failures++ {
+		err := r.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) (err error) {
+			if c, err = calls.Load(ctx, tx, row); err != nil {
+				return err
+			}
+			return r.apply(ctx, tx, c, a, stopping)
+		})
+		if err == nil {
+			break
+		}
+		if errors.Is(err, validate.ErrNotFound) || errors.Is(err, sqlite.ErrClosed) {
+			return
+		}
+		if r.throttle.Allow("commit") {
+			r.log.Error("outcome of a call could not be stored; will retry", "tool", q.tool, "err", err)
+		}
+		if !retry.Sleep(ctx, writeBackoff.Limit(failures)) {
+			return
+		}
+	}
+	if r.tools[key] != nil {
+		r.m.attempts.WithLabelValues(key, a.outcome).Inc()
+	}
+	if c.Status == calls.Uncertain {
+		r.warnUncertain(c)
+	}
+	r.o.Notify()
+}
+
+// apply changes a call according to the outcome of its attempt. Applying an outcome again changes nothing.
+func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a attempt, stopping bool) error {
+	switch {
+	case a.outcome == outcomeUnreachable && (c.Status == calls.Pending || c.Status == calls.Started):
+		return c.NotReached(ctx, tx, a.text)
+	case c.Status != calls.Started:
+		return nil
+	case a.outcome == outcomeOK:
+		return c.Finish(ctx, tx, agent.CallOK, a.result, "")
+	case a.outcome == outcomeError:
+		return c.Finish(ctx, tx, agent.CallError, nil, a.text)
+	}
+	if !stopping {
+		c.Failures++
+	}
+	if r.mayRepeat(c) {
+		return c.Repeat(ctx, tx, a.text, repeatBackoff.Limit(int(c.Failures)-1))
+	}
+	return c.MarkUncertain(ctx, tx, a.text)
+}

@@ -1,0 +1,153 @@
+package runner
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"postrider/internal/retry"
+)
+
+const (
+	maxRetryAfter = 5 * time.Minute // limit of OutageError.RetryAfter
+	// probeTimeout is how long a probe holds back the tool's other calls. Otherwise one slow call would delay other runs.
+	probeTimeout = 2 * time.Second
+)
+
+var outageBackoff = retry.Backoff{Min: 250 * time.Millisecond, Max: 10 * time.Second}
+
+// queue admits the calls of one tool. While the tool is unreachable, one call at a time probes it, with backoff.
+type queue struct {
+	tool string
+
+	mu       sync.Mutex
+	inFlight map[int64]bool // by row
+	outage   string         // why the tool was last unreachable; empty if it is reachable
+	failures int            // of the probes
+	retryAt  time.Time      // no call starts before this time
+	probe    int64          // row; 0: none in flight
+}
+
+// full reports whether admit would refuse every call.
+func (q *queue) full(limit int) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.inFlight) >= limit || time.Now().Before(q.retryAt)
+}
+
+// admit reports whether a call may be attempted now. If so, the caller must call leave.
+func (q *queue) admit(row int64, limit int) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.inFlight[row] || len(q.inFlight) >= limit || time.Now().Before(q.retryAt) {
+		return false
+	}
+	if q.outage != "" && q.probe == 0 {
+		q.probe, q.retryAt = row, time.Now().Add(probeTimeout)
+	}
+	q.inFlight[row] = true
+	return true
+}
+
+func (q *queue) leave(row int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	delete(q.inFlight, row)
+	if q.probe == row {
+		q.probe = 0
+	}
+}
+
+// unreachable starts or continues an outage. Calls that were in flight when it began do not lengthen the backoff.
+func (q *queue) unreachable(row int64, reason string, retryAfter time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.probe == row {
+		q.failures++
+		q.retryAt = time.Time{}
+	}
+	q.outage = reason
+	if at := time.Now().Add(max(outageBackoff.Limit(q.failures), min(retryAfter, maxRetryAfter))); at.After(q.retryAt) {
+		q.retryAt = at
+	}
+}
+
+// reached ends an outage, and reports whether there was one.
+func (q *queue) reached() (hadOutage bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	hadOutage = q.outage != ""
+	q.outage, q.failures, q.retryAt = "", 0, time.Time{}
+	return hadOutage
+}
+
+func (q *queue) state() (outage string, idle bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.outage, len(q.inFlight) == 0
+}
+
+// keepQueues returns the queues of the named tools, and forgets the idle queues of all others.
+func (r *Runner) keepQueues(names []string) (list []*queue) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.queues, func(name string, q *queue) bool {
+		outage, idle := q.state()
+		if outage != "" && q.full(r.o.Concurrency) { // the scan may have missed a call that was just returning to the queue
+			return false
+		}
+		return idle && !slices.Contains(names, name)
+	})
+	for _, name := range names {
+		if r.queues[name] == nil {
+			r.queues[name] = &queue{tool: name, inFlight: map[int64]bool{}}
+		}
+		list = append(list, r.queues[name])
+	}
+	return list
+}
+
+// setHalted records the result of a scan.
+func (r *Runner) setHalted(err error) {
+	var reason string
+	if err != nil {
+		reason = "no calls are started: " + err.Error()
+		if r.throttle.Allow("scan") {
+			r.log.Error("cannot start calls", "err", err)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.halted = reason
+}
+
+// outages returns the reason for each tool that is unreachable.
+func (r *Runner) outages() map[string]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := map[string]string{}
+	for name, q := range r.queues {
+		if outage, _ := q.state(); outage != "" {
+			all[name] = outage
+		}
+	}
+	return all
+}
+
+// Degraded describes why pending calls cannot be performed: tools are unreachable, or the database is an older copy or
+// unreadable. It returns "" if nothing holds them up.
+func (r *Runner) Degraded() string {
+	var all []string
+	for name, reason := range r.outages() {
+		all = append(all, "tool "+name+": "+reason)
+	}
+	slices.Sort(all)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.halted != "" {
+		all = append(all, r.halted)
+	}
+	return strings.Join(all, "; ")
+}

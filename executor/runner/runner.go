@@ -1,0 +1,259 @@
+// Package runner performs the tool calls that steps have committed. It is to calls what the relay is to records: it works from
+// the database, beside the executor, and neither waits for the other.
+//
+// A call is committed as started before its tool is invoked, and the outcome is committed together with the input that
+// carries it. A started call whose outcome is lost becomes uncertain. Only an idempotent tool gets it again without an
+// operator.
+package runner
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/agent"
+	"postrider/executor/internal/calls"
+	"postrider/internal/glob"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+// Defaults of Options, and the highest MaxResult.
+const (
+	DefaultTimeout     = time.Minute
+	DefaultMaxResult   = 1 << 20
+	DefaultConcurrency = 128
+	ResultLimit        = 4 << 20
+)
+
+// Options configures a Runner. The zero value works.
+type Options struct {
+	Approve     []string                  // patterns of the tools whose calls need approval
+	Idempotent  []string                  // patterns of the tools whose calls are retried if their outcome is unknown
+	Timeout     time.Duration             // of one attempt
+	MaxResult   int                       // bytes of one result
+	Concurrency int                       // calls in flight per tool
+	MaxAttempts int                       // attempts of an idempotent call that may end without an outcome; 0: 5
+	Poll        time.Duration             // interval of polling for other processes' writes; 0: 200 ms
+	Grace       time.Duration             // time for calls in flight to finish at shutdown; 0: 4 s
+	BeforeCalls func(ctx context.Context) // called once at startup; no call starts until it returns
+	Notify      func()                    // called after a commit that may have stored a result or an event; must not block
+	Logger      *slog.Logger
+	Metrics     prometheus.Registerer // nil: none
+}
+
+// Runner performs the calls of one node. Only one may run on a database.
+type Runner struct {
+	store    *sqlite.Store
+	tools    agent.Tools
+	o        Options
+	log      *slog.Logger
+	throttle retry.Throttle
+	m        *metrics
+	wake     chan struct{}
+
+	mu     sync.Mutex
+	queues map[string]*queue // by tool name; only tools with calls that are ready or in flight
+	halted string            // why no call can start; empty if calls can
+}
+
+// New returns a runner for the calls in store.
+func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
+	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
+	o.MaxResult = cmp.Or(o.MaxResult, DefaultMaxResult)
+	o.Concurrency = cmp.Or(o.Concurrency, DefaultConcurrency)
+	o.MaxAttempts = cmp.Or(o.MaxAttempts, 5)
+	o.Poll = cmp.Or(o.Poll, 200*time.Millisecond)
+	o.Grace = cmp.Or(o.Grace, 4*time.Second)
+	if o.Notify == nil {
+		o.Notify = func() {}
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	return &Runner{store: store, tools: tools, o: o, log: o.Logger.With("component", "runner"), m: newMetrics(o.Metrics, tools),
+		wake: make(chan struct{}, 1), queues: map[string]*queue{}}
+}
+
+// Lookup reports whether the node has a tool, and whether its calls need approval.
+func (r *Runner) Lookup(name string) (exists, needsApproval bool) {
+	tool, _ := r.tools.Find(name)
+	return tool != nil, glob.Match(r.o.Approve, name)
+}
+
+// Wake makes the runner look for calls now instead of at its next poll. It never blocks.
+func (r *Runner) Wake() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+var errStopped = errors.New("the node stopped during the call")
+
+// Run performs calls until ctx ends. It then gives the calls in flight the grace period to finish, and returns nil. The
+// executor must have registered with the database before, because that is when a copy is detected.
+func (r *Runner) Run(ctx context.Context) error {
+	if err := r.recoverCalls(ctx); err != nil {
+		return fmt.Errorf("start call runner: %w", err)
+	}
+	if r.o.BeforeCalls != nil {
+		r.o.BeforeCalls(ctx)
+	}
+	node, err := sqlite.ReadNode(ctx, r.store)
+	if err != nil {
+		return fmt.Errorf("start call runner: %w", err)
+	}
+	inFlight, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(errStopped)
+	var wg sync.WaitGroup
+	defer func() {
+		defer time.AfterFunc(r.o.Grace, func() { cancel(errStopped) }).Stop()
+		wg.Wait()
+	}()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-timer.C:
+		case <-r.wake:
+		}
+		delay, err := r.scan(ctx, node.Older, func(q *queue, row int64) {
+			wg.Go(func() { r.perform(ctx, inFlight, q, row) })
+		})
+		if ctx.Err() == nil {
+			r.setHalted(err)
+		}
+		timer.Reset(delay)
+	}
+}
+
+// recoverCalls handles the calls that the previous process left started. It also queues the uncertain calls of idempotent
+// tools, which a restore leaves behind.
+func (r *Runner) recoverCalls(ctx context.Context) error {
+	var exists bool
+	err := r.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM call INDEXED BY call_unfinished WHERE finished = 0)", nil, &exists)
+	if err != nil || !exists {
+		return err
+	}
+	const reason = "the node crashed or was killed during the call"
+	var uncertain []*calls.Call
+	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		uncertain = nil
+		return calls.EachUnfinished(ctx, tx, func(c *calls.Call) error {
+			switch {
+			case c.Status == calls.Uncertain && r.mayRepeat(c):
+				return c.Repeat(ctx, tx, c.Error, 0)
+			case c.Status != calls.Started:
+				return nil
+			case r.mayRepeat(c):
+				return c.Repeat(ctx, tx, reason, 0)
+			}
+			uncertain = append(uncertain, c)
+			return c.MarkUncertain(ctx, tx, reason)
+		})
+	})
+	if err != nil {
+		return err
+	}
+	for _, c := range uncertain {
+		r.warnUncertain(c)
+	}
+	r.o.Notify()
+	return nil
+}
+
+// mayRepeat reports whether a call with an unknown outcome is retried automatically.
+func (r *Runner) mayRepeat(c *calls.Call) bool {
+	return glob.Match(r.o.Idempotent, c.Tool) && c.MayRepeat() && c.Failures < int64(r.o.MaxAttempts)
+}
+
+func (r *Runner) warnUncertain(c *calls.Call) {
+	r.log.Warn("outcome of a call is unknown; it waits to be retried or resolved", "tenant", c.Tenant, "run", c.RunName, "tool", c.Tool, "call", c.ID)
+}
+
+// readyToolsQuery lists the tools that have a call which could start. It needs one index lookup per tool.
+const readyToolsQuery = `WITH RECURSIVE t (tool) AS (SELECT min(tool) FROM call WHERE status = 'pending' AND first = 1
+	UNION ALL SELECT (SELECT min(tool) FROM call WHERE status = 'pending' AND first = 1 AND tool > t.tool) FROM t WHERE t.tool IS NOT NULL)
+	SELECT tool FROM t WHERE tool IS NOT NULL`
+
+// scan calls start for each call that is due and has capacity, and returns the delay until the next scan. older is the evidence
+// from the epoch file that the database is an older copy.
+func (r *Runner) scan(ctx context.Context, older string, start func(q *queue, row int64)) (delay time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	delay = r.o.Poll
+	var names []string
+	err = sqlite.EachRow(ctx, r.store, "list tools with pending calls", readyToolsQuery, nil, func(rows *sql.Rows) error {
+		names = append(names, "")
+		return rows.Scan(&names[len(names)-1])
+	})
+	if err != nil {
+		return delay, err
+	}
+	queues := r.keepQueues(names)
+	if len(queues) == 0 {
+		return delay, nil
+	}
+	if err := checkCurrent(ctx, r.store, older); err != nil {
+		return delay, err
+	}
+	for _, q := range queues {
+		next, err := r.scanQueue(ctx, q, start)
+		if err != nil {
+			return delay, err
+		}
+		delay = min(delay, next)
+	}
+	return delay, nil
+}
+
+func (r *Runner) scanQueue(ctx context.Context, q *queue, start func(q *queue, row int64)) (delay time.Duration, err error) {
+	delay = r.o.Poll
+	if q.full(r.o.Concurrency) {
+		return delay, nil
+	}
+	now := r.store.SteadyUS()
+	err = sqlite.EachRow(ctx, r.store, "list pending calls", "SELECT id, next_us FROM call WHERE status = 'pending' AND first = 1 AND tool = ? ORDER BY next_us LIMIT ?",
+		[]any{q.tool, r.o.Concurrency}, func(rows *sql.Rows) error {
+			var row, nextUS int64
+			if err := rows.Scan(&row, &nextUS); err != nil {
+				return err
+			}
+			if nextUS > now {
+				delay = min(delay, time.Duration(nextUS-now)*time.Microsecond)
+			} else if q.admit(row, r.o.Concurrency) {
+				start(q, row)
+			}
+			return nil
+		})
+	return delay, err
+}
+
+// getter is a Store or a Tx.
+type getter interface {
+	Get(ctx context.Context, query string, args []any, dest ...any) error
+}
+
+var errStale = errors.New("this database is an older copy, whose original may have performed them; restore it in place to continue")
+
+// checkCurrent returns errStale if the database is known to be an older copy.
+func checkCurrent(ctx context.Context, from getter, older string) error {
+	var outdated string
+	if err := from.Get(ctx, "SELECT outdated FROM meta WHERE id = 1", nil, &outdated); err != nil {
+		return fmt.Errorf("read whether the database is outdated: %w", err)
+	}
+	if older != "" || outdated != "" {
+		return errStale
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/runner"
+	"postrider/internal/glob"
+	"postrider/internal/record"
+)
+
+// Calls configures how tool calls are performed. In a pattern, * matches any text and ? one character.
+type Calls struct {
+	Approve     []string      // patterns of the tools whose calls wait for admin.ApproveCall
+	Idempotent  []string      // patterns of the tools whose calls are retried if their outcome is unknown
+	Timeout     time.Duration // of one attempt; default 1 minute
+	MaxResult   int           // bytes of one result; default 1 MiB, at most 4 MiB
+	Concurrency int           // calls in flight per tool; default 128
+}
+
+func (c Calls) withDefaults() Calls {
+	c.Timeout = cmp.Or(c.Timeout, runner.DefaultTimeout)
+	c.MaxResult = cmp.Or(c.MaxResult, runner.DefaultMaxResult)
+	c.Concurrency = cmp.Or(c.Concurrency, runner.DefaultConcurrency)
+	return c
+}
+
+func (o *Options) validateCalls() error {
+	for _, key := range slices.Sorted(maps.Keys(o.Tools)) {
+		if err := record.CheckName(strings.TrimSuffix(key, ".*")); err != nil {
+			return optionError("Tools", err)
+		}
+		if f, ok := o.Tools[key].(agent.ToolFunc); o.Tools[key] == nil || ok && f == nil {
+			return optionError("Tools", fmt.Errorf("tool %s is nil", key))
+		}
+	}
+	if o.Calls.MaxResult > runner.ResultLimit {
+		return optionError("Calls.MaxResult", fmt.Errorf("%d is above the maximum of %d", o.Calls.MaxResult, runner.ResultLimit))
+	}
+	return cmp.Or(
+		optionError("Calls.Approve", checkPatterns(o.Calls.Approve)),
+		optionError("Calls.Idempotent", checkPatterns(o.Calls.Idempotent)),
+		atLeast("Calls.Timeout", o.Calls.Timeout, time.Millisecond),
+		atLeast("Calls.MaxResult", o.Calls.MaxResult, 1),
+		atLeast("Calls.Concurrency", o.Calls.Concurrency, 1),
+	)
+}
+
+func checkPatterns(patterns []string) error {
+	for _, pattern := range patterns {
+		if err := glob.Check(pattern); err != nil {
+			return fmt.Errorf("%.80q: %w", pattern, err)
+		}
+	}
+	return nil
+}
+
+// warnOfUnusedPatterns logs the patterns that match no tool. A misspelled one would let calls run without approval.
+func (o *Options) warnOfUnusedPatterns() {
+	for _, pattern := range slices.Concat(o.Calls.Approve, o.Calls.Idempotent) {
+		used := slices.ContainsFunc(slices.Collect(maps.Keys(o.Tools)), func(key string) bool {
+			if server, ok := strings.CutSuffix(key, ".*"); ok {
+				return glob.MatchServer(pattern, server)
+			}
+			return glob.Match([]string{pattern}, key)
+		})
+		if !used {
+			o.Logger.Warn("pattern for approvals or retries matches no tool", "pattern", pattern)
+		}
+	}
+}
+
+func (n *Node) newRunner() *runner.Runner {
+	c := n.o.Calls
+	return runner.New(n.db.store, n.o.Tools, runner.Options{
+		Approve: c.Approve, Idempotent: c.Idempotent, Timeout: c.Timeout, MaxResult: c.MaxResult, Concurrency: c.Concurrency, MaxAttempts: n.o.Steps.MaxAttempts,
+		Logger: n.o.Logger, Metrics: n.http.metrics, BeforeCalls: n.awaitStateCheck,
+		Notify: func() {
+			n.executor.Wake()
+			if n.relay != nil {
+				n.relay.Notify()
+			}
+		},
+	})
+}
+
+// stateCheckWait is how long calls wait at startup for the relay to find out whether the database is an older copy. It is
+// short, because a broker outage must not become an outage of the tools.
+const stateCheckWait = 5 * time.Second
+
+func (n *Node) awaitStateCheck(ctx context.Context) {
+	if n.relay == nil || n.dev != nil {
+		return
+	}
+	select {
+	case <-n.relay.StateChecked():
+	case <-time.After(stateCheckWait):
+	case <-ctx.Done():
+	}
+}
+
+// runCalls runs the call runner, and then closes the tools.
+func (n *Node) runCalls(ctx context.Context) error {
+	defer closeAll(ctx, n.o.Logger, "tool", n.o.Tools)
+	n.o.warnOfUnusedPatterns()
+	return n.runner.Run(ctx)
+}
