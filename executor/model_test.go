@@ -375,7 +375,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				var inFlight []*mRun
 				alone := false // the flag of the last claim in flight
 				for _, r := range m.runs[:rapid.IntRange(1, 3).Draw(t, "in flight")] {
-					h := claimInfo{alone: rapid.Bool().Draw(t, boot: "alone"), boot}
+					h := claimInfo{alone: rapid.Bool().Draw(t, "alone"), boot: boot}
 					id, err := runByName(n, r.name)
 					if err != nil {
 						t.Fatal(err)

@@ -55,8 +55,10 @@ type Call struct {
 	NextUS, ReplayUS       int64
 	Correlation, Trace     string
 
-	reportedStep int64
+	reportedStep int64 // the step that its last event follows, or noEvent
 }
+
+const noEvent = -1
 
 // Load reads the call in a row. It returns ErrNotFound if there is none, or if its run was removed.
 func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {

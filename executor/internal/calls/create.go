@@ -31,7 +31,7 @@ type Origin struct {
 func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (events []record.Record, err error) {
 	for _, r := range requests {
 		c := Call{ID: ulid.Make().String(), Run: o.Run, Tenant: o.Tenant, RunName: o.RunName, Agent: o.Agent, Branch: o.Branch, Step: o.Step, CallID: r.ID,
-			Tool: r.Tool, Status: Pending, ReplayUS: o.ReplayUS, Correlation: o.Correlation, Trace: o.Trace, reportedStep: -1}
+			Tool: r.Tool, Status: Pending, ReplayUS: o.ReplayUS, Correlation: o.Correlation, Trace: o.Trace, reportedStep: noEvent}
 		switch {
 		case r.Unknown:
 			c.Status, c.Outcome, c.Error = Done, agent.CallError, fmt.Sprintf("this node has no tool %q", r.Tool)

@@ -6,21 +6,24 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Rewind undoes the calls of a run's steps after step to, and returns them. The run's new branch must be open. Events that
-// the rewind has retracted are emitted again for the calls that still matter.
+// Rewind undoes the calls of a run's steps after step to, and returns them. The run's new branch must be open. If the rewind
+// has retracted the last event about a call, it is emitted again, so that consumers do not take an earlier one for its status.
 func Rewind(ctx context.Context, tx *sqlite.Tx, run, to int64) (undone []*Call, err error) {
 	err = each(ctx, tx, func(c *Call) error {
 		if c.Step > to && !c.Undone {
 			c.Undone, undone = true, append(undone, c)
+			if c.Finished() {
+				c.reportedStep = noEvent // all its events are retracted with its step
+			}
 			if c.Status == Pending || c.Status == AwaitingApproval {
 				return c.withdraw(ctx, tx)
 			}
 		}
-		if c.reportedStep >= to && (!c.Undone || !c.Finished()) {
+		if c.reportedStep >= to {
 			return c.change(ctx, tx, c.Status)
 		}
 		return c.save(ctx, tx)
-	}, "SELECT id FROM call WHERE run = ?1 AND (undone = 0 AND step > ?2 OR reported_step >= ?2 AND (undone = 0 OR finished = 0)) ORDER BY step, id", run, to)
+	}, "SELECT id FROM call WHERE run = ?1 AND (undone = 0 AND step > ?2 OR reported_step >= ?2) ORDER BY step, id", run, to)
 	return undone, err
 }
 
