@@ -24,7 +24,24 @@ func isSimpleCommand(command string) bool {
 	return plainWords.MatchString(command) && !slices.Contains(shellBuiltins, first)
 }
 
-// ErrNoProgram means that the program in an exec agent's command does not exist or cannot be executed.
+// ShellCommand returns a command that runs with sh -c, with ProcAttr and without the POSTRIDER_ variables.
+func ShellCommand(command string) *exec.Cmd {
+	if isSimpleCommand(command) {
+		command = "exec " + command
+	}
+	cmd := exec.Command("sh", "-c", command)
+	cmd.Env = childEnv()
+	cmd.SysProcAttr = ProcAttr()
+	return cmd
+}
+
+// CheckCommand returns an ErrNoProgram if it is certain that the shell cannot run command. It reports whether the command
+// is simple enough to be checked.
+func CheckCommand(command string) (checked bool, err error) {
+	return isSimpleCommand(command), find(command)
+}
+
+// ErrNoProgram means that the program in a command does not exist or cannot be executed.
 var ErrNoProgram = errors.New("no such program")
 
 // find returns an ErrNoProgram if the program of a simple command cannot be run. It searches PATH as the shell will.

@@ -1,6 +1,7 @@
 package kind
 
 import (
+	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"net"
@@ -10,10 +11,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
-// parseEndpoint parses the URL of an HTTP agent. Its errors do not quote the URL, which may contain secrets.
-func parseEndpoint(s string) (*url.URL, error) {
+// ParseEndpoint parses the URL of an HTTP agent or tool. Its errors do not quote the URL, which may contain secrets.
+func ParseEndpoint(s string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(s))
 	switch {
 	case err != nil && strings.Contains(s, "://"):
@@ -39,14 +41,15 @@ func Redact(spec string) string { return urlDetails.ReplaceAllString(spec, "://â
 // the 1 in v=1, would garble messages.
 const minSecret = 6
 
-// secretHider returns a replacer that hides the credentials and query values of u, in text that a service has sent back.
-func secretHider(u *url.URL) *strings.Replacer {
+// SecretHider returns a replacer that hides the credentials and query values of u and the other values, in text that a
+// service has sent back.
+func SecretHider(u *url.URL, others ...string) *strings.Replacer {
 	var secrets []string
 	if u.User != nil {
 		password, _ := u.User.Password()
 		secrets = append(secrets, password, base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)))
 	}
-	values := []string{u.User.Username(), u.RawQuery}
+	values := append([]string{u.User.Username(), u.RawQuery}, others...)
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		value := pair[strings.IndexByte(pair, '=')+1:]
 		decoded, _ := url.QueryUnescape(value)
@@ -61,6 +64,21 @@ func secretHider(u *url.URL) *strings.Replacer {
 		}
 	}
 	return strings.NewReplacer(pairs...)
+}
+
+// connectTimeout limits the DNS lookup with the TCP handshake, and then the TLS handshake.
+const connectTimeout = 5 * time.Second
+
+// NewTransport returns a transport for requests to u. Each request has its own connection, so net/http never repeats one.
+func NewTransport(u *url.URL) *http.Transport {
+	return &http.Transport{
+		Proxy:                  proxyFor(u.Hostname()),
+		DialContext:            (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		TLSClientConfig:        &tls.Config{ClientSessionCache: tls.NewLRUClientSessionCache(1)},
+		TLSHandshakeTimeout:    connectTimeout,
+		DisableKeepAlives:      true,
+		MaxResponseHeaderBytes: 1 << 20,
+	}
 }
 
 // proxyFor returns how to choose a proxy for a host. A proxy would resolve any name for this machine to itself, and

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -20,9 +18,6 @@ import (
 
 	"postrider/agent"
 )
-
-// connectTimeout limits the DNS lookup with the TCP handshake, and then the TLS handshake.
-const connectTimeout = 5 * time.Second
 
 // HTTP hosts an agent of kind http. It posts each step to a URL and reads the reply from the response.
 //
@@ -41,20 +36,13 @@ type HTTP struct {
 
 // NewHTTP returns an HTTP that posts the steps of the named agent to rawURL. Of the options, it uses Procs and StepTimeout.
 func NewHTTP(name, rawURL string, o ExecOptions) (*HTTP, error) {
-	u, err := parseEndpoint(rawURL)
+	u, err := ParseEndpoint(rawURL)
 	if err != nil {
 		return nil, fmt.Errorf("agent %s: %w", name, err)
 	}
 	return &HTTP{
-		name: name, url: u, limit: o.Procs, timeout: cmp.Or(o.StepTimeout, defaultStepTimeout), secrets: secretHider(u),
-		transport: &http.Transport{
-			Proxy:                  proxyFor(u.Hostname()),
-			DialContext:            (&net.Dialer{Timeout: connectTimeout}).DialContext,
-			TLSClientConfig:        &tls.Config{ClientSessionCache: tls.NewLRUClientSessionCache(1)},
-			TLSHandshakeTimeout:    connectTimeout,
-			DisableKeepAlives:      true,
-			MaxResponseHeaderBytes: 1 << 20,
-		},
+		name: name, url: u, limit: o.Procs, timeout: cmp.Or(o.StepTimeout, defaultStepTimeout), secrets: SecretHider(u),
+		transport: NewTransport(u),
 	}, nil
 }
 
@@ -135,16 +123,16 @@ func (h *HTTP) decode(s agent.Step, resp *http.Response, body []byte, wasAnsweri
 		h.answering.Store(false)
 		return agent.Effects{}, errBadGateway
 	case code == http.StatusBadGateway:
-		return agent.Effects{}, &agent.OutageError{Err: errBadGateway, RetryAfter: retryAfter(resp)}
+		return agent.Effects{}, &agent.OutageError{Err: errBadGateway, RetryAfter: RetryAfter(resp)}
 	case code == http.StatusServiceUnavailable, code == http.StatusTooManyRequests:
-		return agent.Effects{}, &agent.OutageError{Err: errors.New(statusText(code)), RetryAfter: retryAfter(resp)}
+		return agent.Effects{}, &agent.OutageError{Err: errors.New(StatusText(code)), RetryAfter: RetryAfter(resp)}
 	case code/100 == 3:
 		target, _, _ := strings.Cut(resp.Header.Get("Location"), "?")
-		return agent.Effects{}, fmt.Errorf("%s to %s; redirects are not followed, so give the agent its final URL", statusText(code), h.quote([]byte(target)))
+		return agent.Effects{}, fmt.Errorf("%s to %s; redirects are not followed, so give the agent its final URL", StatusText(code), h.quote([]byte(target)))
 	case code/100 != 2:
-		return agent.Effects{}, fmt.Errorf("%s with the body %s", statusText(code), h.quote(body))
+		return agent.Effects{}, fmt.Errorf("%s with the body %s", StatusText(code), h.quote(body))
 	case len(bytes.TrimSpace(body)) == 0:
-		return agent.Effects{}, fmt.Errorf(`invalid reply: %s without a body; reply with at least {"id": …}`, statusText(code))
+		return agent.Effects{}, fmt.Errorf(`invalid reply: %s without a body; reply with at least {"id": …}`, StatusText(code))
 	case err != nil:
 		return agent.Effects{}, fmt.Errorf("invalid reply: %s in the body %s", h.secrets.Replace(err.Error()), h.quote(body))
 	case r.Log != nil || r.Heartbeat:
@@ -160,12 +148,13 @@ func (h *HTTP) quote(b []byte) string {
 	return quote([]byte(h.secrets.Replace(string(b[:min(len(b), 64<<10)]))))
 }
 
-func statusText(code int) string {
+// StatusText returns a text such as "status 404 Not Found".
+func StatusText(code int) string {
 	return strings.TrimSpace(fmt.Sprintf("status %d %s", code, http.StatusText(code)))
 }
 
-// retryAfter returns the delay that a response's Retry-After header requests, or 0.
-func retryAfter(resp *http.Response) time.Duration {
+// RetryAfter returns the delay that a response's Retry-After header requests, or 0.
+func RetryAfter(resp *http.Response) time.Duration {
 	value := resp.Header.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
 		return time.Duration(seconds) * time.Second

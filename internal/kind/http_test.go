@@ -240,7 +240,7 @@ func TestOverloadedServiceIsAnOutage(t *testing.T) {
 			}
 		}
 	}
-	if d := retryAfter(&http.Response{Header: http.Header{"Retry-After": {"Fri, 01 Jan 2100 00:00:00 GMT"}}}); d < time.Hour {
+	if d := RetryAfter(&http.Response{Header: http.Header{"Retry-After": {"Fri, 01 Jan 2100 00:00:00 GMT"}}}); d < time.Hour {
 		t.Errorf("a future date means %v", d)
 	}
 }

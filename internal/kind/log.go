@@ -5,7 +5,6 @@ import (
 	"errors"
 	"regexp"
 	"strings"
-	"time"
 )
 
 // logSource says how a process wrote a line for the log.
@@ -40,24 +39,9 @@ func (p *process) readStderr() {
 	}
 }
 
-// logLine logs a line from the process. Lines beyond maxLogRate per second are dropped and counted, so that a noisy agent
-// cannot fill the disk.
+// logLine logs a line from the process, within the rate limit.
 func (p *process) logLine(from logSource, text string) {
-	p.logMu.Lock()
-	defer p.logMu.Unlock()
-	if now := time.Now(); now.Sub(p.logWindowStart) >= time.Second {
-		p.reportDropped()
-		p.logWindowStart, p.logLines = now, 0
-	}
-	if p.logLines++; p.logLines > maxLogRate {
-		if p.logDropped++; p.logDropped == 1 { // report on a timer, because the next line may not come for a long time
-			p.logTimer = time.AfterFunc(time.Second, func() {
-				p.logMu.Lock()
-				defer p.logMu.Unlock()
-				p.reportDropped()
-			})
-		}
-		p.logLastDropped = text
+	if !p.logLimit.Allow(text, p.reportDropped) {
 		return
 	}
 	switch from {
@@ -70,11 +54,6 @@ func (p *process) logLine(from logSource, text string) {
 	}
 }
 
-// reportDropped logs how many lines logLine has dropped. The caller holds logMu.
-func (p *process) reportDropped() {
-	if p.logDropped > 0 {
-		p.logTimer.Stop()
-		p.log.Warn("agent exceeded the log rate limit; lines dropped", "lines", p.logDropped, "last", p.logLastDropped)
-		p.logDropped = 0
-	}
+func (p *process) reportDropped(lines int, last string) {
+	p.log.Warn("agent exceeded the log rate limit; lines dropped", "lines", lines, "last", last)
 }

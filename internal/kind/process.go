@@ -48,21 +48,11 @@ type process struct {
 	exited bool  // the child has exited, although other members of its group may still run
 	fault  error // a protocol error while no step was in flight
 
-	logMu          sync.Mutex
-	logWindowStart time.Time // start of the current one-second window
-	logLines       int       // lines in that window
-	logDropped     int       // since the last report
-	logLastDropped string
-	logTimer       *time.Timer
+	logLimit LogLimit
 }
 
 func startProcess(command string, grace time.Duration, log *slog.Logger, stale *atomic.Int64) (*process, error) {
-	if isSimpleCommand(command) {
-		command = "exec " + command
-	}
-	cmd := exec.Command("sh", "-c", command)
-	cmd.Env = childEnv()
-	cmd.SysProcAttr = procAttr()
+	cmd := ShellCommand(command)
 	p := &process{grace: grace, log: log, stale: stale, cmd: cmd, done: make(chan struct{})}
 	var errIn, errOut, errErr error
 	p.stdin, errIn = cmd.StdinPipe()
@@ -81,7 +71,7 @@ func startProcess(command string, grace time.Duration, log *slog.Logger, stale *
 
 // supervise starts the child, waits for it to exit, kills the rest of its group, and then closes p.done.
 func (p *process) supervise(started chan<- error) {
-	// Linux sends the parent-death signal (see procAttr) when the forking thread exits, not when the process does. Locking
+	// Linux sends the parent-death signal (see ProcAttr) when the forking thread exits, not when the process does. Locking
 	// the thread to this goroutine makes it outlive the child. This is free, because waiting for a child blocks a thread anyway.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -120,9 +110,7 @@ func (p *process) supervise(started chan<- error) {
 	_ = p.stdout.Close()
 	_ = p.stderr.Close()
 	<-eof
-	p.logMu.Lock()
-	p.reportDropped()
-	p.logMu.Unlock()
+	p.logLimit.Flush()
 	p.log.Info("agent process exited", "pid", p.cmd.Process.Pid, "status", p.status)
 }
 

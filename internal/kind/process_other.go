@@ -4,6 +4,6 @@ package kind
 
 import "syscall"
 
-// procAttr puts a child into its own process group. Only Linux has a parent-death signal, so here EOF on stdin is the
+// ProcAttr puts a child into its own process group. Only Linux has a parent-death signal, so here EOF on stdin is the
 // agent's only sign that the node was killed.
-func procAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+func ProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
