@@ -63,6 +63,9 @@ With --agent, which has the same format as for serve, also start each agent and 
 run named doctor-…, with an input whose data is null. The reply is discarded, but the agent's own side effects, such as
 calling a model, do happen.
 
+With --tool or --mcp-config, also check each tool without calling it: a program must exist, the address of an HTTP tool
+must accept connections, and an MCP server must start and list its tools.
+
 Each check reports ok, warn, fail, or skip if it could not check anything. The exit code is 1 if any check failed and 0
 otherwise. The command does not change or create a database. The node may be running.`,
 		Example: "  postrider doctor\n  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n  postrider doctor --db /var/lib/postrider/line-1.db -o json",

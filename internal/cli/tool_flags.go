@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"errors"
 	"log/slog"
+	"os"
 
 	"github.com/spf13/pflag"
 
 	"postrider/agent"
+	"postrider/internal/kind"
 	"postrider/internal/tool"
 )
 
@@ -19,5 +22,9 @@ func toolFlags(f *pflag.FlagSet, o *tool.Options) {
 // loadTools creates the tools for the agents in agentSpecs.
 func loadTools(o tool.Options, agentSpecs []string, log *slog.Logger) (agent.Tools, error) {
 	o.HiddenEnv, o.Logger = keyVariables(agentSpecs), log
-	return tool.Load(o)
+	tools, err := tool.Load(o)
+	if err != nil && !errors.Is(err, kind.ErrNoProgram) && !errors.Is(err, os.ErrNotExist) {
+		err = &usageError{err}
+	}
+	return tools, err
 }

@@ -1,0 +1,76 @@
+package tool
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync/atomic"
+
+	"postrider/agent"
+)
+
+// httpTool posts the arguments of each call to a URL.
+type httpTool struct {
+	*endpoint
+	maxResult   int
+	unreachable atomic.Bool // the last connection attempt failed
+}
+
+// Ready probes a service that was unreachable, so that calls are not marked as started during its outage.
+func (t *httpTool) Ready(ctx context.Context) error {
+	if !t.unreachable.Load() {
+		return nil
+	}
+	if _, err := t.probe(ctx); err != nil {
+		return outage(err)
+	}
+	t.unreachable.Store(false)
+	return nil
+}
+
+// Check implements Checker.
+func (t *httpTool) Check(ctx context.Context) (string, error) {
+	address, err := t.probe(ctx)
+	if err != nil {
+		return "", outage(err)
+	}
+	return address + " accepts connections", nil
+}
+
+// Call implements agent.Tool.
+func (t *httpTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.url.String(), bytes.NewReader(argsOf(r)))
+	if err != nil {
+		return nil, errors.New("the URL is invalid") // err quotes the URL
+	}
+	req.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json, */*;q=0.8"}, "Idempotency-Key": {r.Key}}
+	var sent atomic.Bool
+	var body []byte
+	resp, err := t.send(req, &sent)
+	t.unreachable.Store(!sent.Load())
+	if err == nil {
+		defer resp.Body.Close()
+		body, err = io.ReadAll(io.LimitReader(resp.Body, int64(outputLimit(t.maxResult))+1))
+	}
+	if status, ok := errors.AsType[*statusError](err); ok {
+		return nil, status.outcome(r.Idempotent)
+	}
+	switch {
+	case err == nil:
+		return textResult(body, t.maxResult)
+	case !sent.Load():
+		return nil, outage(fmt.Errorf("connect to %s: %w", t.url.Host, err))
+	}
+	return nil, uncertainf("no complete response from %s: %w", t.url.Host, cmp.Or(context.Cause(ctx), err))
+}
+
+// Close cancels the connection attempts that cancelled calls have left behind.
+func (t *httpTool) Close(context.Context) error {
+	t.transport.CloseIdleConnections()
+	return nil
+}

@@ -1,0 +1,105 @@
+package tool
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// value is a JSON value with its place in a file.
+type value struct {
+	key  string // in the enclosing object
+	line int    // where the value starts
+	raw  json.RawMessage
+}
+
+// comment and trailingComma also match strings, so that their content is skipped.
+var (
+	comment       = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|//[^\n]*|/\*.*?\*/`)
+	trailingComma = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|,\s*[\]}]`)
+)
+
+// parseJSONFile parses JSON as editors save it: in UTF-8 or UTF-16, with any line endings, comments and trailing commas. After
+// an error, the value has only the line.
+func parseJSONFile(data []byte) (value, error) {
+	data = bytes.ReplaceAll(bytes.ReplaceAll(toUTF8(data), []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+	data = comment.ReplaceAllFunc(data, func(m []byte) []byte {
+		if m[0] == '"' {
+			return m
+		}
+		return []byte(" " + strings.Repeat("\n", lineAt(m, len(m))-1))
+	})
+	data = trailingComma.ReplaceAllFunc(data, func(m []byte) []byte { return bytes.TrimPrefix(m, []byte(",")) })
+	for i, line := range bytes.Split(data, []byte("\n")) {
+		if !utf8.Valid(line) {
+			return value{line: i + 1}, errors.New("the text is not valid UTF-8; save the file as UTF-8")
+		}
+	}
+	if len(bytes.TrimSpace(data)) == 0 {
+		return value{line: 1}, errors.New("the file is empty")
+	}
+	var raw json.RawMessage
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, &raw)); ok {
+		at := max(int(syntax.Offset)-1, 0)
+		if r, _ := utf8.DecodeRune(data[at:]); r >= utf8.RuneSelf && r != utf8.RuneError { // the error would quote only its first byte
+			return value{line: lineAt(data, at)}, fmt.Errorf("invalid JSON: unexpected character %#U; use plain quotes and spaces", r)
+		}
+		return value{line: lineAt(data, at)}, fmt.Errorf("invalid JSON: %w", syntax)
+	}
+	return value{line: lineAt(data, bytes.IndexByte(data, raw[0])), raw: raw}, nil
+}
+
+func lineAt(data []byte, offset int) int { return 1 + bytes.Count(data[:offset], []byte("\n")) }
+
+// toUTF8 removes a BOM and decodes UTF-16, which Windows PowerShell writes by default.
+func toUTF8(data []byte) []byte {
+	var order binary.ByteOrder
+	switch {
+	case len(data) < 2 || len(data)%2 != 0:
+	case data[0] == 0xff && data[1] == 0xfe, data[1] == 0:
+		order = binary.LittleEndian
+	case data[0] == 0xfe && data[1] == 0xff, data[0] == 0:
+		order = binary.BigEndian
+	}
+	if order != nil {
+		units := make([]uint16, len(data)/2)
+		for i := range units {
+			units[i] = order.Uint16(data[2*i:])
+		}
+		data = []byte(string(utf16.Decode(units)))
+	}
+	return bytes.TrimPrefix(data, []byte(bom))
+}
+
+// children returns the members of an object or the elements of an array, in order and with any duplicate keys. It reports
+// whether v starts with the given delimiter.
+func (v value) children(open json.Delim) (all []value, ok bool) {
+	dec := json.NewDecoder(bytes.NewReader(v.raw))
+	if first, _ := dec.Token(); first != open {
+		return nil, false
+	}
+	line, counted := v.line, 0
+	for dec.More() {
+		var child value
+		if open == '{' {
+			key, _ := dec.Token()
+			child.key, _ = key.(string)
+		}
+		if dec.Decode(&child.raw) != nil {
+			return nil, false
+		}
+		start := int(dec.InputOffset()) - len(child.raw)
+		line += bytes.Count(v.raw[counted:start], []byte("\n"))
+		child.line, counted = line, start
+		all = append(all, child)
+	}
+	return all, true
+}
+
+func (v value) null() bool { return string(v.raw) == "null" }

@@ -1,0 +1,185 @@
+package tool
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"mime"
+	"net/http"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"postrider/internal/retry"
+)
+
+// httpLink is the link to a streamable HTTP server. The SDK's transport ends the whole connection after most failures of a
+// single request, but not after an error from its http.Client. So RoundTrip turns these failures into such errors.
+type httpLink struct {
+	mcp.Connection
+	session  *session
+	url      atomic.Pointer[url.URL]
+	version  atomic.Pointer[string] // set after the handshake
+	stop     context.CancelFunc     // ends the listener
+	listener sync.WaitGroup
+}
+
+func dialHTTP(ctx context.Context, c *session) (_ link, err error) {
+	u := c.server.url
+	l := &httpLink{session: c, stop: func() {}}
+	l.url.Store(u)
+	transport := &mcp.StreamableClientTransport{
+		Endpoint:             u.Scheme + "://" + u.Host, // the SDK quotes it in errors; RoundTrip uses the whole URL
+		HTTPClient:           &http.Client{Transport: l},
+		MaxRetries:           -1,   // otherwise a call waits about 18 s for a server that has died
+		DisableStandaloneSSE: true, // see listen
+		MaxEventSize:         -1,   // eventReader has the limit
+	}
+	l.Connection, err = transport.Connect(ctx)
+	return l, err
+}
+
+// RoundTrip implements http.RoundTripper.
+func (l *httpLink) RoundTrip(req *http.Request) (*http.Response, error) {
+	s, x := l.session.server, exchangeOf(req.Context())
+	resp, err := l.send(req, x)
+	if err != nil {
+		return nil, err
+	}
+	switch mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); mediaType {
+	case "text/event-stream":
+		resp.Body = &eventReader{Closer: resp.Body, r: bufio.NewReader(resp.Body), limit: s.maxFrame, exchange: x}
+	case "application/json":
+		defer resp.Body.Close()
+		body, err := io.ReadAll(io.LimitReader(resp.Body, int64(s.maxFrame)+1))
+		if err != nil {
+			return nil, fmt.Errorf("read the response: %w", err)
+		}
+		if len(body) > s.maxFrame {
+			x.oversized.Store(true)
+			return nil, errOversized
+		}
+		body = bytes.TrimPrefix(body, []byte(bom))
+		if x.method != "" {
+			if _, err := jsonrpc.DecodeMessage(body); err != nil {
+				return nil, errors.New("the response is not a JSON-RPC message")
+			}
+		}
+		resp.Body = io.NopCloser(bytes.NewReader(body))
+	}
+	return resp, nil
+}
+
+// send adds the URL and the headers to a request of the SDK. During the handshake it follows one redirect within the same
+// origin, because many servers redirect /mcp to /mcp/.
+func (l *httpLink) send(original *http.Request, x *exchange) (*http.Response, error) {
+	s, from, version := l.session.server, l.url.Load(), l.version.Load()
+	req := original.Clone(original.Context())
+	req.URL, req.Host, req.Header = from, "", s.headers.Clone()
+	maps.Copy(req.Header, original.Header)
+	if version != nil && req.Header.Get("Mcp-Protocol-Version") == "" {
+		req.Header.Set("Mcp-Protocol-Version", *version)
+	}
+	resp, err := s.endpoint.send(req, &x.sent)
+	status, ok := errors.AsType[*statusError](err)
+	if !ok || version != nil || req.GetBody == nil || status.code != http.StatusTemporaryRedirect && status.code != http.StatusPermanentRedirect {
+		return resp, err
+	}
+	if req.URL, err = from.Parse(status.location); err != nil || req.URL.Scheme != from.Scheme || req.URL.Host != from.Host {
+		return nil, fmt.Errorf("%w: %s", status, status.detail)
+	}
+	if req.Body, err = req.GetBody(); err != nil {
+		return nil, err
+	}
+	l.url.Store(req.URL)
+	return s.endpoint.send(req, &x.sent)
+}
+
+func (l *httpLink) opened(version string) {
+	l.version.Store(&version)
+	if version <= handshakeVersion { // in later versions, the SDK subscribes with an ordinary request
+		var ctx context.Context
+		ctx, l.stop = context.WithCancel(l.session.server.ctx)
+		l.listener.Go(func() { l.listen(ctx) })
+	}
+}
+
+func (l *httpLink) release() {
+	l.stop()
+	l.listener.Wait()
+}
+
+// listen receives the messages that belong to no request. Unlike the SDK's listener, it leaves the calls in flight alone when
+// its stream ends, as an idle one does behind most proxies.
+func (l *httpLink) listen(ctx context.Context) {
+	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
+	for failures := 0; ; failures++ {
+		start := time.Now()
+		if !l.readStream(ctx) {
+			return
+		}
+		l.session.stale.Store(true) // the server may have stopped, or a change may be missed
+		if time.Since(start) > stableAfter {
+			failures = 0
+		}
+		if !retry.Sleep(ctx, backoff.Limit(failures)) {
+			return
+		}
+	}
+}
+
+// readStream opens the server's stream and reads it to its end. It reports false if the server offers none.
+func (l *httpLink) readStream(ctx context.Context) bool {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "", nil)
+	if err != nil {
+		return false
+	}
+	req.Header.Set("Accept", "text/event-stream")
+	if id := l.SessionID(); id != "" {
+		req.Header.Set("Mcp-Session-Id", id)
+	}
+	resp, err := l.RoundTrip(req)
+	if status, ok := errors.AsType[*statusError](err); ok {
+		return status.code > http.StatusNotImplemented
+	} else if err != nil {
+		return true
+	}
+	defer resp.Body.Close()
+	events, ok := resp.Body.(*eventReader)
+	if !ok {
+		return false
+	}
+	l.session.stale.Store(true) // the list may have changed before the stream was open
+	for {
+		msg, _, err := events.next()
+		if err != nil {
+			return true
+		}
+		switch req, ok := msg.(*jsonrpc.Request); {
+		case !ok:
+		case req.Method == "notifications/tools/list_changed":
+			l.session.stale.Store(true)
+		case req.IsCall():
+			l.answer(ctx, req)
+		}
+	}
+}
+
+// answer replies to a request from the server. Some servers end a session that does not answer ping.
+func (l *httpLink) answer(ctx context.Context, req *jsonrpc.Request) {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	reply := &jsonrpc.Response{ID: req.ID, Result: []byte("{}")}
+	if req.Method != "ping" {
+		reply = &jsonrpc.Response{ID: req.ID, Error: &jsonrpc.Error{Code: jsonrpc.CodeMethodNotFound, Message: "method not found"}}
+	}
+	_ = l.Write(ctx, reply) // the next liveness check finds a broken session
+}

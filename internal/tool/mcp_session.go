@@ -1,0 +1,262 @@
+package tool
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"postrider/agent"
+)
+
+const (
+	// handshakeVersion is the last protocol version that starts with initialize. It is tried first, because some servers exit
+	// or hang on the server/discover request that later versions start with.
+	handshakeVersion = "2025-11-25"
+
+	metaIdempotencyKey = "postrider/idempotency-key"
+)
+
+// link is a way to reach a server: a process or an HTTP connection.
+type link interface {
+	mcp.Connection
+	// opened is called after the handshake.
+	opened(protocolVersion string)
+	// release frees the link's resources after Close, and returns when they are gone.
+	release()
+}
+
+// session is one connection to an MCP server.
+//
+//	run ── connect, list the tools ── established ── ended ── wait for calls in flight ── release the link ── released
+type session struct {
+	server      *server
+	started     time.Time
+	established chan struct{} // stays open if the connection fails
+	ended       chan struct{}
+	released    chan struct{}
+	cause       error // valid once ended is closed
+
+	client   *mcp.ClientSession // valid once established is closed
+	calls    atomic.Int64       // in flight
+	answered atomic.Bool        // the server has answered a call
+	noPing   atomic.Bool        // liveness is checked with tools/list
+
+	listing chan struct{} // a lock for tools
+	tools   []agent.ToolInfo
+	stale   atomic.Bool // tools must be read again
+}
+
+func newSession(s *server) *session {
+	return &session{server: s, started: time.Now(), established: make(chan struct{}), ended: make(chan struct{}),
+		released: make(chan struct{}), listing: make(chan struct{}, 1)}
+}
+
+// run owns the session from start to end.
+func (c *session) run(previous *session) {
+	s := c.server
+	defer close(c.released)
+	if previous != nil && s.endpoint == nil {
+		<-previous.released // the old process may hold a lock or a port
+	}
+	ctx, cancel := context.WithTimeoutCause(s.ctx, startTimeout, fmt.Errorf("no answer within %v", startTimeout))
+	defer cancel()
+	l, err := c.connect(ctx, handshakeVersion)
+	if refusedHandshake(err) {
+		l, err = c.connect(ctx, "")
+	}
+	if err != nil {
+		s.end(c, err)
+		return
+	}
+	defer l.release()
+	defer c.client.Close() // waits for the requests in flight
+	l.opened(c.client.InitializeResult().ProtocolVersion)
+	tools, err := c.listTools(ctx, true)
+	if err != nil {
+		s.end(c, err)
+		return
+	}
+	s.log.Info("connected to an MCP server", "tools", len(tools))
+	close(c.established)
+	s.tasks.Go(func() { s.end(c, cmp.Or(c.client.Wait(), errors.New("the connection was closed"))) })
+	select {
+	case <-c.ended:
+	case <-s.ctx.Done():
+		s.end(c, errClosed)
+	}
+}
+
+// connect opens a link and performs the handshake. The empty version selects the latest one.
+func (c *session) connect(ctx context.Context, version string) (l link, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if c.server.endpoint != nil {
+		l, err = dialHTTP(ctx, c)
+	} else {
+		l, err = startProcess(c)
+	}
+	if err != nil {
+		return nil, err
+	}
+	client := mcp.NewClient(&mcp.Implementation{Name: "postrider", Version: "1"}, &mcp.ClientOptions{
+		Capabilities:           &mcp.ClientCapabilities{},                  // an empty list of roots would replace a server's own directories
+		MultiRoundTrip:         &mcp.MultiRoundTripOptions{Disabled: true}, // it sends a call again
+		ToolListChangedHandler: func(context.Context, *mcp.ToolListChangedRequest) { c.stale.Store(true) },
+	})
+	if c.client, err = client.Connect(ctx, newTap(l), &mcp.ClientSessionOptions{ProtocolVersion: version}); err != nil {
+		err = cmp.Or(context.Cause(ctx), transportCause(err))
+		_ = l.Close()
+		l.release()
+		return nil, fmt.Errorf("connect: %w", err)
+	}
+	return l, nil
+}
+
+// refusedHandshake reports whether the server has answered initialize with an error, as one does that knows only later versions.
+func refusedHandshake(err error) bool {
+	if status, ok := errors.AsType[*statusError](err); ok {
+		return status.code == http.StatusBadRequest || status.code == http.StatusNotFound
+	}
+	_, ok := errors.AsType[*jsonrpc.Error](err)
+	return ok
+}
+
+// transportCause removes the SDK's wrapping from the error of a link.
+func transportCause(err error) error {
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		return e.Err
+	}
+	if e, ok := errors.AsType[*exitError](err); ok {
+		return e
+	}
+	return err
+}
+
+// request runs send, which sends one request of the given method, and returns what has happened on the wire. The error is set
+// only if there is no reply.
+func (c *session) request(ctx context.Context, method string, send func(context.Context) error) (*exchange, *jsonrpc.Response, error) {
+	x := &exchange{method: method}
+	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, exchangeKey{}, x))
+	defer cancel(nil)
+	defer context.AfterFunc(c.server.ctx, func() { cancel(errClosed) })()
+	err := send(ctx)
+	x.forget()
+	if reply := x.reply.Load(); reply != nil {
+		return x, reply, nil
+	}
+	if x.oversized.Load() {
+		return x, nil, errOversized
+	}
+	return x, nil, cmp.Or(context.Cause(ctx), transportCause(err), errors.New("the server sent no reply"))
+}
+
+// checkAlive returns an error unless the server answers. The check continues if ctx ends first, so that a hung server is
+// restarted even if every caller is impatient.
+func (c *session) checkAlive(ctx context.Context) error {
+	result := make(chan error, 1)
+	if !c.server.spawn(func() { result <- c.probe() }) {
+		return errClosed
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("wait for an answer: %w", context.Cause(ctx))
+	}
+}
+
+var errSilent = errors.New("the server does not answer")
+
+// probe sends a harmless request, for which any reply will do. If there is none, it ends the session, unless the server may
+// just be busy with a call.
+func (c *session) probe() error {
+	try := func(method string, send func(context.Context) error) error {
+		ctx, cancel := context.WithTimeoutCause(c.server.ctx, c.server.pingTimeout, errSilent)
+		defer cancel()
+		_, _, err := c.request(ctx, method, send)
+		return err
+	}
+	busy := c.calls.Load() > 0
+	err := errSilent
+	if !c.noPing.Load() && c.client.InitializeResult().ProtocolVersion <= handshakeVersion { // later versions have no ping
+		err = try("ping", func(ctx context.Context) error { return c.client.Ping(ctx, nil) })
+	}
+	if status, ok := errors.AsType[*statusError](err); errors.Is(err, errSilent) || ok && status.code != http.StatusTooManyRequests {
+		// Some servers ignore or refuse ping.
+		if err = try(methodList, c.listPage("")); err == nil {
+			c.noPing.Store(true)
+		}
+	}
+	if err != nil && !(errors.Is(err, errSilent) && (busy || c.calls.Load() > 0)) {
+		c.server.end(c, err)
+	}
+	return err
+}
+
+// call sends a call once.
+func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMessage) (json.RawMessage, error) {
+	s := c.server
+	c.calls.Add(1)
+	x, reply, err := c.request(ctx, methodCall, func(ctx context.Context) error {
+		_, err := c.client.CallTool(ctx, &mcp.CallToolParams{
+			Name: strings.TrimPrefix(r.Tool, s.name+"."), Arguments: args, Meta: mcp.Meta{metaIdempotencyKey: r.Key}})
+		return err
+	})
+	c.calls.Add(-1)
+	if reply != nil {
+		c.answered.Store(true)
+		if reply.Error != nil {
+			return nil, errors.New(s.describe(replyError(reply.Error)))
+		}
+		return callResult(reply.Result, s.maxResult)
+	}
+	if errors.Is(err, errOversized) {
+		return nil, tooLarge(s.maxResult)
+	}
+	if status, ok := errors.AsType[*statusError](err); ok {
+		if c.sessionUnknown(ctx, status) {
+			return nil, s.outage(fmt.Errorf("the session has expired: %w", status), 0)
+		}
+		return nil, status.outcome(r.Idempotent)
+	}
+	if ctx.Err() == nil {
+		s.end(c, err)
+	}
+	if !x.sent.Load() {
+		return nil, s.outage(err, 0)
+	}
+	return nil, uncertainf("no answer from the MCP server %s: %s", s.name, s.describe(err))
+}
+
+// sessionUnknown reports whether the server has refused a call because it no longer knows the session, as after a restart.
+// Servers use 404 or 400 for that. Both can have other causes, so a harmless request must be refused in the same way.
+func (c *session) sessionUnknown(ctx context.Context, refusal *statusError) bool {
+	if c.client.ID() == "" || refusal.code != http.StatusNotFound && refusal.code != http.StatusBadRequest {
+		return false
+	}
+	again, ok := errors.AsType[*statusError](c.checkAlive(ctx))
+	return ok && again.code == refusal.code
+}
+
+// replyError adds the code and the data to the message of a JSON-RPC error.
+func replyError(err error) error {
+	e, ok := errors.AsType[*jsonrpc.Error](err)
+	switch {
+	case !ok:
+		return err
+	case len(e.Data) > 0:
+		return fmt.Errorf("MCP error %d: %s: %s", e.Code, e.Message, e.Data)
+	}
+	return fmt.Errorf("MCP error %d: %s", e.Code, e.Message)
+}

@@ -1,0 +1,111 @@
+package tool
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+)
+
+const (
+	methodCall = "tools/call"
+	methodList = "tools/list"
+)
+
+var (
+	errOversized = errors.New("the server's message is too large")
+
+	// errResend has the code by which the SDK recognizes a refused message, so that it keeps the connection open.
+	errResend = &jsonrpc.Error{Code: -32005, Message: "a request is sent only once"}
+)
+
+// exchange records what has happened to one request. The SDK's errors do not tell whether a request was sent, or whether
+// an error came from the server, and its decoded results lose large numbers and unknown fields.
+type exchange struct {
+	method    string
+	tap       *tap // set when the request is written
+	id        jsonrpc.ID
+	sent      atomic.Bool // the server may have received the request
+	oversized atomic.Bool // the reply was discarded
+	reply     atomic.Pointer[jsonrpc.Response]
+}
+
+type (
+	exchangeKey struct{} // in the context of a caller
+	writingKey  struct{} // in the context of a link's Write, only for the exchange's own request
+)
+
+// exchangeOf returns the exchange whose request a link is writing, or one that nobody reads.
+func exchangeOf(ctx context.Context) *exchange {
+	if x, ok := ctx.Value(writingKey{}).(*exchange); ok {
+		return x
+	}
+	return &exchange{}
+}
+
+// forget stops waiting for the reply.
+func (x *exchange) forget() {
+	if x.tap != nil {
+		x.tap.waiting.Delete(x.id)
+	}
+}
+
+// tap sits between the SDK and a link, and fills in the exchanges.
+type tap struct {
+	mcp.Connection
+	waiting sync.Map // jsonrpc.ID → *exchange
+}
+
+func newTap(c mcp.Connection) *tap { return &tap{Connection: c} }
+
+// Connect implements mcp.Transport.
+func (t *tap) Connect(context.Context) (mcp.Connection, error) { return t, nil }
+
+func (t *tap) Write(ctx context.Context, msg jsonrpc.Message) error {
+	x, _ := ctx.Value(exchangeKey{}).(*exchange)
+	if req, ok := msg.(*jsonrpc.Request); ok && x != nil && req.Method == x.method {
+		if x.tap != nil { // the SDK repeats a call after some errors
+			return errResend
+		}
+		x.tap, x.id = t, req.ID
+		t.waiting.Store(req.ID, x)
+		ctx = context.WithValue(ctx, writingKey{}, x)
+	}
+	return t.Connection.Write(ctx, msg)
+}
+
+func (t *tap) Read(ctx context.Context) (jsonrpc.Message, error) {
+	msg, err := t.Connection.Read(ctx)
+	resp, ok := msg.(*jsonrpc.Response)
+	if !ok {
+		return msg, err
+	}
+	waiting, ok := t.waiting.LoadAndDelete(resp.ID)
+	if !ok {
+		return msg, nil
+	}
+	x := waiting.(*exchange)
+	if resp.Error != nil {
+		if _, fromServer := errors.AsType[*jsonrpc.Error](resp.Error); fromServer {
+			x.reply.Store(resp)
+		} else if errors.Is(resp.Error, errOversized) {
+			x.oversized.Store(true)
+		}
+		return msg, nil
+	}
+	x.reply.Store(resp)
+	// The SDK needs only the tools' schemas, for the headers of a call. Without the other fields, it does not answer later
+	// requests from its own cache.
+	var kept struct {
+		Tools json.RawMessage `json:"tools,omitempty"`
+	}
+	if x.method == methodList {
+		_ = json.Unmarshal(resp.Result, &kept) // fetchTools reports a malformed reply
+	}
+	result, err := json.Marshal(kept)
+	return &jsonrpc.Response{ID: resp.ID, Result: result}, err
+}
