@@ -1,0 +1,2 @@
+// Package llm is an agent that a Markdown file describes and a language model drives.
+package llm
