@@ -92,8 +92,8 @@ whenever the broker is reachable. On the consuming side, a fold counts every eve
 
 Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
-command line takes precedence over the environment. The exceptions are --all and --agent of runs resume, and the
-flags that select the output of fold ls and fold events.
+command line takes precedence over the environment. The exceptions are --all and --agent of runs resume, the
+flags that select the output of calls ls, fold ls and fold events, and the flags of decisions about calls.
 
 A DURATION is written as 90s, 1h30m or 7d, BYTES as 4096, 500MB or 256MiB, and a TIME as 2030-01-01T06:00:00Z or
 '2030-01-01 07:00:00+01:00'.
@@ -134,7 +134,7 @@ Exit codes:
 	help := a.helpCommand(root)
 	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.devCommand())
 	addCommandGroup(root, "Run a node", a.serveCommand(), a.relayCommand())
-	addCommandGroup(root, "Work with runs", a.sendCommand(), a.runsCommand(), a.rewindCommand(), a.inboxCommand(), a.outboxCommand())
+	addCommandGroup(root, "Work with runs", a.sendCommand(), a.runsCommand(), a.rewindCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand())
 	addCommandGroup(root, "Consume events", a.foldCommand())
 	addCommandGroup(root, "Maintain a database", a.doctorCommand(), a.backupCommand(), a.restoreCommand())
 	addCommandGroup(root, "Other", a.benchCommand(), a.versionCommand(), a.completion(root))
@@ -151,7 +151,12 @@ const databaseTimeout = time.Minute
 
 // withNode opens an existing node database for one read or write.
 func (a *app) withNode(c *cobra.Command, readOnly bool, use func(ctx context.Context, store *sqlite.Store) error) error {
-	ctx, cancel := context.WithTimeout(c.Context(), databaseTimeout)
+	return a.withNodeFor(c, databaseTimeout, readOnly, use)
+}
+
+// withNodeFor is withNode with another time limit.
+func (a *app) withNodeFor(c *cobra.Command, limit time.Duration, readOnly bool, use func(ctx context.Context, store *sqlite.Store) error) error {
+	ctx, cancel := context.WithTimeout(c.Context(), limit)
 	defer cancel()
 	log, flush := bufferWarnings(a.Log)
 	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: readOnly, Logger: log})
@@ -162,4 +167,12 @@ func (a *app) withNode(c *cobra.Command, readOnly bool, use func(ctx context.Con
 		flush()
 	}
 	return err
+}
+
+// ignoreEnvironment keeps flags from being set by their environment variables, which may be meant for other commands.
+func (a *app) ignoreEnvironment(next cobra.PositionalArgs, flags ...string) cobra.PositionalArgs {
+	return func(c *cobra.Command, given []string) error {
+		a.ignoredFlags = flags
+		return next(c, given)
+	}
 }

@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"postrider/executor/admin"
+	"postrider/executor/query"
+	"postrider/internal/sqlite"
+)
+
+// decideFunc applies a decision to a call.
+type decideFunc func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error)
+
+func (a *app) callsApprove() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "approve ID",
+		Short: "Let a call that awaits approval start",
+		Long: `Let a call that awaits approval start. The approval covers only this call, with the arguments that postrider calls show
+prints, and is recorded in the audit table. The node does not have to be running.
+
+The exit code is 4 if the call does not await approval, for example because someone else has already decided.`,
+		Example:           "  postrider calls approve " + exampleCall + "\n  postrider calls approve " + exampleCall + " --reason 'confirmed by phone'",
+		ValidArgsFunction: a.completeCall(query.CallAwaitingApproval),
+	}
+	return a.decision(c, auditedReason, func(string) (decideFunc, error) { return admin.ApproveCall, nil })
+}
+
+func (a *app) callsReject() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "reject ID --reason TEXT",
+		Short: "Refuse a call that awaits approval",
+		Long: `Refuse a call that awaits approval. The call is not performed, and the agent receives a result with the status
+"rejected" and the reason. The decision is recorded in the audit table. The node does not have to be running.
+
+The exit code is 4 if the call does not await approval, for example because someone else has already decided.`,
+		Example:           "  postrider calls reject " + exampleCall + " --reason 'amount too high'",
+		ValidArgsFunction: a.completeCall(query.CallAwaitingApproval),
+	}
+	return a.decision(c, "`TEXT` to pass to the agent and to record in the audit table (required)", func(reason string) (decideFunc, error) {
+		if strings.TrimSpace(reason) == "" {
+			return nil, withHint(usagef("--reason TEXT is required"), "the agent receives the reason, so that it can act on it")
+		}
+		return admin.RejectCall, nil
+	})
+}
+
+func (a *app) callsRetry() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "retry ID",
+		Short: "Perform an uncertain call again",
+		Long: `Perform an uncertain call again, under the same idempotency key. Retry a call only if its action did not happen;
+otherwise it happens twice. Check the tool's own records first, and use postrider calls resolve if it did happen. A call
+that needs approval and has none yet goes on to await it. The node does not have to be running.
+
+After a restore, a retry also tells the node that the lost history did not get this far. The calls that follow from this
+one then run normally. After calls resolve they are uncertain too, because the lost history may have performed them.
+
+The exit code is 4 if the call is not uncertain.`,
+		Example:           "  postrider calls retry " + exampleCall + " --reason 'not on the bank statement'",
+		ValidArgsFunction: a.completeCall(query.CallUncertain),
+	}
+	return a.decision(c, auditedReason, func(string) (decideFunc, error) { return admin.RetryCall, nil })
+}
+
+func (a *app) callsResolve() *cobra.Command {
+	var result, text string
+	c := &cobra.Command{
+		Use:   "resolve ID {--result JSON | --error TEXT}",
+		Short: "End an uncertain call with a result or an error, without performing it",
+		Long: `End an uncertain call without performing it. With --result, the agent receives the status "ok" and that JSON. With
+--error, it receives the status "error" and that text. --error also gives up on a pending call, for example if its tool
+stays unreachable. The decision is recorded in the audit table. The node does not have to be running.
+
+The exit code is 4 if the call has any other status.`,
+		Example: "  postrider calls resolve " + exampleCall + " --result '{\"receipt\": 4711}'\n" +
+			"  postrider calls resolve " + exampleCall + " --error 'the bank has no such payment'",
+		ValidArgsFunction: a.completeCall(query.CallUncertain, query.CallPending),
+	}
+	c.Flags().StringVar(&result, "result", "", "the call's result as `JSON`; @FILE reads a file, - reads stdin")
+	c.Flags().StringVar(&text, "error", "", "the call's error as `TEXT`")
+	return a.decision(c, auditedReason, func(string) (decideFunc, error) {
+		failed := c.Flags().Changed("error")
+		if failed == c.Flags().Changed("result") {
+			return nil, withHint(usagef("exactly one of --result and --error is required"), "use --result JSON if the action happened, or --error TEXT to give up on it")
+		}
+		if failed {
+			return func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error) {
+				return admin.FailCall(ctx, store, id, text, reason)
+			}, nil
+		}
+		data, err := a.data("result", result)
+		if hintOf(err) != "" { // it is about inputs
+			err = withHint(err, "use null for a call without a result")
+		}
+		return func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error) {
+			return admin.ResolveCall(ctx, store, id, data, reason)
+		}, err
+	})
+}
+
+const auditedReason = "`TEXT` to record in the audit table"
+
+// decision completes a command that decides about one call. choose validates the flags before the database is opened.
+func (a *app) decision(c *cobra.Command, reasonUsage string, choose func(reason string) (decideFunc, error)) *cobra.Command {
+	reason := c.Flags().String("reason", "", reasonUsage)
+	c.Args = a.ignoreEnvironment(a.args(1, "ID"), "reason", "result", "error")
+	c.RunE = func(c *cobra.Command, given []string) error {
+		decide, err := choose(*reason)
+		if err != nil {
+			return err
+		}
+		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
+			if _, err := a.findCall(ctx, c, store, given[0]); err != nil {
+				return err
+			}
+			out, err := decide(ctx, store, given[0], *reason)
+			if conflict, ok := errors.AsType[*admin.CallConflict](err); ok {
+				return withHint(err, "%s", callHint(conflict.ID, conflict.Status))
+			}
+			if err != nil {
+				return noCall(err)
+			}
+			if a.output != "table" {
+				return a.printJSON(appendJSON(nil, out))
+			}
+			return a.fields("id", out.ID, "tenant", out.Tenant, "run", out.Run, "tool", out.Tool, "was", out.Was, "status", out.Status)
+		})
+	}
+	return c
+}
+
+// callHint says what an operator can do about a call with the given status.
+func callHint(id, status string) string {
+	format := "the call has ended; run postrider calls show %s to see its outcome"
+	switch status {
+	case query.CallPending:
+		format = "the node starts the call without a decision; run postrider calls show %s to see what it waits for, or postrider calls resolve %[1]s --error TEXT to give up on it"
+	case query.CallAwaitingApproval:
+		format = "run postrider calls approve %s, or postrider calls reject %[1]s --reason TEXT"
+	case query.CallStarted:
+		format = "wait for the tool, and check with postrider calls show %s; if the node is not running, start it, and the call becomes uncertain or is retried"
+	case query.CallUncertain:
+		format = "run postrider calls retry %s only if the action did not happen; otherwise run postrider calls resolve %[1]s --result JSON"
+	case query.CallCancelled:
+		format = "a rewind has cancelled call %s, so it needs no decision"
+	}
+	return fmt.Sprintf(format, id)
+}

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"postrider/executor/query"
+)
+
+var callLayout = layout[query.CallInfo]{
+	tableHead: []string{"ID", "TENANT", "RUN", "STEP", "TOOL", "STATUS", "OUTCOME", "UPDATED", "ARGS", "NOTE"},
+	tableRow: func(c *query.CallInfo) []string {
+		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, timestamp(c.UpdatedUS), truncate(string(c.Args), 60), callNote(c)}
+	},
+	json: func(c *query.CallInfo, b []byte) []byte { return append(b, callJSON(c)...) },
+}
+
+func callJSON(c *query.CallInfo) []byte {
+	return object("id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "branch", c.Branch, "step", c.Step, "call_id", c.CallID,
+		"tool", c.Tool, "args", raw(c.Args), "status", c.Status, "outcome", c.Outcome, "result", rawOrNull(c.Result), "error", c.Error,
+		"attempts", c.Attempts, "approved", c.Approved, "undone", c.Undone, "replayed", c.Replayed, "waits_for", c.WaitsFor,
+		"correlation", c.Correlation, "created_at", timestampOrNull(c.CreatedUS), "updated_at", timestampOrNull(c.UpdatedUS))
+}
+
+// callNote summarizes why a call has failed or does not proceed.
+func callNote(c *query.CallInfo) string {
+	var notes []string
+	if c.Undone {
+		notes = append(notes, "undone by a rewind")
+	}
+	if c.WaitsFor != "" {
+		notes = append(notes, "waits for "+c.WaitsFor)
+	}
+	if c.Error != "" {
+		notes = append(notes, truncate(c.Error, 200))
+	}
+	return strings.Join(notes, "; ")
+}
+
+// printCall prints a call for calls show. It truncates nothing, because an approval covers all arguments.
+func (a *app) printCall(c *query.CallInfo) error {
+	if a.output != "table" {
+		return a.printJSON(callJSON(c))
+	}
+	pairs := []string{"id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "step", number(c.Step), "call id", c.CallID,
+		"created", timestamp(c.CreatedUS), "updated", timestamp(c.UpdatedUS), "attempts", number(c.Attempts), "approved", yesNo(c.Approved),
+		"tool", c.Tool, "args", string(c.Args), "status", c.Status}
+	for _, p := range [][2]string{{"outcome", c.Outcome}, {"result", string(c.Result)}, {"error", c.Error}, {"waits for", c.WaitsFor}} {
+		if p[1] != "" {
+			pairs = append(pairs, p[0], p[1])
+		}
+	}
+	if c.Undone {
+		pairs = append(pairs, "undone", "yes: a rewind abandoned its step, so the agent gets no result")
+	}
+	if c.Replayed {
+		pairs = append(pairs, "replayed", "yes: the history that was lost in a restore may include this action, possibly under another ID")
+	}
+	label := "next"
+	for _, line := range callAdvice(c) {
+		pairs, label = append(pairs, label, line), ""
+	}
+	return a.fields(pairs...)
+}
+
+// callAdvice returns the instructions for a call that waits for an operator, one per line.
+func callAdvice(c *query.CallInfo) []string {
+	switch c.Status {
+	case query.CallAwaitingApproval:
+		return []string{fmt.Sprintf("postrider calls approve %s, or postrider calls reject %[1]s --reason TEXT", c.ID)}
+	case query.CallUncertain:
+		lines := []string{
+			"check in the tool's own records whether the action happened",
+			"if it did: postrider calls resolve " + c.ID + " --result JSON",
+			"only if it did not: postrider calls retry " + c.ID,
+			"to give up: postrider calls resolve " + c.ID + " --error TEXT",
+		}
+		if c.Undone {
+			lines[2] = "only if it did not, and you still want it despite the rewind: postrider calls retry " + c.ID
+		} else if c.Replayed {
+			lines = append(lines, "a retry also tells the node that the lost history did not get this far, so the calls that follow from this one run normally")
+		}
+		return lines
+	}
+	return nil
+}
