@@ -19,6 +19,8 @@ func TestDecodeEffectsReadsEveryField(t *testing.T) {
 	              {"at": "2026-02-03T04:05:06.5+01:00"}],
 	 "messages": [{"topic": "zigbee2mqtt/lamp/set", "data": {"state": "ON"}, "retain": true, "expires_in": "30s"},
 	              {"topic": "a", "text": "na\u00efve \ud83d\ude00"}, {"topic": "b", "base64": "AP8="}, {"topic": "c", "data": null}],
+	 "calls":    [{"id": "c1", "tool": "pay", "args": {"eur": 12.50}}, {"tool": "now", "args": null}],
+	 "pause":    "budget",
 	 "cancel":   ["c-0", ""],
 	 "next": "continue"}`))
 	if err != nil {
@@ -37,6 +39,8 @@ func TestDecodeEffectsReadsEveryField(t *testing.T) {
 			{Topic: "b", Payload: []byte{0, 255}},
 			{Topic: "c", Payload: []byte("null")},
 		},
+		Calls:  []Call{{ID: "c1", Tool: "pay", Args: json.RawMessage(`{"eur": 12.50}`)}, {Tool: "now"}},
+		Pause:  "budget",
 		Cancel: []string{"c-0", ""},
 		Next:   Continue,
 	}

@@ -39,6 +39,8 @@ func TestNullDoesNotHideAMistake(t *testing.T) {
 		`{"id":"a","nxt":null}`:                               "nxt: unknown field",
 		`{"id":"a","next":null,"next":"done"}`:                "next: duplicate field",
 		`{"id":"a","next":"done","next":null}`:                "next: duplicate field",
+		`{"id":"a","error":{"code":"busy"},"calls":[{}]}`:     "error: must be the only field besides id",
+		`{"id":"a","error":{"code":"busy"},"pause":"x"}`:      "error: must be the only field besides id",
 		`{"id":"a","cancel":[null]}`:                          "cancel[0]: want a string, not null",
 		`{"id":"a","messages":[{"text":null}]}`:               "messages[0]: needs exactly one of data, text, base64",
 		`{"id":"a","error":{"code":null}}`:                    `error.code: want retryable, terminal or busy, not ""`,

@@ -90,17 +90,17 @@ func (n *Node) newRunner() *runner.Runner {
 	})
 }
 
-// stateCheckWait is how long calls wait at startup for the relay to find out whether the database is an older copy. It is
-// short, because a broker outage must not become an outage of the tools.
+// stateCheckWait is short, because a broker outage must not become an outage of the tools.
 const stateCheckWait = 5 * time.Second
 
+// awaitStateCheck gives the relay time to find out from the broker whether the database is an older copy.
 func (n *Node) awaitStateCheck(ctx context.Context) {
 	if n.relay == nil || n.dev != nil {
 		return
 	}
 	select {
 	case <-n.relay.StateChecked():
-	case <-time.After(stateCheckWait):
+	case <-time.After(n.stateCheckWait):
 	case <-ctx.Done():
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
+	"postrider/executor/runner"
 	"postrider/fold"
 	"postrider/internal/kind"
 	"postrider/internal/mqtt"
@@ -79,6 +80,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 	}
 	box := outbox.New(store, "n")
 	node.MustRegister(box, executor.New(store, "n", map[string]agent.Agent{"counter": counter}, executor.Options{Metrics: node}))
+	node.MustRegister(runner.New(store, agent.Tools{"pay": nil}, runner.Options{Metrics: node}))
 	node.MustRegister(outbox.NewFoldTracker(box, slog.New(slog.DiscardHandler)))
 	dial := func(context.Context) (relay.Conn, error) { panic("nobody runs this relay") }
 	relay.New(box, record.Topics{}, dial, relay.Options{Metrics: node})

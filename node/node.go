@@ -7,6 +7,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -27,6 +28,8 @@ type Node struct {
 	relay    *relay.Relay // nil without a broker
 	dev      *devServices // nil without Options.Dev
 
+	stateCheckWait time.Duration // see awaitStateCheck
+
 	started  atomic.Bool
 	running  chan struct{}   // holds a token while Run or Close runs
 	lifetime context.Context // ends when Run returns or Close is called
@@ -45,7 +48,7 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{o: o, running: make(chan struct{}, 1)}
+	n := &Node{o: o, running: make(chan struct{}, 1), stateCheckWait: stateCheckWait}
 	n.lifetime, n.stop = context.WithCancel(context.Background())
 	n.close = sync.OnceValue(n.release)
 	if err := n.acquire(ctx, path); err != nil {

@@ -13,6 +13,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"postrider/executor"
+	"postrider/executor/query"
+	"postrider/executor/runner"
 	"postrider/fold"
 	"postrider/internal/bench"
 	"postrider/internal/benchtest"
@@ -26,7 +29,7 @@ var scale = flag.Int("scale", 2000, "number of records in TestScale's database; 
 // harmless matches scans whose cost does not grow with the file: of tables with one row per flag or process, of a query's
 // few intermediate rows, and of partial indexes that hold only the wanted rows.
 var harmless = regexp.MustCompile(`^SCAN ((agent|route|schedule|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|(CONSTANT ROW|w|t|g|\(subquery-\d+\))$|` +
-	`\w+ USING (COVERING )?INDEX (run_running|run_unhosted)$)`)
+	`\w+ USING (COVERING )?INDEX (run_running|run_unhosted|call_unfinished)$)`)
 
 // A node starts, accepts inputs, takes steps and ships records, and a fold applies some of them. TestScale checks the query
 // plan of every statement that they prepared: none may scan a table or sort.
@@ -61,6 +64,23 @@ func TestScale(t *testing.T) {
 		return nil
 	}))
 	checkPlans(t, n.Store.Reader(), all())
+}
+
+// The same holds for the statements that commit, start and finish calls.
+func TestCallQueryPlans(t *testing.T) {
+	t.Parallel()
+	var written statements
+	store := testkit.NewStore(t, sqlite.Options{BeforeStatement: written.add})
+	o := payerOptions(t, &countingTool{})
+	r := runner.New(store, o.Tools, runner.Options{})
+	e := executor.New(store, "n1", o.Agents, executor.Options{Calls: r})
+	must(t, e.Register(t.Context()))
+	_, err := executor.Submit(t.Context(), store, executor.Input{Tenant: "default", Agent: "a", Type: "pay", Data: []byte("1")})
+	must(t, err)
+	start(t, e.Run)
+	start(t, r.Run)
+	awaitCall(t, &Node{db: &database{store: store}}, query.CallDone)
+	checkPlans(t, store.Reader(), append(store.Queries(), written.list()...))
 }
 
 type statements struct{ seen sync.Map }

@@ -19,14 +19,16 @@ const releaseCommit = "ff44241bedc14bb0da0539f9aa2ff3487fcfa130"
 var releaseBuild build
 
 // release returns the released binary, built from git history.
-func release(t testing.TB, dir string) binary { return releaseBuild.in(t, dir, extractRelease) }
+func release(t testing.TB, dir string) binary {
+	return releaseBuild.in(t, dir, func(t testing.TB) string { return extract(t, releaseCommit) })
+}
 
-// extractRelease returns a directory with the release's source. It stays in the user's cache directory, because Go's
+// extract returns a directory with the source of a commit. It stays in the user's cache directory, because Go's
 // build cache reuses a compiled package only for the same path.
-func extractRelease(t testing.TB) string {
+func extract(t testing.TB, commit string) string {
 	archive := filepath.Join(t.TempDir(), "release.tar")
-	if err := runTool(repoRoot, "git", "archive", "-o", archive, releaseCommit); err != nil {
-		t.Fatalf("this test needs commit %.7s in the git history; in a shallow clone, run git fetch --unshallow\n%v", releaseCommit, err)
+	if err := runTool(repoRoot, "git", "archive", "-o", archive, commit); err != nil {
+		t.Fatalf("this test needs commit %.7s in the git history; in a shallow clone, run git fetch --unshallow\n%v", commit, err)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil || os.MkdirAll(cache, 0o700) != nil {
@@ -36,7 +38,7 @@ func extractRelease(t testing.TB) string {
 	must(t, err)
 	defer os.RemoveAll(staging)
 	must(t, runTool(staging, "tar", "-xf", archive))
-	source := filepath.Join(cache, "postrider-"+releaseCommit)
+	source := filepath.Join(cache, "postrider-"+commit)
 	if err := os.Rename(staging, source); !errors.Is(err, fs.ErrExist) {
 		must(t, err)
 	}

@@ -1,0 +1,164 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"postrider/agent"
+	"postrider/executor/query"
+	"postrider/internal/mqtttest"
+	"postrider/internal/testkit"
+	"postrider/outbox"
+)
+
+// payer calls the tool pay for each input, and publishes the result.
+func payer(_ context.Context, s agent.Step) (agent.Effects, error) {
+	if s.Input.Type == agent.TypeCallResult {
+		return agent.Effects{Events: []agent.Event{{Type: "paid", Data: s.Input.Data}}}, nil
+	}
+	return agent.Effects{Calls: []agent.Call{{Tool: "pay", Args: s.Input.Data}}}, nil
+}
+
+type countingTool struct {
+	calls  atomic.Int64
+	closed atomic.Bool
+}
+
+func (c *countingTool) Call(context.Context, agent.ToolRequest) (json.RawMessage, error) {
+	c.calls.Add(1)
+	return nil, nil
+}
+
+func (c *countingTool) Close(context.Context) error {
+	c.closed.Store(true)
+	return nil
+}
+
+func payerOptions(t *testing.T, pay agent.Tool) Options {
+	o := echoOptions(t)
+	o.Agents["a"], o.Tools = agent.Func(payer), agent.Tools{"pay": pay}
+	return o
+}
+
+func awaitCall(t *testing.T, n *Node, status string) {
+	t.Helper()
+	testkit.Eventually(t, "a call that is "+status, func() bool {
+		list, err := query.Calls(t.Context(), n.Store(), query.CallFilter{Statuses: []string{status}})
+		must(t, err)
+		return len(list) > 0
+	})
+}
+
+// saveFiles returns a function that writes the present content of a closed database and its epoch file to a path.
+func saveFiles(t *testing.T, path string) (writeTo func(path string)) {
+	saved := map[string][]byte{}
+	for _, suffix := range []string{"", ".epoch"} {
+		b, err := os.ReadFile(path + suffix)
+		must(t, err)
+		saved[suffix] = b
+	}
+	return func(path string) {
+		for suffix, b := range saved {
+			must(t, os.WriteFile(path+suffix, b, 0o600))
+		}
+	}
+}
+
+// The rollback keeps the inode and includes the epoch file, so only the broker reveals it.
+func TestRolledBackNodeRepeatsNoCall(t *testing.T) {
+	t.Parallel()
+	pay, path := &countingTool{}, newPath(t)
+	o := payerOptions(t, pay)
+	o.Broker = startBroker(t)
+	n := open(t, path, o)
+	send(t, n, Input{Agent: "a", Run: "r"})
+	must(t, n.Close())
+	rollBack := saveFiles(t, path)
+
+	n = open(t, path, o)
+	stop := start(t, n.Run)
+	awaitCall(t, n, query.CallDone)
+	testkit.Eventually(t, "a shipment", func() bool {
+		s, err := outbox.New(n.Store(), "n1").Standing(t.Context())
+		must(t, err)
+		return s.ShipSeq > 0
+	})
+	stop()
+	must(t, n.Close())
+	if !pay.closed.Load() {
+		t.Error("the tool was not closed")
+	}
+
+	rollBack(path)
+	n = open(t, path, o)
+	n.stateCheckWait = testkit.Timeout
+	start(t, n.Run)
+	testkit.Eventually(t, "the runner to halt or repeat the call", func() bool {
+		return strings.Contains(n.runner.Degraded(), "older copy") || pay.calls.Load() > 1
+	})
+	if got := pay.calls.Load(); got != 1 {
+		t.Errorf("the call was performed %d times", got)
+	}
+}
+
+func TestCopiedDatabaseRepeatsNoCall(t *testing.T) {
+	t.Parallel()
+	pay, path, copyPath := &countingTool{}, newPath(t), newPath(t)
+	n := open(t, path, payerOptions(t, pay))
+	send(t, n, Input{Agent: "a", Run: "r"})
+	must(t, n.Close())
+	saveFiles(t, path)(copyPath)
+
+	n = open(t, copyPath, payerOptions(t, pay))
+	start(t, n.Run)
+	awaitCall(t, n, query.CallUncertain)
+	if got := pay.calls.Load(); got != 0 {
+		t.Errorf("the copy performed %d calls", got)
+	}
+}
+
+func TestCallsNeedNoBroker(t *testing.T) {
+	t.Parallel()
+	o := payerOptions(t, &countingTool{})
+	o.Broker.URL = "tcp://" + mqtttest.Port(t)
+	n := open(t, newPath(t), o)
+	start(t, n.Run)
+	send(t, n, Input{Agent: "a", Run: "r"})
+	awaitCall(t, n, query.CallDone)
+}
+
+func TestInvalidCallOptions(t *testing.T) {
+	t.Parallel()
+	for option, change := range map[string]func(*Options){
+		"Tools":             func(o *Options) { o.Tools["a b"] = o.Tools["pay"] },
+		"Calls.Approve":     func(o *Options) { o.Calls.Approve = []string{"pay["} },
+		"Calls.Idempotent":  func(o *Options) { o.Calls.Idempotent = []string{""} },
+		"Calls.Timeout":     func(o *Options) { o.Calls.Timeout = -1 },
+		"Calls.MaxResult":   func(o *Options) { o.Calls.MaxResult = 5 << 20 },
+		"Calls.Concurrency": func(o *Options) { o.Calls.Concurrency = -1 },
+	} {
+		o := payerOptions(t, &countingTool{})
+		change(&o)
+		_, err := Open(t.Context(), filepath.Join(t.TempDir(), "node.db"), o)
+		if bad, ok := errors.AsType[*OptionError](err); !ok || bad.Option != option {
+			t.Errorf("%s: got %v", option, err)
+		}
+	}
+}
+
+func TestPatternWithoutAToolIsLogged(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	o := Options{Tools: agent.Tools{"pay": nil, "files.*": nil}, Calls: Calls{Approve: []string{"p*", "files.write", "Pay"}}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	o.warnOfUnusedPatterns()
+	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "pattern=Pay") {
+		t.Errorf("log: %s", got)
+	}
+}
