@@ -55,6 +55,9 @@ func checkTool(ctx context.Context, key string, t tool.Checker) finding {
 	case errors.Is(err, tool.ErrNoTools):
 		return finding{check, stateWarn, err.Error(), "check the server's arguments, and any list of included or excluded tools"}
 	}
+	if outage, ok := errors.AsType[*agent.OutageError](err); ok {
+		err = outage.Err
+	}
 	f := failedCheck(check, err)
 	if f.hint == "" {
 		f.hint = hint

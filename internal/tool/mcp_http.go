@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -45,6 +46,19 @@ func dialHTTP(ctx context.Context, c *session) (_ link, err error) {
 	}
 	l.Connection, err = transport.Connect(ctx)
 	return l, err
+}
+
+// Read notes the version in the reply to initialize. Every later request needs it as a header, which the SDK does not set on a
+// wrapped connection.
+func (l *httpLink) Read(ctx context.Context) (jsonrpc.Message, error) {
+	msg, err := l.Connection.Read(ctx)
+	if resp, ok := msg.(*jsonrpc.Response); ok && l.version.Load() == nil {
+		var result struct{ ProtocolVersion *string }
+		if json.Unmarshal(resp.Result, &result) == nil {
+			l.version.CompareAndSwap(nil, result.ProtocolVersion)
+		}
+	}
+	return msg, err
 }
 
 // RoundTrip implements http.RoundTripper.

@@ -38,7 +38,7 @@ type server struct {
 	log         *slog.Logger
 
 	ctx    context.Context // ends with Close; callers' contexts never control a session
-	cancel context.CancelFunc
+	cancel context.CancelCauseFunc
 	hurry  context.Context // ends when Close may no longer wait for a process to exit
 	abort  context.CancelFunc
 	tasks  sync.WaitGroup // started only while mu is held and ctx is not done, or by another task
@@ -61,7 +61,7 @@ func newServer(c serverConfig, o Options) *server {
 	} else {
 		s.env, s.secrets = append(minimalEnv(o.HiddenEnv), c.env...), kind.SecretHider(&url.URL{}, c.secrets...)
 	}
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.hurry, s.abort = context.WithCancel(context.Background())
 	return s
 }
@@ -133,7 +133,7 @@ func (s *server) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage
 // Close ends the session and waits for the server's process to exit. If ctx ends first, the process is killed.
 func (s *server) Close(ctx context.Context) error {
 	s.mu.Lock()
-	s.cancel()
+	s.cancel(errClosed)
 	s.mu.Unlock()
 	defer context.AfterFunc(ctx, s.abort)()
 	s.tasks.Wait()
