@@ -57,7 +57,7 @@ func TestExecEnvironment(t *testing.T) {
 // The background child holds all three pipes, and nobody reads the arguments.
 func TestExecDoesNotWaitForABackgroundChild(t *testing.T) {
 	t.Parallel()
-	tool, dir := shell(t, `exec 3<&0; sleep 600 <&3 & echo $! >pid; echo 1`)
+	tool, dir := shell(t, `exec 3<&0; sleep 180 <&3 & echo $! >pid; echo 1`)
 	expect(t, call(t, tool, "t", `"`+strings.Repeat("x", 1<<20)+`"`), "ok: 1")
 	if err := syscall.Kill(awaitPID(t, dir, "pid"), syscall.SIGKILL); err != nil {
 		t.Errorf("the child did not outlive the call: %v", err)

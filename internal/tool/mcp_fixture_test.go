@@ -55,8 +55,7 @@ func newFixture(dir string, die func()) *mcp.Server {
 			return next(ctx, method, req)
 		}
 	})
-	var add func(name string, f func(context.Context, *mcp.CallToolParamsRaw) (string, error))
-	add = func(name string, f func(context.Context, *mcp.CallToolParamsRaw) (string, error)) {
+	add := func(name string, f func(context.Context, *mcp.CallToolParamsRaw) (string, error)) {
 		s.AddTool(&mcp.Tool{Name: name, Description: "does " + name, InputSchema: json.RawMessage(`{"type":"object"}`)},
 			func(ctx context.Context, req *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
 				record(dir, name, "called")

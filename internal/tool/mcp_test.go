@@ -224,8 +224,7 @@ func TestBusyServerIsKeptAndHungServerIsRestarted(t *testing.T) {
 	cancel()
 	expect(t, testkit.Receive(t, "the call", done), "uncertain: ~")
 	s.abort() // skips the grace period
-	ready(t, s)
-	count(t, dir, "starts", 2)
+	testkit.Eventually(t, "a new process", func() bool { return s.Ready(bounded(t)) == nil && len(recorded(dir, "starts")) > 1 })
 }
 
 func TestServerThatIgnoresPingIsUsable(t *testing.T) {

@@ -23,7 +23,7 @@ func awaitExit(t *testing.T, pid int) {
 func TestInterruptedExecLeavesNoProcess(t *testing.T) {
 	t.Parallel()
 	for _, ending := range []string{"wait", "kill -KILL $$"} {
-		tool, dir := shell(t, `trap '' TERM; sleep 600 & echo $! >pid; `+ending)
+		tool, dir := shell(t, `trap '' TERM; sleep 180 & echo $! >pid; `+ending)
 		done, cancel := start(t, tool, "t", "")
 		pid := awaitPID(t, dir, "pid")
 		if ending == "wait" {
@@ -38,7 +38,7 @@ func TestKilledNodeLeavesNoToolBehind(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM=node", "COMMAND=echo $$ >'"+dir+"/pid'; exec sleep 600")
+	cmd.Env = append(os.Environ(), "POSTRIDER_TEST_PROGRAM=node", "COMMAND=echo $$ >'"+dir+"/pid'; exec sleep 180")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestKilledNodeLeavesNoToolBehind(t *testing.T) {
 func TestCloseEndsTheProcessGroupOfAnMCPServer(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	s, _ := loadServer(t, map[string]any{"command": "sh", "cwd": dir, "args": []string{"-c", `trap '' TERM; sleep 600 & echo $! >pid; wait`}})
+	s, _ := loadServer(t, map[string]any{"command": "sh", "cwd": dir, "args": []string{"-c", `trap '' TERM; sleep 180 & echo $! >pid; wait`}})
 	done, _ := start(t, s, "s.echo", "")
 	pid := awaitPID(t, dir, "pid")
 	ctx, cancel := context.WithCancel(t.Context())
