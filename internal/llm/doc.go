@@ -1,2 +1,18 @@
-// Package llm is an agent that a Markdown file describes and a language model drives.
+// Package llm is an agent that a Markdown file describes and a language model drives, through the OpenAI-compatible chat API.
+//
+// One model turn is one step. The conversation is the run's state, and the model's tool calls are the step's calls. Every
+// input ends in exactly one event, answer or error, whose subject is the input's ID.
+//
+// Replies, tool schemas and tool results are untrusted. They are normalized before they enter the state, whose structure
+// always renders as a valid conversation. If the server still refuses a request, the agent finds out whether the
+// configuration, a tool or the conversation is the cause, and pauses the run or simplifies the request.
+//
+// A step passes through these files in order:
+//
+//	step.go          takes the input, checks the budgets and emits the events
+//	toolset.go       lists the tools to offer; schema.go prepares their schemas
+//	recovery.go      gets a reply despite failures; history.go shortens and simplifies the conversation
+//	client.go        sends the request that request.go builds; failure.go classifies errors
+//	reply.go         parses the reply; stream.go assembles one that was streamed
+//	calls.go         turns the model's calls into effects, and results into messages
 package llm

@@ -65,8 +65,9 @@ var (
 	invalidEscape = regexp.MustCompile(`(?i)\\u(0000|d[89a-f])`)
 )
 
-func parseRequest(h *http.Request, body []byte) (Request, error) {
-	r := Request{Header: h.Header, Body: string(body), Context: h.Context()}
+// Parse decodes and checks the body of a request, as a Server does.
+func Parse(body []byte) (Request, error) {
+	r := Request{Body: string(body)}
 	if err := checkJSON(r.Body); err != nil {
 		return r, err
 	}
@@ -74,8 +75,6 @@ func parseRequest(h *http.Request, body []byte) (Request, error) {
 		return r, err
 	}
 	switch {
-	case h.Header.Get("Content-Type") != "application/json":
-		return r, errors.New("the content type is not application/json")
 	case r.Model == "":
 		return r, errors.New("model is missing")
 	case r.Tools != nil && len(r.Tools) == 0, len(r.Tools) > 128:

@@ -50,7 +50,7 @@ func (s *Server) Requests() []Request {
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	if r.Method != http.MethodPost || r.URL.Path != "/v1/chat/completions" {
+	if r.Method != http.MethodPost || r.URL.Path != "/v1/chat/completions" || r.Header.Get("Content-Type") != "application/json" {
 		http.NotFound(w, r)
 		return
 	}
@@ -59,10 +59,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return // the client has gone
 	}
 	var reply Reply
-	if req, err := parseRequest(r, body); err != nil {
+	if req, err := Parse(body); err != nil {
 		s.t.Errorf("the model server rejects a request: %v\n%.4000s", err, body)
 		reply = Error(http.StatusBadRequest, err.Error())
 	} else {
+		req.Header, req.Context = r.Header, r.Context()
 		s.mu.Lock()
 		s.requests = append(s.requests, req)
 		s.mu.Unlock()

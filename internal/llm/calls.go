@@ -1,0 +1,131 @@
+package llm
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"postrider/agent"
+)
+
+// These limits keep a turn within the executor's limits for a step, and within those of servers for a message.
+const (
+	maxCalls     = 100
+	maxArguments = 1 << 20 // bytes of all calls of a turn
+	maxExtra     = 1 << 20 // bytes of the unknown fields of a turn
+)
+
+var usableCallID = regexp.MustCompile(`^[!-~]{1,255}$`)
+
+// addCalls appends a turn with calls. A call that cannot be made gets its tool message at once.
+func (s *step) addCalls(r *reply, tools toolset) {
+	t := turn{Text: truncate(r.content, s.file.maxHistory/4), Extra: r.extra}
+	if strings.TrimSpace(t.Text) == "" {
+		t.Text = ""
+	}
+	ids := map[string]bool{}
+	room, extraSize := maxArguments, len(encode(r.extra))
+	for i, p := range r.calls[:min(len(r.calls), maxCalls+1)] {
+		c := call{ID: p.id, Name: aliasOf(p.name), Args: "{}", Extra: p.extra}
+		if !usableCallID.MatchString(c.ID) || ids[c.ID] {
+			c.ID = newCallID()
+		}
+		tool := tools.find(p.name)
+		if tool != nil {
+			c.Name = tool.alias
+		}
+		args, err := parseArguments(p.args, min(s.maxRecord, room))
+		if err == nil {
+			c.Args = args
+		}
+		switch {
+		case i == maxCalls:
+			err = fmt.Errorf("a reply may have %d calls, so this one and the %d after it were dropped", maxCalls, len(r.calls)-maxCalls-1)
+		case r.isCutOff():
+			err = errors.New("your reply was cut off at the token limit; make fewer or shorter calls")
+		case tool == nil:
+			err = fmt.Errorf("there is no tool %q; the tools are: %s", oneLine(p.name, 100), cmp.Or(strings.Join(tools.aliases(), ", "), "none"))
+		case err == nil:
+			err = s.perform(&c, tool)
+		}
+		if err != nil {
+			c.Failed, c.Result = true, "Error: the call was not performed: "+oneLine(err.Error(), 1000)
+			s.warn("call", "refused a tool call of the model", "run", s.run, "tool", c.Name)
+		}
+		ids[c.ID], room, extraSize = true, room-len(c.Args), extraSize+len(encode(c.Extra))
+		t.Calls = append(t.Calls, c)
+	}
+	if extraSize > maxExtra {
+		s.warn("extra", "a reply's unknown fields are too large to keep", "run", s.run, "bytes", extraSize)
+		t.Extra = nil
+		for i := range t.Calls {
+			t.Calls[i].Extra = nil
+		}
+	}
+	// Some servers number the calls of each reply from zero, and others reject an ID that a conversation uses twice.
+	s.History.eachCall(func(c *call) {
+		if ids[c.ID] {
+			c.ID = newCallID()
+		}
+	})
+	s.History.last().Turns = append(s.History.last().Turns, t)
+}
+
+// perform checks a call's arguments and adds its effect to the step.
+func (s *step) perform(c *call, tool *offer) error {
+	if tool.validator != nil {
+		if err := validate(tool.validator, c.Args); err != nil {
+			return fmt.Errorf("the arguments do not match the schema: %w", err)
+		}
+	}
+	if tool.name != publishTool || len(s.file.topics) == 0 {
+		c.Awaits = tool.name
+		s.effects.Calls = append(s.effects.Calls, agent.Call{ID: c.ID, Tool: tool.name, Args: json.RawMessage(c.Args)})
+		return nil
+	}
+	m, err := s.message(c.Args)
+	if err == nil {
+		c.Result = "The message is queued for delivery."
+		s.effects.Messages = append(s.effects.Messages, m)
+	}
+	return err
+}
+
+// takeResult stores a call's result as its tool message.
+func (s *step) takeResult(data []byte) {
+	var r agent.CallResult
+	err := json.Unmarshal(data, &r)
+	calls := s.openCalls()
+	for i := range calls {
+		if c := &calls[i]; err == nil && c.Awaits != "" && c.ID == r.ID {
+			// The results of a turn share half of the history.
+			limit := max(min(s.file.maxResult, s.file.maxHistory/2/len(calls)), minResult)
+			c.Awaits, c.Failed, c.Result = "", r.Status != agent.CallOK, truncate(resultText(r), limit)
+			return
+		}
+	}
+	s.warn("result", "ignored the result of a call that the conversation does not wait for", "run", s.run)
+}
+
+func resultText(r agent.CallResult) string {
+	switch r.Status {
+	case agent.CallOK:
+	case agent.CallRejected:
+		return "Error: an operator rejected the call, so it was not performed. Reason: " + cmp.Or(r.Error, "none given")
+	default:
+		return "Error: the call failed: " + cmp.Or(r.Error, "no details")
+	}
+	text := string(r.Result)
+	if strings.HasPrefix(text, `"`) {
+		_ = json.Unmarshal(r.Result, &text) // on error, the JSON is as good
+	} else if text == "null" {
+		text = ""
+	}
+	if strings.TrimSpace(text) == "" {
+		return "The call succeeded without output."
+	}
+	return text
+}

@@ -1,0 +1,156 @@
+package llm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+const maxFile = 1 << 20
+
+// File is a parsed agent file: YAML front matter with the settings, and then the system prompt.
+type File struct {
+	Model  string
+	KeyEnv string // the environment variable with the API key; may be empty
+
+	path     string
+	prompt   string
+	endpoint *url.URL
+	keyFile  string
+
+	tools      []toolEntry
+	topics     []string // filters for the built-in tool
+	topicsLine int
+
+	maxTurns     int
+	maxRunTokens int64 // 0: no limit
+	maxTokens    int64 // of one reply; 0: the server's default
+	maxHistory   int   // bytes
+	maxResult    int   // bytes
+	timeout      time.Duration
+	concurrency  int
+	options      map[string]any // further fields of each request
+}
+
+// toolEntry is an item of the file's tools.
+type toolEntry struct {
+	pattern, description string
+	schema               []byte // nil: none
+	line                 int
+}
+
+// Load reads an agent file. Its errors name the file and the line.
+func Load(path string) (*File, error) {
+	r, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	b, err := io.ReadAll(io.LimitReader(r, maxFile+1))
+	if err != nil {
+		return nil, err
+	}
+	f, err := parseFile(path, b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return f, nil
+}
+
+func parseFile(path string, b []byte) (*File, error) {
+	text, err := fileText(b)
+	if err != nil {
+		return nil, err
+	}
+	front, prompt, err := splitFrontMatter(text)
+	if err != nil {
+		return nil, err
+	}
+	var doc yaml.Node
+	d := yaml.NewDecoder(strings.NewReader(front))
+	if err := d.Decode(&doc); err != nil && !errors.Is(err, io.EOF) {
+		return nil, yamlError(err, front)
+	}
+	if !errors.Is(d.Decode(new(yaml.Node)), io.EOF) {
+		return nil, errors.New("the front matter must be one YAML mapping; check its indentation")
+	}
+	f := &File{path: path, prompt: strings.TrimSpace(prompt), options: map[string]any{},
+		maxTurns: 20, maxHistory: 64 << 10, maxResult: 16 << 10, timeout: 10 * time.Minute, concurrency: 4}
+	if len(doc.Content) > 0 {
+		if err := readMapping(doc.Content[0], f.settings()); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case f.Model == "":
+		return nil, errors.New("model is missing from the front matter")
+	case f.endpoint == nil:
+		return nil, errors.New("base_url is missing from the front matter; for a local Ollama it is http://127.0.0.1:11434/v1")
+	case f.KeyEnv != "" && f.keyFile != "":
+		return nil, errors.New("api_key_env and api_key_file cannot both be set")
+	case f.keyFile != "" && !filepath.IsAbs(f.keyFile):
+		f.keyFile = filepath.Join(filepath.Dir(path), f.keyFile)
+	}
+	return f, nil
+}
+
+// fileText converts a file to UTF-8 with \n as the line ending.
+func fileText(b []byte) (string, error) {
+	if len(b) > maxFile {
+		return "", fmt.Errorf("the file is longer than %d bytes", maxFile)
+	}
+	b, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), b)
+	if err != nil {
+		return "", err
+	}
+	b = bytes.ReplaceAll(bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+	for i, line := range bytes.Split(b, []byte("\n")) {
+		if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
+			return "", fmt.Errorf("line %d: the text is not UTF-8; save the file as UTF-8", i+1)
+		}
+	}
+	return string(b), nil
+}
+
+var (
+	openingFence = regexp.MustCompile(`^\s*---[ \t]*\n`)
+	closingFence = regexp.MustCompile(`(?m)^---[ \t]*$`)
+)
+
+// splitFrontMatter separates the YAML from the prompt. The YAML is padded, so that its line numbers are those of the file.
+func splitFrontMatter(text string) (front, prompt string, err error) {
+	opening := openingFence.FindString(text)
+	if opening == "" {
+		return "", "", errors.New("line 1: the file must start with a line ---, followed by model and base_url, another ---, and the prompt")
+	}
+	rest := text[len(opening):]
+	end := closingFence.FindStringIndex(rest)
+	if end == nil {
+		return "", "", errors.New("the front matter has no closing line ---")
+	}
+	return strings.Repeat("\n", strings.Count(opening, "\n")) + rest[:end[0]], rest[end[1]:], nil
+}
+
+var leadingStar = regexp.MustCompile(`(?m)(: +|^ *- +|[\[,] *)\*`)
+
+func yamlError(err error, front string) error {
+	text := strings.TrimPrefix(err.Error(), "yaml: ")
+	if leadingStar.MatchString(front) {
+		text += "; put a pattern that starts with * in quotes"
+	} else if strings.Contains(front, "\t") {
+		text += "; indent with spaces, not tabs"
+	}
+	return errors.New("invalid YAML: " + text)
+}

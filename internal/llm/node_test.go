@@ -1,0 +1,134 @@
+package llm
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/query"
+	"postrider/internal/llmtest"
+	"postrider/internal/testkit"
+	"postrider/node"
+)
+
+// host is a running node with the agent pumps.
+type host struct {
+	*node.Node
+	t *testing.T
+}
+
+func startNode(t *testing.T, settings string, model llmtest.Model) host {
+	t.Helper()
+	tools := testTools()
+	a := newAgent(t, llmtest.Start(t, model).URL, settings, Options{Tools: tools})
+	n, err := node.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"),
+		node.Options{Name: "n1", Agents: map[string]agent.Agent{"pumps": a}, Tools: tools, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := n.Run(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(func() { running.Wait(); n.Close() })
+	return host{n, t}
+}
+
+func (h host) say(run, text string) {
+	h.t.Helper()
+	if _, err := h.Send(context.Background(), node.Input{Agent: "pumps", Run: run, Data: encode(object{"text": text})}); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// await waits until a run has the given status and number of turns.
+func (h host) await(run, status string, turns int64) (d query.RunDetail) {
+	h.t.Helper()
+	testkit.Eventually(h.t, fmt.Sprintf("run %s is %s after %d turns", run, status, turns), func() bool {
+		d, _ = query.Show(context.Background(), h.Store(), "default", run)
+		usage, _ := UsageOf(d.State)
+		return d.Status == status && usage.Turns == turns
+	})
+	return d
+}
+
+func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
+	t.Parallel()
+	const answerSize = 26 * 8
+	h := startNode(t, payTool+"max_history: 32KiB", func(r llmtest.Request) llmtest.Reply {
+		if r.Last().Role == "user" {
+			return llmtest.Calls("pay", `{"amount":1}`)
+		}
+		var text string
+		for len(text) < answerSize {
+			text += rand.Text() // does not compress much
+		}
+		return llmtest.Text(text)
+	})
+	var sizes []int64
+	for turns := int64(0); turns <= 1000; turns += 10 {
+		if turns > 0 {
+			for range 5 {
+				h.say("r", "go")
+			}
+			if d := h.await("r", "idle", turns); len(d.State) > 34<<10 {
+				t.Fatalf("the state has %d bytes after %d turns", len(d.State), turns)
+			}
+		}
+		if turns%500 == 0 {
+			var size int64
+			if err := h.Store().Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &size); err != nil {
+				t.Fatal(err)
+			}
+			sizes = append(sizes, size)
+		}
+	}
+	first, second := sizes[1]-sizes[0], sizes[2]-sizes[1]
+	t.Logf("the database grew by %d bytes in the first 500 turns, and by %d in the next", first, second)
+	if second > first*3/2 || second > 500*5000 {
+		t.Error("the growth is not linear, or each turn stores much of the history again")
+	}
+}
+
+func TestBudgetFollowsTheLineageThroughResumeAndRewind(t *testing.T) {
+	t.Parallel()
+	h := startNode(t, payTool+"max_run_tokens: 300", llmtest.Script(llmtest.Calls("pay", "{}")))
+	h.say("r", "go")
+	contains(t, "the reason", h.await("r", "paused", 3).LastError, "token budget exhausted")
+	if _, err := admin.Resume(context.Background(), h.Store(), "default", "r", ""); err != nil {
+		t.Fatal(err)
+	}
+	before := h.await("r", "paused", 6)
+	if _, err := admin.Rewind(context.Background(), h.Store(), "default", "r", 2, ""); err != nil {
+		t.Fatal(err)
+	}
+	if after := h.await("r", "paused", 3); after.Branch == before.Branch {
+		t.Error("the run was not rewound")
+	}
+}
+
+func TestConversationThatBreaksTheServerDoesNotHoldOthers(t *testing.T) {
+	t.Parallel()
+	h := startNode(t, "", func(r llmtest.Request) llmtest.Reply {
+		if strings.Contains(r.Body, "poison") {
+			return llmtest.Reply{Drop: true}
+		}
+		return llmtest.Text("ok")
+	})
+	h.say("bad", "poison")
+	h.say("bad", "hello")
+	h.say("good", "hello")
+	h.await("good", "idle", 1)
+	if d := h.await("bad", "idle", 1); d.Attempts+d.Dead > 0 {
+		t.Errorf("%+v", d.RunInfo)
+	}
+}

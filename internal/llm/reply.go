@@ -1,0 +1,199 @@
+package llm
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// reply is a model's response, with the differences between servers removed.
+type reply struct {
+	content string // may contain reasoning in <think> tags
+	refusal string
+	finish  string // in lower case
+	extra   extra
+	calls   []proposal
+	usage   Usage
+}
+
+// proposal is a tool call that has not been checked.
+type proposal struct {
+	id, name string
+	args     any // a string of JSON, unless the server is lax
+	extra    extra
+}
+
+// parseResponse interprets a response. hide removes secrets from the server's error messages.
+func parseResponse(status int, body []byte, hide func(string) string) (*reply, *failure) {
+	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
+	v, isJSON := decode(body)
+	if list, ok := v.([]any); ok && len(list) > 0 {
+		v = list[0]
+	}
+	root := asObject(v)
+	if !isJSON {
+		root = assembleStream(body)
+	}
+	choice := firstChoice(root)
+	for _, o := range []object{root, choice} {
+		if message, inner, found := errorIn(o); found {
+			if status == http.StatusOK {
+				status = cmp.Or(inner, status)
+			}
+			return nil, classify(status, hide(message))
+		}
+	}
+	m := choice.object("message")
+	finish := strings.ToLower(choice.text("finish_reason"))
+	switch {
+	case status != http.StatusOK:
+		return nil, classify(status, hide(cmp.Or(root.text("message"), root.text("detail"), string(body))))
+	case finish == "error":
+		return nil, &failure{cause: faulty, text: `the reply ended with the finish reason "error"`}
+	case m == nil && finish == "":
+		return nil, &failure{cause: faulty, text: "the response is not a complete chat completion: " + cmp.Or(oneLine(hide(string(body)), 200), "it is empty"),
+			hint: "check that base_url is an OpenAI-compatible API, and any proxy in between"}
+	}
+	r := &reply{content: contentText(m["content"]), refusal: m.text("refusal"), finish: finish, usage: parseUsage(root.object("usage")),
+		extra: extraOf(m, "role", "content", "refusal", "tool_calls", "function_call", "tool_call_id")}
+	for _, part := range m.list("content") {
+		r.refusal += asObject(part).text("refusal")
+	}
+	calls := m.list("tool_calls")
+	if len(calls) == 0 {
+		calls = m.list("function_call")
+	}
+	for _, c := range calls {
+		r.calls = append(r.calls, parseProposal(asObject(c)))
+	}
+	if len(calls) == 0 && m.text("tool_calls") != "" {
+		r.finish = "tool_calls" // the model meant to call a tool, so its text is no answer
+	}
+	return r, nil
+}
+
+func firstChoice(root object) object {
+	if choices := root.list("choices"); len(choices) > 0 {
+		return asObject(choices[0])
+	}
+	return nil
+}
+
+func parseProposal(c object) proposal {
+	function := c.object("function")
+	if function == nil {
+		function = c
+	}
+	args := function["arguments"]
+	for _, key := range []string{"parameters", "args", "input"} { // ignoring these would run the call without its arguments
+		if args == nil {
+			args = function[key]
+		}
+	}
+	return proposal{id: c.text("id"), name: strings.TrimSpace(function.text("name")), args: args,
+		extra: extraOf(c, "id", "type", "function", "index", "name", "arguments", "parameters", "args", "input")}
+}
+
+// contentText returns the text of a content member, which is a string or an array of parts.
+func contentText(content any) string {
+	parts, isList := content.([]any)
+	if !isList {
+		parts = []any{content}
+	}
+	var text strings.Builder
+	for _, part := range parts {
+		if s, ok := part.(string); ok {
+			text.WriteString(s)
+		} else if o := asObject(part); slices.Contains([]string{"", "text", "output_text"}, o.text("type")) {
+			text.WriteString(o.text("text"))
+		}
+	}
+	return text.String()
+}
+
+// extraOf returns the members of o that are not known and not null. Known keys are compared without case, as some servers do.
+func extraOf(o object, known ...string) extra {
+	x := extra{}
+	for key, value := range o {
+		if value != nil && !slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, key) }) {
+			x[clean(key)] = encode(portable(value, 0))
+		}
+	}
+	return x
+}
+
+// normalEnds holds the finish reasons of a complete reply. An unknown reason is not taken for success.
+var normalEnds = []string{"", "stop", "tool_calls", "tool_call", "function_call", "tool_use", "eos", "eos_token", "end", "end_turn", "stop_sequence", "complete", "completed"}
+
+func (r *reply) isComplete() bool { return slices.Contains(normalEnds, r.finish) }
+
+func (r *reply) isCutOff() bool {
+	return slices.Contains([]string{"length", "model_length", "max_tokens", "max_output_tokens"}, r.finish)
+}
+
+// defect explains why neither the text nor the calls of the reply can be used. It returns "" if they can.
+func (r *reply) defect(tools toolset) string {
+	text := r.answer()
+	switch {
+	case strings.TrimSpace(r.refusal) != "":
+		return "the model refused: " + oneLine(r.refusal, 1000)
+	case r.isCutOff() && len(r.calls) == 0:
+		return "the reply was cut off at the token limit; raise max_tokens or the server's context size. It begins: " + oneLine(text, 1000)
+	case !r.isComplete() && !r.isCutOff():
+		return fmt.Sprintf("the server stopped the reply with the finish reason %q", oneLine(r.finish, 100))
+	case len(r.calls) > 0:
+		return ""
+	case isCallAsText(text, tools):
+		return "the model wrote a tool call as text, which is never performed; check the server's tool call parser or chat template"
+	case strings.HasPrefix(r.finish, "tool_") || r.finish == "function_call":
+		return "the server announced a tool call but sent none; check its tool call parser"
+	case strings.Trim(text, "\uFFFD\uFEFF\u200B \t\r\n") == "":
+		return "the model's reply is empty"
+	}
+	return ""
+}
+
+// answer returns the content without the reasoning at its start.
+func (r *reply) answer() string {
+	text := strings.TrimSpace(clean(r.content))
+	// Some chat templates put the opening tag into the prompt.
+	before, after, found := strings.Cut(text, "</think>")
+	if found && !strings.Contains(before, "<think>") && (before == "" || after == "" || strings.HasSuffix(before, "\n") || after[0] == '\n') {
+		text = strings.TrimSpace(after)
+	}
+	for {
+		i := slices.IndexFunc(reasoningTags, func(tags [2]string) bool { return strings.HasPrefix(text, tags[0]) })
+		if i < 0 {
+			return text
+		}
+		_, after, _ := strings.Cut(text, reasoningTags[i][1]) // empty if the block is not closed
+		text = strings.TrimSpace(after)
+	}
+}
+
+var reasoningTags = [][2]string{{"<think>", "</think>"}, {"<thinking>", "</thinking>"}, {"<thought>", "</thought>"}, {"[THINK]", "[/THINK]"}}
+
+// callMarkers start a tool call in the formats of common model families.
+var callMarkers = []string{"<tool_call", "<function=", "<function_call", "<invoke ", "[TOOL_CALLS]", "[TOOL_REQUEST]", "<|python_tag|>", "<|tool_call", "<｜tool▁call", "to=functions."}
+
+// isCallAsText reports whether text is a tool call that the server failed to parse.
+func isCallAsText(text string, tools toolset) bool {
+	namesTool := func(s string) bool {
+		return slices.ContainsFunc(tools, func(t *offer) bool { return strings.Contains(s, t.alias) || strings.Contains(s, t.name) })
+	}
+	for _, marker := range callMarkers {
+		if before, after, found := strings.Cut(text, marker); found && (before == "" || namesTool(after) || strings.Contains(after, `"arguments"`)) {
+			return true
+		}
+	}
+	v, _ := decode([]byte(strings.TrimPrefix(strings.Trim(text, "`"), "json")))
+	if list, ok := v.([]any); ok && len(list) > 0 {
+		v = list[0]
+	}
+	o := asObject(v)
+	p := parseProposal(o)
+	return p.args != nil && tools.find(p.name) != nil || len(tools) > 0 && (p.name != "" && o["arguments"] != nil || len(o.list("tool_calls")) > 0)
+}

@@ -1,0 +1,80 @@
+package llm
+
+import (
+	"fmt"
+	"maps"
+)
+
+// request is the variable part of a chat request.
+type request struct {
+	history   history
+	tools     []*offer
+	maxTokens int64 // 0: the server's default
+}
+
+// body returns the JSON of a request. limitField names the field for maxTokens.
+func (r request) body(f *File, limitField string) []byte {
+	body := map[string]any{}
+	maps.Copy(body, f.options)
+	body["model"], body["messages"] = f.Model, r.messages(f.prompt)
+	if r.maxTokens > 0 {
+		body[limitField] = r.maxTokens
+	}
+	var tools []object
+	for _, t := range r.tools {
+		function := object{"name": t.alias, "parameters": t.parameters}
+		if t.description != "" {
+			function["description"] = t.description
+		}
+		tools = append(tools, object{"type": "function", "function": function})
+	}
+	if len(tools) > 0 {
+		body["tools"] = tools
+	} else { // servers reject these without tools
+		delete(body, "tool_choice")
+		delete(body, "parallel_tool_calls")
+	}
+	return encode(body)
+}
+
+func (r request) messages(prompt string) (all []object) {
+	if prompt != "" {
+		all = append(all, object{"role": "system", "content": prompt})
+	}
+	for _, e := range r.history {
+		if e.Omitted > 0 {
+			e.User += fmt.Sprintf("\n\n[Your first %d turns of tool calls for this message have taken place, but are no longer shown.]", e.Omitted)
+		}
+		all = append(all, object{"role": "user", "content": e.User})
+		for _, t := range e.Turns {
+			all = append(all, t.message())
+			for _, c := range t.Calls {
+				all = append(all, object{"role": "tool", "tool_call_id": c.ID, "content": c.Result})
+			}
+		}
+	}
+	return all
+}
+
+func (t turn) message() object {
+	m := t.Extra.with(object{"role": "assistant", "content": t.Text})
+	if t.Text == "" {
+		m["content"] = nil
+	}
+	var calls []object
+	for _, c := range t.Calls {
+		calls = append(calls, c.Extra.with(object{"id": c.ID, "type": "function", "function": object{"name": c.Name, "arguments": c.Args}}))
+	}
+	if len(calls) > 0 {
+		m["tool_calls"] = calls
+	}
+	return m
+}
+
+// with adds the fields to o and returns it.
+func (x extra) with(o object) object {
+	for key, value := range x {
+		o[key] = value
+	}
+	return o
+}

@@ -1,0 +1,227 @@
+package llm
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/google/jsonschema-go/jsonschema"
+)
+
+const (
+	maxSchema      = 64 << 10 // bytes of a schema that is offered unabridged
+	maxSchemaNodes = 5000     // subschemas after references are expanded
+)
+
+// These keywords hold a subschema or a list of them, and a map of them.
+var (
+	subschemaKeywords = []string{"items", "prefixItems", "additionalItems", "unevaluatedItems", "contains", "additionalProperties",
+		"unevaluatedProperties", "propertyNames", "allOf", "anyOf", "oneOf", "not", "if", "then", "else", "contentSchema"}
+	schemaMapKeywords = []string{"properties", "patternProperties", "dependentSchemas", "dependencies"}
+)
+
+// prepareSchema returns the schema to offer to the model, and the validator for arguments. The offered schema is always
+// usable: an object with properties and without references. The error says why there is no validator.
+func prepareSchema(raw []byte) (offered object, validator *jsonschema.Resolved, err error) {
+	v, ok := decode(raw)
+	root := asObject(portable(v, 0))
+	if len(raw) > 0 && (!ok || v != nil && root == nil) {
+		err = errors.New("it is not a JSON object")
+	}
+	x := expander{root: root}
+	offered = asObject(x.expand(map[string]any(root), []string{"#"}))
+	if offered == nil {
+		offered = object{}
+	}
+	if kind := offered.text("type"); kind != "" && kind != "object" {
+		err = fmt.Errorf("its type is %s, not object", oneLine(kind, 40))
+	}
+	offered["type"] = "object"
+	if err = errors.Join(err, x.err); err == nil {
+		validator, err = compileSchema(offered)
+	}
+	if offered.object("properties") == nil {
+		offered["properties"] = map[string]any{}
+	}
+	if len(encode(offered)) > maxSchema {
+		offered = simpleSchema(offered)
+	}
+	return offered, validator, err
+}
+
+// expander copies a schema and replaces each reference by its target. Many servers reject references, and the validator
+// overflows the stack on a cycle of them.
+type expander struct {
+	root  object
+	nodes int
+	size  int   // bytes copied from the schema so far
+	err   error // why the copy is more permissive than the original
+}
+
+// expand copies a schema or a list of schemas. path holds the references that are being expanded.
+func (x *expander) expand(v any, path []string) any {
+	if list, ok := v.([]any); ok {
+		copied := make([]any, len(list))
+		for i, item := range list {
+			copied[i] = x.expand(item, path)
+		}
+		return copied
+	}
+	schema, ok := v.(map[string]any)
+	if !ok {
+		return v
+	}
+	copied := map[string]any{}
+	if x.nodes++; x.nodes > maxSchemaNodes || x.size > 16*maxSchema || len(path) > maxDepth/4 {
+		x.err = errors.New("it is too large")
+		return copied
+	}
+	for _, key := range slices.Sorted(maps.Keys(schema)) { // sorted, so that the limits cut the same parts each time
+		switch value := schema[key]; {
+		case strings.HasPrefix(key, "$"), key == "definitions", value == nil && key != "const":
+		case slices.Contains(subschemaKeywords, key):
+			copied[key] = x.expand(value, path)
+		case slices.Contains(schemaMapKeywords, key):
+			members := map[string]any{}
+			for _, name := range slices.Sorted(maps.Keys(asObject(value))) {
+				members[name] = x.expand(asObject(value)[name], path)
+				x.size += len(name)
+			}
+			copied[key] = members
+		default:
+			copied[key] = value
+			x.size += len(encode(value))
+		}
+	}
+	if copied["type"] == "array" && copied["items"] == nil {
+		copied["items"] = map[string]any{}
+	}
+	if ref, ok := schema["$ref"].(string); ok {
+		target := x.lookup(ref)
+		if target == nil || slices.Contains(path, ref) {
+			x.err = fmt.Errorf("the reference %q is recursive or has no target in the schema", oneLine(ref, 100))
+			return copied
+		}
+		expanded := asObject(x.expand(map[string]any(target), append(slices.Clip(path), ref)))
+		for key, value := range expanded {
+			if _, isSet := copied[key]; !isSet {
+				copied[key] = value
+			} else if key != "description" && key != "title" && key != "default" && string(encode(value)) != string(encode(copied[key])) {
+				return map[string]any{"allOf": []any{map[string]any(expanded), x.expand(withoutRef(schema), path)}}
+			}
+		}
+	}
+	return copied
+}
+
+func withoutRef(schema map[string]any) map[string]any {
+	schema = maps.Clone(schema)
+	delete(schema, "$ref")
+	return schema
+}
+
+// lookup returns the target of a reference within the schema, or nil.
+func (x *expander) lookup(ref string) object {
+	pointer, isLocal := strings.CutPrefix(ref, "#/")
+	pointer, err := url.PathUnescape(pointer)
+	if !isLocal || err != nil {
+		return nil
+	}
+	var v any = map[string]any(x.root)
+	for part := range strings.SplitSeq(pointer, "/") {
+		list, _ := v.([]any)
+		if i, err := strconv.Atoi(part); err == nil && i >= 0 && i < len(list) {
+			v = list[i]
+		} else {
+			v = asObject(v)[strings.ReplaceAll(strings.ReplaceAll(part, "~1", "/"), "~0", "~")]
+		}
+	}
+	return asObject(v)
+}
+
+func compileSchema(schema object) (_ *jsonschema.Resolved, err error) {
+	defer recoverAs(&err)
+	var s jsonschema.Schema
+	if err := json.Unmarshal(encode(schema), &s); err != nil {
+		return nil, err
+	}
+	if err := adjustSchema(&s); err != nil {
+		return nil, err
+	}
+	return s.Resolve(nil)
+}
+
+// adjustSchema works around the validator, in s and its subschemas.
+func adjustSchema(s *jsonschema.Schema) (err error) {
+	if s == nil {
+		return nil
+	}
+	if s.Ref != "" || s.DynamicRef != "" { // under a keyword in unusual case, which the expander does not follow
+		return errors.New("it has a reference in an unknown keyword")
+	}
+	if m := s.MultipleOf; m != nil && *m != float64(int64(*m)) {
+		s.MultipleOf = nil // the validator divides in binary, and finds that 19.99 is no multiple of 0.01
+	}
+	for _, name := range append(slices.Clip(s.Types), s.Type) {
+		if name != "" && !slices.Contains(jsonTypes, name) { // the validator would refuse every value
+			return fmt.Errorf("the type %q is not one of %s", oneLine(name, 40), strings.Join(jsonTypes, ", "))
+		}
+	}
+	children := slices.Concat(s.AllOf, s.AnyOf, s.OneOf, s.PrefixItems, s.ItemsArray, []*jsonschema.Schema{s.Items, s.AdditionalItems, s.UnevaluatedItems,
+		s.Contains, s.AdditionalProperties, s.UnevaluatedProperties, s.PropertyNames, s.Not, s.If, s.Then, s.Else, s.ContentSchema})
+	for _, m := range []map[string]*jsonschema.Schema{s.Properties, s.PatternProperties, s.DependentSchemas, s.DependencySchemas} {
+		children = slices.AppendSeq(children, maps.Values(m))
+	}
+	for _, child := range children {
+		if err := adjustSchema(child); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var jsonTypes = []string{"string", "number", "integer", "boolean", "object", "array", "null"}
+
+// validate checks arguments, which must be valid JSON.
+func validate(validator *jsonschema.Resolved, args string) (err error) {
+	defer recoverAs(&err)
+	var v any
+	if err := json.Unmarshal([]byte(args), &v); err != nil {
+		return err
+	}
+	return validator.Validate(v)
+}
+
+// recoverAs turns a panic of the validator into an error, so that an odd schema cannot fail every step.
+func recoverAs(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("the schema validator failed: %v", p)
+	}
+}
+
+// simpleSchema keeps only the names, types and descriptions of the first hundred properties.
+func simpleSchema(schema object) object {
+	original, properties := schema.object("properties"), map[string]any{}
+	names := slices.Sorted(maps.Keys(original))
+	for _, name := range names[:min(len(names), 100)] {
+		p, simple := original.object(name), map[string]any{}
+		if kind := p.text("type"); slices.Contains(jsonTypes, kind) {
+			simple["type"] = kind
+		}
+		if simple["type"] == "array" {
+			simple["items"] = map[string]any{}
+		}
+		if text := p.text("description"); text != "" {
+			simple["description"] = truncate(text, 256)
+		}
+		if len(name) <= 255 {
+			properties[name] = simple
+		}
+	}
+	return object{"type": "object", "properties": properties}
+}

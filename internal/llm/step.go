@@ -1,0 +1,169 @@
+package llm
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"postrider/agent"
+)
+
+// Limits of the inputs that a run holds while it waits for calls.
+const (
+	maxHeld      = 1000
+	maxHeldBytes = 2 << 20
+)
+
+// commitMargin is the part of a step's time that requests may not use. A step that returns late is a failed attempt.
+const commitMargin = 10 * time.Second
+
+// step is a step in progress.
+type step struct {
+	*Agent
+	*state
+	run     string
+	effects agent.Effects
+}
+
+// hasWork reports whether the model can take a turn.
+func (s *step) hasWork() bool { return !s.awaitsResults() && (s.Current != nil || len(s.Held) > 0) }
+
+// hold queues a user's input.
+func (s *step) hold(in *agent.Input) {
+	text := userText(in.Data)
+	if textSize(text) > s.file.maxHistory {
+		// An answer to a part of the input would pass for an answer to all of it.
+		s.emitError(in.ID, fmt.Sprintf("the input has %d bytes, but max_history allows %d", textSize(text), s.file.maxHistory))
+		return
+	}
+	if len(s.Held) >= maxHeld || len(encode(s.Held)) > maxHeldBytes {
+		s.emitError(in.ID, fmt.Sprintf("the input was not answered, because %d earlier inputs already wait for an unfinished call", len(s.Held)))
+		return
+	}
+	s.Held = append(s.Held, heldInput{in.ID, text})
+}
+
+// userText returns an input's text field, or else its JSON.
+func userText(data []byte) string {
+	var fields map[string]json.RawMessage
+	var text string
+	if json.Unmarshal(data, &fields) != nil || json.Unmarshal(fields["text"], &text) != nil || strings.TrimSpace(text) == "" {
+		text = cmp.Or(string(data), "null")
+	}
+	return clean(text)
+}
+
+// advance lets the model take one turn, unless a budget is exhausted.
+func (s *step) advance(ctx context.Context, lastError string) error {
+	if s.Current == nil {
+		next := s.Held[0]
+		s.Held, s.Current, s.History = s.Held[1:], &progress{Input: next.ID}, append(s.History, exchange{User: next.Text})
+	}
+	if s.effects.Pause = s.renewBudgets(); s.effects.Pause != "" {
+		return nil
+	}
+	requestCtx := ctx
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		requestCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(commitMargin, time.Until(deadline)/10)))
+		defer cancel()
+	}
+	tools, err := s.catalog.current(requestCtx)
+	if _, isOutage := errors.AsType[*agent.OutageError](err); isOutage || ctx.Err() != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	} else if err != nil {
+		s.effects.Pause = oneLine(err.Error(), 800)
+		return nil
+	}
+	t := s.newAttempt(s.History.bounded(s.file.maxHistory), tools, lastError)
+	r, f := t.run(requestCtx)
+	s.Usage.add(t.usage)
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case f == nil:
+		s.History = t.history
+		s.takeReply(r, t.tools)
+	case f.cause == unavailable:
+		return t.outage(f)
+	case f.cause == misconfigured:
+		s.effects.Pause = oneLine("model server "+s.file.endpoint.Host+": "+f.withHint(), 800)
+	default:
+		s.abandon(f)
+	}
+	return nil
+}
+
+// renewBudgets returns the reason to pause if a budget is exhausted, and grants the allowance that applies after the resume.
+func (s *step) renewBudgets() string {
+	var reasons []string
+	if s.Current.Turns >= s.file.maxTurns {
+		reasons = append(reasons, fmt.Sprintf("turn budget exhausted: %d turns for one input without an answer (max_turns)", s.Current.Turns))
+		s.Current.Turns = 0
+	}
+	if used, limit := s.Usage.tokens()-s.BudgetFrom, s.file.maxRunTokens; limit > 0 && used >= limit {
+		reasons = append(reasons, fmt.Sprintf("token budget exhausted: %d of %d tokens used (max_run_tokens)", used, limit))
+		s.BudgetFrom = s.Usage.tokens()
+	}
+	if len(reasons) == 0 {
+		return ""
+	}
+	return strings.Join(reasons, "; ") + "; resume the run to grant the same amount again"
+}
+
+// takeReply records a turn. A reply without calls ends the input.
+func (s *step) takeReply(r *reply, tools toolset) {
+	s.Usage.Turns++
+	s.Current.Turns++
+	defect, answer := r.defect(tools), r.answer()
+	data := encode(object{"text": answer})
+	switch {
+	case defect != "":
+		s.fail(defect)
+	case len(r.calls) > 0:
+		s.addCalls(r, tools)
+	case len(data) > s.maxRecord:
+		s.fail(fmt.Sprintf("the answer has %d bytes, but --max-record allows %d. It begins: %s", len(data), s.maxRecord, oneLine(answer, 1000)))
+	default:
+		s.effects.Events = append(s.effects.Events, agent.Event{Type: TypeAnswer, Data: data, Subject: s.Current.Input})
+		if len(encode(r.extra)) > s.file.maxHistory/4 { // long reasoning would push the conversation out of the history
+			r.extra = nil
+		}
+		s.finish(turn{Text: truncate(answer, s.file.maxHistory/2), Extra: r.extra})
+	}
+}
+
+// abandon ends an input for which no request succeeds. It removes the likely cause, so that the next input need not.
+func (s *step) abandon(f *failure) {
+	reason := "the model server fails on this input: " + f.withHint()
+	if !f.dependsOnContent() { // no shorter history was tried, so an earlier exchange may be the cause
+		s.History = s.History.trimmed(s.History.size() / 2)
+	}
+	if len(s.History.last().Turns) > 0 {
+		s.History = s.History.withoutResults()
+		s.fail(reason)
+		return
+	}
+	s.emitError(s.Current.Input, reason)
+	s.Current, s.History = nil, s.History[:len(s.History)-1]
+}
+
+// fail ends the current input without an answer. Servers require an assistant message before the next user message.
+func (s *step) fail(reason string) {
+	s.emitError(s.Current.Input, reason)
+	s.finish(turn{Text: "[No answer was given.]"})
+}
+
+func (s *step) finish(last turn) {
+	s.Current, s.History.last().Turns = nil, append(s.History.last().Turns, last)
+}
+
+func (s *step) emitError(input, reason string) {
+	s.warn("error", "an input ended without an answer; see the run's error event", "run", s.run)
+	data := encode(object{"text": truncate(reason, s.maxRecord-len(`{"text":""}`))})
+	s.effects.Events = append(s.effects.Events, agent.Event{Type: TypeError, Data: data, Subject: input})
+}
