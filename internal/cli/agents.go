@@ -8,14 +8,15 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/internal/kind"
+	"postrider/internal/llm"
 	"postrider/internal/record"
 )
 
 // hostAgents creates an agent for each value of --agent. An agent starts no process before its first step.
-func hostAgents(specs []string, o kind.ExecOptions, _ agent.Tools) (map[string]agent.Agent, error) {
+func hostAgents(specs []string, o kind.ExecOptions, models llm.Options) (map[string]agent.Agent, error) {
 	agents := map[string]agent.Agent{}
 	for _, spec := range specs {
-		name, hosted, err := hostAgent(spec, o)
+		name, hosted, err := hostAgent(spec, o, models)
 		if agents[name] != nil {
 			return nil, usagef("agent %s is specified more than once", name)
 		}
@@ -28,10 +29,24 @@ func hostAgents(specs []string, o kind.ExecOptions, _ agent.Tools) (map[string]a
 }
 
 // keyVariables lists the environment variables from which the agents read API keys.
-func keyVariables([]string) []string { return nil }
+// It skips invalid values, which hostAgents reports.
+func keyVariables(specs []string) (names []string) {
+	for _, spec := range specs {
+		if _, kindName, path, err := kind.ParseSpec(spec); err == nil && kindName == "llm" {
+			if f, err := llm.Load(path); err == nil && f.KeyEnv != "" {
+				names = append(names, f.KeyEnv)
+			}
+		}
+	}
+	return names
+}
 
-func hostAgent(flag string, o kind.ExecOptions) (name string, hosted kind.Hosted, err error) {
+func hostAgent(flag string, o kind.ExecOptions, models llm.Options) (name string, hosted kind.Hosted, err error) {
 	name, kindName, spec, err := kind.ParseSpec(flag)
+	if err == nil && kindName == "llm" {
+		hosted, err = hostModel(name, spec, models)
+		return name, hosted, err
+	}
 	if err == nil {
 		hosted, err = kind.New(kindName, name, spec, o)
 	}
@@ -43,7 +58,7 @@ func hostAgent(flag string, o kind.ExecOptions) (name string, hosted kind.Hosted
 
 // dryRunAgent starts the agent described by one --agent value, invokes it for a step that is not committed, and stops it.
 func dryRunAgent(ctx context.Context, spec string, topics record.Topics, timeout time.Duration) (*executor.Dry, error) {
-	name, hosted, err := hostAgent(spec, kind.ExecOptions{Procs: 1, StepTimeout: timeout})
+	name, hosted, err := hostAgent(spec, kind.ExecOptions{Procs: 1, StepTimeout: timeout}, llm.Options{})
 	if err != nil {
 		return nil, err
 	}

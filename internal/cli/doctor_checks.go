@@ -229,6 +229,9 @@ func checkEpoch(clock finding, now time.Time, epoch int64) finding {
 func checkAgent(ctx context.Context, d doctorFlags, agent string) finding {
 	name, _, _ := strings.Cut(kind.Redact(agent), "=")
 	check := "agent " + name
+	if name, kindName, path, err := kind.ParseSpec(agent); err == nil && kindName == "llm" {
+		return checkModel(ctx, d, name, path)
+	}
 	dry, err := dryRunAgent(ctx, agent, d.Topics, d.StepTimeout)
 	switch {
 	case err != nil:

@@ -16,13 +16,14 @@ func (a *app) initCommand() *cobra.Command {
 	var lang string
 	c := &cobra.Command{
 		Use:   "init DIR",
-		Short: "Write a working agent in Python, Node.js or Go",
-		Long: `Write a small agent into DIR, and print the commands that run it from the current directory. The agent counts the inputs
-of each run and publishes an event for each. It is named after DIR, and needs no libraries.
+		Short: "Write a working agent in Python, Node.js or Go, or an LLM agent",
+		Long: `Write a small agent into DIR, and print the commands that run it from the current directory. The agent is named after DIR,
+and needs no libraries. In a programming language, it counts the inputs of each run and publishes an event for each.
 
   --lang python   agent.py, for Python 3.9 or later
   --lang node     agent.mjs, for Node.js 18 or later
   --lang go       main.go and go.mod, for Go 1.21 or later
+  --lang llm      agent.md, an assistant for a model server such as Ollama
 
 DIR is created if it does not exist. No file is overwritten: an existing go.mod is kept, and if the agent's source file
 exists, the command fails with exit code 4.`,
@@ -32,7 +33,7 @@ exists, the command fails with exit code 4.`,
 
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 	}
-	c.Flags().StringVar(&lang, "lang", "python", "`LANGUAGE` of the agent: python, node or go")
+	c.Flags().StringVar(&lang, "lang", "python", "`LANGUAGE` of the agent: python, node, go or llm")
 	return c
 }
 
@@ -53,6 +54,9 @@ func (a *app) initAgent(dir, lang string) error {
 		return fmt.Errorf("write the agent: %w", err)
 	}
 	name := agentNameFrom(filepath.Base(absolute))
+	if language.IsLLM() {
+		return a.printModelStart(name, files)
+	}
 	dev := fmt.Sprintf("%s dev --agent %s=exec:%s", programName(), name, shellQuote(shellCommand(language.Command(dir))))
 	send := fmt.Sprintf(`%s send %s run-1 --data '{"hello": 1}' --wait`, programName(), name)
 	if a.output != "table" {
@@ -60,6 +64,19 @@ func (a *app) initAgent(dir, lang string) error {
 	}
 	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, send it an input:\n\n  %s\n",
 		strings.Join(files, " and "), dev, send)
+	return err
+}
+
+// printModelStart prints the commands that check, run and talk to a new LLM agent.
+func (a *app) printModelStart(name string, files []string) error {
+	flag := fmt.Sprintf("--agent %s=llm:%s", name, shellQuote(files[0]))
+	doctor, dev, chat := programName()+" doctor "+flag, programName()+" dev "+flag, programName()+" chat "+name
+	if a.output != "table" {
+		send := fmt.Sprintf(`%s send %s run-1 --data '{"text": "Hello"}' --wait`, programName(), name)
+		return a.printJSON(object("agent", name, "lang", "llm", "files", files, "doctor", doctor, "dev", dev, "send", send, "chat", chat))
+	}
+	_, err := fmt.Fprintf(a.Stdout, "Created %s. Set its model and base_url, and check that the model responds:\n\n  %s\n\n"+
+		"Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, talk to it:\n\n  %s\n", files[0], doctor, dev, chat)
 	return err
 }
 

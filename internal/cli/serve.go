@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/llm"
+	"postrider/internal/record"
 	"postrider/node"
 )
 
@@ -21,10 +23,11 @@ func (a *app) serveCommand() *cobra.Command {
 start creates the database and sets the node name permanently, so later starts may omit --node. Only one node process
 can use a database at a time.
 
-There are three kinds of agents:
+There are four kinds of agents:
 
   --agent counter=exec:'python3 counter.py'   a child process, started with sh -c, that reads and writes JSON lines
   --agent counter=http://127.0.0.1:8000/step  a web service that receives the same JSON by POST; short for http:URL
+  --agent helper=llm:helper.md                a language model, with its settings, tools and prompt in a Markdown file
   --agent counter=go:counter                  an agent compiled into the binary
 
 ` + brokerHelp + "\n\n" + inputsHelp,
@@ -124,7 +127,8 @@ func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
 	if f.Tools, err = loadTools(f.tools, f.agentSpecs, a.Log); err != nil {
 		return err
 	}
-	if f.Agents, err = hostAgents(f.agentSpecs, f.exec, f.Tools); err != nil {
+	models := llm.Options{Tools: f.Tools, Topics: record.Topics{Root: f.TopicRoot}, MaxRecord: f.Steps.MaxRecord, Logger: a.Log}
+	if f.Agents, err = hostAgents(f.agentSpecs, f.exec, models); err != nil {
 		return err
 	}
 	n, err := node.Open(ctx, a.db, f.Options)

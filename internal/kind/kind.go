@@ -50,7 +50,7 @@ func ParseSpec(s string) (name, kind, spec string, err error) {
 }
 
 // New returns a host for the agent that ParseSpec parsed. No process starts before the first step. New returns an error
-// that wraps ErrNoProgram if it can tell that an exec agent's program cannot be run.
+// that wraps ErrNoProgram if it can tell that an exec agent's program cannot be run. For the kind llm, use package llm.
 func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 	switch kind {
 	case "exec":
@@ -71,7 +71,7 @@ func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 		return nil, fmt.Errorf("agent %s: unknown Go agent %q; available: %s", name, spec,
 			strings.Join(slices.Sorted(maps.Keys(builtin)), ", "))
 	}
-	return nil, fmt.Errorf("agent %s: unknown kind %q; must be exec, http or go", name, kind)
+	return nil, fmt.Errorf("agent %s: unknown kind %q; must be exec, http, llm or go", name, kind)
 }
 
 // goHost runs an agent in this process. It does not recover from panics: the executor does, and logs the stack trace.

@@ -19,6 +19,8 @@ var (
 	nodeSource string
 	//go:embed templates/go/main.go
 	goSource string
+	//go:embed templates/agent.md
+	llmSource string
 )
 
 // goMod is not a template file, because go:embed cannot read from a directory that has a go.mod.
@@ -29,13 +31,13 @@ var ErrExists = errors.New("already exists")
 
 type file struct{ name, text string }
 
-// Language is the starter agent in one programming language.
+// Language is the starter agent in one programming language, or as the Markdown file of an LLM agent.
 type Language struct {
 	Name    string
 	aliases []string
 	source  file
-	support []file // written only if missing
-	command func(dir, source string) []string
+	support []file                            // written only if missing
+	command func(dir, source string) []string // nil for an LLM agent, which is not a program
 }
 
 var languages = []Language{
@@ -43,6 +45,7 @@ var languages = []Language{
 	// An .mjs file is a module whatever a package.json above it says.
 	{Name: "node", aliases: []string{"js", "javascript", "nodejs", "node.js"}, source: file{"agent.mjs", nodeSource}, command: interpretedBy("node")},
 	{Name: "go", aliases: []string{"golang"}, source: file{"main.go", goSource}, support: []file{{"go.mod", goMod}}, command: goRun},
+	{Name: "llm", aliases: []string{"markdown", "md"}, source: file{"agent.md", llmSource}},
 }
 
 func interpretedBy(program string) func(dir, source string) []string {
@@ -97,6 +100,9 @@ func Lookup(name string) (Language, error) {
 	}
 	return Language{}, fmt.Errorf("%q is not one of %s", name, strings.Join(Names(), ", "))
 }
+
+// IsLLM reports whether the agent is of kind llm, so that it has no Command.
+func (l Language) IsLLM() bool { return l.command == nil }
 
 // Command returns the program and arguments that run the agent in dir from the current directory.
 func (l Language) Command(dir string) []string { return l.command(filepath.Clean(dir), l.source.name) }
