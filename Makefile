@@ -7,11 +7,11 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores.
 SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
-PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates examples/thermostat examples/feed
+PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates testdata/tinymodel examples/thermostat examples/feed
 JS_SOURCE = internal/starter/templates/agent.mjs $(wildcard examples/order/*.js)
 JS_TOOLS = .ci/js
 
-.PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud test-fleet ci
+.PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud test-fleet test-models ci
 
 all: build test
 
@@ -35,7 +35,7 @@ race: # the race detector needs a C compiler and its headers; SQLite and its C r
 
 vet: # the last line is the only check for macOS
 	go vet ./...
-	go vet -tags faults,fleet ./...
+	go vet -tags faults,fleet,models ./...
 	go -C examples/embed vet ./...
 	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
 
@@ -98,5 +98,8 @@ test-cloud: # Mosquitto behind a proxy that enforces the limits of AWS IoT Core 
 
 test-fleet: # 20 nodes, a NATS cluster, two folds and PostgreSQL, killed under load; not part of ci
 	$(WITH_NATS) go test -tags faults,fleet -count 1 -timeout 15m ./internal/e2e -run '^TestFleetSurvivesKills$$'
+
+test-models: # an LLM agent with a scripted model in real servers; needs llama-server and ollama in the PATH; not part of ci
+	go test -tags faults,models -count 1 -timeout 15m ./internal/e2e -run '^TestRealModelServer'
 
 ci: lint lint-python lint-js vet build test race test-faults

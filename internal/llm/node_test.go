@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"postrider/agent"
@@ -63,38 +64,37 @@ func (h host) await(run, status string, turns int64) (d query.RunDetail) {
 
 func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 	t.Parallel()
-	const answerSize = 26 * 8
-	h := startNode(t, payTool+"max_history: 32KiB", func(r llmtest.Request) llmtest.Reply {
-		if r.Last().Role == "user" {
-			return llmtest.Calls("pay", `{"amount":1}`)
-		}
+	var turns atomic.Int64
+	h := startNode(t, payTool+"max_history: 12KiB", func(llmtest.Request) llmtest.Reply {
 		var text string
-		for len(text) < answerSize {
+		for len(text) < 400 {
 			text += rand.Text() // does not compress much
 		}
-		return llmtest.Text(text)
+		if turns.Add(1)%10 == 0 {
+			return llmtest.Text(text)
+		}
+		return llmtest.Calls("files_read_file", `{"path":"`+text+`"}`)
 	})
 	var sizes []int64
-	for turns := int64(0); turns <= 1000; turns += 10 {
-		if turns > 0 {
-			for range 5 {
+	for half := range int64(3) {
+		if half > 0 {
+			for range 50 {
 				h.say("r", "go")
 			}
-			if d := h.await("r", "idle", turns); len(d.State) > 34<<10 {
-				t.Fatalf("the state has %d bytes after %d turns", len(d.State), turns)
+			testkit.Eventually(t, "the model has taken 500 more turns", func() bool { return turns.Load() == 500*half })
+			if d := h.await("r", "idle", 500*half); len(d.State) > 14<<10 {
+				t.Fatalf("the state has %d bytes", len(d.State))
 			}
 		}
-		if turns%500 == 0 {
-			var size int64
-			if err := h.Store().Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &size); err != nil {
-				t.Fatal(err)
-			}
-			sizes = append(sizes, size)
+		var size int64
+		if err := h.Store().Get(context.Background(), "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", nil, &size); err != nil {
+			t.Fatal(err)
 		}
+		sizes = append(sizes, size)
 	}
 	first, second := sizes[1]-sizes[0], sizes[2]-sizes[1]
 	t.Logf("the database grew by %d bytes in the first 500 turns, and by %d in the next", first, second)
-	if second > first*3/2 || second > 500*5000 {
+	if second > first*3/2 || second > 500*6000 {
 		t.Error("the growth is not linear, or each turn stores much of the history again")
 	}
 }
