@@ -128,12 +128,16 @@ type Stuck struct {
 	Paused     int64 // runs
 	DeadInputs int64
 	Held       int64 // branches held up by a record whose delivery has failed repeatedly
+
+	UncertainCalls, AwaitingApproval int64
 }
 
-// CountStuck counts paused runs, dead inputs and held branches.
+// CountStuck counts paused runs, dead inputs, held branches and the calls that wait for an operator.
 func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
 	err = store.Get(ctx, `SELECT (SELECT count(*) FROM run WHERE status = 'paused'), (SELECT count(*) FROM inbox WHERE outcome = 'dead'),
-		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable)`, nil, &s.Paused, &s.DeadInputs, &s.Held)
+		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable),
+		(SELECT count(*) FROM call WHERE finished = 0 AND status = 'uncertain'), (SELECT count(*) FROM call WHERE finished = 0 AND status = 'awaiting_approval')`,
+		nil, &s.Paused, &s.DeadInputs, &s.Held, &s.UncertainCalls, &s.AwaitingApproval)
 	if err != nil {
 		return Stuck{}, fmt.Errorf("count stuck work: %w", err)
 	}

@@ -60,6 +60,7 @@ var exitStatuses = []struct {
 	{executor.ErrConflict, exitConflict, ""},
 	{syscall.EADDRINUSE, exitConflict, "check whether another postrider dev is running, or use --mqtt 127.0.0.1:0 to pick a free port"},
 	{syscall.EADDRNOTAVAIL, exitUsage, "listen on an address of this machine, such as 127.0.0.1:0"},
+	{errNoNode, exitUnreachable, ""},
 	{mqtt.ErrUnreachable, exitUnreachable, "check that the broker is running at this address"},
 	{mqtt.ErrTimeout, exitUnreachable, "check that the broker is responding and that no other service uses this address"},
 	{sqlite.ErrBusy, exitTryLater, "retry the command"},

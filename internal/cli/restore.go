@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/node"
@@ -38,6 +39,9 @@ database of a different node is never replaced (exit code 4).
 A restore undoes everything after the backup, as a rewind does. Every run continues from its state in the backup, on a
 new branch and in a new epoch, and folds abandon the events that are not in the backup. Commands and messages that were
 already sent cannot be recalled. Inputs that the node received after the backup must be sent again.
+
+Every unfinished tool call becomes uncertain, because the lost history may have performed it. So do the calls that
+follow from inputs that were pending in the backup. Settle them with postrider calls retry or postrider calls resolve.
 
 A restore in place keeps all steps, including those taken after a rollback. Records that are not shipped yet move to the
 new branch, because their keys may have been used before the rollback. An ordinary backup keeps its keys.
@@ -100,10 +104,17 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		return err
 	}
 	flush()
+	uncertain, err := a.countUncertain(context.WithoutCancel(ctx))
+	if err != nil { // the restore itself has succeeded
+		a.Log.Warn("cannot count the uncertain calls; list them with postrider calls ls", "err", err)
+	}
 	if a.output != "table" {
 		pairs := []any{"db", a.db, "node", out.Node, "epoch", out.Epoch, "backup_epoch", out.BackupEpoch, "kept", out.OldPath}
 		if out.NewKeys+out.NewIDs > 0 {
 			pairs = append(pairs, "new_keys", out.NewKeys, "new_ids", out.NewIDs)
+		}
+		if uncertain > 0 {
+			pairs = append(pairs, "uncertain_calls", uncertain)
 		}
 		return a.printJSON(object(pairs...))
 	}
@@ -117,5 +128,20 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	if out.NewIDs > 0 {
 		fields = append(fields, "commands with new IDs", number(out.NewIDs)+"; a receiver of an earlier version executes one again if it already got it")
 	}
+	if uncertain > 0 {
+		fields = append(fields, "uncertain calls", number(uncertain)+"; list them with postrider calls ls --tenant '' --status uncertain")
+	}
 	return a.fields(append(fields, "next", "run postrider doctor, start the node, then resend any inputs that it received after the backup")...)
+}
+
+// countUncertain counts the uncertain calls in the restored database.
+func (a *app) countUncertain(ctx context.Context) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	defer cancel()
+	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true})
+	if err != nil {
+		return 0, err
+	}
+	stuck, err := query.CountStuck(ctx, store)
+	return stuck.UncertainCalls, errors.Join(err, store.Close())
 }

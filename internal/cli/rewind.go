@@ -32,8 +32,12 @@ select them with --inputs. If the target step returned "continue", the run first
 --inject input comes next, then all other inputs. If the target step ended the run, the run stays ended: --inject is
 rejected, and pending inputs wait for postrider runs reopen.
 
-The output lists what happens to each affected input, and the commands and messages that were already sent and cannot be
-recalled. Tables show at most 50 rows; -o json has them all. --dry-run prints the same report and changes nothing.
+Tool calls of the abandoned steps are cancelled if they have not started. A call that is started or uncertain blocks the
+run's later calls until it ends, and its result is not delivered. The calls of kept steps are not repeated.
+
+The output lists what happens to each affected input, the commands and messages that were already sent and cannot be
+recalled, and the calls that were or may have been performed and cannot be undone. Tables show at most 50 rows; -o json
+has them all. --dry-run prints the same report and changes nothing.
 
 The exit code is 3 if the run, the step or a selected input is not found. It is 4 if the run is not at --expect-step, or
 if an input cannot be injected or redelivered.`,
@@ -120,13 +124,23 @@ func (a *app) printRewound(out *admin.Rewound) error {
 	if out.Injected != "" {
 		pairs = append(pairs, "input injected", out.Injected)
 	}
+	if out.CancelledCalls > 0 {
+		pairs = append(pairs, "calls cancelled", number(out.CancelledCalls))
+	}
 	if out.DryRun {
 		pairs[4], pairs[5] = "dry run", "nothing was changed"
 	}
 	if err := a.fields(pairs...); err != nil {
 		return err
 	}
-	var sent, inputs [][]string
+	var sent, calls, inputs [][]string
+	for _, c := range out.Calls {
+		performed := "performed"
+		if c.Outcome == "" {
+			performed = "possibly performed"
+		}
+		calls = append(calls, []string{performed, c.ID, number(c.Step), c.Tool, c.Status, c.Outcome})
+	}
 	for _, s := range out.Sent {
 		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN), s.Kind, s.Type, truncate(s.Destination, 120), s.Branch})
 	}
@@ -135,6 +149,9 @@ func (a *app) printRewound(out *admin.Rewound) error {
 		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, truncate(in.ID, 120), in.Type})
 	}
 	if err := a.printLimited([]string{"CANNOT BE RECALLED", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
+		return err
+	}
+	if err := a.printLimited([]string{"CANNOT BE UNDONE", "CALL", "STEP", "TOOL", "STATUS", "OUTCOME"}, calls); err != nil {
 		return err
 	}
 	return a.printLimited([]string{"INPUT OUTCOME", "N", "RUN", "ID", "TYPE"}, inputs)

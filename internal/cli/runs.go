@@ -11,6 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/llm"
 	"postrider/internal/sqlite"
 )
 
@@ -87,6 +88,9 @@ func (a *app) runsShow() *cobra.Command {
 consumed, and a "to" row for each output: a record to publish over MQTT, or an input for a run on this node. The table
 shows at most 20 outputs per step; -o json has them all.
 
+A run with unfinished tool calls also shows the oldest 50 of them; while it waits for them, its status is idle. The run
+of an LLM agent also shows its usage: model turns and tokens on the live lineage.
+
 CORRELATION is shared by everything that descends from the same original input, on every node. CAUSATION is the ID of
 the input that directly caused the row's record or input. An external input has one only if its sender set it.`,
 		Example:           "  postrider runs show run-1\n  postrider runs show run-1 -o json | jq .state",
@@ -105,10 +109,19 @@ the input that directly caused the row's record or input. An external input has 
 				if err != nil {
 					return noRun(err)
 				}
+				calls, err := unfinishedCalls(ctx, store, a.tenant, given[0])
+				if err != nil {
+					return err
+				}
+				usage, isLLM := llm.UsageOf(d.State)
 				if a.output != "table" {
-					return a.printJSON(object("tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
+					pairs := []any{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 						"step", d.Step, "lsn", d.LSN, "state", raw(d.State), "branches", d.Branches, "chain", chainJSON(links),
-						"pending", d.Pending, "dead", d.Dead, "attempts", d.Attempts, "last_error", d.LastError, "wake_at", timestampOrNull(d.WakeUS)))
+						"pending", d.Pending, "dead", d.Dead, "attempts", d.Attempts, "last_error", d.LastError, "wake_at", timestampOrNull(d.WakeUS)}
+					if isLLM {
+						pairs = append(pairs, "usage", usage)
+					}
+					return a.printJSON(object(append(pairs, callPairs(calls)...)...))
 				}
 				pairs := []string{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
@@ -118,7 +131,13 @@ the input that directly caused the row's record or input. An external input has 
 				if d.WakeUS != 0 {
 					pairs = append(pairs, "wakes", timestamp(d.WakeUS))
 				}
+				if isLLM {
+					pairs = append(pairs, "usage", fmt.Sprintf("%d turns, %d input tokens, %d output tokens", usage.Turns, usage.InputTokens, usage.OutputTokens))
+				}
 				if err := a.fields(append(pairs, "state", truncate(string(d.State), 2000))...); err != nil {
+					return err
+				}
+				if err := a.printCallTable("UNFINISHED CALL", calls); err != nil {
 					return err
 				}
 				if err := a.blank(); err != nil {

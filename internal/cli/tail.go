@@ -39,6 +39,9 @@ func (a *app) runsTail() *cobra.Command {
   dead     an input was dead-lettered
   status   the run is waiting for a timer or a retry, is paused, done or failed, or its agent is not hosted
 
+The result of a tool call appears as the input of a step. Unfinished calls do not appear; postrider calls ls --run RUN
+lists them.
+
 The node does not have to be running. With -o jsonl, each line is a JSON object with a "kind" field. -o json prints the
 same, because the stream has no end. With --until-done, the exit code is 0 whether the run is done or failed.`,
 		Example: "  postrider runs tail run-1\n" +

@@ -123,6 +123,13 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
 	l, err := query.EffectsOf(ctx, store, in.Branch, in.Step)
+	var calls []query.CallInfo
+	if err == nil {
+		calls, err = query.CallsOfStep(ctx, store, in.Branch, in.Step)
+	}
+	if err == nil {
+		err = readResults(ctx, store, calls[:min(len(calls), shownCalls)])
+	}
 	if err != nil {
 		return fmt.Errorf("input %s of run %s was consumed, but its step cannot be shown: %w", in.ID, in.Run, err)
 	}
@@ -145,16 +152,16 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 			commands = append(commands, object(append([]any{"n", c.Row, "agent", c.Agent, "run", c.Run, "type", c.Type, "id", c.ID, "due_at", timestampOrNull(c.DueUS)},
 				payload(c.Data)...)...))
 		}
-		return a.printJSON(object("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", in.State,
+		return a.printJSON(object(append([]any{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", in.State,
 			"branch", l.Branch, "step", l.Step, "live", l.Live, "next", l.Next, "lsn", l.LSN, "state", raw(l.State),
-			"events", array(events), "commands", array(commands), "messages", array(messages)))
+			"events", array(events), "commands", array(commands), "messages", array(messages)}, callPairs(calls)...)...))
 	}
 	pairs := []string{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "branch", l.Branch, "step", number(l.Step),
 		"next", l.Next, "state", truncate(string(l.State), 2000)}
 	if !l.Live {
 		pairs = append(pairs, "undone", "yes: a rewind abandoned this step")
 	}
-	if err := a.fields(pairs...); err != nil || len(l.Records)+len(l.Commands) == 0 {
+	if err := errors.Join(a.fields(pairs...), a.printCallTable("CALL", calls)); err != nil || len(l.Records)+len(l.Commands) == 0 {
 		return err
 	}
 	if err := a.blank(); err != nil {

@@ -1,0 +1,43 @@
+package query
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
+	"postrider/internal/sqlite"
+)
+
+// Activity says whether a run has work left.
+type Activity struct {
+	Agent, Status string
+	LastError     string // error of the current step, or the reason of a pause
+	Quiet         bool   // no step is due, in flight or waiting for a retry
+	Calls         int64  // unfinished calls, except those of undone steps
+}
+
+// ReadActivity reads a run's activity from one snapshot. It returns ErrNotFound if there is no such run.
+func ReadActivity(ctx context.Context, store *sqlite.Store, tenant, run string) (a Activity, err error) {
+	err = store.Get(ctx, `SELECT r.agent, r.status, COALESCE(r.last_error, ''),
+		r.status = 'idle' OR r.status = 'waiting' AND r.last_error IS NULL AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+` AND i.due_us <= ?3),
+		(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND undone = 0) FROM run r WHERE r.id = (`+runID+")",
+		[]any{tenant, run, store.SteadyUS()}, &a.Agent, &a.Status, &a.LastError, &a.Quiet, &a.Calls)
+	if errors.Is(err, sql.ErrNoRows) {
+		return Activity{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
+	}
+	if err != nil {
+		return Activity{}, fmt.Errorf("read activity of run %s: %w", run, err)
+	}
+	return a, nil
+}
+
+// IsHosted reports whether the node's most recent process hosts an agent.
+func IsHosted(ctx context.Context, store *sqlite.Store, agent string) (hosted bool, err error) {
+	if err := store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM agent WHERE name = ? AND hosted)", []any{agent}, &hosted); err != nil {
+		return false, fmt.Errorf("look up agent %s: %w", agent, err)
+	}
+	return hosted, nil
+}

@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"postrider/executor"
+	"postrider/executor/admin"
+	"postrider/executor/query"
+)
+
+// chatExcerpt is the number of bytes of arguments and results that chat prints, except in a request for approval.
+const chatExcerpt = 300
+
+// announce prints a call that chat has not seen before, and starts to watch it.
+func (c *chat) announce(call *query.CallInfo) {
+	if c.seenCalls[call.ID] {
+		return
+	}
+	c.seenCalls[call.ID] = true
+	c.report("call %s %s", call.Tool, truncate(string(call.Args), chatExcerpt))
+	if len(call.Args) <= chatExcerpt {
+		c.shownCall = call.ID
+	}
+	c.open = append(c.open, query.CallInfo{ID: call.ID}) // reportChanges reads the rest
+}
+
+// reportUnfinished announces the unfinished calls of steps that chat has not seen, and prints the changes of all calls.
+func (c *chat) reportUnfinished(ctx context.Context) error {
+	calls, err := query.Calls(ctx, c.store, query.CallFilter{Tenant: c.tenant, Run: c.Run, Statuses: unfinishedStatuses, Limit: callsPage})
+	if err != nil {
+		return err
+	}
+	for i := range calls {
+		c.announce(&calls[i])
+	}
+	return c.reportChanges(ctx)
+}
+
+// reportChanges prints what has become of the watched calls. They run in order, so it stops at the first unfinished one.
+func (c *chat) reportChanges(ctx context.Context) error {
+	for ; len(c.open) > 0; c.open = c.open[1:] {
+		before := c.open[0]
+		call, err := query.ReadCall(ctx, c.store, before.ID)
+		if errors.Is(err, executor.ErrNotFound) {
+			c.report("the outcome of call %s cannot be shown, because retention has removed it", before.ID)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if call.Status == query.CallStarted { // keep the last error, so that each retry does not report it again
+			call.Error = before.Error
+		}
+		text := describeCall(&call)
+		if text != "" && (call.Error != before.Error || call.Status != before.Status && call.Status != query.CallPending) {
+			c.report("%s: %s", call.Tool, text)
+		}
+		if !call.Finished() {
+			c.open[0] = call
+			break
+		}
+	}
+	return nil
+}
+
+// describeCall returns a call's outcome, or why it is delayed. It returns "" for a call that proceeds normally.
+func describeCall(call *query.CallInfo) string {
+	reason := truncate(call.Error, 1000)
+	switch {
+	case call.Outcome == "ok":
+		return "ok " + truncate(string(call.Result), chatExcerpt)
+	case call.Outcome != "":
+		return call.Outcome + ": " + reason
+	case call.Status == query.CallCancelled:
+		return "cancelled by a rewind"
+	case call.Status == query.CallUncertain:
+		return "uncertain: " + reason
+	case call.Status == query.CallPending && reason != "":
+		return "will be retried: " + reason
+	}
+	return ""
+}
+
+// askApproval asks about a call and applies the answer. It also returns if the call is decided elsewhere.
+func (c *chat) askApproval(ctx context.Context, call query.CallInfo) error {
+	if c.shownCall != call.ID {
+		c.report("approval needed: %s %s", call.Tool, call.Args)
+	}
+	if discarded, err := c.console.discardTypedAhead(); err != nil {
+		return err
+	} else if discarded {
+		c.report("the text that you typed before this question was discarded")
+	}
+	c.console.print(fmt.Sprintf("Approve call %s? [y/N, or n REASON] ", call.ID))
+	line, err := c.awaitDecision(ctx, call.ID)
+	if errors.Is(err, io.EOF) {
+		return withHint(fmt.Errorf("stdin has ended, and call %s still awaits approval", call.ID), "%s", callHint(call.ID, call.Status))
+	}
+	if err == nil {
+		err = c.decide(ctx, call.ID, line)
+	}
+	switch {
+	case errors.Is(err, executor.ErrConflict):
+		c.report("the call was decided or cancelled elsewhere in the meantime")
+	case errors.Is(err, executor.ErrInvalid):
+		c.report("nothing was decided: %s", err)
+	default:
+		return err
+	}
+	return nil
+}
+
+// awaitDecision returns the next line, or ErrConflict if the call stops waiting for it.
+func (c *chat) awaitDecision(ctx context.Context, id string) (string, error) {
+	for {
+		if line, ok, err := c.console.nextLine(""); ok || err != nil {
+			return line, err
+		}
+		if err := c.console.wait(ctx); err != nil {
+			return "", err
+		}
+		if c.console.unread() > 0 { // the line is meant for this question, even if that is now obsolete
+			continue
+		}
+		call, err := query.ReadCall(ctx, c.store, id)
+		if err != nil {
+			return "", err
+		}
+		if call.Status != query.CallAwaitingApproval {
+			return "", executor.ErrConflict
+		}
+	}
+}
+
+// decide applies an answer. Only a bare yes approves, because "yes, but only half" is not an approval of these arguments.
+func (c *chat) decide(ctx context.Context, id, answer string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	defer cancel()
+	word, reason, _ := strings.Cut(strings.TrimSpace(answer), " ")
+	switch word = strings.ToLower(word); {
+	case (word == "y" || word == "yes") && reason == "":
+		_, err = admin.ApproveCall(ctx, c.store, id, "in chat")
+	case word == "" || strings.TrimRight(word, ",:.") == "n" || strings.TrimRight(word, ",:.") == "no":
+		_, err = admin.RejectCall(ctx, c.store, id, strings.TrimSpace(reason))
+	default:
+		c.report("that is not y, n or n REASON; nothing was decided, and the line was not sent")
+	}
+	return err
+}
