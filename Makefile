@@ -66,7 +66,7 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 			exit failed || !ok }'
 
 bars: # measures and prints the table of docs/performance.md; takes about 40 minutes
-	@go test -tags faults -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold \
+	@go test -tags faults -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./node \
 		./internal/postgres ./internal/compat ./internal/e2e | awk -f testdata/bars.awk - docs/performance.md
 
 # Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run

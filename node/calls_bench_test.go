@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"postrider/agent"
@@ -45,6 +46,11 @@ func BenchmarkBarCallCommits(b *testing.B) {
 		}
 		return float64(after - before - inputs)
 	}
-	b.ReportMetric((commits("order", calls)-commits("plain", 2*calls))/calls, "commits")
+	added := make([]float64, calls)
+	for i := range added {
+		added[i] = commits("order", 1) - commits("plain", 2)
+	}
+	slices.Sort(added)
+	b.ReportMetric(added[calls/2], "commits") // the median, because maintenance commits now and then
 	b.ReportMetric(0, "ns/op")
 }

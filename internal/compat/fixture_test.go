@@ -217,6 +217,7 @@ func TestVersion5FixtureOpens(t *testing.T) {
 	t.Parallel()
 	b := current(t, t.TempDir())
 	b.loadVersion(0, 5)
+	b.loadVersion(1, 5)
 	b.expect("calls ls -o json", "[]") // without an upgrade
 	b.upgrade().expectHealthyFile()
 	b.expect("inbox ls --run event --data -o json", `"attributes":{"subject":"line-7","extensions":{"unit":"celsius"}}`)
@@ -231,7 +232,7 @@ func TestVersion6FixtureOpens(t *testing.T) {
 	t.Parallel()
 	b := current(t, t.TempDir())
 	b.loadVersion(0, 6)
-	b.upgrade().expectHealthyFile()
+	b.expectHealthyFile()
 	b.expect("calls ls -o json", `"status":"rejected"`, `"status":"uncertain"`, `"status":"cancelled"`)
 	b.expect("calls show 01MAS2JS4S4MP5Y77AVZ23NA4V -o json", `"result":{"eur": 12.5, "note": "paid"}`)
 	b.expect("calls approve 01MAS2JS6DAGN9NZSD0N9H5QJ7 -o json", `"was":"awaiting_approval","status":"pending"`)

@@ -148,10 +148,11 @@ func (g replyGenerator) value(name string, schema *jsonschema.Schema) any {
 	return "text"
 }
 
-// hasRequiredFields reports whether effects have the types and topics that the executor, not the decoder, requires.
+// hasRequiredFields reports whether effects have the types, topics and tools that the executor, not the decoder, requires.
 func hasRequiredFields(e agent.Effects) bool {
 	return !slices.ContainsFunc(e.Events, func(e agent.Event) bool { return e.Type == "" }) &&
 		!slices.ContainsFunc(e.Commands, func(c agent.Command) bool { return c.Type == "" }) &&
+		!slices.ContainsFunc(e.Calls, func(c agent.Call) bool { return c.Tool == "" }) &&
 		!slices.ContainsFunc(e.Messages, func(m agent.Message) bool { return m.Topic == "" })
 }
 
@@ -171,13 +172,13 @@ func TestReplySchemaAgreesWithTheDecoder(t *testing.T) {
 			t.Fatalf("%s\ndecoder: %v\nschema: %v", b, err, schemaErr)
 		}
 		for form, is := range map[string]bool{"invalid": !accepted, "log": r.Log != nil, "heartbeat": r.Heartbeat, "error": r.Error != nil,
-			"events": r.Effects.Events != nil, "commands": r.Effects.Commands != nil, "messages": r.Effects.Messages != nil} {
+			"events": r.Effects.Events != nil, "commands": r.Effects.Commands != nil, "messages": r.Effects.Messages != nil, "calls": r.Effects.Calls != nil} {
 			if is {
 				seen[form]++
 			}
 		}
 	}
-	if len(seen) != 7 || slices.Min(slices.Collect(maps.Values(seen))) < 20 {
+	if len(seen) != 8 || slices.Min(slices.Collect(maps.Values(seen))) < 20 {
 		t.Errorf("the generator misses a form of reply: %v", seen)
 	}
 }
