@@ -1,11 +1,13 @@
 package llm
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"postrider/agent"
@@ -96,8 +98,7 @@ func (s *step) perform(c *call, tool *offer) error {
 
 // takeResult stores a call's result as its tool message.
 func (s *step) takeResult(data []byte) {
-	var r agent.CallResult
-	err := json.Unmarshal(data, &r)
+	r, err := parseResult(data)
 	calls := s.openCalls()
 	for i := range calls {
 		if c := &calls[i]; err == nil && c.Awaits != "" && c.ID == r.ID {
@@ -108,6 +109,18 @@ func (s *step) takeResult(data []byte) {
 		}
 	}
 	s.warn("result", "ignored the result of a call that the conversation does not wait for", "run", s.run)
+}
+
+// parseResult decodes a call's result, even one that is nested too deeply for encoding/json. Otherwise the conversation would
+// wait for it forever.
+func parseResult(data []byte) (r agent.CallResult, err error) {
+	if err = json.Unmarshal(data, &r); err == nil {
+		return r, nil
+	}
+	head, rest, _ := bytes.Cut(data, []byte(`,"result":`))
+	err = json.Unmarshal(slices.Concat(head, []byte("}")), &r)
+	r.Result = rest
+	return r, err
 }
 
 func resultText(r agent.CallResult) string {

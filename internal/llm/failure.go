@@ -66,10 +66,10 @@ func classify(status int, message string) *failure {
 		f.cause, f.hint = misconfigured, "redirects are not followed, so set base_url to the final URL"
 	case status == http.StatusTooManyRequests && !tooLargeForRate.MatchString(message), status == http.StatusServiceUnavailable, status == 529:
 		f.cause = unavailable
-	case status == http.StatusRequestEntityTooLarge, overflowText.MatchString(message):
-		f.cause, f.hint = overflow, "raise the server's context size, or offer fewer tools"
 	case status == http.StatusOK && rateText.MatchString(message):
 		f.cause = unavailable
+	case status == http.StatusRequestEntityTooLarge, overflowText.MatchString(message):
+		f.cause, f.hint = overflow, "raise the server's context size, or offer fewer tools"
 	case status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusConflict:
 		f.cause = rejected
 	}

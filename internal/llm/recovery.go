@@ -23,9 +23,9 @@ const (
 // Step.LastError.
 var strikeCount = regexp.MustCompile(` \(failure score (\d)\)$`)
 
-// probeTokens limits the reply to a probe, unless the file has a limit, which may be what the server refuses. Some
-// servers accept no smaller limit.
-const probeTokens = 16
+// probeTokens limits the reply to a probe, unless the file has a limit, which may be what the server refuses. It leaves room
+// for a short tool call, because some servers fail on one that is cut off.
+const probeTokens = 256
 
 // attempt is one step's effort to get a reply.
 type attempt struct {

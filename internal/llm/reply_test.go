@@ -198,6 +198,14 @@ func TestLargeResultsAreTruncatedVisibly(t *testing.T) {
 	}
 }
 
+func TestResultThatIsNestedTooDeeplyIsDelivered(t *testing.T) {
+	t.Parallel()
+	c := newChat(t, payTool, callThenAnswer(llmtest.Calls("pay", "{}")))
+	c.say("go")
+	c.finishCall(0, agent.CallOK, strings.Repeat("[", 10_000)+strings.Repeat("]", 10_000))
+	c.expect("in-1 answer: done")
+}
+
 // Whatever the model and the tools return, the strict server accepts every request, every input ends in one event, and the
 // next input is answered.
 func TestConversationSurvivesAnySequenceOfOddities(t *testing.T) {
