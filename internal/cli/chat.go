@@ -36,8 +36,8 @@ agent, chat prints the events, and reads the next line when the run is idle and 
 
 When a call awaits approval, chat shows its complete arguments and asks. Only "y" or "yes" approves. An empty line, "n"
 or "no" rejects, and "n REASON" passes a reason to the agent. In a terminal, text typed before the question is
-discarded. Piped lines are used in order, so a piped "y" approves whichever call is next. When you join a run, chat
-first asks about the calls that already wait.
+discarded. Piped lines are used in order: a "y" approves whichever call is next, and a line that is no answer to the
+question ends chat. When you join a run, chat first asks about the calls that already wait.
 
 Lines of an answer start with "|", and reports with "*". Unprintable characters in them are escaped.
 

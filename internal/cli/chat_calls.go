@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"postrider/executor"
@@ -25,12 +27,17 @@ func (c *chat) announce(call *query.CallInfo) {
 	if len(call.Args) <= chatExcerpt {
 		c.shownCall = call.ID
 	}
-	c.open = append(c.open, query.CallInfo{ID: call.ID}) // reportChanges reads the rest
+	i, _ := slices.BinarySearchFunc(c.open, call.Row, func(open query.CallInfo, row int64) int { return cmp.Compare(open.Row, row) })
+	c.open = slices.Insert(c.open, i, query.CallInfo{Row: call.Row, ID: call.ID}) // reportChanges reads the rest
 }
 
-// reportUnfinished announces the unfinished calls of steps that chat has not seen, and prints the changes of all calls.
-func (c *chat) reportUnfinished(ctx context.Context) error {
-	calls, err := query.Calls(ctx, c.store, query.CallFilter{Tenant: c.tenant, Run: c.Run, Statuses: unfinishedStatuses, Limit: callsPage})
+// catchUp prints the run's new history, the unfinished calls of steps from before chat joined, and the changes of all calls.
+func (c *chat) catchUp(ctx context.Context, t *turn) error {
+	// The list is read first, so that a new step's calls are printed with that step.
+	calls, err := unfinishedCalls(ctx, c.store, c.tenant, c.Run)
+	if err == nil {
+		err = c.reportHistory(ctx, t)
+	}
 	if err != nil {
 		return err
 	}
@@ -146,8 +153,10 @@ func (c *chat) decide(ctx context.Context, id, answer string) (err error) {
 		_, err = admin.ApproveCall(ctx, c.store, id, "in chat")
 	case word == "" || strings.TrimRight(word, ",:.") == "n" || strings.TrimRight(word, ",:.") == "no":
 		_, err = admin.RejectCall(ctx, c.store, id, strings.TrimSpace(reason))
-	default:
-		c.report("that is not y, n or n REASON; nothing was decided, and the line was not sent")
+	case c.console.terminal:
+		c.report("that is not y, n or n REASON; nothing was decided")
+	default: // the script has not expected this question, so a later "y" is not meant for it either
+		err = withHint(fmt.Errorf("the line is not y, n or n REASON, so call %s still awaits approval", id), "%s", callHint(id, query.CallAwaitingApproval))
 	}
 	return err
 }

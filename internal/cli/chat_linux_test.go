@@ -30,7 +30,7 @@ func TestChatDiscardsWhatWasTypedBeforeAQuestion(t *testing.T) {
 	_, err := keyboard.WriteString("pay 5\ny\ny") // a complete line, and one that the next Enter would complete
 	n.must(err)
 	s.await("Approve")
-	_, err = keyboard.WriteString("\n\x04")
+	_, err = keyboard.WriteString("\n\x04") // Enter, Ctrl-D
 	n.must(err)
 	s.end(0, "...* the text that you typed before this question was discarded\nApprove...* pay: rejected: ...")
 	if n.paid.Load() != 0 {

@@ -40,7 +40,7 @@ func (c *chat) await(ctx context.Context, t *turn) (err error) {
 		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 	}
-	t.nodeChecked = time.Now()
+	t.nodeChecked, c.nodeIsDown = time.Now(), false // the caller has just checked
 	for over := false; !over && err == nil; {
 		if over, err = c.poll(ctx, t); !over && err == nil {
 			err = c.proceed(ctx, t)
@@ -82,10 +82,7 @@ func (c *chat) poll(ctx context.Context, t *turn) (over bool, err error) {
 		return false, nil
 	}
 	if err == nil {
-		err = c.reportHistory(ctx, t)
-	}
-	if err == nil {
-		err = cmp.Or(c.reportUnfinished(ctx), c.store.Check(), c.console.err)
+		err = cmp.Or(c.catchUp(ctx, t), c.store.Check(), c.console.err)
 	}
 	if err != nil {
 		return false, err

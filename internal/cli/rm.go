@@ -18,12 +18,12 @@ func (a *app) runsRm() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rm RUN",
 		Short: "Remove a done or failed run and all its data",
-		Long: `Remove a run that is done or failed. This deletes its steps, states, records and inputs, including unconsumed inputs,
-dead-lettered inputs and the input IDs kept for deduplication. It cannot be undone. Consumers keep the records that were
-already shipped. The node may be running.
+		Long: `Remove a run that is done or failed. This deletes its steps, states, records, tool calls and inputs, including
+unconsumed inputs, dead-lettered inputs and the input IDs kept for deduplication. It cannot be undone. Consumers keep
+the records that were already shipped. The node may be running.
 
 The exit code is 4 if the run has not ended, or if any of its records are still needed: pending records, dead letters,
-or commands that are awaiting a receipt.
+or commands that are awaiting a receipt. It is also 4 while a call of a rewound step is started or uncertain.
 
 A later run with the same name is a new run, and folds keep the events of both.`,
 		Example:           "  postrider runs rm run-1\n  postrider runs rm run-1 --reason 'customer asked for it'",

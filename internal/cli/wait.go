@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
@@ -133,6 +135,8 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	if err != nil {
 		return fmt.Errorf("input %s of run %s was consumed, but its step cannot be shown: %w", in.ID, in.Run, err)
 	}
+	// The inbox attributes a call's result to the step, but the step has not sent it.
+	l.Commands = slices.DeleteFunc(l.Commands, func(c query.InputInfo) bool { return c.Type == agent.TypeCallResult })
 	if a.output != "table" {
 		var events, commands, messages [][]byte
 		for i := range l.Records {
