@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [faults, fleet]
+  build-tags: [faults, fleet, models]
 
 linters:
   default: none

@@ -8,7 +8,7 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # once than a small machine has cores.
 SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates testdata/tinymodel examples/thermostat examples/feed
-JS_SOURCE = internal/starter/templates/agent.mjs $(wildcard examples/order/*.js)
+JS_SOURCE = internal/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wildcard examples/order/*.js)
 JS_TOOLS = .ci/js
 
 .PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud test-fleet test-models ci

@@ -91,6 +91,8 @@ var arrows = map[string][]string{
 	"internal/postgres":           {"fold", "internal/record"},
 	"internal/kind":               {"agent"},
 	"agent":                       {},
+	"internal/llm":                {"agent", "internal/glob", "internal/kind", "internal/record", "internal/secret"},
+	"internal/llmtest":            {},
 	"internal/glob":               {},
 	"internal/tool":               {"agent", "internal/glob", "internal/kind"},
 	"internal/delta":              {},
@@ -118,19 +120,21 @@ var arrows = map[string][]string{
 
 // onlyImporters maps an external import prefix to the packages that may use it. This confines each technology to few packages.
 var onlyImporters = map[string][]string{
-	"modernc.org/":                   {"internal/sqlite"},
-	"github.com/eclipse/paho.mqtt":   {"internal/mqtt"},
-	"github.com/mochi-mqtt/":         {"internal/devbroker"},
-	"github.com/jackc/":              {"internal/postgres", "internal/pgtest"},
-	"github.com/spf13/":              {"internal/cli"},
-	"golang.org/x/term":              {"internal/demo"},
-	"github.com/oklog/run":           {"node", "relay"},
-	"github.com/klauspost/compress":  {"internal/delta"},
-	"github.com/netresearch/go-cron": {"internal/schedule"},
-	"os/signal":                      {"internal/cli", "examples/embed", "examples/embed/follow"},
-	"os/exec":                        {"internal/kind", "internal/benchtest", "internal/pgtest"},
-	"net/http":                       {"internal/httpapi", "internal/kind", "internal/mqtt", "internal/testkit"}, // mqtt: for websockets
-	"github.com/cloudevents/sdk-go":  nil,                                                                        // an independent reader, for tests
+	"modernc.org/":                     {"internal/sqlite"},
+	"github.com/eclipse/paho.mqtt":     {"internal/mqtt"},
+	"github.com/mochi-mqtt/":           {"internal/devbroker"},
+	"github.com/jackc/":                {"internal/postgres", "internal/pgtest"},
+	"github.com/spf13/":                {"internal/cli"},
+	"golang.org/x/term":                {"internal/cli", "internal/demo"},
+	"github.com/modelcontextprotocol/": {"internal/tool"},
+	"go.yaml.in/":                      {"internal/llm"},
+	"github.com/oklog/run":             {"node", "relay"},
+	"github.com/klauspost/compress":    {"internal/delta"},
+	"github.com/netresearch/go-cron":   {"internal/schedule"},
+	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
+	"os/exec":                          {"internal/kind", "internal/tool", "internal/benchtest", "internal/pgtest"},
+	"net/http":                         {"internal/httpapi", "internal/kind", "internal/llm", "internal/llmtest", "internal/mqtt", "internal/testkit", "internal/tool"}, // mqtt: for websockets
+	"github.com/cloudevents/sdk-go":    nil,                                                                                                                             // an independent reader, for tests
 }
 
 // TestImportArrows enforces the allowed imports of each package. docs/architecture.md describes the packages.
@@ -161,7 +165,7 @@ func TestImportArrows(t *testing.T) {
 			t.Errorf("arrows has %s, which does not exist", dir)
 		}
 	}
-	for _, pair := range [][2]string{{"executor", "relay"}, {"executor", "internal/mqtt"}, {"relay", "executor"}} {
+	for _, pair := range [][2]string{{"executor", "relay"}, {"executor", "internal/mqtt"}, {"executor", "internal/llm"}, {"relay", "executor"}} {
 		if slices.Contains(reach(all, pair[0]), pair[1]) {
 			t.Errorf("%s must not depend on %s, even indirectly", pair[0], pair[1])
 		}

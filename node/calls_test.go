@@ -47,10 +47,10 @@ func payerOptions(t *testing.T, pay agent.Tool) Options {
 	return o
 }
 
-func awaitCall(t *testing.T, n *Node, status string) {
+func awaitCall(t *testing.T, n *Node, statuses ...string) {
 	t.Helper()
-	testkit.Eventually(t, "a call that is "+status, func() bool {
-		list, err := query.Calls(t.Context(), n.Store(), query.CallFilter{Statuses: []string{status}})
+	testkit.Eventually(t, "a call that is "+strings.Join(statuses, " or "), func() bool {
+		list, err := query.Calls(t.Context(), n.Store(), query.CallFilter{Statuses: statuses})
 		must(t, err)
 		return len(list) > 0
 	})
@@ -97,9 +97,14 @@ func TestRolledBackNodeRepeatsNoCall(t *testing.T) {
 	}
 
 	rollBack(path)
+	link := mqtttest.NewProxy(t, strings.TrimPrefix(o.Broker.URL, "tcp://"))
+	link.Stall(true)
+	o.Broker = Broker{URL: "tcp://" + link.Addr(), Timeout: testkit.Timeout}
 	n = open(t, path, o)
 	n.stateCheckWait = testkit.Timeout
 	start(t, n.Run)
+	awaitCall(t, n, query.CallStatuses...)
+	link.Stall(false)
 	testkit.Eventually(t, "the runner to halt or repeat the call", func() bool {
 		return strings.Contains(n.runner.Degraded(), "older copy") || pay.calls.Load() > 1
 	})

@@ -19,6 +19,7 @@ import (
 	"postrider/executor/runner"
 	"postrider/fold"
 	"postrider/internal/kind"
+	"postrider/internal/llm"
 	"postrider/internal/mqtt"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
@@ -81,6 +82,11 @@ func realMetrics(t *testing.T) map[string]*metric {
 	box := outbox.New(store, "n")
 	node.MustRegister(box, executor.New(store, "n", map[string]agent.Agent{"counter": counter}, executor.Options{Metrics: node}))
 	node.MustRegister(runner.New(store, agent.Tools{"pay": nil}, runner.Options{Metrics: node}))
+	file, err := llm.Load("../examples/alarm/alarm.md")
+	must(t, err)
+	model, err := llm.New("pumps", file, llm.Options{Tools: agent.Tools{"read_manual": &countingTool{}, "stop_pump": &countingTool{}}})
+	must(t, err)
+	node.MustRegister(model)
 	node.MustRegister(outbox.NewFoldTracker(box, slog.New(slog.DiscardHandler)))
 	dial := func(context.Context) (relay.Conn, error) { panic("nobody runs this relay") }
 	relay.New(box, record.Topics{}, dial, relay.Options{Metrics: node})

@@ -61,7 +61,7 @@ one, and then whether they share their sessions.
 
 With --agent, which has the same format as for serve, also start each agent and invoke it for one step of a nonexistent
 run named doctor-…, with an input whose data is null. The reply is discarded, but the agent's own side effects, such as
-calling a model, do happen.
+calling a model, do happen. For an llm agent, check its file, key and tools instead, and send the model a short request.
 
 With --tool or --mcp-config, also check each tool without calling it: a program must exist, the address of an HTTP tool
 must accept connections, and an MCP server must start and list its tools.
