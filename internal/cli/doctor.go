@@ -49,9 +49,9 @@ func (a *app) doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the database, disk, clock, broker and agents, and suggest fixes",
 		Long: `Check a node's database, the processes that use it, its disk and the system clock. Across all tenants, count the items
-that need an operator: paused runs, dead letters, held branches and unreceipted commands. The inputs check fails while
-the node is rejecting inputs because it has reached a limit. The damage check verifies records and run states, and
-has one line for each damaged branch.
+that need an operator: paused runs, dead letters, calls that wait for a decision, held branches and unreceipted
+commands. The inputs check fails while the node is rejecting inputs because it has reached a limit. The damage check
+verifies records and run states, and has one line for each damaged branch.
 
 With --broker, also check the broker by publishing a test message on the node's own topic and waiting to receive it.
 Report another database that uses the node's name, and a broker that refuses retained messages, wills or two

@@ -102,6 +102,10 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []finding {
 	if stuck.Paused+stuck.DeadInputs > 0 {
 		runs.state, runs.hint = stateWarn, "run postrider runs ls --tenant '' and inbox dead --tenant '' to see the causes"
 	}
+	if stuck.UncertainCalls+stuck.AwaitingApproval > 0 {
+		runs.detail += fmt.Sprintf(", uncertain calls: %d, calls awaiting approval: %d", stuck.UncertainCalls, stuck.AwaitingApproval)
+		runs.state, runs.hint = stateWarn, strings.TrimPrefix(runs.hint+"; run postrider calls ls --tenant '' --status uncertain,awaiting_approval to list the calls", "; ")
+	}
 	box := finding{"outbox", stateOK, fmt.Sprintf("pending: %d, held branches: %d, dead letters: %d, unreceipted: %d", s.Pending, stuck.Held, s.Dead, s.Unreceipted), ""}
 	if stuck.Held+s.Dead+s.Unreceipted > 0 {
 		box.state, box.hint = stateWarn, "run postrider outbox ls --tenant '' to see the causes, then outbox requeue or outbox drop"

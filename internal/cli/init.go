@@ -17,8 +17,8 @@ func (a *app) initCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "init DIR",
 		Short: "Write a working agent in Python, Node.js or Go, or an LLM agent",
-		Long: `Write a small agent into DIR, and print the commands that run it from the current directory. The agent is named after DIR,
-and needs no libraries. In a programming language, it counts the inputs of each run and publishes an event for each.
+		Long: `Write a small agent into DIR, and print the commands that run it from the current directory. The agent is named after
+DIR, and needs no libraries. In a programming language, it counts the inputs of each run and emits an event for each.
 
   --lang python   agent.py, for Python 3.9 or later
   --lang node     agent.mjs, for Node.js 18 or later

@@ -171,7 +171,7 @@ func TestVersion3IsReadWithoutAnUpgrade(t *testing.T) {
 	original, upgraded := loadFixtures(t), loadFixtures(t).upgrade()
 	before := readFile(t, filepath.Join(original.dir, nodeDB)) + readFile(t, filepath.Join(original.dir, foldDB))
 	for _, command := range []string{
-		"runs ls", "runs show rewound", "runs steps rewound", "inbox dead", "inbox ls --run rewound --state all --data", "outbox ls",
+		"runs ls", "runs show rewound", "runs steps rewound", "calls ls", "inbox dead", "inbox ls --run rewound --state all --data", "outbox ls",
 		"outbox ls --state withheld", "outbox dead", "outbox stats", "fold show rewound", "fold show rewound --branches", "fold verify --against " + nodeDB,
 	} {
 		args := strings.Fields(command + " -o json")
