@@ -192,7 +192,7 @@ func TestKillBetweenAnyTwoStatementsOfIsolatedRetries(t *testing.T) {
 	template := newNode(t, singleAgent(scripted), noBackoff)
 	for _, run := range []string{"r0", "r1", "r2"} {
 		template.send("a", run, "1", "{}")
-		template.claimWith(run, claimInfo{false, template.boot})
+		template.claimWith(run, claimInfo{alone: false, boot: template.boot})
 	}
 	image := template.snapshot(t)
 	var most int

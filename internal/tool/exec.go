@@ -51,8 +51,9 @@ func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessa
 		return nil, err
 	}
 	cmd := kind.ShellCommand(t.command)
-	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), "POSTRIDER_IDEMPOTENCY_KEY="+r.Key, "POSTRIDER_TOOL="+r.Tool,
-		"POSTRIDER_RUN="+r.Run, "POSTRIDER_TENANT="+r.Tenant, "POSTRIDER_AGENT="+r.Agent)
+	// No name may be that of a flag's variable, because the program may itself run postrider.
+	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), "POSTRIDER_IDEMPOTENCY_KEY="+r.Key, "POSTRIDER_CALL_TOOL="+r.Tool,
+		"POSTRIDER_CALL_RUN="+r.Run, "POSTRIDER_CALL_TENANT="+r.Tenant, "POSTRIDER_CALL_AGENT="+r.Agent)
 	var stdout []byte
 	var stderr string
 	c, err := startChild(cmd, func(out io.Reader) {

@@ -51,7 +51,7 @@ func TestExecEnvironment(t *testing.T) {
 	t.Setenv("MODEL_KEY_2", "kept")
 	tool := load(t, Options{HiddenEnv: []string{"MODEL_KEY"}, Specs: []string{`t=exec:env | grep -E '^(POSTRIDER|MODEL)_' | sort | xargs`}})
 	expect(t, call(t, tool, "t", ""),
-		`ok: "MODEL_KEY_2=kept POSTRIDER_AGENT=clerk POSTRIDER_IDEMPOTENCY_KEY=key-1 POSTRIDER_RUN=r1 POSTRIDER_TENANT=acme POSTRIDER_TOOL=t"`)
+		`ok: "MODEL_KEY_2=kept POSTRIDER_CALL_AGENT=clerk POSTRIDER_CALL_RUN=r1 POSTRIDER_CALL_TENANT=acme POSTRIDER_CALL_TOOL=t POSTRIDER_IDEMPOTENCY_KEY=key-1"`)
 }
 
 // The background child holds all three pipes, and nobody reads the arguments.
