@@ -60,7 +60,7 @@ func TestMistakesInTheFileAreNamedWithTheirLine(t *testing.T) {
 		"---\nmodel: m\n":                   "no closing line",
 		"---\n---\n":                        "model is missing",
 		"---\nmodel: m\n---\n":              "base_url is missing",
-		"\r\n\r\n---\r\nmodels: m\r\n---":    `line 4: unknown key "models"`,
+		"\r\n\r\n---\r\nmodels: m\r\n---":   `line 4: unknown key "models"`,
 		"---\nbase_url: localhost:1\n---\n": "line 2: base_url: the URL must start with http://",
 		minimalFile + "---\ncaf\xe9":        "line 5: the text is not UTF-8",
 	}
