@@ -86,7 +86,7 @@ type Effects struct {
 	Messages []Message
 	Calls    []Call
 	Cancel   []string // Command.ID values of this run's commands to cancel if pending on this node; also frees the IDs of its own fired timers
-	Next     Next     // empty means Wait; Done and Fail are errors while the run has unfinished calls
+	Next     Next     // empty means Wait; Done and Fail are errors until the results of all calls have been consumed
 	Pause    string   // if set, the run pauses after this step with this reason, which is published; Next applies once it is resumed
 }
 

@@ -6,7 +6,7 @@ import "time"
 // unavailable. It does not count as a failed attempt. The executor holds all runs of the agent, and tries one step at a time
 // with backoff until a step has another result. To delay only one run, return an [Error] with the code [Busy].
 //
-// A [Tool] returns it if it could not be reached, so that the call has not started.
+// A [Tool] returns it if it could not be reached, so that the call has not started. RetryAfter then delays only that call.
 //
 // The error's text appears in health checks, so it must not contain secrets.
 type OutageError struct {

@@ -10,6 +10,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -23,14 +24,15 @@ type CallRunner interface {
 	Wake()
 }
 
-// unfinishedCallsError rejects a step that ends its run while calls are unfinished.
+// unfinishedCallsError rejects a step that ends its run before it has consumed the results of all its calls.
 type unfinishedCallsError struct {
-	next  agent.Next
-	count int64
+	next       agent.Next
+	unfinished int64
+	queued     int64 // results that are pending
 }
 
 func (e *unfinishedCallsError) Error() string {
-	return fmt.Sprintf("next: %s is not allowed while the run has unfinished calls (%d); wait for their results", e.next, e.count)
+	return fmt.Sprintf("next: %s is not allowed while the run has unfinished calls (%d); wait for their results", e.next, e.unfinished+e.queued)
 }
 
 // planCalls validates a step's calls and adds them to p.
@@ -39,7 +41,7 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call) error {
 		return nil
 	}
 	if p.endsRun() {
-		return &unfinishedCallsError{p.next, int64(len(list))}
+		return &unfinishedCallsError{next: p.next, unfinished: int64(len(list))}
 	}
 	used := map[string]bool{}
 	for i, call := range list {
@@ -90,18 +92,39 @@ func refreshHead(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 
 // commitCalls stores a step's calls and returns their events. It fails if the step ends its run too early.
 func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) ([]record.Record, error) {
-	if c.hasCalls && plan.endsRun() {
-		n, err := calls.Unfinished(ctx, tx, c.run)
-		if err == nil && n > 0 {
-			err = &unfinishedCallsError{plan.next, n}
-		}
-		return nil, err
+	if plan.endsRun() {
+		return nil, checkCallsFinished(ctx, tx, c, plan.next)
 	}
 	if len(plan.calls) == 0 {
 		return nil, nil
 	}
 	return calls.Create(ctx, tx, calls.Origin{Run: c.run, Tenant: c.tenant, RunName: c.name, Agent: c.agent, Branch: c.head.Branch, Step: c.step,
 		Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace, ReplayUS: c.cause.replayUS}, plan.calls)
+}
+
+func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (err error) {
+	open := unfinishedCallsError{next: next}
+	if open.queued, err = inbox.PendingResults(ctx, tx, c.run); err == nil && c.hasCalls {
+		open.unfinished, err = calls.Unfinished(ctx, tx, c.run)
+	}
+	if err == nil && open.unfinished+open.queued > 0 {
+		return &open
+	}
+	return err
+}
+
+// resultsCanGoFirst reports whether the step could end its run if the queued results were consumed before its input.
+func (e *unfinishedCallsError) resultsCanGoFirst(c *claim) bool {
+	return e.unfinished == 0 && c.input != nil && c.input.Type != agent.TypeCallResult
+}
+
+// yieldToResults releases a claim without counting an attempt, and lets the run's pending results overtake its input. Otherwise
+// that input would fail forever, with the results behind it.
+func yieldToResults(ctx context.Context, tx *sqlite.Tx, c *claim) error {
+	if err := releaseClaim(ctx, tx, c); err != nil {
+		return err
+	}
+	return inbox.AdvanceResults(ctx, tx, c.run, c.input.row)
 }
 
 // saveReplay keeps the mark of a replayed step for the step without input that follows it, and otherwise removes it. It reports

@@ -218,6 +218,9 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if timer {
 		a.Source = "timer"
 	}
+	if a.Routed && a.ReplayUS != 0 {
+		a.Attributes = record.ReplayAttributes(a.ReplayUS - max(cmd.In.Microseconds(), atUS-stamp.Occurred, 0))
+	}
 	if otherNode && !timer {
 		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred))
 	} else {

@@ -174,7 +174,10 @@ func (e *Executor) commitEffects(ctx context.Context, c *claim, w *worker, effec
 		next, err = commitStep(tctx, tx, c, plan, yield, e.o.MaxContinue)
 		return err
 	})
-	if _, ok := errors.AsType[*unfinishedCallsError](err); ok {
+	if open, ok := errors.AsType[*unfinishedCallsError](err); ok {
+		if open.resultsCanGoFirst(c) {
+			return nil, nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return yieldToResults(ctx, tx, c) })
+		}
 		return reject(err)
 	}
 	if err != nil {

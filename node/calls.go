@@ -63,16 +63,12 @@ func checkPatterns(patterns []string) error {
 
 // warnOfUnusedPatterns logs the patterns that match no tool. A misspelled one would let calls run without approval.
 func (o *Options) warnOfUnusedPatterns() {
-	for _, pattern := range slices.Concat(o.Calls.Approve, o.Calls.Idempotent) {
-		used := slices.ContainsFunc(slices.Collect(maps.Keys(o.Tools)), func(key string) bool {
-			if server, ok := strings.CutSuffix(key, ".*"); ok {
-				return glob.MatchServer(pattern, server)
-			}
-			return glob.Match([]string{pattern}, key)
-		})
-		if !used {
-			o.Logger.Warn("pattern for approvals or retries matches no tool", "pattern", pattern)
-		}
+	keys := slices.Collect(maps.Keys(o.Tools))
+	for _, pattern := range glob.Unused(o.Calls.Approve, keys) {
+		o.Logger.Warn("approval pattern matches no tool, so it holds no calls", "pattern", pattern)
+	}
+	for _, pattern := range glob.Unused(o.Calls.Idempotent, keys) {
+		o.Logger.Warn("pattern of idempotent tools matches no tool", "pattern", pattern)
 	}
 }
 

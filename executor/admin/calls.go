@@ -31,12 +31,17 @@ type Decided struct {
 // CallConflict is an ErrConflict: the decision does not apply to a call with this Status.
 type CallConflict struct {
 	ID, Status string
+	approved   bool
 	wanted     []string
 }
 
 // Error describes the conflict.
 func (c *CallConflict) Error() string {
-	return fmt.Sprintf("%s: call %s is %s, not %s", validate.ErrConflict, c.ID, c.Status, strings.Join(c.wanted, " or "))
+	status := c.Status
+	if c.approved && c.wanted[0] == calls.AwaitingApproval {
+		status = "already approved and now " + status
+	}
+	return fmt.Sprintf("%s: call %s is %s, not %s", validate.ErrConflict, c.ID, status, strings.Join(c.wanted, " or "))
 }
 
 // Unwrap returns ErrConflict.
@@ -97,7 +102,7 @@ func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (ou
 			return err
 		}
 		if !slices.Contains(d.from, c.Status) {
-			return &CallConflict{c.ID, c.Status, d.from}
+			return &CallConflict{c.ID, c.Status, c.Approved, d.from}
 		}
 		was := c.Status
 		if err := d.change(c, ctx, tx); err != nil {

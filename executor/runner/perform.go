@@ -15,8 +15,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// minReadyTimeout is the least time that a tool gets to connect or to start its server.
-const minReadyTimeout = time.Minute
+const (
+	minReadyTimeout = time.Minute     // the least time that a tool gets to connect or to start its server
+	maxRetryAfter   = 5 * time.Minute // limit of OutageError.RetryAfter, which delays only the call that received it
+)
 
 var (
 	repeatBackoff = retry.Backoff{Min: 500 * time.Millisecond, Max: time.Minute}
@@ -103,8 +105,8 @@ func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolReque
 		if err := checkCurrent(ctx, tx, ""); err != nil {
 			return err
 		}
-		// The patterns may have changed since the call's step, and a restore makes calls uncertain whether approved or not.
-		if held = !c.Approved && glob.Match(r.o.Approve, c.Tool); held {
+		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether approved or not.
+		if held = !c.Approved && (c.NeedsApproval || glob.Match(r.o.Approve, c.Tool)); held {
 			return c.RequireApproval(ctx, tx)
 		}
 		request = &agent.ToolRequest{Tenant: c.Tenant, Run: c.RunName, Agent: c.Agent, Tool: c.Tool, Key: c.ID, Idempotent: glob.Match(r.o.Idempotent, c.Tool)}
@@ -159,7 +161,7 @@ func unreachable(err error) attempt {
 // finds the call started and the outcome is lost.
 func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a attempt) {
 	if a.outcome == outcomeUnreachable {
-		q.unreachable(row, a.text, a.retryAfter)
+		q.unreachable(row, a.text)
 		if r.throttle.Allow("outage of " + key) {
 			r.log.Warn("tool is unreachable; its calls wait", "tool", q.tool, "err", a.text)
 		}
@@ -201,7 +203,7 @@ func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a 
 func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a attempt, stopping bool) error {
 	switch {
 	case a.outcome == outcomeUnreachable && (c.Status == calls.Pending || c.Status == calls.Started):
-		return c.NotReached(ctx, tx, a.text)
+		return c.NotReached(ctx, tx, a.text, min(max(a.retryAfter, outageBackoff.Min), maxRetryAfter))
 	case c.Status != calls.Started:
 		return nil
 	case a.outcome == outcomeOK:

@@ -10,11 +10,8 @@ import (
 	"postrider/internal/retry"
 )
 
-const (
-	maxRetryAfter = 5 * time.Minute // limit of OutageError.RetryAfter
-	// probeTimeout is how long a probe holds back the tool's other calls. Otherwise one slow call would delay other runs.
-	probeTimeout = 2 * time.Second
-)
+// probeTimeout is how long a probe holds back the tool's other calls. Otherwise one slow call would delay other runs.
+const probeTimeout = 2 * time.Second
 
 var outageBackoff = retry.Backoff{Min: 250 * time.Millisecond, Max: 10 * time.Second}
 
@@ -61,7 +58,7 @@ func (q *queue) leave(row int64) {
 }
 
 // unreachable starts or continues an outage. Calls that were in flight when it began do not lengthen the backoff.
-func (q *queue) unreachable(row int64, reason string, retryAfter time.Duration) {
+func (q *queue) unreachable(row int64, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.probe == row {
@@ -69,7 +66,7 @@ func (q *queue) unreachable(row int64, reason string, retryAfter time.Duration) 
 		q.retryAt = time.Time{}
 	}
 	q.outage = reason
-	if at := time.Now().Add(max(outageBackoff.Limit(q.failures), min(retryAfter, maxRetryAfter))); at.After(q.retryAt) {
+	if at := time.Now().Add(outageBackoff.Limit(q.failures)); at.After(q.retryAt) {
 		q.retryAt = at
 	}
 }

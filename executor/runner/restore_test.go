@@ -12,6 +12,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/schedule"
 	"postrider/internal/sqlite"
+	"postrider/outbox"
 )
 
 // restore treats the database as a backup that is restored after the original has run for the given time.
@@ -29,6 +30,8 @@ func TestRestoreMakesUnfinishedCallsUncertain(t *testing.T) {
 		w.send("r", callsOf("c1 pay", "c2 refund", "c3 pay"))
 		w.restore(time.Second, true)
 		w.want("c1:done c2:uncertain c3:uncertain", "c1", "c1:ok")
+		w.options.Approve = nil // the call still needs the approval that it was waiting for
+		w.restart()
 		w.decide(admin.RetryCall, "c2")
 		w.want("c1:done c2:awaiting_approval c3:uncertain", "c1", "c1:ok")
 		w.decide(admin.ApproveCall, "c2")
@@ -109,6 +112,49 @@ func TestWhatFollowsAReplayedCall(t *testing.T) {
 	}
 }
 
+// The lost history may have rejected the call too, and then continued.
+func TestRetriedCallThatIsRejectedStaysReplayed(t *testing.T) {
+	test(t, runner.Options{Approve: []string{"refund"}}, func(w *world) {
+		w.send("r", callsOf("c1 refund"))
+		w.agent = func(_ context.Context, s agent.Step) (e agent.Effects, _ error) {
+			if s.Number == 2 {
+				e.Calls = []agent.Call{{ID: "c2", Tool: "pay"}}
+			}
+			return e, nil
+		}
+		w.restore(time.Second, false)
+		w.decide(admin.RetryCall, "c1")
+		w.decide(admin.RejectCall, "c1")
+		w.want("c1:rejected c2:uncertain", "", "")
+	})
+}
+
+// The command has a new ID, so its receiver cannot tell that the lost history sent it too. This node stands in for the receiver.
+func TestReplayFollowsACommandToAnotherNode(t *testing.T) {
+	test(t, runner.Options{}, func(w *world) {
+		command := func(run, in string) string {
+			return `{"agent":"a@n2","run":"` + run + `","type":"do","in":"` + in + `","data":` + callsOf(run+" pay") + `}`
+		}
+		w.stop()
+		w.submit("r", `{"commands":[`+command("now", "0s")+","+command("soon", "1s")+","+command("later", "6s")+`]}`)
+		w.restore(5*time.Second, false)
+		w.pass(7 * time.Second)
+		items, err := outbox.New(w.store, "n1").Drain(w.Context(), "", &outbox.Cursor{}, 100)
+		w.must(err)
+		for _, it := range items {
+			if it.Kind == record.Command {
+				sent, err := record.ParseCloudEvent(it.AppendCloudEvent(nil))
+				w.must(err)
+				_, err = executor.Receive(w.Context(), w.store, []record.Inbound{{Tenant: "default", Agent: "a", Run: sent.ToRun, ID: "pr:" + sent.ToRun, Type: sent.Type,
+					Data: sent.Data, Attributes: sent.Attributes, FromNode: "n2", From: sent.Key, LSN: sent.LSN, Occurred: time.Now().UnixMicro()}})
+				w.must(err)
+			}
+		}
+		w.settle()
+		w.equal("statuses", []string{w.call("now").Status, w.call("soon").Status, w.call("later").Status}, "uncertain uncertain done")
+	})
+}
+
 func TestPeriodicTimerOutlivesItsReplay(t *testing.T) {
 	t.Parallel()
 	tick := func(id, then string) string {
@@ -157,8 +203,11 @@ func TestTickFromBeforeTheRestoreCausesAnUncertainCall(t *testing.T) {
 		spec, err := schedule.Parse("@every 10s")
 		w.must(err)
 		w.steps.Schedules = []executor.Schedule{{Spec: spec, Agent: "a", Run: "r"}}
-		w.agent = func(context.Context, agent.Step) (agent.Effects, error) {
-			return agent.Effects{Calls: []agent.Call{{ID: "c", Tool: "pay"}}}, nil
+		w.agent = func(_ context.Context, s agent.Step) (e agent.Effects, _ error) {
+			if s.Input.Type != agent.TypeCallResult {
+				e.Calls = []agent.Call{{ID: "c", Tool: "pay"}}
+			}
+			return e, nil
 		}
 		w.restart()
 		w.restore(15*time.Second, false)

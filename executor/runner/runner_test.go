@@ -315,6 +315,50 @@ func TestInvalidCallsFailTheStep(t *testing.T) {
 	}
 }
 
+func TestRunCannotEndWithAResultUnread(t *testing.T) {
+	test(t, runner.Options{}, func(w *world) {
+		w.send("r", `{"calls":[{"id":"c1","tool":"echo","args":{"next":"done"}},{"id":"c2","tool":"pay","args":"c2"}]}`)
+		w.pass(time.Minute)
+		w.want("c1:done c2:done", "echo c2", "")
+		if run := w.run("r"); run.Status != "paused" || !strings.Contains(run.LastError, "unfinished calls (1)") {
+			w.Errorf("the run is %s: %s", run.Status, run.LastError)
+		}
+	})
+}
+
+func TestResultsOvertakeAnInputThatEndsTheRun(t *testing.T) {
+	test(t, runner.Options{Approve: []string{"pay"}}, func(w *world) {
+		w.steps.MaxAttempts = 1
+		w.restart()
+		w.send("r", callsOf("c1 pay", "c2 refund"))
+		w.send("r", `{"next":"done"}`)
+		w.decide(admin.ApproveCall, "c1")
+		w.equal("status", []string{w.run("r").Status}, "paused")
+		_, err := admin.Resume(w.Context(), w.store, "default", "r", "")
+		w.must(err)
+		w.settle()
+		w.want("c1:done c2:done", "c1 c2", "c1:ok c2:ok")
+		w.equal("status", []string{w.run("r").Status}, "done")
+	})
+}
+
+func TestRetryAfterDelaysOnlyItsCall(t *testing.T) {
+	test(t, runner.Options{}, func(w *world) {
+		w.behave(func(_ context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+			if r.Run == "r" {
+				return nil, &agent.OutageError{RetryAfter: 30 * time.Second}
+			}
+			return nil, nil
+		})
+		w.send("r", callsOf("c1 pay"))
+		w.send("s", callsOf("s1 pay"))
+		w.pass(25 * time.Second)
+		w.want("c1:pending s1:done", "c1 s1", "")
+		w.pass(5 * time.Second)
+		w.want("c1:pending s1:done", "c1 s1 c1", "")
+	})
+}
+
 func TestOutsidersCannotSupplyAResult(t *testing.T) {
 	test(t, runner.Options{Approve: []string{"pay"}}, func(w *world) {
 		w.send("r", callsOf("c1 pay"))

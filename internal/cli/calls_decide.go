@@ -58,7 +58,8 @@ otherwise it happens twice. Check the tool's own records first, and use postride
 that needs approval and has none yet goes on to await it. The node does not have to be running.
 
 After a restore, a retry also tells the node that the lost history did not get this far. The calls that follow from this
-one then run normally. After calls resolve they are uncertain too, because the lost history may have performed them.
+one then run normally. After calls resolve they are uncertain too, because the lost history may have performed them. So
+use calls resolve --error if the call had failed or was rejected before the restore.
 
 The exit code is 4 if the call is not uncertain.`,
 		Example:           "  postrider calls retry " + exampleCall + " --reason 'not on the bank statement'",
@@ -139,7 +140,7 @@ func callHint(id, status string) string {
 	format := "the call has ended; run postrider calls show %s to see its outcome"
 	switch status {
 	case query.CallPending:
-		format = "the node starts the call without a decision; run postrider calls show %s to see what it waits for, or postrider calls resolve %[1]s --error TEXT to give up on it"
+		format = "the call needs no further decision; run postrider calls show %s to see what it waits for, or postrider calls resolve %[1]s --error TEXT to give up on it"
 	case query.CallAwaitingApproval:
 		format = "run postrider calls approve %s, or postrider calls reject %[1]s --reason TEXT"
 	case query.CallStarted:

@@ -78,7 +78,8 @@ func callAdvice(c *query.CallInfo) []string {
 		if c.Undone {
 			lines[2] = "only if it did not, and you still want it despite the rewind: postrider calls retry " + c.ID
 		} else if c.Replayed {
-			lines = append(lines, "a retry also tells the node that the lost history did not get this far, so the calls that follow from this one run normally")
+			lines = append(lines, "a retry also tells the node that the lost history did not get this far, so the calls that follow from this one run normally",
+				"so if the call had failed or was rejected before the restore, use --error instead")
 		}
 		return lines
 	}

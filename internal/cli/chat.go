@@ -41,9 +41,9 @@ question ends chat. When you join a run, chat first asks about the calls that al
 
 Lines of an answer start with "|", and reports with "*". Unprintable characters in them are escaped.
 
-If the run is paused, a call is uncertain or the node stops, chat says so and waits until you have dealt with it from
-another terminal, or until stdin ends. It waits out an unreachable model or tool, up to --timeout. Ctrl-C leaves at once
-with exit code 0; the run continues, and undecided calls keep waiting.
+If the run pauses, a call becomes uncertain or the node stops before the answer, chat says so and waits until you have
+dealt with it from another terminal, or until stdin ends. It waits out an unreachable model or tool, up to --timeout.
+Ctrl-C leaves at once with exit code 0; the run continues, and undecided calls keep waiting.
 
 At the end of stdin, chat waits for the pending answer. The exit code is 1 if a message ended in an error or without an
 answer, or if the run is left paused, with an uncertain call or with an undecided approval. It is 3 if the agent is not

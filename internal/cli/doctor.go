@@ -25,6 +25,7 @@ type doctorFlags struct {
 	Agents      []string // NAME=KIND:SPEC
 	StepTimeout time.Duration
 	Tools       tool.Options
+	Calls       node.Calls
 
 	tools agent.Tools // set once they are checked
 }
@@ -44,7 +45,7 @@ const (
 var errChecksFailed = errors.New("checks failed")
 
 func (a *app) doctorCommand() *cobra.Command {
-	var d doctorFlags
+	d := doctorFlags{Calls: node.Defaults().Calls}
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check the database, disk, clock, broker and agents, and suggest fixes",
@@ -78,6 +79,7 @@ otherwise. The command does not change or create a database. The node may be run
 	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, as `NAME=KIND:SPEC`; may be repeated")
 	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "maximum `DURATION` of an agent's test step")
 	toolFlags(f, &d.Tools)
+	callFlags(f, &d.Calls)
 	topicRootFlag(f, &d.Topics.Root)
 	legacyTopicsFlag(f, &d.Topics.NoLegacy)
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -91,6 +93,9 @@ otherwise. The command does not change or create a database. The node may be run
 		}
 		if d.StepTimeout < time.Millisecond {
 			return usagef("--step-timeout: %s is too short; the minimum is 1ms", d.StepTimeout)
+		}
+		if err := checkCallFlags(&d.Calls); err != nil {
+			return err
 		}
 		if d.Broker != (node.Broker{}) {
 			if err := checkBrokerFlags(d.Broker); err != nil {

@@ -9,7 +9,9 @@ import (
 	"sync"
 
 	"postrider/agent"
+	"postrider/internal/glob"
 	"postrider/internal/tool"
+	"postrider/node"
 )
 
 // checkTools checks the tools without calling them. It returns them for the checks of the agents, which must end before
@@ -31,7 +33,7 @@ func (a *app) checkTools(ctx context.Context, d doctorFlags) (tools agent.Tools,
 		each.Go(func() { checked[i] = checkTool(ctx, key, tools[key].(tool.Checker)) })
 	}
 	each.Wait()
-	return tools, append(found, checked...), func() {
+	return tools, slices.Concat(found, checked, checkPatterns(ctx, d.Calls, tools)), func() {
 		for _, t := range tools {
 			if closer, ok := t.(interface{ Close(context.Context) error }); ok {
 				each.Go(func() { _ = closer.Close(ctx) }) // the findings are complete
@@ -39,6 +41,35 @@ func (a *app) checkTools(ctx context.Context, d doctorFlags) (tools agent.Tools,
 		}
 		each.Wait()
 	}
+}
+
+// checkPatterns reports the patterns that match no tool. Unlike a starting node, it knows the tools of the MCP servers.
+func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found []finding) {
+	if len(c.Approve)+len(c.Idempotent) == 0 {
+		return nil
+	}
+	var names []string
+	for key, t := range tools {
+		listed := []agent.ToolInfo{{Name: key}}
+		if server, ok := t.(interface {
+			ListTools(context.Context) ([]agent.ToolInfo, error)
+		}); ok {
+			if list, err := server.ListTools(ctx); err == nil { // checkTool reports an error
+				listed = list
+			}
+		}
+		for _, info := range listed {
+			names = append(names, info.Name)
+		}
+	}
+	const hint = "compare it with the names of the tools above"
+	for _, pattern := range glob.Unused(c.Approve, names) {
+		found = append(found, finding{"approve", stateFail, pattern + " matches no tool, so it holds no calls", hint})
+	}
+	for _, pattern := range glob.Unused(c.Idempotent, names) {
+		found = append(found, finding{"idempotent", stateWarn, pattern + " matches no tool", hint})
+	}
+	return found
 }
 
 func checkTool(ctx context.Context, key string, t tool.Checker) finding {

@@ -22,6 +22,17 @@ type Attributes struct {
 	Subject    string          `json:"subject"`
 	Time       string          `json:"time"`       // as the sender wrote it
 	Extensions json.RawMessage `json:"extensions"` // a JSON object with the sender's values, byte for byte; nil if there are none
+
+	// ReplayUS is not for the agent. It marks the command of a step that a restored node may have taken before.
+	ReplayUS int64 `json:"replay_us,omitempty"`
+}
+
+// ReplayAttributes returns the stored form of Attributes that have only ReplayUS. It is empty unless replayUS is positive.
+func ReplayAttributes(replayUS int64) string {
+	if replayUS <= 0 {
+		return ""
+	}
+	return fmt.Sprintf(`{"replay_us":%d}`, replayUS)
 }
 
 // ParseAttributes parses and validates the stored form of Attributes. The error text is meant to follow a noun.

@@ -17,7 +17,7 @@ func TestAttributesReachTheInputOnEveryTopic(t *testing.T) {
 	for _, topic := range []string{nodeInbox, agentInbox, "plant/a"} {
 		got, err := ParseAttributes(decodeOne(t, in, topic, payload).Attributes)
 		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %q, %v", topic, got, err)
+			t.Errorf("%s: got %+v, %v", topic, got, err)
 		}
 	}
 }

@@ -638,6 +638,7 @@ CREATE TABLE call (
   finished      INTEGER NOT NULL CHECK (finished = (status = 'done' OR status = 'rejected' OR status = 'cancelled')),
   first         INTEGER NOT NULL DEFAULT 0,           -- 1: the run has no earlier unfinished call
   undone        INTEGER NOT NULL DEFAULT 0,           -- 1: a rewind has undone the step
+  needs_approval INTEGER NOT NULL,                    -- 1: its tool required approval at the step or later
   approved      INTEGER NOT NULL DEFAULT 0,
   doubt         INTEGER NOT NULL,                     -- a lost history may have performed it: 1 under this key, 2 under another
   attempts      INTEGER NOT NULL DEFAULT 0,           -- invocations that may have reached the tool

@@ -40,20 +40,21 @@ const maxError = 16 << 10
 
 // Call is a row of table call, without its arguments and result. It is valid only in the transaction that loaded it.
 type Call struct {
-	Row                    int64
-	ID                     string // the operator's ID, and the idempotency key
-	Run                    int64
-	Tenant, RunName, Agent string
-	Branch, Step           int64
-	CallID, Tool           string // as the agent gave them
-	Status                 string
-	Outcome                agent.CallStatus // empty unless the call is done or rejected
-	Error                  string
-	Undone, Approved       bool
-	Doubt                  int64
-	Attempts, Failures     int64
-	NextUS, ReplayUS       int64
-	Correlation, Trace     string
+	Row                     int64
+	ID                      string // the operator's ID, and the idempotency key
+	Run                     int64
+	Tenant, RunName, Agent  string
+	Branch, Step            int64
+	CallID, Tool            string // as the agent gave them
+	Status                  string
+	Outcome                 agent.CallStatus // empty unless the call is done or rejected
+	Error                   string
+	Undone                  bool
+	NeedsApproval, Approved bool
+	Doubt                   int64
+	Attempts, Failures      int64
+	NextUS, ReplayUS        int64
+	Correlation, Trace      string
 
 	reportedStep int64 // the step that its last event follows, or noEvent
 }
@@ -63,10 +64,10 @@ const noEvent = -1
 // Load reads the call in a row. It returns ErrNotFound if there is none, or if its run was removed.
 func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 	c := Call{Row: row}
-	err := tx.Get(ctx, `SELECT c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error, c.outcome, c.undone, c.approved,
-		c.doubt, c.attempts, c.failures, c.next_us, c.replay_us, c.correlation, c.trace, c.reported_step FROM call c JOIN run r ON r.id = c.run WHERE c.id = ?`,
-		[]any{row}, &c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error, &c.Outcome, &c.Undone, &c.Approved,
-		&c.Doubt, &c.Attempts, &c.Failures, &c.NextUS, &c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep)
+	err := tx.Get(ctx, `SELECT c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error, c.outcome, c.undone, c.needs_approval,
+		c.approved, c.doubt, c.attempts, c.failures, c.next_us, c.replay_us, c.correlation, c.trace, c.reported_step FROM call c JOIN run r ON r.id = c.run WHERE c.id = ?`,
+		[]any{row}, &c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error, &c.Outcome, &c.Undone, &c.NeedsApproval,
+		&c.Approved, &c.Doubt, &c.Attempts, &c.Failures, &c.NextUS, &c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = validate.ErrNotFound
 	}
@@ -130,9 +131,10 @@ func (c *Call) change(ctx context.Context, tx *sqlite.Tx, status string) error {
 // save stores the call. If it is finished, the run's next call becomes the first.
 func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 	c.Error = cleanText(c.Error)
-	_, _, err := tx.Exec(ctx, `UPDATE call SET status = ?, error = ?, outcome = ?, undone = ?, approved = ?, doubt = ?, attempts = ?, failures = ?, next_us = ?,
-		replay_us = ?, reported_step = ?, finished = ?, updated_us = ? WHERE id = ?`,
-		c.Status, c.Error, string(c.Outcome), c.Undone, c.Approved, c.Doubt, c.Attempts, c.Failures, c.NextUS, c.ReplayUS, c.reportedStep, c.Finished(), tx.NowUS, c.Row)
+	_, _, err := tx.Exec(ctx, `UPDATE call SET status = ?, error = ?, outcome = ?, undone = ?, needs_approval = ?, approved = ?, doubt = ?, attempts = ?, failures = ?,
+		next_us = ?, replay_us = ?, reported_step = ?, finished = ?, updated_us = ? WHERE id = ?`,
+		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.Doubt, c.Attempts, c.Failures,
+		c.NextUS, c.ReplayUS, c.reportedStep, c.Finished(), tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)
 	}

@@ -50,9 +50,9 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			events = append(events, event)
 		}
 		_, _, err := tx.Exec(ctx, `INSERT INTO call (ulid, run, branch, step, call_id, tool, status, finished, outcome, error, doubt, next_us, replay_us, reported_step,
-			correlation, trace, created_us, updated_us, args) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+			needs_approval, correlation, trace, created_us, updated_us, args) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.Finished(), string(c.Outcome), c.Error, c.Doubt, tx.SteadyUS, c.ReplayUS, c.reportedStep,
-			c.Correlation, c.Trace, tx.NowUS, tx.NowUS, []byte(r.Args))
+			r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS, tx.NowUS, []byte(r.Args))
 		if err != nil {
 			return nil, fmt.Errorf("store call %s: %w", r.ID, err)
 		}

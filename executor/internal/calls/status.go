@@ -17,6 +17,14 @@ func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error
 	if err := tx.Get(ctx, "SELECT args FROM call WHERE id = ?", []any{c.Row}, &args); err != nil {
 		return nil, fmt.Errorf("read the arguments of call %s: %w", c.ID, err)
 	}
+	// An operator has retried a replayed call, so the lost history did not get this far in the run. Whatever follows from the
+	// call, and the timers that the run has set since the restore, are new.
+	if c.ReplayUS != 0 && c.Doubt == noDoubt {
+		c.ReplayUS = 0
+		if err := inbox.EndReplay(ctx, tx, c.Run); err != nil {
+			return nil, err
+		}
+	}
 	c.Status, c.Error = Started, ""
 	c.Attempts++
 	return args, c.save(ctx, tx)
@@ -24,6 +32,7 @@ func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error
 
 // RequireApproval makes a pending call wait for an operator.
 func (c *Call) RequireApproval(ctx context.Context, tx *sqlite.Tx) error {
+	c.NeedsApproval = true
 	return c.change(ctx, tx, AwaitingApproval)
 }
 
@@ -54,9 +63,9 @@ func (c *Call) Finish(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStat
 	return c.deliver(ctx, tx, result)
 }
 
-// NotReached records that the tool did not receive a pending or started call. The call goes to the end of the tool's queue.
-func (c *Call) NotReached(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	c.Error, c.NextUS = reason, tx.SteadyUS
+// NotReached records that the tool did not receive a pending or started call. The call is due again after the delay.
+func (c *Call) NotReached(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
+	c.Error, c.NextUS = reason, tx.SteadyUS+delay.Microseconds()
 	if c.Status == Started {
 		c.Status = Pending
 		if c.Attempts--; c.Undone {
@@ -85,15 +94,9 @@ func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay t
 	return c.save(ctx, tx)
 }
 
-// Retry is Repeat for an operator, who states that the uncertain call has not had its effect. After a restore, the lost history
-// then did not get this far in the run, so whatever follows from the call, and the timers that the run has set since, are new.
+// Retry is Repeat for an operator, who states that the uncertain call has not had its effect.
 func (c *Call) Retry(ctx context.Context, tx *sqlite.Tx) error {
-	if c.ReplayUS != 0 {
-		if err := inbox.EndReplay(ctx, tx, c.Run); err != nil {
-			return err
-		}
-	}
-	c.Doubt, c.ReplayUS, c.Failures = noDoubt, 0, 0
+	c.Doubt, c.Failures = noDoubt, 0
 	return c.Repeat(ctx, tx, "", 0)
 }
 

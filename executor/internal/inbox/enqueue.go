@@ -87,14 +87,3 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	}
 	return row, markReplayed(ctx, tx, row, &a)
 }
-
-// SourceCall is the source of the inputs that carry the results of calls.
-const SourceCall = "call"
-
-// DeliverResult stores the result of a call for its run. No limit applies, because the call has been performed.
-func DeliverResult(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) error {
-	if _, err := Insert(ctx, tx, run, a, ""); err != nil {
-		return err
-	}
-	return wake(ctx, tx, run, tx.SteadyUS)
-}

@@ -109,6 +109,9 @@ func (a *Arrival) complete(tx *sqlite.Tx, in *record.Inbound) {
 		a.Run = ulid.Make().String()
 	}
 	a.expireAt(tx, in.Expires)
+	if attributes, err := record.ParseAttributes(in.Attributes); err == nil {
+		a.ReplayUS = attributes.ReplayUS
+	}
 }
 
 // validateInbound applies Submit's checks to a message. It returns why the message is invalid, or "".

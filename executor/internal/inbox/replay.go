@@ -12,7 +12,8 @@ import (
 //
 //   - it was stored before the restore (see Restore.ReplayUS);
 //   - it is a command of another node or a tick of a schedule, and its time is before the restore;
-//   - a step with a replayed input caused it: a local command, a timer or a call's result.
+//   - a step with a replayed input caused it: a command, a timer or a call's result. A command for another node carries the
+//     mark in its attributes.
 //
 // The calls of such a step are uncertain from the start. The mark is a duration: the longest time for which the lost history
 // can have continued after the input. A timer's delay is subtracted from it, so a periodic timer does not carry it forever.
@@ -56,10 +57,12 @@ func markReplayed(ctx context.Context, tx *sqlite.Tx, row int64, a *Arrival) err
 	left := a.ReplayUS - (a.due(tx) - tx.SteadyUS)
 	if a.OriginUS != 0 {
 		r, err := LastRestore(ctx, tx)
-		if err != nil || r.steadyUS == 0 {
+		if err != nil {
 			return err
 		}
-		left = r.steadyUS + tx.WallUS - tx.SteadyUS - a.OriginUS
+		if r.steadyUS != 0 {
+			left = max(left, r.steadyUS+tx.WallUS-tx.SteadyUS-a.OriginUS)
+		}
 	}
 	if left <= 0 {
 		return nil
