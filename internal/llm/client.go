@@ -100,7 +100,7 @@ func (c *client) post(ctx context.Context, body []byte) (*reply, *failure) {
 	case err != nil && !connected.Load():
 		return nil, connectFailure(err, hide)
 	case err != nil && ctx.Err() != nil:
-		return nil, &failure{cause: noReply, text: fmt.Sprintf("no reply within %v", time.Since(start).Round(100*time.Millisecond)), hint: "for a slow model, raise timeout or set max_tokens"}
+		return nil, &failure{cause: noReply, timedOut: true, text: fmt.Sprintf("no reply within %v", time.Since(start).Round(100*time.Millisecond)), hint: "for a slow model, raise timeout or set max_tokens"}
 	case err != nil:
 		return nil, &failure{cause: noReply, text: "the connection failed before the reply was complete: " + oneLine(hide(err.Error()), 200), hint: "see the model server's log"}
 	case len(body) > maxResponse:

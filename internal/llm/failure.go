@@ -33,6 +33,7 @@ type failure struct {
 	text       string
 	hint       string // what the operator can do; may be empty
 	retryAfter time.Duration
+	timedOut   bool // only for noReply
 }
 
 func (f *failure) Error() string { return f.text }
@@ -113,6 +114,9 @@ func (f *failure) as(c cause) *failure {
 	changed.cause = c
 	return &changed
 }
+
+// is reports whether f has the cause c. It is false for nil.
+func (f *failure) is(c cause) bool { return f != nil && f.cause == c }
 
 // dependsOnContent reports whether a different request is worth trying at once. It is false for nil.
 func (f *failure) dependsOnContent() bool {

@@ -3,25 +3,10 @@ package llm
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"iter"
 	"regexp"
 	"slices"
-	"strconv"
-
-	"postrider/agent"
 )
-
-// A status 500, a timeout or a lost connection is an outage at first. Each adds strikes to the step. At maxStrikes, a probe
-// shows whether the server fails for everyone or only for this conversation, which must not hold the other runs.
-const (
-	maxStrikes     = 5
-	noReplyStrikes = 3
-)
-
-// strikeCount matches the count in an outage's text. A failed step stores nothing but that text, and gets it back as
-// Step.LastError.
-var strikeCount = regexp.MustCompile(` \(failure score (\d)\)$`)
 
 // probeTokens limits the reply to a probe, unless the file has a limit, which may be what the server refuses. It leaves room
 // for a short tool call, because some servers fail on one that is cut off.
@@ -32,42 +17,35 @@ type attempt struct {
 	*Agent
 	history history // as last accepted by the server, so possibly simplified
 	tools   toolset // likewise
-	strikes int
-	usage   Usage // of all requests, including probes
+	score   int     // see suspectScore
+	usage   Usage   // of all requests, including probes
 }
 
 func (a *Agent) newAttempt(h history, tools toolset, lastError string) *attempt {
-	t := &attempt{Agent: a, history: h, tools: tools}
-	if m := strikeCount.FindStringSubmatch(lastError); m != nil {
-		t.strikes, _ = strconv.Atoi(m[1]) // one digit
-	}
-	return t
+	return &attempt{Agent: a, history: h, tools: tools, score: scoreIn(lastError)}
 }
 
 // run returns a reply, or a failure whose cause says what to do: wait if it is unavailable, pause if it is misconfigured,
 // and otherwise give up on the input.
-func (t *attempt) run(ctx context.Context) (*reply, *failure) {
-	serverWorks := false
-	if t.strikes >= maxStrikes { // probe first, because the real request may crash the server
-		if f := t.checkServer(ctx); f != nil {
+func (t *attempt) run(ctx context.Context) (r *reply, f *failure) {
+	if t.score < suspectScore {
+		if r, f = t.send(ctx, t.history); f.is(faulty) {
+			t.score++
+			return nil, f.as(unavailable)
+		}
+	} else {
+		if f := t.checkServer(ctx); f != nil { // probe first, because the real request may crash the server
 			return nil, f
 		}
-		serverWorks = true
+		r, f = t.ask(ctx, t.history)
 	}
-	r, f := t.ask(ctx, t.history)
-	switch {
-	case f == nil:
-		return r, nil
-	case f.cause == faulty && !serverWorks:
-		t.strikes++
-		return nil, f.as(unavailable)
-	case f.cause == noReply && !serverWorks:
-		t.strikes += noReplyStrikes
-		return nil, f.as(unavailable)
-	case !f.dependsOnContent():
-		return nil, f
+	if f.dependsOnContent() {
+		r, f = t.recover(ctx, f)
 	}
-	return t.recover(ctx, f)
+	if f.is(noReply) {
+		return nil, t.countNoReply(f)
+	}
+	return r, f
 }
 
 // recover looks for a request that the server accepts, and changes as little as it can.
@@ -77,7 +55,7 @@ func (t *attempt) recover(ctx context.Context, first *failure) (r *reply, f *fai
 	if first.cause != overflow {
 		plain := base.plain()
 		if r, f = t.ask(ctx, plain); !f.dependsOnContent() {
-			return r, t.settle(f)
+			return r, f
 		}
 		if f.cause == overflow {
 			base = plain
@@ -90,7 +68,7 @@ func (t *attempt) recover(ctx context.Context, first *failure) (r *reply, f *fai
 		}
 		if !slices.Equal(before, t.tools) {
 			if r, f = t.ask(ctx, base); !f.dependsOnContent() {
-				return r, t.settle(f)
+				return r, f
 			}
 		}
 	}
@@ -99,22 +77,13 @@ func (t *attempt) recover(ctx context.Context, first *failure) (r *reply, f *fai
 			if f == nil {
 				t.warn("simplify", "removed a part of a conversation that the model server refused", "err", first)
 			}
-			return r, t.settle(f)
+			return r, f
 		}
 	}
 	if f := t.checkServer(ctx); f != nil { // the server may have broken meanwhile, or the context is too small for any input
 		return nil, f
 	}
 	return nil, first
-}
-
-// settle treats a lost connection during recovery like one for the original request.
-func (t *attempt) settle(f *failure) *failure {
-	if f != nil && f.cause == noReply && t.strikes < maxStrikes {
-		t.strikes += noReplyStrikes
-		return f.as(unavailable)
-	}
-	return f
 }
 
 // simplifications yields variants of a history that the server refuses, those that lose the least first.
@@ -144,8 +113,17 @@ func simplifications(h history, isTooLong bool) iter.Seq[history] {
 	}
 }
 
-// ask sends a history, and keeps it if the server accepts it.
-func (t *attempt) ask(ctx context.Context, h history) (*reply, *failure) {
+// ask is like send, but confirms a server error.
+func (t *attempt) ask(ctx context.Context, h history) (r *reply, f *failure) {
+	f = t.confirm(ctx, func() (f *failure) {
+		r, f = t.send(ctx, h)
+		return f
+	})
+	return r, f
+}
+
+// send sends a history, and keeps it if the server accepts it.
+func (t *attempt) send(ctx context.Context, h history) (*reply, *failure) {
 	r, f := t.client.complete(ctx, request{h, t.tools, t.file.maxTokens})
 	if f == nil {
 		t.history = h
@@ -165,6 +143,11 @@ func (t *attempt) probe(ctx context.Context, tools toolset) *failure {
 	return f
 }
 
+// confirmedProbe is like probe, but confirms a server error.
+func (t *attempt) confirmedProbe(ctx context.Context, tools toolset) *failure {
+	return t.confirm(ctx, func() *failure { return t.probe(ctx, tools) })
+}
+
 // probeCutOff matches the error by which some servers report that a reasoning model has used up probeTokens.
 var probeCutOff = regexp.MustCompile(`(?i)output limit was reached`)
 
@@ -180,25 +163,42 @@ func (t *attempt) checkServer(ctx context.Context) *failure {
 			f.hint = "the server works without tools; use a model that supports them, start llama-server with --jinja, or list fewer tools"
 		}
 	}
+	return t.blameServer(f)
+}
+
+// blameServer converts the failure of a probe, which no conversation has caused, to unavailable or misconfigured.
+func (t *attempt) blameServer(f *failure) *failure {
 	switch {
-	case f == nil:
-		return nil
-	case f.cause == rejected, f.cause == overflow, f.cause == misconfigured, f.cause == oversized:
-		return f.as(misconfigured)
+	case f == nil, f.cause == unavailable:
+		return f
+	case f.cause == faulty, f.cause == noReply:
+		t.score = min(t.score, suspectScore) // the server is unreliable, so the confirmations so far prove nothing
+		return f.as(unavailable)
 	}
-	return f.as(unavailable)
+	return f.as(misconfigured)
 }
 
 // replaceRefusedTools replaces t.tools by a set that the server accepts, if it can find one that is not empty.
 func (t *attempt) replaceRefusedTools(ctx context.Context, refusal *failure) *failure {
-	accepted, f := t.acceptedTools(ctx, t.tools)
-	switch {
-	case f != nil:
+	// Confirmations take many requests, so the search does without them, and only its findings are confirmed.
+	found, f := acceptedTools(ctx, t.tools, t.probe)
+	if f != nil {
 		return f
-	case len(accepted) == 0:
-		return refusal
 	}
-	if f := t.probe(ctx, accepted); f != nil {
+	if len(found) == 0 {
+		return t.confirmedProbe(ctx, t.tools)
+	}
+	var accepted toolset
+	for _, tool := range t.tools {
+		form := toolset{tool}
+		if found.find(tool.alias) != tool {
+			if form, f = acceptedTools(ctx, form, t.confirmedProbe); f != nil {
+				return f
+			}
+		}
+		accepted = append(accepted, form...)
+	}
+	if f := t.confirmedProbe(ctx, accepted); f != nil {
 		return f
 	}
 	for _, tool := range t.tools {
@@ -211,33 +211,24 @@ func (t *attempt) replaceRefusedTools(ctx context.Context, refusal *failure) *fa
 	return nil
 }
 
-// acceptedTools bisects tools, and returns each in the most detailed form that the server accepts.
-func (t *attempt) acceptedTools(ctx context.Context, tools toolset) (toolset, *failure) {
+// acceptedTools bisects tools, and returns each in the most detailed form that passes the probe.
+func acceptedTools(ctx context.Context, tools toolset, probe func(context.Context, toolset) *failure) (toolset, *failure) {
 	variants := []toolset{tools}
 	if len(tools) == 1 {
 		variants = append(variants, toolset{tools[0].simplified()}, toolset{tools[0].bare()})
 	}
 	for _, variant := range variants {
-		if f := t.probe(ctx, variant); !f.dependsOnContent() {
+		if f := probe(ctx, variant); !f.dependsOnContent() {
 			return variant, f
 		}
 	}
 	if len(tools) == 1 {
 		return nil, nil
 	}
-	left, f := t.acceptedTools(ctx, tools[:len(tools)/2])
+	left, f := acceptedTools(ctx, tools[:len(tools)/2], probe)
 	if f != nil {
 		return nil, f
 	}
-	right, f := t.acceptedTools(ctx, tools[len(tools)/2:])
+	right, f := acceptedTools(ctx, tools[len(tools)/2:], probe)
 	return slices.Concat(left, right), f
-}
-
-// outage converts a failure to the error that makes the executor wait.
-func (t *attempt) outage(f *failure) error {
-	err := fmt.Errorf("model server %s: %w", t.file.endpoint.Host, f)
-	if t.strikes > 0 {
-		err = fmt.Errorf("%w (failure score %d)", err, min(t.strikes, maxStrikes))
-	}
-	return &agent.OutageError{Err: err, RetryAfter: f.retryAfter}
 }

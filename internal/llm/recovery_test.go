@@ -27,7 +27,7 @@ func TestUnavailableServerIsAnOutageForAsLongAsItLasts(t *testing.T) {
 		"429 in 200": {Body: `{"error":{"code":429,"message":"x"}}`}, "portal": {Body: "<html>Log in"}, "dropped": {Drop: true},
 	} {
 		c, step := newChat(t, payTool, llmtest.Script(reply)), hello
-		for range 2 * maxStrikes {
+		for range 2 * suspectScore {
 			_, err := c.agent.Step(context.Background(), step)
 			outage, ok := errors.AsType[*agent.OutageError](err)
 			if !ok || name == "429" && outage.RetryAfter != 7*time.Second {
@@ -187,7 +187,7 @@ func TestRefusedConversationIsSimplified(t *testing.T) {
 				}
 				before := len(c.server.Requests())
 				c.expect(c.say("again") + " answer: done")
-				if n := len(c.server.Requests()) - before; n != 1 || c.outages > maxStrikes {
+				if n := len(c.server.Requests()) - before; n != 1 || c.outages > suspectScore {
 					t.Errorf("%d outages, and %d requests for the next input", c.outages, n)
 				}
 			})
