@@ -57,12 +57,15 @@ func classify(status int, message string) *failure {
 	switch {
 	case status == http.StatusUnauthorized: // the message is left out, because it often quotes a part of the key
 		f.cause, f.text, f.hint = misconfigured, "status 401: the API key is missing or wrong", "check api_key_env or api_key_file"
-	case status == http.StatusPaymentRequired, status == http.StatusProxyAuthRequired:
-		f.cause, f.hint = misconfigured, "check the account and the proxy settings"
+	case status == http.StatusProxyAuthRequired:
+		f.cause, f.hint = misconfigured, "check the proxy settings"
+	case status == http.StatusPaymentRequired: // the credit may suffice for a smaller request
+		f.cause, f.hint = rejected, "check the account's credit, or set max_tokens"
 	case status == http.StatusForbidden: // also how firewalls and moderation refuse one conversation
 		f.cause, f.hint = rejected, "check the API key and its permissions"
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed, status == http.StatusGone:
-		f.cause, f.hint = misconfigured, "check model, which Ollama must have pulled, and base_url, which usually ends in /v1"
+		// Routers also send 404 if no provider supports a conversation's content.
+		f.cause, f.hint = rejected, "check model, which Ollama must have pulled, and base_url, which usually ends in /v1"
 	case status/100 == 3:
 		f.cause, f.hint = misconfigured, "redirects are not followed, so set base_url to the final URL"
 	case status == http.StatusTooManyRequests && !tooLargeForRate.MatchString(message), status == http.StatusServiceUnavailable, status == 529:

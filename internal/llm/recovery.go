@@ -66,7 +66,7 @@ func (t *attempt) recover(ctx context.Context, first *failure) (r *reply, f *fai
 		if f := t.checkServer(ctx); f != nil {
 			return nil, f
 		}
-		if !slices.Equal(before, t.tools) {
+		if first.cause == rejected || !slices.Equal(before, t.tools) { // the refusal may have ended before the probe
 			if r, f = t.ask(ctx, base); !f.dependsOnContent() {
 				return r, f
 			}

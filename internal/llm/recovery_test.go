@@ -74,6 +74,7 @@ func TestConfigurationProblemPausesAndKeepsTheResult(t *testing.T) {
 	for want, refusal := range map[string]llmtest.Reply{
 		"api_key_env":     llmtest.Error(401, "no"),
 		"permissions":     llmtest.Error(403, "no"),
+		"credit":          llmtest.Error(402, "no"),
 		"must have pull":  llmtest.Error(404, "model not found"),
 		"bad temperature": llmtest.Error(400, "bad temperature"),
 		"context size":    llmtest.Error(400, "exceed_context_size_error"),
@@ -213,4 +214,24 @@ func TestHistoryThatCrashesTheServerIsDropped(t *testing.T) {
 		return llmtest.Reply{Drop: strings.Contains(r.Body, "poison"), Body: llmtest.Text("poison").Body}
 	})
 	c.expect(c.say("1")+" answer", c.say("2")+" error", c.say("3")+" answer")
+}
+
+func TestStatus402Or404ForOneConversationIsARefusal(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{402, 404} {
+		c := newChat(t, payTool, func(r llmtest.Request) llmtest.Reply {
+			if strings.Contains(r.Body, "unsupported") {
+				return llmtest.Error(status, "not for this input")
+			}
+			return llmtest.Text("ok")
+		})
+		c.expect(c.say("remember me")+" answer", c.say("unsupported")+" error", c.say("next")+" answer")
+		contains(t, "the request", c.lastRequest().Body, "remember me")
+
+		// The status may also end just before the probe.
+		ok, refusal := llmtest.Text("ok"), llmtest.Error(status, "no")
+		c = newChat(t, payTool, llmtest.Script(ok, refusal, refusal, ok))
+		c.expect(c.say("remember me")+" answer", c.say("next")+" answer")
+		contains(t, "the request", c.lastRequest().Body, "remember me")
+	}
 }
