@@ -50,6 +50,8 @@ func (s *step) addCalls(r *reply, tools toolset) {
 			err = errors.New("your reply was cut off at the token limit; make fewer or shorter calls")
 		case tool == nil:
 			err = fmt.Errorf("there is no tool %q; the tools are: %s", oneLine(p.name, 100), cmp.Or(strings.Join(tools.aliases(), ", "), "none"))
+		case p.hadKey:
+			err = errors.New("the arguments contain the model server's API key")
 		case err == nil:
 			err = s.perform(&c, tool)
 		}
@@ -104,7 +106,8 @@ func (s *step) takeResult(data []byte) {
 		if c := &calls[i]; err == nil && c.Awaits != "" && c.ID == r.ID {
 			// The results of a turn share half of the history.
 			limit := max(min(s.file.maxResult, s.file.maxHistory/2/len(calls)), minResult)
-			c.Awaits, c.Failed, c.Result = "", r.Status != agent.CallOK, truncate(resultText(r), limit)
+			key, _ := s.file.key() // the next request reports an unreadable key
+			c.Awaits, c.Failed, c.Result = "", r.Status != agent.CallOK, truncate(newRedactor(key).text(resultText(r)), limit)
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -89,7 +90,9 @@ func (c *client) post(ctx context.Context, body []byte) (*reply, *failure) {
 	if key != "" {
 		req.Header.Set("Authorization", "Bearer "+key)
 	}
-	hide := kind.SecretHider(c.file.endpoint, key, strings.ReplaceAll(key, "/", `\/`)).Replace
+	// An error message loses nothing by the removal of a short key, or of the URL's query.
+	redact, others := newRedactor(key), kind.SecretHider(c.file.endpoint, key, url.QueryEscape(key), strings.ReplaceAll(key, "/", `\/`))
+	hide := func(s string) string { return others.Replace(redact.text(s)) }
 	start := time.Now()
 	resp, err := c.transport.RoundTrip(req)
 	if err == nil {
@@ -106,14 +109,13 @@ func (c *client) post(ctx context.Context, body []byte) (*reply, *failure) {
 	case len(body) > maxResponse:
 		return nil, &failure{cause: oversized, text: fmt.Sprintf("the response is longer than %d bytes", maxResponse), hint: "set max_tokens"}
 	}
-	if len(key) >= minHiddenKey {
-		body = bytes.ReplaceAll(body, []byte(key), []byte(hidden))
-	}
 	r, f := parseResponse(resp.StatusCode, body, hide)
 	if f != nil {
 		f.retryAfter = kind.RetryAfter(resp)
+		return nil, f
 	}
-	return r, f
+	redact.reply(r)
+	return r, nil
 }
 
 func connectFailure(err error, hide func(string) string) *failure {

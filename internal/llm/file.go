@@ -28,7 +28,9 @@ type File struct {
 	path     string
 	prompt   string
 	endpoint *url.URL
-	keyFile  string
+
+	keyFile         string
+	keyFileMayBeKey bool // the value does not look like a path
 
 	tools      []toolEntry
 	topics     []string // filters for the built-in tool

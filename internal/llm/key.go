@@ -1,19 +1,13 @@
 package llm
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"postrider/internal/secret"
-)
-
-const (
-	hidden = "xxxxx"
-
-	// minHiddenKey is the length from which a key is hidden even in a model's reply. Local servers take a word such as
-	// "ollama" as their key, and hiding that would garble answers.
-	minHiddenKey = 16
 )
 
 // key returns the API key, or "" if the file names none. It reads the key for each request, so that it can be rotated.
@@ -29,6 +23,9 @@ func (f *File) key() (string, error) {
 	case f.keyFile != "":
 		b, err := secret.ReadLine(f.keyFile)
 		if err != nil {
+			if _, statErr := os.Lstat(f.keyFile); statErr != nil && f.keyFileMayBeKey {
+				return "", errors.New("api_key_file: there is no such file; the value must be a path and not the key itself, and is not shown in case it is the key")
+			}
 			return "", fmt.Errorf("api_key_file: %w", err)
 		}
 		key, source = string(b), "api_key_file: "+f.keyFile
@@ -43,3 +40,6 @@ func (f *File) key() (string, error) {
 	}
 	return key, nil
 }
+
+// pathLike matches a value that is too short for a key, starts like a path, or ends in a file extension.
+var pathLike = regexp.MustCompile(`^.{0,15}$|^([./~\\]|[A-Za-z]:)[^+=]*$|\.[A-Za-z]{1,6}$`)

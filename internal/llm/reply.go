@@ -24,6 +24,7 @@ type proposal struct {
 	id, name string
 	args     any // a string of JSON, unless the server is lax
 	extra    extra
+	hadKey   bool // args contained the API key, and were removed
 }
 
 // parseResponse interprets a response. hide removes secrets from the server's error messages.

@@ -32,7 +32,7 @@ func (f *File) settings() map[string]setting {
 		"model":          text(&f.Model),
 		"base_url":       scalar(f.setBaseURL),
 		"api_key_env":    scalar(f.setKeyEnv),
-		"api_key_file":   text(&f.keyFile),
+		"api_key_file":   scalar(f.setKeyFile),
 		"tools":          f.setTools,
 		"publish":        f.setTopics,
 		"max_turns":      integer(&f.maxTurns, 5000),
@@ -162,6 +162,11 @@ func (f *File) setKeyEnv(s string) error {
 	if f.KeyEnv = s; !variableName.MatchString(s) {
 		return errors.New("want the name of an environment variable, without $, and not the key itself")
 	}
+	return nil
+}
+
+func (f *File) setKeyFile(s string) error {
+	f.keyFile, f.keyFileMayBeKey = s, !pathLike.MatchString(s)
 	return nil
 }
 
