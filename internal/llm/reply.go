@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -48,7 +49,7 @@ func parseResponse(status int, body []byte, hide func(string) string) (*reply, *
 		}
 	}
 	m := choice.object("message")
-	finish := strings.ToLower(choice.text("finish_reason"))
+	finish := finishReason(choice)
 	switch {
 	case status != http.StatusOK:
 		return nil, classify(status, hide(cmp.Or(root.text("message"), root.text("detail"), string(body))))
@@ -74,6 +75,19 @@ func parseResponse(status int, body []byte, hide func(string) string) (*reply, *
 		r.finish = "tool_calls" // the model meant to call a tool, so its text is no answer
 	}
 	return r, nil
+}
+
+// abnormalEnd matches the providers' own reasons for an incomplete reply. Their names for a normal end are too many to list.
+var abnormalEnd = regexp.MustCompile(`malformed|unexpected|too_many|safety|filter|guardrail|block|prohibited|recitation|spii|refusal|error|incomplete|length|max_|exceeded|^other$|^language$`)
+
+// finishReason returns a choice's finish reason in lower case. Routers report "stop" for reasons that they do not know, and
+// pass on the provider's own.
+func finishReason(choice object) string {
+	finish, native := strings.ToLower(choice.text("finish_reason")), strings.ToLower(choice.text("native_finish_reason"))
+	if slices.Contains(normalEnds, finish) && abnormalEnd.MatchString(native) {
+		return native
+	}
+	return finish
 }
 
 func firstChoice(root object) object {
@@ -176,25 +190,3 @@ func (r *reply) answer() string {
 }
 
 var reasoningTags = [][2]string{{"<think>", "</think>"}, {"<thinking>", "</thinking>"}, {"<thought>", "</thought>"}, {"[THINK]", "[/THINK]"}}
-
-// callMarkers start a tool call in the formats of common model families.
-var callMarkers = []string{"<tool_call", "<function=", "<function_call", "<invoke ", "[TOOL_CALLS]", "[TOOL_REQUEST]", "<|python_tag|>", "<|tool_call", "<｜tool▁call", "to=functions."}
-
-// isCallAsText reports whether text is a tool call that the server failed to parse.
-func isCallAsText(text string, tools toolset) bool {
-	namesTool := func(s string) bool {
-		return slices.ContainsFunc(tools, func(t *offer) bool { return strings.Contains(s, t.alias) || strings.Contains(s, t.name) })
-	}
-	for _, marker := range callMarkers {
-		if before, after, found := strings.Cut(text, marker); found && (before == "" || namesTool(after) || strings.Contains(after, `"arguments"`)) {
-			return true
-		}
-	}
-	v, _ := decode([]byte(strings.TrimPrefix(strings.Trim(text, "`"), "json")))
-	if list, ok := v.([]any); ok && len(list) > 0 {
-		v = list[0]
-	}
-	o := asObject(v)
-	p := parseProposal(o)
-	return p.args != nil && tools.find(p.name) != nil || len(tools) > 0 && (p.name != "" && o["arguments"] != nil || len(o.list("tool_calls")) > 0)
-}

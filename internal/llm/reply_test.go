@@ -16,6 +16,10 @@ func stream(chunks ...string) llmtest.Reply {
 	return llmtest.Reply{Body: ": keep-alive\r\n\r\ndata: " + strings.Join(chunks, "\r\n\r\ndata: ") + "\r\n\r\n"}
 }
 
+func withNativeReason(reason string) llmtest.Reply {
+	return llmtest.Reply{Body: `{"choices":[{"message":{"content":"a"},"finish_reason":"stop","native_finish_reason":"` + reason + `"}]}`}
+}
+
 type oddReply struct {
 	name  string
 	reply llmtest.Reply
@@ -32,6 +36,12 @@ var oddEndings = []oddReply{
 	{"think opened by the template", llmtest.Text("hm\n</think>\na"), "answer: a"},
 	{"tags mentioned", llmtest.Text("Close it with </think> or <tool_call> tags."), "answer: Close it with"},
 	{"JSON answer", llmtest.Text(`{"name":"Ann","parameters":1}`), `answer: {"name"`},
+	{"tool mentioned", llmtest.Text(`I used pay(invoice="17") and [pay(x=1)] before.`), "answer: I used"},
+	{"tool in brackets", llmtest.Text(`Use [pay(the tool)]`), "answer: Use"},
+	{"call explained", llmtest.Text(`{"name":"pay","arguments":{}} is how a call looks.`), "answer: {"},
+	{"other function", llmtest.Text(`Like this: {"name":"repay","arguments":{}}`), "answer: Like"},
+	{"other code", llmtest.Text("```tool_code repay(x=1)``` [repay(x=1)]"), "answer: ```"},
+	{"native reason", withNativeReason("FINISHED"), "answer: a"},
 	{"stream", stream(`{"choices":[{"delta":{"role":"assistant","content":"a"}}]}`, `{"choices":[{"delta":{"content":"b"},"finish_reason":"stop"}]}`, "[DONE]"), "answer: ab"},
 
 	{"null content", llmtest.Assistant(`{"content":null}`, "stop"), "error: the model's reply is empty"},
@@ -46,6 +56,15 @@ var oddEndings = []oddReply{
 	{"announced call", llmtest.Assistant(`{"content":"Paying now."}`, "tool_calls"), "error: the server announced a tool call"},
 	{"call in tags", llmtest.Text("Sure.\n<tool_call>{\"name\":\"pay\"}</tool_call>"), "error: the model wrote a tool call as text"},
 	{"call as JSON", llmtest.Text("```json\n{\"name\":\"pay\",\"parameters\":{}}\n```"), "error: the model wrote a tool call as text"},
+	{"call after prose", llmtest.Text(`Paying {now}. {"name":"pay","arguments":{"to":{"name":"Ann"}}}`), "error: the model wrote a tool call as text"},
+	{"fenced call after prose", llmtest.Text("Paying.\n```json\n[{\"arguments\": {},\n \"name\": \"pay\"}]\n```"), "error: the model wrote a tool call as text"},
+	{"call in brackets", llmtest.Text(`Paying. [pay(invoice="17"), other()]`), "error: the model wrote a tool call as text"},
+	{"bare call", llmtest.Text(`files.read_file(path="a")`), "error: the model wrote a tool call as text"},
+	{"call in tool_code", llmtest.Text("```tool_code\nprint(api.pay(invoice=17))\n```\nIt is paid."), "error: the model wrote a tool call as text"},
+	{"native malformed call", withNativeReason("MALFORMED_FUNCTION_CALL"), `error: the server stopped the reply with the finish reason "malformed_function_call"`},
+	{"native filter", withNativeReason("SAFETY"), "error: the server stopped"},
+	{"native limit", withNativeReason("MAX_TOKENS"), "error: the reply was cut off"},
+	{"native filter in a stream", stream(`{"choices":[{"delta":{"content":"a"},"finish_reason":"stop","native_finish_reason":"SAFETY"}]}`), "error: the server stopped"},
 	{"huge answer", llmtest.Text(strings.Repeat("x", 256<<10)), "error: the answer has 262155 bytes"},
 	{"zero choices", llmtest.Reply{Body: `{"choices":[]}`}, "error: the model server fails on this input: the response is not"},
 	{"HTML", llmtest.Reply{Body: "<html>\xff\n<h1>Blocked"}, "error: the model server fails on this input: the response is not"},

@@ -3,6 +3,7 @@ package llm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -32,7 +33,7 @@ func assembleStream(b []byte) object {
 		if chunk["usage"] != nil {
 			usage = chunk["usage"]
 		}
-		if reason := choice.text("finish_reason"); reason != "" {
+		if reason := finishReason(choice); reason != "" && slices.Contains(normalEnds, finish) {
 			finish = reason
 		}
 		delta := choice.object("delta")
