@@ -28,7 +28,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 	if strings.TrimSpace(t.Text) == "" {
 		t.Text = ""
 	}
-	ids := map[string]bool{}
+	ids, calledOtherTool := map[string]bool{}, false
 	room, extraSize := maxArguments, len(encode(r.extra))
 	for i, p := range r.calls[:min(len(r.calls), maxCalls+1)] {
 		c := call{ID: p.id, Name: aliasOf(p.name), Args: "{}", Extra: p.extra}
@@ -52,6 +52,8 @@ func (s *step) addCalls(r *reply, tools toolset) {
 			err = fmt.Errorf("there is no tool %q; the tools are: %s", oneLine(p.name, 100), cmp.Or(strings.Join(tools.aliases(), ", "), "none"))
 		case p.hadKey:
 			err = errors.New("the arguments contain the model server's API key")
+		case s.isPublish(tool) && calledOtherTool: // the message would leave before those calls run, and even if they fail
+			err = errors.New("publish cannot follow calls of other tools in the same reply; publish after you have their results")
 		case err == nil:
 			err = s.perform(&c, tool)
 		}
@@ -60,7 +62,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 			s.warn("call", "refused a tool call of the model", "run", s.run, "tool", c.Name)
 		}
 		ids[c.ID], room, extraSize = true, room-len(c.Args), extraSize+len(encode(c.Extra))
-		t.Calls = append(t.Calls, c)
+		t.Calls, calledOtherTool = append(t.Calls, c), calledOtherTool || !s.isPublish(tool)
 	}
 	if extraSize > maxExtra {
 		s.warn("extra", "a reply's unknown fields are too large to keep", "run", s.run, "bytes", extraSize)
@@ -85,7 +87,7 @@ func (s *step) perform(c *call, tool *offer) error {
 			return fmt.Errorf("the arguments do not match the schema: %w", err)
 		}
 	}
-	if tool.name != publishTool || len(s.file.topics) == 0 {
+	if !s.isPublish(tool) {
 		c.Awaits = tool.name
 		s.effects.Calls = append(s.effects.Calls, agent.Call{ID: c.ID, Tool: tool.name, Args: json.RawMessage(c.Args)})
 		return nil

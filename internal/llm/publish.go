@@ -21,6 +21,11 @@ func publishInfo(topics []string) agent.ToolInfo {
 	}
 }
 
+// isPublish reports whether tool, which may be nil, is the built-in tool.
+func (a *Agent) isPublish(tool *offer) bool {
+	return tool != nil && tool.name == publishTool && len(a.file.topics) > 0
+}
+
 // checkTopicFilter checks an entry of the file's publish list.
 func checkTopicFilter(filter string, topics record.Topics) error {
 	levels := strings.Split(filter, "/")

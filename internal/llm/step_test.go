@@ -203,3 +203,18 @@ func TestMetricsOfSeveralAgentsCoexist(t *testing.T) {
 		t.Errorf("counters: %v, want %v", got, want)
 	}
 }
+
+func TestPublishDoesNotOvertakeAnEarlierCall(t *testing.T) {
+	t.Parallel()
+	before, after := `{"topic":"a","payload":"paying"}`, `{"topic":"a","payload":"paid"}`
+	for _, args := range []string{`{}`, `{"amount":"invalid"}`} {
+		c := newChat(t, payTool+"publish: a", callThenAnswer(llmtest.Calls("publish", before, "pay", args, "publish", after)))
+		if c.say("go"); len(c.calls) > 0 {
+			c.finishCall(0, agent.CallRejected, "no")
+		}
+		if len(c.messages) != 1 || string(c.messages[0].Payload) != "paying" {
+			t.Errorf("%s: published %v", args, c.messages)
+		}
+		contains(t, "the tool message", c.lastRequest().Last().Content, "after you have their results")
+	}
+}
