@@ -136,7 +136,7 @@ func resultText(r agent.CallResult) string {
 	default:
 		return "Error: the call failed: " + cmp.Or(r.Error, "no details")
 	}
-	text := string(r.Result)
+	text := string(withoutBinary(r.Result))
 	if strings.HasPrefix(text, `"`) {
 		_ = json.Unmarshal(r.Result, &text) // on error, the JSON is as good
 	} else if text == "null" {
@@ -146,4 +146,28 @@ func resultText(r agent.CallResult) string {
 		return "The call succeeded without output."
 	}
 	return text
+}
+
+// withoutBinary replaces the base64 in the content blocks of an MCP result. The model cannot read it, and it would push the
+// text after it beyond max_result. Any other result is returned as it is.
+func withoutBinary(result []byte) []byte {
+	v, _ := decode(result)
+	found := false
+	for _, item := range asObject(v).list("content") {
+		block, field := asObject(item), "data"
+		switch block.text("type") {
+		case "image", "audio":
+		case "resource":
+			block, field = block.object("resource"), "blob"
+		default:
+			continue
+		}
+		if block.text(field) != "" {
+			block[field], found = "[binary data omitted]", true
+		}
+	}
+	if !found {
+		return result
+	}
+	return encode(v)
 }

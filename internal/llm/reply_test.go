@@ -287,3 +287,15 @@ func FuzzReply(f *testing.F) {
 		}
 	})
 }
+
+func TestBinaryContentDoesNotHideText(t *testing.T) {
+	t.Parallel()
+	data := strings.Repeat("QUJD", 10_000)
+	c := newChat(t, payTool, callThenAnswer(llmtest.Calls("pay", "{}")))
+	c.say("go")
+	c.finishCall(0, agent.CallOK, `{"content":[{"type":"image","mimeType":"image/png","data":"`+data+`"},{"type":"audio","data":"`+data+`"},
+		{"type":"resource","resource":{"uri":"file:///a","blob":"`+data+`"}},{"type":"text","text":"the caption"},{"type":"row","data":"kept"},7]}`)
+	for _, want := range []string{"image/png", "file:///a", "[binary data omitted]", "the caption", "kept"} {
+		contains(t, "the tool message", c.lastRequest().Last().Content, want)
+	}
+}
