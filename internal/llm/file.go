@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -94,6 +95,9 @@ func parseFile(path string, b []byte) (*File, error) {
 		if err := readMapping(doc.Content[0], f.settings()); err != nil {
 			return nil, err
 		}
+		if err := checkLostEntries(doc.Content[0], front); err != nil {
+			return nil, err
+		}
 	}
 	switch {
 	case f.Model == "":
@@ -145,14 +149,53 @@ func splitFrontMatter(text string) (front, prompt string, err error) {
 	return strings.Repeat("\n", strings.Count(opening, "\n")) + rest[:end[0]], rest[end[1]:], nil
 }
 
-var leadingStar = regexp.MustCompile(`(?m)(: +|^ *- +|[\[,] *)\*`)
+const (
+	commentHint  = `# starts a comment in YAML; write "#" in quotes, or remove the empty entry`
+	wildcardHint = "MQTT uses + for one level and # for any levels, not *"
+)
+
+// yamlHints holds the usual causes of a syntax error. The first that matches the front matter is reported.
+var yamlHints = []struct {
+	pattern *regexp.Regexp
+	hint    string
+}{
+	{regexp.MustCompile(`(?m)^publish:(.*[\[,])? *\*`), wildcardHint},
+	{regexp.MustCompile(`(?m)(: +|^ *- +|[\[,] *)\*`), "put a pattern that starts with * in quotes"},
+	{regexp.MustCompile(`(?m)^publish: *\[([^#\]\n]*,)? *#.*\]`), commentHint},
+	{regexp.MustCompile(`(?m)^[ -]*\w+: +[^\s"'{\[|>#&][^#\n]*:( |$)`), `put a value that contains ": " in quotes`},
+	{regexp.MustCompile(`\t`), "indent with spaces, not tabs"},
+}
 
 func yamlError(err error, front string) error {
-	text := strings.TrimPrefix(err.Error(), "yaml: ")
-	if leadingStar.MatchString(front) {
-		text += "; put a pattern that starts with * in quotes"
-	} else if strings.Contains(front, "\t") {
-		text += "; indent with spaces, not tabs"
+	text := "invalid YAML: " + strings.TrimPrefix(err.Error(), "yaml: ")
+	for _, h := range yamlHints {
+		if h.pattern.MatchString(front) {
+			return errors.New(text + "; " + h.hint)
+		}
 	}
-	return errors.New("invalid YAML: " + text)
+	return errors.New(text)
+}
+
+var (
+	commentAsValue  = regexp.MustCompile(`^[^#]*:\s+#`)
+	commentAsFilter = regexp.MustCompile(`(^\s*-|,)\s+#\s*(,|$)`)
+)
+
+// checkLostEntries returns an error if YAML has taken the value of tools or publish, or the filter #, for a comment.
+func checkLostEntries(root *yaml.Node, front string) error {
+	lines := strings.Split(front, "\n")
+	matches := func(pattern *regexp.Regexp, n *yaml.Node) bool {
+		return n.Line <= len(lines) && pattern.MatchString(lines[n.Line-1])
+	}
+	for pair := range slices.Chunk(root.Content, 2) {
+		key, value := pair[0], pair[1]
+		isEmpty := value.Tag == "!!null" && value.Value == "" && matches(commentAsValue, key)
+		lostFilter := slices.ContainsFunc(append([]*yaml.Node{value}, value.Content...), func(n *yaml.Node) bool {
+			return n.Kind == yaml.ScalarNode && n.Style == 0 && matches(commentAsFilter, n)
+		})
+		if key.Value == "tools" && isEmpty || key.Value == "publish" && (isEmpty || lostFilter) {
+			return fmt.Errorf("line %d: %s: %s", key.Line, key.Value, commentHint)
+		}
+	}
+	return nil
 }

@@ -45,7 +45,7 @@ func TestFileIsReadAsEditorsSaveIt(t *testing.T) {
 
 func TestToolsAreAStringOrAList(t *testing.T) {
 	t.Parallel()
-	for _, value := range []string{"files.read_*, pay", "files.read_*,pay,", "[files.read_*, pay]", "\n- files.read_*\n- name: pay"} {
+	for _, value := range []string{"files.read_*, pay", "files.read_*,pay,", "[files.read_*, pay]", "# a comment\n- files.read_* # another\n- pay", "files.read_*, pay, # a comment", "\n- files.read_*\n- name: pay"} {
 		f, err := parseFile("f", []byte(minimalFile+"tools: "+value+"\n---"))
 		if err != nil || len(f.tools) != 2 || f.tools[0].pattern != "files.read_*" || f.tools[1].pattern != "pay" {
 			t.Errorf("%q: %+v, %v", value, f, err)
@@ -85,6 +85,18 @@ func TestMistakesInTheFileAreNamedWithTheirLine(t *testing.T) {
 		"tools:\n- {name: pay, parameters: &a [*a]}": "line 5: parameters: want a mapping",
 		"tools:\n- {name: pay, parameters: {amount: {type: number}}}":              "put the arguments under properties",
 		"tools:\n- {name: pay, parameters: {properties: {amount: {type: float}}}}": `line 5: parameters: the schema cannot be used: the type "float"`,
+		"publish: #":                   `line 4: publish: # starts a comment`,
+		"publish: #\nmax_turns: 3":     `line 4: publish: # starts a comment`,
+		"publish: a/b, #":              `line 4: publish: # starts a comment`,
+		"publish:\n- a\n- #":           `line 4: publish: # starts a comment`,
+		"publish: [a, #]":              `# starts a comment`,
+		"tools: #pay":                  `line 4: tools: # starts a comment`,
+		"publish: a/*":                 "MQTT uses + for one level and #",
+		"publish: *":                   "MQTT uses + for one level and #",
+		"description: Pay: an invoice": `put a value that contains ": " in quotes`,
+		"tools:\n- name: pay\n  description: Pay: an invoice":                    `put a value that contains ": " in quotes`,
+		"tools:\n- {name: pay, parameters: {properties: {a: {required: true}}}}": "required must be a list of names",
+		"tools:\n- {name: pay, parameters: {properties: {a: {minimum: low}}}}":   "minimum cannot be a string",
 		"publish: a/#/b":       "line 4: publish",
 		"publish: postrider/#": "line 4: publish",
 	} {

@@ -28,6 +28,9 @@ func (a *Agent) isPublish(tool *offer) bool {
 
 // checkTopicFilter checks an entry of the file's publish list.
 func checkTopicFilter(filter string, topics record.Topics) error {
+	if strings.Contains(filter, "*") {
+		return fmt.Errorf("%.80q: %s", filter, wildcardHint)
+	}
 	levels := strings.Split(filter, "/")
 	for i, level := range levels {
 		if level == "+" || level == "#" && i == len(levels)-1 {

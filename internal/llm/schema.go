@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -148,12 +149,30 @@ func compileSchema(schema object) (_ *jsonschema.Resolved, err error) {
 	defer recoverAs(&err)
 	var s jsonschema.Schema
 	if err := json.Unmarshal(encode(schema), &s); err != nil {
-		return nil, err
+		return nil, keywordError(err)
 	}
 	if err := adjustSchema(&s); err != nil {
 		return nil, err
 	}
 	return s.Resolve(nil)
+}
+
+// keywordError describes a keyword with a value of the wrong type without the names of Go types.
+func keywordError(err error) error {
+	e, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return err
+	}
+	switch keyword := e.Field[strings.LastIndexByte(e.Field, '.')+1:]; {
+	case keyword == "required":
+		return errors.New("required must be a list of names next to properties, such as required: [invoice]")
+	case keyword == "" || e.Type.Kind() == reflect.Struct:
+		return errors.New("each property and subschema must be a mapping, such as {type: string}")
+	case e.Value == "array", e.Value == "object":
+		return fmt.Errorf("%s cannot be an %s", keyword, e.Value)
+	default:
+		return fmt.Errorf("%s cannot be a %s", keyword, e.Value)
+	}
 }
 
 // adjustSchema works around the validator, in s and its subschemas.
