@@ -133,8 +133,8 @@ func resultText(r agent.CallResult) string {
 	case agent.CallOK:
 	case agent.CallRejected:
 		return "Error: an operator rejected the call, so it was not performed. Reason: " + cmp.Or(r.Error, "none given")
-	default:
-		return "Error: the call failed: " + cmp.Or(r.Error, "no details")
+	default: // the tool may have acted, so a word such as "failed" would invite a repeat
+		return "Error: " + cmp.Or(r.Error, "the tool gave no details")
 	}
 	text := string(withoutBinary(r.Result))
 	if strings.HasPrefix(text, `"`) {

@@ -98,7 +98,7 @@ func (h history) withoutResults() history {
 	for i, c := range calls {
 		calls[i].Result = "The call succeeded, but its result is withheld because the model server refused it."
 		if c.Failed {
-			calls[i].Result = "Error: the call did not succeed. The details are withheld because the model server refused them."
+			calls[i].Result = "Error: the details are withheld because the model server refused them. The tool may have run."
 		}
 	}
 	return h

@@ -75,7 +75,7 @@ func TestInputsDuringCallsAreAnsweredInOrder(t *testing.T) {
 	c.finishCall(0, agent.CallOK, "1")
 	c.expect("in-1 answer: re 1", "in-2 answer: re second")
 	c.finishCall(0, agent.CallError, "broken")
-	c.expect("in-3 answer: re Error: the call failed: broken", "in-4 answer: re fourth")
+	c.expect("in-3 answer: re Error: broken", "in-4 answer: re fourth")
 }
 
 func TestInputThatCannotBeHeldGetsAnError(t *testing.T) {
