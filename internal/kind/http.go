@@ -156,8 +156,8 @@ func StatusText(code int) string {
 // RetryAfter returns the delay that a response's Retry-After header requests, or 0.
 func RetryAfter(resp *http.Response) time.Duration {
 	value := resp.Header.Get("Retry-After")
-	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
-		return time.Duration(seconds) * time.Second
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 && seconds <= math.MaxUint32 { // some servers send fractions
+		return time.Duration(seconds * float64(time.Second))
 	}
 	if at, err := http.ParseTime(value); err == nil {
 		return max(time.Until(at), 0)
