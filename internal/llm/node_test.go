@@ -120,7 +120,7 @@ func TestConversationThatBreaksTheServerDoesNotHoldOthers(t *testing.T) {
 	t.Parallel()
 	h := startNode(t, "", func(r llmtest.Request) llmtest.Reply {
 		if strings.Contains(r.Body, "poison") {
-			return llmtest.Reply{Drop: true}
+			return llmtest.Error(500, "boom")
 		}
 		return llmtest.Text("ok")
 	})
