@@ -40,7 +40,10 @@ func (t *attempt) run(ctx context.Context) (r *reply, f *failure) {
 		r, f = t.ask(ctx, t.history)
 	}
 	if f.dependsOnContent() {
-		r, f = t.recover(ctx, f)
+		first := f
+		if r, f = t.recover(ctx, first); !f.is(misconfigured) && !f.is(unavailable) { // these have their own reports
+			t.warn("recover", "the model server refused a request; tried simpler ones", "err", first)
+		}
 	}
 	if f.is(noReply) {
 		return nil, t.countNoReply(f)
@@ -50,7 +53,6 @@ func (t *attempt) run(ctx context.Context) (r *reply, f *failure) {
 
 // recover looks for a request that the server accepts, and changes as little as it can.
 func (t *attempt) recover(ctx context.Context, first *failure) (r *reply, f *failure) {
-	t.warn("recover", "the model server refused a request; trying simpler ones", "err", first)
 	base, f := t.history, first
 	if first.cause != overflow {
 		plain := base.plain()

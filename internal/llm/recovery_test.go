@@ -92,6 +92,9 @@ func TestConfigurationProblemPausesAndKeepsTheResult(t *testing.T) {
 		broken.Store(true)
 		c.finishCall(0, agent.CallOK, `"paid"`)
 		contains(t, "the reason", c.paused, want)
+		if c.log.Count("simpler ones") > 0 {
+			t.Errorf("%s: the log blames the conversation: %s", want, &c.log)
+		}
 		broken.Store(false)
 		c.resume()
 		c.expect("in-1 answer: done")
