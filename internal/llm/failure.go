@@ -59,8 +59,8 @@ func classify(status int, message string) *failure {
 		f.cause, f.text, f.hint = misconfigured, "status 401: the API key is missing or wrong", "check api_key_env or api_key_file"
 	case status == http.StatusProxyAuthRequired:
 		f.cause, f.hint = misconfigured, "check the proxy settings"
-	case status == http.StatusPaymentRequired: // the credit may suffice for a smaller request
-		f.cause, f.hint = rejected, "check the account's credit, or set max_tokens"
+	case status == http.StatusPaymentRequired: // a smaller request might pass, but a lack of credit must not cost the history
+		f.cause, f.hint = misconfigured, "check the account's credit, or set max_tokens"
 	case status == http.StatusForbidden: // also how firewalls and moderation refuse one conversation
 		f.cause, f.hint = rejected, "check the API key and its permissions"
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed, status == http.StatusGone:

@@ -219,9 +219,9 @@ func TestHistoryThatCrashesTheServerIsDropped(t *testing.T) {
 	c.expect(c.say("1")+" answer", c.say("2")+" error", c.say("3")+" answer")
 }
 
-func TestStatus402Or404ForOneConversationIsARefusal(t *testing.T) {
+func TestStatus404Or410ForOneConversationIsARefusal(t *testing.T) {
 	t.Parallel()
-	for _, status := range []int{402, 404} {
+	for _, status := range []int{404, 410} {
 		c := newChat(t, payTool, func(r llmtest.Request) llmtest.Reply {
 			if strings.Contains(r.Body, "unsupported") {
 				return llmtest.Error(status, "not for this input")
