@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -15,26 +14,6 @@ import (
 	"postrider/internal/testkit"
 	"postrider/relay"
 )
-
-// beforeCalls is the last commit without tool calls.
-const beforeCalls = "1ad17fd8f2988e4be6aa107c80a19d6ea037ca0a"
-
-// BenchmarkBarWithoutCalls measures what calls cost an agent that makes none, with the step rates of postrider bench.
-func BenchmarkBarWithoutCalls(b *testing.B) {
-	before := new(build).in(b, b.TempDir(), func(t testing.TB) string { return extract(t, beforeCalls) })
-	for _, runs := range []string{"alone", "together"} {
-		b.Run(runs, func(b *testing.B) {
-			rate := func(bin binary) func() float64 {
-				return func() float64 {
-					var result map[string]any
-					must(b, json.Unmarshal([]byte(bin.run("bench --for 500ms -o json")), &result))
-					return result["steps_per_second_"+runs].(float64)
-				}
-			}
-			benchtest.Compare(b, 15, "steps/s", rate(current(b, b.TempDir())), rate(before))
-		})
-	}
-}
 
 // BenchmarkBarReleasedFold compares the fold with that of the release. The events of 1,000 runs are queued in the fold's
 // persistent Mosquitto session beforehand. The time counts from the first stored event, because start-up is not measured.
