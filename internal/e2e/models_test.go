@@ -25,13 +25,16 @@ const (
 	scriptedAnswer = "It is 5."
 )
 
+// describedSum lists the tool of scriptedCall in an agent file.
+const describedSum = `
+  - name: sum
+    description: Add two numbers.
+    parameters: {type: object, required: [a, b], properties: {a: {type: integer}, b: {type: integer}}}`
+
 func TestRealModelServerLlamaCpp(t *testing.T) {
 	addr := mqtttest.Port(t)
-	host, port, _ := net.SplitHostPort(addr)
-	n := startModelNode(t, addr)
-	// Each byte is a token, so this context overflows long before max_history is reached.
-	startModelServer(t, "http://"+addr+"/health", exec.Command("llama-server", "-m", filepath.Join(scriptedModel(t), "t.gguf"), "--jinja",
-		"--host", host, "--port", port, "-c", "2048", "-np", "1", "-t", "1", "--offline"))
+	n := startModelNode(t, addr, describedSum)
+	startLlamaCpp(t, addr)
 	n.converse()
 	for range 4 {
 		n.ask(strings.Repeat("x", 600))
@@ -42,6 +45,18 @@ func TestRealModelServerLlamaCpp(t *testing.T) {
 	}
 }
 
+// llama.cpp makes a grammar of each schema, and aborts if the scripted call does not match it.
+func TestRealModelServerLlamaCppAllowsUnspecifiedArguments(t *testing.T) {
+	for name, tools := range map[string]string{"no schema": "sum", "no types": "[{name: sum, parameters: {properties: {a: {}, b: {}}}}]"} {
+		t.Run(name, func(t *testing.T) {
+			addr := mqtttest.Port(t)
+			n := startModelNode(t, addr, tools)
+			startLlamaCpp(t, addr)
+			n.approveAndExpectAnswer()
+		})
+	}
+}
+
 func TestRealModelServerOllama(t *testing.T) {
 	addr, dir := mqtttest.Port(t), scriptedModel(t)
 	ollama := func(args ...string) *exec.Cmd {
@@ -49,7 +64,7 @@ func TestRealModelServerOllama(t *testing.T) {
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir, "OLLAMA_MODELS="+filepath.Join(dir, "models"), "OLLAMA_HOST="+addr, "OLLAMA_NO_CLOUD=1")
 		return cmd
 	}
-	n := startModelNode(t, addr)
+	n := startModelNode(t, addr, describedSum)
 	startModelServer(t, "http://"+addr+"/api/version", ollama("serve"))
 	n.awaitOutput("status 404", "runs", "show", "r") // the model does not exist yet, so the run pauses
 	if out, err := ollama("create", "tiny", "-f", "Modelfile").CombinedOutput(); err != nil {
@@ -65,6 +80,13 @@ func scriptedModel(t *testing.T) string {
 	output(t, "cp", "../../testdata/tinymodel/Modelfile", dir)
 	output(t, "python3", "../../testdata/tinymodel/tinygguf.py", filepath.Join(dir, "t.gguf"), scriptedCall, scriptedAnswer)
 	return dir
+}
+
+func startLlamaCpp(t *testing.T, addr string) {
+	host, port, _ := net.SplitHostPort(addr)
+	// Each byte is a token, so this context overflows long before max_history is reached.
+	startModelServer(t, "http://"+addr+"/health", exec.Command("llama-server", "-m", filepath.Join(scriptedModel(t), "t.gguf"), "--jinja",
+		"--host", host, "--port", port, "-c", "2048", "-np", "1", "-t", "1", "--offline"))
 }
 
 func startModelServer(t *testing.T, readyURL string, cmd *exec.Cmd) {
@@ -96,19 +118,16 @@ type modelNode struct {
 }
 
 // startModelNode starts a node, sends a question, and waits until the node has found that no server listens at addr yet.
-func startModelNode(t *testing.T, addr string) *modelNode {
+func startModelNode(t *testing.T, addr, tools string) *modelNode {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "agent.md")
 	err := os.WriteFile(file, fmt.Appendf(nil, `---
 model: tiny
 base_url: http://%s/v1
-tools:
-  - name: sum
-    description: Add two numbers.
-    parameters: {type: object, required: [a, b], properties: {a: {type: integer}, b: {type: integer}}}
+tools: %s
 ---
 You add numbers.
-`, addr), 0o644)
+`, addr, tools), 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -217,7 +217,9 @@ func (t *attempt) replaceRefusedTools(ctx context.Context, refusal *failure) *fa
 func acceptedTools(ctx context.Context, tools toolset, probe func(context.Context, toolset) *failure) (toolset, *failure) {
 	variants := []toolset{tools}
 	if len(tools) == 1 {
-		variants = append(variants, toolset{tools[0].simplified()}, toolset{tools[0].bare()})
+		for _, form := range tools[0].simplerForms() {
+			variants = append(variants, toolset{form})
+		}
 	}
 	for _, variant := range variants {
 		if f := probe(ctx, variant); !f.dependsOnContent() {

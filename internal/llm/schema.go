@@ -48,12 +48,18 @@ func prepareSchema(raw []byte) (offered object, validator *jsonschema.Resolved, 
 	}
 	if offered.object("properties") == nil {
 		offered["properties"] = map[string]any{}
+		if offered["additionalProperties"] == nil {
+			offered["additionalProperties"] = true // the default, but not in llama.cpp, which would allow no arguments
+		}
 	}
 	if len(encode(offered)) > maxSchema {
 		offered = simpleSchema(offered)
 	}
 	return offered, validator, err
 }
+
+// anyValue returns the equivalent of the empty schema, which llama.cpp takes to mean an object.
+func anyValue() map[string]any { return map[string]any{"description": "Any JSON value."} }
 
 // expander copies a schema and replaces each reference by its target. Many servers reject references, and the validator
 // overflows the stack on a cycle of them.
@@ -69,7 +75,7 @@ func (x *expander) expand(v any, path []string) any {
 	if list, ok := v.([]any); ok {
 		copied := make([]any, len(list))
 		for i, item := range list {
-			copied[i] = x.expand(item, path)
+			copied[i] = x.subschema(item, path)
 		}
 		return copied
 	}
@@ -86,11 +92,11 @@ func (x *expander) expand(v any, path []string) any {
 		switch value := schema[key]; {
 		case strings.HasPrefix(key, "$"), key == "definitions", value == nil && key != "const":
 		case slices.Contains(subschemaKeywords, key):
-			copied[key] = x.expand(value, path)
+			copied[key] = x.subschema(value, path)
 		case slices.Contains(schemaMapKeywords, key):
 			members := map[string]any{}
 			for _, name := range slices.Sorted(maps.Keys(asObject(value))) {
-				members[name] = x.expand(asObject(value)[name], path)
+				members[name] = x.subschema(asObject(value)[name], path)
 				x.size += len(name)
 			}
 			copied[key] = members
@@ -100,7 +106,7 @@ func (x *expander) expand(v any, path []string) any {
 		}
 	}
 	if copied["type"] == "array" && copied["items"] == nil {
-		copied["items"] = map[string]any{}
+		copied["items"] = anyValue()
 	}
 	if ref, ok := schema["$ref"].(string); ok {
 		target := x.lookup(ref)
@@ -118,6 +124,15 @@ func (x *expander) expand(v any, path []string) any {
 		}
 	}
 	return copied
+}
+
+// subschema is like expand, but does not return an empty schema.
+func (x *expander) subschema(v any, path []string) any {
+	v = x.expand(v, path)
+	if schema, ok := v.(map[string]any); ok && len(schema) == 0 {
+		return anyValue()
+	}
+	return v
 }
 
 func withoutRef(schema map[string]any) map[string]any {
@@ -223,7 +238,8 @@ func recoverAs(err *error) {
 	}
 }
 
-// simpleSchema keeps only the names, types and descriptions of the first hundred properties.
+// simpleSchema keeps only the names, types and descriptions of the first hundred properties. If the original allows
+// other properties than those, so does the result.
 func simpleSchema(schema object) object {
 	original, properties := schema.object("properties"), map[string]any{}
 	names := slices.Sorted(maps.Keys(original))
@@ -233,14 +249,21 @@ func simpleSchema(schema object) object {
 			simple["type"] = kind
 		}
 		if simple["type"] == "array" {
-			simple["items"] = map[string]any{}
+			simple["items"] = anyValue()
 		}
 		if text := p.text("description"); text != "" {
 			simple["description"] = truncate(text, 256)
+		}
+		if len(simple) == 0 {
+			simple = anyValue()
 		}
 		if len(name) <= 255 {
 			properties[name] = simple
 		}
 	}
-	return object{"type": "object", "properties": properties}
+	simple := object{"type": "object", "properties": properties}
+	if more := schema["additionalProperties"]; more != nil && more != false || len(properties) < len(original) {
+		simple["additionalProperties"] = true
+	}
+	return simple
 }

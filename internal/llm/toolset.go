@@ -35,16 +35,18 @@ type offer struct {
 	validator   *jsonschema.Resolved // nil: any object is accepted
 }
 
-// simplified returns the tool with a schema that uses only the most common keywords. Arguments are checked as before.
-func (o *offer) simplified() *offer {
-	simple := *o
-	simple.parameters = simpleSchema(o.parameters)
-	return &simple
-}
-
-// bare returns the tool without description and schema.
-func (o *offer) bare() *offer {
-	return &offer{name: o.name, alias: o.alias, parameters: simpleSchema(nil), validator: o.validator}
+// simplerForms returns the forms to offer if a server refuses the tool, from the most to the least detailed: with only the most
+// common keywords, also without additionalProperties, and without description and schema. Arguments are checked as before.
+func (o *offer) simplerForms() []*offer {
+	form := func(description string, parameters object) *offer {
+		return &offer{name: o.name, alias: o.alias, description: description, parameters: parameters, validator: o.validator}
+	}
+	simple := simpleSchema(o.parameters)
+	forms := []*offer{form(o.description, simple)}
+	if simple["additionalProperties"] != nil {
+		forms = append(forms, form(o.description, object{"type": "object", "properties": simple["properties"]}))
+	}
+	return append(forms, form("", simpleSchema(nil)))
 }
 
 // toolset holds the tools of one request, sorted by name.

@@ -3,6 +3,7 @@
 
 It replies to a user with the tool call CALL (JSON with name and arguments) and to a tool result with ANSWER.
 Attention is all zeros, so the last token alone picks the next one, and whole replies are single tokens.
+llama-server aborts if CALL does not match an offered tool and its schema.
 """
 import struct
 import sys
