@@ -33,7 +33,7 @@ const (
 	outcomeUnreachable = "unreachable"
 )
 
-// attempt is what became of one invocation of a tool.
+// attempt holds the outcome of one invocation of a tool.
 type attempt struct {
 	outcome    string
 	result     []byte

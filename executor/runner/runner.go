@@ -1,5 +1,5 @@
 // Package runner performs the tool calls that steps have committed. It is to calls what the relay is to records: it works from
-// the database, beside the executor, and neither waits for the other.
+// the database, concurrently with the executor, and neither waits for the other.
 //
 // A call is committed as started before its tool is invoked, and the outcome is committed together with the input that
 // carries it. A started call whose outcome is lost becomes uncertain. Only an idempotent tool gets it again without an
@@ -88,7 +88,7 @@ func (r *Runner) Lookup(name string) (exists, needsApproval bool) {
 	return tool != nil, glob.Match(r.o.Approve, name)
 }
 
-// Wake makes the runner look for calls now instead of at its next poll. It never blocks.
+// Wake makes the runner scan for calls now instead of at its next poll. It never blocks.
 func (r *Runner) Wake() {
 	select {
 	case r.wake <- struct{}{}:

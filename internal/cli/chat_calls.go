@@ -47,7 +47,7 @@ func (c *chat) catchUp(ctx context.Context, t *turn) error {
 	return c.reportChanges(ctx)
 }
 
-// reportChanges prints what has become of the watched calls. They run in order, so it stops at the first unfinished one.
+// reportChanges prints the status changes of the watched calls. They run in order, so it stops at the first unfinished one.
 func (c *chat) reportChanges(ctx context.Context) error {
 	for ; len(c.open) > 0; c.open = c.open[1:] {
 		before := c.open[0]

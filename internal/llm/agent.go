@@ -27,7 +27,7 @@ type Options struct {
 	Logger    *slog.Logger
 }
 
-// Agent is an agent.Agent that asks a model. It is also a prometheus.Collector.
+// Agent is an agent.Agent that invokes a model. It is also a prometheus.Collector.
 type Agent struct {
 	*metrics
 

@@ -29,7 +29,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 		t.Text = ""
 	}
 	ids, calledOtherTool := map[string]bool{}, false
-	room, extraSize := maxArguments, len(encode(r.extra))
+	capacity, extraSize := maxArguments, len(encode(r.extra))
 	for i, p := range r.calls[:min(len(r.calls), maxCalls+1)] {
 		c := call{ID: p.id, Name: aliasOf(p.name), Args: "{}", Extra: p.extra}
 		if !usableCallID.MatchString(c.ID) || ids[c.ID] {
@@ -39,7 +39,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 		if tool != nil {
 			c.Name = tool.alias
 		}
-		args, err := parseArguments(p.args, min(s.maxRecord, room))
+		args, err := parseArguments(p.args, min(s.maxRecord, capacity))
 		if err == nil {
 			c.Args = args
 		}
@@ -61,7 +61,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 			c.Failed, c.Result = true, "Error: the call was not performed: "+oneLine(err.Error(), 1000)
 			s.warn("call", "refused a tool call of the model", "run", s.run, "tool", c.Name)
 		}
-		ids[c.ID], room, extraSize = true, room-len(c.Args), extraSize+len(encode(c.Extra))
+		ids[c.ID], capacity, extraSize = true, capacity-len(c.Args), extraSize+len(encode(c.Extra))
 		t.Calls, calledOtherTool = append(t.Calls, c), calledOtherTool || !s.isPublish(tool)
 	}
 	if extraSize > maxExtra {

@@ -37,7 +37,7 @@ func (t *attempt) run(ctx context.Context) (r *reply, f *failure) {
 		if f := t.checkServer(ctx); f != nil { // probe first, because the real request may crash the server
 			return nil, f
 		}
-		r, f = t.ask(ctx, t.history)
+		r, f = t.confirmedSend(ctx, t.history)
 	}
 	if f.dependsOnContent() {
 		first := f
@@ -56,7 +56,7 @@ func (t *attempt) recover(ctx context.Context, first *failure) (r *reply, f *fai
 	base, f := t.history, first
 	if first.cause != overflow {
 		plain := base.plain()
-		if r, f = t.ask(ctx, plain); !f.dependsOnContent() {
+		if r, f = t.confirmedSend(ctx, plain); !f.dependsOnContent() {
 			return r, f
 		}
 		if f.cause == overflow {
@@ -69,13 +69,13 @@ func (t *attempt) recover(ctx context.Context, first *failure) (r *reply, f *fai
 			return nil, f
 		}
 		if first.cause == rejected || !slices.Equal(before, t.tools) { // the refusal may have ended before the probe
-			if r, f = t.ask(ctx, base); !f.dependsOnContent() {
+			if r, f = t.confirmedSend(ctx, base); !f.dependsOnContent() {
 				return r, f
 			}
 		}
 	}
 	for h := range simplifications(base, f.cause == overflow) {
-		if r, f = t.ask(ctx, h); !f.dependsOnContent() {
+		if r, f = t.confirmedSend(ctx, h); !f.dependsOnContent() {
 			if f == nil {
 				t.warn("simplify", "removed a part of a conversation that the model server refused", "err", first)
 			}
@@ -115,8 +115,8 @@ func simplifications(h history, isTooLong bool) iter.Seq[history] {
 	}
 }
 
-// ask is like send, but confirms a server error.
-func (t *attempt) ask(ctx context.Context, h history) (r *reply, f *failure) {
+// confirmedSend is like send, but confirms a server error.
+func (t *attempt) confirmedSend(ctx context.Context, h history) (r *reply, f *failure) {
 	f = t.confirm(ctx, func() (f *failure) {
 		r, f = t.send(ctx, h)
 		return f

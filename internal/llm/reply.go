@@ -81,7 +81,7 @@ func parseResponse(status int, body []byte, hide func(string) string) (*reply, *
 var abnormalEnd = regexp.MustCompile(`malformed|unexpected|too_many|safety|filter|guardrail|block|prohibited|recitation|spii|refusal|error|incomplete|length|max_|exceeded|^other$|^language$`)
 
 // finishReason returns a choice's finish reason in lower case. Routers report "stop" for reasons that they do not know, and
-// pass on the provider's own.
+// forward the provider's own.
 func finishReason(choice object) string {
 	finish, native := strings.ToLower(choice.text("finish_reason")), strings.ToLower(choice.text("native_finish_reason"))
 	if slices.Contains(normalEnds, finish) && abnormalEnd.MatchString(native) {

@@ -640,7 +640,7 @@ CREATE TABLE call (
   undone        INTEGER NOT NULL DEFAULT 0,           -- 1: a rewind has undone the step
   needs_approval INTEGER NOT NULL,                    -- 1: its tool required approval at the step or later
   approved      INTEGER NOT NULL DEFAULT 0,
-  doubt         INTEGER NOT NULL,                     -- a lost history may have performed it: 1 under this key, 2 under another
+  repeat_risk   INTEGER NOT NULL,                     -- a lost history may have performed it: 1 under this key, 2 under another
   attempts      INTEGER NOT NULL DEFAULT 0,           -- invocations that may have reached the tool
   failures      INTEGER NOT NULL DEFAULT 0,           -- attempts that timed out or lost their connection since the last calls retry
   next_us       INTEGER NOT NULL,                     -- earliest time of the next attempt; its position in the tool's queue

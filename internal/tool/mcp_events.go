@@ -9,7 +9,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 )
 
-// eventReader filters a stream of server-sent events for the SDK. It passes on only complete JSON-RPC messages within the size
+// eventReader filters a stream of server-sent events for the SDK. It forwards only complete JSON-RPC messages within the size
 // limit, and no event IDs. The SDK then treats a broken stream as the failure of one request, and never resumes it.
 type eventReader struct {
 	io.Closer

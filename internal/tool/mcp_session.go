@@ -162,7 +162,7 @@ func (c *session) request(ctx context.Context, method string, send func(context.
 }
 
 // checkAlive returns an error unless the server answers. The check continues if ctx ends first, so that a hung server is
-// restarted even if every caller is impatient.
+// restarted even if every caller times out first.
 func (c *session) checkAlive(ctx context.Context) error {
 	result := make(chan error, 1)
 	if !c.server.spawn(func() { result <- c.probe() }) {

@@ -28,11 +28,11 @@ const (
 	Cancelled        = "cancelled"
 )
 
-// Values of Call.Doubt: what a history that was lost in a restore may have done with the call.
+// Values of Call.RepeatRisk: what a history that was lost in a restore may have done with the call.
 const (
-	noDoubt       = 0
-	doubtSameKey  = 1 // it may have performed this very call
-	doubtOtherKey = 2 // it may have performed the same action under another key, so no retry is safe
+	noRisk       = 0
+	riskSameKey  = 1 // it may have performed this very call
+	riskOtherKey = 2 // it may have performed the same action under another key, so no retry is safe
 )
 
 // maxError limits the text of a call's error, in bytes.
@@ -51,7 +51,7 @@ type Call struct {
 	Error                   string
 	Undone                  bool
 	NeedsApproval, Approved bool
-	Doubt                   int64
+	RepeatRisk              int64
 	Attempts, Failures      int64
 	NextUS, ReplayUS        int64
 	Correlation, Trace      string
@@ -65,9 +65,9 @@ const noEvent = -1
 func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 	c := Call{Row: row}
 	err := tx.Get(ctx, `SELECT c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error, c.outcome, c.undone, c.needs_approval,
-		c.approved, c.doubt, c.attempts, c.failures, c.next_us, c.replay_us, c.correlation, c.trace, c.reported_step FROM call c JOIN run r ON r.id = c.run WHERE c.id = ?`,
+		c.approved, c.repeat_risk, c.attempts, c.failures, c.next_us, c.replay_us, c.correlation, c.trace, c.reported_step FROM call c JOIN run r ON r.id = c.run WHERE c.id = ?`,
 		[]any{row}, &c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error, &c.Outcome, &c.Undone, &c.NeedsApproval,
-		&c.Approved, &c.Doubt, &c.Attempts, &c.Failures, &c.NextUS, &c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep)
+		&c.Approved, &c.RepeatRisk, &c.Attempts, &c.Failures, &c.NextUS, &c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = validate.ErrNotFound
 	}
@@ -117,7 +117,7 @@ func (c *Call) Finished() bool {
 }
 
 // MaybePerformed reports whether a tool has or may have received the call.
-func (c *Call) MaybePerformed() bool { return c.Attempts > 0 || c.Doubt != noDoubt }
+func (c *Call) MaybePerformed() bool { return c.Attempts > 0 || c.RepeatRisk != noRisk }
 
 // change stores the call with a new status, and emits the event for it.
 func (c *Call) change(ctx context.Context, tx *sqlite.Tx, status string) error {
@@ -131,9 +131,9 @@ func (c *Call) change(ctx context.Context, tx *sqlite.Tx, status string) error {
 // save stores the call. If it is finished, the run's next call becomes the first.
 func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 	c.Error = cleanText(c.Error)
-	_, _, err := tx.Exec(ctx, `UPDATE call SET status = ?, error = ?, outcome = ?, undone = ?, needs_approval = ?, approved = ?, doubt = ?, attempts = ?, failures = ?,
+	_, _, err := tx.Exec(ctx, `UPDATE call SET status = ?, error = ?, outcome = ?, undone = ?, needs_approval = ?, approved = ?, repeat_risk = ?, attempts = ?, failures = ?,
 		next_us = ?, replay_us = ?, reported_step = ?, finished = ?, updated_us = ? WHERE id = ?`,
-		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.Doubt, c.Attempts, c.Failures,
+		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts, c.Failures,
 		c.NextUS, c.ReplayUS, c.reportedStep, c.Finished(), tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)

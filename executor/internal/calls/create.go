@@ -40,7 +40,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 				return nil, err
 			}
 		case o.ReplayUS != 0:
-			c.Status, c.Doubt, c.Error = Uncertain, doubtOtherKey, "its cause is older than the restore or copy of the database, so the action may have been performed already"
+			c.Status, c.RepeatRisk, c.Error = Uncertain, riskOtherKey, "its cause is older than the restore or copy of the database, so the action may have been performed already"
 		case r.NeedsApproval:
 			c.Status = AwaitingApproval
 		}
@@ -49,9 +49,9 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			event.Causation, c.reportedStep = o.Causation, o.Step-1
 			events = append(events, event)
 		}
-		_, _, err := tx.Exec(ctx, `INSERT INTO call (ulid, run, branch, step, call_id, tool, status, finished, outcome, error, doubt, next_us, replay_us, reported_step,
+		_, _, err := tx.Exec(ctx, `INSERT INTO call (ulid, run, branch, step, call_id, tool, status, finished, outcome, error, repeat_risk, next_us, replay_us, reported_step,
 			needs_approval, correlation, trace, created_us, updated_us, args) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.Finished(), string(c.Outcome), c.Error, c.Doubt, tx.SteadyUS, c.ReplayUS, c.reportedStep,
+			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.Finished(), string(c.Outcome), c.Error, c.RepeatRisk, tx.SteadyUS, c.ReplayUS, c.reportedStep,
 			r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS, tx.NowUS, []byte(r.Args))
 		if err != nil {
 			return nil, fmt.Errorf("store call %s: %w", r.ID, err)

@@ -35,7 +35,7 @@ func EachUnfinished(ctx context.Context, tx *sqlite.Tx, visit func(c *Call) erro
 // Restored makes every unfinished call uncertain, because the database has lost whatever happened after it was copied.
 func Restored(ctx context.Context, tx *sqlite.Tx) error {
 	return EachUnfinished(ctx, tx, func(c *Call) error {
-		c.Doubt, c.ReplayUS = max(c.Doubt, doubtSameKey), max(c.ReplayUS, tx.SteadyUS-c.NextUS, 1)
+		c.RepeatRisk, c.ReplayUS = max(c.RepeatRisk, riskSameKey), max(c.ReplayUS, tx.SteadyUS-c.NextUS, 1)
 		if c.Status == Uncertain {
 			return c.save(ctx, tx)
 		}

@@ -19,7 +19,7 @@ func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error
 	}
 	// An operator has retried a replayed call, so the lost history did not get this far in the run. Whatever follows from the
 	// call, and the timers that the run has set since the restore, are new.
-	if c.ReplayUS != 0 && c.Doubt == noDoubt {
+	if c.ReplayUS != 0 && c.RepeatRisk == noRisk {
 		c.ReplayUS = 0
 		if err := inbox.EndReplay(ctx, tx, c.Run); err != nil {
 			return nil, err
@@ -82,7 +82,7 @@ func (c *Call) MarkUncertain(ctx context.Context, tx *sqlite.Tx, reason string) 
 }
 
 // MayRepeat reports whether an idempotent tool can safely get the call again without an operator.
-func (c *Call) MayRepeat() bool { return !c.Undone && c.Doubt != doubtOtherKey }
+func (c *Call) MayRepeat() bool { return !c.Undone && c.RepeatRisk != riskOtherKey }
 
 // Repeat schedules another attempt of a started or uncertain call.
 func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
@@ -96,7 +96,7 @@ func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay t
 
 // Retry is Repeat for an operator, who states that the uncertain call has not had its effect.
 func (c *Call) Retry(ctx context.Context, tx *sqlite.Tx) error {
-	c.Doubt, c.Failures = noDoubt, 0
+	c.RepeatRisk, c.Failures = noRisk, 0
 	return c.Repeat(ctx, tx, "", 0)
 }
 

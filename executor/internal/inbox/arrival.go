@@ -30,7 +30,7 @@ type Arrival struct {
 	CreatedUS          int64 // when a step here or on another node created the command; 0: unknown or not needed
 	CommandID          string
 	ReplayUS           int64 // the mark of the replayed step or call that causes the input; see replay.go
-	OriginUS           int64 // by the wall clock, when a command or tick that may come again after a restore came into being
+	OriginUS           int64 // by the wall clock, the creation time of a command or tick that may be redelivered after a restore
 	Routed             bool  // a step's command that may have to go to another node
 }
 
