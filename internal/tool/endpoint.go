@@ -101,7 +101,7 @@ func (s *statusError) Error() string { return kind.StatusText(s.code) }
 func (s *statusError) outcome(idempotent bool) error {
 	switch s.code {
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
-		return uncertainf("%w: the gateway may have passed the call on", s)
+		return uncertainf("%w: the gateway may have forwarded the call", s)
 	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		if idempotent { // a handler can send these after it has done its work, so other calls must not be repeated
 			return &agent.OutageError{Err: s, RetryAfter: s.retryAfter}

@@ -37,11 +37,11 @@ type server struct {
 	backoff     retry.Backoff
 	log         *slog.Logger
 
-	ctx    context.Context // ends with Close; callers' contexts never control a session
-	cancel context.CancelCauseFunc
-	hurry  context.Context // ends when Close may no longer wait for a process to exit
-	abort  context.CancelFunc
-	tasks  sync.WaitGroup // started only while mu is held and ctx is not done, or by another task
+	ctx     context.Context // ends with Close; callers' contexts never control a session
+	cancel  context.CancelCauseFunc
+	killCtx context.Context // ends when Close may no longer wait for a process to exit
+	abort   context.CancelFunc
+	tasks   sync.WaitGroup // started only while mu is held and ctx is not done, or by another task
 
 	mu       sync.Mutex
 	current  *session // the latest session, which may have ended
@@ -62,7 +62,7 @@ func newServer(c serverConfig, o Options) *server {
 		s.env, s.secrets = append(minimalEnv(o.HiddenEnv), c.env...), kind.SecretHider(&url.URL{}, c.secrets...)
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	s.hurry, s.abort = context.WithCancel(context.Background())
+	s.killCtx, s.abort = context.WithCancel(context.Background())
 	return s
 }
 

@@ -127,14 +127,14 @@ func (p *process) opened(string) {}
 
 // release asks the server to exit by closing its stdin, and then kills whatever remains of its process group.
 func (p *process) release() {
-	hurry := p.session.server.hurry
+	killCtx := p.session.server.killCtx
 	_ = p.child.stdin.Close()
 	select {
 	case <-p.child.exited:
 	case <-time.After(closeGrace):
-	case <-hurry.Done():
+	case <-killCtx.Done():
 	}
-	p.child.kill(hurry)
+	p.child.kill(killCtx)
 	p.writer.Wait()
 	p.logLimit.Flush()
 }
