@@ -51,6 +51,7 @@ var exitStatuses = []struct {
 	{outbox.ErrUnknownFold, exitNotFound, ""},
 	{os.ErrNotExist, exitNotFound, ""},
 	{kind.ErrNoProgram, exitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},
+	{kind.ErrNoInterpreter, exitNotFound, "name an installed interpreter in the script's first line, and save the file with LF line endings"},
 	{sqlite.ErrUnfinished, exitNotFound, "run the same postrider restore again; the old database is in the same directory, with the suffix .before-NUMBER"},
 	{sqlite.ErrExists, exitConflict, "choose another name, or remove that file first"},
 	{starter.ErrExists, exitConflict, "choose another directory, or remove that file first"},

@@ -23,7 +23,7 @@ func toolFlags(f *pflag.FlagSet, o *tool.Options) {
 func loadTools(o tool.Options, agentSpecs []string, log *slog.Logger) (agent.Tools, error) {
 	o.HiddenEnv, o.Logger = keyVariables(agentSpecs), log
 	tools, err := tool.Load(o)
-	if err != nil && !errors.Is(err, kind.ErrNoProgram) && !errors.Is(err, os.ErrNotExist) {
+	if err != nil && !errors.Is(err, kind.ErrNoProgram) && !errors.Is(err, kind.ErrNoInterpreter) && !errors.Is(err, os.ErrNotExist) {
 		err = &usageError{err}
 	}
 	return tools, err

@@ -35,10 +35,15 @@ func ShellCommand(command string) *exec.Cmd {
 	return cmd
 }
 
-// CheckCommand returns an ErrNoProgram if it is certain that the shell cannot run command. It reports whether the command
-// is simple enough to be checked.
+// CheckCommand returns an ErrNoProgram or an ErrNoInterpreter if it is certain that the shell cannot run command. It reports
+// whether the command is simple enough to be checked.
 func CheckCommand(command string) (checked bool, err error) {
-	return isSimpleCommand(command), find(command)
+	if err := find(command); err != nil || !isSimpleCommand(command) {
+		return isSimpleCommand(command), err
+	}
+	program, _, _ := strings.Cut(command, " ")
+	path, _ := exec.LookPath(program)
+	return true, CheckInterpreter(path)
 }
 
 // ErrNoProgram means that the program in a command does not exist or cannot be executed.

@@ -51,6 +51,9 @@ func (c serverConfig) program(env []string) (*exec.Cmd, error) {
 			path = filepath.Join(dir, path)
 		}
 		if _, err := exec.LookPath(path); err == nil {
+			if err := kind.CheckInterpreter(path); err != nil {
+				return nil, &serverError{err.Error(), err}
+			}
 			return &exec.Cmd{Path: path, Args: append([]string{path}, c.args...), Dir: dir, Env: env, SysProcAttr: kind.ProcAttr()}, nil
 		} else if errors.Is(err, os.ErrPermission) {
 			problem = "is not executable"

@@ -43,7 +43,7 @@ type Problem struct {
 }
 
 // Load creates the tools and logs the warnings. It starts no process and opens no connection. Its error wraps
-// kind.ErrNoProgram if it can tell that the program of an exec tool cannot be run.
+// kind.ErrNoProgram or kind.ErrNoInterpreter if it can tell that the program of an exec tool cannot be run.
 func Load(o Options) (agent.Tools, error) {
 	tools, problems := Inspect(o)
 	for _, p := range problems {

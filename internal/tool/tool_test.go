@@ -2,6 +2,9 @@ package tool
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"postrider/internal/kind"
@@ -42,5 +45,36 @@ func TestOutputBecomesAResult(t *testing.T) {
 		"\x01\x01\x01\x01\x01":             "error: the tool ran, but its result exceeds the limit~", // only when escaped
 	} {
 		expect(t, outcome(textResult([]byte(output), 30)), want)
+	}
+}
+
+// The shell would report such a script as "not found", and the agent would receive that as the result of its call.
+func TestScriptWithoutItsInterpreterIsRefused(t *testing.T) {
+	for text, want := range map[string]string{
+		"#!/bin/sh\r\necho 1\r\n":       "~has Windows line endings~",
+		"#! /usr/bin/env sh\r\n":        "~has Windows line endings~",
+		"#!/no/such/python -u\n":        "~starts with #!/no/such/python, but its interpreter cannot be found",
+		"#!/bin/sh\necho 1\r\n":         "",
+		"#!/bin/sh -e\r\n":              "", // some interpreters accept this
+		"#!/usr/bin/env -S sh -e\r\n":   "",
+		"#!/usr/bin/env sh":             "",
+		"echo 1\r\n":                    "",
+		"#!\n":                          "",
+		"#!" + strings.Repeat("/", 300): "",
+	} {
+		script := writeFile(t, filepath.Join(t.TempDir(), "pay"), text)
+		if err := os.Chmod(script, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		_, execErr := Load(Options{Specs: []string{"pay=exec:" + script + " --now"}})
+		_, mcpErr := serverConfig{command: script}.program(nil)
+		for _, err := range []error{execErr, mcpErr} {
+			switch {
+			case want == "" && err != nil, want != "" && !errors.Is(err, kind.ErrNoInterpreter):
+				t.Errorf("%q: got %v, want %q", text, err, want)
+			case want != "":
+				expect(t, err.Error(), want)
+			}
+		}
 	}
 }
