@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/executor"
-	"postrider/executor/query"
 	"postrider/executor/runner"
 	"postrider/fold"
 	"postrider/internal/bench"
@@ -66,7 +65,7 @@ func TestScale(t *testing.T) {
 	checkPlans(t, n.Store.Reader(), all())
 }
 
-// The same holds for the statements that commit, start and finish calls.
+// The same holds for the statements that commit, start and finish a call, and consume its result.
 func TestCallQueryPlans(t *testing.T) {
 	t.Parallel()
 	var written statements
@@ -79,7 +78,11 @@ func TestCallQueryPlans(t *testing.T) {
 	must(t, err)
 	start(t, e.Run)
 	start(t, r.Run)
-	awaitCall(t, &Node{db: &database{store: store}}, query.CallDone)
+	testkit.Eventually(t, "the step that consumes the result", func() bool {
+		var steps int
+		must(t, store.Reader().QueryRow("SELECT count(*) FROM checkpoint WHERE step = 2").Scan(&steps))
+		return steps == 1
+	})
 	checkPlans(t, store.Reader(), append(store.Queries(), written.list()...))
 }
 
@@ -105,6 +108,9 @@ func checkPlans(t *testing.T, db *sql.DB, queries []string) {
 		for rows.Next() {
 			var step string
 			benchtest.Must(t, rows.Scan(new(int), new(int), new(int), &step))
+			if strings.HasPrefix(q, "WITH RECURSIVE base ") && (step == "SCAN b" || step == "SCAN base") {
+				continue // the query's intermediate rows: the checkpoints that one state is built from
+			}
 			if strings.HasPrefix(step, "SCAN ") && !harmless.MatchString(step) || strings.Contains(step, "TEMP B-TREE") || strings.Contains(step, "AUTOMATIC") {
 				t.Errorf("query plan has %s for:\n%s", step, q)
 			}
