@@ -118,17 +118,22 @@ func TestBudgetFollowsTheLineageThroughResumeAndRewind(t *testing.T) {
 
 func TestConversationThatBreaksTheServerDoesNotHoldOthers(t *testing.T) {
 	t.Parallel()
-	h := startNode(t, "", func(r llmtest.Request) llmtest.Reply {
-		if strings.Contains(r.Body, "poison") {
-			return llmtest.Error(500, "boom")
-		}
-		return llmtest.Text("ok")
-	})
-	h.say("bad", "poison")
-	h.say("bad", "hello")
-	h.say("good", "hello")
-	h.await("good", "idle", 1)
-	if d := h.await("bad", "idle", 1); d.Attempts+d.Dead > 0 {
-		t.Errorf("%+v", d.RunInfo)
+	for _, failure := range []string{"500", "lost connection"} {
+		t.Run(failure, func(t *testing.T) {
+			t.Parallel()
+			h := startNode(t, "", func(r llmtest.Request) llmtest.Reply {
+				if strings.Contains(r.Body, "poison") {
+					return serverErrors[failure]
+				}
+				return llmtest.Text("ok")
+			})
+			h.say("bad", "poison")
+			h.say("bad", "hello")
+			h.say("good", "hello")
+			h.await("good", "idle", 1)
+			if d := h.await("bad", "idle", 1); d.Attempts+d.Dead > 0 {
+				t.Errorf("%+v", d.RunInfo)
+			}
+		})
 	}
 }

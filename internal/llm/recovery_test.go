@@ -238,3 +238,23 @@ func TestStatus404Or410ForOneConversationIsARefusal(t *testing.T) {
 		contains(t, "the request", c.lastRequest().Body, "remember me")
 	}
 }
+
+// A router refuses only the requests that cost more than the remaining credit.
+func TestLackOfCreditKeepsTheHistory(t *testing.T) {
+	t.Parallel()
+	var short atomic.Bool
+	c := newChat(t, "", func(r llmtest.Request) llmtest.Reply {
+		if short.Load() && strings.Contains(r.Body, "remember me") {
+			return llmtest.Error(402, "this request needs more credit")
+		}
+		return llmtest.Text("ok")
+	})
+	c.expect(c.say("remember me") + " answer")
+	short.Store(true)
+	next := c.say("next")
+	contains(t, "the reason", c.paused, "credit")
+	short.Store(false)
+	c.resume()
+	c.expect(next + " answer")
+	contains(t, "the request", c.lastRequest().Body, "remember me")
+}
