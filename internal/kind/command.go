@@ -38,34 +38,33 @@ func ShellCommand(command string) *exec.Cmd {
 // CheckCommand returns an ErrNoProgram or an ErrNoInterpreter if it is certain that the shell cannot run command. It reports
 // whether the command is simple enough to be checked.
 func CheckCommand(command string) (checked bool, err error) {
-	if err := find(command); err != nil || !isSimpleCommand(command) {
-		return isSimpleCommand(command), err
+	path, err := find(command)
+	if path != "" {
+		err = CheckInterpreter(path)
 	}
-	program, _, _ := strings.Cut(command, " ")
-	path, _ := exec.LookPath(program)
-	return true, CheckInterpreter(path)
+	return isSimpleCommand(command), err
 }
 
 // ErrNoProgram means that the program in a command does not exist or cannot be executed.
 var ErrNoProgram = errors.New("no such program")
 
-// find returns an ErrNoProgram if the program of a simple command cannot be run. It searches PATH as the shell will.
-// Problems that only the shell can detect fail the first step instead.
-func find(command string) error {
+// find returns the path of a simple command's program, or an ErrNoProgram. It searches PATH as the shell will. The path is empty
+// if only the shell can find it; a problem then fails the first step instead.
+func find(command string) (path string, err error) {
 	program, _, _ := strings.Cut(command, " ")
 	if !isSimpleCommand(command) || os.Getenv("PATH") == "" { // without PATH, the shell uses its own default
-		return nil
+		return "", nil
 	}
-	_, err := exec.LookPath(program)
+	path, err = exec.LookPath(program)
 	switch {
 	case err == nil, errors.Is(err, exec.ErrDot): // the shell accepts a program found through a relative PATH entry
-		return nil
+		return path, nil
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, os.ErrNotExist):
-		return &noProgramError{fmt.Sprintf("command %s not found", program)}
+		return "", &noProgramError{fmt.Sprintf("command %s not found", program)}
 	case errors.Is(err, os.ErrPermission):
-		return &noProgramError{fmt.Sprintf("command %s is not executable", program)}
+		return "", &noProgramError{fmt.Sprintf("command %s is not executable", program)}
 	}
-	return &noProgramError{fmt.Sprintf("command %s: %s", program, errors.Unwrap(err))}
+	return "", &noProgramError{fmt.Sprintf("command %s: %s", program, errors.Unwrap(err))}
 }
 
 // noProgramError is an ErrNoProgram with its own message.

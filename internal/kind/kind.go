@@ -54,7 +54,7 @@ func ParseSpec(s string) (name, kind, spec string, err error) {
 func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 	switch kind {
 	case "exec":
-		if err := find(spec); err != nil {
+		if _, err := find(spec); err != nil {
 			return nil, fmt.Errorf("agent %s: %w", name, err)
 		}
 		return NewExec(name, spec, o), nil
