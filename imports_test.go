@@ -112,7 +112,7 @@ var arrows = map[string][]string{
 	"internal/leaktest":           {},
 	"internal/secret":             {},
 	"internal/compat":             {},
-	"internal/compat/steprate":    {"internal/bench", "internal/sqlite"},
+	"internal/compat/steprate":    {"agent", "internal/bench", "internal/sqlite"},
 	"internal/httpapi":            {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},
 
 	"internal/starter":              {},

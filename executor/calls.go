@@ -103,6 +103,9 @@ func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (
 }
 
 func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (err error) {
+	if c.step == 1 && !c.hasCalls { // no earlier step can have a result; this saves a query in each run of one step
+		return nil
+	}
 	open := unfinishedCallsError{next: next}
 	if open.queued, err = inbox.PendingResults(ctx, tx, c.run); err == nil && c.hasCalls {
 		open.unfinished, err = calls.Unfinished(ctx, tx, c.run)

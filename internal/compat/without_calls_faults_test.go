@@ -23,7 +23,7 @@ func BenchmarkBarWithoutCalls(b *testing.B) {
 	for _, c := range []struct {
 		name        string
 		runs, steps int
-	}{{"alone", 1, 256}, {"together", 64, 1024}} {
+	}{{"alone", 1, 256}, {"together", 64, 1024}, {"ending", 1024, 1024}} {
 		b.Run(c.name, func(b *testing.B) {
 			benchtest.Compare(b, 201, "steps/s", startStepRate(b, now, c.runs, c.steps), startStepRate(b, before, c.runs, c.steps))
 		})
