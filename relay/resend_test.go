@@ -24,7 +24,9 @@ type syncFixture struct {
 	proxy   *mqtttest.Proxy // between node and broker
 	decide  atomic.Pointer[func(p mqtttest.Packet) mqtttest.Action]
 	lost    atomic.Int64
-	replies atomic.Int64 // heads and resent events published to folds
+	replies atomic.Int64 // heads and resent events published to folds, except probeAnswers
+
+	probeAnswers atomic.Int64
 }
 
 func newSyncFixture(t *testing.T) *syncFixture {
@@ -32,7 +34,9 @@ func newSyncFixture(t *testing.T) *syncFixture {
 	b := startBroker(t)
 	m := &syncFixture{node: newNode(t), broker: b.URL(), proxy: mqtttest.NewProxy(t, b.Addr())}
 	m.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-		if isResend(p) || strings.Contains(p.Topic(), "/heads/") {
+		if isProbeAnswer(p) {
+			m.probeAnswers.Add(1)
+		} else if isResend(p) || isHeads(p) {
 			m.replies.Add(1)
 		}
 		if decide := m.decide.Load(); decide != nil {
@@ -57,6 +61,15 @@ func (m *syncFixture) lose(lose func(p mqtttest.Packet) bool) {
 
 func isEvent(p mqtttest.Packet) bool  { return strings.Contains(p.Topic(), "/events/") }
 func isResend(p mqtttest.Packet) bool { return strings.Contains(p.Topic(), "/resend/") }
+func isHeads(p mqtttest.Packet) bool  { return strings.Contains(p.Topic(), "/heads/") }
+
+func isProbeAnswer(p mqtttest.Packet) bool {
+	if !isHeads(p) {
+		return false
+	}
+	h, err := record.ParseHeads(p.Payload())
+	return err == nil && h.Probe
+}
 
 // ship starts the node's relay and returns when it receives sync requests.
 func (m *syncFixture) ship() (stop func()) {
@@ -220,7 +233,7 @@ func TestGapTriggersAHeadsRequest(t *testing.T) {
 	var repairing atomic.Bool
 	m.lose(func(p mqtttest.Packet) bool {
 		repairing.CompareAndSwap(false, isResend(p))
-		first := strings.Contains(p.Topic(), "/heads/") && !repairing.Load() // as if the first heads request had preceded the loss
+		first := isHeads(p) && !repairing.Load() // as if the first heads request had preceded the loss
 		return first || isEvent(p) && (bytes.Contains(p.Payload(), []byte(`"n": 2,`)) || bytes.Contains(p.Payload(), []byte(`"n": 4,`)))
 	})
 	c.subscribe(m.broker, syncNever)
@@ -293,18 +306,23 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	m.awaitConverged(c, keys)
 }
 
-// A fold that has everything sends one request for each partition of each tenant, and the node does not reply.
+// A fold that has everything sends one request for each partition of each tenant, and the node does not reply. Because no heads
+// arrive, the fold then probes the node, which answers only the probes.
 func TestIdleFoldSendsFewRequests(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
-	var heads, ranges atomic.Int64
+	var heads, ranges, probes atomic.Int64
 	foldProxy := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
 	foldProxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-		if q, err := record.ParseSync(p.Payload()); err != nil {
+		switch q, err := record.ParseSync(p.Payload()); {
+		case err != nil:
 			t.Error(err)
-		} else if len(q.Ranges) > 0 && q.Nodes == nil { // otherwise the range is a placeholder
+		case len(q.Probe) > 0:
+			probes.Add(1)
+		case q.Consumes != nil: // a confirmation, which requests nothing
+		case len(q.Ranges) > 0 && q.Nodes == nil: // in the other messages, the range is a placeholder
 			ranges.Add(1)
-		} else {
+		default:
 			heads.Add(1)
 		}
 		return mqtttest.Pass
@@ -331,10 +349,15 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 	awaitClosed(foldProxy)
 	awaitClosed(m.proxy)
 	replies, asked, from, began := m.replies.Load(), ranges.Load(), heads.Load(), time.Now()
+	probed, answered := probes.Load(), m.probeAnswers.Load()
 	m.ship()
 	c.consume(foldProxy.URL(), syncNormal/4)
 	const round = 2 * record.Partitions
 	testkit.Eventually(t, "six rounds of heads requests", func() bool { return heads.Load() >= from+6*round })
+	testkit.Eventually(t, "the node answers a probe", func() bool { return m.probeAnswers.Load() > answered })
+	if n, sent := m.probeAnswers.Load()-answered, probes.Load()-probed; n > 2*sent { // on the named topic and the legacy one
+		t.Errorf("got %d answers to %d probes", n, sent)
+	}
 	if n := m.replies.Load() - replies; n != 0 {
 		t.Errorf("got %d replies although nothing new was shipped", n)
 	}
