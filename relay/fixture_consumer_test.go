@@ -78,11 +78,12 @@ func (c *consumer) verify() *fold.Verification {
 	return v
 }
 
-// subscribe creates the fold's session at the broker, which queues events until the subscriber runs.
+// subscribe creates the fold's session at the broker, which queues events until the subscriber runs. With syncNever the fold
+// sends no probes either, so it does not report a relay without a receiver as silent, however long the test takes.
 func (c *consumer) subscribe(broker string, syncInterval time.Duration) *fold.Subscriber {
 	c.t.Helper()
 	sub, err := fold.NewSubscriber(c.Fold, fold.SubscriberOptions{Broker: relay.MQTTOptions(broker, ""), Topics: record.Topics{Root: root},
-		AskEvery: syncInterval, MaxBackoff: 100 * time.Millisecond})
+		AskEvery: syncInterval, CheckEvery: max(syncInterval, time.Second), MaxBackoff: 100 * time.Millisecond})
 	if err == nil {
 		err = sub.Announce(c.t.Context())
 	}
