@@ -41,7 +41,7 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 			return nil
 		}
 		if err != nil && s.conn.Err() != nil {
-			s.r.resendPause.start(stableSessionAge)
+			s.r.cutDuringResend.Store(true)
 		}
 		if err != nil && s.r.throttle.Allow("repeat") {
 			s.r.log.Warn("resending unreceipted commands failed; will retry", "err", err)

@@ -22,7 +22,8 @@ const (
 // bandwidth and a fixed round trip time.
 type simBroker struct {
 	mu        sync.Mutex
-	rate      int // bytes per second; default fastLink
+	rate      int           // bytes per second; default fastLink
+	dialDelay time.Duration // how long it takes to connect
 	decide    func(mqtttest.FakePublish) mqtttest.Response
 	published []mqtttest.FakePublish
 	conns     []*simConn
@@ -34,7 +35,12 @@ func (b *simBroker) locked(do func()) {
 	do()
 }
 
-func (b *simBroker) dial(context.Context) (relay.Conn, error) {
+func (b *simBroker) dial(ctx context.Context) (relay.Conn, error) {
+	var delay time.Duration
+	b.locked(func() { delay = b.dialDelay })
+	if delay > 0 && !retry.Sleep(ctx, delay) {
+		return nil, context.Cause(ctx)
+	}
 	c := &simConn{broker: b}
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	b.locked(func() { b.conns = append(b.conns, c); c.number = len(b.conns) })

@@ -97,6 +97,15 @@ func possiblyRejected(err error) bool {
 	return errors.Is(err, mqtt.ErrPeerClosed) || errors.Is(err, mqtt.ErrTimeout)
 }
 
+// pauseResendsAfterCut is called when a session starts. If the last connection ended during a resend, the broker may reject
+// the same message again, so replies to folds and command retries wait while the live records ship. The pause outlasts the
+// longest wait for a trial and the poll that starts it. Otherwise a branch on probation would never ship.
+func (r *Relay) pauseResendsAfterCut() {
+	if r.cutDuringResend.Swap(false) {
+		r.resendPause.start(maxTrialDelay + r.o.Poll + time.Second)
+	}
+}
+
 // cooldown is a waiting period that can span sessions. The zero value has expired.
 type cooldown struct{ end atomic.Pointer[time.Time] }
 

@@ -3,7 +3,6 @@ package relay_test
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +12,8 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
+	"postrider/internal/retry"
+	"postrider/internal/testkit"
 	"postrider/relay"
 )
 
@@ -73,10 +74,20 @@ func (l *linkFixture) requestResend(runs ...string) {
 // retryCommands makes all commands due again.
 func (l *linkFixture) retryCommands() { l.write("UPDATE unreceipted SET next_us = lsn") }
 
+// countPublished returns how many of the messages that have reached the broker contain text.
+func (l *linkFixture) countPublished(text string) (n int) {
+	for _, p := range l.broker.Published() {
+		if strings.Contains(p.Topic+" "+p.Payload, text) {
+			n++
+		}
+	}
+	return n
+}
+
 func (l *linkFixture) checkDelivered(texts ...string) {
 	l.t.Helper()
 	for _, text := range texts {
-		if !slices.ContainsFunc(l.broker.Published(), func(p mqtttest.FakePublish) bool { return strings.Contains(p.Topic+" "+p.Payload, text) }) {
+		if l.countPublished(text) == 0 {
 			l.t.Errorf("%s did not arrive in %d sessions", text, l.broker.connections())
 		}
 	}
@@ -158,6 +169,62 @@ func TestPoisonCommandRetryDoesNotBlockOtherCommands(t *testing.T) {
 			<-time.After(15 * time.Second)
 		}
 		l.checkDelivered("harmless")
+	})
+}
+
+// forEachRejectedResend runs test twice, with a broker that disconnects on a resent event and with one that disconnects on a
+// retried command. The event or command is due again every second. test starts after the second disconnect, while the relay
+// reconnects, which takes dialDelay.
+func forEachRejectedResend(t *testing.T, dialDelay time.Duration, test func(*linkFixture)) {
+	t.Helper()
+	for typ, again := range map[string]func(*linkFixture){
+		"event":   func(l *linkFixture) { l.requestResend("r") },
+		"command": (*linkFixture).retryCommands,
+	} {
+		t.Run(typ, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLinkFixture(t)
+				l.export("r", typ, "poison", 9000)
+				l.degrade(fastLink, 5000)
+				l.broker.locked(func() { l.broker.dialDelay = dialDelay })
+				stop := start(t, func(ctx context.Context) error {
+					for retry.Sleep(ctx, time.Second) {
+						again(l)
+					}
+					return nil
+				})
+				defer stop()
+				testkit.Eventually(t, "the second disconnect", func() bool { return l.countPublished("poison") >= 2 })
+				test(l)
+			})
+		})
+	}
+}
+
+// The pause of resends starts with the next connection, so a slow reconnect does not use it up.
+func TestRejectedResendsLeaveTimeForLiveRecords(t *testing.T) {
+	t.Parallel()
+	forEachRejectedResend(t, 10*time.Second, func(l *linkFixture) {
+		before := l.broker.connections()
+		testkit.Eventually(l.t, "the relay reconnects", func() bool { return l.broker.connections() > before })
+		<-time.After(3 * time.Second)
+		l.export("live", "event", "fresh", 20)
+		<-time.After(time.Second)
+		l.checkDelivered("fresh")
+	})
+}
+
+// A record on probation waits for a connection that has lasted some time. The pause of resends is longer than that wait.
+func TestRejectedResendsLeaveTimeForATrial(t *testing.T) {
+	t.Parallel()
+	forEachRejectedResend(t, time.Second, func(l *linkFixture) {
+		l.export("live", "event", "suspect", 20)
+		l.awaitStatus([]runKey{{"t", "live"}}, "idle")
+		if n := l.write("UPDATE branch SET hold_us = 1 WHERE shipped < exportable"); n != 1 {
+			l.t.Fatalf("test setup: %d branches are on probation, want 1", n)
+		}
+		<-time.After(time.Minute)
+		l.checkDelivered("suspect")
 	})
 }
 

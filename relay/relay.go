@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -71,10 +72,11 @@ type Relay struct {
 	forward       forwardState
 	health        relayHealth
 
-	syncRequests    *syncQueue // requests from folds that await a reply
-	resendPause     cooldown   // pauses resends and command retries after a disconnect during one, so live records ship
-	headsPause      cooldown   // no heads are sent after the broker rejected some
-	announcePause   cooldown   // the same for heads that no fold requested
+	syncRequests    *syncQueue  // requests from folds that await a reply
+	cutDuringResend atomic.Bool // the last connection ended during a reply to a fold or a command retry
+	resendPause     cooldown    // see pauseResendsAfterCut
+	headsPause      cooldown    // no heads are sent after the broker rejected some
+	announcePause   cooldown    // the same for heads that no fold requested
 	headsSent       sentHeads
 	isolateCommands cooldown // commands are retried one at a time after the broker rejected a burst
 }

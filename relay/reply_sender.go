@@ -62,7 +62,7 @@ func (s *session) syncLoop(ctx context.Context) error {
 		}
 		w = replySender{s: s}
 		if s.conn.Err() != nil {
-			s.r.resendPause.start(stableSessionAge)
+			s.r.cutDuringResend.Store(true)
 		}
 		s.r.warnReplyFailed(err)
 	}

@@ -104,6 +104,7 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	if r.probation.failures > 0 {
 		s.windowBytes.Store(1) // start with one record: the fewer are in flight, the sooner a poison record is identified
 	}
+	r.pauseResendsAfterCut()
 	r.health.connected(s)
 	return s.run(ctx)
 }
