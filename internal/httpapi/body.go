@@ -12,7 +12,7 @@ import (
 const maxBody = 8 << 20
 
 // readBody reads the request body. The client may be slow, but may not stall.
-func (i *inputAPI) readBody(w http.ResponseWriter, r *http.Request) (b []byte, p *problem) {
+func (i *inputAPI) readBody(w http.ResponseWriter, r *http.Request) (b []byte, p *Problem) {
 	body := &deadlineReader{Reader: r.Body, controller: http.NewResponseController(w), idleTimeout: i.bodyIdleTimeout, deadline: time.Now().Add(i.bodyTimeout)}
 	var err error
 	if r.ContentLength >= 0 {
@@ -26,15 +26,15 @@ func (i *inputAPI) readBody(w http.ResponseWriter, r *http.Request) (b []byte, p
 	case errors.As(err, &large):
 		return nil, tooLarge()
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, newProblem(http.StatusRequestTimeout, "timed out reading the request body")
+		return nil, NewProblem(http.StatusRequestTimeout, "timed out reading the request body")
 	case err != nil:
-		return nil, badField("data", "the request body is truncated or malformed")
+		return nil, BadField("data", "the request body is truncated or malformed")
 	}
 	return b, nil
 }
 
-func tooLarge() *problem {
-	p := newProblem(http.StatusRequestEntityTooLarge, "data: must be at most %d bytes", maxBody)
+func tooLarge() *Problem {
+	p := NewProblem(http.StatusRequestEntityTooLarge, "data: must be at most %d bytes", maxBody)
 	p.Field = "data"
 	return p
 }

@@ -20,15 +20,15 @@ const maxBatch = 1000
 const eventField = "event"
 
 // submitBatch stores the events in request.Data and writes the response.
-func (i *inputAPI) submitBatch(ctx context.Context, w http.ResponseWriter, request executor.Input) (p *problem) {
+func (i *inputAPI) submitBatch(ctx context.Context, w http.ResponseWriter, request executor.Input) (p *Problem) {
 	events, err := record.SplitBatch(request.Data, maxBatch)
 	if errors.Is(err, record.ErrBatchTooLong) {
-		p = newProblem(http.StatusRequestEntityTooLarge, "data: a batch may have at most %d events", maxBatch)
+		p = NewProblem(http.StatusRequestEntityTooLarge, "data: a batch may have at most %d events", maxBatch)
 		p.Field = "data"
 		return p
 	}
 	if err != nil {
-		return badField("data", "%s", err)
+		return BadField("data", "%s", err)
 	}
 	batch := make([]executor.Input, len(events))
 	for n, event := range events {
@@ -40,23 +40,23 @@ func (i *inputAPI) submitBatch(ctx context.Context, w http.ResponseWriter, reque
 	if err != nil {
 		i.log.Debug("batch not stored", "err", err)
 		if failed, ok := errors.AsType[*executor.BatchError](err); ok {
-			return problemOf(failed.Err).at(failed.Index)
+			return ProblemOf(failed.Err).at(failed.Index)
 		}
-		return problemOf(err)
+		return ProblemOf(err)
 	}
 	writeJSON(w, http.StatusAccepted, "application/json", out)
 	return nil
 }
 
-func structuredInput(request executor.Input, body []byte) (executor.Input, *problem) {
+func structuredInput(request executor.Input, body []byte) (executor.Input, *Problem) {
 	event, err := posted(request).Structured(body)
 	if err != nil {
-		return request, badField(eventField, "%s", err)
+		return request, BadField(eventField, "%s", err)
 	}
 	return withEvent(request, event), nil
 }
 
-func binaryInput(request executor.Input, h http.Header) (executor.Input, *problem) {
+func binaryInput(request executor.Input, h http.Header) (executor.Input, *Problem) {
 	attributes := map[string]string{}
 	for header, values := range h {
 		header = strings.ToLower(header)
@@ -65,7 +65,7 @@ func binaryInput(request executor.Input, h http.Header) (executor.Input, *proble
 			continue
 		}
 		if len(values) > 1 {
-			return request, badField(truncate(header), "is given more than once")
+			return request, BadField(truncate(header), "is given more than once")
 		}
 		attributes[name] = decodeAttribute(name, values[0])
 	}
@@ -74,7 +74,7 @@ func binaryInput(request executor.Input, h http.Header) (executor.Input, *proble
 	}
 	event, err := posted(request).Binary(attributes, request.Data)
 	if err != nil {
-		return request, badField(eventField, "%s", err)
+		return request, BadField(eventField, "%s", err)
 	}
 	return withEvent(request, event), nil
 }

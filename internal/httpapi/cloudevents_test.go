@@ -239,7 +239,7 @@ func TestRejectedEvents(t *testing.T) {
 	} {
 		code, body, _ := c.r.send(t, addr)
 		none := -1
-		p := problem{Index: &none}
+		p := Problem{Index: &none}
 		if err := json.Unmarshal([]byte(body), &p); err != nil || code != c.code || p.Field != c.field || *p.Index != c.index || !strings.Contains(p.Detail, c.detail) {
 			t.Errorf("%s: %d %s", c.name, code, body)
 		}

@@ -22,7 +22,7 @@ const (
 
 // contentModeOf determines the mode as the CloudEvents HTTP binding specifies: first by the content type, then by the header
 // ce-specversion.
-func contentModeOf(h http.Header) (contentMode, *problem) {
+func contentModeOf(h http.Header) (contentMode, *Problem) {
 	kind, params, err := mime.ParseMediaType(h.Get("Content-Type"))
 	charset, hasCharset := params["charset"]
 	isUTF8 := err == nil && (!hasCharset || strings.EqualFold(charset, "utf-8"))
@@ -39,14 +39,14 @@ func contentModeOf(h http.Header) (contentMode, *problem) {
 	case kind == "application/json" && isUTF8 && len(params) == 0:
 		return plainMode, nil
 	}
-	p := newProblem(http.StatusUnsupportedMediaType, "Content-Type must be application/json, application/cloudevents+json or "+
+	p := NewProblem(http.StatusUnsupportedMediaType, "Content-Type must be application/json, application/cloudevents+json or "+
 		"application/cloudevents-batch+json in UTF-8, unless the request has the header ce-specversion; Content-Encoding is not supported")
 	p.Field = "Content-Type"
 	return 0, p
 }
 
 // input converts a request with one input. request holds the values from the URL and the headers, and the body as Data.
-func (m contentMode) input(request executor.Input, h http.Header) (executor.Input, *problem) {
+func (m contentMode) input(request executor.Input, h http.Header) (executor.Input, *Problem) {
 	switch m {
 	case binaryMode:
 		return binaryInput(request, h)

@@ -54,29 +54,29 @@ func (i *inputAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		i.warn(p)
 	}
 	i.log.Debug("request rejected", "code", p.Status, "field", p.Field)
-	p.write(w)
+	p.Write(w)
 }
 
 // warn logs that requests are being rejected, at most once a minute.
-func (i *inputAPI) warn(p *problem) {
+func (i *inputAPI) warn(p *Problem) {
 	if i.throttle.Allow("rejected") {
 		i.log.Warn("rejecting inputs", "code", p.Status, "reason", cmp.Or(p.reason, reasonOther))
 	}
 }
 
 // route authorizes and dispatches a request. It either writes the response or returns a problem.
-func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *problem {
+func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *Problem {
 	if reason := crossSiteReason(r, i.host, i.Token != nil); reason != "" {
-		return newProblem(http.StatusForbidden, "%s", reason)
+		return NewProblem(http.StatusForbidden, "%s", reason)
 	}
 	if !i.Token.allows(r) {
 		w.Header().Add("WWW-Authenticate", `Bearer realm="postrider"`)
 		w.Header().Add("WWW-Authenticate", `Basic realm="postrider"`) // some clients send a password only after this challenge
-		return newProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN, or the token as the Basic password")
+		return NewProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN, or the token as the Basic password")
 	}
 	t, ok := parsePath(r.URL.EscapedPath())
 	if !ok {
-		return newProblem(http.StatusNotFound, "no such path")
+		return NewProblem(http.StatusNotFound, "no such path")
 	}
 	if i.activeRequests.Add(1) > i.maxRequests {
 		i.activeRequests.Add(-1)
@@ -93,5 +93,5 @@ func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *problem {
 	default:
 		w.Header().Set("Allow", "GET, HEAD")
 	}
-	return newProblem(http.StatusMethodNotAllowed, "allowed methods: %s", w.Header().Get("Allow"))
+	return NewProblem(http.StatusMethodNotAllowed, "allowed methods: %s", w.Header().Get("Allow"))
 }

@@ -138,7 +138,7 @@ func TestRejectedRequests(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			code, body, header := c.r.send(t, addr)
-			var p problem
+			var p Problem
 			if err := json.Unmarshal([]byte(body), &p); err != nil {
 				t.Fatalf("%d %q: %v", code, body, err)
 			}

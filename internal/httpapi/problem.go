@@ -14,9 +14,9 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// problem is an error response in the format of RFC 9457. Type is always about:blank. Programs should use Status and Field;
+// Problem is an error response in the format of RFC 9457. Type is always about:blank. Programs should use Status and Field;
 // Detail is for people.
-type problem struct {
+type Problem struct {
 	Type   string `json:"type"`
 	Title  string `json:"title"` // the standard text for Status
 	Status int    `json:"status"`
@@ -28,19 +28,20 @@ type problem struct {
 	reason     string        // cause of a 503, for the log; "" is logged as reasonOther
 }
 
-func newProblem(status int, format string, args ...any) *problem {
-	return &problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...)}
+// NewProblem returns a problem with a formatted detail.
+func NewProblem(status int, format string, args ...any) *Problem {
+	return &Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...)}
 }
 
-// badField returns a 400 for one invalid field.
-func badField(field, format string, args ...any) *problem {
-	p := newProblem(http.StatusBadRequest, "%s: %s", field, fmt.Sprintf(format, args...))
+// BadField returns a 400 for one invalid field.
+func BadField(field, format string, args ...any) *Problem {
+	p := NewProblem(http.StatusBadRequest, "%s: %s", field, fmt.Sprintf(format, args...))
 	p.Field = field
 	return p
 }
 
 // at attributes the problem to one event of a batch.
-func (p *problem) at(index int) *problem {
+func (p *Problem) at(index int) *Problem {
 	p.Index, p.Detail = &index, fmt.Sprintf("at index %d: %s; no event of the batch was stored", index, p.Detail)
 	return p
 }
@@ -56,14 +57,14 @@ const (
 )
 
 // unavailable returns a 503. Nothing was stored, unless the detail says otherwise.
-func unavailable(reason string, after time.Duration, format string, args ...any) *problem {
-	p := newProblem(http.StatusServiceUnavailable, format, args...)
+func unavailable(reason string, after time.Duration, format string, args ...any) *Problem {
+	p := NewProblem(http.StatusServiceUnavailable, format, args...)
 	p.reason, p.retryAfter = reason, after
 	return p
 }
 
-// problemOf converts an error from the node to a response for the client.
-func problemOf(err error) *problem {
+// ProblemOf converts an error from the node to a response for the client.
+func ProblemOf(err error) *Problem {
 	var field *executor.FieldError
 	switch {
 	case errors.As(err, &field):
@@ -71,13 +72,13 @@ func problemOf(err error) *problem {
 		if name == "id" {
 			name = keyHeader // the client sent the ID in this header
 		}
-		return badField(name, "%s", field.Err)
+		return BadField(name, "%s", field.Err)
 	case errors.Is(err, executor.ErrInvalid):
-		return newProblem(http.StatusBadRequest, "%s", err)
+		return NewProblem(http.StatusBadRequest, "%s", err)
 	case errors.Is(err, executor.ErrNotFound):
-		return newProblem(http.StatusNotFound, "%s", err)
+		return NewProblem(http.StatusNotFound, "%s", err)
 	case errors.Is(err, executor.ErrConflict):
-		return newProblem(http.StatusConflict, "%s", err)
+		return NewProblem(http.StatusConflict, "%s", err)
 	case errors.Is(err, executor.ErrRefused):
 		return unavailable(reasonLimit, 30*time.Second, "%s", err)
 	case errors.Is(err, sqlite.ErrFull):
@@ -94,10 +95,11 @@ func problemOf(err error) *problem {
 		return unavailable(reasonDisk, 10*time.Second, "the database is unavailable because of a disk error")
 	}
 	reason, _, _ := strings.Cut(err.Error(), "\n") // omit any stack trace
-	return newProblem(http.StatusInternalServerError, "%s", reason)
+	return NewProblem(http.StatusInternalServerError, "%s", reason)
 }
 
-func (p *problem) write(w http.ResponseWriter) {
+// Write sends the problem as the response.
+func (p *Problem) Write(w http.ResponseWriter) {
 	if p.retryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(int(p.retryAfter.Seconds())))
 	}

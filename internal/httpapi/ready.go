@@ -28,13 +28,14 @@ const (
 	statusFailing  = "failing"
 )
 
-// readiness is the body of /readyz.
-type readiness struct {
+// Readiness is the body of /readyz.
+type Readiness struct {
 	Status string        `json:"status"` // the worst status among the checks
-	Checks []checkResult `json:"checks"`
+	Checks []CheckResult `json:"checks"`
 }
 
-type checkResult struct {
+// CheckResult is the outcome of one Check.
+type CheckResult struct {
 	Name   string `json:"name"`
 	Status string `json:"status"`
 	Detail string `json:"detail,omitempty"`
@@ -54,7 +55,7 @@ type checker struct {
 
 type checkCall struct {
 	done   chan struct{}
-	result checkResult // valid after done is closed
+	result CheckResult // valid after done is closed
 }
 
 // start returns the call in flight, or starts one. The call continues if the client disconnects.
@@ -82,7 +83,7 @@ func (q *checker) start(ctx context.Context) *checkCall {
 func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checker) {
 	limit := time.NewTimer(checkTimeout + checkTimeout/4) // lets checks that honor their context return first
 	defer limit.Stop()
-	a := readiness{Status: statusOK, Checks: make([]checkResult, len(checks))}
+	a := Readiness{Status: statusOK, Checks: make([]CheckResult, len(checks))}
 	calls := make([]*checkCall, len(checks))
 	for i, q := range checks {
 		calls[i] = q.start(ctx)
@@ -100,11 +101,11 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 		case <-calls[i].done:
 			a.Checks[i] = calls[i].result
 		default:
-			a.Checks[i] = checkResult{q.Name, statusFailing, "check timed out"}
+			a.Checks[i] = CheckResult{q.Name, statusFailing, "check timed out"}
 		}
 	}
 	code := http.StatusOK
-	a.Checks = slices.DeleteFunc(a.Checks, func(c checkResult) bool { return c == checkResult{} })
+	a.Checks = slices.DeleteFunc(a.Checks, func(c CheckResult) bool { return c == CheckResult{} })
 	for _, c := range a.Checks {
 		switch {
 		case c.Status == statusFailing:
@@ -122,15 +123,15 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 	_ = enc.Encode(a) // the client may have disconnected
 }
 
-func (c *Check) run(ctx context.Context) checkResult {
+func (c *Check) run(ctx context.Context) CheckResult {
 	degraded, err := c.Run(ctx)
 	switch {
 	case errors.Is(err, ErrOmit):
-		return checkResult{}
+		return CheckResult{}
 	case err != nil:
-		return checkResult{c.Name, statusFailing, err.Error()}
+		return CheckResult{c.Name, statusFailing, err.Error()}
 	case degraded != "":
-		return checkResult{c.Name, statusDegraded, degraded}
+		return CheckResult{c.Name, statusDegraded, degraded}
 	}
-	return checkResult{Name: c.Name, Status: statusOK}
+	return CheckResult{Name: c.Name, Status: statusOK}
 }

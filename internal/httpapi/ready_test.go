@@ -33,7 +33,7 @@ func TestReadinessIsTheWorstOfItsChecks(t *testing.T) {
 			{[]Check{degraded, failing}, 503, `{"status":"failing","checks":[{"name":"b","status":"degraded","detail":"no <broker> \"x\""},{"name":"c","status":"failing","detail":"no disk"}]}`},
 		} {
 			code, body, header := serveMonitoring(t, prometheus.NewRegistry(), c.checks...)("GET", "/readyz")
-			var got, want readiness
+			var got, want Readiness
 			if err := errors.Join(json.Unmarshal([]byte(body), &got), json.Unmarshal([]byte(c.want), &want)); err != nil {
 				t.Fatalf("%v: %s", err, body)
 			}
@@ -83,11 +83,11 @@ func TestCheckThatHangsIsFailing(t *testing.T) {
 		}}, fixedCheck("fine too", "", nil))
 		for range 2 {
 			code, body, _ := do("GET", "/readyz")
-			var got readiness
+			var got Readiness
 			if err := json.Unmarshal([]byte(body), &got); err != nil {
 				t.Fatal(err)
 			}
-			want := []checkResult{{"fine", "ok", ""}, {"hangs", "failing", "check timed out"}, {"fine too", "ok", ""}}
+			want := []CheckResult{{"fine", "ok", ""}, {"hangs", "failing", "check timed out"}, {"fine too", "ok", ""}}
 			if code != 503 || !slices.Equal(got.Checks, want) {
 				t.Errorf("%d %s", code, body)
 			}

@@ -37,9 +37,9 @@ type inputStatus struct {
 	Traceparent string  `json:"traceparent"`
 }
 
-func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *problem {
+func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *Problem {
 	if r.URL.RawQuery != "" {
-		return newProblem(http.StatusBadRequest, "this endpoint accepts no query parameters")
+		return NewProblem(http.StatusBadRequest, "this endpoint accepts no query parameters")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
 	defer cancel()
@@ -47,15 +47,15 @@ func (i *inputAPI) get(w http.ResponseWriter, r *http.Request, t target) *proble
 	case i.lookupSlots <- struct{}{}:
 		defer func() { <-i.lookupSlots }()
 	case <-ctx.Done():
-		return problemOf(ctx.Err())
+		return ProblemOf(ctx.Err())
 	}
 	in, err := i.Node.FindInput(ctx, t.tenant, t.run, t.id)
 	if err != nil {
 		i.log.Debug("input not found", "err", err)
-		return problemOf(err)
+		return ProblemOf(err)
 	}
 	if name, node, _ := strings.Cut(t.agent, "@"); in.Agent != name || node != "" && in.Node != "" && in.Node != node {
-		return problemOf(fmt.Errorf("%w: agent %s has no such input", executor.ErrNotFound, truncate(t.agent)))
+		return ProblemOf(fmt.Errorf("%w: agent %s has no such input", executor.ErrNotFound, truncate(t.agent)))
 	}
 	out := inputStatus{
 		Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, Node: in.Node, ID: in.ID, Type: in.Type, Source: in.Source, State: in.State,

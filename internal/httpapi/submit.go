@@ -12,7 +12,7 @@ import (
 	"postrider/internal/units"
 )
 
-func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *problem) {
+func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *Problem) {
 	in := executor.Input{Tenant: t.tenant, Agent: t.agent, Run: t.run, Source: "http", Trace: traceparent(r.Header)}
 	mode, p := contentModeOf(r.Header)
 	if p != nil {
@@ -25,7 +25,7 @@ func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *pr
 		return p
 	}
 	if mode == batchMode && in.ID != "" {
-		return badField(keyHeader, "cannot be used with a batch; each event has its own ID")
+		return BadField(keyHeader, "cannot be used with a batch; each event has its own ID")
 	}
 	size := r.ContentLength
 	if size > maxBody {
@@ -54,7 +54,7 @@ func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *pr
 	out, err := i.Node.Submit(ctx, in)
 	if err != nil {
 		i.log.Debug("input not stored", "err", err)
-		return problemOf(err)
+		return ProblemOf(err)
 	}
 	t.run, t.id = out.Run, out.ID
 	w.Header().Set("Location", t.path())
@@ -66,23 +66,23 @@ const keyHeader = "Idempotency-Key"
 
 // inputID returns the ID in the Idempotency-Key header, or "" if the header is absent. The value is either the bare ID or a
 // quoted string in which quotes and backslashes are escaped with a backslash.
-func inputID(h http.Header) (string, *problem) {
+func inputID(h http.Header) (string, *Problem) {
 	keys := h.Values(keyHeader)
 	if len(keys) == 0 {
 		return "", nil
 	}
 	if len(keys) > 1 {
-		return "", badField(keyHeader, "is given more than once")
+		return "", BadField(keyHeader, "is given more than once")
 	}
 	id := keys[0]
 	if strings.HasPrefix(id, `"`) {
 		var err error
 		if id, err = unquote(id); err != nil {
-			return "", badField(keyHeader, "%s", err)
+			return "", BadField(keyHeader, "%s", err)
 		}
 	}
 	if id == "" {
-		return "", badField(keyHeader, "is empty; omit the header to generate an ID")
+		return "", BadField(keyHeader, "is empty; omit the header to generate an ID")
 	}
 	return id, nil
 }
@@ -108,38 +108,38 @@ func unquote(quoted string) (string, error) {
 }
 
 // parseQuery sets the input's type and due time from the query string.
-func parseQuery(query string, in *executor.Input) *problem {
+func parseQuery(query string, in *executor.Input) *Problem {
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return newProblem(http.StatusBadRequest, "the query is malformed")
+		return NewProblem(http.StatusBadRequest, "the query is malformed")
 	}
 	for name, v := range values {
 		if name != "type" && name != "in" && name != "at" {
-			return badField(truncate(name), "unknown parameter; use type, in or at")
+			return BadField(truncate(name), "unknown parameter; use type, in or at")
 		}
 		if len(v) > 1 {
-			return badField(name, "is given more than once")
+			return BadField(name, "is given more than once")
 		}
 	}
 	if values.Has("type") {
 		if in.Type = values.Get("type"); in.Type == "" {
-			return badField("type", "has 0 bytes; omit the parameter to use the default")
+			return BadField("type", "has 0 bytes; omit the parameter to use the default")
 		}
 	}
 	if values.Has("in") {
 		if in.In, err = units.ParseDuration(values.Get("in")); err != nil {
-			return badField("in", "%s", err)
+			return BadField("in", "%s", err)
 		}
 		if in.In < 0 {
-			return badField("in", "must not be negative")
+			return BadField("in", "must not be negative")
 		}
 	}
 	if values.Has("at") {
 		if in.AtUS, err = executor.ParseTime(restorePlus(values.Get("at"))); err != nil {
-			return badField("at", "%s", err)
+			return BadField("at", "%s", err)
 		}
 		if values.Has("in") {
-			return badField("at", "in and at are mutually exclusive")
+			return BadField("at", "in and at are mutually exclusive")
 		}
 	}
 	return nil
