@@ -128,7 +128,7 @@ func (c *chat) isOver(t *turn, in *query.InputInfo, run *query.Activity) bool {
 
 // reportDelay explains why a turn does not proceed. If it needs an operator and stdin has ended, it returns that as an error.
 func (c *chat) reportDelay(t *turn, run *query.Activity) error {
-	if reason := truncate(cause(run.LastError), 1000); reason != "" && reason != t.lastError && run.Status != "paused" {
+	if reason := truncate(query.Cause(run.LastError), 1000); reason != "" && reason != t.lastError && run.Status != "paused" {
 		t.lastError = reason
 		c.report("the step failed and will be retried: %s", reason)
 	}
@@ -150,7 +150,7 @@ func (c *chat) reportDelay(t *turn, run *query.Activity) error {
 func (c *chat) obstacle(t *turn, run *query.Activity) error {
 	switch {
 	case run.Status == "paused":
-		return withHint(fmt.Errorf("run %s is paused: %s", c.Run, truncate(cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
+		return withHint(fmt.Errorf("run %s is paused: %s", c.Run, truncate(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
 	case run.Status == "unhosted":
 		return c.notHosted()
 	case run.Quiet && run.Calls > 0 && len(c.open) > 0 && c.open[0].Status == query.CallUncertain:
@@ -187,7 +187,7 @@ func (c *chat) reportHistory(ctx context.Context, t *turn) error {
 				t.rewound = true
 				c.report("the run was rewound to step %d", e.Step)
 			case "dead":
-				c.report("input %s was dead-lettered: %s", e.Input, truncate(cause(e.Reason), 1000))
+				c.report("input %s was dead-lettered: %s", e.Input, truncate(query.Cause(e.Reason), 1000))
 			}
 		}
 		more = tail.More

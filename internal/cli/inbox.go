@@ -132,11 +132,11 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	}
 	reason := in.Reason
 	if in.LastError != "" && reason == "" {
-		reason = cause(in.LastError)
+		reason = query.Cause(in.LastError)
 	}
 	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": truncate(in.ID, 80), "TYPE": truncate(in.Type, 80), "STATE": in.State,
 		"DUE": timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": timestamp(in.NextUS), "FROM": truncate(in.Source, 120), "DIED": timestamp(in.EndedUS),
-		"WHY": truncate(cause(reason), 200)}
+		"WHY": truncate(query.Cause(reason), 200)}
 	row := make([]string, len(columns))
 	for i, name := range columns {
 		row[i] = cells[name]

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/spf13/cobra"
 
@@ -45,7 +44,7 @@ func (a *app) runsLs() *cobra.Command {
 					for _, r := range runs {
 						if a.output == "table" {
 							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), timestamp(r.UpdatedUS), truncate(cause(r.LastError), 120)})
+								number(r.Dead), timestamp(r.UpdatedUS), truncate(query.Cause(r.LastError), 120)})
 							continue
 						}
 						err := out.add(object("tenant", r.Tenant, "run", r.Run, "agent", r.Agent, "status", r.Status, "branch", r.Branch, "gen", r.Gen,
@@ -73,12 +72,6 @@ func (a *app) runsLs() *cobra.Command {
 		},
 	}
 }
-
-// stepOf matches the prefix of a step error, which names the agent, the step and the run.
-var stepOf = regexp.MustCompile(`^agent [A-Za-z0-9_-]+, step [^ ]+(?: of [^ ]+)?: `)
-
-// cause returns a step error without its prefix, for output that already identifies the run.
-func cause(lastError string) string { return stepOf.ReplaceAllString(lastError, "") }
 
 func (a *app) runsShow() *cobra.Command {
 	return &cobra.Command{

@@ -178,7 +178,7 @@ func (a *app) printEvent(e *query.Event, withData bool) error {
 		case "rewind":
 			detail = e.Reason + ", from " + e.Parent
 		case "dead":
-			detail += ": " + truncate(cause(e.Reason), 500)
+			detail += ": " + truncate(query.Cause(e.Reason), 500)
 		}
 		if withData && e.Data != nil {
 			detail += " " + truncate(string(e.Data), 200)
@@ -213,7 +213,7 @@ func (a *app) printStatus(t *query.Tailed) error {
 		return a.printLine(object("kind", "status", "status", t.Status, "branch", t.Branch, "step", t.Step, "lsn", t.LSN, "attempts", t.Attempts,
 			"last_error", t.LastError, "wake_at", timestampOrNull(t.WakeUS), "updated_at", timestampOrNull(t.UpdatedUS)))
 	}
-	detail := truncate(cause(t.LastError), 500)
+	detail := truncate(query.Cause(t.LastError), 500)
 	switch {
 	case t.Status == "unhosted":
 		detail = "agent " + t.Agent + " is not hosted on this node"

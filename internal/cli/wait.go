@@ -95,7 +95,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 		if in.NextUS != 0 {
 			text += ", next retry at " + timestamp(in.NextUS)
 		}
-		text += ": " + cause(in.LastError)
+		text += ": " + query.Cause(in.LastError)
 	case in.Reason != "":
 		text += ", " + in.Reason
 	case in.State == query.InputWaiting:
