@@ -30,9 +30,11 @@ type FoldOptions struct {
 	// postrider.events in that database, and prunes only what PostgreSQL has. That limit outlasts the process, until the fold
 	// runs with the value "off".
 	Postgres string
-	Listen   string // metrics and health only
+	Listen   string // host:port for metrics, health, the admin API and the console
 	TLS      TLS
 	Logger   *slog.Logger
+
+	AdminTokenFile string // without it, the admin API and the console are disabled
 
 	NoLegacyTopics bool
 }
@@ -46,7 +48,7 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	http, err := listen(o.Listen, o.TLS, log)
+	http, err := listenForFold(&o, log)
 	if err != nil {
 		return err
 	}
@@ -82,6 +84,7 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 		http.check("postgres", sink.Health)
 	}
 	log.Info("fold runs", "fold", f.Name(), "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
+	http.logConsole(log)
 
 	var g run.Group
 	g.Add(actor(ctx, subscriber.Run))

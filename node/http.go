@@ -37,6 +37,7 @@ type httpServer struct {
 	metrics *prometheus.Registry
 	checks  []httpapi.Check
 	inputs  *httpapi.Inputs // nil for a relay or a fold
+	admin   httpapi.Admin   // zero for a relay; otherwise Access is set, and handlers may be added until serve is called
 	server  *httpapi.Server // nil if HTTP is off
 }
 
@@ -69,12 +70,65 @@ func listenForInputs(o *Options, ingress httpIngress) (_ *httpServer, err error)
 	} else if httpapi.IsPublic(o.Listen) {
 		return nil, optionError("Listen", fmt.Errorf("%s is reachable from the network, so TokenFile is required", o.Listen))
 	}
+	adminToken, err := readAdminToken(o.AdminTokenFile, inputs.Token)
+	if err != nil {
+		return nil, err
+	}
 	h, err := listen(o.Listen, o.TLS, o.Logger)
 	if err != nil {
 		return nil, err
 	}
 	h.inputs = inputs
+	h.setAccess(httpapi.AccessOptions{AdminToken: adminToken, InputToken: inputs.Token, Open: o.Dev != nil, Logger: o.Logger})
 	return h, nil
+}
+
+// listenForFold is listen for a fold, which also has admin routes.
+func listenForFold(o *FoldOptions, log *slog.Logger) (*httpServer, error) {
+	adminToken, err := readAdminToken(o.AdminTokenFile, nil)
+	if err != nil {
+		return nil, err
+	}
+	h, err := listen(o.Listen, o.TLS, log)
+	if err != nil {
+		return nil, err
+	}
+	h.setAccess(httpapi.AccessOptions{AdminToken: adminToken, Logger: log})
+	return h, nil
+}
+
+// readAdminToken returns nil if path is empty.
+func readAdminToken(path string, inputToken *httpapi.Token) (*httpapi.Token, error) {
+	if path == "" {
+		return nil, nil
+	}
+	token, err := httpapi.ReadToken(path)
+	if token.Equal(inputToken) {
+		err = fmt.Errorf("%s: the admin token must differ from the token for inputs", path)
+	}
+	return token, optionError("AdminTokenFile", err)
+}
+
+// setAccess completes o from the listener. Access is open only if the bound address is a loopback address.
+func (h *httpServer) setAccess(o httpapi.AccessOptions) {
+	o.Open = o.Open && h.server != nil && h.server.Loopback()
+	if h.server != nil {
+		o.ListenHost = h.server.Host()
+	}
+	h.admin.Access = httpapi.NewAccess(o)
+}
+
+func (h *httpServer) consoleURL() string {
+	if h.server == nil || !h.admin.Access.Enabled() {
+		return ""
+	}
+	return h.server.URL()
+}
+
+func (h *httpServer) logConsole(log *slog.Logger) {
+	if url := h.consoleURL(); url != "" {
+		log.Info("serving the console", "url", url)
+	}
 }
 
 func (h *httpServer) addr() string {
@@ -109,6 +163,9 @@ func (h *httpServer) serve(ctx context.Context) error {
 	if h.server == nil {
 		<-ctx.Done()
 		return nil
+	}
+	if h.admin.Access != nil {
+		h.server.UseAdmin(h.admin)
 	}
 	return h.server.Run(ctx, h.metrics, h.inputs, h.checks...)
 }

@@ -126,6 +126,10 @@ func (n *Node) Store() *Store { return n.db.store }
 // HTTPAddr returns the host:port of the HTTP listener, or "" if there is none.
 func (n *Node) HTTPAddr() string { return n.http.addr() }
 
+// ConsoleURL returns the URL of the web console, or "" if HTTP is off or admin access is disabled. If the node listens on all
+// addresses, the URL has a loopback address.
+func (n *Node) ConsoleURL() string { return n.http.consoleURL() }
+
 // Close stops Run, waits for it to return, and releases the database and the ports. Unpublished records stay in the outbox
 // for the next start. Close may be called more than once, but not from an agent.
 func (n *Node) Close() error { return n.close() }

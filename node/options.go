@@ -48,6 +48,10 @@ type Options struct {
 	TokenFile string // file with the token for HTTP inputs; required unless Listen is a loopback address
 	TLS       TLS    // certificate for Listen; default plain HTTP
 
+	// AdminTokenFile is the file with the token for the admin API and the console, which must differ from the token in
+	// TokenFile. Without it they are disabled, except with Dev on a loopback address without a TokenFile, where they are open.
+	AdminTokenFile string
+
 	Logger *slog.Logger // default slog.Default(); to tell several nodes apart, give each its own Logger.With
 	Dev    *Dev         // if set, a broker and a fold run in this process; excludes Broker
 }

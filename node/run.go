@@ -37,6 +37,7 @@ func (n *Node) Run(ctx context.Context) error {
 
 	n.o.Logger.Info("node runs", "node", n.Name(), "db", n.db.path,
 		"agents", strings.Join(slices.Sorted(maps.Keys(n.o.Agents)), ","), "http", cmp.Or(n.HTTPAddr(), "off"))
+	n.http.logConsole(n.o.Logger)
 	return n.supervise(ctx)
 }
 

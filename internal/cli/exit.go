@@ -121,10 +121,10 @@ func inFlagTerms(err error) error {
 		return usagef("--route %w", err)
 	case bad.Option == "Schedules":
 		return usagef("--schedule %w", err)
-	case bad.Option == "TokenFile" && errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("--token-file: %w", err)
 	case bad.Option == "TokenFile":
-		return withHint(usagef("--token-file: %w", err), "use a file with mode 0600 or 0640 that contains one line of at least 16 printable characters")
+		return tokenFileError("--token-file", err)
+	case bad.Option == "AdminTokenFile":
+		return tokenFileError("--admin-token-file", err)
 	case bad.Option == "TLS" && errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("--tls-cert and --tls-key: %w", err)
 	case bad.Option == "TLS":
@@ -135,4 +135,11 @@ func inFlagTerms(err error) error {
 		return err
 	}
 	return &usageError{err}
+}
+
+func tokenFileError(flag string, err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("%s: %w", flag, err)
+	}
+	return withHint(usagef("%s: %w", flag, err), "use a file with mode 0600 or 0640 that contains one line of at least 16 printable characters")
 }

@@ -154,6 +154,11 @@ func listenFlag(f *pflag.FlagSet, addr *string, ownDefault string) {
 	setFlagGroup(f, groupHTTP, "listen")
 }
 
+func adminTokenFlag(f *pflag.FlagSet, path *string) {
+	f.StringVar(path, "admin-token-file", "", "enable the admin API and the web console on --listen, with the token in `FILE`")
+	setFlagGroup(f, groupHTTP, "admin-token-file")
+}
+
 func tlsFlags(f *pflag.FlagSet, files *node.TLS) {
 	f.StringVar(&files.CertFile, "tls-cert", "", "serve HTTPS on --listen with the certificate chain in `FILE`, in PEM format; a renewed file needs no restart")
 	f.StringVar(&files.KeyFile, "tls-key", "", "private key `FILE` for --tls-cert; mode 0600 or 0640")
@@ -165,6 +170,9 @@ func checkListen(f *pflag.FlagSet, addr *string, files node.TLS) error {
 	// An empty value, as from an unset shell variable, must not turn encryption off.
 	if (f.Changed("tls-cert") || f.Changed("tls-key")) && (files.CertFile == "" || files.KeyFile == "") {
 		return usagef("--tls-cert and --tls-key must be used together, and must not be empty")
+	}
+	if f.Changed("admin-token-file") && f.Lookup("admin-token-file").Value.String() == "" { // dev would be open instead
+		return usagef("--admin-token-file must not be empty")
 	}
 	if *addr == "off" {
 		*addr = ""

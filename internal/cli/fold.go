@@ -51,6 +51,7 @@ after a restart without --postgres. Use "--postgres off" to end that.
 	topicRootFlag(c.Flags(), &o.TopicRoot)
 	legacyTopicsFlag(c.Flags(), &o.NoLegacyTopics)
 	listenFlag(c.Flags(), &o.Listen, "127.0.0.1:8422")
+	adminTokenFlag(c.Flags(), &o.AdminTokenFile)
 	tlsFlags(c.Flags(), &o.TLS)
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Partitions, err = record.ParsePartitions(partitions); err != nil {

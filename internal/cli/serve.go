@@ -119,7 +119,10 @@ const inputsHelp = `Send inputs with postrider send, or over HTTP to the --liste
 Listening on a non-loopback address requires --token-file FILE. The file must contain one line of at least 16
 characters and must not be world-readable. With a token file, inputs require the header 'Authorization: Bearer TOKEN',
 or the token as the Basic password. Metrics and health checks never require the token. The same URL accepts CloudEvents.
-With --tls-cert and --tls-key, it starts with https://.`
+With --tls-cert and --tls-key, it starts with https://.
+
+The same address serves the admin API and the web console. They require --admin-token-file FILE, which has the same
+format and must contain a different token. Only dev opens them without a token, and only if neither flag is used.`
 
 // serve runs a node until ctx is canceled.
 func (a *app) serve(ctx context.Context, f serveFlags) (err error) {

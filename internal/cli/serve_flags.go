@@ -61,6 +61,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.StringVar(&n.Listen, "listen", "127.0.0.1:8420",
 		"serve inputs, metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
 	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the token for HTTP inputs; required unless --listen is a loopback address")
+	adminTokenFlag(f, &n.AdminTokenFile)
 	tlsFlags(f, &n.TLS)
 
 	setFlagGroup(f, groupNode, "node", "agent", "agent-procs", "schedule")

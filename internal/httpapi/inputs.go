@@ -29,20 +29,23 @@ type Inputs struct {
 	Token *Token // token that clients must send; may be nil only on a loopback address
 }
 
-// inputAPI handles every path under /v1/.
+// inputAPI handles the input routes, and the paths under /v1/ that have no route.
 type inputAPI struct {
 	Inputs
 	limits
 	host string // the host that was passed to Listen
 	log  *slog.Logger
 
+	access *Access
+	wait   WaitFunc // may be nil
+
 	activeRequests, bufferedBytes atomic.Int64  // limited by maxRequests and maxBuffered
 	lookupSlots                   chan struct{} // semaphore: a lookup also reads the input's data, and read connections are few
 	throttle                      retry.Throttle
 }
 
-func newInputAPI(in Inputs, host string, l limits, log *slog.Logger) *inputAPI {
-	return &inputAPI{Inputs: in, limits: l, host: host, log: log, lookupSlots: make(chan struct{}, 4)}
+func newInputAPI(in Inputs, admin Admin, host string, l limits, log *slog.Logger) *inputAPI {
+	return &inputAPI{Inputs: in, limits: l, host: host, log: log, access: admin.Access, wait: admin.Wait, lookupSlots: make(chan struct{}, maxLookups)}
 }
 
 func (i *inputAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -66,23 +69,51 @@ func (i *inputAPI) warn(p *Problem) {
 
 // route authorizes and dispatches a request. It either writes the response or returns a problem.
 func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *Problem {
-	if reason := crossSiteReason(r, i.host, i.Token != nil); reason != "" {
-		return NewProblem(http.StatusForbidden, "%s", reason)
-	}
-	if !i.Token.allows(r) {
-		w.Header().Add("WWW-Authenticate", `Bearer realm="postrider"`)
-		w.Header().Add("WWW-Authenticate", `Basic realm="postrider"`) // some clients send a password only after this challenge
-		return NewProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN, or the token as the Basic password")
-	}
 	t, ok := parsePath(r.URL.EscapedPath())
+	if ok && !t.hasID && r.Method == http.MethodPost && hasWait(r) {
+		return i.postAndWait(w, r, t)
+	}
+	if p := i.authorize(w, r); p != nil {
+		return p
+	}
 	if !ok {
 		return NewProblem(http.StatusNotFound, "no such path")
 	}
+	return i.withRequestSlot(func() *Problem { return i.dispatch(w, r, t) })
+}
+
+// authorize accepts the input token and the admin token. Without an input token, it also accepts any local program.
+func (i *inputAPI) authorize(w http.ResponseWriter, r *http.Request) *Problem {
+	if i.Token == nil && crossSiteReason(r, i.host, false) == "" {
+		return nil
+	}
+	token := tokenOf(r)
+	tokenRequired := i.Token != nil || token != "" && i.access.RequiresLogin()
+	if reason := crossSiteReason(r, i.host, tokenRequired); reason != "" {
+		return NewProblem(http.StatusForbidden, "%s", reason)
+	}
+	if i.Token.matches(token) {
+		return nil
+	}
+	if ok, p := i.access.tryAdminToken(r, token, &i.access.inputFailures); ok || p != nil {
+		return p
+	}
+	w.Header().Add("WWW-Authenticate", `Bearer realm="postrider"`)
+	w.Header().Add("WWW-Authenticate", `Basic realm="postrider"`) // some clients send a password only after this challenge
+	return NewProblem(http.StatusUnauthorized, "missing or invalid token; send the header Authorization: Bearer TOKEN, or the token as the Basic password")
+}
+
+// withRequestSlot counts a request as in flight while serve runs.
+func (i *inputAPI) withRequestSlot(serve func() *Problem) *Problem {
 	if i.activeRequests.Add(1) > i.maxRequests {
 		i.activeRequests.Add(-1)
 		return unavailable(reasonFlood, time.Second, "more than %d requests are in flight", i.maxRequests)
 	}
 	defer i.activeRequests.Add(-1)
+	return serve()
+}
+
+func (i *inputAPI) dispatch(w http.ResponseWriter, r *http.Request, t target) *Problem {
 	switch {
 	case !t.hasID && r.Method == http.MethodPost:
 		return i.post(w, r, t)

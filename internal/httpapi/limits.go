@@ -2,10 +2,11 @@ package httpapi
 
 import "time"
 
-// limits protect the server from slow or numerous clients. All but the first two apply only to the inputs API.
+// limits protect the server from slow or numerous clients. All but the first three apply only to the inputs API.
 type limits struct {
 	headerTimeout   time.Duration // to read a whole request that has no body
 	writeTimeout    time.Duration // to produce a response, and for the client to read it
+	maxConnections  int           // open connections, including idle ones
 	maxRequests     int64         // requests in flight
 	maxBuffered     int64         // body bytes in memory, across all requests
 	bodyIdleTimeout time.Duration // between two reads of a body
@@ -15,6 +16,27 @@ type limits struct {
 
 // defaultLimits allow the largest body at 28 KB/s, and use at most 64 MiB for bodies.
 var defaultLimits = limits{
-	headerTimeout: 5 * time.Second, writeTimeout: 20 * time.Second, maxRequests: 256, maxBuffered: 64 << 20,
+	headerTimeout: 5 * time.Second, writeTimeout: 20 * time.Second, maxConnections: 1024, maxRequests: 256, maxBuffered: 64 << 20,
 	bodyIdleTimeout: 10 * time.Second, bodyTimeout: 5 * time.Minute, storeTimeout: 30 * time.Second,
 }
+
+// Together, these leave one of the store's read connections free (TestQueriesLeaveAReadConnection).
+const (
+	maxLookups      = 4 // input lookups in flight
+	maxAdminQueries = 3 // callers of UseDatabase
+)
+
+// Limits of admin access.
+const (
+	maxAdminRequests  = 64 // in flight, not counting streams
+	maxStreams        = 64 // event streams and requests that wait for a step
+	maxWait           = 5 * time.Minute
+	queryQueueTimeout = 5 * time.Second // to get a slot from UseDatabase
+
+	maxSessions     = 256
+	sessionLifetime = 12 * time.Hour
+
+	failureBurst      = 10              // wrong tokens that a client may send at once
+	failureInterval   = 6 * time.Second // between further attempts
+	maxFailureClients = 4096            // addresses that a failureLimiter remembers
+)

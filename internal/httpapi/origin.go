@@ -14,6 +14,19 @@ import (
 // If the API requires a token, any Host is allowed: a page that rebinds its own name has no token, and browsers keep Basic
 // credentials by origin. They do attach those credentials to cross-site requests, so the other checks still apply.
 func crossSiteReason(r *http.Request, listenHost string, tokenRequired bool) string {
+	if reason := foreignOriginReason(r, listenHost, tokenRequired); reason != "" {
+		return reason
+	}
+	for _, site := range r.Header.Values("Sec-Fetch-Site") {
+		if site != "same-origin" && site != "none" {
+			return "the Sec-Fetch-Site header must be same-origin or none; cross-site requests are not allowed"
+		}
+	}
+	return ""
+}
+
+// foreignOriginReason is the part of crossSiteReason that checks the Host and Origin headers.
+func foreignOriginReason(r *http.Request, listenHost string, tokenRequired bool) string {
 	if !tokenRequired && !isOwnHost(hostOf(r.Host), listenHost) {
 		return "without a token, the Host header must be localhost, an IP address, or the host name that the node listens on"
 	}
@@ -24,12 +37,12 @@ func crossSiteReason(r *http.Request, listenHost string, tokenRequired bool) str
 			return "the Origin header does not match the request's host; cross-origin requests are not allowed"
 		}
 	}
-	for _, site := range r.Header.Values("Sec-Fetch-Site") {
-		if site != "same-origin" && site != "none" {
-			return "the Sec-Fetch-Site header must be same-origin or none; cross-site requests are not allowed"
-		}
-	}
 	return ""
+}
+
+// isTopLevelNavigation reports whether a browser loads a page into a tab. The page that links to it cannot read the response.
+func isTopLevelNavigation(r *http.Request) bool {
+	return r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 }
 
 func isOwnHost(host, listenHost string) bool {

@@ -22,6 +22,11 @@ func (t target) path() string {
 	return "/v1/tenants/" + url.PathEscape(t.tenant) + "/agents/" + url.PathEscape(t.agent) + "/runs/" + url.PathEscape(t.run) + "/inputs/" + id
 }
 
+func isInputPath(escaped string) bool {
+	_, ok := parsePath(escaped)
+	return ok
+}
+
 // parsePath parses an escaped URL path. It splits the path before unescaping, because an ID may contain slashes, percent
 // signs and dots.
 func parsePath(escaped string) (t target, ok bool) {

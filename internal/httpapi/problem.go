@@ -115,6 +115,11 @@ func writeJSON(w http.ResponseWriter, status int, contentType string, v any) {
 	if err != nil {
 		panic(err) // unreachable: v contains only strings and numbers
 	}
+	WriteBody(w, status, contentType, append(b, '\n'))
+}
+
+// WriteBody writes a complete response that must not be cached. The client has a limited time to read it.
+func WriteBody(w http.ResponseWriter, status int, contentType string, body []byte) {
 	// Reset the write deadline, because the server's deadline started with the request.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout))
 	h := w.Header()
@@ -122,5 +127,5 @@ func writeJSON(w http.ResponseWriter, status int, contentType string, v any) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // the client may have disconnected
+	_, _ = w.Write(body) // the client may have disconnected
 }

@@ -79,23 +79,32 @@ func (q *checker) start(ctx context.Context) *checkCall {
 	return call
 }
 
-// serveReadiness responds with 200 for ok and degraded, and 503 for failing. ctx is the server's context.
-func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checker) {
-	limit := time.NewTimer(checkTimeout + checkTimeout/4) // lets checks that honor their context return first
-	defer limit.Stop()
-	a := Readiness{Status: statusOK, Checks: make([]CheckResult, len(checks))}
-	calls := make([]*checkCall, len(checks))
-	for i, q := range checks {
-		calls[i] = q.start(ctx)
+// readinessFunc runs all checks of a server. A check that has no result when ctx ends counts as failing.
+type readinessFunc func(ctx context.Context) Readiness
+
+// newReadiness returns a function that runs the checks with the server's context. running counts the calls in flight.
+func newReadiness(server context.Context, checks []Check, running *sync.WaitGroup) readinessFunc {
+	checkers := make([]*checker, len(checks))
+	for i, c := range checks {
+		checkers[i] = &checker{Check: c, running: running}
 	}
-	late := false
+	return func(ctx context.Context) Readiness {
+		calls := make([]*checkCall, len(checkers))
+		for i, q := range checkers {
+			calls[i] = q.start(server)
+		}
+		return collectResults(ctx, checks, calls)
+	}
+}
+
+func collectResults(ctx context.Context, checks []Check, calls []*checkCall) Readiness {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout+checkTimeout/4) // lets checks that honor their context return first
+	defer cancel()
+	a := Readiness{Status: statusOK, Checks: make([]CheckResult, len(checks))}
 	for i, q := range checks {
-		if !late {
-			select {
-			case <-calls[i].done:
-			case <-limit.C:
-				late = true
-			}
+		select {
+		case <-calls[i].done:
+		case <-ctx.Done():
 		}
 		select {
 		case <-calls[i].done:
@@ -104,15 +113,23 @@ func serveReadiness(ctx context.Context, w http.ResponseWriter, checks []*checke
 			a.Checks[i] = CheckResult{q.Name, statusFailing, "check timed out"}
 		}
 	}
-	code := http.StatusOK
 	a.Checks = slices.DeleteFunc(a.Checks, func(c CheckResult) bool { return c == CheckResult{} })
 	for _, c := range a.Checks {
 		switch {
 		case c.Status == statusFailing:
-			a.Status, code = statusFailing, http.StatusServiceUnavailable
+			a.Status = statusFailing
 		case c.Status == statusDegraded && a.Status == statusOK:
 			a.Status = statusDegraded
 		}
+	}
+	return a
+}
+
+// writeReadiness responds with 200 for ok and degraded, and 503 for failing.
+func writeReadiness(w http.ResponseWriter, a Readiness) {
+	code := http.StatusOK
+	if a.Status == statusFailing {
+		code = http.StatusServiceUnavailable
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")

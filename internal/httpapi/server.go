@@ -1,13 +1,3 @@
-// Package httpapi serves the HTTP endpoints of a running process: metrics, health checks and the inputs API.
-//
-// Every process with HTTP enabled serves /metrics (for Prometheus), /livez (the process responds) and /readyz (the process is
-// doing its work, with details in JSON). The readiness checks run on each request, so they reflect current progress and not
-// just a successful start-up. These endpoints need no authentication and expose no secrets or payloads.
-//
-// A node also accepts JSON and CloudEvents under /v1/, as described in docs/http.md. A 202 response means that the input is
-// durable. An input that is repeated with the same ID counts once, and its JSON is stored byte for byte. Memory use is
-// bounded, however slow or numerous the clients are. On a loopback address the API is open to local programs, but not to web
-// pages in a local browser. On any other address it requires a token. It never returns a payload.
 package httpapi
 
 import (
@@ -20,8 +10,9 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"strings"
+	"net/url"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -35,6 +26,10 @@ type Server struct {
 	host     string // the host that was passed to Listen
 	log      *slog.Logger
 	limits   limits
+	tls      bool
+	admin    Admin // zero for a relay
+
+	readiness atomic.Pointer[readinessFunc] // nil unless Run is running
 }
 
 // Listen binds addr (host:port; an empty host means 127.0.0.1). A nil log disables logging.
@@ -58,21 +53,59 @@ func Listen(addr string, log *slog.Logger) (*Server, error) {
 		return nil, fmt.Errorf("listen for HTTP: %w", err)
 	}
 	s := &Server{listener: l, host: host, log: log, limits: defaultLimits}
-	if !s.loopback() {
+	if !s.Loopback() {
 		log.Warn("metrics and health endpoints are open to the network", "addr", s.Addr())
 	}
 	return s, nil
 }
 
-// loopback reports whether the bound address is a loopback address. It ignores the host name, which may resolve to anything.
-func (s *Server) loopback() bool {
+// Loopback reports whether the bound address is a loopback address. It ignores the host name, which may resolve to anything.
+func (s *Server) Loopback() bool {
 	addr, err := netip.ParseAddrPort(s.Addr())
 	return err == nil && addr.Addr().Unmap().IsLoopback()
 }
 
 // UseTLS makes the server accept only HTTPS. Call it before Run.
 func (s *Server) UseTLS(c *Certificate) {
+	s.tls = true
 	s.listener = tls.NewListener(s.listener, &tls.Config{GetCertificate: c.forHandshake, NextProtos: []string{"http/1.1"}})
+}
+
+// UseAdmin adds the admin routes and the console. Call it once, after UseTLS and before Run.
+func (s *Server) UseAdmin(a Admin) {
+	s.admin = a
+	if a.Access.RequiresLogin() && !s.Loopback() && !s.tls {
+		s.log.Warn("the admin token and session cookies cross the network unencrypted", "addr", s.Addr(),
+			"hint", "use --tls-cert and --tls-key, or a reverse proxy that ends TLS")
+	}
+}
+
+// Host returns the host that was passed to Listen.
+func (s *Server) Host() string { return s.host }
+
+// URL returns the server's root URL, with a trailing slash. If the server listens on all addresses, the URL is for loopback.
+func (s *Server) URL() string {
+	u := url.URL{Scheme: "http", Path: "/"}
+	if s.tls {
+		u.Scheme = "https"
+	}
+	host := s.host
+	if ip, _ := netip.ParseAddr(host); ip == netip.IPv6Unspecified() {
+		host = "::1"
+	} else if ip.Unmap().IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	_, port, _ := net.SplitHostPort(s.Addr())
+	u.Host = net.JoinHostPort(host, port)
+	return u.String()
+}
+
+// Readiness returns what /readyz reports, and shares the checks in flight with it. The status is failing unless Run is running.
+func (s *Server) Readiness(ctx context.Context) Readiness {
+	if readiness := s.readiness.Load(); readiness != nil {
+		return (*readiness)(ctx)
+	}
+	return Readiness{Status: statusFailing, Checks: []CheckResult{{"http", statusFailing, "the server is not running"}}}
 }
 
 // Addr returns the bound host:port.
@@ -81,12 +114,86 @@ func (s *Server) Addr() string { return s.listener.Addr().String() }
 // Close closes the listener of a server on which Run was never called.
 func (s *Server) Close() error { return s.listener.Close() }
 
-// Run serves requests until ctx is done, and then returns nil. Requests that are still in flight a second later are aborted.
-// If in is nil, the inputs API is disabled. Run fails if in has no token and the address is not a loopback address.
+// handlerExitTimeout limits how long Run waits for handlers after it has cancelled their contexts and closed their connections.
+const handlerExitTimeout = 5 * time.Second
+
+// Run serves requests until ctx is done, and then returns nil. The contexts of all requests end with ctx, and connections that
+// are still in use a second later are closed. Run then waits for the handlers, so that the caller can close the database.
+//
+// If in is nil, the inputs API is disabled. Run fails if inputs or admin access need no token and the address is not a
+// loopback address.
 func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Inputs, checks ...Check) error {
-	if in != nil && in.Token == nil && !s.loopback() {
+	if in != nil && in.Token == nil && !s.Loopback() {
 		return fmt.Errorf("accept inputs on %s: the address is open to the network, so a token is required", s.Addr())
 	}
+	if s.admin.Access != nil && s.admin.Access.o.Open && !s.Loopback() {
+		return fmt.Errorf("allow admin access on %s: the address is open to the network, so a token is required", s.Addr())
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var runningChecks sync.WaitGroup
+	readiness := newReadiness(ctx, checks, &runningChecks)
+	s.readiness.Store(&readiness)
+	conns := newConnections(s.limits.maxConnections, s.log)
+	server := &http.Server{
+		Handler:           s.newRouter(s.monitoring(ctx, metrics), in),
+		ReadHeaderTimeout: s.limits.headerTimeout,
+		ReadTimeout:       s.limits.headerTimeout, // covers an unexpected body; readBody extends it for inputs
+		WriteTimeout:      s.limits.writeTimeout,  // starts after the headers are read; WriteBody resets it
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    16 << 10,
+		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // mostly caused by bad clients
+		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ConnState:         conns.track,
+	}
+	served := make(chan error, 1)
+	go func() { served <- server.Serve(s.listener); cancel() }()
+	<-ctx.Done()
+
+	last, cancelLast := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancelLast()
+	if err := server.Shutdown(last); err != nil {
+		_ = server.Close() // closes the remaining connections; an error is of no use during shutdown
+	}
+	err := <-served
+	exit, cancelExit := context.WithTimeout(context.WithoutCancel(ctx), handlerExitTimeout)
+	defer cancelExit()
+	if !await(exit, &conns.serving) {
+		s.log.Warn("abandoning requests that did not end at shutdown")
+	}
+	s.readiness.Store(nil)
+	await(last, &runningChecks) // abandons checks that ignore their context; the process is exiting
+	if !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve HTTP on %s: %w", s.Addr(), err)
+	}
+	return nil
+}
+
+// await reports whether the group finished before ctx ended.
+func await(ctx context.Context, group *sync.WaitGroup) bool {
+	done := make(chan struct{})
+	go func() { group.Wait(); close(done) }()
+	select {
+	case <-done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (s *Server) newRouter(monitoring http.Handler, in *Inputs) *router {
+	rt := &router{Admin: s.admin, monitoring: monitoring}
+	if rt.Access == nil {
+		rt.Access = NewAccess(AccessOptions{})
+	}
+	if in != nil {
+		rt.inputs = newInputAPI(*in, rt.Admin, s.host, s.limits, s.log)
+	}
+	return rt
+}
+
+// monitoring returns the routes that need no token. ctx is the server's context.
+func (s *Server) monitoring(ctx context.Context, metrics prometheus.Gatherer) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{
 		ErrorLog:            slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
@@ -95,56 +202,13 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 		Timeout:             10 * time.Second,
 	}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, "ok\n") })
-	var running sync.WaitGroup
-	checkers := make([]*checker, len(checks))
-	for i, c := range checks {
-		checkers[i] = &checker{Check: c, running: &running}
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeReadiness(w, s.Readiness(ctx)) })
+	index := "/metrics\n/livez\n/readyz\n"
+	if access := s.admin.Access; access != nil && !access.Enabled() {
+		index += "To enable the console, " + howToEnable + "\n"
 	}
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { serveReadiness(ctx, w, checkers) })
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { writeText(w, "/metrics\n/livez\n/readyz\n") })
-	handler := http.Handler(mux)
-	if in != nil {
-		api := newInputAPI(*in, s.host, s.limits, s.log)
-		handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if strings.HasPrefix(r.URL.EscapedPath(), "/v1/") { // the mux would redirect IDs that contain dots and slashes
-				api.ServeHTTP(w, r)
-				return
-			}
-			mux.ServeHTTP(w, r)
-		})
-	}
-	server := &http.Server{
-		Handler:           handler,
-		ReadHeaderTimeout: s.limits.headerTimeout,
-		ReadTimeout:       s.limits.headerTimeout, // covers an unexpected body; readBody extends it for inputs
-		WriteTimeout:      s.limits.writeTimeout,  // starts after the headers are read; writeJSON resets it
-		IdleTimeout:       2 * time.Minute,
-		MaxHeaderBytes:    16 << 10,
-		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // mostly caused by bad clients
-		BaseContext:       func(net.Listener) context.Context { return ctx },
-	}
-	failed := make(chan error, 1)
-	go func() { failed <- server.Serve(s.listener) }()
-	select {
-	case err := <-failed:
-		return fmt.Errorf("serve HTTP on %s: %w", s.Addr(), err)
-	case <-ctx.Done():
-	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
-	if err := server.Shutdown(last); err != nil {
-		_ = server.Close() // closes the remaining connections; an error is of no use during shutdown
-	}
-	checksDone := make(chan struct{})
-	go func() { running.Wait(); close(checksDone) }()
-	select {
-	case <-checksDone:
-	case <-last.Done(): // abandon checks that ignore their context; the process is exiting
-	}
-	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serve HTTP on %s: %w", s.Addr(), err)
-	}
-	return nil
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { writeText(w, index) })
+	return mux
 }
 
 func writeText(w http.ResponseWriter, body string) {

@@ -12,7 +12,23 @@ import (
 	"postrider/internal/units"
 )
 
-func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *Problem) {
+func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) *Problem {
+	return i.receive(w, r, t, func(ctx context.Context, mode contentMode, in executor.Input) *Problem {
+		if mode == batchMode {
+			return i.submitBatch(ctx, w, in)
+		}
+		sent, p := i.submit(ctx, r.Header, mode, in)
+		if p != nil {
+			return p
+		}
+		setLocation(w, t, sent)
+		writeJSON(w, http.StatusAccepted, "application/json", sent)
+		return nil
+	})
+}
+
+// receive reads a POST request and passes it to store. The body counts against maxBuffered until store returns.
+func (i *inputAPI) receive(w http.ResponseWriter, r *http.Request, t target, store func(context.Context, contentMode, executor.Input) *Problem) *Problem {
 	in := executor.Input{Tenant: t.tenant, Agent: t.agent, Run: t.run, Source: "http", Trace: traceparent(r.Header)}
 	mode, p := contentModeOf(r.Header)
 	if p != nil {
@@ -45,21 +61,26 @@ func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) (p *Pr
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), i.storeTimeout)
 	defer cancel()
-	if mode == batchMode {
-		return i.submitBatch(ctx, w, in)
+	return store(ctx, mode, in)
+}
+
+// submit stores the single input of a request.
+func (i *inputAPI) submit(ctx context.Context, h http.Header, mode contentMode, request executor.Input) (executor.Submitted, *Problem) {
+	in, p := mode.input(request, h)
+	if p != nil {
+		return executor.Submitted{}, p
 	}
-	if in, p = mode.input(in, r.Header); p != nil {
-		return p
-	}
-	out, err := i.Node.Submit(ctx, in)
+	sent, err := i.Node.Submit(ctx, in)
 	if err != nil {
 		i.log.Debug("input not stored", "err", err)
-		return ProblemOf(err)
+		return sent, ProblemOf(err)
 	}
-	t.run, t.id = out.Run, out.ID
+	return sent, nil
+}
+
+func setLocation(w http.ResponseWriter, t target, sent executor.Submitted) {
+	t.run, t.id = sent.Run, sent.ID
 	w.Header().Set("Location", t.path())
-	writeJSON(w, http.StatusAccepted, "application/json", out)
-	return nil
 }
 
 const keyHeader = "Idempotency-Key"
@@ -114,8 +135,8 @@ func parseQuery(query string, in *executor.Input) *Problem {
 		return NewProblem(http.StatusBadRequest, "the query is malformed")
 	}
 	for name, v := range values {
-		if name != "type" && name != "in" && name != "at" {
-			return BadField(truncate(name), "unknown parameter; use type, in or at")
+		if name != "type" && name != "in" && name != "at" && name != waitParameter {
+			return BadField(truncate(name), "unknown parameter; use type, in, at or wait")
 		}
 		if len(v) > 1 {
 			return BadField(name, "is given more than once")

@@ -16,7 +16,7 @@ const (
 	maxToken = 4096 // well below the header size limit
 )
 
-// Token is the bearer token that clients of the inputs API must send. It stores only a hash, so it cannot print the secret.
+// Token is a bearer token for inputs or for admin access. It stores only a hash, so it cannot print the secret.
 type Token struct{ sum [sha256.Size]byte }
 
 // ReadToken reads a token from a file. The file must contain 16 to 4096 printable ASCII characters without spaces;
@@ -37,21 +37,30 @@ func ReadToken(path string) (*Token, error) {
 	return &Token{sha256.Sum256(b)}, nil
 }
 
-// allows reports whether the request has the token, as a bearer token or as the Basic password of any user. A nil Token allows
-// every request. It compares fixed-length hashes in constant time, so timing reveals nothing about the token.
-func (t *Token) allows(r *http.Request) bool {
+// Equal reports whether both tokens are set and are the same.
+func (t *Token) Equal(other *Token) bool { return t != nil && other != nil && *t == *other }
+
+// matches reports whether given is the token. Nothing matches a nil Token. It compares fixed-length hashes in constant time,
+// so timing reveals nothing about the token.
+func (t *Token) matches(given string) bool {
 	if t == nil {
-		return true
-	}
-	given := r.Header.Values("Authorization")
-	if len(given) != 1 {
 		return false
 	}
-	_, token, ok := r.BasicAuth()
-	if !ok {
-		scheme, rest, _ := strings.Cut(given[0], " ")
-		token, ok = strings.TrimLeft(rest, " "), strings.EqualFold(scheme, "Bearer")
+	sum := sha256.Sum256([]byte(given))
+	return subtle.ConstantTimeCompare(sum[:], t.sum[:]) == 1
+}
+
+// tokenOf returns the request's bearer token or the Basic password of any user, or "" if it has neither.
+func tokenOf(r *http.Request) string {
+	given := r.Header.Values("Authorization")
+	if len(given) != 1 {
+		return ""
 	}
-	sum := sha256.Sum256([]byte(token))
-	return ok && subtle.ConstantTimeCompare(sum[:], t.sum[:]) == 1
+	if _, password, ok := r.BasicAuth(); ok {
+		return password
+	}
+	if scheme, token, _ := strings.Cut(given[0], " "); strings.EqualFold(scheme, "Bearer") {
+		return strings.TrimLeft(token, " ")
+	}
+	return ""
 }

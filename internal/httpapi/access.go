@@ -1,0 +1,142 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"postrider/internal/retry"
+)
+
+// AccessOptions configure an Access. With the zero value, admin access is disabled.
+type AccessOptions struct {
+	AdminToken *Token
+	InputToken *Token       // grants no admin access; it is only recognized, to explain the refusal
+	Open       bool         // allow access without a token; ignored if either token is set
+	ListenHost string       // from Server.Host
+	Logger     *slog.Logger // nil disables logging
+}
+
+// Access decides who may use the admin API and the console, and limits the resources that they use. The rules are in
+// docs/http.md. Its methods are safe for concurrent use.
+type Access struct {
+	o        AccessOptions
+	sessions sessions
+	// Wrong tokens are counted separately, so that a misconfigured device cannot lock out an operator at the same address.
+	adminFailures, inputFailures failureLimiter
+	requests, streams, database  semaphore
+	logThrottle                  retry.Throttle
+}
+
+// NewAccess returns an Access without any sessions.
+func NewAccess(o AccessOptions) *Access {
+	o.Open = o.Open && o.AdminToken == nil && o.InputToken == nil
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "http")
+	return &Access{o: o, requests: make(semaphore, maxAdminRequests), streams: make(semaphore, maxStreams), database: make(semaphore, maxAdminQueries)}
+}
+
+// RequiresLogin reports whether an admin token is configured.
+func (a *Access) RequiresLogin() bool { return a.o.AdminToken != nil }
+
+// Enabled reports whether an admin token is configured or access is open.
+func (a *Access) Enabled() bool { return a.RequiresLogin() || a.o.Open }
+
+// CheckOrigin returns a 403 for a cross-site request, and for a foreign Host header if access is open. It does not check
+// credentials. Following a link from another site is allowed, so a GET handler must not change anything.
+func (a *Access) CheckOrigin(r *http.Request) *Problem {
+	check := crossSiteReason
+	if isTopLevelNavigation(r) {
+		check = foreignOriginReason
+	}
+	if reason := check(r, a.o.ListenHost, !a.o.Open); reason != "" {
+		return NewProblem(http.StatusForbidden, "%s", reason)
+	}
+	return nil
+}
+
+// Authorize checks the origin and the credentials of a request, and counts it as in flight until done is called. The context
+// of the returned request also ends when its session does. It writes no response; the problem is one of:
+//
+//	401  the credentials are missing or wrong
+//	403  access is disabled, the request is cross-site, or it has the input token
+//	429  the client has sent too many wrong tokens
+//	503  too many requests are in flight
+//
+// With a problem, Authorize returns r itself and a done that does nothing.
+func (a *Access) Authorize(w http.ResponseWriter, r *http.Request) (_ *http.Request, done func(), _ *Problem) {
+	return a.authorize(w, r, &a.adminFailures)
+}
+
+func (a *Access) authorize(w http.ResponseWriter, r *http.Request, failures *failureLimiter) (_ *http.Request, done func(), _ *Problem) {
+	s, p := a.authenticate(w, r, failures)
+	if p != nil {
+		return r, func() {}, p
+	}
+	release, ok := a.requests.tryAcquire()
+	if !ok {
+		return r, func() {}, unavailable(reasonFlood, time.Second, "more than %d admin requests are in flight", cap(a.requests))
+	}
+	g := &grant{response: http.NewResponseController(w), release: release}
+	ctx, cancel := s.bind(context.WithValue(r.Context(), grantKey{}, g))
+	return r.WithContext(ctx), func() { g.release(); cancel() }, nil
+}
+
+// authenticate returns the request's session, or nil if the request is allowed without one.
+func (a *Access) authenticate(w http.ResponseWriter, r *http.Request, failures *failureLimiter) (*session, *Problem) {
+	if !a.Enabled() {
+		return nil, accessDisabled()
+	}
+	if p := a.CheckOrigin(r); p != nil || a.o.Open {
+		return nil, p
+	}
+	// The session comes first, because a browser may also send a Basic password that it has cached for the input routes.
+	if s := a.sessions.find(sessionIDs(r)); s != nil {
+		return s, nil
+	}
+	return nil, a.requireAdminToken(w, r, tokenOf(r), failures)
+}
+
+// requireAdminToken returns a problem unless token is the admin token and the client is not throttled.
+func (a *Access) requireAdminToken(w http.ResponseWriter, r *http.Request, token string, failures *failureLimiter) *Problem {
+	if a.o.InputToken.matches(token) {
+		return NewProblem(http.StatusForbidden, "this is the token from --token-file, which only allows inputs; use the token from --admin-token-file")
+	}
+	ok, p := a.tryAdminToken(r, token, failures)
+	if ok || p != nil {
+		return p
+	}
+	w.Header().Set("WWW-Authenticate", `Bearer realm="postrider admin"`) // a Basic challenge would open a browser's password dialog
+	if token == "" {
+		return NewProblem(http.StatusUnauthorized, "the admin token is required; send the header Authorization: Bearer TOKEN, or log in to the console")
+	}
+	return NewProblem(http.StatusUnauthorized, "the admin token is wrong")
+}
+
+// tryAdminToken reports whether token is the admin token, and counts a failure if it is another token. It returns a 429
+// instead while the client is throttled, so that the response reveals nothing about the token.
+func (a *Access) tryAdminToken(r *http.Request, token string, failures *failureLimiter) (ok bool, _ *Problem) {
+	if token == "" || !a.RequiresLogin() {
+		return false, nil
+	}
+	client, ok := clientOf(r), a.o.AdminToken.matches(token)
+	delay := failures.attempt(client, ok)
+	if delay == 0 {
+		return ok, nil
+	}
+	if a.logThrottle.Allow("throttled") {
+		a.o.Logger.Warn("throttling a client that sent too many wrong tokens", "addr", client.String())
+	}
+	delay = (delay + time.Second - 1).Truncate(time.Second)
+	p := NewProblem(http.StatusTooManyRequests, "too many wrong tokens from this address; retry in %s", delay)
+	p.retryAfter = delay
+	return false, p
+}
+
+// howToEnable uses tee, because JSON would escape a ">" and the command could not be copied.
+const howToEnable = "create a token with (umask 077; head -c 24 /dev/urandom | base64 | tee admin-token) and restart with --admin-token-file admin-token"
+
+func accessDisabled() *Problem {
+	return NewProblem(http.StatusForbidden, "admin access is disabled; to enable it, %s", howToEnable)
+}

@@ -1,0 +1,64 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+)
+
+// Admin holds the handlers that need admin access. All fields but Access may be nil.
+type Admin struct {
+	Access *Access
+	// API gets the requests for its routes, even while access is disabled. It calls Access.Authorize itself.
+	API API
+	// Console gets the remaining requests outside /v1/, and also authorizes them itself. While access is disabled, unknown
+	// paths must stay 404, so it gets only a browser's GET /. If it implements API, it then also gets its other routes.
+	Console http.Handler
+	// Wait serves the parameter wait of the input routes.
+	Wait WaitFunc
+}
+
+// API is a handler for a fixed set of routes.
+type API interface {
+	http.Handler
+	// HasRoute reports whether the handler serves the request's path, with any method.
+	HasRoute(r *http.Request) bool
+}
+
+// router dispatches requests. It is not a ServeMux, which would redirect input IDs that contain dots and slashes.
+type router struct {
+	Admin
+	inputs     *inputAPI    // nil for a relay or a fold
+	monitoring http.Handler // also answers for the paths that no other handler serves
+}
+
+func (rt *router) ServeHTTP(w http.ResponseWriter, r *http.Request) { rt.handler(r).ServeHTTP(w, r) }
+
+func (rt *router) handler(r *http.Request) http.Handler {
+	path := r.URL.EscapedPath()
+	versioned := strings.HasPrefix(path, "/v1/")
+	toInputs := versioned && rt.inputs != nil
+	switch {
+	case r.URL.Path == "/metrics", r.URL.Path == "/livez", r.URL.Path == "/readyz":
+		return rt.monitoring
+	case rt.API != nil && !(toInputs && isInputPath(path)) && rt.API.HasRoute(r):
+		return rt.API
+	case toInputs:
+		return rt.inputs
+	case !versioned && rt.isForConsole(r):
+		return rt.Console
+	}
+	return rt.monitoring
+}
+
+func (rt *router) isForConsole(r *http.Request) bool {
+	switch {
+	case rt.Console == nil:
+		return false
+	case rt.Access.Enabled():
+		return true
+	case r.URL.Path == "/":
+		return r.Method == http.MethodGet && strings.Contains(strings.Join(r.Header.Values("Accept"), ","), "text/html")
+	}
+	console, ok := rt.Console.(API)
+	return ok && console.HasRoute(r)
+}
