@@ -164,6 +164,9 @@ CREATE TABLE run (
 CREATE INDEX run_wake ON run (agent, wake_us, id) WHERE status IN ('ready', 'waiting');
 CREATE INDEX run_running ON run (id) WHERE status = 'running';
 CREATE INDEX run_unhosted ON run (id) WHERE status = 'unhosted';
+-- Lists and counts the runs that an operator looks for. The condition uses OR, because SQLite then sees that either status
+-- implies it. A step that neither pauses nor fails its run does not write to this index.
+CREATE INDEX run_stopped ON run (status, tenant, name) WHERE status = 'paused' OR status = 'failed';
 
 -- The name of a removed run. A later run with the same name continues its generation numbers, so that consumers recognize
 -- the new run as the later one.

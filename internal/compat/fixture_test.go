@@ -232,10 +232,22 @@ func TestVersion6FixtureOpens(t *testing.T) {
 	t.Parallel()
 	b := current(t, t.TempDir())
 	b.loadVersion(0, 6)
+	b.expect("runs ls -o json", `"status":"paused"`) // without an upgrade
 	b.expectHealthyFile()
 	b.expect("calls ls -o json", `"status":"rejected"`, `"status":"uncertain"`, `"status":"cancelled"`)
 	b.expect("calls show 01MAS2JS4S4MP5Y77AVZ23NA4V -o json", `"result":{"eur": 12.5, "note": "paid"}`)
 	b.expect("calls approve 01MAS2JS6DAGN9NZSD0N9H5QJ7 -o json", `"was":"awaiting_approval","status":"pending"`)
+	b.run("backup backup.db") // verifies the checksums
+}
+
+// The version 7 fixture is the version 6 node after an upgrade, which only adds an index.
+func TestVersion7FixtureOpens(t *testing.T) {
+	t.Parallel()
+	b := current(t, t.TempDir())
+	b.loadVersion(0, 7)
+	b.expectHealthyFile()
+	b.expect("runs ls -o json", `"status":"paused"`, `"status":"failed"`)
+	b.run("runs resume paused")
 	b.run("backup backup.db") // verifies the checksums
 }
 

@@ -26,7 +26,10 @@ func zeroLeaf(t *testing.T, path, table string) {
 	}
 }
 
-const tenPagesOfRecords = `WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10)
+// An upgrade moves the pages that follow the last root page, to make room for the roots of new tables and indexes. The audit
+// entry keeps the records away from there.
+const tenPagesOfRecords = `INSERT INTO audit (at_us, action, subject) VALUES (0, 'padding', hex(zeroblob(100000)));
+	WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10)
 	INSERT INTO outbox (branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type, data) SELECT 99, i, 1, 1, 0, 0, 0, 0, 'e', zeroblob(3000) FROM n`
 
 // The upgrade neither copies nor scans the outbox, so it takes no longer with many records, and survives a damaged page.

@@ -10,7 +10,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 6          // version of schema.sql
+	nodeVersion = 7          // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -29,6 +29,7 @@ var nodeUpgrades = map[int]Fill{
 		"meta.untracked_id": "coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)",
 	},
 	5: {},
+	6: {},
 }
 
 // Node is the identity of a node's database.
