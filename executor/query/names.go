@@ -34,6 +34,16 @@ func NodeNames(ctx context.Context, store *sqlite.Store, prefix string, limit in
 		prefix, prefix+"~", limit)
 }
 
+// tenantsSQL seeks from each tenant to the next, so it reads one index entry per tenant.
+const tenantsSQL = `WITH RECURSIVE tenants (name) AS (SELECT min(tenant) FROM run
+	UNION ALL SELECT (SELECT min(r.tenant) FROM run r WHERE r.tenant > tenants.name) FROM tenants WHERE name IS NOT NULL)
+	SELECT name FROM tenants WHERE name IS NOT NULL LIMIT ?`
+
+// Tenants lists, in order, the tenants that have a run or have handed over an input.
+func Tenants(ctx context.Context, store *sqlite.Store, limit int) ([]string, error) {
+	return names(ctx, store, tenantsSQL, limit)
+}
+
 // names runs a query for names. Valid names contain only characters below ~, so prefix+"~" is an upper bound.
 func names(ctx context.Context, store *sqlite.Store, query string, args ...any) (list []string, err error) {
 	rows, err := store.Reader().QueryContext(ctx, query, args...)

@@ -79,3 +79,41 @@ func TestTailScansNoTable(t *testing.T) {
 		}
 	}
 }
+
+// A page of runs starts at its key, and only the runs of the page are sorted.
+func TestListsOfRunsSeek(t *testing.T) {
+	t.Parallel()
+	store := testkit.NewStore(t, sqlite.Options{})
+	check := func(statement, seek string, sorts int) {
+		t.Helper()
+		plan := strings.Join(queryPlan(t, store, statement, slices.Repeat([]any{1}, 9)...), "\n")
+		if !strings.Contains(plan, seek) || strings.Contains(plan, "SCAN r") || strings.Count(plan, "TEMP B-TREE") > sorts {
+			t.Errorf("want %s and at most %d sorts:\n%s", seek, sorts, plan)
+		}
+	}
+	for f, seek := range map[RunFilter]string{
+		{}:                              "sqlite_autoindex_run_1 ((tenant,name)>(?,?))",
+		{Tenant: "d"}:                   "sqlite_autoindex_run_1 (tenant=? AND name>?)",
+		{Status: "paused"}:              "run_stopped (status=? AND (tenant,name)>(?,?))",
+		{Status: "failed", Tenant: "d"}: "run_stopped (status=? AND tenant=? AND name>?)",
+	} {
+		check(f.pageSQL(), seek, 1)
+		check(f.lastExaminedSQL(), seek, 0)
+		if f.Status == "" {
+			check(runsSQL(f.Tenant), seek, 0)
+		}
+	}
+	check(tenantsSQL, "sqlite_autoindex_run_1 (tenant>?)", 0)
+}
+
+// The counts read only partial indexes, which hold no finished work.
+func TestCountsScanNoTable(t *testing.T) {
+	t.Parallel()
+	store := testkit.NewStore(t, sqlite.Options{})
+	allowed := strings.Fields("ROW inputs scheduled claimed inbox_pending inbox_dead run_wake run_running run_unhosted branch_held call_unfinished")
+	for _, detail := range slices.Concat(queryPlan(t, store, loadSQL, 1), queryPlan(t, store, stuckSQL)) {
+		if words := strings.Fields(detail); words[0] == "SCAN" && !slices.Contains(allowed, words[len(words)-1]) {
+			t.Error(detail)
+		}
+	}
+}

@@ -27,18 +27,39 @@ type RunInfo struct {
 
 // Runs lists the runs after (afterTenant, afterRun), ordered by tenant and name. An empty tenant selects all tenants. Like
 // the rest of this package, it does not treat the reserved ~node as a run.
-func Runs(ctx context.Context, store *sqlite.Store, tenant string, afterTenant, afterRun string, limit int) ([]RunInfo, error) {
-	rows, err := store.Reader().QueryContext(ctx, runQuery+`
-		WHERE (?1 = '' OR r.tenant = ?1) AND (r.tenant, r.name) > (?2, ?3) AND r.name <> ?5 ORDER BY r.tenant, r.name LIMIT ?4`, tenant, afterTenant, afterRun, limit, record.NodeRun)
+func Runs(ctx context.Context, store *sqlite.Store, tenant string, afterTenant, afterRun string, limit int) (list []RunInfo, err error) {
+	rows, err := store.Query(ctx, runsSQL(tenant), tenant, afterTenant, afterRun, limit)
+	if err == nil {
+		list, err = scanRuns(store, rows)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list runs: %w", err)
 	}
+	return list, nil
+}
+
+// runsSQL selects the first ?4 runs of runsAfterSQL.
+func runsSQL(tenant string) string {
+	return runQuery + " WHERE " + runsAfterSQL(tenant) + " ORDER BY r.tenant, r.name LIMIT ?4"
+}
+
+// runsAfterSQL returns the condition for the runs r of tenant ?1 that sort after (?2, ?3). One tenant and all tenants need
+// different conditions, so that SQLite can seek to the first run in both cases.
+func runsAfterSQL(tenant string) string {
+	const notReserved = " AND r.name <> '" + record.NodeRun + "'"
+	if tenant == "" {
+		return "(r.tenant, r.name) > (?2, ?3)" + notReserved
+	}
+	return "r.tenant = ?1 AND ?1 >= ?2 AND r.name > iif(?1 = ?2, ?3, '')" + notReserved
+}
+
+// scanRuns reads and closes the rows of a runQuery.
+func scanRuns(store *sqlite.Store, rows *sql.Rows) (list []RunInfo, err error) {
 	defer rows.Close()
-	var list []RunInfo
 	for rows.Next() {
 		var r RunInfo
 		if err := rows.Scan(r.dest()...); err != nil {
-			return nil, fmt.Errorf("list runs: %w", err)
+			return nil, err
 		}
 		r.toWallClock(store)
 		list = append(list, r)
@@ -46,8 +67,12 @@ func Runs(ctx context.Context, store *sqlite.Store, tenant string, afterTenant, 
 	return list, rows.Err()
 }
 
-// runQuery selects the fields of RunInfo. A run that awaits an isolated retry is not in flight, so it is shown as ready.
-const runQuery = `SELECT r.tenant, r.name, r.agent, iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status), b.ulid, b.gen, b.head_step, b.head_lsn,
+// runStatusSQL is the status of run r as an operator sees it. A run that awaits an isolated retry is not in flight, so it is
+// shown as ready.
+const runStatusSQL = "iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status)"
+
+// runQuery selects the fields of RunInfo.
+const runQuery = `SELECT r.tenant, r.name, r.agent, ` + runStatusSQL + `, b.ulid, b.gen, b.head_step, b.head_lsn,
 	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL),
 	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
 	r.attempts, COALESCE(r.last_error, (SELECT reason FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead' ORDER BY i.id DESC LIMIT 1), ''), COALESCE(r.wake_us, 0), r.updated_us FROM run r JOIN branch b ON b.id = r.live`
@@ -132,12 +157,14 @@ type Stuck struct {
 	UncertainCalls, AwaitingApproval int64
 }
 
+// stuckSQL reads only partial indexes. It cannot name run_stopped, which older files lack.
+const stuckSQL = `SELECT (SELECT count(*) FROM run WHERE status = 'paused'), (SELECT count(*) FROM inbox WHERE outcome = 'dead'),
+	(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable),
+	(SELECT count(*) FROM call WHERE finished = 0 AND status = 'uncertain'), (SELECT count(*) FROM call WHERE finished = 0 AND status = 'awaiting_approval')`
+
 // CountStuck counts paused runs, dead inputs, held branches and the calls that wait for an operator.
 func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
-	err = store.Get(ctx, `SELECT (SELECT count(*) FROM run WHERE status = 'paused'), (SELECT count(*) FROM inbox WHERE outcome = 'dead'),
-		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable),
-		(SELECT count(*) FROM call WHERE finished = 0 AND status = 'uncertain'), (SELECT count(*) FROM call WHERE finished = 0 AND status = 'awaiting_approval')`,
-		nil, &s.Paused, &s.DeadInputs, &s.Held, &s.UncertainCalls, &s.AwaitingApproval)
+	err = store.Get(ctx, stuckSQL, nil, &s.Paused, &s.DeadInputs, &s.Held, &s.UncertainCalls, &s.AwaitingApproval)
 	if err != nil {
 		return Stuck{}, fmt.Errorf("count stuck work: %w", err)
 	}

@@ -1,0 +1,124 @@
+package query
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// RunStatuses lists all statuses of a run.
+var RunStatuses = []string{"idle", "ready", "running", "waiting", "paused", "done", "failed", "unhosted"}
+
+// maxExaminedRuns bounds the cost of a FindRuns call whose filter has no index.
+const maxExaminedRuns = 5000
+
+// RunFilter chooses what FindRuns lists. An empty field matches all runs, but Limit must be set.
+type RunFilter struct {
+	Tenant, Agent string
+	Status        string // one of RunStatuses
+	// Search is a literal part of the run's name, in any case. Text that is not a valid name matches the run whose name is
+	// derived from that text.
+	Search                string
+	AfterTenant, AfterRun string // LastTenant and LastRun of the previous page
+	Limit                 int
+}
+
+// RunPage is a page of runs. If More is true, further runs may match, even if the page is short or empty.
+type RunPage struct {
+	Runs                []RunInfo
+	More                bool
+	LastTenant, LastRun string // where the next page continues; set only if More is true
+}
+
+// FindRuns lists the runs that match a filter, ordered by tenant and name. The statuses paused and failed have an index, so
+// only their last page is short. With any other filter, one call examines at most 5,000 runs. FindRuns returns ErrInvalid for
+// an unknown status or a negative limit.
+func FindRuns(ctx context.Context, store *sqlite.Store, f RunFilter) (page RunPage, err error) {
+	switch {
+	case f.Status != "" && !slices.Contains(RunStatuses, f.Status):
+		return RunPage{}, fmt.Errorf("%w status %q: must be one of %s", validate.ErrInvalid, f.Status, strings.Join(RunStatuses, ", "))
+	case f.Limit < 0:
+		return RunPage{}, fmt.Errorf("%w limit: %d is negative", validate.ErrInvalid, f.Limit)
+	case f.Limit == 0:
+		return RunPage{}, nil
+	}
+	err = store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) {
+		page, err = f.readPage(ctx, store, tx, maxExaminedRuns)
+		return err
+	})
+	if err != nil {
+		return RunPage{}, fmt.Errorf("find runs: %w", err)
+	}
+	return page, nil
+}
+
+// indexed reports whether the index run_stopped holds all runs that can match.
+func (f *RunFilter) indexed() bool { return f.Status == "paused" || f.Status == "failed" }
+
+// candidatesSQL selects the runs to examine, in order. Its parameters are those of runsAfterSQL.
+func (f *RunFilter) candidatesSQL() string {
+	where := runsAfterSQL(f.Tenant)
+	if f.indexed() {
+		where += " AND r.status = '" + f.Status + "'" // a literal, so that SQLite can choose the partial index
+	}
+	return "FROM run r WHERE " + where + " ORDER BY r.tenant, r.name"
+}
+
+// pageSQL selects the first ?5 matches among ?4 candidates. It computes the costly columns of RunInfo only for those.
+func (f *RunFilter) pageSQL() string {
+	return runQuery + ` WHERE r.id IN (SELECT id FROM (SELECT r.id, r.tenant, r.name, r.agent, ` + runStatusSQL + ` AS status ` + f.candidatesSQL() + ` LIMIT ?4)
+		WHERE ?6 IN ('', agent) AND ?7 IN ('', status) AND (instr(lower(name), lower(?8)) OR name = ?9) ORDER BY tenant, name LIMIT ?5)
+		ORDER BY +r.tenant, r.name`
+}
+
+// lastExaminedSQL selects candidate number ?4 and the one after it.
+func (f *RunFilter) lastExaminedSQL() string {
+	return "SELECT r.tenant, r.name " + f.candidatesSQL() + " LIMIT 2 OFFSET ?4 - 1"
+}
+
+func (f *RunFilter) readPage(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot, examine int) (page RunPage, err error) {
+	if f.indexed() {
+		examine = math.MaxInt
+	}
+	args := []any{f.Tenant, f.AfterTenant, f.AfterRun, examine}
+	rows, err := tx.QueryContext(ctx, f.pageSQL(), append(args, min(f.Limit, math.MaxInt-1)+1, f.Agent, f.Status, f.Search, record.RunName(f.Search))...)
+	if err != nil {
+		return RunPage{}, err
+	}
+	if page.Runs, err = scanRuns(store, rows); err != nil {
+		return RunPage{}, err
+	}
+	if len(page.Runs) > f.Limit {
+		last := page.Runs[f.Limit-1]
+		return RunPage{Runs: page.Runs[:f.Limit], More: true, LastTenant: last.Tenant, LastRun: last.Run}, nil
+	}
+	if f.indexed() {
+		return page, nil
+	}
+	if rows, err = tx.QueryContext(ctx, f.lastExaminedSQL(), args...); err != nil {
+		return RunPage{}, err
+	}
+	return page, page.continueAfter(rows)
+}
+
+// continueAfter sets More and the position from the rows of lastExaminedSQL, unless every run has been examined.
+func (p *RunPage) continueAfter(rows *sql.Rows) error {
+	defer rows.Close()
+	var tenant, run string
+	if rows.Next() {
+		if err := rows.Scan(&tenant, &run); err != nil {
+			return err
+		}
+		if rows.Next() {
+			p.More, p.LastTenant, p.LastRun = true, tenant, run
+		}
+	}
+	return rows.Err()
+}
