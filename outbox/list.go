@@ -69,12 +69,17 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	if more = len(list) > f.Limit; more {
 		list = list[:f.Limit]
 	}
-	for i := range list { // the lease's retry time is already by the wall clock, but a record's is in steady time
+	o.toWallClock(list)
+	return list, more, nil
+}
+
+// toWallClock sets NextUS from holdUS. The lease's retry time is already by the wall clock, but a record's is in steady time.
+func (o *Outbox) toWallClock(list []Listed) {
+	for i := range list {
 		if l := &list[i]; l.holdUS != 0 {
 			l.NextUS, l.holdUS = o.store.Wall(l.holdUS), 0
 		}
 	}
-	return list, more, nil
 }
 
 // span is an LSN range (lo, hi] of a branch that may contain matching records.
@@ -87,7 +92,7 @@ type span struct {
 // listRanges merges the records of all spans by ID. It visits the spans in order of their lower ID bound, so it reads only
 // those that can contribute to the page.
 func (f Filter) listRanges(ctx context.Context, tx *sql.Tx) (list []Listed, err error) {
-	spans, err := f.spans(ctx, tx)
+	spans, err := readSpans(ctx, tx, f.spansQuery(), f.Tenant, f.Run, f.After)
 	if err != nil {
 		return nil, err
 	}
@@ -119,6 +124,8 @@ const (
 	withheldSpans = `SELECT b.id, max(b.shipped, b.exportable), b.head_lsn, 0, 'withheld' FROM branch b %s WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
 	deadSpans     = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired superseded' FROM dead d JOIN branch b ON b.id = d.branch
 		WHERE %s GROUP BY d.branch, (d.lsn - 1) / 16`
+	deadLetterSpans = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead' FROM main.dead d INDEXED BY dead_letter CROSS JOIN branch b ON b.id = d.branch
+		WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND %s GROUP BY d.branch, (d.lsn - 1) / 16`
 	skippedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld' FROM main.outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch
 		WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL AND o.lsn <= b.shipped AND %s GROUP BY o.branch, (o.lsn - 1) / 16`
 	overdueSpans = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted' FROM overdue u JOIN branch b ON b.id = u.branch WHERE %s`
@@ -147,8 +154,11 @@ func (f Filter) spansQuery() string {
 		if wants("unreceipted") {
 			parts = append(parts, fmt.Sprintf(overdueSpans, of))
 		}
-		if wants("dead", "dropped", "expired", "superseded") {
+		switch {
+		case wants("dropped", "expired", "superseded"), wants("dead") && f.Run != "":
 			parts = append(parts, fmt.Sprintf(deadSpans, of))
+		case wants("dead"): // table dead also holds every expired and superseded record
+			parts = append(parts, fmt.Sprintf(deadLetterSpans, of))
 		}
 	}
 	// No record in a span has a greater ID than the record at which the backward walk starts, so ?3 can exclude whole spans.
@@ -158,8 +168,8 @@ func (f Filter) spansQuery() string {
 			(SELECT tail_id FROM branch WHERE id = s.branch))`
 }
 
-func (f Filter) spans(ctx context.Context, tx *sql.Tx) (list []span, err error) {
-	rows, err := tx.QueryContext(ctx, f.spansQuery(), f.Tenant, f.Run, f.After)
+func readSpans(ctx context.Context, tx *sql.Tx, query string, args ...any) (list []span, err error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err
 	}

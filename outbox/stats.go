@@ -28,10 +28,11 @@ type Stats struct {
 // Stats counts the records of one tenant, or of all tenants if tenant is empty.
 func (o *Outbox) Stats(ctx context.Context, tenant string) (Stats, error) {
 	all, err := o.statsByTenant(ctx)
-	if err != nil {
-		return Stats{}, err
-	}
-	var sum Stats
+	return total(all, tenant), err
+}
+
+// total sums the counts of one tenant, or of all tenants if tenant is empty.
+func total(all map[string]Stats, tenant string) (sum Stats) {
 	for name, s := range all {
 		if tenant != "" && name != tenant {
 			continue
@@ -49,117 +50,94 @@ func (o *Outbox) Stats(ctx context.Context, tenant string) (Stats, error) {
 			sum.OldestUS = s.OldestUS
 		}
 	}
-	return sum, nil
+	return sum
 }
 
-// statsByTenant returns an entry for every tenant that has a run. All numbers come from one snapshot.
+// counter is a query that returns a tenant and up to four numbers in each row. add applies them to the tenant's counts.
+type counter struct {
+	operation, query string
+	add              func(s *Stats, n [4]int64)
+	readsRecords     bool // if a record is damaged, the counts stay uncorrected
+}
+
+// branchCountsSQL counts by the LSN ranges of branches. The other counters move the exceptions to their real state.
+const branchCountsSQL = `SELECT tenant, sum(max(exportable - shipped, 0)), sum(iif(shipped < exportable, export_bytes - shipped_bytes, 0)),
+	sum(shipped - max(fork_lsn, gone_lsn)), sum(head_lsn - max(exportable, shipped)) FROM branch `
+
+func addBranches(s *Stats, n [4]int64) {
+	s.Pending, s.PendingBytes, s.Shipped, s.Withheld = n[0], n[1], n[2], n[3]
+}
+
+// deadCountsSQL counts rows d of table dead. Those at or below the shipped LSN were counted as shipped.
+const deadCountsSQL = `SELECT b.tenant, sum(d.dropped_us IS NULL AND d.reason = 'poison'), count(d.dropped_us),
+	sum(d.dropped_us IS NULL AND d.reason = 'expired'), sum(d.dropped_us IS NULL AND d.reason = 'superseded') FROM `
+
+func addDead(s *Stats, n [4]int64) {
+	s.Dead, s.Dropped, s.Expired, s.Superseded = n[0], n[1], n[2], n[3]
+	s.Shipped -= s.Dead + s.Dropped + s.Expired + s.Superseded
+}
+
+// A rewind withholds handed-over inputs individually, so they were counted as pending or shipped. A source of records o goes
+// between these two parts of the query.
+const (
+	withheldCountsSQL = `SELECT b.tenant, sum(o.lsn > b.shipped), sum(o.lsn <= b.shipped),
+		sum(iif(o.lsn > b.shipped, length(o.data) + length(CAST(o.type AS BLOB)), 0)) FROM `
+	withheldFilterSQL = ` CROSS JOIN branch b ON b.id = o.branch WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL
+		AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn) GROUP BY b.tenant`
+)
+
+func addWithheld(s *Stats, n [4]int64) {
+	ahead, passed, bytes := n[0], n[1], n[2]
+	s.Pending, s.PendingBytes, s.Shipped, s.Withheld = s.Pending-ahead, s.PendingBytes-bytes, s.Shipped-passed, s.Withheld+ahead+passed
+}
+
+var overdueCounter = counter{
+	operation: "count commands without a receipt",
+	query:     "SELECT b.tenant, count(*) FROM overdue u CROSS JOIN branch b ON b.id = u.branch GROUP BY b.tenant",
+	add:       func(s *Stats, n [4]int64) { s.Shipped, s.Unreceipted = s.Shipped-n[0], n[0] },
+}
+
+// statsByTenant returns an entry for every tenant that has a run.
 func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
+	// Records that retention kept for a dead letter or a missing receipt lie at or below gone_lsn, outside the counted ranges.
+	const keptSQL = `SELECT b.tenant, sum(o.lsn - r.low) FROM remains r JOIN outbox o ON o.id = r.row JOIN branch b ON b.id = o.branch
+		WHERE r.what = 4 GROUP BY b.tenant`
+	return o.count(ctx, []counter{
+		{operation: "count records", query: branchCountsSQL + "GROUP BY tenant", add: addBranches},
+		{operation: "count records kept past retention", query: keptSQL, add: func(s *Stats, n [4]int64) { s.Shipped += n[0] }, readsRecords: true},
+		{operation: "count dead records", query: deadCountsSQL + "dead d JOIN branch b ON b.id = d.branch WHERE d.lsn <= b.shipped GROUP BY b.tenant", add: addDead},
+		overdueCounter,
+		{operation: "count withheld hand-overs", query: withheldCountsSQL + "main.outbox o INDEXED BY outbox_creator" + withheldFilterSQL, add: addWithheld, readsRecords: true},
+	})
+}
+
+// count runs the counters in order, and sets OldestUS. All numbers come from one snapshot.
+func (o *Outbox) count(ctx context.Context, counters []counter) (map[string]Stats, error) {
 	tx, err := o.store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return nil, fmt.Errorf("count records: %w", err)
 	}
 	defer tx.Rollback()
-	rows, err := tx.QueryContext(ctx, `SELECT tenant,
-		sum(max(exportable - shipped, 0)), sum(iif(shipped < exportable, export_bytes - shipped_bytes, 0)),
-		sum(shipped - max(fork_lsn, gone_lsn)), sum(head_lsn - max(exportable, shipped)) FROM branch GROUP BY tenant`)
-	if err != nil {
-		return nil, fmt.Errorf("count records: %w", err)
-	}
-	defer rows.Close()
 	all := map[string]Stats{}
-	for rows.Next() {
-		var tenant string
-		var s Stats
-		if err := rows.Scan(&tenant, &s.Pending, &s.PendingBytes, &s.Shipped, &s.Withheld); err != nil {
-			return nil, fmt.Errorf("count records: %w", err)
+	for _, c := range counters {
+		err := sqlite.EachRow(ctx, snapshotQuerier{tx}, c.operation, c.query, nil, func(rows *sql.Rows) error {
+			var tenant string
+			var n [4]int64
+			columns, err := rows.Columns()
+			if err == nil {
+				err = rows.Scan([]any{&tenant, &n[0], &n[1], &n[2], &n[3]}[:len(columns)]...)
+			}
+			if err != nil {
+				return err
+			}
+			s := all[tenant]
+			c.add(&s, n)
+			all[tenant] = s
+			return nil
+		})
+		if err != nil && !(c.readsRecords && sqlite.IsDamage(err)) {
+			return nil, err
 		}
-		all[tenant] = s
-	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("count records: %w", err)
-	}
-	// Records that retention kept for a dead letter or a missing receipt lie at or below gone_lsn, so they are not counted yet.
-	// This query and the one for hand-overs read records. If one is damaged, the counts stay uncorrected.
-	err = sqlite.EachRow(ctx, snapshotQuerier{tx}, "count records kept past retention", `SELECT b.tenant, sum(o.lsn - r.low)
-		FROM remains r JOIN outbox o ON o.id = r.row JOIN branch b ON b.id = o.branch WHERE r.what = 4 GROUP BY b.tenant`, nil, func(rows *sql.Rows) error {
-		var tenant string
-		var n int64
-		if err := rows.Scan(&tenant, &n); err != nil {
-			return err
-		}
-		s := all[tenant]
-		s.Shipped += n
-		all[tenant] = s
-		return nil
-	})
-	if err != nil && !sqlite.IsDamage(err) {
-		return nil, err
-	}
-	// Dead, dropped, expired and superseded records lie at or below the shipped LSN, so they were counted as shipped above.
-	rows, err = tx.QueryContext(ctx, `SELECT b.tenant, iif(d.dropped_us IS NULL, d.reason, 'dropped') AS state, count(*) FROM dead d JOIN branch b ON b.id = d.branch
-		WHERE d.lsn <= b.shipped GROUP BY b.tenant, state`)
-	if err != nil {
-		return nil, fmt.Errorf("count dead records: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var tenant, state string
-		var n int64
-		if err := rows.Scan(&tenant, &state, &n); err != nil {
-			return nil, fmt.Errorf("count dead records: %w", err)
-		}
-		s := all[tenant]
-		s.Shipped -= n
-		switch state {
-		case "expired":
-			s.Expired += n
-		case "superseded":
-			s.Superseded += n
-		case "dropped":
-			s.Dropped += n
-		default:
-			s.Dead += n
-		}
-		all[tenant] = s
-	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("count dead records: %w", err)
-	}
-	rows, err = tx.QueryContext(ctx, "SELECT b.tenant, count(*) FROM overdue u JOIN branch b ON b.id = u.branch GROUP BY b.tenant")
-	if err != nil {
-		return nil, fmt.Errorf("count commands without a receipt: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var tenant string
-		var n int64
-		if err := rows.Scan(&tenant, &n); err != nil {
-			return nil, fmt.Errorf("count commands without a receipt: %w", err)
-		}
-		s := all[tenant]
-		s.Shipped, s.Unreceipted = s.Shipped-n, n
-		all[tenant] = s
-	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("count commands without a receipt: %w", err)
-	}
-	// A rewind withholds handed-over inputs individually, so they were counted as pending or shipped above.
-	err = sqlite.EachRow(ctx, snapshotQuerier{tx}, "count withheld hand-overs", `SELECT b.tenant, sum(o.lsn > b.shipped), sum(o.lsn <= b.shipped),
-		sum(iif(o.lsn > b.shipped, length(o.data) + length(CAST(o.type AS BLOB)), 0))
-		FROM main.outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL
-		AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn) GROUP BY b.tenant`, nil, func(rows *sql.Rows) error {
-		var tenant string
-		var ahead, passed, bytes int64
-		if err := rows.Scan(&tenant, &ahead, &passed, &bytes); err != nil {
-			return err
-		}
-		s := all[tenant]
-		s.Pending, s.PendingBytes, s.Shipped, s.Withheld = s.Pending-ahead, s.PendingBytes-bytes, s.Shipped-passed, s.Withheld+ahead+passed
-		all[tenant] = s
-		return nil
-	})
-	if err != nil && !sqlite.IsDamage(err) {
-		return nil, err
 	}
 	if err := o.findOldest(ctx, tx, all); err != nil {
 		return nil, fmt.Errorf("find oldest pending record: %w", err)

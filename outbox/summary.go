@@ -1,0 +1,40 @@
+package outbox
+
+import (
+	"context"
+
+	"postrider/internal/record"
+)
+
+// Summary holds the fields of Stats that describe unfinished work, for all tenants.
+type Summary struct {
+	Pending, PendingBytes, OldestUS int64
+	Dead, Unreceipted               int64
+}
+
+// These queries are the counterparts of those of Stats, restricted to unfinished work.
+const (
+	backlogCountsSQL = branchCountsSQL + "INDEXED BY branch_backlog WHERE shipped < exportable GROUP BY tenant"
+	deadLettersSQL   = deadCountsSQL + "main.dead d INDEXED BY dead_letter CROSS JOIN branch b ON b.id = d.branch " +
+		"WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND d.lsn <= b.shipped GROUP BY b.tenant"
+	// No index holds the withheld hand-overs, so this walks the backlog of the only run that can have them.
+	pendingWithheldSQL = `WITH RECURSIVE walk (id, prev_id, lsn, shipped) AS (
+		SELECT o.id, o.prev_id, o.lsn, b.shipped FROM branch b INDEXED BY branch_backlog CROSS JOIN run r ON r.id = b.run CROSS JOIN outbox o ON o.id = b.tail_id
+		WHERE b.shipped < b.exportable AND r.name = '` + record.NodeRun + `'
+		UNION ALL SELECT o.id, o.prev_id, o.lsn, w.shipped FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE o.lsn > w.shipped) ` +
+		withheldCountsSQL + "walk w CROSS JOIN outbox o ON o.id = w.id" + withheldFilterSQL
+)
+
+// Summary counts the records that are pending or need an operator, in one snapshot. Unlike that of Stats, its cost does not
+// grow with the history. It reads the backlogged branches, the dead letters, the commands that await a receipt, and the
+// pending hand-overs of inputs that waited in the inbox.
+func (o *Outbox) Summary(ctx context.Context) (Summary, error) {
+	all, err := o.count(ctx, []counter{
+		{operation: "count pending records", query: backlogCountsSQL, add: addBranches},
+		{operation: "count dead letters", query: deadLettersSQL, add: addDead},
+		overdueCounter,
+		{operation: "count withheld hand-overs", query: pendingWithheldSQL, add: addWithheld, readsRecords: true},
+	})
+	s := total(all, "")
+	return Summary{Pending: s.Pending, PendingBytes: s.PendingBytes, OldestUS: s.OldestUS, Dead: s.Dead, Unreceipted: s.Unreceipted}, err
+}
