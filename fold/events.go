@@ -92,21 +92,32 @@ func (p *eventPage) read(ctx context.Context, tx *sql.Tx, query string, args ...
 	return rows.Err()
 }
 
-// eventsByTimeSQL walks the index on time, and sorts only the events that share a microsecond; see TestListingsUseIndexes.
-const eventsByTimeSQL = `SELECT tenant, node, database, run, branch, lsn, step, type, subject, time, correlation, data FROM events
-	WHERE time >= ?1 AND time <= ?2 AND ?3 IN ('', tenant) AND ?4 IN ('', node) AND ?5 IN ('', type)
-		AND (+time, tenant, node, run, lsn, branch) > (?6, ?7, ?8, ?9, ?10, ?11)
-	ORDER BY time, tenant, node, run, lsn, branch LIMIT ?12`
+const (
+	eventColumnsSQL = "SELECT tenant, node, database, run, branch, lsn, step, type, subject, time, correlation, data FROM "
+	timeRangeSQL    = " WHERE time >= ?1 AND time <= ?2 AND ?3 IN ('', tenant) AND ?4 IN ('', node) AND ?5 IN ('', type)"
+	// eventsByTimeSQL walks the index on time, and sorts only the events that share a microsecond; see TestListingsUseIndexes.
+	// It continues with forwardByTimeSQL or backwardByTimeSQL.
+	eventsByTimeSQL  = eventColumnsSQL + "events" + timeRangeSQL
+	forwardByTimeSQL = ` AND (+time, tenant, node, run, lsn, branch) > (?6, ?7, ?8, ?9, ?10, ?11)
+		ORDER BY time, tenant, node, run, lsn, branch LIMIT ?12`
+)
+
+// timeText formats a time like the column time of the view events.
+func timeText(us int64) string { return string(record.AppendTime(nil, us)) }
 
 func (p *eventPage) readByTime(ctx context.Context, tx *sql.Tx, q *EventFilter, after *Event) error {
-	text := func(us int64) string { return string(record.AppendTime(nil, us)) }
 	since, until := q.bounds()
 	last := ""
 	if after.Branch != "" {
-		last = text(after.Time.UnixMicro())
+		last = timeText(after.Time.UnixMicro())
 	}
-	return p.read(ctx, tx, eventsByTimeSQL, max(text(since), last), text(until), q.Tenant, q.Node, q.Type,
-		last, after.Tenant, after.Node, after.Run, after.LSN, after.Branch, p.limit)
+	return p.readTimeRange(ctx, tx, q, forwardByTimeSQL, max(timeText(since), last), timeText(until), last, after)
+}
+
+// readTimeRange reads the events between two times, inclusive, that follow the event last in the given direction.
+func (p *eventPage) readTimeRange(ctx context.Context, tx *sql.Tx, q *EventFilter, directionSQL, since, until, lastTime string, last *Event) error {
+	return p.read(ctx, tx, eventsByTimeSQL+directionSQL, since, until, q.Tenant, q.Node, q.Type,
+		lastTime, last.Tenant, last.Node, last.Run, last.LSN, last.Branch, p.limit)
 }
 
 // historyOrderSQL sorts the branches b of one run u by their rows v of table visible: one database after another, and each
@@ -122,32 +133,46 @@ const historyBranchesSQL = `SELECT u.tenant, n.name, v.db, b.ulid, b.id, v.lo, v
 const branchEventsSQL = `SELECT ?1, ?2, ?3, ?4, ?5, lsn, step, type, subject, occurred_us, correlation, data FROM record
 	WHERE branch = ?6 AND shown = 1 AND lsn > ?7 AND lsn <= ?8 AND ?9 IN ('', type) AND occurred_us BETWEEN ?10 AND ?11 ORDER BY lsn`
 
-func (p *eventPage) readHistories(ctx context.Context, tx *sql.Tx, q *EventFilter, after *Event) error {
-	var branches []feedBranch
-	err := sqlite.EachRow(ctx, txQuerier{tx}, "list the branches of run "+q.Run, historyBranchesSQL,
-		[]any{q.Run, q.Tenant, q.Node, after.Tenant, after.Node}, func(rows *sql.Rows) error {
+// historyBranches lists the branches of the runs that a filter names, in the order of their histories. It starts with the
+// tenant and node of from.
+func historyBranches(ctx context.Context, tx *sql.Tx, q *EventFilter, from *Event) (branches []feedBranch, err error) {
+	err = sqlite.EachRow(ctx, txQuerier{tx}, "list the branches of run "+q.Run, historyBranchesSQL,
+		[]any{q.Run, q.Tenant, q.Node, from.Tenant, from.Node}, func(rows *sql.Rows) error {
 			var b feedBranch
 			err := rows.Scan(&b.names.Tenant, &b.names.Node, &b.names.Database, &b.names.Branch, &b.id, &b.lo, &b.hi)
 			branches = append(branches, b)
 			return err
 		})
+	return branches, err
+}
+
+// has reports whether an event is on this branch, given that both belong to runs of the same name.
+func (b *feedBranch) has(e *Event) bool {
+	return b.names.Tenant == e.Tenant && b.names.Node == e.Node && b.names.Branch == e.Branch
+}
+
+func (p *eventPage) readHistories(ctx context.Context, tx *sql.Tx, q *EventFilter, after *Event) error {
+	branches, err := historyBranches(ctx, tx, q, after)
 	if err != nil {
 		return err
 	}
 	if after.Branch != "" {
-		i := slices.IndexFunc(branches, func(b feedBranch) bool {
-			return b.names.Tenant == after.Tenant && b.names.Node == after.Node && b.names.Branch == after.Branch
-		})
+		i := slices.IndexFunc(branches, func(b feedBranch) bool { return b.has(after) })
 		if i < 0 {
 			return fmt.Errorf("continue after branch %s, which is not in the history of run %s", after.Branch, q.Run)
 		}
 		branches = branches[i:]
 		branches[0].lo = max(branches[0].lo, after.LSN)
 	}
+	return p.readBranches(ctx, tx, q, branchEventsSQL, branches)
+}
+
+// readBranches runs a query with the parameters of branchEventsSQL for one branch after another, until the page is full.
+func (p *eventPage) readBranches(ctx context.Context, tx *sql.Tx, q *EventFilter, query string, branches []feedBranch) (err error) {
 	since, until := q.bounds()
 	for i := 0; i < len(branches) && err == nil && !p.full(); i++ {
 		b, e := &branches[i], &branches[i].names
-		err = p.read(ctx, tx, branchEventsSQL, e.Tenant, e.Node, e.Database, q.Run, e.Branch, b.id, b.lo, b.hi, q.Type, since, until)
+		err = p.read(ctx, tx, query, e.Tenant, e.Node, e.Database, q.Run, e.Branch, b.id, b.lo, b.hi, q.Type, since, until)
 	}
 	return err
 }

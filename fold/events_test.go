@@ -117,9 +117,11 @@ func TestListingsUseIndexes(t *testing.T) {
 		}
 	}
 	unset := func(n int) []any { return slices.Repeat([]any{1}, n) }
-	check(eventsByTimeSQL, unset(12), "record_time (<expr>>? AND <expr><?)", "TEMP B-TREE FOR LAST 5 TERMS")
+	check(eventsByTimeSQL+forwardByTimeSQL, unset(12), "record_time (<expr>>? AND <expr><?)", "TEMP B-TREE FOR LAST 5 TERMS")
+	check(eventsByTimeSQL+backwardByTimeSQL, unset(12), "record_time (<expr>>? AND <expr><?)", "TEMP B-TREE FOR LAST 5 TERMS")
 	check(historyBranchesSQL, unset(5), "run_name (name=?)")
 	check(branchEventsSQL, unset(11), "record_key (branch=? AND lsn>? AND lsn<?)")
+	check(branchEventsSQL+" DESC", unset(11), "record_key (branch=? AND lsn>? AND lsn<?)")
 	for filter, want := range map[RunFilter]string{{}: "((tenant,name)>(?,?))", {Tenant: "t"}: "(tenant=? AND name>? AND name<?)", {Node: "n"}: "run_node (node=?)"} {
 		query, args := filter.query(nil, 10)
 		check(query, args, want, "record_key (branch=? AND lsn>? AND lsn<?)")

@@ -149,7 +149,8 @@ func (p *segment) findMissingStart(ctx context.Context, tx sqlite.ReadTx, add fu
 	return err
 }
 
-type gap struct{ after, missing int64 }
+// gap has the LSNs of a row of the view gap.
+type gap struct{ after, missing, next int64 }
 
 // gaps lists the first maxGaps breaks in the segment's chain of events. before is the LSN of the event before the segment.
 // last is that of its last event, or before if it has none.
@@ -165,7 +166,7 @@ func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, before int64) (lis
 			return nil, 0, err
 		}
 		if prev != last && len(list) < maxGaps {
-			list = append(list, gap{after: last, missing: prev})
+			list = append(list, gap{after: last, missing: prev, next: lsn})
 		}
 	}
 	return list, last, rows.Err()

@@ -78,11 +78,7 @@ func readNodes(ctx context.Context, tx *sql.Tx, subscribed bool, after string, l
 
 // countIncomplete sets IncompleteRuns and Parked in a page of nodes. Only a run that is queued for a gap check can lack events.
 func countIncomplete(ctx context.Context, tx *sql.Tx, page []NodeInfo) error {
-	own, err := readScope(ctx, tx)
-	if err != nil {
-		return err
-	}
-	queued, err := (&completeness{scope: own}).listQueued(ctx, tx)
+	queued, err := listQueuedInScope(ctx, tx)
 	if err != nil {
 		return err
 	}
@@ -101,6 +97,15 @@ func countIncomplete(ctx context.Context, tx *sql.Tx, page []NodeInfo) error {
 		}
 	}
 	return nil
+}
+
+// listQueuedInScope returns the runs that are queued for a gap check, in the tenants and partitions that the fold consumes.
+func listQueuedInScope(ctx context.Context, tx *sql.Tx) ([]gapCheck, error) {
+	own, err := readScope(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	return (&completeness{scope: own}).listQueued(ctx, tx)
 }
 
 // NodeNames returns up to limit names of nodes that start with prefix, in ascending order.
