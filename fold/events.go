@@ -102,6 +102,19 @@ const (
 		ORDER BY time, tenant, node, run, lsn, branch LIMIT ?12`
 )
 
+// fewEvents is the number of stored events below which a node's events are read and sorted. The index on time has no node, so
+// finding those few there could mean reading the events of all other nodes.
+const fewEvents = 1000
+
+const (
+	nodeRecordsSQL = `node n CROSS JOIN run u ON u.node = n.id CROSS JOIN branch b ON b.run = u.id CROSS JOIN record r ON r.branch = b.id AND r.shown = 1`
+	// countNodeEventsSQL counts the stored events of node ?1, up to ?2.
+	countNodeEventsSQL = "SELECT count(*) FROM (SELECT 1 FROM " + nodeRecordsSQL + " WHERE n.name = ?1 LIMIT ?2)"
+	// nodeEventsSQL is like eventsByTimeSQL, but finds the events through the runs of their node.
+	nodeEventsSQL = eventColumnsSQL + "(SELECT e.* FROM node n CROSS JOIN run u ON u.node = n.id CROSS JOIN events e" + `
+		ON e.run = u.name AND e.tenant = u.tenant AND e.node = n.name WHERE n.name = ?4)` + timeRangeSQL
+)
+
 // timeText formats a time like the column time of the view events.
 func timeText(us int64) string { return string(record.AppendTime(nil, us)) }
 
@@ -116,7 +129,17 @@ func (p *eventPage) readByTime(ctx context.Context, tx *sql.Tx, q *EventFilter, 
 
 // readTimeRange reads the events between two times, inclusive, that follow the event last in the given direction.
 func (p *eventPage) readTimeRange(ctx context.Context, tx *sql.Tx, q *EventFilter, directionSQL, since, until, lastTime string, last *Event) error {
-	return p.read(ctx, tx, eventsByTimeSQL+directionSQL, since, until, q.Tenant, q.Node, q.Type,
+	query := eventsByTimeSQL
+	if q.Node != "" {
+		var count int
+		if err := tx.QueryRowContext(ctx, countNodeEventsSQL, q.Node, fewEvents).Scan(&count); err != nil {
+			return err
+		}
+		if count < fewEvents {
+			query = nodeEventsSQL
+		}
+	}
+	return p.read(ctx, tx, query+directionSQL, since, until, q.Tenant, q.Node, q.Type,
 		lastTime, last.Tenant, last.Node, last.Run, last.LSN, last.Branch, p.limit)
 }
 

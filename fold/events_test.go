@@ -65,6 +65,9 @@ func TestEventsAreFilteredAndOrderedAtEveryPageSize(t *testing.T) {
 			if got := listEvents(t, f, c.filter, nil, limit); got != c.want {
 				t.Errorf("%+v in pages of %d:\ngot  %s\nwant %s", c.filter, limit, got, c.want)
 			}
+			if got := listEventsBefore(t, f, c.filter, nil, limit); got != c.want {
+				t.Errorf("%+v backward in pages of %d:\ngot  %s\nwant %s", c.filter, limit, got, c.want)
+			}
 		}
 	}
 }
@@ -93,6 +96,9 @@ func TestLargeEventsEndAPageEarly(t *testing.T) {
 		if list, more, err := f.Events(t.Context(), q, nil, 100); err != nil || len(list) != 8 || !more {
 			t.Errorf("%+v: %d events, more %v, %v", q, len(list), more, err)
 		}
+		if list, more, err := f.EventsBefore(t.Context(), q, nil, 100); err != nil || len(list) != 8 || !more {
+			t.Errorf("%+v backward: %d events, more %v, %v", q, len(list), more, err)
+		}
 	}
 }
 
@@ -119,6 +125,7 @@ func TestListingsUseIndexes(t *testing.T) {
 	unset := func(n int) []any { return slices.Repeat([]any{1}, n) }
 	check(eventsByTimeSQL+forwardByTimeSQL, unset(12), "record_time (<expr>>? AND <expr><?)", "TEMP B-TREE FOR LAST 5 TERMS")
 	check(eventsByTimeSQL+backwardByTimeSQL, unset(12), "record_time (<expr>>? AND <expr><?)", "TEMP B-TREE FOR LAST 5 TERMS")
+	check(nodeEventsSQL+backwardByTimeSQL, unset(12), "run_node (node=?)", "record_key (branch=?")
 	check(historyBranchesSQL, unset(5), "run_name (name=?)")
 	check(branchEventsSQL, unset(11), "record_key (branch=? AND lsn>? AND lsn<?)")
 	check(branchEventsSQL+" DESC", unset(11), "record_key (branch=? AND lsn>? AND lsn<?)")
@@ -162,6 +169,11 @@ func TestOlderFilesAreListedUnchanged(t *testing.T) {
 			if text = listEvents(t, f, EventFilter{}, nil, 2); text == "" || len(runs) == 0 || len(nodes) == 0 || runsErr != nil || nodesErr != nil {
 				t.Fatalf("version %d: %q, %v, %v, %v, %v", version, text, runs, nodes, runsErr, nodesErr)
 			}
+			gaps, err := f.Gaps(t.Context(), "", 100)
+			if backward := listEventsBefore(t, f, EventFilter{}, nil, 2); backward != text || err != nil {
+				t.Errorf("version %d: %v\nforward:  %s\nbackward: %s", version, err, text, backward)
+			}
+			text += fmt.Sprint(gaps) + listEvents(t, f, EventFilter{Node: nodes[0].Node}, nil, 2)
 			for _, r := range runs {
 				text += "\n" + listEvents(t, f, EventFilter{Run: r.Run}, nil, 2)
 			}

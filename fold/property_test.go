@@ -65,6 +65,7 @@ func TestOrderNeverMatters(t *testing.T) {
 				checkModel(t, f.Fold, shuffled[:i])
 				f.dump(t) // checks Branches against Verify
 				f.checkGapQueue(t)
+				f.checkGaps(t)
 				f.reopen(t)
 			}
 		}

@@ -189,6 +189,7 @@ func (m *model) check(t *rapid.T) {
 	if got != want {
 		t.Fatalf("stats %+v, want %+v", got, want)
 	}
+	m.b.checkSummary()
 	var model Stats
 	for _, l := range m.branches {
 		model.Pending += max(0, l.export-l.shipped)
