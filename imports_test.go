@@ -67,13 +67,14 @@ func sources(t *testing.T) map[string]*source {
 // package that is missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "executor/runner", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/schedule", "internal/sqlite", "internal/starter", "internal/glob", "internal/llm", "internal/tool"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "executor/runner", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/report", "internal/schedule", "internal/sqlite", "internal/starter", "internal/glob", "internal/llm", "internal/tool"},
 	"node":                        {"agent", "executor", "executor/query", "executor/runner", "fold", "outbox", "relay", "internal/devbroker", "internal/glob", "internal/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"examples/embed/follow":       {"fold"},
 	"internal/e2e":                {},
 	"executor":                    {"executor/admin", "executor/query", "executor/internal/calls", "executor/internal/ticker", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
 	"executor/internal/ticker":    {"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite"},
+	"internal/report":             {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/llm", "internal/record", "internal/sqlite"},
 	"internal/schedule":           {},
 	"executor/internal/salvage":   {"executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
 	"executor/admin":              {"executor/query", "executor/runner", "executor/internal/calls", "executor/internal/salvage", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 )
 
@@ -71,8 +70,8 @@ complete arguments and results. The flags that select calls are not read from th
 		if c.Flags().Changed("limit") && f.Limit < 1 {
 			return usagef("--limit must be at least 1")
 		}
-		if f.Statuses, err = parseCallStatuses(statuses); err != nil {
-			return err
+		if f.Statuses, err = report.CallStatuses(statuses); err != nil {
+			return usagef("--status: %w", err)
 		}
 		f.Tenant = a.tenant
 		return a.withNodeFor(c, untimed, true, func(ctx context.Context, store *sqlite.Store) error {
@@ -80,22 +79,6 @@ complete arguments and results. The flags that select calls are not read from th
 		})
 	}
 	return c
-}
-
-func parseCallStatuses(values []string) (statuses []string, err error) {
-	for _, value := range values {
-		for status := range strings.SplitSeq(value, ",") {
-			switch status = strings.TrimSpace(status); {
-			case status == "all":
-				statuses = append(statuses, query.CallStatuses...)
-			case slices.Contains(query.CallStatuses, status):
-				statuses = append(statuses, status)
-			default:
-				return nil, usagef("--status: %q is not %s or all", status, strings.Join(query.CallStatuses, ", "))
-			}
-		}
-	}
-	return statuses, nil
 }
 
 // printCalls prints the calls that follow the one with the ID after. f.Limit applies to the whole list, and 0 means no limit.
@@ -119,8 +102,8 @@ func (a *app) printCalls(ctx context.Context, store *sqlite.Store, f query.CallF
 			return nil, false, err
 		}
 		if len(calls) == 0 {
-			if printed == 0 && f.Run != "" && f.Tenant != "" { // distinguish an empty list from an unknown run
-				err = knownRun(ctx, store, f.Tenant, f.Run)
+			if printed == 0 {
+				err = noRun(report.CheckRun(ctx, store, f.Tenant, f.Run))
 			}
 			return nil, false, err
 		}
@@ -130,7 +113,7 @@ func (a *app) printCalls(ctx context.Context, store *sqlite.Store, f query.CallF
 		f.After, after, printed = last.Row, last.ID, printed+len(calls)
 		truncated = more && printed == limit
 		if a.output != "table" {
-			err = readResults(ctx, store, calls)
+			err = report.ReadResults(ctx, store, calls)
 		}
 		return calls, more && !truncated, err
 	})
@@ -138,21 +121,6 @@ func (a *app) printCalls(ctx context.Context, store *sqlite.Store, f query.CallF
 		fmt.Fprintf(a.Stderr, "more calls follow; list them with --after %s\n", after)
 	}
 	return err
-}
-
-// readResults adds the results to calls from query.Calls. A call that retention has deleted in the meantime gets none.
-func readResults(ctx context.Context, store *sqlite.Store, calls []query.CallInfo) error {
-	for i := range calls {
-		if calls[i].Outcome != "ok" {
-			continue
-		}
-		full, err := query.ReadCall(ctx, store, calls[i].ID)
-		if err != nil && !errors.Is(err, executor.ErrNotFound) {
-			return err
-		}
-		calls[i].Result = full.Result
-	}
-	return nil
 }
 
 func (a *app) callsShow() *cobra.Command {

@@ -5,21 +5,15 @@ import (
 	"strings"
 
 	"postrider/executor/query"
+	"postrider/internal/report"
 )
 
 var callLayout = layout[query.CallInfo]{
 	tableHead: []string{"ID", "TENANT", "RUN", "STEP", "TOOL", "STATUS", "OUTCOME", "UPDATED", "ARGS", "NOTE"},
 	tableRow: func(c *query.CallInfo) []string {
-		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, timestamp(c.UpdatedUS), truncate(string(c.Args), 60), callNote(c)}
+		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, report.Timestamp(c.UpdatedUS), truncate(string(c.Args), 60), callNote(c)}
 	},
-	json: func(c *query.CallInfo, b []byte) []byte { return append(b, callJSON(c)...) },
-}
-
-func callJSON(c *query.CallInfo) []byte {
-	return object("id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "branch", c.Branch, "step", c.Step, "call_id", c.CallID,
-		"tool", c.Tool, "args", raw(c.Args), "status", c.Status, "outcome", c.Outcome, "result", rawOrNull(c.Result), "error", c.Error,
-		"attempts", c.Attempts, "approved", c.Approved, "undone", c.Undone, "replayed", c.Replayed, "waits_for", c.WaitsFor,
-		"correlation", c.Correlation, "created_at", timestampOrNull(c.CreatedUS), "updated_at", timestampOrNull(c.UpdatedUS))
+	json: func(c *query.CallInfo, b []byte) []byte { return append(b, report.Call(c)...) },
 }
 
 // callNote summarizes why a call has failed or does not proceed.
@@ -40,10 +34,10 @@ func callNote(c *query.CallInfo) string {
 // printCall prints a call for calls show. It truncates nothing, because an approval covers all arguments.
 func (a *app) printCall(c *query.CallInfo) error {
 	if a.output != "table" {
-		return a.printJSON(callJSON(c))
+		return a.printJSON(report.Call(c))
 	}
 	pairs := []string{"id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "step", number(c.Step), "call id", c.CallID,
-		"created", timestamp(c.CreatedUS), "updated", timestamp(c.UpdatedUS), "attempts", number(c.Attempts), "approved", yesNo(c.Approved),
+		"created", report.Timestamp(c.CreatedUS), "updated", report.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts), "approved", yesNo(c.Approved),
 		"tool", c.Tool, "args", string(c.Args), "status", c.Status}
 	for _, p := range [][2]string{{"outcome", c.Outcome}, {"result", string(c.Result)}, {"error", c.Error}, {"waits for", c.WaitsFor}} {
 		if p[1] != "" {

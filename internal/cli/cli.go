@@ -134,7 +134,7 @@ Exit codes:
 	help := a.helpCommand(root)
 	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.devCommand())
 	addCommandGroup(root, "Run a node", a.serveCommand(), a.relayCommand())
-	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand())
+	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand(), a.auditCommand())
 	addCommandGroup(root, "Consume events", a.foldCommand())
 	addCommandGroup(root, "Maintain a database", a.doctorCommand(), a.backupCommand(), a.restoreCommand())
 	addCommandGroup(root, "Other", a.benchCommand(), a.versionCommand(), a.completion(root))

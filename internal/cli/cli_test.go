@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -13,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor/query"
+	"postrider/internal/report"
 	"postrider/node"
 )
 
@@ -79,7 +78,7 @@ func TestEscapeRemovesTerminalControlCodes(t *testing.T) {
 
 func TestObjectKeepsRawBytes(t *testing.T) {
 	state := "{ \"a\" : 1.0,\n \"b\":\"<&>\\u0041\", \"big\":12345678901234567890 }"
-	got := string(object("run", "<r>", "state", raw(state), "n", int64(1)))
+	got := string(report.Object("run", "<r>", "state", report.Raw(state), "n", int64(1)))
 	if want := `{"run":"<r>","state":` + state + `,"n":1}`; got != want {
 		t.Errorf("object: %s, want %s", got, want)
 	}
@@ -88,48 +87,6 @@ func TestObjectKeepsRawBytes(t *testing.T) {
 		a := &app{Stdout: &out, output: form}
 		if err := a.printJSON([]byte(state)); err != nil || out.String() != want {
 			t.Errorf("-o %s: %v, %q, want %q", form, err, out.String(), want)
-		}
-	}
-}
-
-// encoding/json does not escape DEL, C1 controls or bidirectional controls. The CLI escapes them in the values that it encodes
-// itself, and leaves raw JSON unchanged.
-func TestControlCharactersAreEscapedInJSON(t *testing.T) {
-	text := "a\x7f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069\u00a0é\x1b<&>\xff\U0001f600"
-	want := `"a\u007f\u0080\u009b31m\u009f\u061c\u200f\u202e\u2069` + "\u00a0é" + `\u001b<&>\ufffd` + "\U0001f600" + `"`
-	if got := string(appendJSON(nil, text)); got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
-	var back string
-	if err := json.Unmarshal([]byte(want), &back); err != nil || back != strings.ToValidUTF8(text, "\ufffd") {
-		t.Errorf("%q, %v", back, err)
-	}
-	if got := string(object("k\x7f", raw("\"\u009b\u202e\""))); got != `{"k\u007f":"`+"\u009b\u202e"+`"}` {
-		t.Errorf("%q", got)
-	}
-}
-
-func TestStatusChangesArePrinted(t *testing.T) {
-	rest := func(status, lastError string, wake, claim int64) string {
-		return statusKey(&query.Tailed{RunInfo: query.RunInfo{Status: status, LastError: lastError, WakeUS: wake}, Claim: claim})
-	}
-	for _, status := range []string{"idle", "ready", "running"} {
-		if got := rest(status, "", 0, 1); got != "" {
-			t.Errorf("status %s has key %q, want none so that it is not printed", status, got)
-		}
-	}
-	if rest("waiting", "", 5, 1) != rest("waiting", "", 5, 2) {
-		t.Error("an unchanged timer would be printed again after each step")
-	}
-	for name, pair := range map[string][2]string{
-		"another timer":    {rest("waiting", "", 5, 1), rest("waiting", "", 6, 1)},
-		"an error":         {rest("waiting", "", 5, 1), rest("waiting", "x", 5, 1)},
-		"a second pause":   {rest("paused", "x", 0, 1), rest("paused", "x", 0, 3)},
-		"another reason":   {rest("paused", "x", 0, 1), rest("paused", "y", 0, 1)},
-		"done, not failed": {rest("done", "", 0, 1), rest("failed", "", 0, 1)},
-	} {
-		if pair[0] == pair[1] || pair[0] == "" || pair[1] == "" {
-			t.Errorf("%s: keys are %q, want two different non-empty keys", name, pair)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/fold"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/internal/starter"
 	"postrider/outbox"
@@ -29,7 +30,7 @@ var choices = map[string][]string{
 	"on-exhausted": {"pause", "dead-letter"},
 	"on-poison":    {"dead-letter", "hold"},
 	"state":        append(slices.Clone(outbox.States), "all"),
-	"kind":         kinds,
+	"kind":         report.RecordKinds,
 	"lang":         starter.Names(),
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/report"
 	"postrider/internal/tool"
 	"postrider/node"
 )
@@ -161,7 +162,7 @@ func (a *app) printFindings(all []finding) error {
 	}
 	out := list{app: a}
 	for _, f := range all {
-		if err := out.add(object("check", f.check, "state", f.state, "what", f.detail, "do", f.hint)); err != nil {
+		if err := out.add(report.Object("check", f.check, "state", f.state, "what", f.detail, "do", f.hint)); err != nil {
 			return err
 		}
 	}

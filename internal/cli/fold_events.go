@@ -2,14 +2,12 @@ package cli
 
 import (
 	"context"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
-	"postrider/internal/units"
+	"postrider/internal/report"
 )
 
 // eventsFlags holds the options of fold events.
@@ -92,10 +90,10 @@ The command's own flags are not read from the environment.`,
 
 // parsePeriod parses --since and --until. An empty value gives the zero time.
 func parsePeriod(since, until string, now time.Time) (from, to time.Time, err error) {
-	if from, err = parsePastTime(since, now); err != nil {
+	if from, err = report.ParsePastTime(since, now); err != nil {
 		return from, to, withHint(usagef("--since: %w", err), pastTimeHint)
 	}
-	if to, err = parsePastTime(until, now); err != nil {
+	if to, err = report.ParsePastTime(until, now); err != nil {
 		return from, to, withHint(usagef("--until: %w", err), pastTimeHint)
 	}
 	if !to.IsZero() && from.After(to) {
@@ -105,22 +103,6 @@ func parsePeriod(since, until string, now time.Time) (from, to time.Time, err er
 }
 
 const pastTimeHint = "give a time with an offset, such as 2030-01-01T06:00:00Z, or a duration before now, such as 90m or 7d"
-
-// parsePastTime parses a time, "now", or a duration before now. The duration may be written as 1h, -1h or "1h ago".
-func parsePastTime(s string, now time.Time) (time.Time, error) {
-	s = strings.TrimSpace(s)
-	duration := strings.TrimSpace(strings.TrimSuffix(strings.TrimPrefix(s, "-"), "ago"))
-	switch {
-	case s == "":
-		return time.Time{}, nil
-	case strings.EqualFold(s, "now"):
-		return now, nil
-	case strings.ContainsAny(duration, "-:/") || duration != "0" && !strings.ContainsFunc(duration, unicode.IsLetter):
-		return units.ParseTime(s)
-	}
-	d, err := units.ParseDuration(duration)
-	return now.Add(-d), err
-}
 
 func (a *app) listEvents(ctx context.Context, f *fold.Fold, o eventsFlags) error {
 	printed := 0
@@ -139,11 +121,11 @@ func eventLayout() layout[fold.Event] {
 	return layout[fold.Event]{
 		tableHead: []string{"TIME", "TENANT", "NODE", "RUN", "LSN", "TYPE", "SUBJECT", "DATA"},
 		tableRow: func(e *fold.Event) []string {
-			return []string{eventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type, truncate(e.Subject, 80), truncate(string(e.Data), 200)}
+			return []string{report.EventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type, truncate(e.Subject, 80), truncate(string(e.Data), 200)}
 		},
 		csvHead: []string{"tenant", "node", "database", "run", "branch", "lsn", "step", "type", "subject", "time", "correlation", "data"},
 		csvRow: func(e *fold.Event) []string {
-			return append(csvBranch(e), number(e.LSN), number(e.Step), csvText(e.Type), csvText(e.Subject), eventTime(e.Time), csvText(e.Correlation), csvData(e.Data))
+			return append(csvBranch(e), number(e.LSN), number(e.Step), csvText(e.Type), csvText(e.Subject), report.EventTime(e.Time), csvText(e.Correlation), csvData(e.Data))
 		},
 		json: (*fold.Event).AppendJSON,
 	}

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/report"
 )
 
 func (a *app) foldNodes() *cobra.Command {
@@ -48,12 +48,6 @@ The running fold records a change of status within about a second, and the next 
 }
 
 func nodeLayout() layout[fold.NodeInfo] {
-	seconds := func(d *time.Duration) string {
-		if d == nil {
-			return ""
-		}
-		return strconv.FormatFloat(d.Seconds(), 'f', 6, 64)
-	}
 	return layout[fold.NodeInfo]{
 		tableHead: []string{"NODE", "STATUS", "LAST SEEN", "DELAY", "UNCONFIRMED", "INCOMPLETE", "PARKED"},
 		tableRow: func(n *fold.NodeInfo) []string {
@@ -64,16 +58,15 @@ func nodeLayout() layout[fold.NodeInfo] {
 			if n.Delay != nil {
 				delay = n.Delay.Round(time.Millisecond).String()
 			}
-			return []string{n.Node, status, optionalTime(n.LastSeen), delay, number(n.Unconfirmed), number(n.IncompleteRuns), number(n.Parked)}
+			return []string{n.Node, status, report.OptionalTime(n.LastSeen), delay, number(n.Unconfirmed), number(n.IncompleteRuns), number(n.Parked)}
 		},
 		csvHead: []string{"node", "status", "announced", "last_seen_at", "delay_seconds", "unconfirmed", "incomplete_runs", "parked"},
 		csvRow: func(n *fold.NodeInfo) []string {
-			return []string{csvText(n.Node), n.Status, n.Announced, optionalTime(n.LastSeen), seconds(n.Delay), number(n.Unconfirmed),
+			return []string{csvText(n.Node), n.Status, n.Announced, report.OptionalTime(n.LastSeen), report.Seconds(n.Delay), number(n.Unconfirmed),
 				number(n.IncompleteRuns), number(n.Parked)}
 		},
 		json: func(n *fold.NodeInfo, dst []byte) []byte {
-			return append(dst, object("node", n.Node, "status", n.Status, "announced", orNull(n.Announced), "last_seen_at", orNull(optionalTime(n.LastSeen)),
-				"delay_seconds", raw(cmp.Or(seconds(n.Delay), "null")), "unconfirmed", n.Unconfirmed, "incomplete_runs", n.IncompleteRuns, "parked", n.Parked)...)
+			return append(dst, report.FoldNode(n)...)
 		},
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -88,7 +89,7 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 				return err
 			}
 			if a.output != "table" {
-				err = a.printJSON(appendJSON(nil, v))
+				err = a.printJSON(report.AppendJSON(nil, v))
 			} else if err = a.verification(v); err == nil && v.Postgres != nil {
 				err = a.postgresComparison(v.Postgres)
 			}

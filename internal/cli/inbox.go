@@ -2,18 +2,14 @@ package cli
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 )
 
@@ -57,24 +53,12 @@ The N column is the number to pass to inbox requeue and inbox drop.`,
 	c.Flags().StringArrayVar(&states, "state", nil, "list only inputs in this `STATE`, or all; may be repeated (default: unfinished inputs)")
 	a.inputFlags(c, &f)
 	must(c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(append(slices.Clone(query.InputStates), "all"), cobra.ShellCompDirectiveNoFileComp)))
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		for _, s := range states {
-			if s != "all" && !slices.Contains(query.InputStates, s) {
-				return usagef("--state: %q is not %s or all", s, strings.Join(query.InputStates, ", "))
-			}
-		}
-		switch {
-		case len(states) == 0:
-			f.States = query.InputStates[:query.LiveStates]
-		case !slices.Contains(states, "all"):
-			f.States = states
-		case f.Run != "":
-			f.States = query.InputStates
-		default:
-			f.States = slices.DeleteFunc(slices.Clone(query.InputStates), func(s string) bool { return s == query.InputConsumed })
-		}
-		if slices.Contains(f.States, query.InputConsumed) && f.Run == "" {
+	c.RunE = func(c *cobra.Command, _ []string) (err error) {
+		switch f.States, err = report.InputStates(states, f.Run); {
+		case errors.Is(err, report.ErrNeedsRun):
 			return usagef("--state consumed requires --run RUN")
+		case err != nil:
+			return usagef("--state: %w", err)
 		}
 		return a.listInputs(c, f, inboxColumns)
 	}
@@ -135,7 +119,7 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 		reason = query.Cause(in.LastError)
 	}
 	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": truncate(in.ID, 80), "TYPE": truncate(in.Type, 80), "STATE": in.State,
-		"DUE": timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": timestamp(in.NextUS), "FROM": truncate(in.Source, 120), "DIED": timestamp(in.EndedUS),
+		"DUE": report.Timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": report.Timestamp(in.NextUS), "FROM": truncate(in.Source, 120), "DIED": report.Timestamp(in.EndedUS),
 		"WHY": truncate(query.Cause(reason), 200)}
 	row := make([]string, len(columns))
 	for i, name := range columns {
@@ -182,16 +166,16 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 					row = append(row, truncate(string(in.Data), 200))
 				}
 				rows = append(rows, row)
-			} else if err := out.add(object(inputPairs(in, f.Data)...)); err != nil {
+			} else if err := out.add(report.Input(in, f.Data)); err != nil {
 				return err
 			}
 			f.After = in.Row
 		}
 		listed, left = listed+len(inputs), left-len(inputs)
 	}
-	if listed == 0 && f.Run != "" && f.Tenant != "" { // distinguish an empty list from an unknown run
-		if err := knownRun(ctx, store, f.Tenant, f.Run); err != nil {
-			return err
+	if listed == 0 {
+		if err := report.CheckRun(ctx, store, f.Tenant, f.Run); err != nil {
+			return noRun(err)
 		}
 	}
 	var err error
@@ -207,44 +191,4 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 		fmt.Fprintf(a.Stderr, "more inputs follow; list them with --after %d\n", f.After)
 	}
 	return err
-}
-
-// knownRun returns an error unless a run with this name, or an input for it, exists. Inputs count because those for other
-// nodes and malformed ones have no local run.
-func knownRun(ctx context.Context, store *sqlite.Store, tenant, run string) error {
-	_, err := query.TailFrom(ctx, store, tenant, run, 0)
-	if !errors.Is(err, executor.ErrNotFound) {
-		return err
-	}
-	inputs, _, other := query.Inputs(ctx, store, query.InputFilter{Tenant: tenant, Run: run, States: query.InputStates, Limit: 1})
-	if other != nil {
-		return other
-	}
-	if len(inputs) == 0 {
-		return noRun(err)
-	}
-	return nil
-}
-
-// inputPairs returns the JSON fields of an input as arguments for object.
-func inputPairs(in *query.InputInfo, data bool) []any {
-	pairs := []any{"n", in.Row, "tenant", in.Tenant, "run", in.Run, "agent", in.Agent, "node", in.Node, "id", in.ID, "type", in.Type, "source", in.Source,
-		"state", in.State, "reason", in.Reason, "attempts", in.Attempts, "last_error", in.LastError, "next_try_at", timestampOrNull(in.NextUS),
-		"arrived_at", timestampOrNull(in.ArrivedUS), "due_at", timestampOrNull(in.DueUS), "expires_at", timestampOrNull(in.ExpiresUS), "ended_at", timestampOrNull(in.EndedUS),
-		"branch", in.Branch, "step", in.Step, "hops", in.Hops, "correlation", in.Correlation, "causation", in.Causation, "traceparent", in.Trace}
-	if data {
-		pairs = append(pairs, payload(in.Data)...)
-	}
-	if json.Valid([]byte(in.Attributes)) {
-		pairs = append(pairs, "attributes", raw([]byte(in.Attributes)))
-	}
-	return pairs
-}
-
-// payload returns data as arguments for object: unchanged under "data" if it is valid JSON, otherwise under "data_base64".
-func payload(data []byte) []any {
-	if utf8.Valid(data) && json.Valid(data) {
-		return []any{"data", raw(data)}
-	}
-	return []any{"data_base64", base64.StdEncoding.EncodeToString(data)}
 }

@@ -6,12 +6,9 @@ import (
 	"context"
 	"math"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-
-	"postrider/internal/record"
 )
 
 // printsCSV is the annotation of the commands that accept -o csv.
@@ -131,22 +128,3 @@ func printPages[T any](ctx context.Context, out *listing[T], read func(ctx conte
 
 // pageTimeout bounds the read of one page. A filter that matches little has to search the whole fold.
 const pageTimeout = 10 * databaseTimeout
-
-// eventTime formats a time like the column time of the view events. Unlike timestamp, it also prints the start of 1970.
-func eventTime(t time.Time) string { return string(record.AppendTime(nil, t.UnixMicro())) }
-
-// optionalTime is like eventTime, but returns "" for the zero time.
-func optionalTime(t time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return eventTime(t)
-}
-
-// orNull returns nil (JSON null) for an empty text.
-func orNull(s string) any {
-	if s == "" {
-		return nil
-	}
-	return s
-}

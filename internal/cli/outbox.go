@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor/query"
-	"postrider/internal/record"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -21,9 +19,6 @@ func (a *app) outboxCommand() *cobra.Command {
 		Example: "  postrider outbox ls\n  postrider outbox stats -o json\n  postrider outbox dead\n  postrider outbox requeue 17\n  postrider outbox drop --run run-1",
 	}, a.outboxLs(), a.outboxDead(), a.outboxRequeue(), a.outboxDrop(), a.outboxStats(), a.outboxFolds(), a.outboxForget())
 }
-
-// kinds lists the record kinds.
-var kinds = []string{"event", "command", "message"}
 
 // maxListed is the maximum --limit. A list is read in one snapshot and held in memory.
 const maxListed = 10_000
@@ -58,24 +53,17 @@ of the next retry and the last error.`,
 	c.Flags().StringVar(&f.Type, "type", "", "list only records of this `TYPE`")
 	c.Flags().IntVar(&f.Limit, "limit", f.Limit, fmt.Sprintf("maximum `NUMBER` of records to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		switch {
-		case f.Kind != "" && !slices.Contains(kinds, f.Kind):
+		case f.Kind != "" && !slices.Contains(report.RecordKinds, f.Kind):
 			return usagef("--kind: %q is not event, command or message", f.Kind)
 		case f.Limit < 1 || f.Limit > maxListed:
 			return usagef("--limit: %d is out of range (1 to %d)", f.Limit, maxListed)
 		case f.After < 0:
 			return usagef("--after: %d is negative", f.After)
 		}
-		for _, s := range f.States {
-			if s != "all" && !slices.Contains(outbox.States, s) {
-				return usagef("--state: %q is not %s or all", s, strings.Join(outbox.States, ", "))
-			}
-		}
-		if len(f.States) == 0 {
-			f.States = slices.DeleteFunc(slices.Clone(outbox.States), func(s string) bool { return s == "shipped" })
-		} else if slices.Contains(f.States, "all") {
-			f.States = outbox.States
+		if f.States, err = report.RecordStates(f.States); err != nil {
+			return usagef("--state: %w", err)
 		}
 		f.Tenant = a.tenant
 		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error { return a.listRecords(ctx, store, f) })
@@ -84,36 +72,27 @@ of the next retry and the last error.`,
 }
 
 func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Filter) error {
-	box := outbox.New(store, "")
-	records, more, err := box.List(ctx, f)
+	records, more, err := report.ReadRecords(ctx, store, f)
 	if sqlite.IsDamage(err) {
-		return explainDamage(ctx, box, err)
+		return explainDamage(ctx, outbox.New(store, ""), err)
 	}
 	if err != nil {
-		return err
-	}
-	if len(records) == 0 && f.Run != "" && f.Run != record.NodeRun && f.Tenant != "" { // distinguish an empty list from an unknown run
-		if _, err := query.TailFrom(ctx, store, f.Tenant, f.Run, 0); err != nil {
-			return noRun(err)
-		}
+		return noRun(err)
 	}
 	out := list{app: a}
 	var rows [][]string
 	showErrors := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
 	for _, r := range records {
 		if a.output == "table" {
-			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, truncate(r.Destination, 120), r.State, timestamp(r.RecordedUS),
+			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, truncate(r.Destination, 120), r.State, report.Timestamp(r.RecordedUS),
 				number(r.Bytes)}
 			if showErrors {
-				row = append(row, number(r.Deliveries), number(r.Attempts), timestamp(r.NextUS), truncate(r.LastError, 200))
+				row = append(row, number(r.Deliveries), number(r.Attempts), report.Timestamp(r.NextUS), truncate(r.LastError, 200))
 			}
 			rows = append(rows, row)
 			continue
 		}
-		err := out.add(object("id", r.ID, "tenant", r.Tenant, "run", r.Run, "branch", r.Branch, "gen", r.Gen, "lsn", r.LSN, "step", r.Step, "kind", r.Kind,
-			"type", r.Type, "destination", r.Destination, "state", r.State, "recorded_at", timestampOrNull(r.RecordedUS), "data_bytes", r.Bytes,
-			"deliveries", r.Deliveries, "attempts", r.Attempts, "first_error", r.FirstError, "last_error", r.LastError,
-			"next_try_at", timestampOrNull(r.NextUS), "died_at", timestampOrNull(r.DiedUS)))
+		err := out.add(report.Record(&r))
 		if err != nil {
 			return err
 		}
@@ -151,22 +130,16 @@ func (a *app) outboxStats() *cobra.Command {
 		Args:    a.noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
-				node, err := sqlite.ReadNode(ctx, store)
-				if err != nil {
-					return err
-				}
-				s, err := outbox.New(store, node.Name).Stats(ctx, a.tenant)
+				s, err := report.ReadStats(ctx, store, a.tenant)
 				if err != nil {
 					return err
 				}
 				if a.output != "table" {
-					return a.printJSON(object("pending", s.Pending, "pending_bytes", s.PendingBytes, "shipped", s.Shipped, "withheld", s.Withheld,
-						"dead", s.Dead, "expired", s.Expired, "oldest_pending_at", timestampOrNull(s.OldestUS), "dropped", s.Dropped, "unreceipted", s.Unreceipted,
-						"superseded", s.Superseded))
+					return a.printJSON(report.Stats(&s))
 				}
 				return a.table([]string{"PENDING", "PENDING BYTES", "SHIPPED", "WITHHELD", "DEAD", "DROPPED", "EXPIRED", "UNRECEIPTED", "SUPERSEDED", "OLDEST PENDING"},
 					[][]string{{number(s.Pending), number(s.PendingBytes), number(s.Shipped), number(s.Withheld), number(s.Dead), number(s.Dropped), number(s.Expired),
-						number(s.Unreceipted), number(s.Superseded), timestamp(s.OldestUS)}})
+						number(s.Unreceipted), number(s.Superseded), report.Timestamp(s.OldestUS)}})
 			})
 		},
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -58,8 +59,8 @@ func (a *app) listCauses(ctx context.Context, store *sqlite.Store, f outbox.Filt
 	var rows [][]string
 	for _, s := range causes {
 		if a.output == "table" {
-			rows = append(rows, []string{number(s.Records), timestamp(s.FirstUS), timestamp(s.LastUS), truncate(s.Cause, 200)})
-		} else if err := out.add(object("records", s.Records, "first_at", timestampOrNull(s.FirstUS), "last_at", timestampOrNull(s.LastUS), "cause", s.Cause)); err != nil {
+			rows = append(rows, []string{number(s.Records), report.Timestamp(s.FirstUS), report.Timestamp(s.LastUS), truncate(s.Cause, 200)})
+		} else if err := out.add(report.DeadCause(&s)); err != nil {
 			return err
 		}
 	}

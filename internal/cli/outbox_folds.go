@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -42,20 +43,9 @@ func (a *app) printFolds(folds []outbox.FoldStatus) error {
 	out := list{app: a}
 	var rows [][]string
 	for _, f := range folds {
-		state, oldest, lag := "ok", "-", f.ShipSeq-f.ConfirmedSeq
-		switch {
-		case f.LostUS != 0:
-			state = "lost"
-		case f.AtRisk:
-			state = "at-risk"
-		}
-		if f.OldestUS != 0 {
-			oldest = timestamp(f.OldestUS)
-		}
 		if a.output == "table" {
-			rows = append(rows, []string{f.Name, state, number(f.ConfirmedSeq), number(lag), oldest, timestamp(f.SeenUS)})
-		} else if err := out.add(object("fold", f.Name, "state", state, "confirmed_seq", f.ConfirmedSeq, "lag", lag,
-			"oldest_unconfirmed_at", timestampOrNull(f.OldestUS), "last_seen_at", timestampOrNull(f.SeenUS))); err != nil {
+			rows = append(rows, []string{f.Name, report.FoldState(&f), number(f.ConfirmedSeq), number(f.ShipSeq - f.ConfirmedSeq), report.Timestamp(f.OldestUS), report.Timestamp(f.SeenUS)})
+		} else if err := out.add(report.KnownFold(&f)); err != nil {
 			return err
 		}
 	}
@@ -85,7 +75,7 @@ A node also forgets a fold that has sent no request for --keep-shipped plus 7 da
 			case err != nil:
 				return err
 			case a.output != "table":
-				return a.printJSON(appendJSON(nil, map[string]string{"forgotten": args[0]}))
+				return a.printJSON(report.Forgotten(args[0]))
 			}
 			return a.fields("forgotten", args[0])
 		})

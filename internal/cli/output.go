@@ -1,13 +1,10 @@
 package cli
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -79,45 +76,6 @@ func (a *app) blank() error {
 	return err
 }
 
-// raw is JSON that object copies byte for byte. A json.RawMessage would be compacted and escaped.
-type raw []byte
-
-// object builds a JSON object from alternating names and values.
-func object(pairs ...any) []byte {
-	b := []byte{'{'}
-	for i := 0; i < len(pairs); i += 2 {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = append(appendJSON(b, pairs[i]), ':')
-		if v, ok := pairs[i+1].(raw); ok {
-			b = append(b, v...)
-		} else {
-			b = appendJSON(b, pairs[i+1])
-		}
-	}
-	return append(b, '}')
-}
-
-// appendJSON appends v to b as JSON. Unlike json.Marshal, it does not escape HTML characters. It does escape DEL, bidirectional
-// controls and the C1 controls (U+0080 to U+009F), some of which start a terminal escape sequence just as ESC [ does.
-func appendJSON(b []byte, v any) []byte {
-	w := bytes.NewBuffer(nil)
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		panic(err) // callers pass only strings, numbers and structs of them, which always encode
-	}
-	for _, r := range string(w.Bytes()[:w.Len()-1]) { // omit Encode's newline; the output is always valid UTF-8
-		if r >= 0x7f && r < 0xa0 || unicode.Is(unicode.Bidi_Control, r) {
-			b = fmt.Appendf(b, `\u%04x`, r)
-		} else {
-			b = utf8.AppendRune(b, r)
-		}
-	}
-	return b
-}
-
 // printJSON prints one JSON value: unchanged for -o json, on one line for -o jsonl.
 func (a *app) printJSON(value []byte) error {
 	if a.output == "jsonl" {
@@ -168,22 +126,6 @@ func (l *list) end() error {
 	}
 	_, err := l.app.Stdout.Write([]byte(after))
 	return err
-}
-
-// timestamp formats Unix microseconds as RFC 3339 in UTC. It returns "" for 0.
-func timestamp(us int64) string {
-	if us == 0 {
-		return ""
-	}
-	return time.UnixMicro(us).UTC().Format("2006-01-02T15:04:05.000000Z07:00")
-}
-
-// timestampOrNull is like timestamp, but returns nil (JSON null) for 0.
-func timestampOrNull(us int64) any {
-	if us == 0 {
-		return nil
-	}
-	return timestamp(us)
 }
 
 func number(n int64) string { return strconv.FormatInt(n, 10) }

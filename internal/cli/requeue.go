@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -12,6 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 )
 
@@ -111,9 +110,9 @@ func (a *app) operation(name, short, long, example string,
 			if err != nil {
 				return operationHint(group, err)
 			}
-			if len(all) == 0 && which.Run != "" && a.tenant != "" {
-				if err := knownRun(ctx, store, a.tenant, which.Run); err != nil {
-					return err
+			if len(all) == 0 {
+				if err := report.CheckRun(ctx, store, a.tenant, which.Run); err != nil {
+					return noRun(err)
 				}
 			}
 			return a.printHandled(group, name, all)
@@ -143,30 +142,16 @@ func operationHint(group string, err error) error {
 }
 
 func (a *app) printHandled(group, action string, all []admin.Handled) error {
-	done := action + map[string]string{"requeue": "d", "drop": "ped"}[action]
-	var refused error
-	n := 0
-	for _, h := range all {
-		if h.Refused != nil {
-			n++
-			refused = cmp.Or(refused, error(h.Refused))
-		}
-	}
-	if n > 0 && n == len(all) { // the command fails only if every item was rejected
-		return operationHint(group, fmt.Errorf("none of the %d dead letters can be %s: %w", n, done, refused))
+	if err := report.AllRefused(action, all); err != nil {
+		return operationHint(group, err)
 	}
 	out := list{app: a}
 	var rows [][]string
 	for _, h := range all {
-		result, note := done, ""
-		if h.Refused != nil {
-			result, note = "left", h.Refused.Text
-		} else if h.NoExpiry {
-			note = "its expiry time had passed and was removed"
-		}
 		if a.output == "table" {
+			result, note := report.HandledResult(action, &h)
 			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, truncate(h.ID, 80), result, truncate(note, 300)})
-		} else if err := out.add(object("n", h.Row, "tenant", h.Tenant, "run", h.Run, "id", h.ID, "result", result, "note", note)); err != nil {
+		} else if err := out.add(report.Handled(action, &h)); err != nil {
 			return err
 		}
 	}

@@ -3,13 +3,13 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 )
 
@@ -52,22 +52,13 @@ postrider inbox drop N instead.`,
 		if !all {
 			return resumeOne(c, given)
 		}
-		if len(agents) == 0 {
-			agents = []string{""} // every agent
-		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			var resumed []admin.Resumed
-			var err error
-			for i := 0; i < len(agents) && err == nil; i++ {
-				var some []admin.Resumed
-				some, err = admin.ResumeAll(ctx, store, a.tenant, agents[i], c.Flag("reason").Value.String())
-				resumed = append(resumed, some...)
-			}
+			resumed, err := report.ResumeAll(ctx, store, a.tenant, agents, c.Flag("reason").Value.String())
 			switch {
 			case err == nil:
 				return a.printResumed(resumed)
 			case len(resumed) > 0:
-				return withHint(fmt.Errorf("stopped after resuming %d runs: %w", len(resumed), err), "run the command again to resume the others")
+				return withHint(err, "run the command again to resume the others")
 			case errors.Is(err, executor.ErrNotFound):
 				return withHint(err, "run postrider runs ls --tenant '' to list all runs with their agents")
 			}
@@ -87,7 +78,7 @@ func (a *app) printResumed(resumed []admin.Resumed) error {
 	}
 	out := list{app: a}
 	for _, r := range resumed {
-		if err := out.add(appendJSON(nil, r)); err != nil {
+		if err := out.add(report.AppendJSON(nil, r)); err != nil {
 			return err
 		}
 	}

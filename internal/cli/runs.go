@@ -10,7 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/llm"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 )
 
@@ -44,12 +44,10 @@ func (a *app) runsLs() *cobra.Command {
 					for _, r := range runs {
 						if a.output == "table" {
 							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), timestamp(r.UpdatedUS), truncate(query.Cause(r.LastError), 120)})
+								number(r.Dead), report.Timestamp(r.UpdatedUS), truncate(query.Cause(r.LastError), 120)})
 							continue
 						}
-						err := out.add(object("tenant", r.Tenant, "run", r.Run, "agent", r.Agent, "status", r.Status, "branch", r.Branch, "gen", r.Gen,
-							"step", r.Step, "lsn", r.LSN, "pending", r.Pending, "dead", r.Dead, "attempts", r.Attempts, "last_error", r.LastError,
-							"wake_at", timestampOrNull(r.WakeUS), "updated_at", timestampOrNull(r.UpdatedUS)))
+						err := out.add(report.Run(&r))
 						if err != nil {
 							return err
 						}
@@ -94,27 +92,12 @@ the input that directly caused the row's record or input. An external input has 
 				return err
 			}
 			return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
-				d, err := query.Show(ctx, store, a.tenant, given[0])
+				d, err := report.ReadRun(ctx, store, a.tenant, given[0])
 				if err != nil {
 					return noRun(err)
 				}
-				links, err := query.Chain(ctx, store, a.tenant, given[0], chainSteps)
-				if err != nil {
-					return noRun(err)
-				}
-				calls, err := unfinishedCalls(ctx, store, a.tenant, given[0])
-				if err != nil {
-					return err
-				}
-				usage, isLLM := llm.UsageOf(d.State)
 				if a.output != "table" {
-					pairs := []any{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
-						"step", d.Step, "lsn", d.LSN, "state", raw(d.State), "branches", d.Branches, "chain", chainJSON(links),
-						"pending", d.Pending, "dead", d.Dead, "attempts", d.Attempts, "last_error", d.LastError, "wake_at", timestampOrNull(d.WakeUS)}
-					if isLLM {
-						pairs = append(pairs, "usage", usage)
-					}
-					return a.printJSON(object(append(pairs, callPairs(calls)...)...))
+					return a.printJSON(d.JSON())
 				}
 				pairs := []string{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
@@ -122,15 +105,15 @@ the input that directly caused the row's record or input. An external input has 
 					pairs = append(pairs, "attempts", number(d.Attempts), "last error", truncate(d.LastError, 1000))
 				}
 				if d.WakeUS != 0 {
-					pairs = append(pairs, "wakes", timestamp(d.WakeUS))
+					pairs = append(pairs, "wakes", report.Timestamp(d.WakeUS))
 				}
-				if isLLM {
+				if usage := d.Usage; usage != nil {
 					pairs = append(pairs, "usage", fmt.Sprintf("%d turns, %d input tokens, %d output tokens", usage.Turns, usage.InputTokens, usage.OutputTokens))
 				}
 				if err := a.fields(append(pairs, "state", truncate(string(d.State), 2000))...); err != nil {
 					return err
 				}
-				if err := a.printCallTable("UNFINISHED CALL", calls); err != nil {
+				if err := a.printCallTable("UNFINISHED CALL", d.Calls); err != nil {
 					return err
 				}
 				if err := a.blank(); err != nil {
@@ -147,16 +130,14 @@ the input that directly caused the row's record or input. An external input has 
 				if err := a.blank(); err != nil {
 					return err
 				}
-				return a.table([]string{"STEP", "DIRECTION", "LSN", "KIND", "TYPE", "ID", "FROM OR TO", "STATE", "CORRELATION", "CAUSATION"}, chainRows(links))
+				return a.table([]string{"STEP", "DIRECTION", "LSN", "KIND", "TYPE", "ID", "FROM OR TO", "STATE", "CORRELATION", "CAUSATION"}, chainRows(d.Chain))
 			})
 		},
 	}
 }
 
-const (
-	chainSteps = 10 // number of steps that runs show prints
-	chainWidth = 20 // maximum outputs per step in the table; JSON output is not limited
-)
+// chainWidth is the maximum number of outputs per step in the table. JSON output is not limited.
+const chainWidth = 20
 
 // chainRows returns the table rows of runs show: for each step, its input followed by its outputs.
 func chainRows(links []query.Link) (rows [][]string) {
@@ -185,32 +166,6 @@ func chainRows(links []query.Link) (rows [][]string) {
 	return rows
 }
 
-// chainJSON returns the steps with their inputs and outputs for runs show -o json.
-func chainJSON(links []query.Link) raw {
-	all := make([][]byte, len(links))
-	for i := range links {
-		l := &links[i]
-		input := raw("null")
-		if in := l.In; in != nil {
-			input = object("n", in.Row, "id", in.ID, "type", in.Type, "source", in.Source, "correlation", in.Correlation, "causation", in.Causation, "traceparent", in.Trace)
-		}
-		records, inputs := make([][]byte, len(l.Records)), make([][]byte, len(l.Commands))
-		for j := range l.Records {
-			r := &l.Records[j]
-			records[j] = object("lsn", r.LSN, "kind", r.Kind, "type", r.Type, "destination", r.Destination, "run", r.Run, "input_id", r.InputID, "state", r.State,
-				"correlation", r.Correlation, "causation", r.Causation, "traceparent", r.Trace)
-		}
-		for j := range l.Commands {
-			c := &l.Commands[j]
-			inputs[j] = object("n", c.Row, "agent", c.Agent, "node", c.Node, "run", c.Run, "id", c.ID, "type", c.Type, "state", c.State,
-				"correlation", c.Correlation, "causation", c.Causation, "traceparent", c.Trace)
-		}
-		all[i] = object("branch", l.Branch, "step", l.Step, "next", l.Next, "lsn", l.LSN, "committed_at", timestampOrNull(l.CommittedUS),
-			"input", input, "records", array(records), "inputs", array(inputs))
-	}
-	return array(all)
-}
-
 // restartCommand builds runs resume and runs reopen.
 func (a *app) restartCommand(name, short, long, example string, do func(context.Context, *sqlite.Store, string, string, string) (admin.Resumed, error),
 	hint string, statuses ...string) *cobra.Command {
@@ -237,7 +192,7 @@ func (a *app) restartCommand(name, short, long, example string, do func(context.
 				return noRun(err)
 			}
 			if a.output != "table" {
-				return a.printJSON(appendJSON(nil, out))
+				return a.printJSON(report.AppendJSON(nil, out))
 			}
 			return a.fields("tenant", out.Tenant, "run", out.Run, "was", out.Was, "branch", out.Branch, "step", number(out.Step), "lsn", number(out.LSN))
 		})
@@ -283,12 +238,10 @@ func (a *app) runsSteps() *cobra.Command {
 			var rows [][]string
 			for _, s := range steps {
 				if a.output == "table" {
-					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next, timestamp(s.CommittedUS)})
+					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next, report.Timestamp(s.CommittedUS)})
 					continue
 				}
-				err := out.add(object("branch", s.Branch, "step", s.Step, "input", s.Input, "input_type", s.InputType, "lsn", s.LSN, "next", s.Next,
-					"started_at", timestampOrNull(s.StartedUS), "committed_at", timestampOrNull(s.CommittedUS),
-					"source", s.InputSource, "correlation", s.Correlation, "causation", s.Causation, "traceparent", s.Trace))
+				err := out.add(report.Step(&s))
 				if err != nil {
 					return err
 				}

@@ -15,6 +15,7 @@ import (
 
 	"postrider/executor"
 	"postrider/internal/record"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 )
 
@@ -105,7 +106,7 @@ agent, use postrider chat.`,
 			return a.wait(c.Context(), out, timeout)
 		}
 		if a.output != "table" {
-			return a.printJSON(appendJSON(nil, out))
+			return a.printJSON(report.AppendJSON(nil, out))
 		}
 		return a.table([]string{"TENANT", "RUN", "ID", "DUPLICATE"}, [][]string{{out.Tenant, out.Run, out.ID, yesNo(out.Duplicate)}})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/query"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -102,8 +103,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 			return err
 		}
 	}
-	lastStatus := ""
-	skipStatus := o.Last == 0
+	statuses := report.StatusFilter{Skip: o.Last == 0}
 	poll := time.NewTicker(tailPoll)
 	defer poll.Stop()
 	for {
@@ -119,15 +119,11 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 		if t.More {
 			continue
 		}
-		if status := statusKey(&t); status != "" && status != lastStatus {
-			lastStatus = status
-			if !skipStatus {
-				if err := a.printStatus(&t); err != nil {
-					return err
-				}
+		if statuses.Report(&t) {
+			if err := a.printStatus(&t); err != nil {
+				return err
 			}
 		}
-		skipStatus = false
 		if o.UntilDone && (t.Status == "done" || t.Status == "failed") {
 			return nil
 		}
@@ -142,22 +138,10 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 	}
 }
 
-// statusKey returns a string that changes whenever tail has a new status to print. It is "" while the run is active or idle.
-// A step that leaves a timer unchanged does not change the key.
-func statusKey(t *query.Tailed) string {
-	switch {
-	case t.Status == "waiting" && t.LastError == "":
-		return fmt.Sprint(t.Status, t.WakeUS)
-	case t.Status == "waiting", t.Status == "paused", t.Status == "done", t.Status == "failed", t.Status == "unhosted":
-		return fmt.Sprint(t.Status, t.Claim, t.Attempts, t.LastError)
-	}
-	return ""
-}
-
 const tailRow = "%-27s  %-6s  %-5s  %-5s  %-26s  %-8s  %s\n"
 
 func (a *app) tailRow(us int64, kind string, step, lsn int64, branch, next, detail string) error {
-	row := []any{timestamp(us), kind, number(step), number(lsn), branch, next, detail}
+	row := []any{report.Timestamp(us), kind, number(step), number(lsn), branch, next, detail}
 	if branch == "" {
 		row[2], row[3], row[4] = "-", "-", "-"
 	}
@@ -188,46 +172,21 @@ func (a *app) printEvent(e *query.Event, withData bool) error {
 		}
 		return a.tailRow(e.AtUS, e.Kind, e.Step, e.LSN, e.Branch, e.Next, detail)
 	}
-	pairs := []any{"kind", e.Kind}
-	switch e.Kind {
-	case "step":
-		pairs = append(pairs, "branch", e.Branch, "step", e.Step, "input", e.Input, "input_type", e.InputType, "lsn", e.LSN, "next", e.Next,
-			"started_at", timestampOrNull(e.StartedUS), "committed_at", timestampOrNull(e.AtUS))
-	case "rewind":
-		pairs = append(pairs, "branch", e.Branch, "gen", e.Gen, "parent", e.Parent, "fork_step", e.Step, "fork_lsn", e.LSN, "reason", e.Reason,
-			"opened_at", timestampOrNull(e.AtUS))
-	case "dead":
-		pairs = append(pairs, "input", e.Input, "input_type", e.InputType, "reason", e.Reason, "ended_at", timestampOrNull(e.AtUS))
-	}
-	if withData && e.Kind != "rewind" {
-		pairs = append(pairs, "data", rawOrNull(e.Data))
-	}
-	if withData && e.Kind == "step" {
-		pairs = append(pairs, "state", rawOrNull(e.State))
-	}
-	return a.printLine(object(pairs...))
+	return a.printLine(report.Event(e, withData))
 }
 
 func (a *app) printStatus(t *query.Tailed) error {
 	if a.output != "table" {
-		return a.printLine(object("kind", "status", "status", t.Status, "branch", t.Branch, "step", t.Step, "lsn", t.LSN, "attempts", t.Attempts,
-			"last_error", t.LastError, "wake_at", timestampOrNull(t.WakeUS), "updated_at", timestampOrNull(t.UpdatedUS)))
+		return a.printLine(report.Status(t))
 	}
 	detail := truncate(query.Cause(t.LastError), 500)
 	switch {
 	case t.Status == "unhosted":
 		detail = "agent " + t.Agent + " is not hosted on this node"
 	case t.WakeUS != 0 && detail == "":
-		detail = "until " + timestamp(t.WakeUS)
+		detail = "until " + report.Timestamp(t.WakeUS)
 	case t.WakeUS != 0:
-		detail = fmt.Sprintf("until %s, after attempt %d: %s", timestamp(t.WakeUS), t.Attempts, detail)
+		detail = fmt.Sprintf("until %s, after attempt %d: %s", report.Timestamp(t.WakeUS), t.Attempts, detail)
 	}
 	return a.tailRow(t.UpdatedUS, "status", t.Step, t.LSN, t.Branch, t.Status, detail)
-}
-
-func rawOrNull(b []byte) any {
-	if b == nil {
-		return nil
-	}
-	return raw(b)
 }

@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"postrider/internal/report"
 )
 
 func (a *app) versionCommand() *cobra.Command {
@@ -30,7 +32,7 @@ func (a *app) versionCommand() *cobra.Command {
 				return fmt.Errorf("query SQLite version: %w", err)
 			}
 			if a.output != "table" {
-				return a.printJSON(object("version", own, "go", runtime.Version(), "sqlite", lib))
+				return a.printJSON(report.Object("version", own, "go", runtime.Version(), "sqlite", lib))
 			}
 			return a.fields("postrider", own, "go", runtime.Version(), "sqlite", lib)
 		},

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"postrider/agent"
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -43,42 +42,41 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	read := func() (query.InputInfo, error) {
 		ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 		defer cancel()
-		if sent.Row != 0 {
-			return query.ReadInput(ctx, store, sent.Row)
-		}
-		return query.FindInput(ctx, store, sent.Tenant, sent.Run, sent.ID)
+		return report.ReadSubmitted(ctx, store, sent)
 	}
 	for {
 		in, err := read()
 		if err != nil {
 			return storedButUnreadable(sent, err)
 		}
-		what := fmt.Sprintf("input %s of run %s", in.ID, in.Run)
 		switch in.State {
 		case query.InputConsumed:
 			return a.printEffects(ctx, store, sent, &in)
 		case query.InputHanded:
 			return a.printHandedOver(sent, &in)
-		case query.InputDead:
-			return withHint(fmt.Errorf("%s was dead-lettered: %s", what, in.Reason), "run postrider inbox requeue %d to retry it, or postrider inbox drop %d to discard it", in.Row, in.Row)
-		case query.InputDropped:
-			return fmt.Errorf("%s was %s: %s", what, in.State, in.Reason)
-		case query.InputCancelled:
-			return fmt.Errorf("%s was cancelled by the agent that sent it", what)
-		case query.InputPaused:
-			return withHint(fmt.Errorf("%s was not consumed: the run is paused at this input: %s", what, in.LastError),
-				"run postrider runs resume %s to retry the input, or postrider inbox drop %d to continue without it", in.Run, in.Row)
 		}
-		if in.RunOver() {
-			return withHint(fmt.Errorf("%s was not consumed: run %s is %s", what, in.Run, in.RunStatus),
-				"run postrider runs reopen %s to let the run accept inputs again, or postrider inbox drop %d to discard this input", in.Run, in.Row)
+		if err := report.NotConsumed(&in); err != nil {
+			return notConsumedHint(err, &in)
 		}
 		select {
 		case <-poll.C:
 		case <-deadline:
-			return waitTimeoutError(what, &in, limit)
+			return waitTimeoutError(fmt.Sprintf("input %s of run %s", in.ID, in.Run), &in, limit)
 		}
 	}
+}
+
+// notConsumedHint adds the action that lets an input proceed to an error from report.NotConsumed.
+func notConsumedHint(err error, in *query.InputInfo) error {
+	switch {
+	case in.State == query.InputDead:
+		return withHint(err, "run postrider inbox requeue %d to retry it, or postrider inbox drop %d to discard it", in.Row, in.Row)
+	case in.State == query.InputPaused:
+		return withHint(err, "run postrider runs resume %s to retry the input, or postrider inbox drop %d to continue without it", in.Run, in.Row)
+	case in.RunOver():
+		return withHint(err, "run postrider runs reopen %s to let the run accept inputs again, or postrider inbox drop %d to discard this input", in.Run, in.Row)
+	}
+	return err
 }
 
 // storedButUnreadable keeps a user from sending an input again only because waiting for it failed.
@@ -93,13 +91,13 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 	case in.LastError != "":
 		text += fmt.Sprintf(", failed %d times", in.Attempts)
 		if in.NextUS != 0 {
-			text += ", next retry at " + timestamp(in.NextUS)
+			text += ", next retry at " + report.Timestamp(in.NextUS)
 		}
 		text += ": " + query.Cause(in.LastError)
 	case in.Reason != "":
 		text += ", " + in.Reason
 	case in.State == query.InputWaiting:
-		text += " until " + timestamp(in.DueUS)
+		text += " until " + report.Timestamp(in.DueUS)
 	}
 	hint := "run postrider runs show " + in.Run + " to see the run's status; the input stays queued"
 	if in.RunStatus == "" { // the run does not exist on this node
@@ -116,7 +114,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 
 func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) error {
 	if a.output != "table" {
-		return a.printJSON(object("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", in.State, "node", in.Node))
+		return a.printJSON(report.HandedOver(sent, in))
 	}
 	return a.fields("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "outcome", in.State, "node", in.Node)
 }
@@ -124,48 +122,19 @@ func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) erro
 func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent executor.Submitted, in *query.InputInfo) error {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	l, err := query.EffectsOf(ctx, store, in.Branch, in.Step)
-	var calls []query.CallInfo
-	if err == nil {
-		calls, err = query.CallsOfStep(ctx, store, in.Branch, in.Step)
-	}
-	if err == nil {
-		err = readResults(ctx, store, calls[:min(len(calls), shownCalls)])
-	}
+	l, err := report.ReadEffects(ctx, store, in.Branch, in.Step)
 	if err != nil {
 		return fmt.Errorf("input %s of run %s was consumed, but its step cannot be shown: %w", in.ID, in.Run, err)
 	}
-	// The inbox attributes a call's result to the step, but the step has not sent it.
-	l.Commands = slices.DeleteFunc(l.Commands, func(c query.InputInfo) bool { return c.Type == agent.TypeCallResult })
 	if a.output != "table" {
-		var events, commands, messages [][]byte
-		for i := range l.Records {
-			r := &l.Records[i]
-			pairs := []any{"lsn", r.LSN}
-			switch r.Kind {
-			case "event":
-				events = append(events, object(append(append(pairs, "type", r.Type, "subject", r.Subject), payload(r.Data)...)...))
-			case "command":
-				commands = append(commands, object(append(append(pairs, "agent", r.Destination, "run", r.Run, "type", r.Type, "id", r.InputID), payload(r.Data)...)...))
-			default:
-				messages = append(messages, object(append(append(pairs, "topic", r.Destination), payload(r.Data)...)...))
-			}
-		}
-		for i := range l.Commands {
-			c := &l.Commands[i]
-			commands = append(commands, object(append([]any{"n", c.Row, "agent", c.Agent, "run", c.Run, "type", c.Type, "id", c.ID, "due_at", timestampOrNull(c.DueUS)},
-				payload(c.Data)...)...))
-		}
-		return a.printJSON(object(append([]any{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", in.State,
-			"branch", l.Branch, "step", l.Step, "live", l.Live, "next", l.Next, "lsn", l.LSN, "state", raw(l.State),
-			"events", array(events), "commands", array(commands), "messages", array(messages)}, callPairs(calls)...)...))
+		return a.printJSON(l.Consumed(sent))
 	}
 	pairs := []string{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "branch", l.Branch, "step", number(l.Step),
 		"next", l.Next, "state", truncate(string(l.State), 2000)}
 	if !l.Live {
 		pairs = append(pairs, "undone", "yes: a rewind abandoned this step")
 	}
-	if err := errors.Join(a.fields(pairs...), a.printCallTable("CALL", calls)); err != nil || len(l.Records)+len(l.Commands) == 0 {
+	if err := errors.Join(a.fields(pairs...), a.printCallTable("CALL", l.Calls)); err != nil || len(l.Records)+len(l.Commands) == 0 {
 		return err
 	}
 	if err := a.blank(); err != nil {
@@ -189,16 +158,4 @@ func where(r *query.RecordInfo) string {
 		return r.Destination + " " + r.Run
 	}
 	return r.Destination
-}
-
-// array builds a JSON array, copying each value byte for byte.
-func array(values [][]byte) raw {
-	b := []byte{'['}
-	for i, v := range values {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = append(b, v...)
-	}
-	return append(b, ']')
 }

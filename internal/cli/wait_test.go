@@ -23,21 +23,6 @@ func TestInvalidTraceparentIsIgnored(t *testing.T) {
 	}
 }
 
-// JSON output contains data either byte for byte or in base64, never in an altered form.
-func TestPayloadIsPrintedUnchangedOrInBase64(t *testing.T) {
-	for data, want := range map[string]string{
-		`{"a": 9007199254740993, "b": 0.10}`: `{"data":{"a": 9007199254740993, "b": 0.10}}`, "ON": `{"data_base64":"T04="}`, "": `{"data_base64":""}`,
-		"\"\xff\"": `{"data_base64":"Iv8i"}`, `"\ud800"`: `{"data":"\ud800"}`,
-	} {
-		if got := string(object(payload([]byte(data))...)); got != want {
-			t.Errorf("%q: %s, want %s", data, got, want)
-		}
-	}
-	if got := string(array(nil)) + string(array([][]byte{[]byte("1"), []byte("{}")})); got != "[][1,{}]" {
-		t.Errorf("arrays: %s", got)
-	}
-}
-
 func TestWaitTimeoutReportsStateAndReason(t *testing.T) {
 	for want, in := range map[string]query.InputInfo{
 		"x was not consumed within 1s: pending":                                                                                {State: query.InputPending},

@@ -1,0 +1,47 @@
+package report
+
+import (
+	"context"
+	"fmt"
+
+	"postrider/executor"
+	"postrider/executor/query"
+	"postrider/internal/sqlite"
+)
+
+// ReadSubmitted reads the current state of a stored input. It prefers the row, because finding a generated ID scans the run's
+// inputs.
+func ReadSubmitted(ctx context.Context, store *sqlite.Store, sent executor.Submitted) (query.InputInfo, error) {
+	if sent.Row != 0 {
+		return query.ReadInput(ctx, store, sent.Row)
+	}
+	return query.FindInput(ctx, store, sent.Tenant, sent.Run, sent.ID)
+}
+
+// HandedOver returns the output of send --wait for an input that was handed over to another node.
+func HandedOver(sent executor.Submitted, in *query.InputInfo) []byte {
+	return Object(append(outcomePairs(sent, in.State), "node", in.Node)...)
+}
+
+func outcomePairs(sent executor.Submitted, outcome string) []any {
+	return []any{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", outcome}
+}
+
+// NotConsumed returns the reason why waiting for an input is pointless: it has ended without a step, its run is paused at it, or
+// its run has ended. Otherwise it returns nil.
+func NotConsumed(in *query.InputInfo) error {
+	what := fmt.Sprintf("input %s of run %s", in.ID, in.Run)
+	switch {
+	case in.State == query.InputDead:
+		return fmt.Errorf("%s was dead-lettered: %s", what, in.Reason)
+	case in.State == query.InputDropped:
+		return fmt.Errorf("%s was dropped: %s", what, in.Reason)
+	case in.State == query.InputCancelled:
+		return fmt.Errorf("%s was cancelled by the agent that sent it", what)
+	case in.State == query.InputPaused:
+		return fmt.Errorf("%s was not consumed: the run is paused at this input: %s", what, in.LastError)
+	case in.RunOver():
+		return fmt.Errorf("%s was not consumed: run %s is %s", what, in.Run, in.RunStatus)
+	}
+	return nil
+}
