@@ -104,7 +104,7 @@ func readAdminToken(path string, inputToken *httpapi.Token) (*httpapi.Token, err
 	}
 	token, err := httpapi.ReadToken(path)
 	if token.Equal(inputToken) {
-		err = fmt.Errorf("%s: the admin token must differ from the token for inputs", path)
+		err = fmt.Errorf("%s: %w", path, httpapi.ErrSameToken)
 	}
 	return token, optionError("AdminTokenFile", err)
 }

@@ -10,6 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/demo"
+	"postrider/internal/httpapi"
 	"postrider/internal/kind"
 	"postrider/internal/mqtt"
 	"postrider/internal/sqlite"
@@ -140,6 +141,9 @@ func inFlagTerms(err error) error {
 func tokenFileError(flag string, err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%s: %w", flag, err)
+	}
+	if errors.Is(err, httpapi.ErrSameToken) {
+		return withHint(usagef("%s: %w", flag, err), "create a second token with (umask 077; head -c 24 /dev/urandom | base64 > FILE)")
 	}
 	return withHint(usagef("%s: %w", flag, err), "use a file with mode 0600 or 0640 that contains one line of at least 16 printable characters")
 }

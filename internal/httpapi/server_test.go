@@ -101,3 +101,41 @@ func TestShutdownClosesSlowConnections(t *testing.T) {
 		}
 	})
 }
+
+func TestURL(t *testing.T) {
+	t.Parallel()
+	for host, want := range map[string]string{
+		"127.0.0.1": "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "[::1]", "node.example": "node.example", "fe80::1%eth0": "[fe80::1%25eth0]",
+	} {
+		s := Server{host: host, listener: &pipeListener{addr: &net.TCPAddr{Port: 8420}}}
+		if want = "http://" + want + ":8420/"; s.URL() != want {
+			t.Errorf("%s: %s, want %s", host, s.URL(), want)
+		}
+	}
+}
+
+// Callers of Readiness share a check in flight with /readyz, and a caller that gives up does not cancel it.
+func TestReadinessSharesChecksWithReadyz(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s, calls := newServer(t), 0
+		pipes := usePipes(s)
+		if got := s.Readiness(t.Context()); got.Status != statusFailing {
+			t.Errorf("before Run: %+v", got)
+		}
+		runServer(t, s, prometheus.NewRegistry(), nil, Check{"relay", func(ctx context.Context) (string, error) {
+			calls++
+			time.Sleep(time.Second)
+			return "offline", ctx.Err()
+		}})
+		synctest.Wait()
+		if got := s.Readiness(cancelledContext(t)); got.Status != statusFailing {
+			t.Errorf("with a cancelled context: %+v", got)
+		}
+		direct := make(chan Readiness, 1)
+		go func() { direct <- s.Readiness(t.Context()) }()
+		_, body, _ := request{method: "GET", path: "/readyz"}.roundTrip(t, pipes.dial(), s.Addr())
+		if got := <-direct; got.Status != statusDegraded || got.Checks[0].Detail != "offline" || !strings.Contains(body, "offline") || calls != 1 {
+			t.Errorf("%+v and %s after %d calls", got, body, calls)
+		}
+	})
+}

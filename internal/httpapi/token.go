@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/subtle"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -15,6 +16,9 @@ const (
 	minToken = 16
 	maxToken = 4096 // well below the header size limit
 )
+
+// ErrSameToken reports a configuration that would give admin access to every sender of inputs.
+var ErrSameToken = errors.New("the admin token must differ from the token for inputs")
 
 // Token is a bearer token for inputs or for admin access. It stores only a hash, so it cannot print the secret.
 type Token struct{ sum [sha256.Size]byte }
