@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,7 +19,12 @@ type metrics struct {
 	refused  prometheus.Gauge
 
 	duplicateCommands prometheus.CounterFunc
+
+	committed atomic.Int64
 }
+
+// Committed returns the number of steps that the executor has committed.
+func (e *Executor) Committed() int64 { return e.m.committed.Load() }
 
 func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[string]agent.Agent) *metrics {
 	m := &metrics{

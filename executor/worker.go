@@ -148,6 +148,9 @@ func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin ti
 	} else if err != nil {
 		outcome = "error"
 	}
+	if outcome == "ok" {
+		e.m.committed.Add(1)
+	}
 	e.m.steps.WithLabelValues(c.agent, outcome).Inc()
 	e.m.duration.Observe(time.Since(begin).Seconds())
 	return next, err

@@ -1,13 +1,21 @@
 package fold
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 type metrics struct {
 	records, duplicates, conflicts, malformed prometheus.Counter
 	pruned                                    prometheus.Counter
 	connected, sharedNames                    prometheus.Gauge
 	silentNodes, incompleteRuns, undelivered  prometheus.Gauge
+	stored                                    atomic.Int64 // the value of records
 }
+
+// Stored returns the number of events and marks that Apply has stored since the database was opened.
+func (f *Fold) Stored() int64 { return f.metrics.stored.Load() }
 
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	counter := func(name, help string) prometheus.Counter {
@@ -41,6 +49,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 
 func (m *metrics) count(r Result) {
 	m.records.Add(float64(r.Stored))
+	m.stored.Add(int64(r.Stored))
 	m.duplicates.Add(float64(r.Duplicates))
 	m.conflicts.Add(float64(r.Conflicts))
 	m.malformed.Add(float64(r.Malformed))

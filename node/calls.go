@@ -77,12 +77,7 @@ func (n *Node) newRunner() *runner.Runner {
 	return runner.New(n.db.store, n.o.Tools, runner.Options{
 		Approve: c.Approve, Idempotent: c.Idempotent, Timeout: c.Timeout, MaxResult: c.MaxResult, Concurrency: c.Concurrency, MaxAttempts: n.o.Steps.MaxAttempts,
 		Logger: n.o.Logger, Metrics: n.http.metrics, BeforeCalls: n.awaitStateCheck,
-		Notify: func() {
-			n.executor.Wake()
-			if n.relay != nil {
-				n.relay.Notify()
-			}
-		},
+		Notify: n.wake,
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/fold"
+	"postrider/internal/console"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -78,6 +79,7 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	http.addConsole(console.Options{Fold: f.Fold, Logger: log})
 	http.require("store", f.Health)
 	http.check("fold", func(context.Context) (string, error) { return subscriber.Health() })
 	if sink != nil {
@@ -104,6 +106,7 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 		}))
 	}
 	g.Add(actor(ctx, http.serve))
+	g.Add(actor(ctx, http.sampleForConsole))
 	g.Add(actor(ctx, watchFile(f.Check)))
 	return g.Run()
 }

@@ -11,6 +11,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/console"
 	"postrider/internal/httpapi"
 )
 
@@ -36,9 +37,10 @@ func (t TLS) load(log *slog.Logger) (*httpapi.Certificate, error) {
 type httpServer struct {
 	metrics *prometheus.Registry
 	checks  []httpapi.Check
-	inputs  *httpapi.Inputs // nil for a relay or a fold
-	admin   httpapi.Admin   // zero for a relay; otherwise Access is set, and handlers may be added until serve is called
-	server  *httpapi.Server // nil if HTTP is off
+	inputs  *httpapi.Inputs  // nil for a relay or a fold
+	admin   httpapi.Admin    // zero for a relay; otherwise Access is set, and handlers may be added until serve is called
+	server  *httpapi.Server  // nil if HTTP is off
+	console *console.Console // nil if HTTP is off, and for a relay
 }
 
 // listen binds addr, unless it is "" or "off".

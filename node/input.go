@@ -117,6 +117,14 @@ func (n *Node) submit(ctx context.Context, in executor.Input) (executor.Submitte
 	return submitted, err
 }
 
+// wake tells the executor and the relay about a write that they would otherwise find at their next poll.
+func (n *Node) wake() {
+	n.executor.Wake()
+	if n.relay != nil {
+		n.relay.Notify()
+	}
+}
+
 // receive stores inputs from the broker and wakes the executor.
 func (n *Node) receive(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
 	outcomes, err := executor.Receive(ctx, n.Store(), in)

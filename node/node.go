@@ -115,6 +115,7 @@ func (n *Node) wire() {
 	if n.dev != nil {
 		n.http.check("fold", n.dev.health)
 	}
+	n.http.addConsole(n.consoleOptions())
 }
 
 // Name returns the node's name as stored in its database.

@@ -74,6 +74,7 @@ func (n *Node) supervise(ctx context.Context) error {
 	}
 	g.Add(actor(ctx, n.folds.Run))
 	g.Add(actor(ctx, n.http.serve))
+	g.Add(actor(ctx, n.http.sampleForConsole))
 	g.Add(actor(ctx, watchFile(n.db.store.Check)))
 	g.Add(actor(ctx, n.db.keepEpochFileCurrent))
 	return g.Run()

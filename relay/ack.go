@@ -160,7 +160,7 @@ func (b *ackBatch) flush(ctx context.Context) error {
 	}
 	b.s.acked.Store(true)
 	b.s.r.o.Birth.shipped()
-	b.s.r.metrics.acked.Add(float64(n))
+	b.s.r.metrics.countAcked(int64(n))
 	b.s.r.metrics.lastAck.SetToCurrentTime()
 	b.s.mu.Lock()
 	defer b.s.mu.Unlock()

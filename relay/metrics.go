@@ -1,6 +1,10 @@
 package relay
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 type metrics struct {
 	connected                               prometheus.Gauge
@@ -8,7 +12,16 @@ type metrics struct {
 	sessions, published, acked, redelivered prometheus.Counter
 	superseded                              prometheus.Counter
 	restarts                                *prometheus.CounterVec
+	shipped                                 atomic.Int64 // the value of acked
 }
+
+func (m *metrics) countAcked(records int64) {
+	m.acked.Add(float64(records))
+	m.shipped.Add(records)
+}
+
+// Shipped returns the number of records that the relay has marked as shipped, including those that it skipped.
+func (r *Relay) Shipped() int64 { return r.metrics.shipped.Load() }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
 	gauge := func(name, help string) prometheus.Gauge {

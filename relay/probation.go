@@ -146,7 +146,7 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 	if err == nil {
 		s.acked.Store(true)
 		s.r.o.Birth.shipped()
-		s.r.metrics.acked.Inc()
+		s.r.metrics.countAcked(1)
 		s.r.metrics.lastAck.SetToCurrentTime()
 		if superseded {
 			s.r.metrics.superseded.Inc()

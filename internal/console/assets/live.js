@@ -1,0 +1,162 @@
+// Refreshes the page, and shows the state of the connection and the errors of forms. htmx sends the requests, and Idiomorph merges
+// each response into the page.
+"use strict";
+
+(() => {
+  /**
+   * @param {string} id
+   * @returns {HTMLElement}
+   */
+  const byID = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+
+  const poller = byID("poller");
+  const connection = byID("connection");
+  const banner = byID("connection-lost");
+  const failure = byID("failure");
+  const pause = document.getElementById("pause");
+
+  /** A refresh that takes longer than this, in milliseconds, counts as a lost connection until its response arrives. */
+  const slowAfter = 6000;
+
+  let paused = false;
+  let pressed = false;
+  let lastUpdate = new Date();
+  let slowTimer = 0;
+
+  /**
+   * @param {string} id
+   * @param {string} text
+   */
+  function setText(id, text) {
+    if (byID(id).textContent !== text) byID(id).textContent = text; // an unchanged alert is not announced again
+  }
+
+  /** @param {string} problem why the page is out of date; "" if it is not */
+  function showConnection(problem) {
+    const live = "static" in connection.dataset ? "Connected" : "Live";
+    const state = problem ? "Disconnected" : paused ? "Paused" : live;
+    setText("connection", state);
+    document.body.dataset.connection = state.toLowerCase();
+    setText("connection-lost", problem && `${problem} This page is from ${lastUpdate.toISOString().slice(11, 19)} UTC.`);
+  }
+
+  /** @param {string} text */
+  function showFailure(text) {
+    const message = document.createElement("span");
+    message.textContent = text.charAt(0).toUpperCase() + text.slice(1);
+    const close = document.createElement("button");
+    close.textContent = "Dismiss";
+    close.addEventListener("click", () => failure.replaceChildren());
+    failure.replaceChildren(message, close);
+  }
+
+  /** @param {XMLHttpRequest} xhr */
+  function afterRefresh(xhr) {
+    clearTimeout(slowTimer);
+    if (xhr.status === 0) {
+      showConnection("Disconnected: the process does not answer. Retrying.");
+    } else if (xhr.status === 401) {
+      showConnection("Your session has ended.");
+      if (!banner.querySelector("a")) {
+        const login = document.createElement("a");
+        login.href = "/login?next=" + encodeURIComponent(location.pathname + location.search);
+        login.textContent = "Log in again";
+        banner.append(" ", login);
+      }
+    } else if (xhr.status >= 400) {
+      showConnection(`Cannot refresh: ${errorText(xhr)}.`);
+    } else {
+      showConnection("");
+    }
+  }
+
+  /**
+   * @param {XMLHttpRequest} xhr
+   * @returns {string} the server's explanation, or the status if a proxy has answered
+   */
+  function errorText(xhr) {
+    return xhr.getResponseHeader("Content-Type")?.startsWith("text/plain") ? xhr.responseText : `status ${xhr.status}`;
+  }
+
+  /** @returns {boolean} whether a refresh could move something that the user is about to click, confirm or copy */
+  function isInUse() {
+    return pressed || document.querySelector("details.confirm[open]") !== null || getSelection()?.type === "Range";
+  }
+
+  // A refresh keeps what the user has typed, opened or closed.
+  Idiomorph.defaults.callbacks.beforeNodeMorphed = (node) =>
+    !(node instanceof Element && node.matches("[data-keep], input:not([type=hidden]), textarea, select"));
+  Idiomorph.defaults.callbacks.beforeAttributeUpdated = (name) => name !== "open";
+
+  /**
+   * @param {string} name
+   * @param {(event: CustomEvent<HtmxDetail>) => void} listener
+   */
+  const on = (name, listener) => document.addEventListener(name, /** @type {EventListener} */ (listener));
+
+  on("htmx:beforeRequest", (event) => {
+    if (event.target !== poller) {
+      failure.replaceChildren();
+    } else if (document.hidden || paused) {
+      event.preventDefault();
+    } else {
+      slowTimer = setTimeout(() => showConnection("Disconnected: the process is slow to answer. Waiting."), slowAfter);
+    }
+  });
+
+  on("htmx:beforeSwap", (event) => {
+    if (event.detail.requestConfig.elt !== poller || !event.detail.shouldSwap) return;
+    if (paused || isInUse()) {
+      event.detail.shouldSwap = false;
+    } else {
+      lastUpdate = new Date();
+    }
+  });
+
+  on("htmx:afterRequest", ({ detail: { requestConfig, xhr } }) => {
+    if (requestConfig.elt === poller) {
+      afterRefresh(xhr);
+    } else if (xhr.status === 0) {
+      showFailure("The process did not answer, so the request may or may not have been carried out. Check before you try again.");
+    } else if (xhr.status === 401) {
+      showFailure("Your session has ended, so nothing was changed. Log in again.");
+    } else if (xhr.status >= 400) {
+      showFailure(errorText(xhr));
+    }
+  });
+
+  const refresh = () => poller.dispatchEvent(new Event("refresh"));
+  document.addEventListener("visibilitychange", refresh);
+  document.addEventListener("pointerdown", () => (pressed = true));
+  for (const name of ["pointerup", "pointercancel", "pointerleave", "contextmenu"]) {
+    document.addEventListener(name, () => (pressed = false));
+  }
+  document.addEventListener("keydown", (event) => {
+    if (event.key !== "Escape") return;
+    failure.replaceChildren();
+    for (const open of document.querySelectorAll("details.confirm[open]")) {
+      open.removeAttribute("open");
+      open.querySelector("summary")?.focus();
+    }
+  });
+
+  if (pause) {
+    pause.hidden = false;
+    pause.addEventListener("click", () => {
+      paused = !paused;
+      pause.textContent = paused ? "Resume updates" : "Pause updates";
+      showConnection("");
+      refresh();
+    });
+  }
+
+  // The confirmation of an action does not belong in a bookmark.
+  const url = new URL(location.href);
+  if (url.searchParams.has("done")) {
+    url.searchParams.delete("done");
+    history.replaceState(null, "", url);
+    setTimeout(() => setText("confirmation", ""), 6000);
+    setTimeout(refresh, 400); // most actions are followed by a step at once
+  }
+  showConnection("");
+})();

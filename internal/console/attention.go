@@ -1,0 +1,125 @@
+package console
+
+import (
+	"context"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/executor/query"
+	"postrider/outbox"
+)
+
+// attentionItems is the number of items of each kind on the overview.
+const attentionItems = 4
+
+func (n *counts) needAttention() int64 {
+	return n.Paused + n.deadLetters() + n.AwaitingApproval + n.UncertainCalls + n.Held + n.Unhosted + n.Unreceipted
+}
+
+// attention lists what waits for an operator. It reads only the kinds that n counts.
+func (c *Console) attention(ctx context.Context, n *counts) (items g.Group, err error) {
+	for _, kind := range []struct {
+		count int64
+		read  func(context.Context) (items g.Group, covered int64, err error)
+		more  string // the page that lists them all
+		noun  string
+	}{
+		{n.UncertainCalls, c.callItems(query.CallUncertain), "/approvals", "uncertain call"},
+		{n.AwaitingApproval, c.callItems(query.CallAwaitingApproval), "/approvals", "approval"},
+		{n.Paused, c.runItems("paused"), "/runs?status=paused", "paused run"},
+		{n.Unhosted, c.runItems("unhosted"), "/runs?status=unhosted", "unhosted run"},
+		{n.deadLetters(), c.deadItems, "/dead", "dead letter"},
+		{n.Held, c.heldItems, "", "held record"},
+		{n.Unreceipted, c.unreceiptedItems, "", "overdue command"},
+	} {
+		if kind.count == 0 {
+			continue
+		}
+		some, covered, err := kind.read(ctx)
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, some...)
+		if rest := kind.count - covered; rest > 0 {
+			label := plural(rest, "more "+kind.noun)
+			more := g.Text(label)
+			if kind.more != "" {
+				more = link(kind.more, label)
+			}
+			items = append(items, h.P(h.Class("item more"), more))
+		}
+	}
+	return items, nil
+}
+
+// item is a row with a status, a subject, its cause, and the actions that resolve it.
+func item(id string, status, subject, cause g.Node, resolve ...g.Node) g.Node {
+	return h.Div(h.ID(id), h.Class("item"), h.Div(status), h.Div(h.P(subject), h.P(h.Class("muted cause"), cause)), actions(resolve...))
+}
+
+func (c *Console) callItems(status string) func(context.Context) (g.Group, int64, error) {
+	return func(ctx context.Context) (g.Group, int64, error) {
+		calls, err := query.Calls(ctx, c.Node.Store, query.CallFilter{Statuses: []string{status}, Limit: attentionItems})
+		return g.Map(calls, func(call query.CallInfo) g.Node {
+			cause, label := code(shorten(string(call.Args), inlineBytes)), "Review"
+			if status == query.CallUncertain {
+				cause, label = text("It may or may not have been performed: "+shorten(call.Error, 300)), "Resolve"
+			}
+			// A decision is offered only next to the complete arguments.
+			return item("call-"+call.ID, badge(status), g.Group{h.Strong(text(call.Tool)), g.Text(" called by "), runLink(call.Tenant, call.Run)}, cause,
+				linkButton(withQuery(pathOf("calls", call.ID), "back", "/"), label))
+		}), int64(len(calls)), err
+	}
+}
+
+func (c *Console) runItems(status string) func(context.Context) (g.Group, int64, error) {
+	return func(ctx context.Context) (g.Group, int64, error) {
+		page, err := query.FindRuns(ctx, c.Node.Store, query.RunFilter{Status: status, Limit: attentionItems})
+		return g.Map(page.Runs, func(run query.RunInfo) g.Node {
+			cause, resolve := text(shorten(query.Cause(run.LastError), 300)), resumeForm(&run, "/")
+			if status == "unhosted" {
+				cause, resolve = unhostedAdvice(run.Agent), nil
+			}
+			return item(runID(&run), badge(status), g.Group{h.Strong(runLink(run.Tenant, run.Run)), g.Text(" of agent "), text(run.Agent)}, cause, resolve)
+		}), int64(len(page.Runs)), err
+	}
+}
+
+func (c *Console) deadItems(ctx context.Context) (items g.Group, covered int64, err error) {
+	const examined = 100 // of each queue
+	inputs, _, err := c.deadInputs(ctx, 0, examined)
+	if err != nil {
+		return nil, 0, err
+	}
+	records, _, err := c.deadRecords(ctx, 0, examined)
+	groups := append(inputs, records...)
+	for _, group := range groups[:min(len(groups), attentionItems)] {
+		covered += int64(len(group.letters))
+		items = append(items, item(group.id(), tonedBadge("bad", "dead letter"), h.Strong(link("/dead#"+group.id(), group.title())), text(shorten(group.cause, 300)),
+			group.forms("/")))
+	}
+	return items, covered, err
+}
+
+func (c *Console) heldItems(ctx context.Context) (g.Group, int64, error) {
+	records, err := c.outbox().Held(ctx, attentionItems)
+	return recordItems(records, "held", func(r *outbox.Listed) string {
+		return "The run's later records wait until the broker accepts this one. Last error: " + shorten(r.LastError, 300)
+	}, "The record is never delivered, and the records behind it are shipped."), int64(len(records)), err
+}
+
+func (c *Console) unreceiptedItems(ctx context.Context) (g.Group, int64, error) {
+	records, _, err := c.outbox().List(ctx, outbox.Filter{States: []string{"unreceipted"}, Limit: attentionItems})
+	return recordItems(records, "no receipt", func(r *outbox.Listed) string {
+		return r.Destination + " has not confirmed this command. It is resent until that node is online."
+	}, "The command is not resent. It may or may not have arrived."), int64(len(records)), err
+}
+
+func recordItems(records []outbox.Listed, status string, cause func(*outbox.Listed) string, dropWarning string) g.Group {
+	return g.Map(records, func(r outbox.Listed) g.Node {
+		id := "record-" + decimal(r.ID)
+		return item(id, tonedBadge("warn", status), g.Group{h.Strong(text(r.Kind + " " + r.Type)), g.Text(" from "), runLink(r.Tenant, r.Run)}, text(cause(&r)),
+			dropForm(id, "outbox", decimal(r.ID), "Drop", dropWarning, "/"))
+	})
+}

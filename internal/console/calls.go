@@ -1,0 +1,114 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/executor/admin"
+	"postrider/executor/query"
+)
+
+const callsPerPage = 20
+
+var unfinishedCalls = []string{query.CallPending, query.CallAwaitingApproval, query.CallStarted, query.CallUncertain}
+
+func (c *Console) approvalsPage(ctx context.Context, r *http.Request) (view, error) {
+	after, err := parseNumber("after", field(r, "after"))
+	if err != nil {
+		return view{}, err
+	}
+	calls, err := query.Calls(ctx, c.Node.Store,
+		query.CallFilter{Statuses: []string{query.CallAwaitingApproval, query.CallUncertain}, After: after, Limit: callsPerPage + 1})
+	if err != nil {
+		return view{}, err
+	}
+	here, next := currentURL(r), ""
+	if len(calls) > callsPerPage {
+		calls = calls[:callsPerPage]
+		next = withQuery(here, "after", decimal(calls[callsPerPage-1].Row))
+	}
+	return view{title: "Approvals", section: "/approvals", body: g.Group{
+		pageHeader(g.Text("Approvals"), g.Text("Tool calls that wait for your decision, oldest first.")),
+		g.Map(calls, func(call query.CallInfo) g.Node { return callCard(&call, here) }),
+		g.If(len(calls) == 0, h.Div(h.Class("card"), emptyState("No call waits for a decision", g.Group{
+			g.Text("Calls of the tools that "), code("--approve"), g.Text(" names wait here. So do calls that were interrupted, and may or may not have been performed.")}))),
+		pager(when(after != 0, "/approvals"), "First page", next, "Next page"),
+	}}, nil
+}
+
+func (c *Console) callPage(ctx context.Context, r *http.Request) (view, error) {
+	call, err := query.ReadCall(ctx, c.Node.Store, r.PathValue("id"))
+	return view{title: "Call of " + call.Tool, section: "/approvals", static: call.Finished(), body: g.Group{
+		pageHeader(g.Text("Tool call"), nil), callCard(&call, localURL(field(r, "back"), currentURL(r))),
+	}}, err
+}
+
+func callBadge(call *query.CallInfo) g.Node {
+	return badge(cmp.Or(when(call.Outcome == "error", "error"), call.Status))
+}
+
+// callCard shows a call and the decisions that its status allows. The arguments are never shortened or reformatted, because a
+// decision covers all of them.
+func callCard(call *query.CallInfo, back string) g.Node {
+	return h.Section(h.ID("call-"+call.ID), h.Class("card"), h.H2(text(call.Tool), g.Text(" "), callBadge(call)), padded(
+		facts(fact(true, "Run", runLink(call.Tenant, call.Run), muted(g.Textf(" · step %d", call.Step))),
+			fact(true, "Requested", relativeTime(call.CreatedUS)),
+			fact(true, "Idempotency key", link(pathOf("calls", call.ID), call.ID)),
+			fact(call.Attempts > 0, "Attempts", g.Text(quantity(call.Attempts))),
+			fact(call.WaitsFor != "", "Waits for", link(pathOf("calls", call.WaitsFor), "an earlier call of the run")),
+			fact(call.Error != "", "Cause", text(shorten(call.Error, previewBytes)))),
+		h.Div(h.H3(g.Text("Arguments")), h.Pre(h.Class("arguments"), h.Code(exactText(string(call.Args))))),
+		g.If(call.Result != nil, h.Div(h.H3(g.Text("Result")), jsonBlock(call.Result, fullBytes))),
+		g.If(call.Undone, notice("", g.Text("A rewind has abandoned the step of this call, so the agent gets no result."))),
+		g.If(call.Replayed && !call.Finished(), notice("warn", g.Text("The history that was lost in a restore may include this action, possibly under another key."))),
+		decisions(call, back)))
+}
+
+func decisions(call *query.CallInfo, back string) g.Node {
+	decision := func(name, label, class string, fields ...g.Node) g.Node {
+		return confirmable(name+"-"+call.ID, label, form(pathOf("calls", call.ID, name), back, h.Class("stack"), g.Group(fields), actions(button(label, class))))
+	}
+	giveUp := decision("fail", "Give up", "danger", textInput("Error for the agent", "error", "", h.Required()))
+	switch call.Status {
+	case query.CallAwaitingApproval:
+		return actions(form(pathOf("calls", call.ID, "approve"), back, button("Approve", "primary")),
+			decision("reject", "Reject", "danger", textInput("Reason, which the agent receives", "reason", "", h.Required())))
+	case query.CallUncertain:
+		return g.Group{
+			h.P(g.Text("This call may or may not have been performed. Look up its idempotency key in the tool's own records before you decide.")),
+			actions(decision("resolve", "It was performed", "primary", jsonInput("Result for the agent (JSON)", "result", "null"), reasonInput()),
+				decision("retry", "Retry", "danger", h.P(g.Text("Retry only if the action did not happen. Otherwise it happens twice.")),
+					g.If(call.Replayed, h.P(g.Text("A retry also lets the calls that follow from this one run normally. "+
+						"If the call had failed or was rejected before the restore, give up instead."))), reasonInput()),
+				giveUp)}
+	case query.CallPending:
+		return g.If(call.Error != "", actions(giveUp))
+	}
+	return nil
+}
+
+func (c *Console) decide(ctx context.Context, r *http.Request) (_ string, err error) {
+	store, id, decision := c.Node.Store, r.PathValue("id"), r.PathValue("decision")
+	switch decision {
+	case "approve":
+		_, err = admin.ApproveCall(ctx, store, id, auditReason(r))
+	case "reject":
+		if field(r, "reason") == "" {
+			return "", invalid("reason", "is required, because the agent receives it")
+		}
+		_, err = admin.RejectCall(ctx, store, id, field(r, "reason"))
+	case "retry":
+		_, err = admin.RetryCall(ctx, store, id, auditReason(r))
+	case "resolve":
+		_, err = admin.ResolveCall(ctx, store, id, jsonField(r, "result"), auditReason(r))
+	case "fail":
+		_, err = admin.FailCall(ctx, store, id, field(r, "error"), auditReason(r))
+	default:
+		err = errNoPage
+	}
+	return backTo(r, "/approvals", decision), err
+}

@@ -1,0 +1,205 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"net/http"
+	"slices"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/executor"
+	"postrider/executor/admin"
+	"postrider/executor/query"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// deadPerPage is the number of dead letters of each queue that one page groups.
+const deadPerPage = 200
+
+// deadLetter is a dead input or record.
+type deadLetter struct {
+	row         int64
+	tenant, run string
+	name        g.Node
+	attempts    int64
+	diedUS      int64
+}
+
+// deadGroup holds the dead letters of one queue that have the same cause.
+type deadGroup struct {
+	queue   string // inbox or outbox
+	cause   string
+	letters []deadLetter
+}
+
+type deadGroups []deadGroup
+
+func (groups *deadGroups) add(queue, cause string, letter deadLetter) {
+	i := slices.IndexFunc(*groups, func(group deadGroup) bool { return group.cause == cause })
+	if i < 0 {
+		i, *groups = len(*groups), append(*groups, deadGroup{queue: queue, cause: cause})
+	}
+	(*groups)[i].letters = append((*groups)[i].letters, letter)
+}
+
+// deadInputs groups up to limit dead inputs. next is the value of after for the following page, or 0.
+func (c *Console) deadInputs(ctx context.Context, after int64, limit int) (groups deadGroups, next int64, err error) {
+	inputs, more, err := query.Inputs(ctx, c.Node.Store, query.InputFilter{States: []string{query.InputDead}, After: after, Limit: limit})
+	for i := range inputs {
+		in := &inputs[i]
+		groups.add("inbox", query.Cause(in.Reason), deadLetter{in.Row, in.Tenant, in.Run,
+			link(inputURL(in.Row), shorten(cmp.Or(in.Type, "input"), 60)+" "+shorten(in.ID, 60)), in.Attempts, in.EndedUS})
+	}
+	if more {
+		next = inputs[len(inputs)-1].Row
+	}
+	return groups, next, err
+}
+
+// deadRecords is deadInputs for the outbox.
+func (c *Console) deadRecords(ctx context.Context, after int64, limit int) (groups deadGroups, next int64, err error) {
+	records, more, err := c.outbox().List(ctx, outbox.Filter{States: []string{"dead"}, After: after, Limit: limit})
+	for i := range records {
+		r := &records[i]
+		name := g.Group{text(r.Kind + " " + shorten(cmp.Or(r.Destination, r.Type), 100)), muted(g.Textf(" · step %d · %s", r.Step, byteSize(r.Bytes))),
+			g.If(r.NextUS != 0, g.Group{g.Text(" "), tonedBadge("busy", "requeued")})}
+		groups.add("outbox", r.LastError, deadLetter{r.ID, r.Tenant, r.Run, name, r.Attempts, r.DiedUS})
+	}
+	if more {
+		next = records[len(records)-1].ID
+	}
+	return groups, next, err
+}
+
+func (d *deadGroup) id() string {
+	sum := fnv.New64a()
+	_, _ = sum.Write([]byte(d.cause)) // a hash cannot fail
+	return fmt.Sprintf("%s-%x", d.queue, sum.Sum64())
+}
+
+func (d *deadGroup) title() string {
+	if d.queue == "inbox" {
+		return plural(int64(len(d.letters)), "input") + " could not be processed"
+	}
+	return plural(int64(len(d.letters)), "record") + " could not be published"
+}
+
+// forms returns the actions for the whole group. They name its rows, so they never affect a dead letter that was not counted.
+func (d *deadGroup) forms(back string) g.Node {
+	rows := make([]string, len(d.letters))
+	for i, letter := range d.letters {
+		rows[i] = decimal(letter.row)
+	}
+	list, all := strings.Join(rows, ","), when(len(rows) > 1, " all "+quantity(int64(len(rows))))
+	return g.Group{requeueForm(d.queue, list, "Requeue"+all, back), dropForm(d.id(), d.queue, list, "Drop"+all, "A dropped dead letter is never delivered.", back)}
+}
+
+func requeueForm(queue, rows, label, back string) g.Node {
+	return form("/"+queue+"/requeue", back, hidden("rows", rows), button(label, "primary"))
+}
+
+func dropForm(id, queue, rows, label, warning, back string) g.Node {
+	return confirmable("drop-"+id, label, form("/"+queue+"/drop", back, h.Class("stack"), hidden("rows", rows),
+		h.P(g.Text(warning+" This cannot be undone.")), reasonInput(), actions(button(label, "danger"))))
+}
+
+var deadColumns = columns{"Dead letter", "Run", "#Attempts", "Failed", "Actions"}
+
+func (c *Console) deadPage(ctx context.Context, r *http.Request) (view, error) {
+	here := currentURL(r)
+	var content g.Group
+	paged := false
+	for _, queue := range []struct {
+		noun string
+		read func(context.Context, int64, int) (deadGroups, int64, error)
+	}{{"inputs", c.deadInputs}, {"records", c.deadRecords}} {
+		parameter := queue.noun + "_after"
+		after, err := parseNumber(parameter, field(r, parameter))
+		if err != nil {
+			return view{}, err
+		}
+		groups, next, err := queue.read(ctx, after, deadPerPage)
+		if err != nil {
+			return view{}, err
+		}
+		for _, group := range groups {
+			content = append(content, deadCard(&group, here))
+		}
+		if after != 0 || next != 0 {
+			paged = true
+			content = append(content, pager(when(after != 0, withQuery(here, parameter, "")), "First "+queue.noun,
+				when(next != 0, withQuery(here, parameter, decimal(next))), "More "+queue.noun))
+		}
+	}
+	if len(content) == 0 {
+		content = g.Group{h.Div(h.Class("card"), emptyState("No dead letters",
+			g.Text("An input that cannot be processed, or a record that the broker keeps rejecting, waits here until you requeue or drop it.")))}
+	}
+	return view{title: "Dead letters", section: "/dead", body: g.Group{
+		pageHeader(g.Text("Dead letters"), g.Text("Grouped by cause"+when(paged, fmt.Sprintf(", %d of each queue at a time", deadPerPage))+". Fix the cause before you requeue.")),
+		content,
+	}}, nil
+}
+
+func deadCard(d *deadGroup, back string) g.Node {
+	return card(d.id(), d.title(), padded(codeBlock(text(shorten(d.cause, previewBytes))), actions(d.forms(back))),
+		h.Details(h.ID("list-"+d.id()), h.Class("list"), g.If(len(d.letters) <= 5, h.Open()), h.Summary(g.Text("Details")),
+			deadColumns.table(g.Map(d.letters, func(l deadLetter) g.Node {
+				id, row := d.queue+"-row-"+decimal(l.row), decimal(l.row)
+				return deadColumns.row(id, l.name, runLink(l.tenant, l.run), g.Text(quantity(l.attempts)), relativeTime(l.diedUS),
+					actions(form("/"+d.queue+"/requeue", back, hidden("rows", row), button("Requeue", "")),
+						dropForm(id, d.queue, row, "Drop", "A dropped dead letter is never delivered.", back)))
+			}))))
+}
+
+type queueAction func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error)
+
+var queueActions = map[string]queueAction{
+	"inbox/requeue": admin.Requeue, "inbox/drop": admin.Drop, "outbox/requeue": admin.RequeueRecords, "outbox/drop": admin.DropRecords,
+}
+
+func (c *Console) requeueOrDrop(ctx context.Context, r *http.Request) (string, error) {
+	action := r.PathValue("action")
+	do := queueActions[r.PathValue("queue")+"/"+action]
+	if do == nil {
+		return "", errNoPage
+	}
+	var rows []int64
+	for value := range strings.SplitSeq(field(r, "rows"), ",") {
+		row, err := parseNumber("rows", value)
+		if err != nil || row == 0 || len(rows) == deadPerPage {
+			return "", invalid("rows", "must be a list of 1 to %d numbers", deadPerPage)
+		}
+		rows = append(rows, row)
+	}
+	apply := func(rows ...int64) error {
+		_, err := do(ctx, c.Node.Store, admin.Selection{Rows: rows}, auditReason(r))
+		return err
+	}
+	refused := func(err error) bool {
+		return errors.Is(err, executor.ErrConflict) || errors.Is(err, executor.ErrNotFound)
+	}
+	err := apply(rows...)
+	if refused(err) && len(rows) > 1 { // nothing was changed; one refusal must not block the rest of a group
+		var first error
+		left := 0
+		for _, row := range rows {
+			if err := apply(row); refused(err) {
+				first, left = cmp.Or(first, err), left+1
+			} else if err != nil {
+				return "", err
+			}
+		}
+		if err = first; err != nil {
+			err = fmt.Errorf("could not %s %d of %d: %w", action, left, len(rows), first)
+		}
+	}
+	return backTo(r, "/dead", action), err
+}

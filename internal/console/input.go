@@ -1,0 +1,50 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/executor/query"
+)
+
+func inputURL(row int64) string { return pathOf("inputs", decimal(row)) }
+
+func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) {
+	row, err := parseNumber("input", r.PathValue("n"))
+	if err != nil {
+		return view{}, err
+	}
+	in, err := query.ReadInput(ctx, c.Node.Store, row)
+	if err != nil {
+		return view{}, err
+	}
+	title, here := "Input "+decimal(row), inputURL(row)
+	dead, live := in.State == query.InputDead, slices.Contains(query.InputStates[:query.LiveStates], in.State)
+	run, section := text(in.Run), "/runs"
+	if in.RunStatus != "" {
+		run = g.Group{runLink(in.Tenant, in.Run), g.Text(" "), badge(in.RunStatus)}
+	}
+	if dead {
+		section = "/dead"
+	}
+	textFact := func(name, value string) g.Node { return fact(value != "", name, text(value)) }
+	return view{title: title, section: section, static: len(in.Data) > 64<<10, body: g.Group{
+		pageHeader(g.Group{g.Text(title + " "), badge(in.State)}, nil,
+			g.If(dead, requeueForm("inbox", decimal(row), "Requeue", here)),
+			g.If(dead || live, dropForm("input", "inbox", decimal(row), "Drop", "The agent never receives this input.", here))),
+		h.Div(h.Class("columns"),
+			card("facts", "Details", padded(facts(
+				fact(in.Run != "", "Run", run), textFact("Agent", in.Agent+when(in.Node != "", "@"+in.Node)),
+				textFact("Type", in.Type), textFact("ID", in.ID), textFact("Source", in.Source),
+				fact(true, "Arrived", timestamp(in.ArrivedUS)), fact(live, "Due", relativeTime(in.DueUS)), fact(in.ExpiresUS != 0, "Expires", timestamp(in.ExpiresUS)),
+				fact(in.State == query.InputConsumed, "Consumed by", link(runURL(in.Tenant, in.Run)+pathOf("steps", in.Branch, decimal(in.Step)), "Step "+decimal(in.Step))),
+				fact(in.Attempts > 0, "Failed attempts", g.Text(quantity(in.Attempts))),
+				textFact("Reason", in.Reason), textFact("Last error", when(in.LastError != in.Reason, in.LastError)),
+				textFact("Correlation", in.Correlation), textFact("Causation", in.Causation), textFact("Trace", in.Trace), textFact("Attributes", in.Attributes)))),
+			card("data", "Data", padded(jsonBlock(in.Data, fullBytes)))),
+	}}, nil
+}

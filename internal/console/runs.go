@@ -1,0 +1,118 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/executor/query"
+	"postrider/internal/record"
+)
+
+const (
+	pageRows   = 50
+	maxTenants = 200 // in a filter
+)
+
+func runURL(tenant, run string) string { return pathOf("runs", tenant, run) }
+
+// runID is the ID of a run's element. Names cannot contain a colon.
+func runID(r *query.RunInfo) string { return "run:" + r.Tenant + ":" + r.Run }
+
+// runName leaves out the default tenant.
+func runName(tenant, run string) string {
+	return when(tenant != record.DefaultTenant, tenant+"/") + run
+}
+
+// runLink links to a run, unless the name cannot be that of a run, as for a malformed input or a hand-over.
+func runLink(tenant, run string) g.Node {
+	if record.CheckName(tenant) != nil || record.CheckName(run) != nil {
+		return text(run)
+	}
+	return link(runURL(tenant, run), runName(tenant, run))
+}
+
+var runColumns = columns{"Run", "Status", "Agent", "#Step", "#Pending", "Updated", "Last error"}
+
+func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
+	f := query.RunFilter{Tenant: field(r, "tenant"), Agent: field(r, "agent"), Status: field(r, "status"), Search: field(r, "q")}
+	filtered := f != query.RunFilter{}
+	f.AfterTenant, f.AfterRun, _ = strings.Cut(field(r, "after"), "/")
+	found, err := parseNumber("found", field(r, "found")) // by the earlier requests for this page
+	if err != nil {
+		return view{}, err
+	}
+	f.Limit = int(max(pageRows-found, 1))
+	page, err := query.FindRuns(ctx, c.Node.Store, f)
+	if err != nil {
+		return view{}, err
+	}
+	filters, err := c.runFilters(ctx, f, filtered)
+	if err != nil {
+		return view{}, err
+	}
+	here := withQuery(currentURL(r), "found", "")
+	next := withQuery(here, "after", page.LastTenant+"/"+page.LastRun)
+	rows := g.Map(page.Runs, runRow)
+	found += int64(len(rows))
+	searching := page.More && len(rows) < f.Limit
+	switch {
+	case searching: // a request examines a limited number of runs, so the browser fetches the rest of the page
+		rows = append(rows, wideRow(g.Attr("hx-get", withQuery(next, "found", decimal(found))), g.Attr("hx-trigger", "load"),
+			g.Attr("hx-select", "#runs tbody > tr"), g.Attr("hx-swap", "outerHTML"), h.Td(h.ColSpan("7"), link(next, "Searching further…"))))
+	case page.More:
+		rows = append(rows, wideRow(h.Td(h.ColSpan("7"), pager("", "", next, "Next page"))))
+	case found == 0 && (filtered || f.AfterRun != ""):
+		rows = append(rows, wideRow(h.Td(h.ColSpan("7"), emptyState("No run matches", g.Text("Try a shorter part of the name, or fewer filters."),
+			linkButton("/runs", "Show all runs")))))
+	case found == 0:
+		rows = append(rows, wideRow(h.Td(h.ColSpan("7"), emptyState("No runs yet",
+			g.Text("A run is one task or conversation of an agent. Its first input creates it."), linkButton("/send", "Send the first input")))))
+	}
+	return view{title: "Runs", section: "/runs", static: searching, body: g.Group{
+		pageHeader(g.Text("Runs"), nil, linkButton("/send", "Send an input")), filters,
+		h.Div(h.ID("runs"), h.Class("card"), runColumns.table(rows)),
+		pager(when(f.AfterRun != "", withQuery(here, "after", "")), "First page", "", ""),
+	}}, nil
+}
+
+func wideRow(content ...g.Node) g.Node { return h.Tr(h.Class("wide"), g.Group(content)) }
+
+func runRow(r query.RunInfo) g.Node {
+	return runColumns.row(runID(&r), h.Strong(runLink(r.Tenant, r.Run)), badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)), g.Text(quantity(r.Pending)),
+		relativeTime(r.UpdatedUS), g.If(r.LastError != "", muted(text(shorten(query.Cause(r.LastError), 100)))))
+}
+
+func (c *Console) runFilters(ctx context.Context, f query.RunFilter, filtered bool) (g.Node, error) {
+	agents, err := c.agentNames(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tenants, err := query.Tenants(ctx, c.Node.Store, maxTenants)
+	return filterForm("/runs", filtered,
+		textInput("Name contains", "q", f.Search),
+		selectInput("Status", "status", f.Status, choices(query.RunStatuses, f.Status)...),
+		selectInput("Agent", "agent", f.Agent, choices(agents, f.Agent)...),
+		g.If(len(tenants) > 1 || f.Tenant != "", selectInput("Tenant", "tenant", f.Tenant, choices(tenants, f.Tenant)...))), err
+}
+
+// choices returns the options of a filter: all, the known values, and the selected value if it is not among them.
+func choices(known []string, selected string) []string {
+	list := append([]string{""}, known...)
+	if !slices.Contains(list, selected) {
+		list = append(list, selected)
+	}
+	return list
+}
+
+func (c *Console) agentNames(ctx context.Context) (names []string, err error) {
+	agents, err := query.HostedAgents(ctx, c.Node.Store)
+	for _, a := range agents {
+		names = append(names, a.Name)
+	}
+	return names, err
+}

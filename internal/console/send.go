@@ -1,0 +1,78 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/executor"
+	"postrider/executor/query"
+	"postrider/internal/record"
+)
+
+// newInputID returns the ID for the input of one form, so that sending the form again after a lost response stores nothing new.
+func newInputID() string { return "console-" + strings.ToLower(rand.Text()[:16]) }
+
+func (c *Console) sendPage(ctx context.Context, r *http.Request) (view, error) {
+	agents, err := c.agentNames(ctx)
+	id := newInputID()
+	return view{title: "Send an input", section: "/runs", static: true, body: g.Group{
+		pageHeader(g.Text("Send an input"), g.Text("The first input for a name creates the run.")),
+		h.Div(h.Class("card narrow"), sendForm(g.Group{hidden("id", id),
+			selectInput("Agent", "agent", field(r, "agent"), agents...),
+			textInput("Run", "run", field(r, "run"), h.Placeholder("A new run with a generated name")),
+			textInput("Tenant", "tenant", cmp.Or(field(r, "tenant"), record.DefaultTenant))})),
+	}}, err
+}
+
+func runFields(r *query.RunInfo) g.Node {
+	return g.Group{hidden("tenant", r.Tenant), hidden("agent", r.Agent), hidden("run", r.Run)}
+}
+
+// sendForm is a form for an input with any JSON. address has the fields that say where it goes.
+func sendForm(address g.Node) g.Node {
+	return form("/send", "", h.ID("send-form"), h.Data("keep", ""), h.Class("padded stack"), address,
+		textInput("Type", "type", "message"), jsonInput("Data (JSON)", "data", "{}"), actions(button("Send", "primary")))
+}
+
+// messageForm is a form for a message to an LLM agent.
+func messageForm(r *query.RunInfo) g.Node {
+	return form("/send", "", h.ID("message-form"), h.Data("keep", ""), h.Class("padded stack"), runFields(r), hidden("id", newInputID()),
+		labeled("Message", h.Textarea(h.Name("text"), h.Rows("2"), h.Required())), actions(button("Send", "primary")))
+}
+
+func (c *Console) send(ctx context.Context, r *http.Request) (string, error) {
+	id := field(r, "id")
+	in := executor.Input{Tenant: cmp.Or(field(r, "tenant"), record.DefaultTenant), Agent: field(r, "agent"), Run: cmp.Or(field(r, "run"), id), ID: id,
+		Type: cmp.Or(field(r, "type"), "message"), Source: "console", Data: jsonField(r, "data")}
+	if r.PostForm.Has("text") {
+		in.Data, _ = json.Marshal(map[string]string{"text": textArea(r, "text")}) // a string always encodes
+	}
+	sent, err := c.Node.Submit(ctx, in)
+	if err != nil {
+		return "", err
+	}
+	next := runURL(sent.Tenant, sent.Run)
+	if _, err := query.ReadActivity(ctx, c.Node.Store, sent.Tenant, sent.Run); errors.Is(err, executor.ErrNotFound) { // it is for another node
+		if next = "/"; sent.Row != 0 {
+			next = inputURL(sent.Row)
+		}
+	}
+	return withQuery(next, "done", cmp.Or(when(sent.Duplicate, "duplicate"), "sent")), nil
+}
+
+// jsonField returns the JSON in a text area, or null if the area is blank.
+func jsonField(r *http.Request, name string) []byte {
+	data := record.TrimPadding([]byte(textArea(r, name)))
+	if strings.TrimSpace(string(data)) == "" {
+		return []byte("null")
+	}
+	return data
+}
