@@ -77,7 +77,7 @@ func (c *Console) runItems(status string) func(context.Context) (g.Group, int64,
 	return func(ctx context.Context) (g.Group, int64, error) {
 		page, err := query.FindRuns(ctx, c.Node.Store, query.RunFilter{Status: status, Limit: attentionItems})
 		return g.Map(page.Runs, func(run query.RunInfo) g.Node {
-			cause, resolve := text(shorten(query.Cause(run.LastError), 300)), resumeForm(&run, "/")
+			cause, resolve := text(shorten(causeOf(run.LastError), 300)), resumeForm(&run, "/")
 			if status == "unhosted" {
 				cause, resolve = unhostedAdvice(run.Agent), nil
 			}

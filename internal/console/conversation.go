@@ -1,9 +1,15 @@
 package console
 
 import (
+	"context"
+	"encoding/json"
+	"slices"
+
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"postrider/agent"
+	"postrider/executor/query"
 	"postrider/internal/llm"
 )
 
@@ -12,9 +18,41 @@ const (
 	messageBytes  = 32 << 10
 )
 
-// conversation shows the newest messages of an LLM run. A model's Markdown is shown as plain text.
-func conversation(messages []llm.Message) g.Node {
-	if len(messages) == 0 {
+// readConversation returns the messages in a run's state, followed by the first of those in its inbox. A message enters the
+// state only together with the model's reply, which can take minutes.
+func (c *Console) readConversation(ctx context.Context, d *query.RunDetail) (messages []llm.Message, isLLM bool, err error) {
+	messages, isLLM = llm.Conversation(d.State)
+	if d.Step == 0 { // there is no state yet
+		agents, err := query.HostedAgents(ctx, c.Node.Store)
+		if err != nil {
+			return nil, false, err
+		}
+		isLLM = slices.ContainsFunc(agents, func(a query.AgentInfo) bool { return a.Name == d.Agent && a.Kind == "llm" })
+	}
+	if !isLLM || d.Pending == 0 {
+		return messages, isLLM, nil
+	}
+	inputs, _, err := query.Inputs(ctx, c.Node.Store, query.InputFilter{Tenant: d.Tenant, Run: d.Run, Data: true, Limit: 3,
+		States: []string{query.InputPending, query.InputRunning, query.InputPaused}})
+	for i := range inputs {
+		if inputs[i].Type != agent.TypeCallResult {
+			messages = append(messages, llm.PendingMessage(inputs[i].Data))
+		}
+	}
+	return messages, true, err
+}
+
+// conversation shows the newest messages of an LLM run, and the error of the newest step, which the state does not keep. A
+// model's Markdown is shown as plain text.
+func conversation(messages []llm.Message, newest *step) g.Node {
+	var failures g.Group
+	for i := 0; newest != nil && i < len(newest.Records); i++ {
+		var data struct{ Text string }
+		if r := &newest.Records[i]; r.Type == llm.TypeError && json.Unmarshal(r.Data, &data) == nil {
+			failures = append(failures, h.Li(notice("bad", h.Strong(g.Text("No answer: ")), text(shorten(data.Text, previewBytes)))))
+		}
+	}
+	if len(messages)+len(failures) == 0 {
 		return emptyState("No messages yet", g.Text("Send a message to start the conversation."))
 	}
 	omitted := max(len(messages)-shownMessages, 0)
@@ -26,10 +64,10 @@ func conversation(messages []llm.Message) g.Node {
 			}
 			speaker := "Assistant"
 			if m.Role == llm.RoleUser {
-				speaker = "User" + when(m.Pending, " · waiting for its turn")
+				speaker = "User" + when(m.Pending, " · waiting for the model")
 			}
 			return h.Li(h.Class(m.Role), h.Span(h.Class("muted small"), g.Text(speaker)), h.P(text(shorten(m.Text, messageBytes))))
-		}))
+		}), failures)
 }
 
 func toolMessage(m *llm.Message) g.Node {

@@ -8,6 +8,7 @@ import (
 	"hash/fnv"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	g "maragu.dev/gomponents"
@@ -35,18 +36,22 @@ type deadLetter struct {
 // deadGroup holds the dead letters of one queue that have the same cause.
 type deadGroup struct {
 	queue   string // inbox or outbox
-	cause   string
+	key     string // the cause without the names of the run and the input
+	cause   string // the key, unless all causes are the same
 	letters []deadLetter
 }
 
 type deadGroups []deadGroup
 
-func (groups *deadGroups) add(queue, cause string, letter deadLetter) {
-	i := slices.IndexFunc(*groups, func(group deadGroup) bool { return group.cause == cause })
+func (groups *deadGroups) add(queue, key, cause string, letter deadLetter) {
+	i := slices.IndexFunc(*groups, func(group deadGroup) bool { return group.key == key })
 	if i < 0 {
-		i, *groups = len(*groups), append(*groups, deadGroup{queue: queue, cause: cause})
+		i, *groups = len(*groups), append(*groups, deadGroup{queue: queue, key: key, cause: cause})
 	}
-	(*groups)[i].letters = append((*groups)[i].letters, letter)
+	group := &(*groups)[i]
+	if group.letters = append(group.letters, letter); group.cause != cause {
+		group.cause = key
+	}
 }
 
 // deadInputs groups up to limit dead inputs. next is the value of after for the following page, or 0.
@@ -54,7 +59,9 @@ func (c *Console) deadInputs(ctx context.Context, after int64, limit int) (group
 	inputs, more, err := query.Inputs(ctx, c.Node.Store, query.InputFilter{States: []string{query.InputDead}, After: after, Limit: limit})
 	for i := range inputs {
 		in := &inputs[i]
-		groups.add("inbox", query.Cause(in.Reason), deadLetter{in.Row, in.Tenant, in.Run,
+		cause := causeOf(in.Reason)
+		key := strings.ReplaceAll(strings.ReplaceAll(cause, "run "+in.Run+" ", "run … "), "ID "+strconv.Quote(in.ID), "ID …")
+		groups.add("inbox", key, cause, deadLetter{in.Row, in.Tenant, in.Run,
 			link(inputURL(in.Row), shorten(cmp.Or(in.Type, "input"), 60)+" "+shorten(in.ID, 60)), in.Attempts, in.EndedUS})
 	}
 	if more {
@@ -70,7 +77,7 @@ func (c *Console) deadRecords(ctx context.Context, after int64, limit int) (grou
 		r := &records[i]
 		name := g.Group{text(r.Kind + " " + shorten(cmp.Or(r.Destination, r.Type), 100)), muted(g.Textf(" · step %d · %s", r.Step, byteSize(r.Bytes))),
 			g.If(r.NextUS != 0, g.Group{g.Text(" "), tonedBadge("busy", "requeued")})}
-		groups.add("outbox", r.LastError, deadLetter{r.ID, r.Tenant, r.Run, name, r.Attempts, r.DiedUS})
+		groups.add("outbox", r.LastError, r.LastError, deadLetter{r.ID, r.Tenant, r.Run, name, r.Attempts, r.DiedUS})
 	}
 	if more {
 		next = records[len(records)-1].ID
@@ -80,7 +87,7 @@ func (c *Console) deadRecords(ctx context.Context, after int64, limit int) (grou
 
 func (d *deadGroup) id() string {
 	sum := fnv.New64a()
-	_, _ = sum.Write([]byte(d.cause)) // a hash cannot fail
+	_, _ = sum.Write([]byte(d.key)) // a hash cannot fail
 	return fmt.Sprintf("%s-%x", d.queue, sum.Sum64())
 }
 

@@ -75,12 +75,17 @@ func stateDiff(before, after []byte, maxBytes int) g.Node {
 		return h.P(muted(g.Text("Unchanged.")))
 	}
 	before, after = bytes.TrimSpace(before), bytes.TrimSpace(after)
-	changes := diff(nil, "", before, after, 0)
+	base := before
+	if string(before) == "null" && bytes.HasPrefix(after, []byte("{")) { // list the members of a run's first state
+		base = []byte("{}")
+	}
+	changes := diff(nil, "", base, after, 0)
 	if len(changes) == 0 { // the order of the members, their spacing, or a duplicate key
 		changes = []change{{"", before, after}}
 	}
 	value := func(b []byte) g.Node { return text(shorten(string(b[:min(len(b), maxBytes+1)]), maxBytes)) }
 	return h.Ul(h.Class("diff"), g.Map(changes[:min(len(changes), maxChanges)], func(c change) g.Node {
-		return h.Li(g.If(c.path != "", code(shorten(c.path, 200))), h.Div(g.If(c.before != nil, h.Del(value(c.before))), g.If(c.after != nil, h.Ins(value(c.after)))))
+		return h.Li(g.If(c.path != "", code(shorten(c.path, 200))), h.Div(g.If(c.before != nil, h.Del(value(c.before))),
+			g.If(c.before != nil && c.after != nil, muted(g.Text("→"))), g.If(c.after != nil, h.Ins(value(c.after)))))
 	}), g.If(len(changes) > maxChanges, h.Li(muted(g.Textf("Only the first %d changes are shown.", maxChanges)))))
 }

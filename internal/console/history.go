@@ -50,7 +50,7 @@ func (s *history) add(next sample) {
 	s.samples = append(s.samples[max(len(s.samples)-keptSamples+1, 0):], next)
 }
 
-// recent returns the samples, followed by the current backlog, so that a page that was just opened shows a first point.
+// recent returns the samples. The last one gets the current backlog, so that a page that was just opened shows a first point.
 func (s *history) recent() []sample {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -39,11 +39,11 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 		pageHeader(g.Text("Overview"), nil),
 		healthBanner(tone, summary, checks),
 		c.pipeline(&n, checks, samples),
+		card("attention", "Needs attention", items),
 		h.Div(h.ID("charts"), h.Class("columns"),
 			chart("backlog", "Backlog", "Recorded while a console is open.", samples,
 				series{"Inputs due", func(s sample) *float64 { return s.inbox }}, series{"Records pending", func(s sample) *float64 { return s.outbox }}),
 			chart("throughput", "Throughput", "Up to 15 minutes, since the process started.", samples, throughput...)),
-		card("attention", "Needs attention", items),
 	}
 	return v, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"regexp"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -36,7 +37,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	steps, err := c.timeline(ctx, d, branch, before, here)
+	steps, newest, err := c.timeline(ctx, d, branch, before, here)
 	if err != nil {
 		return view{}, err
 	}
@@ -44,24 +45,27 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	queued, err := c.queuedInputs(ctx, d)
+	queued, pausedAt, err := c.queuedInputs(ctx, d)
 	if err != nil {
 		return view{}, err
 	}
-	messages, isLLM := llm.Conversation(d.State)
+	messages, isLLM, err := c.readConversation(ctx, d)
+	if err != nil {
+		return view{}, err
+	}
 	open := d.Status != "done" && d.Status != "failed"
 	state := card("state", "State", padded(jsonBlock(d.State, 2*previewBytes)))
-	if usage, ok := llm.UsageOf(d.State); ok && isLLM {
+	if usage, _ := llm.UsageOf(d.State); isLLM {
 		state = card("usage", "Usage", padded(facts(fact(true, "Model turns", g.Text(quantity(usage.Turns))),
 			fact(true, "Input tokens", g.Text(quantity(usage.InputTokens))), fact(true, "Output tokens", g.Text(quantity(usage.OutputTokens))))))
 	}
 	return view{title: d.Run, section: "/runs", body: g.Group{
 		pageHeader(g.Group{text(runName(d.Tenant, d.Run)), g.Text(" "), badge(d.Status)},
 			g.Group{g.Text("Agent "), link(withQuery("/runs", "agent", d.Agent), d.Agent), g.Textf(" · step %d · updated ", d.Step), relativeTime(d.UpdatedUS)}),
-		runNotice(&d.RunInfo, here),
+		runNotice(&d.RunInfo, pausedAt, here),
 		h.Div(h.ID("run"), h.Class("columns split"),
 			h.Div(h.ID("run-history"), h.Class("stack"),
-				g.If(isLLM && branch == d.Branch && before == 0, card("conversation", "Conversation", conversation(messages), g.If(open, messageForm(&d.RunInfo)))),
+				g.If(isLLM && branch == d.Branch && before == 0, card("conversation", "Conversation", conversation(messages, newest), g.If(open, messageForm(&d.RunInfo)))),
 				g.Map(calls, func(call query.CallInfo) g.Node { return callCard(&call, here) }),
 				steps),
 			h.Div(h.ID("run-details"), h.Class("stack"),
@@ -71,23 +75,32 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 }
 
 // runNotice explains why a run does not proceed, and offers the action that helps.
-func runNotice(r *query.RunInfo, back string) g.Node {
-	cause := codeBlock(text(shorten(query.Cause(r.LastError), 2*previewBytes)))
+func runNotice(r *query.RunInfo, pausedAt int64, back string) g.Node {
+	cause := codeBlock(text(shorten(causeOf(r.LastError), 2*previewBytes)))
 	var content g.Node
 	switch {
 	case r.Status == "paused":
-		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text("Fix the cause, and resume it. "+
-			"To continue without an input that keeps failing, open that input and drop it.")), cause, actions(resumeForm(r, back)))
+		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text("Fix the cause, and resume it.")), cause,
+			actions(resumeForm(r, back), g.If(pausedAt != 0, g.Group{linkButton(inputURL(pausedAt), "Show the input"),
+				dropForm("paused", "inbox", decimal(pausedAt), "Drop the input", "The run continues with its next input.", back)})))
 	case r.Status == "unhosted":
 		content = notice("warn", h.P(unhostedAdvice(r.Agent)))
 	case r.Status == "done" || r.Status == "failed":
 		content = notice(when(r.Status == "failed", "bad"), h.P(g.Text("This run has ended, and accepts no inputs.")), g.If(r.LastError != "", cause),
 			actions(form(runURL(r.Tenant, r.Run)+"/reopen", back, button("Reopen", ""))))
-	case r.Attempts > 0 && r.LastError != "":
-		content = notice("warn", h.P(g.Textf("The next step has failed after %s, and is retried ", plural(r.Attempts, "attempt")),
-			g.If(r.WakeUS != 0, relativeTime(r.WakeUS)), g.Text(".")), cause)
+	case r.LastError != "" && (r.Attempts > 0 || r.Dead == 0): // otherwise it may be the reason of a dead letter
+		content = notice("warn", h.P(g.Text("The next step has not succeeded yet, and will be retried"),
+			g.If(r.WakeUS != 0, g.Group{g.Text(" "), relativeTime(r.WakeUS)}), g.Text(". "), g.If(r.Attempts > 0, g.Textf("Failed attempts: %d.", r.Attempts))), cause)
 	}
 	return g.If(content != nil, h.Div(h.ID("run-notice"), content))
+}
+
+// agentPrefix matches the start of an error that an agent has reported itself.
+var agentPrefix = regexp.MustCompile(`^agent says [a-z]+: `)
+
+// causeOf returns the part of a step's error that a page does not already tell.
+func causeOf(lastError string) string {
+	return agentPrefix.ReplaceAllString(query.Cause(lastError), "")
 }
 
 func unhostedAdvice(agent string) g.Node {
@@ -110,16 +123,22 @@ func (c *Console) reopen(ctx context.Context, r *http.Request) (string, error) {
 	return backTo(r, runURL(tenant, run), "reopen"), err
 }
 
-// queuedInputs lists the first of a run's inputs that no step has consumed, including its dead letters.
-func (c *Console) queuedInputs(ctx context.Context, d *query.RunDetail) (g.Node, error) {
+// queuedInputs lists the first of a run's inputs that no step has consumed, including its dead letters. pausedAt is the row of the
+// input at which the run is paused, or 0.
+func (c *Console) queuedInputs(ctx context.Context, d *query.RunDetail) (_ g.Node, pausedAt int64, _ error) {
 	const shown = 8
 	total := d.Pending + d.Dead
 	if total == 0 {
-		return nil, nil
+		return nil, 0, nil
 	}
 	states := append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...)
 	inputs, more, err := query.Inputs(ctx, c.Node.Store, query.InputFilter{Tenant: d.Tenant, Run: d.Run, States: states, Limit: shown})
+	for i := range inputs {
+		if inputs[i].State == query.InputPaused {
+			pausedAt = inputs[i].Row
+		}
+	}
 	return card("inbox", "Inbox", h.Ul(h.Class("lines"), g.Map(inputs, func(in query.InputInfo) g.Node {
 		return h.Li(h.ID("input-"+decimal(in.Row)), link(inputURL(in.Row), shorten(in.Type, 60)), muted(relativeTime(in.DueUS)), badge(in.State))
-	}), g.If(more && total > shown, h.Li(muted(g.Text(quantity(total-shown)+" more")))))), err
+	}), g.If(more && total > shown, h.Li(muted(g.Text(quantity(total-shown)+" more")))))), pausedAt, err
 }

@@ -27,7 +27,7 @@ func (c *Console) sendPage(ctx context.Context, r *http.Request) (view, error) {
 		pageHeader(g.Text("Send an input"), g.Text("The first input for a name creates the run.")),
 		h.Div(h.Class("card narrow"), sendForm(g.Group{hidden("id", id),
 			selectInput("Agent", "agent", field(r, "agent"), agents...),
-			textInput("Run", "run", field(r, "run"), h.Placeholder("A new run with a generated name")),
+			textInput("Run", "run", field(r, "run"), h.Placeholder("Leave empty for a generated name")),
 			textInput("Tenant", "tenant", cmp.Or(field(r, "tenant"), record.DefaultTenant))})),
 	}}, err
 }

@@ -69,10 +69,11 @@ func (c *Console) readSteps(ctx context.Context, l lineage, first int64, limit i
 }
 
 // timeline shows the steps of a branch's lineage before a step, newest first. If before is 0, it starts at the branch's head.
-func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch string, before int64, here string) (g.Node, error) {
+// newest is the first step shown, or nil.
+func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch string, before int64, here string) (_ g.Node, newest *step, _ error) {
 	l, err := lineageOf(d, branch)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	first := l[0].Step
 	if before != 0 {
@@ -80,7 +81,10 @@ func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch strin
 	}
 	steps, more, err := c.readSteps(ctx, l, first, timelineSteps)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	if len(steps) > 0 {
+		newest = &steps[0]
 	}
 	var content g.Group
 	if branch != d.Branch {
@@ -102,7 +106,7 @@ func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch strin
 		content = append(content, padded(h.P(link(rewindURL(d, 0), "Rewind to the start"))))
 	}
 	return card("timeline", "Timeline", content,
-		pager(when(before != 0, withQuery(here, "before", "")), "Newest steps", when(more, withQuery(here, "before", decimal(last))), "Earlier steps")), nil
+		pager(when(before != 0, withQuery(here, "before", "")), "Newest steps", when(more, withQuery(here, "before", decimal(last))), "Earlier steps")), newest, nil
 }
 
 func stepURL(d *query.RunDetail, branch string, step int64) string {
@@ -157,11 +161,11 @@ func effectRows(s *step, maxBytes int) (rows g.Group) {
 	}
 	for i := range s.Records {
 		r := &s.Records[i]
-		name := r.Type + when(r.Subject != "", " · "+r.Subject) + when(r.Destination != "", " → "+r.Destination)
+		name := r.Type + when(r.Destination != "", " → "+r.Destination)
 		if r.Kind == "message" {
 			name = r.Destination
 		}
-		add(r.Kind, text(shorten(name, 300)), badge(r.State), r.Data)
+		add(r.Kind, g.Group{text(shorten(name, 300)), g.If(r.Subject != "", muted(text(" "+shorten(r.Subject, 100))))}, badge(r.State), r.Data)
 	}
 	for i := range s.Commands {
 		if in := &s.Commands[i]; in.Type != agent.TypeCallResult { // a result is attributed to the step, but is not its effect

@@ -42,3 +42,8 @@ func Conversation(state []byte) (messages []Message, ok bool) {
 	}
 	return messages, true
 }
+
+// PendingMessage returns the message for the data of an input that no step has consumed yet.
+func PendingMessage(data []byte) Message {
+	return Message{Role: RoleUser, Text: userText(data), Pending: true}
+}

@@ -18,6 +18,9 @@
   /** A refresh that takes longer than this, in milliseconds, counts as a lost connection until its response arrives. */
   const slowAfter = 6000;
 
+  /** The details elements that the user has clicked, or toggled by keyboard. */
+  const clicked = new WeakSet();
+
   let paused = false;
   let pressed = false;
   let lastUpdate = new Date();
@@ -86,7 +89,11 @@
   // A refresh keeps what the user has typed, opened or closed.
   Idiomorph.defaults.callbacks.beforeNodeMorphed = (node) =>
     !(node instanceof Element && node.matches("[data-keep], input:not([type=hidden]), textarea, select"));
-  Idiomorph.defaults.callbacks.beforeAttributeUpdated = (name) => name !== "open";
+  Idiomorph.defaults.callbacks.beforeAttributeUpdated = (name, node) => !(name === "open" && clicked.has(node));
+  document.addEventListener("click", ({ target }) => {
+    const details = target instanceof Element && target.closest("details");
+    if (details) clicked.add(details);
+  });
 
   /**
    * @param {string} name
