@@ -104,7 +104,7 @@ func TestLogoutInterruptsABlockedStream(t *testing.T) {
 		serveAdmin(t, Admin{Access: a, API: streamRoutes(a, func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, 1<<20)) })}, nil).stream(session)
 		synctest.Wait()
 		a.Logout(httptest.NewRecorder(), adminRequest("POST", session))
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		synctest.Wait()
 		if n := len(a.streams); n != 0 {
 			t.Errorf("%d streams are open", n)
@@ -120,7 +120,7 @@ func TestShutdownEndsStreamsAndWaitsForHandlers(t *testing.T) {
 				a := NewAccess(AccessOptions{Open: true})
 				s := serveAdmin(t, Admin{Access: a, API: streamRoutes(a, func(_ http.ResponseWriter, r *http.Request) {
 					<-r.Context().Done()
-					time.Sleep(cleanup)
+					<-time.After(cleanup)
 				})}, nil)
 				s.stream(nil)
 				start := time.Now()
@@ -128,7 +128,7 @@ func TestShutdownEndsStreamsAndWaitsForHandlers(t *testing.T) {
 				if took := time.Since(start); took != want {
 					t.Errorf("Run returned after %s, want %s", took, want)
 				}
-				time.Sleep(cleanup)
+				<-time.After(cleanup)
 			})
 		})
 	}

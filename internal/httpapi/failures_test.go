@@ -47,16 +47,16 @@ func TestWrongTokensAreThrottled(t *testing.T) {
 		if code := authorized(a, adminRequest("GET", session)).Code; code != 200 {
 			t.Errorf("an existing session got %d", code)
 		}
-		time.Sleep(5500 * time.Millisecond)
+		<-time.After(5500 * time.Millisecond)
 		try("guess", 429, "1")
-		time.Sleep(500 * time.Millisecond)
+		<-time.After(500 * time.Millisecond)
 		try(adminSecret, 200, "")
 		try("guess", 401, "")
 		try("guess", 429, "6")
 		if text := log.String(); log.Count("throttling") != 1 || strings.Contains(text, "guess") || strings.Contains(text, adminSecret) {
 			t.Errorf("logged %s", text)
 		}
-		time.Sleep(time.Hour) // a long pause earns no more than the burst
+		<-time.After(time.Hour) // a long pause earns no more than the burst
 		for range 10 {
 			try("guess", 401, "")
 		}

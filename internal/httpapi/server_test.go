@@ -124,7 +124,7 @@ func TestReadinessSharesChecksWithReadyz(t *testing.T) {
 		}
 		runServer(t, s, prometheus.NewRegistry(), nil, Check{"relay", func(ctx context.Context) (string, error) {
 			calls++
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 			return "offline", ctx.Err()
 		}})
 		synctest.Wait()

@@ -121,7 +121,7 @@ func TestInterruptedWait(t *testing.T) {
 				}()
 				synctest.Wait()
 				s.expect(202, request{body: "1", header: bearer(inputSecret)})
-				time.Sleep(time.Minute)
+				<-time.After(time.Minute)
 				interrupt(s, session)
 				if took := (<-responded).Sub(start); took != time.Minute {
 					t.Errorf("the response came after %s", took)
