@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -90,57 +89,6 @@ func (p *eventPage) read(ctx context.Context, tx *sql.Tx, query string, args ...
 		p.bytes += len(e.Data) + len(e.Type) + len(e.Subject) + len(e.Correlation)
 	}
 	return rows.Err()
-}
-
-const (
-	eventColumnsSQL = "SELECT tenant, node, database, run, branch, lsn, step, type, subject, time, correlation, data FROM "
-	timeRangeSQL    = " WHERE time >= ?1 AND time <= ?2 AND ?3 IN ('', tenant) AND ?4 IN ('', node) AND ?5 IN ('', type)"
-	// eventsByTimeSQL walks the index on time, and sorts only the events that share a microsecond; see TestListingsUseIndexes.
-	// It continues with forwardByTimeSQL or backwardByTimeSQL.
-	eventsByTimeSQL  = eventColumnsSQL + "events" + timeRangeSQL
-	forwardByTimeSQL = ` AND (+time, tenant, node, run, lsn, branch) > (?6, ?7, ?8, ?9, ?10, ?11)
-		ORDER BY time, tenant, node, run, lsn, branch LIMIT ?12`
-)
-
-// fewEvents is the number of stored events below which a node's events are read and sorted. The index on time has no node, so
-// finding those few there could mean reading the events of all other nodes.
-const fewEvents = 1000
-
-const (
-	nodeRecordsSQL = `node n CROSS JOIN run u ON u.node = n.id CROSS JOIN branch b ON b.run = u.id CROSS JOIN record r ON r.branch = b.id AND r.shown = 1`
-	// countNodeEventsSQL counts the stored events of node ?1, up to ?2.
-	countNodeEventsSQL = "SELECT count(*) FROM (SELECT 1 FROM " + nodeRecordsSQL + " WHERE n.name = ?1 LIMIT ?2)"
-	// nodeEventsSQL is like eventsByTimeSQL, but finds the events through the runs of their node.
-	nodeEventsSQL = eventColumnsSQL + "(SELECT e.* FROM node n CROSS JOIN run u ON u.node = n.id CROSS JOIN events e" + `
-		ON e.run = u.name AND e.tenant = u.tenant AND e.node = n.name WHERE n.name = ?4)` + timeRangeSQL
-)
-
-// timeText formats a time like the column time of the view events.
-func timeText(us int64) string { return string(record.AppendTime(nil, us)) }
-
-func (p *eventPage) readByTime(ctx context.Context, tx *sql.Tx, q *EventFilter, after *Event) error {
-	since, until := q.bounds()
-	last := ""
-	if after.Branch != "" {
-		last = timeText(after.Time.UnixMicro())
-	}
-	return p.readTimeRange(ctx, tx, q, forwardByTimeSQL, max(timeText(since), last), timeText(until), last, after)
-}
-
-// readTimeRange reads the events between two times, inclusive, that follow the event last in the given direction.
-func (p *eventPage) readTimeRange(ctx context.Context, tx *sql.Tx, q *EventFilter, directionSQL, since, until, lastTime string, last *Event) error {
-	query := eventsByTimeSQL
-	if q.Node != "" {
-		var count int
-		if err := tx.QueryRowContext(ctx, countNodeEventsSQL, q.Node, fewEvents).Scan(&count); err != nil {
-			return err
-		}
-		if count < fewEvents {
-			query = nodeEventsSQL
-		}
-	}
-	return p.read(ctx, tx, query+directionSQL, since, until, q.Tenant, q.Node, q.Type,
-		lastTime, last.Tenant, last.Node, last.Run, last.LSN, last.Branch, p.limit)
 }
 
 // historyOrderSQL sorts the branches b of one run u by their rows v of table visible: one database after another, and each

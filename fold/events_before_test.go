@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,16 +45,25 @@ func TestBackwardListingContinuesBeforeAnUndoneEvent(t *testing.T) {
 	}
 }
 
-// The events of a node are found through its runs if they are few, and through the index on time otherwise.
-func TestEventsOfANodeAreListedAtAnyNumber(t *testing.T) {
+// The events of a node or a tenant are found through its runs if they are few, and through the index on time otherwise.
+func TestEventsOfANodeOrTenantAreListedAtAnyNumber(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, append(events(fewEvents+1), ev("B", 1, 0, onNode("acme", "n2")), ev("C", 1, 0, onNode("zoo", "n2")))...)
-	all := strings.Fields(listEventsBefore(t, f, EventFilter{}, nil, 400))
-	for node, count := range map[string]int{"n1": fewEvents + 1, "n2": 2, "n3": 0} {
-		want := slices.DeleteFunc(slices.Clone(all), func(e string) bool { return !strings.HasPrefix(e, node+"/") })
-		if got := strings.Fields(listEventsBefore(t, f, EventFilter{Node: node}, nil, 400)); !slices.Equal(got, want) || len(got) != count {
-			t.Errorf("node %s: got %d events, want %d in the order of all events", node, len(got), count)
+	for q, count := range map[EventFilter]int{{Node: "n1"}: fewEvents + 1, {Node: "n2"}: 2, {Node: "n3"}: 0,
+		{Tenant: "acme"}: fewEvents + 2, {Tenant: "zoo"}: 1, {Tenant: "acme", Node: "n2"}: 1} {
+		if got := strings.Fields(listEventsBefore(t, f, q, nil, 400)); len(got) != count {
+			t.Errorf("%+v: got %d events, want %d", q, len(got), count)
+		}
+		err := f.snapshot(t.Context(), func(tx *sql.Tx) error {
+			query, err := q.timeRangeQuery(t.Context(), tx)
+			if byTime := query == eventsByTimeSQL; byTime != (count >= fewEvents) {
+				t.Errorf("%+v: uses the index on time: %v", q, byTime)
+			}
+			return err
+		})
+		if err != nil {
+			t.Error(err)
 		}
 	}
 }

@@ -125,7 +125,9 @@ func TestListingsUseIndexes(t *testing.T) {
 	unset := func(n int) []any { return slices.Repeat([]any{1}, n) }
 	check(eventsByTimeSQL+forwardByTimeSQL, unset(12), "record_time (<expr>>? AND <expr><?)", "TEMP B-TREE FOR LAST 5 TERMS")
 	check(eventsByTimeSQL+backwardByTimeSQL, unset(12), "record_time (<expr>>? AND <expr><?)", "TEMP B-TREE FOR LAST 5 TERMS")
-	check(nodeEventsSQL+backwardByTimeSQL, unset(12), "run_node (node=?)", "record_key (branch=?")
+	for runs, want := range map[string]string{runsOfNodeSQL: "run_node (node=?)", runsOfTenantSQL: "(tenant=?)"} {
+		check(eventsOfRunsSQL(runs)+backwardByTimeSQL, unset(12), want, "record_key (branch=?")
+	}
 	check(historyBranchesSQL, unset(5), "run_name (name=?)")
 	check(branchEventsSQL, unset(11), "record_key (branch=? AND lsn>? AND lsn<?)")
 	check(branchEventsSQL+" DESC", unset(11), "record_key (branch=? AND lsn>? AND lsn<?)")
