@@ -3,6 +3,8 @@ package outbox
 import (
 	"context"
 	"fmt"
+
+	"postrider/internal/sqlite"
 )
 
 // heldSpansSQL selects the first pending record of ?1 held branches, as spans.
@@ -12,18 +14,16 @@ const heldSpansSQL = `SELECT id, shipped, shipped + 1, 0, 'pending withheld' FRO
 // Held returns the first pending record of up to limit held branches, oldest backlog first. A branch is held while that record
 // is on probation after repeated failed deliveries.
 func (o *Outbox) Held(ctx context.Context, limit int) (list []Listed, err error) {
-	tx, err := o.store.Reader().BeginTx(ctx, nil)
-	if err != nil {
-		return nil, fmt.Errorf("list held records: %w", err)
-	}
-	defer tx.Rollback()
-	spans, err := readSpans(ctx, tx, heldSpansSQL, max(limit, 0))
-	for i := 0; i < len(spans) && err == nil; i++ {
-		var first []Listed
-		s := spans[i]
-		first, err = Filter{}.scan(ctx, tx, listQuery(chunkOfSpan), s.states, s.branch, s.lo, s.hi)
-		list = append(list, first...)
-	}
+	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		spans, err := readSpans(ctx, tx, heldSpansSQL, max(limit, 0))
+		for i := 0; i < len(spans) && err == nil; i++ {
+			var first []Listed
+			s := spans[i]
+			first, err = Filter{}.scan(ctx, tx, listQuery(chunkOfSpan), s.states, s.branch, s.lo, s.hi)
+			list = append(list, first...)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list held records: %w", err)
 	}

@@ -3,11 +3,12 @@ package outbox
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
+
+	"postrider/internal/sqlite"
 )
 
 // States lists every state that a record can have.
@@ -53,15 +54,13 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	if !slices.ContainsFunc(f.States, func(s string) bool { return slices.Contains(States, s) }) {
 		return nil, false, fmt.Errorf("list records: states %v include none of %v", f.States, States)
 	}
-	tx, err := o.store.Reader().BeginTx(ctx, nil)
-	if err != nil {
-		return nil, false, fmt.Errorf("list records: %w", err)
-	}
-	defer tx.Rollback()
 	if slices.Contains(f.States, "shipped") && f.Run == "" {
-		list, err = f.scan(ctx, tx, listQuery("outbox o"), strings.Join(f.States, " "))
+		list, err = f.scan(ctx, o.store.Reader(), listQuery("outbox o"), strings.Join(f.States, " "))
 	} else {
-		list, err = f.listRanges(ctx, tx)
+		err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) { // compiles the query once for all spans
+			list, err = f.listRanges(ctx, tx)
+			return err
+		})
 	}
 	if err != nil {
 		return nil, false, fmt.Errorf("list records: %w", err)
@@ -91,7 +90,7 @@ type span struct {
 
 // listRanges merges the records of all spans by ID. It visits the spans in order of their lower ID bound, so it reads only
 // those that can contribute to the page.
-func (f Filter) listRanges(ctx context.Context, tx *sql.Tx) (list []Listed, err error) {
+func (f Filter) listRanges(ctx context.Context, tx sqlite.ReadTx) (list []Listed, err error) {
 	spans, err := readSpans(ctx, tx, f.spansQuery(), f.Tenant, f.Run, f.After)
 	if err != nil {
 		return nil, err
@@ -168,7 +167,7 @@ func (f Filter) spansQuery() string {
 			(SELECT tail_id FROM branch WHERE id = s.branch))`
 }
 
-func readSpans(ctx context.Context, tx *sql.Tx, query string, args ...any) (list []span, err error) {
+func readSpans(ctx context.Context, tx sqlite.ReadTx, query string, args ...any) (list []span, err error) {
 	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err
@@ -186,7 +185,7 @@ func readSpans(ctx context.Context, tx *sql.Tx, query string, args ...any) (list
 
 // read returns the first matching records of a span, until it has more than f.Limit or reaches ID upTo. It reads in chunks
 // that end at indexed LSNs.
-func (f Filter) read(ctx context.Context, tx *sql.Tx, s span, upTo int64) (list []Listed, err error) {
+func (f Filter) read(ctx context.Context, tx sqlite.ReadTx, s span, upTo int64) (list []Listed, err error) {
 	if f.After > 0 { // skip to the last indexed record at or before f.After
 		if err := tx.QueryRowContext(ctx, skipQuery, s.branch, s.lo, s.hi, f.After).Scan(&s.lo); err != nil {
 			return nil, err
@@ -242,7 +241,7 @@ func listQuery(from string) string {
 			AND instr(?5, s.state) > 0 ORDER BY o.id LIMIT ?6`
 }
 
-func (f Filter) scan(ctx context.Context, tx *sql.Tx, query, states string, span ...any) (list []Listed, err error) {
+func (f Filter) scan(ctx context.Context, tx sqlite.ReadTx, query, states string, span ...any) (list []Listed, err error) {
 	rows, err := tx.QueryContext(ctx, query, append([]any{f.After, f.Tenant, f.Kind, f.Type, states, f.Limit + 1}, span...)...)
 	if err != nil {
 		return nil, err

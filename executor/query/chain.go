@@ -59,18 +59,25 @@ func Chain(ctx context.Context, store *sqlite.Store, tenant, run string, limit i
 
 // EffectsOf returns one step of any branch with its state and all data, or ErrNotFound.
 func EffectsOf(ctx context.Context, store *sqlite.Store, branch string, step int64) (Link, error) {
-	tx, err := store.Reader().BeginTx(ctx, nil)
+	l := Link{StepInfo: StepInfo{Branch: branch}}
+	err := store.Snapshot(ctx, func(tx *sqlite.Snapshot) error { return l.readEffects(ctx, store, tx, step) })
+	if errors.Is(err, validate.ErrNotFound) {
+		return Link{}, err
+	}
 	if err != nil {
 		return Link{}, fmt.Errorf("read step %d of branch %s: %w", step, branch, err)
 	}
-	defer tx.Rollback()
-	l := Link{StepInfo: StepInfo{Branch: branch}}
-	err = tx.QueryRowContext(ctx, "SELECT id FROM branch WHERE ulid = ?", branch).Scan(&l.branch)
+	return l, nil
+}
+
+// readEffects fills a Link that has only its Branch.
+func (l *Link) readEffects(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot, step int64) error {
+	err := tx.QueryRowContext(ctx, "SELECT id FROM branch WHERE ulid = ?", l.Branch).Scan(&l.branch)
 	if err == nil {
 		err = tx.QueryRowContext(ctx, stepsQuery, l.branch, step, 1).Scan(l.dest()...)
 	}
 	if errors.Is(err, sql.ErrNoRows) || err == nil && l.Step != step {
-		return Link{}, fmt.Errorf("%w: branch %s has no step %d", validate.ErrNotFound, branch, step)
+		return fmt.Errorf("%w: branch %s has no step %d", validate.ErrNotFound, l.Branch, step)
 	}
 	if err == nil {
 		err = tx.QueryRowContext(ctx, `WITH RECURSIVE up (id, parent, fork_step, last) AS (
@@ -84,13 +91,10 @@ func EffectsOf(ctx context.Context, store *sqlite.Store, branch string, step int
 	if err == nil {
 		err = l.read(ctx, store, tx, true)
 	}
-	if err != nil {
-		return Link{}, fmt.Errorf("read step %d of branch %s: %w", step, branch, err)
-	}
-	return l, nil
+	return err
 }
 
-func (l *Link) read(ctx context.Context, store *sqlite.Store, tx *sql.Tx, data bool) error {
+func (l *Link) read(ctx context.Context, store *sqlite.Store, tx sqlite.ReadTx, data bool) error {
 	inputs := func(where string, args ...any) ([]InputInfo, error) {
 		rows, err := tx.QueryContext(ctx, inputQuery+where, append([]any{store.SteadyUS(), data}, args...)...)
 		if err != nil {
