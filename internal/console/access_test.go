@@ -70,6 +70,9 @@ func TestDisabledConsoleSaysHowToEnableIt(t *testing.T) {
 		s.get(path).wantText("The console is off", "--admin-token-file").wantNoText("private")
 	}
 	s.do("POST", "/send", url.Values{"agent": {"a"}}).wantStatus(403)
+	s.get(attribute(elements(s.get("/").root, "link")[1], "href")).wantStatus(200)
+	s.get("/unknown").wantStatus(404)
+	s.do("GET", "/", nil, "Accept", "*/*").wantStatus(200).wantText("/readyz", "--admin-token-file")
 }
 
 func TestOpenConsoleRefusesForeignHosts(t *testing.T) {

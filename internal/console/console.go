@@ -68,7 +68,9 @@ func New(o Options) *Console {
 		c.action("/send", c.send)
 		c.page("/inputs/{n}", c.inputPage)
 		c.page("/dead", c.deadPage)
-		c.action("/{queue}/{action}", c.requeueOrDrop)
+		for path := range queueActions {
+			c.action(path, c.requeueOrDrop)
+		}
 		c.page("/approvals", c.approvalsPage)
 		c.page("/calls/{id}", c.callPage)
 		c.action("/calls/{id}/{decision}", c.decide)
@@ -82,6 +84,12 @@ func New(o Options) *Console {
 		c.page("/events", c.eventsPage)
 	}
 	return c
+}
+
+// HasRoute implements httpapi.API. It reports whether the request's path is that of a page, a form or an asset.
+func (c *Console) HasRoute(r *http.Request) bool {
+	_, pattern := c.mux.Handler(r)
+	return pattern != "" && pattern != "GET /"
 }
 
 // contentSecurityPolicy allows no inline script or style, no eval, no other origin and no framing.

@@ -69,7 +69,7 @@ func TestClosedConsoleDoesNotReadTheDatabase(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go c.Run(ctx)
-		synctest.Wait()
+		retry.Sleep(ctx, time.Second)
 		fetch(c, "/")
 		if first := c.history.recent()[0]; first.outbox == nil {
 			t.Error("an open page did not record the backlog")

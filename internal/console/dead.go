@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"net/http"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -169,15 +170,11 @@ func deadCard(d *deadGroup, back string) g.Node {
 type queueAction func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error)
 
 var queueActions = map[string]queueAction{
-	"inbox/requeue": admin.Requeue, "inbox/drop": admin.Drop, "outbox/requeue": admin.RequeueRecords, "outbox/drop": admin.DropRecords,
+	"/inbox/requeue": admin.Requeue, "/inbox/drop": admin.Drop, "/outbox/requeue": admin.RequeueRecords, "/outbox/drop": admin.DropRecords,
 }
 
 func (c *Console) requeueOrDrop(ctx context.Context, r *http.Request) (string, error) {
-	action := r.PathValue("action")
-	do := queueActions[r.PathValue("queue")+"/"+action]
-	if do == nil {
-		return "", errNoPage
-	}
+	do, action := queueActions[r.URL.Path], path.Base(r.URL.Path)
 	var rows []int64
 	for value := range strings.SplitSeq(field(r, "rows"), ",") {
 		row, err := parseNumber("rows", value)

@@ -53,7 +53,8 @@ func poller(r *http.Request, v view) g.Node {
 	if v.static {
 		target = g.Group{g.Attr("hx-get", "/ping"), g.Attr("hx-swap", "none")}
 	}
-	return h.Div(h.ID("poller"), target, g.Attr("hx-trigger", "every 2s, refresh"), g.Attr("hx-sync", "this:drop"), g.Attr("hx-request", `{"timeout":20000}`))
+	return h.Div(h.ID("poller"), target, g.Attr("hx-trigger", "every 2s, refresh"), g.Attr("hx-sync", "this:drop"), g.Attr("hx-request", `{"timeout":20000}`),
+		g.Attr("hx-headers", `{"Accept":"text/html"}`))
 }
 
 func (c *Console) name() string {

@@ -71,8 +71,15 @@ func TestRecordsThatCannotBePublished(t *testing.T) {
 	s.send("dead", "message", "1")
 	s.send("held", "message", "1")
 	must(t, s.Store().Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "UPDATE branch SET hold_us = 1, attempts = 3, deliveries = 3, first_us = 1, attempt_us = 1, last_error = 'packet too large'")
-		return errors.Join(err, outbox.Bury(ctx, tx, 1, 1, 1, false))
+		// LSN 1 starts the run, and LSN 2 is the agent's event.
+		_, _, err := tx.Exec(ctx, "UPDATE branch SET shipped = 1, hold_us = 1, attempts = 3, deliveries = 3, first_us = 1, last_error = 'packet too large'")
+		if err == nil {
+			err = outbox.Bury(ctx, tx, 1, 2, 2, false)
+		}
+		if err == nil { // as the relay does once it has published the mark
+			_, _, err = tx.Exec(ctx, "UPDATE branch SET shipped = 2, shipped_bytes = head_bytes WHERE id = 1")
+		}
+		return err
 	}))
 	s.await("/", "2 items need your attention").wantText("1 record could not be published", "later records wait", "packet too large")
 	p := s.get("/dead").submit("Requeue").wantText("Requeued.", "requeued")

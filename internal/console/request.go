@@ -84,7 +84,7 @@ func (c *Console) authorized(handle func(http.ResponseWriter, *http.Request) *ht
 		case isScripted(r):
 			writePlain(w, p)
 		default:
-			render(w, p.Status, c.layout(r, errorView(p), counts{}))
+			render(w, p.Status, c.layout(r, errorView(r, p), counts{}))
 		}
 	}
 }
@@ -182,10 +182,14 @@ var errNoPage = fmt.Errorf("%w: this process has no such page", executor.ErrNotF
 
 func notFoundPage(context.Context, *http.Request) (view, error) { return view{}, errNoPage }
 
-func errorView(p *httpapi.Problem) view {
+func errorView(r *http.Request, p *httpapi.Problem) view {
+	title := "This page cannot be shown"
+	if r.Method == http.MethodPost {
+		title = "The action did not succeed"
+	}
 	return view{title: p.Title, static: true, body: g.Group{
 		pageHeader(g.Text(p.Title), nil),
-		emptyState("This page cannot be shown", text(p.Detail), linkButton("/", "Go to the start page")),
+		emptyState(title, text(p.Detail), linkButton("/", "Go to the start page")),
 	}}
 }
 

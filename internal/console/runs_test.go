@@ -162,7 +162,7 @@ func TestPausedAndEndedRunsOfferTheirAction(t *testing.T) {
 	s.get("/runs/default/r").wantNoText("Send an input").submit("Reopen").wantText("Send an input")
 	entries, err := query.Audit(t.Context(), s.Store(), 0, 10)
 	must(t, err)
-	if got := s.get("/audit").column("Action"); !slices.Equal(got, []string{"reopen", "drop", "resume"}) || entries[0].Detail != "in the console" {
+	if got := s.get("/audit").column("Action"); !slices.Equal(got, []string{"reopen", "drop", "resume"}) || entries[2].Detail != "in the console" {
 		t.Errorf("the audit log shows %v: %v", got, entries)
 	}
 }

@@ -10,8 +10,8 @@ type Admin struct {
 	Access *Access
 	// API gets the requests for its routes, even while access is disabled. It calls Access.Authorize itself.
 	API API
-	// Console gets the remaining requests outside /v1/, and also authorizes them itself. While access is disabled, unknown
-	// paths must stay 404, so it gets only a browser's GET /. If it implements API, it then also gets its other routes.
+	// Console gets the remaining requests outside /v1/, and also authorizes them itself. Without an admin token, it gets /
+	// only from a browser. While access is disabled, unknown paths stay 404, so it gets other paths only if it implements API.
 	Console http.Handler
 	// Wait serves the parameter wait of the input routes.
 	Wait WaitFunc
@@ -54,10 +54,10 @@ func (rt *router) isForConsole(r *http.Request) bool {
 	switch {
 	case rt.Console == nil:
 		return false
+	case r.URL.Path == "/" && !rt.Access.RequiresLogin(): // programs keep getting the plain index
+		return r.Method == http.MethodGet && strings.Contains(strings.Join(r.Header.Values("Accept"), ","), "text/html")
 	case rt.Access.Enabled():
 		return true
-	case r.URL.Path == "/":
-		return r.Method == http.MethodGet && strings.Contains(strings.Join(r.Header.Values("Accept"), ","), "text/html")
 	}
 	console, ok := rt.Console.(API)
 	return ok && console.HasRoute(r)

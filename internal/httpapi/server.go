@@ -206,6 +206,8 @@ func (s *Server) monitoring(ctx context.Context, metrics prometheus.Gatherer) ht
 	index := "/metrics\n/livez\n/readyz\n"
 	if access := s.admin.Access; access != nil && !access.Enabled() {
 		index += "To enable the console, " + howToEnable + "\n"
+	} else if s.admin.Console != nil {
+		index += "For the console, open this URL in a browser.\n"
 	}
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { writeText(w, index) })
 	return mux
