@@ -68,13 +68,14 @@ func sources(t *testing.T) map[string]*source {
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
 	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "executor/runner", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/report", "internal/schedule", "internal/sqlite", "internal/starter", "internal/glob", "internal/llm", "internal/tool"},
-	"node":                        {"agent", "executor", "executor/query", "executor/runner", "fold", "outbox", "relay", "internal/console", "internal/devbroker", "internal/glob", "internal/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite"},
+	"node":                        {"agent", "executor", "executor/query", "executor/runner", "fold", "outbox", "relay", "internal/adminapi", "internal/console", "internal/devbroker", "internal/glob", "internal/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite"},
 	"internal/console":            {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/httpapi", "internal/llm", "internal/record", "internal/report", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"examples/embed/follow":       {"fold"},
 	"internal/e2e":                {},
 	"executor":                    {"executor/admin", "executor/query", "executor/internal/calls", "executor/internal/ticker", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
 	"executor/internal/ticker":    {"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite"},
+	"internal/adminapi":           {"executor", "executor/admin", "executor/query", "executor/runner", "fold", "outbox", "internal/httpapi", "internal/record", "internal/report", "internal/sqlite"},
 	"internal/report":             {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/llm", "internal/record", "internal/sqlite"},
 	"internal/schedule":           {},
 	"executor/internal/salvage":   {"executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
@@ -131,14 +132,14 @@ var onlyImporters = map[string][]string{
 	"golang.org/x/term":                {"internal/cli", "internal/demo"},
 	"github.com/modelcontextprotocol/": {"internal/tool"},
 	"maragu.dev/gomponents":            {"internal/console"},
-	"go.yaml.in/":                      {"internal/llm"},
+	"go.yaml.in/":                      {"internal/adminapi", "internal/llm"},
 	"github.com/oklog/run":             {"node", "relay"},
 	"github.com/klauspost/compress":    {"internal/delta"},
 	"github.com/netresearch/go-cron":   {"internal/schedule"},
 	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
 	"os/exec":                          {"internal/kind", "internal/tool", "internal/benchtest", "internal/pgtest"},
-	"net/http":                         {"internal/console", "internal/httpapi", "internal/kind", "internal/llm", "internal/llmtest", "internal/mqtt", "internal/testkit", "internal/tool"}, // mqtt: for websockets
-	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                 // an independent reader, for tests
+	"net/http":                         {"internal/adminapi", "internal/console", "internal/httpapi", "internal/kind", "internal/llm", "internal/llmtest", "internal/mqtt", "internal/testkit", "internal/tool"}, // mqtt: for websockets
+	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                      // an independent reader, for tests
 }
 
 // TestImportArrows enforces the allowed imports of each package. docs/architecture.md describes the packages.

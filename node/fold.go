@@ -80,6 +80,7 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 		return err
 	}
 	http.addConsole(console.Options{Fold: f.Fold, Logger: log})
+	http.addFoldAPI(f.Fold, log)
 	http.require("store", f.Health)
 	http.check("fold", func(context.Context) (string, error) { return subscriber.Health() })
 	if sink != nil {

@@ -116,6 +116,7 @@ func (n *Node) wire() {
 		n.http.check("fold", n.dev.health)
 	}
 	n.http.addConsole(n.consoleOptions())
+	n.addAdminAPI()
 }
 
 // Name returns the node's name as stored in its database.

@@ -81,10 +81,10 @@ func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error)
 	}
 	if in := r.Inject; in != nil {
 		if err := validate.InputType(in.Type); err != nil {
-			return Rewound{}, fmt.Errorf("%w injected type: %w", validate.ErrInvalid, err)
+			return Rewound{}, &validate.FieldError{Field: "injected type", Err: err}
 		}
 		if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
-			return Rewound{}, fmt.Errorf("%w injected data: %w", validate.ErrInvalid, err)
+			return Rewound{}, &validate.FieldError{Field: "injected data", Err: err}
 		}
 	}
 	if r.Reason == "" {

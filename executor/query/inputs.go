@@ -55,7 +55,15 @@ type InputInfo struct {
 	Data                          []byte // as received; nil unless requested
 	Attributes                    string // JSON object with a CloudEvent's subject, time and extensions; "" unless the data is requested
 	RunStatus                     string // run.status; "": there is no such run here
+
+	steadyDueUS int64
 }
+
+// InputPosition is a place in the order of Inputs. Unlike a Row, it stays valid after its input has been deleted.
+type InputPosition struct{ SteadyDueUS, Row int64 }
+
+// Position returns the value of InputFilter.From that continues a list after this input.
+func (in *InputInfo) Position() InputPosition { return InputPosition{in.steadyDueUS, in.Row} }
 
 // inputQuery selects the fields of InputInfo. ?1 is steady time, and ?2 requests the data. Callers append a WHERE clause on
 // i.
@@ -79,6 +87,7 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 			&relayError, &reconnectUS, &in.Attributes); err != nil {
 			return nil, err
 		}
+		in.steadyDueUS = in.DueUS
 		for _, us := range []*int64{&in.DueUS, &in.NextUS, &in.ExpiresUS} {
 			if *us != 0 {
 				*us = store.Wall(*us)
@@ -137,6 +146,8 @@ type InputFilter struct {
 	After              int64    // only inputs that sort after the one with this Row
 	Limit              int
 	Data               bool // include the data
+
+	From InputPosition // only inputs that sort after this position; ignored if After is set
 }
 
 func (f InputFilter) validate() error {
@@ -163,9 +174,9 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 		return nil, false, fmt.Errorf("list inputs: %w", err)
 	}
 	defer tx.Rollback()
-	var afterDue int64
 	if f.After != 0 {
-		err := tx.QueryRowContext(ctx, "SELECT due_us FROM inbox WHERE id = ?", f.After).Scan(&afterDue)
+		f.From.Row = f.After
+		err := tx.QueryRowContext(ctx, "SELECT due_us FROM inbox WHERE id = ?", f.After).Scan(&f.From.SteadyDueUS)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, false, fmt.Errorf("%w: there is no input %d", validate.ErrNotFound, f.After)
 		}
@@ -176,7 +187,7 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 	// Choose the page by small columns, so that data is read only for the rows returned.
 	chosen, args := f.query()
 	rows, err := tx.QueryContext(ctx, inputQuery+"WHERE i.id IN ("+chosen+") ORDER BY i.due_us, i.id",
-		append([]any{store.SteadyUS(), f.Data, f.Tenant, f.Run, f.Agent, afterDue, f.After, f.Limit + 1}, args...)...)
+		append([]any{store.SteadyUS(), f.Data, f.Tenant, f.Run, f.Agent, f.From.SteadyDueUS, f.From.Row, f.Limit + 1}, args...)...)
 	if err != nil {
 		return nil, false, fmt.Errorf("list inputs: %w", err)
 	}

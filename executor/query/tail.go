@@ -14,15 +14,6 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// TailCursor is the position in a run's history from which Tail continues. The zero value is the start.
-//
-// A run's branches become live in order of generation, and an abandoned branch gets no more steps. So (gen, step) orders a
-// run's whole history, even across rewinds. A branch starts at its fork step.
-type TailCursor struct {
-	gen, step    int64
-	deadUS, dead int64 // end time and row of the last dead letter returned
-}
-
 // Event is an entry in a run's history. Some fields are set only for the kinds that their comments name.
 type Event struct {
 	Kind      string // "step", "rewind" (a branch was opened) or "dead" (an input became a dead letter)
@@ -39,6 +30,8 @@ type Event struct {
 	AtUS      int64
 	Data      []byte // the input's data, if requested; nil: no input
 	State     []byte // the state after the step, if requested
+
+	Cursor TailCursor // continues after this event
 }
 
 // Tailed is the result of Tail: the new events in order, and the run's current status.
@@ -47,6 +40,9 @@ type Tailed struct {
 	More   bool // more events are ready; call Tail again at once
 	RunInfo
 	Claim int64 // grows with each step and attempt; if two results have the same value, the run did not step in between
+	// Replaced reports that the cursor came from another history: the run was removed and created again, or a restore has
+	// discarded the cursor's branch. Events may then have been skipped.
+	Replaced bool
 
 	oldest int64 // the oldest step kept
 }
@@ -65,9 +61,18 @@ func Tail(ctx context.Context, store *sqlite.Store, tenant, run string, after *T
 	if err != nil {
 		return Tailed{}, err
 	}
-	if err := t.read(ctx, tx, id, after, limit, withData); err != nil {
+	if after.branch != "" && after.branch != t.Branch {
+		err = tx.QueryRowContext(ctx, "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE ulid = ? AND run = ?)", after.branch, id).Scan(&t.Replaced)
+	}
+	from := *after
+	if err == nil {
+		err = t.read(ctx, tx, id, after, limit, withData)
+	}
+	if err != nil {
 		return Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
+	from.branch, after.branch = t.Branch, t.Branch
+	setCursors(t.Events, from)
 	t.RunInfo.toWallClock(store)
 	return t, nil
 }
@@ -176,6 +181,7 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 			at.deadUS, at.dead = first.Events[0].AtUS, 0
 		}
 	}
+	at.branch = t.Branch
 	return at, nil
 }
 
@@ -276,7 +282,7 @@ func readDeadLetters(ctx context.Context, tx *sql.Tx, run int64, at *TailCursor,
 		if err := rows.Scan(&at.dead, &e.AtUS, &e.Input, &e.InputType, &e.Reason, &e.Data); err != nil {
 			return nil, err
 		}
-		at.deadUS = e.AtUS
+		at.deadUS, e.Cursor.dead = e.AtUS, at.dead
 		list = append(list, e)
 	}
 	return list, rows.Err()

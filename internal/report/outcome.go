@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -21,6 +22,22 @@ func ReadSubmitted(ctx context.Context, store *sqlite.Store, sent executor.Submi
 // HandedOver returns the output of send --wait for an input that was handed over to another node.
 func HandedOver(sent executor.Submitted, in *query.InputInfo) []byte {
 	return Object(append(outcomePairs(sent, in.State), "node", in.Node)...)
+}
+
+// Blocked returns the outcome of an input that will not be consumed without an operator, or nil if the input can proceed. Unlike
+// NotConsumed, it includes an agent that is not hosted, and a run that is paused at an earlier input.
+func Blocked(sent executor.Submitted, in *query.InputInfo) []byte {
+	outcome := in.State
+	switch {
+	case in.RunOver():
+		outcome = "run-ended"
+	case NotConsumed(in) != nil, in.State == query.InputUnhosted:
+	case in.RunStatus == "paused":
+		outcome = query.InputPaused
+	default:
+		return nil
+	}
+	return Object(append(outcomePairs(sent, outcome), "n", in.Row, "reason", cmp.Or(in.Reason, in.LastError, "the input is "+in.State))...)
 }
 
 func outcomePairs(sent executor.Submitted, outcome string) []any {

@@ -12,7 +12,8 @@ var (
 )
 
 // FieldError is an ErrInvalid that names the invalid field of an Input: tenant, agent, run, id, type, data, in, at,
-// correlation, causation, traceparent or attributes. For the decision on a call, it is result or error.
+// correlation, causation, traceparent or attributes. For the decision on a call, it is result or error. For an
+// operator action, it may also be reason, injected type or injected data.
 type FieldError struct {
 	Field string
 	Err   error

@@ -69,7 +69,7 @@ func JSON(b []byte, limit int) error {
 // Reason checks an operator's reason, which may be empty. Its error wraps ErrInvalid.
 func Reason(reason string) error {
 	if err := record.CheckText(reason); err != nil || len(reason) > 1024 {
-		return fmt.Errorf("%w reason: must be at most 1024 bytes of text without control characters", ErrInvalid)
+		return &FieldError{Field: "reason", Err: errors.New("must be at most 1024 bytes of text without control characters")}
 	}
 	return nil
 }

@@ -1,0 +1,181 @@
+package adminapi_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers"
+	"github.com/getkin/kin-openapi/routers/gorillamux"
+
+	"postrider/internal/testkit"
+)
+
+// spec is the served OpenAPI document, which the first client loads.
+var spec struct {
+	sync.Mutex // also guards validation, which is not documented as safe for concurrent use
+	doc        *openapi3.T
+	router     routers.Router
+}
+
+// client checks every response against the OpenAPI document, and also every request that succeeds.
+type client struct {
+	t         *testing.T
+	addr      string
+	http      *http.Client
+	succeeded map[string]bool // by operation ID
+}
+
+func newClient(t *testing.T, addr string) *client {
+	t.Helper()
+	c := &client{t, addr, &http.Client{Transport: &http.Transport{}, Timeout: testkit.Timeout}, map[string]bool{}}
+	t.Cleanup(c.http.CloseIdleConnections)
+	spec.Lock()
+	defer spec.Unlock()
+	if spec.router == nil {
+		_, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/openapi.json")
+		must(t, err)
+		spec.doc, err = openapi3.NewLoader().LoadFromData(body)
+		must(t, err)
+		spec.router, err = gorillamux.NewRouter(spec.doc)
+		must(t, err)
+		for _, kind := range []string{"application/cloudevents+json", "application/cloudevents-batch+json"} {
+			openapi3filter.RegisterBodyDecoder(kind, openapi3filter.JSONBodyDecoder)
+		}
+	}
+	return c
+}
+
+// request returns a request with the admin token. Each header is "Name: value", and replaces a default.
+func (c *client) request(method, path, body string, headers ...string) *http.Request {
+	r, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.addr+path, strings.NewReader(body))
+	must(c.t, err)
+	r.Header.Set("Authorization", "Bearer "+adminToken)
+	if body != "" {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	for _, header := range headers {
+		name, value, _ := strings.Cut(header, ": ")
+		r.Header.Set(name, value)
+	}
+	return r
+}
+
+// validate checks an exchange against the document, and returns its operation.
+func validate(r *http.Request, status int, header http.Header, body []byte) (*openapi3.Operation, error) {
+	spec.Lock()
+	defer spec.Unlock()
+	route, params, err := spec.router.FindRoute(r)
+	if err != nil {
+		return nil, err
+	}
+	o := &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, IncludeResponseStatus: true, SkipSettingDefaults: true,
+		ExcludeResponseBody: header.Get("Content-Type") == "text/event-stream"} // stream.next checks each event
+	in := &openapi3filter.RequestValidationInput{Request: r, PathParams: params, Route: route, Options: o}
+	if status < 300 {
+		if err := openapi3filter.ValidateRequest(context.Background(), in); err != nil {
+			return nil, err
+		}
+	}
+	return route.Operation, openapi3filter.ValidateResponse(context.Background(),
+		&openapi3filter.ResponseValidationInput{RequestValidationInput: in, Status: status, Header: header, Body: io.NopCloser(bytes.NewReader(body)), Options: o})
+}
+
+// exchange sends a request without any checks.
+func (c *client) exchange(r *http.Request) (*http.Response, []byte) {
+	c.t.Helper()
+	resp, err := c.http.Do(r)
+	must(c.t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	must(c.t, err)
+	return resp, body
+}
+
+// do sends a request, expects a status, and returns the body without its final newline.
+func (c *client) do(status int, method, path, body string, headers ...string) []byte {
+	c.t.Helper()
+	resp, got := c.exchange(c.request(method, path, body, headers...))
+	if resp.StatusCode != status {
+		c.t.Fatalf("%s %s %.200s: status %d, want %d: %.500s", method, path, body, resp.StatusCode, status, got)
+	}
+	op, err := validate(c.request(method, path, body, headers...), status, resp.Header, got)
+	if err != nil {
+		c.t.Fatalf("%s %s differs from the document: %.2000v", method, path, err)
+	}
+	if status < 300 {
+		c.succeeded[op.OperationID] = true
+	}
+	return bytes.TrimSuffix(got, []byte("\n"))
+}
+
+func (c *client) get(path string) []byte {
+	c.t.Helper()
+	return c.do(http.StatusOK, "GET", path, "")
+}
+
+func (c *client) post(path, body string) []byte {
+	c.t.Helper()
+	return c.do(http.StatusOK, "POST", path, body)
+}
+
+func withParameter(path, name, value string) string {
+	if strings.Contains(path, "?") {
+		return path + "&" + name + "=" + url.QueryEscape(value)
+	}
+	return path + "?" + name + "=" + url.QueryEscape(value)
+}
+
+// all follows a list's cursors to its end.
+func (c *client) all(path string) (list []json.RawMessage) {
+	c.t.Helper()
+	for cursor, pages := "", 0; pages < 1000; pages++ {
+		page := c.get(withParameter(path, "cursor", cursor))
+		list = append(list, items(c.t, page)...)
+		if cursor = field[string](c.t, page, "next_cursor"); cursor == "" {
+			return list
+		}
+	}
+	c.t.Fatalf("%s does not end", path)
+	return nil
+}
+
+func field[T any](t *testing.T, object []byte, name string) (value T) {
+	t.Helper()
+	var fields map[string]json.RawMessage
+	must(t, json.Unmarshal(object, &fields))
+	if err := json.Unmarshal(fields[name], &value); err != nil {
+		t.Fatalf("field %s of %.500s: %v", name, object, err)
+	}
+	return value
+}
+
+func items(t *testing.T, page []byte) []json.RawMessage {
+	t.Helper()
+	return field[[]json.RawMessage](t, page, "items")
+}
+
+// lines joins items as -o jsonl does.
+func lines(list []json.RawMessage) (text string) {
+	for _, item := range list {
+		text += string(item) + "\n"
+	}
+	return text
+}
+
+func contains(t *testing.T, body []byte, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !bytes.Contains(body, []byte(part)) {
+			t.Errorf("%.1000s\ndoes not contain %s", body, part)
+		}
+	}
+}

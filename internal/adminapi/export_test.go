@@ -1,0 +1,27 @@
+package adminapi
+
+import (
+	"net/http"
+	"slices"
+)
+
+// RouteInfo describes a route for the tests in package adminapi_test.
+type RouteInfo struct {
+	Method, Path       string
+	Parameters, Fields []string // sorted
+}
+
+// Routes lists all routes, with the query parameters and body fields that each accepts.
+func Routes() (list []RouteInfo) {
+	for _, rt := range New(nil, Options{}).routes {
+		r, _ := http.NewRequest(rt.method, "/", nil)
+		q, _ := readRequest(nil, r, &rt)
+		if rt.stream != nil {
+			rt.stream(q)
+		} else {
+			rt.parse(q)
+		}
+		list = append(list, RouteInfo{rt.method, rt.path, slices.Sorted(slices.Values(q.known)), slices.Sorted(slices.Values(q.body.known))})
+	}
+	return list
+}

@@ -1,0 +1,484 @@
+# The schemas of the OpenAPI document. One shorthand applies: a schema that has properties but no type is an object that allows
+# no other properties, and requires all of them except those listed under "optional".
+
+# Values
+
+OptionalTime: {type: [string, "null"], format: date-time, description: "RFC 3339 in UTC with microseconds, or null."}
+UserJSON:
+  description: Any JSON value, byte for byte as its author wrote it. Numbers may exceed the precision of a double.
+  type: [object, array, string, number, boolean, "null"]
+RunStatus: {type: string, enum: [idle, ready, running, waiting, paused, done, failed, unhosted]}
+InputState: {type: string, enum: [waiting, pending, running, paused, unhosted, elsewhere, consumed, cancelled, dead, handed-over, dropped]}
+RecordState: {type: string, enum: [pending, shipped, withheld, dead, dropped, expired, unreceipted, superseded]}
+RecordKind: {type: string, enum: [event, command, message]}
+CallStatus: {type: string, enum: [pending, awaiting_approval, started, uncertain, done, rejected, cancelled]}
+
+Problem:
+  description: An error in the format of RFC 9457.
+  optional: [detail, field, index]
+  properties:
+    type: {type: string, const: "about:blank"}
+    title: &text {type: string}
+    status: &integer {type: integer, format: int64}
+    detail: {type: string, description: An explanation for people.}
+    field: {type: string, description: "The parameter, header or body field that is invalid."}
+    index: {type: integer, description: "The position of the refused event in a batch, from 0."}
+
+Readiness:
+  description: The result of the readiness checks. The status is the worst among them.
+  properties:
+    status: &health {type: string, enum: [ok, degraded, failing]}
+    checks: {type: array, items: {optional: [detail], properties: {name: *text, status: *health, detail: *text}}}
+
+# Runs and steps
+
+Run:
+  description: A run, as `postrider runs ls` lists it.
+  properties:
+    <<: &runSummary
+      tenant: *text
+      run: *text
+      agent: *text
+      status: &runStatus {$ref: "#/components/schemas/RunStatus"}
+      branch: {type: string, description: The live branch.}
+      step: {type: integer, format: int64, description: The last committed step.}
+      lsn: &lsn {type: integer, format: int64, description: A position among the records of a branch.}
+      pending: {type: integer, description: "Pending inputs, including timers."}
+      dead: {type: integer, description: Dead letters in the inbox.}
+      attempts: {type: integer, description: Failed attempts of the current step.}
+      last_error: {type: string, description: "The error of the current step, or else the reason of the newest dead letter."}
+      wake_at: &optionalTime {$ref: "#/components/schemas/OptionalTime"}
+    gen: &gen {type: integer, format: int64, description: The branch's number within its run.}
+    updated_at: *optionalTime
+
+RunDetail:
+  description: A run, as `postrider runs show` prints it.
+  optional: [usage, calls, more_calls]
+  properties:
+    <<: *runSummary
+    state: &userJSON {$ref: "#/components/schemas/UserJSON"}
+    branches:
+      type: array
+      items:
+        properties:
+          <<: &fork {branch: *text, gen: *gen, parent: {type: string, description: Empty for the root branch.}, fork_step: *integer, fork_lsn: *lsn}
+          step: *integer
+          lsn: *lsn
+          shipped: {type: integer, format: int64, description: The last LSN that the broker has acknowledged.}
+          live: &boolean {type: boolean}
+    chain: {type: array, description: "The last ten steps, oldest first.", items: {$ref: "#/components/schemas/Link"}}
+    usage:
+      description: Present for the run of an LLM agent.
+      properties: {turns: *integer, input_tokens: *integer, output_tokens: *integer}
+    calls: {type: array, description: "The oldest 50 unfinished calls, if there are any.", items: {$ref: "#/components/schemas/Call"}}
+    more_calls: *boolean
+
+Link:
+  description: A step with its input and its outputs, without their data.
+  properties:
+    branch: *text
+    step: *integer
+    next: &next {type: string, description: "What the run does after the step: wait, continue, done or fail."}
+    lsn: *lsn
+    committed_at: *optionalTime
+    input:
+      oneOf:
+        - {type: "null"}
+        - properties:
+            <<: &trace {correlation: *text, causation: *text, traceparent: *text}
+            "n": &inputNumber {type: integer, format: int64, description: "The input's number, for requeue and drop."}
+            id: *text
+            type: *text
+            source: *text
+    records:
+      type: array
+      items:
+        properties:
+          <<: *trace
+          lsn: *lsn
+          kind: &recordKind {$ref: "#/components/schemas/RecordKind"}
+          type: *text
+          destination: &destination {type: string, description: "The topic of a message, or AGENT@NODE for a command."}
+          run: *text
+          input_id: *text
+          state: &recordState {$ref: "#/components/schemas/RecordState"}
+    inputs:
+      type: array
+      description: The inputs that the step created on this node.
+      items:
+        properties: {<<: *trace, "n": *inputNumber, agent: *text, node: *text, run: *text, id: *text, type: *text, state: &inputState {$ref: "#/components/schemas/InputState"}}
+
+Step:
+  description: A step, as `postrider runs steps` lists it.
+  properties:
+    <<: [*trace, &stepSummary {branch: *text, step: *integer, input: {type: string, description: The input's ID; empty if there is none.},
+      input_type: *text, lsn: *lsn, next: *next, started_at: *optionalTime, committed_at: *optionalTime}]
+    source: *text
+
+StepDetail:
+  description: A step with its input, its state and its effects.
+  optional: [calls, more_calls]
+  properties:
+    <<: &effects
+      tenant: *text
+      run: *text
+      branch: *text
+      step: *integer
+      live: {type: boolean, description: False if a rewind has abandoned the step.}
+      next: *next
+      lsn: *lsn
+      state: *userJSON
+      events:
+        type: array
+        items:
+          optional: [data, data_base64]
+          properties:
+            <<: &payload {data: *userJSON, data_base64: {type: string, description: Replaces data if the bytes are not JSON.}}
+            lsn: *lsn
+            type: *text
+            subject: *text
+      commands:
+        type: array
+        description: A command for another node has lsn. A command or timer on this node has n and due_at.
+        items:
+          optional: [data, data_base64, lsn, "n", due_at]
+          properties: {<<: *payload, lsn: *lsn, "n": *inputNumber, agent: *text, run: *text, type: *text, id: *text, due_at: *optionalTime}
+      messages: {type: array, items: {optional: [data, data_base64], properties: {<<: *payload, lsn: *lsn, topic: *text}}}
+      calls: {type: array, description: "The first 50 calls that the step requested, if there are any.", items: {$ref: "#/components/schemas/Call"}}
+      more_calls: *boolean
+    input: {oneOf: [{type: "null"}, {$ref: "#/components/schemas/Input"}]}
+
+Activity:
+  description: The data of an event in a run's activity, as `postrider runs tail` prints it. The event's name equals kind.
+  oneOf:
+    - optional: [data, state]
+      properties: {<<: *stepSummary, kind: {type: string, const: step}, data: *userJSON, state: *userJSON}
+    - properties: {<<: *fork, kind: {type: string, const: rewind}, reason: *text, opened_at: *optionalTime}
+    - optional: [data]
+      properties: {kind: {type: string, const: dead}, input: *text, input_type: *text, reason: *text, ended_at: *optionalTime, data: *userJSON}
+    - properties: {kind: {type: string, const: status}, status: *runStatus, branch: *text, step: *integer, lsn: *lsn, attempts: *integer,
+        last_error: *text, wake_at: *optionalTime, updated_at: *optionalTime}
+
+# Inputs
+
+Submitted:
+  description: A stored input.
+  properties: &submitted
+    tenant: *text
+    run: *text
+    id: *text
+    duplicate: {type: boolean, description: "True if the same input was stored before, so that nothing has changed."}
+
+Outcome:
+  description: What became of a stored input while the request waited. Only the outcome consumed has a step.
+  oneOf:
+    - optional: [calls, more_calls]
+      properties: {<<: [*submitted, *effects], outcome: {type: string, const: consumed}}
+    - properties: {<<: *submitted, outcome: {type: string, const: handed-over}, node: *text}
+    - properties: {<<: *submitted, outcome: {type: string, enum: [dead, dropped, cancelled, paused, unhosted, run-ended]}, "n": *inputNumber, reason: *text}
+
+InputStatus:
+  description: An input without its data. The fields reason and last_error are left out if the node needs no token for inputs.
+  optional: [reason, last_error]
+  properties: &inputStatus
+    <<: *trace
+    tenant: *text
+    run: *text
+    agent: *text
+    node: {type: string, description: "The node that the input is addressed or routed to, if any."}
+    id: *text
+    type: *text
+    source: *text
+    state: *inputState
+    reason: {type: string, description: "Why the input has ended, or what it waits for."}
+    attempts: *integer
+    last_error: *text
+    next_try_at: *optionalTime
+    arrived_at: *optionalTime
+    due_at: *optionalTime
+    expires_at: *optionalTime
+    ended_at: *optionalTime
+    branch: {type: string, description: The branch of the step that consumed or cancelled the input.}
+    step: *integer
+    hops: {type: integer, description: How often the input was handed over between nodes.}
+
+Input:
+  description: An input, as `postrider inbox ls` lists it.
+  optional: [data, data_base64, attributes]
+  properties:
+    <<: [*inputStatus, *payload]
+    "n": *inputNumber
+    attributes: {type: object, description: "The subject, time and extensions of a CloudEvent."}
+
+CloudEvent:
+  description: A CloudEvent in the JSON format. It may have further attributes, such as torun and inputid.
+  type: object
+  required: [specversion, id, source, type]
+  properties: {<<: *payload, specversion: *text, id: *text, source: *text, type: *text}
+
+# Records and calls
+
+Record:
+  description: An outgoing record, as `postrider outbox ls` lists it.
+  properties:
+    id: {type: integer, format: int64, description: "The record's number, for requeue and drop."}
+    tenant: *text
+    run: *text
+    branch: *text
+    gen: *gen
+    lsn: *lsn
+    step: *integer
+    kind: *recordKind
+    type: *text
+    destination: *destination
+    state: *recordState
+    recorded_at: *optionalTime
+    data_bytes: *integer
+    deliveries: {type: integer, description: How often the record was sent without an acknowledgement.}
+    attempts: {type: integer, description: How many of those failures the record itself caused.}
+    first_error: *text
+    last_error: *text
+    next_try_at: *optionalTime
+    died_at: *optionalTime
+
+Stats:
+  description: The number of records in each state.
+  properties: {pending: *integer, pending_bytes: *integer, shipped: *integer, withheld: *integer, dead: *integer, expired: *integer,
+    dropped: *integer, unreceipted: *integer, superseded: *integer, oldest_pending_at: *optionalTime}
+
+Cause:
+  description: The dead records that have one cause.
+  properties: {records: *integer, first_at: *optionalTime, last_at: *optionalTime, cause: *text}
+
+KnownFold:
+  description: A fold that has sent this node a sync request.
+  properties:
+    fold: *text
+    state: {type: string, enum: [ok, at-risk, lost], description: Whether retention deletes records that the fold has not confirmed.}
+    confirmed_seq: *integer
+    lag: {type: integer, description: Shipments that the fold has not confirmed.}
+    oldest_unconfirmed_at: *optionalTime
+    last_seen_at: *optionalTime
+
+Call:
+  description: A tool call, as `postrider calls show` prints it.
+  properties:
+    id: {type: string, description: "The call's ID in paths, and its idempotency key."}
+    tenant: *text
+    run: *text
+    agent: *text
+    branch: *text
+    step: *integer
+    call_id: {type: string, description: The ID that the agent gave the call.}
+    tool: *text
+    args: *userJSON
+    status: &callStatus {$ref: "#/components/schemas/CallStatus"}
+    outcome: &callOutcome {type: string, enum: ["", ok, error, rejected]}
+    result: *userJSON
+    error: *text
+    attempts: *integer
+    approved: *boolean
+    undone: {type: boolean, description: "A rewind has abandoned the call's step, so the agent gets no result."}
+    replayed: {type: boolean, description: The call may repeat an action from before a restore.}
+    waits_for: {type: string, description: The ID of the call that must finish first.}
+    correlation: *text
+    created_at: *optionalTime
+    updated_at: *optionalTime
+
+# Actions and their results
+
+Reason:
+  optional: [reason]
+  properties:
+    reason: &reason {type: string, description: "Text for the audit log: at most 1,024 bytes without control characters."}
+
+Rejection:
+  properties:
+    reason: {type: string, minLength: 1, description: Text for the agent and the audit log.}
+
+Resolution:
+  oneOf:
+    - {optional: [reason], properties: {result: *userJSON, reason: *reason}}
+    - {optional: [reason], properties: {error: {type: string, minLength: 1}, reason: *reason}}
+
+ResumeAll:
+  optional: [agents, reason]
+  properties:
+    agents: {type: array, minItems: 1, items: *text, description: Resume only the runs of these agents.}
+    reason: *reason
+
+Selection:
+  oneOf:
+    - optional: [reason]
+      properties:
+        numbers:
+          description: The n of inputs, or the id of records. Either all of them are handled or none.
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items: {type: integer, format: int64, minimum: 1}
+        reason: *reason
+    - {optional: [reason], properties: {run: {type: string, minLength: 1, description: Select the dead letters of this run.}, reason: *reason}}
+    - {optional: [reason], properties: {all: {type: boolean, const: true, description: Select all dead letters.}, reason: *reason}}
+
+Rewind:
+  optional: [reason, dry_run, expect_step, inputs, all_inputs, inject]
+  properties:
+    to: {type: integer, format: int64, minimum: 0, description: A step of the live lineage. Step 0 is the state before the first step.}
+    reason: *reason
+    dry_run: {type: boolean, description: Report the result without changing anything.}
+    expect_step: {type: integer, format: int64, minimum: 0, description: Fail with 409 unless the run is at this step.}
+    inputs: {type: array, items: *text, description: The IDs of external inputs to redeliver.}
+    all_inputs: {type: boolean, description: Redeliver all external inputs of the abandoned steps. Excludes inputs.}
+    inject: {description: An input to deliver first., properties: {type: *text, data: *userJSON}}
+
+Rewound:
+  description: What a rewind did, or what it would do. In a dry run, branch and injected are empty.
+  properties:
+    <<: *fork
+    tenant: *text
+    run: *text
+    dry_run: *boolean
+    abandoned: {type: integer, description: Abandoned steps.}
+    withheld: {type: integer, description: Their records that will not be shipped.}
+    possibly: {type: integer, description: Withheld records that may already be in flight.}
+    shipped: {type: integer, description: Their records that were already shipped.}
+    restored: {type: integer, description: Inputs that are pending again.}
+    removed: {type: integer, description: Inputs that were deleted because abandoned steps created them.}
+    injected: {type: string, description: The ID of the injected input.}
+    sent:
+      type: array
+      description: Commands and messages that cannot be recalled.
+      items: {properties: {branch: *text, lsn: *lsn, kind: *recordKind, type: *text, destination: *destination, possibly: *boolean}}
+    inputs:
+      type: array
+      items:
+        properties: {"n": *inputNumber, run: *text, id: *text, type: *text,
+          becomes: {type: string, enum: [stands, removed, pending again, given again, left consumed]}}
+    calls:
+      type: array
+      description: Calls that were or may have been performed.
+      items: {properties: {id: *text, step: *integer, tool: *text, status: *callStatus, outcome: *callOutcome}}
+    cancelled_calls: *integer
+
+Resumed:
+  description: A run that was resumed or reopened. The field was has its previous status.
+  properties: {tenant: *text, run: *text, branch: *text, step: *integer, lsn: *lsn, was: *runStatus}
+
+RemovedRun:
+  description: A removed run, with the number of steps, pending inputs and dead letters that were deleted.
+  properties: {tenant: *text, run: *text, status: *runStatus, steps: *integer, inputs: *integer, dead_inputs: *integer}
+
+Handled:
+  description: What requeue or drop did to one input or record. If the result is left, the note says why.
+  properties: {"n": *integer, tenant: *text, run: *text, id: *text, result: {type: string, enum: [requeued, dropped, left]}, note: *text}
+
+Decided:
+  description: A call after a decision. The field was has its previous status.
+  properties: {id: *text, tenant: *text, run: *text, tool: *text, was: *callStatus, status: *callStatus}
+
+Forgotten:
+  properties: {forgotten: {type: string, description: The fold's name.}}
+
+AuditEntry:
+  description: An operator action.
+  properties: {id: *integer, at: *optionalTime, action: *text, subject: *text, detail: *text}
+
+# Fold
+
+FoldNode:
+  description: A node, as `postrider fold nodes` lists it.
+  properties:
+    node: *text
+    status: {type: string, enum: [online, offline, silent, unknown]}
+    announced: {type: [string, "null"], description: "The last state that the fold received: online or offline."}
+    last_seen_at: *optionalTime
+    delay_seconds: {type: [number, "null"], description: From the commit of the last stored event to its arrival.}
+    unconfirmed: {type: integer, description: Shipments that the node has announced but not yet reported.}
+    incomplete_runs: *integer
+    parked: &parked {type: integer, description: Events that are stored but hidden behind a gap.}
+
+FoldRun:
+  description: A run, as `postrider fold ls` lists it.
+  properties:
+    <<: &foldRunKey {tenant: *text, node: *text, run: *text}
+    status: {type: string, enum: [open, paused, done, failed, unknown, undecided, discarded]}
+    events: *integer
+    last_event_at: *optionalTime
+    missing: {type: boolean, description: The fold knows of events that it has not received.}
+    parked: *parked
+    pruned: *integer
+
+FoldHistory:
+  description: The events of a run's live lineage up to the first gap. If the name was used more than once, histories lists its uses.
+  optional: [pruned_lsn, history, histories]
+  properties:
+    <<: *foldRunKey
+    branch: *text
+    lsn: *lsn
+    pruned_lsn: *lsn
+    history: *integer
+    histories: {type: array, items: {properties: {history: *integer, db: *text, branch: *text, newest_at: *optionalTime}}}
+    records:
+      type: array
+      items: {properties: {<<: &eventContent {lsn: *lsn, type: *text, data: *userJSON, subject: *text, time: {type: string, format: date-time}}, branch: *text}}
+
+FoldBranches:
+  description: All stored events of a run, by branch.
+  properties:
+    <<: *foldRunKey
+    branches:
+      type: array
+      items:
+        properties:
+          <<: *fork
+          epoch: *integer
+          known: {type: boolean, description: False if the fold does not know where the branch starts.}
+          live: *boolean
+          shown: *integer
+          parked: *parked
+          abandoned: *integer
+          records: {type: array, items: {properties: {<<: *eventContent, state: {type: string, enum: [shown, parked, abandoned]}}}}
+
+Event:
+  description: A visible event, as `postrider fold events` lists it.
+  properties: &event {<<: [*foldRunKey, *eventContent], database: *text, branch: *text, step: *integer, correlation: *text}
+
+Change:
+  description: An entry of the change feed. An append adds an event, and a retract removes a range of LSNs from a branch.
+  oneOf:
+    - properties: {<<: *event, op: {type: string, const: append}, cursor: *text}
+    - properties: {<<: *foldRunKey, op: {type: string, const: retract}, cursor: *text, database: *text, branch: *text, from_lsn: *lsn, to_lsn: *lsn}
+
+Verification:
+  description: The fold is complete if gaps and conflicts are 0, and undelivered and silent are absent.
+  optional: [pruned, superseded, databases, undelivered, silent, other_gaps]
+  properties:
+    <<: {runs: *integer, records: *integer, duplicates: *integer, gaps: *integer, parked: *parked, conflicts: *integer, holes: *integer,
+      abandoned: *integer, marks: *integer, malformed: *integer, pruned: *integer, superseded: *integer, undelivered: *integer, other_gaps: *integer}
+    databases: {type: array, items: {properties: {node: *text, db: *text, epoch: *integer, runs: *integer}}}
+    silent: {type: array, items: {properties: {node: *text, tenant: *text}}}
+
+Accepted:
+  description: The gaps and undelivered events that were given up, and whether the node was silent.
+  properties: {gaps: *integer, undelivered: *integer, silent: *boolean}
+
+# Lists
+
+RunList:
+  properties:
+    items: {type: array, items: {$ref: "#/components/schemas/Run"}}
+    next_cursor: &cursor {type: [string, "null"], description: The parameter cursor for the next page; null at the end of the list.}
+StepList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Step"}}}}
+InputList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Input"}}}}
+RecordList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Record"}}}}
+CauseList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Cause"}}}}
+KnownFoldList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/KnownFold"}}}}
+CallList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Call"}}}}
+ResumedList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Resumed"}}}}
+HandledList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Handled"}}}}
+AuditEntryList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/AuditEntry"}}}}
+FoldNodeList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/FoldNode"}}}}
+FoldRunList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/FoldRun"}}}}
+EventList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Event"}}}}
+ChangeList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Change"}}}}

@@ -1,0 +1,32 @@
+package node
+
+import (
+	"log/slog"
+
+	"postrider/fold"
+	"postrider/internal/adminapi"
+)
+
+// addAdminAPI serves the node's admin routes, and with Dev also those of its fold.
+func (n *Node) addAdminAPI() {
+	o := adminapi.Options{Store: n.Store(), Wake: n.wake, Logger: n.o.Logger}
+	if n.dev != nil {
+		o.Fold = n.dev.fold.Fold
+	}
+	api := adminapi.New(n.http.admin.Access, o)
+	n.http.admin.API, n.http.admin.Wait = api, api.Wait
+}
+
+// addFoldAPI serves the admin routes of a fold.
+func (h *httpServer) addFoldAPI(f *fold.Fold, log *slog.Logger) {
+	h.admin.API = adminapi.New(h.admin.Access, adminapi.Options{Fold: f, Logger: log})
+}
+
+// wake makes the executor, the call runner and the relay notice an operator's action before their next poll.
+func (n *Node) wake() {
+	n.executor.Wake()
+	n.runner.Wake()
+	if n.relay != nil {
+		n.relay.Notify()
+	}
+}
