@@ -9,7 +9,7 @@ import (
 
 // addAdminAPI serves the node's admin routes, and with Dev also those of its fold.
 func (n *Node) addAdminAPI() {
-	o := adminapi.Options{Store: n.Store(), Wake: n.wake, Logger: n.o.Logger}
+	o := adminapi.Options{Store: n.Store(), Wake: n.wakeAfterAction, Logger: n.o.Logger}
 	if n.dev != nil {
 		o.Fold = n.dev.fold.Fold
 	}
@@ -22,11 +22,8 @@ func (h *httpServer) addFoldAPI(f *fold.Fold, log *slog.Logger) {
 	h.admin.API = adminapi.New(h.admin.Access, adminapi.Options{Fold: f, Logger: log})
 }
 
-// wake makes the executor, the call runner and the relay notice an operator's action before their next poll.
-func (n *Node) wake() {
-	n.executor.Wake()
+// wakeAfterAction makes the executor, the relay and the call runner notice an operator's action before their next poll.
+func (n *Node) wakeAfterAction() {
+	n.wake()
 	n.runner.Wake()
-	if n.relay != nil {
-		n.relay.Notify()
-	}
 }

@@ -119,7 +119,12 @@ func TestStalledClientsHoldNoTransactionOrSlot(t *testing.T) {
 		stall("GET "+runs+"r/steps/1 HTTP/1.1", "HTTP/1.1 200")
 		stall("POST /v1/runs/resume HTTP/1.1\r\nContent-Length: 2\r\nExpect: 100-continue", "HTTP/1.1 100")
 	}
-	api.get("/v1/runs")
-	// A stream whose events fit into the buffers goes on polling, so a connection may be in use for a moment.
-	testkit.Eventually(t, "no read connection in use", func() bool { return api.store.Reader().Stats().InUse == 0 })
+	// A stream whose events fit into the buffers goes on polling, so it may use a connection for a moment. Waiting longer would
+	// hide a fault, because the server drops stalled clients.
+	for range 10 {
+		if api.get("/v1/runs"); api.store.Reader().Stats().InUse == 0 {
+			return
+		}
+	}
+	t.Error("a read connection stays in use")
 }
