@@ -146,7 +146,7 @@ func TestNodeIsHealthyOnlyIfNothingIsWrong(t *testing.T) {
 		{counts{}, ok, false, "good", "The node is healthy, and no record is waiting to be shipped."},
 		{backlog, ok, false, "good", "shipping 1,200 records"},
 		{backlog, nil, true, "", "1,200 records waiting for a separate relay"},
-		{backlog, []httpapi.CheckResult{{Name: "relay", Status: "degraded"}}, false, "warn", "the broker is unavailable, with 1,200 records waiting"},
+		{backlog, []httpapi.CheckResult{{Name: "relay", Status: "degraded"}}, false, "warn", "the broker is unavailable (1,200 records waiting"},
 		{counts{}, checks("store", "failing"), false, "bad", "not working: there is a problem with the database"},
 		{counts{}, checks("agents", "degraded"), false, "warn", "an agent's service"},
 		{counts{}, checks("new check", "degraded"), false, "warn", "new check"},
@@ -155,6 +155,28 @@ func TestNodeIsHealthyOnlyIfNothingIsWrong(t *testing.T) {
 			Summary: outbox.Summary{Dead: 1, Unreceipted: 1}}, ok, false, "warn", "8 items need your attention"},
 	} {
 		if tone, summary := nodeHealth(&c.n, c.checks, !c.noRelay); tone != c.tone || !strings.Contains(summary, c.summary) {
+			t.Errorf("got %q, %q; want %q, %q", tone, summary, c.tone, c.summary)
+		}
+	}
+}
+
+func TestFleetIsHealthyOnlyIfNothingIsMissing(t *testing.T) {
+	online := fold.NodeInfo{Status: "online"}
+	for _, c := range []struct {
+		nodes                []fold.NodeInfo
+		subscribed           bool
+		check, tone, summary string
+	}{
+		{[]fold.NodeInfo{online, online}, true, "ok", "good", "2 of 2 nodes online, with no known gaps."},
+		{nil, true, "ok", "", "waiting for its first node"},
+		{[]fold.NodeInfo{online, {Status: "offline"}}, true, "ok", "warn", "1 of 2 nodes online"},
+		{[]fold.NodeInfo{{Status: "online", IncompleteRuns: 2}}, true, "ok", "warn", "events missing in 2 runs"},
+		{[]fold.NodeInfo{{Status: "unknown"}}, false, "degraded", "warn", "not connected to its broker"},
+		{[]fold.NodeInfo{online}, true, "degraded", "warn", "writing to PostgreSQL"},
+		{[]fold.NodeInfo{online}, true, "failing", "bad", "not working"},
+	} {
+		tone, summary := fleetHealth(c.nodes, c.subscribed, []httpapi.CheckResult{{Name: "postgres", Status: c.check}})
+		if tone != c.tone || !strings.Contains(summary, c.summary) {
 			t.Errorf("got %q, %q; want %q, %q", tone, summary, c.tone, c.summary)
 		}
 	}

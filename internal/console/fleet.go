@@ -20,7 +20,7 @@ const maxFleet = 5000
 var fleetColumns = columns{"Node", "Status", "Last seen", "#Lag", "#Unconfirmed", "#Runs with gaps", "#Parked events"}
 
 func (c *Console) fleetPage(ctx context.Context, r *http.Request) (view, error) {
-	all, _, err := c.Fold.Nodes(ctx, "", maxFleet)
+	all, subscribed, err := c.Fold.Nodes(ctx, "", maxFleet)
 	if err != nil {
 		return view{}, err
 	}
@@ -47,7 +47,7 @@ func (c *Console) fleetPage(ctx context.Context, r *http.Request) (view, error) 
 	if len(nodes) == 0 {
 		content = emptyState("No nodes yet", g.Text("A node appears here when it connects to this fold's broker with the same topic root."))
 	}
-	tone, summary := fleetHealth(all, checks)
+	tone, summary := fleetHealth(all, subscribed, checks)
 	return view{title: "Fleet", section: "/fleet", body: g.Group{
 		pageHeader(g.Text("Fleet"), nil), healthBanner(tone, summary, checks),
 		card("nodes", "Nodes", content, g.If(len(nodes) > 0, padded(h.P(h.Class("muted small"), g.Text("Lag is the time from the commit of a node's last event "+
@@ -59,7 +59,7 @@ func (c *Console) fleetPage(ctx context.Context, r *http.Request) (view, error) 
 }
 
 // fleetHealth sums up a fold in one sentence. The tone is good only if every node is online and no event is known to be missing.
-func fleetHealth(nodes []fold.NodeInfo, checks []httpapi.CheckResult) (tone, summary string) {
+func fleetHealth(nodes []fold.NodeInfo, subscribed bool, checks []httpapi.CheckResult) (tone, summary string) {
 	if failing := subjectsWith("failing", checks); len(failing) > 0 {
 		return "bad", "The fold is not working: there is a problem with " + joinWords(failing) + "."
 	}
@@ -69,13 +69,15 @@ func fleetHealth(nodes []fold.NodeInfo, checks []httpapi.CheckResult) (tone, sum
 			online++
 		}
 	}
-	total := int64(len(nodes))
+	total, missing := int64(len(nodes)), "events missing in "+plural(incomplete, "run")
 	summary = fmt.Sprintf("%s of %s%s online", quantity(online), when(total == maxFleet, "the first "), plural(total, "node"))
 	switch degraded := subjectsWith("degraded", checks); {
+	case !subscribed:
+		return "warn", "The fold is not connected to its broker, so the status of the nodes is unknown" + when(incomplete > 0, ", with "+missing) + "."
 	case incomplete > 0:
-		return "warn", summary + ", with events missing in " + plural(incomplete, "run") + "."
+		return "warn", summary + ", with " + missing + "."
 	case len(degraded) > 0:
-		return "warn", summary + ", with a problem in " + joinWords(degraded) + "."
+		return "warn", summary + ", but there is a problem with " + joinWords(degraded) + "."
 	case total == 0:
 		return "", "The fold is connected, and is waiting for its first node."
 	case online < total || total == maxFleet:

@@ -84,7 +84,7 @@ func nodeHealth(n *counts, checks []httpapi.CheckResult, hasRelay bool) (tone, s
 	var troubles []string
 	switch degraded := subjectsWith("degraded", checks); {
 	case hasRelay && !passes(checks, "relay"):
-		troubles = append(troubles, "the broker is unavailable"+when(n.Pending > 0, ", with "+plural(n.Pending, "record")+" waiting in the outbox"))
+		troubles = append(troubles, "the broker is unavailable"+when(n.Pending > 0, " ("+plural(n.Pending, "record")+" waiting in the outbox)"))
 	case len(degraded) > 0:
 		troubles = append(troubles, "there is a problem with "+joinWords(degraded))
 	}

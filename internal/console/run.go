@@ -54,7 +54,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		return view{}, err
 	}
 	open := d.Status != "done" && d.Status != "failed"
-	state := card("state", "State", padded(jsonBlock(d.State, 2*previewBytes)))
+	state := card("state", "Current state", padded(jsonBlock(d.State, 2*previewBytes)))
 	if usage, _ := llm.UsageOf(d.State); isLLM {
 		state = card("usage", "Usage", padded(facts(fact(true, "Model turns", g.Text(quantity(usage.Turns))),
 			fact(true, "Input tokens", g.Text(quantity(usage.InputTokens))), fact(true, "Output tokens", g.Text(quantity(usage.OutputTokens))))))
