@@ -65,7 +65,7 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 		END { print ""; for (i = 0; i < n; i++) print list[i]; if (!mosquitto) print "mosquitto was not measured: it is not installed"; \
 			exit failed || !ok }'
 
-bars: # measures and prints the table of docs/performance.md; takes about 50 minutes
+bars: # measures and prints the table of docs/performance.md; takes about an hour
 	@go test -tags faults -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./node \
 		./internal/postgres ./internal/compat ./internal/e2e | awk -f testdata/bars.awk - docs/performance.md
 
