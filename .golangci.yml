@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [faults, fleet, models]
+  build-tags: [browser, faults, fleet, models]
 
 linters:
   default: none

@@ -9,9 +9,16 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates testdata/tinymodel examples/thermostat examples/feed
 JS_SOURCE = internal/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wildcard examples/order/*.js)
+BROWSER_JS_SOURCE = $(wildcard internal/console/assets/*.js internal/console/browsertest/testdata/*.js)
 JS_TOOLS = .ci/js
+JS_MODULES = $(JS_TOOLS)/node_modules
+TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022
 
-.PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-faults test-brokers test-nats test-rabbitmq test-cloud test-fleet test-models ci
+# The files that the console embeds, as paths in their npm packages.
+VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
+VENDOR_DIR = internal/console/assets/vendor
+
+.PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-browser test-faults test-brokers test-nats test-rabbitmq test-cloud test-fleet test-models ci
 
 all: build test
 
@@ -35,7 +42,7 @@ race: # the race detector needs a C compiler and its headers; SQLite and its C r
 
 vet: # the last line is the only check for macOS
 	go vet ./...
-	go vet -tags faults,fleet,models ./...
+	go vet -tags browser,faults,fleet,models ./...
 	go -C examples/embed vet ./...
 	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
 
@@ -48,12 +55,13 @@ lint-python:
 	mypy --cache-dir /dev/null --ignore-missing-imports $(filter-out examples/feed,$(PYTHON_SOURCE))
 	mypy --cache-dir /dev/null examples/feed # separately, because testdata/consumer also has a module named consumer
 
-lint-js: $(JS_TOOLS)/node_modules/.package-lock.json # installs the tools on first use
-	$(JS_TOOLS)/node_modules/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0 $(JS_SOURCE)
-	$(JS_TOOLS)/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022 --lib es2022 --module nodenext \
-		--typeRoots $(JS_TOOLS)/node_modules/@types --types node $(JS_SOURCE)
+lint-js: $(JS_MODULES)/.package-lock.json # installs the tools on first use
+	$(JS_MODULES)/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0 $(JS_SOURCE) $(BROWSER_JS_SOURCE)
+	$(TSC) --lib es2022 --module nodenext --typeRoots $(JS_MODULES)/@types --types node $(JS_SOURCE)
+	$(TSC) --lib es2022,dom,dom.iterable --module preserve --baseUrl $(JS_MODULES) $(JS_TOOLS)/globals.d.ts $(BROWSER_JS_SOURCE)
+	for file in $(VENDORED); do cmp $(JS_MODULES)/$$file $(VENDOR_DIR)/$${file##*/} || exit; done
 
-$(JS_TOOLS)/node_modules/.package-lock.json: $(JS_TOOLS)/package-lock.json
+$(JS_MODULES)/.package-lock.json: $(JS_TOOLS)/package-lock.json
 	cd $(JS_TOOLS) && npm ci --include=dev --ignore-scripts --no-audit --no-fund
 
 # One package at a time, so that they do not disturb each other. A missed target is reported but does not fail the run.
@@ -68,6 +76,9 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 bars: # measures and prints the table of docs/performance.md; takes about an hour
 	@go test -tags faults -run '^$$' -bench '^BenchmarkBar' -benchtime 1x -p 1 -timeout 2h ./executor ./relay ./fold ./node \
 		./internal/postgres ./internal/compat ./internal/e2e | awk -f testdata/bars.awk - docs/performance.md
+
+test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; installs axe-core on first use
+	go test -tags browser -count 1 -parallel 4 -timeout 10m ./internal/console/browsertest
 
 # Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
 # here, one package at a time, because one test compares timings. A missing tool fails them; they never skip.
@@ -102,4 +113,4 @@ test-fleet: # 20 nodes, a NATS cluster, two folds and PostgreSQL, killed under l
 test-models: # an LLM agent with a scripted model in real servers; needs llama-server and ollama in the PATH; not part of ci
 	go test -tags faults,models -count 1 -timeout 15m ./internal/e2e -run '^TestRealModelServer'
 
-ci: lint lint-python lint-js vet build test race test-faults
+ci: lint lint-python lint-js vet build test race test-browser test-faults

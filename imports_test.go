@@ -118,6 +118,7 @@ var arrows = map[string][]string{
 	"internal/compat/steprate":    {"agent", "internal/bench", "internal/sqlite"},
 	"internal/httpapi":            {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},
 
+	"internal/console/browsertest":  {},
 	"internal/starter":              {},
 	"internal/starter/templates/go": {}, // must build outside this module
 }

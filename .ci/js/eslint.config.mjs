@@ -5,7 +5,7 @@ export default [
   {
     rules: {
       eqeqeq: ["error", "smart"],
-      "no-undef": "off", // tsc reports undefined names, and knows the globals of Node.js
+      "no-undef": "off", // tsc reports undefined names, and knows the globals of Node.js and of browsers
       "no-var": "error",
       "prefer-const": "error",
     },
