@@ -36,11 +36,13 @@ func TestChangeStreamResumesAfterEveryEvent(t *testing.T) {
 		t.Errorf("position %s, want %s", got, last)
 	}
 
+	eventCursor := field[string](t, api.get("/v1/fold/events?run=long&limit=1"), "next_cursor")
 	testkit.Eventually(t, "pruning", func() bool {
 		_, err := api.fold.Prune(t.Context(), time.Nanosecond)
 		must(t, err)
 		return len(items(t, api.get("/v1/fold/events?run=long"))) == 0
 	})
+	api.get("/v1/fold/events?run=long&cursor=" + eventCursor) // only a cursor of the feed expires
 	api.do(410, "GET", path, "", "Last-Event-ID: "+want[0].id)
 	api.do(410, "GET", "/v1/fold/changes?cursor="+want[0].id, "")
 }
