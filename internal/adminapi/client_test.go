@@ -23,7 +23,7 @@ import (
 var spec struct {
 	sync.Mutex // also guards validation, which is not documented as safe for concurrent use
 	doc        *openapi3.T
-	router     routers.Router
+	routers    []routers.Router // for the document as it is served, and with undocumented fields forbidden
 }
 
 // client checks every response against the OpenAPI document, and also every request that succeeds.
@@ -40,18 +40,43 @@ func newClient(t *testing.T, addr string) *client {
 	t.Cleanup(c.http.CloseIdleConnections)
 	spec.Lock()
 	defer spec.Unlock()
-	if spec.router == nil {
+	if spec.routers == nil {
 		_, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/openapi.json")
 		must(t, err)
-		spec.doc, err = openapi3.NewLoader().LoadFromData(body)
+		var tree any
+		must(t, json.Unmarshal(body, &tree))
+		forbidOtherFields(tree)
+		strict, err := json.Marshal(tree)
 		must(t, err)
-		spec.router, err = gorillamux.NewRouter(spec.doc)
-		must(t, err)
+		for _, text := range [][]byte{body, strict} {
+			spec.doc, err = openapi3.NewLoader().LoadFromData(text)
+			must(t, err)
+			must(t, spec.doc.Validate(t.Context()))
+			router, err := gorillamux.NewRouter(spec.doc)
+			must(t, err)
+			spec.routers = append(spec.routers, router)
+		}
 		for _, kind := range []string{"application/cloudevents+json", "application/cloudevents-batch+json"} {
 			openapi3filter.RegisterBodyDecoder(kind, openapi3filter.JSONBodyDecoder)
 		}
 	}
 	return c
+}
+
+func forbidOtherFields(value any) {
+	switch v := value.(type) {
+	case []any:
+		for _, item := range v {
+			forbidOtherFields(item)
+		}
+	case map[string]any:
+		for _, member := range v {
+			forbidOtherFields(member)
+		}
+		if v["properties"] != nil && v["additionalProperties"] == nil {
+			v["additionalProperties"] = false
+		}
+	}
 }
 
 // request returns a request with the admin token. Each header is "Name: value", and replaces a default.
@@ -70,10 +95,17 @@ func (c *client) request(method, path, body string, headers ...string) *http.Req
 }
 
 // validate checks an exchange against the document, and returns its operation.
-func validate(r *http.Request, status int, header http.Header, body []byte) (*openapi3.Operation, error) {
+func validate(r *http.Request, status int, header http.Header, body []byte) (op *openapi3.Operation, err error) {
 	spec.Lock()
 	defer spec.Unlock()
-	route, params, err := spec.router.FindRoute(r)
+	for i := 0; i < len(spec.routers) && err == nil; i++ {
+		op, err = validateWith(spec.routers[i], r, status, header, body)
+	}
+	return op, err
+}
+
+func validateWith(router routers.Router, r *http.Request, status int, header http.Header, body []byte) (*openapi3.Operation, error) {
+	route, params, err := router.FindRoute(r)
 	if err != nil {
 		return nil, err
 	}

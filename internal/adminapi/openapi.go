@@ -33,28 +33,36 @@ var document = sync.OnceValues(func() ([]byte, error) {
 		return nil, err
 	}
 	delete(doc, "x-anchors")
-	closeObjects(schemas)
+	for name, schema := range schemas {
+		expandObjects(schema, slices.Contains(requestSchemas, name))
+	}
 	doc["components"].(map[string]any)["schemas"] = schemas
 	return json.Marshal(doc)
 })
 
-// closeObjects expands the shorthand of openapi_schemas.yaml. A schema with properties is an object that allows no others. All of
-// them are required, except those that are listed under the key optional.
-func closeObjects(value any) {
+// requestSchemas describe bodies, in which unknown fields are refused. Responses allow further fields, so that a generated client
+// keeps working when a later version adds one.
+var requestSchemas = []string{"Reason", "Rejection", "Resolution", "ResumeAll", "Selection", "Rewind"}
+
+// expandObjects expands the shorthand of openapi_schemas.yaml. A schema with properties is an object. All of them are required,
+// except those that are listed under the key optional. A closed object allows no others.
+func expandObjects(value any, closed bool) {
 	switch v := value.(type) {
 	case []any:
 		for _, item := range v {
-			closeObjects(item)
+			expandObjects(item, closed)
 		}
 	case map[string]any:
 		for _, member := range v {
-			closeObjects(member)
+			expandObjects(member, closed)
 		}
 		if properties, ok := v["properties"].(map[string]any); ok && v["type"] == nil {
 			optional, _ := v["optional"].([]any)
 			delete(v, "optional")
 			required := slices.DeleteFunc(slices.Sorted(maps.Keys(properties)), func(name string) bool { return slices.Contains(optional, any(name)) })
-			v["type"], v["additionalProperties"], v["required"] = "object", false, required
+			if v["type"], v["required"] = "object", required; closed {
+				v["additionalProperties"] = false
+			}
 		}
 	}
 }

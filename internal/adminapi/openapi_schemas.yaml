@@ -1,5 +1,5 @@
-# The schemas of the OpenAPI document. One shorthand applies: a schema that has properties but no type is an object that allows
-# no other properties, and requires all of them except those listed under "optional".
+# The schemas of the OpenAPI document. One shorthand applies: a schema that has properties but no type is an object that requires
+# all of them except those listed under "optional". Only requests forbid other properties, but the tests also do for responses.
 
 # Values
 
@@ -213,6 +213,7 @@ Input:
 CloudEvent:
   description: A CloudEvent in the JSON format. It may have further attributes, such as torun and inputid.
   type: object
+  additionalProperties: true
   required: [specversion, id, source, type]
   properties: {<<: *payload, specversion: *text, id: *text, source: *text, type: *text}
 
