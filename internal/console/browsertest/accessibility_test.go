@@ -5,6 +5,7 @@ package browsertest
 import (
 	_ "embed"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/chromedp/cdproto/emulation"
@@ -44,11 +45,16 @@ func (b *tab) wantAccessible(name string) {
 func TestPagesWithDataAreAccessible(t *testing.T) {
 	t.Parallel()
 	n, pages := startSample(t)
-	b := newTab(t, n.origin)
-	for _, page := range pages {
-		b.open(page.path)
-		b.wantOnlyText(page.fields...)
-		b.wantAccessible(page.name)
+	for half := range slices.Chunk(pages, (len(pages)+1)/2) { // in one window, this test would outlast all others
+		t.Run("from "+half[0].name, func(t *testing.T) {
+			t.Parallel()
+			b := newTab(t, n.origin)
+			for _, page := range half {
+				b.open(page.path)
+				b.wantOnlyText(page.fields...)
+				b.wantAccessible(page.name)
+			}
+		})
 	}
 }
 

@@ -21,7 +21,8 @@ func TestPausedRunIsResumedFromTheOverview(t *testing.T) {
 
 	n.repaired.Store(true)
 	b.follow("Resume", "the printer has no paper")
-	b.see(statuses, "The run was resumed.", "1 item needs your attention")
+	b.wantConfirmation("The run was resumed.")
+	b.see(statuses, "1 item needs your attention")
 	b.seeNo("Needs attention", "labels")
 	equal(t, "the state", string(n.awaitStep("labels", 1).State), `{"last":"the printer has no paper"}`)
 	equal(t, "the status of the other run", n.show("boxes").Status, "paused")
@@ -44,7 +45,7 @@ func TestDeadLettersAreRequeuedAndDropped(t *testing.T) {
 
 	n.repaired.Store(true)
 	b.follow("Requeue all 2")
-	b.see(statuses, "Requeued.")
+	b.wantConfirmation("Requeued.")
 	n.awaitStep("order-1", 1)
 	n.awaitStep("order-2", 1)
 	b.seeNo(wholePage, "unknown article")

@@ -37,7 +37,7 @@ func TestApprovalShowsAndPerformsTheExactArguments(t *testing.T) {
 	n.wantPerformed()
 
 	b.follow("Approve")
-	b.see(statuses, "The call was approved.")
+	b.wantConfirmation("The call was approved.")
 	b.see("Needs attention", "Nothing needs attention")
 	equal(t, "the status of the result", n.callResult("invoice-1").Status, agent.CallOK)
 	n.wantPerformed("pay " + args)
@@ -48,6 +48,7 @@ func TestCallIsRejectedByKeyboard(t *testing.T) {
 	const reasonLabel = "Reason, which the agent receives"
 	n := startNode(t, withLogin(t, ""))
 	n.send("invoice-1", "pay", `{"amount":900}`)
+	n.awaitCall("invoice-1", query.CallAwaitingApproval)
 	b := newTab(t, n.origin)
 	enter := func() { b.navigate("pressing Enter", func() { b.press(kb.Enter) }) }
 
@@ -92,7 +93,7 @@ func TestUncertainCallIsResolved(t *testing.T) {
 	b.click("It was performed…")
 	b.fill("Result for the agent (JSON)", receipt)
 	b.follow("It was performed")
-	b.see(statuses, "The call was resolved.")
+	b.wantConfirmation("The call was resolved.")
 	result := n.callResult("transfer-1")
 	equal(t, "the status of the result", result.Status, agent.CallOK)
 	equal(t, "the result", string(result.Result), receipt)

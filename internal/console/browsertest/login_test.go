@@ -59,7 +59,7 @@ func TestOpenPageNoticesThatItsSessionEnded(t *testing.T) {
 	b.fill("Admin token", adminToken)
 	b.follow("Log in")
 	equal(t, "the location", b.location(), path)
-	equal(t, "the alert", b.text(alerts), "")
+	b.seeNoAlert()
 }
 
 func TestDisabledConsoleSaysHowToEnableIt(t *testing.T) {

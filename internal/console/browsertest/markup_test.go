@@ -56,8 +56,7 @@ func TestMarkupInFormsAndTheirErrorsStaysText(t *testing.T) {
 
 	b.fill("Tenant", tag("typed"))
 	b.click("Send")
-	b.await("an error", func() bool { return b.text(alerts) != "" })
-	b.wantOnlyText()
+	b.wantOnlyText("typed")
 	b.see(alerts, tag("typed"))
 }
 
@@ -82,7 +81,7 @@ func TestLargeIntegersKeepTheirDigits(t *testing.T) {
 	}
 	inputDiffAndEffect := []string{"from go " + data, "last.serial 1 → " + bigNumber, "shipped " + data}
 	check("/runs/default/meter", "Timeline", inputDiffAndEffect...)
-	b.see("State", `{"last":`+data+`}`)
+	b.see("Current state", `{"last":`+data+`}`)
 	check("/runs/default/meter/steps/"+input.Branch+"/2", wholePage, append(inputDiffAndEffect, `{"last":`+data+`}`)...)
 	b.follow(input.ID)
 	b.see("Data", data)

@@ -31,7 +31,7 @@ func TestOverviewFollowsABrokerOutage(t *testing.T) {
 		n.send("oven", "measured", reading)
 	}
 	equal(t, "the step during the outage", n.show("oven").Step, 3)
-	b.see(statuses, "the broker is unavailable, with 4 records waiting")
+	b.see(statuses, "the broker is unavailable", "4 records waiting")
 	b.see("Broker", "Unavailable")
 	b.see("Outbox", " 4 pending") // the events, and the record that opens the run's branch
 
@@ -66,7 +66,7 @@ func TestPagesShowThatTheProcessIsDown(t *testing.T) {
 	n.start()
 	for _, b := range tabs {
 		b.seeNo(wholePage, "Disconnected")
-		equal(t, "the alert", b.text(alerts), "")
+		b.seeNoAlert()
 	}
 	static.follow("Send")
 	n.awaitStep("typed-before-the-stop", 1)

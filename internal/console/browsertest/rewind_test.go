@@ -29,7 +29,7 @@ func TestRewindOpensABranchAfterItsDryRun(t *testing.T) {
 	}
 
 	b.follow("Rewind to step 1")
-	b.see(statuses, "The run was rewound.")
+	b.wantConfirmation("The run was rewound.")
 	if d := n.show("batch"); d.Branch == original || d.Step != 1 || string(d.State) != `{"last":"kept"}` {
 		t.Fatalf("after the rewind, the run is %+v", d)
 	}

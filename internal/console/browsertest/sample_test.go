@@ -91,7 +91,7 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 		{"run with a call", "/runs/default/awaiting", []string{"args"}},
 		{"abandoned branch", "/runs/default/rewound?branch=" + abandoned, []string{"undone"}},
 		{"conversation", "/runs/default/chat", []string{"question", "model-args", "answer"}},
-		{"input", fmt.Sprint("/inputs/", input.Row), []string{"id", "type", "source", "data"}},
+		{"input", fmt.Sprint("/inputs/", input.Row), []string{"id", "type", "source", "input-subject", "data"}},
 		{"failing input", fmt.Sprint("/inputs/", failing.Row), []string{"step-error"}},
 		{"dead input", fmt.Sprint("/inputs/", dead.Row), []string{"dead-id", "dead-cause"}},
 		{"dead letters", "/dead", []string{"dead-id", "dead-cause"}},

@@ -33,7 +33,7 @@ func TestTypedInputSurvivesRefreshesAndErrors(t *testing.T) {
 
 	b.fill(label, incomplete+"}")
 	b.follow("Send")
-	b.see(statuses, "The input was stored.")
+	b.wantConfirmation("The input was stored.")
 	b.see("Timeline", "Step 3 inspected")
 	equal(t, "the state", string(n.show("press").State), `{"last":`+incomplete+"}}")
 }

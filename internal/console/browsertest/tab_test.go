@@ -208,6 +208,19 @@ func (b *tab) seeNo(region, text string) {
 	b.await(fmt.Sprintf("%q to leave the region %q", text, region), func() bool { return !strings.Contains(b.text(region), text) })
 }
 
+// wantConfirmation checks the status message with which the page has loaded.
+func (b *tab) wantConfirmation(text string) {
+	b.t.Helper()
+	if got := eval[string](b, "probe.firstStatus()"); !strings.Contains(got, text) {
+		b.t.Errorf("the page loaded with the status %q, want %q", got, text)
+	}
+}
+
+func (b *tab) seeNoAlert() {
+	b.t.Helper()
+	b.await("the alerts to clear", func() bool { return b.text(alerts) == "" })
+}
+
 // refresh makes the page refresh now, as it does when the user returns to it, and waits until the response has been handled.
 func (b *tab) refresh() {
 	b.t.Helper()

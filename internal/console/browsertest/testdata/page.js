@@ -4,6 +4,7 @@
 const probe = (() => {
   let refreshes = 0;
   let held = false;
+  let firstStatus = "";
   /** @type {Element | null} */
   let aimedAt = null;
 
@@ -26,6 +27,9 @@ const probe = (() => {
 
   /** @param {string} selector */
   const visible = (selector) => [...document.querySelectorAll(selector)].filter((element) => element.checkVisibility());
+
+  // A confirmation disappears after a few seconds, which may be before a slow test looks for it.
+  addEventListener("DOMContentLoaded", () => (firstStatus = visible("[role=status]").map(textOf).join(" ")));
 
   /**
    * @param {Element} control
@@ -60,6 +64,7 @@ const probe = (() => {
 
   return {
     refreshes: () => refreshes,
+    firstStatus: () => firstStatus,
 
     /** @param {boolean} hold whether to discard refreshes */
     hold: (hold) => (held = hold),
