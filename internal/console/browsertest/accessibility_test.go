@@ -3,6 +3,7 @@
 package browsertest
 
 import (
+	"bytes"
 	_ "embed"
 	"os"
 	"slices"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"postrider/internal/mqtttest"
 )
 
 const axePath = "../../../.ci/js/node_modules/axe-core/axe.min.js"
@@ -112,4 +115,28 @@ func TestConfirmationsAndFailuresAreAccessible(t *testing.T) {
 	n.stop()
 	b.see(alerts, "Disconnected")
 	b.wantAccessible("disconnected overview")
+}
+
+func TestFleetWithAGapIsAccessible(t *testing.T) {
+	t.Parallel()
+	broker := startBroker(t)
+	proxy := mqtttest.NewProxy(t, broker.Addr())
+	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+		if bytes.Contains(p.Payload(), []byte("lost-on-the-way")) {
+			return mqtttest.AckAndDrop
+		}
+		return mqtttest.Pass
+	})
+	fold := newTab(t, startFold(t, broker.URL()))
+	n := startNode(t, withLogin(t, proxy.URL()))
+	for _, eventType := range []string{"first", "lost-on-the-way", "last"} {
+		n.send("oven", eventType, "{}")
+	}
+
+	fold.logIn("/fleet")
+	fold.see(statuses, "events missing in 1 run")
+	fold.wantAccessible("fleet with a gap")
+	fold.follow("line-1")
+	fold.see("Gaps", "oven")
+	fold.wantAccessible("node with a gap")
 }
