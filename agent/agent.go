@@ -58,7 +58,7 @@ type Input struct {
 	ID, Type string
 	Data     json.RawMessage // the sender's JSON, byte for byte
 	At       time.Time       // time at which the input was stored, in UTC
-	Source   string          // a CloudEvents source, or one of cli, go, http, mqtt:<topic>, timer, schedule and call
+	Source   string          // a CloudEvents source, or one of cli, go, http, console, mqtt:<topic>, timer, schedule and call
 
 	// These fields are set only if the input is a CloudEvent that has them.
 	Subject    string

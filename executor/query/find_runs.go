@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -23,8 +24,8 @@ const maxExaminedRuns = 5000
 type RunFilter struct {
 	Tenant, Agent string
 	Status        string // one of RunStatuses
-	// Search is a literal part of the run's name, in any case. Text that is not a valid name matches the run whose name is
-	// derived from that text.
+	// Search is a literal part of the run's name, in any case. Text that is not a valid name is taken for the name
+	// of a device, or a part of it, and is reduced in the same way as for a run's name.
 	Search                string
 	AfterTenant, AfterRun string // LastTenant and LastRun of the previous page
 	Limit                 int
@@ -59,6 +60,14 @@ func FindRuns(ctx context.Context, store *sqlite.Store, f RunFilter) (page RunPa
 	return page, nil
 }
 
+// namePart returns the text that a matching name contains.
+func (f *RunFilter) namePart() string {
+	if record.CheckName(f.Search) == nil {
+		return f.Search
+	}
+	return cmp.Or(record.ReadableName(f.Search), f.Search)
+}
+
 // indexed reports whether the index run_stopped holds all runs that can match.
 func (f *RunFilter) indexed() bool { return f.Status == "paused" || f.Status == "failed" }
 
@@ -88,7 +97,7 @@ func (f *RunFilter) readPage(ctx context.Context, store *sqlite.Store, tx *sqlit
 		examine = math.MaxInt
 	}
 	args := []any{f.Tenant, f.AfterTenant, f.AfterRun, examine}
-	rows, err := tx.QueryContext(ctx, f.pageSQL(), append(args, min(f.Limit, math.MaxInt-1)+1, f.Agent, f.Status, f.Search, record.RunName(f.Search))...)
+	rows, err := tx.QueryContext(ctx, f.pageSQL(), append(args, min(f.Limit, math.MaxInt-1)+1, f.Agent, f.Status, f.namePart(), record.RunName(f.Search))...)
 	if err != nil {
 		return RunPage{}, err
 	}

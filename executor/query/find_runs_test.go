@@ -84,7 +84,7 @@ func TestFindRunsAgreesWithFilteringAllRuns(t *testing.T) {
 			t.Fatalf("Runs for %+v: %v\ngot  %v\nwant %v", f, err, got, after)
 		}
 		want := slices.DeleteFunc(after, func(r RunInfo) bool {
-			named := strings.Contains(strings.ToLower(r.Run), strings.ToLower(f.Search)) || r.Run == record.RunName(f.Search)
+			named := strings.Contains(strings.ToLower(r.Run), strings.ToLower(f.namePart())) || r.Run == record.RunName(f.Search)
 			return !named || f.Agent != "" && r.Agent != f.Agent || f.Status != "" && r.Status != f.Status
 		})
 		if got := findAll(t, store, f, 1+random.IntN(30)); !slices.Equal(got, want) {

@@ -14,7 +14,7 @@ import (
 func reasonInput() g.Node { return textInput("Reason for the audit log (optional)", "reason", "") }
 
 // auditReason returns the operator's reason for an action. Without one, the audit log still tells where the action came from.
-func auditReason(r *http.Request) string { return cmp.Or(field(r, "reason"), "in the console") }
+func auditReason(r *http.Request) string { return cmp.Or(field(r, "reason"), "(console)") }
 
 var auditColumns = columns{"Time", "Action", "Subject", "Detail"}
 

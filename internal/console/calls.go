@@ -70,12 +70,14 @@ func callCard(call *query.CallInfo, back string) g.Node {
 
 func decisions(call *query.CallInfo, back string) g.Node {
 	decision := func(name, label, class string, fields ...g.Node) g.Node {
-		return confirmable(name+"-"+call.ID, label, form(pathOf("calls", call.ID, name), back, h.Class("stack"), g.Group(fields), actions(button(label, class))))
+		return confirmable(name+"-"+call.ID, label, form(pathOf("calls", call.ID, name), back, h.Class("stack"),
+			h.P(h.Strong(text(call.Tool)), g.Text(" called by "), h.Strong(text(runName(call.Tenant, call.Run)))), g.Group(fields), actions(button(label, class))))
 	}
 	giveUp := decision("fail", "Give up", "danger", textInput("Error for the agent", "error", "", h.Required()))
 	switch call.Status {
 	case query.CallAwaitingApproval:
-		return actions(form(pathOf("calls", call.ID, "approve"), back, button("Approve", "primary")),
+		// A second step keeps a double click, or a refresh just before a click, from approving another call.
+		return actions(decision("approve", "Approve", "primary", reasonInput()),
 			decision("reject", "Reject", "danger", textInput("Reason, which the agent receives", "reason", "", h.Required())))
 	case query.CallUncertain:
 		return g.Group{

@@ -173,6 +173,10 @@ var queueActions = map[string]queueAction{
 	"/inbox/requeue": admin.Requeue, "/inbox/drop": admin.Drop, "/outbox/requeue": admin.RequeueRecords, "/outbox/drop": admin.DropRecords,
 }
 
+var refusalAdvice = map[string]string{
+	"resume": "Resume the run on its page.", "reopen": "Reopen the run on its page first.", "drop": "It can only be dropped.",
+}
+
 func (c *Console) requeueOrDrop(ctx context.Context, r *http.Request) (string, error) {
 	do, action := queueActions[r.URL.Path], path.Base(r.URL.Path)
 	var rows []int64
@@ -202,8 +206,11 @@ func (c *Console) requeueOrDrop(ctx context.Context, r *http.Request) (string, e
 			}
 		}
 		if err = first; err != nil {
-			err = fmt.Errorf("could not %s %d of %d: %w", action, left, len(rows), first)
+			err = fmt.Errorf("%d of %d succeeded, and the others were left. The first of those: %w", len(rows)-left, len(rows), first)
 		}
+	}
+	if refusal, ok := errors.AsType[*admin.Refusal](err); ok && refusalAdvice[refusal.Helps] != "" {
+		err = fmt.Errorf("%w. %s", err, refusalAdvice[refusal.Helps])
 	}
 	return backTo(r, "/dead", action), err
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -23,18 +24,20 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	if run := field(r, "run"); run != "" {
 		f.Run = record.ResolveRun(run)
 	}
-	for name, bound := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
-		if *bound, err = report.ParsePastTime(field(r, name), time.Now()); err != nil {
-			return view{}, invalid(name, "%s; use a duration such as 90m, or a time such as 2030-01-01T06:00:00Z", err)
-		}
-	}
+	var sinceErr, untilErr error
+	f.Since, sinceErr = parseTime(field(r, "since"))
+	f.Until, untilErr = parseTime(field(r, "until"))
+	badTime := cmp.Or(when(sinceErr != nil, "Since"), when(untilErr != nil, "Until"))
 	before, err := parseEventCursor(field(r, "before"))
 	if err != nil {
 		return view{}, err
 	}
-	events, more, err := c.Fold.EventsBefore(ctx, f, before, pageRows)
-	if err != nil {
-		return view{}, err
+	var events []fold.Event
+	var more bool
+	if badTime == "" {
+		if events, more, err = c.Fold.EventsBefore(ctx, f, before, pageRows); err != nil {
+			return view{}, err
+		}
 	}
 	tenants, err := c.Fold.Tenants(ctx, maxTenants)
 	if err != nil {
@@ -47,6 +50,8 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	content := eventColumns.table(g.Map(events, func(e fold.Event) g.Node { return eventRow(&e) }))
 	switch {
 	case len(events) > 0:
+	case badTime != "":
+		content = emptyState(badTime+" is not a time", g.Text("Enter a duration before now, such as 90m or 7d, or a time such as 2030-01-01 06:00:00."))
 	case filtered || before != nil:
 		content = emptyState("No event matches", g.Text("Names and types must match exactly."), linkButton("/events", "Show all events"))
 	default:
@@ -60,6 +65,14 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 		h.Div(h.ID("events"), h.Class("card"), content),
 		pager(when(before != nil, withQuery(here, "before", "")), "Newest", next, "Older"),
 	}}, nil
+}
+
+// parseTime also accepts a time as the console shows it, which is in UTC.
+func parseTime(s string) (time.Time, error) {
+	if t, err := time.Parse(time.DateTime, s); err == nil {
+		return t, nil
+	}
+	return report.ParsePastTime(s, time.Now())
 }
 
 func eventRow(e *fold.Event) g.Node {

@@ -35,7 +35,7 @@ func TestOneRefusalDoesNotBlockItsGroup(t *testing.T) {
 	s.send("ended", "terminal", "1")
 	s.send("ended", "done", "1")
 	s.send("open", "terminal", "1")
-	s.get("/dead").submit("Requeue all 2").wantStatus(409).wantText("could not requeue 1 of 2", "ended")
+	s.get("/dead").submit("Requeue all 2").wantStatus(409).wantText("1 of 2 succeeded", "ended", "Reopen the run")
 	if got := s.get("/audit").column("Action"); !slices.Equal(got, []string{"requeue"}) {
 		t.Errorf("the audit log has %v", got)
 	}
@@ -117,7 +117,8 @@ func TestDecisionsAboutCalls(t *testing.T) {
 	args := fmt.Sprintf("{\"to\": \"a\u202eb\u200d\",  \"n\":9007199254740993, \"pad\":%q}", fmt.Sprintf("%020000d", 1))
 	s.send("approved", "pay", args)
 	p := s.await("/", "Review").follow("Review").wantText(`{"to": "a<U+202E>b<U+200D>",  "n":9007199254740993, "pad":"000`, `0001"}`)
-	p.submit("Approve").wantText("The call was approved.")
+	p.submit("Approve", "reason", "checked by phone").wantText("The call was approved.")
+	s.get("/audit").wantText("checked by phone")
 	p.submit("Reject", "reason", "too late").wantStatus(409)
 	if finished("approved"); len(performed) != 1 || <-performed != args {
 		t.Error("the tool did not get the arguments exactly once")
@@ -167,5 +168,7 @@ func TestEventBrowserPagesAndFilters(t *testing.T) {
 		t.Errorf("the pages list %v", got)
 	}
 	s.get("/events?until=1h").wantText("No event matches")
+	s.get("/events?since=2020-01-01+00:00:00").wantText(`"last"`)
+	s.get("/events?since=yesterday").wantText("Since is not a time", "Apply").wantNoText(`"last"`)
 	s.await("/fleet", "1 of 1 node online").follow("n1").wantText("No known gaps").follow("Browse its events").wantText(`"last"`)
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -109,7 +110,9 @@ func nodeHealth(n *counts, checks []httpapi.CheckResult, hasRelay bool) (tone, s
 func healthBanner(tone, summary string, checks []httpapi.CheckResult) g.Node {
 	var details g.Group
 	for _, check := range checks {
-		if check.Status != "ok" {
+		// An unreachable broker fails both connections for the same reason.
+		repeated := check.Name == "inbound" && !passes(checks, "relay") && strings.Contains(check.Detail, "broker unreachable")
+		if check.Status != "ok" && !repeated {
 			details = append(details, h.Li(h.Strong(g.Text(capitalize(checkSubject(check.Name))+": ")), text(check.Detail)))
 		}
 	}

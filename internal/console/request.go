@@ -99,10 +99,14 @@ func (c *Console) withDatabase(r *http.Request, use func(context.Context) error)
 	defer release()
 	if err := use(ctx); err != nil {
 		c.Logger.Debug("console request failed", "err", err)
-		return httpapi.ProblemOf(err)
+		p = httpapi.ProblemOf(err)
+		p.Detail = sentinelText.Replace(p.Detail)
 	}
-	return nil
+	return p
 }
+
+// sentinelText removes the parts of an error that only repeat its status.
+var sentinelText = strings.NewReplacer(executor.ErrNotFound.Error()+": ", "", executor.ErrConflict.Error()+": ", "")
 
 // ping lets a page that does not refresh notice a lost connection or session.
 func (c *Console) ping(w http.ResponseWriter, r *http.Request) {
@@ -189,7 +193,7 @@ func errorView(r *http.Request, p *httpapi.Problem) view {
 	}
 	return view{title: p.Title, static: true, body: g.Group{
 		pageHeader(g.Text(p.Title), nil),
-		emptyState(title, text(p.Detail), linkButton("/", "Go to the start page")),
+		emptyState(title, text(capitalize(p.Detail)), linkButton("/", "Go to the start page")),
 	}}
 }
 

@@ -45,7 +45,8 @@ func (c *Console) rewindPage(ctx context.Context, r *http.Request) (view, error)
 	redelivery := g.Group{g.Text("The inputs that these steps consumed from outside are not delivered again. "),
 		link(withQuery(here, "inputs", "all"), "Redeliver them")}
 	if w.AllInputs {
-		redelivery = g.Group{g.Text("The inputs that these steps consumed from outside are delivered again. "), link(withQuery(here, "inputs", ""), "Do not redeliver them")}
+		redelivery = g.Group{g.Text("The inputs that these steps consumed from outside are delivered again. "),
+			h.Strong(g.Text("Their steps will send their messages and commands, and make their calls, a second time. ")), link(withQuery(here, "inputs", ""), "Do not redeliver them")}
 	}
 	count := func(name string, n int64) g.Node { return fact(true, name, g.Text(quantity(n))) }
 	return view{title: title, section: "/runs", static: true, body: g.Group{
@@ -55,8 +56,8 @@ func (c *Console) rewindPage(ctx context.Context, r *http.Request) (view, error)
 				count("Inputs pending again", out.Restored), count("Inputs removed", out.Removed), count("Calls cancelled", out.CancelledCalls)),
 			h.P(g.Text("The run continues on a new branch, and folds retract the events of the abandoned steps. "),
 				g.If(out.Possibly > 0, g.Textf("Up to %s that would be withheld may be in flight already. ", plural(out.Possibly, "record"))), redelivery))),
-		rewindTable("sent", "Already sent: cannot be recalled", columns{"Kind", "Type", "Destination", "Status"}, out.Sent, func(s outbox.Sent) []g.Node {
-			return []g.Node{g.Text(s.Kind), text(s.Type), text(s.Destination), tonedBadge("warn", when(s.Possibly, "possibly ")+"sent")}
+		rewindTable("sent", "Already sent: cannot be recalled", columns{"Record", "#LSN", "Destination", "Status"}, out.Sent, func(s outbox.Sent) []g.Node {
+			return []g.Node{link(withQuery(run, "branch", s.Branch), s.Kind+" "+s.Type), g.Text(decimal(s.LSN)), text(s.Destination), tonedBadge("warn", when(s.Possibly, "possibly ")+"sent")}
 		}),
 		rewindTable("performed", "Calls: cannot be undone", columns{"Tool", "#Step", "Status"}, out.Calls, func(call admin.PerformedCall) []g.Node {
 			return []g.Node{link(pathOf("calls", call.ID), call.Tool), g.Text(decimal(call.Step)), tonedBadge("warn", when(call.Outcome == "", "possibly ")+"performed")}

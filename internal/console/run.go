@@ -54,14 +54,16 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		return view{}, err
 	}
 	open := d.Status != "done" && d.Status != "failed"
-	state := card("state", "Current state", padded(jsonBlock(d.State, 2*previewBytes)))
+	state := card("state", "Current state",
+		h.Div(h.Class("padded scroll"), h.TabIndex("0"), h.Role("group"), h.Aria("label", "State as JSON"), jsonBlock(d.State, 2*previewBytes)))
 	if usage, _ := llm.UsageOf(d.State); isLLM {
 		state = card("usage", "Usage", padded(facts(fact(true, "Model turns", g.Text(quantity(usage.Turns))),
 			fact(true, "Input tokens", g.Text(quantity(usage.InputTokens))), fact(true, "Output tokens", g.Text(quantity(usage.OutputTokens))))))
 	}
 	return view{title: d.Run, section: "/runs", body: g.Group{
 		pageHeader(g.Group{text(runName(d.Tenant, d.Run)), g.Text(" "), badge(d.Status)},
-			g.Group{g.Text("Agent "), link(withQuery("/runs", "agent", d.Agent), d.Agent), g.Textf(" · step %d · updated ", d.Step), relativeTime(d.UpdatedUS)}),
+			g.Group{g.Text("Agent "), link(withQuery("/runs", "agent", d.Agent), d.Agent), g.Textf(" · step %d · updated ", d.Step), relativeTime(d.UpdatedUS)},
+			g.If(open && !isLLM, h.A(h.Class("button narrow-only"), h.Href("#send"), g.Text("Go to the input form")))),
 		runNotice(&d.RunInfo, pausedAt, here),
 		h.Div(h.ID("run"), h.Class("columns split"),
 			h.Div(h.ID("run-history"), h.Class("stack"),

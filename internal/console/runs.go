@@ -23,9 +23,9 @@ func runURL(tenant, run string) string { return pathOf("runs", tenant, run) }
 // runID is the ID of a run's element. Names cannot contain a colon.
 func runID(r *query.RunInfo) string { return "run:" + r.Tenant + ":" + r.Run }
 
-// runName leaves out the default tenant.
+// runName adds the tenant, unless it is the default.
 func runName(tenant, run string) string {
-	return when(tenant != record.DefaultTenant, tenant+"/") + run
+	return run + when(tenant != record.DefaultTenant, " ("+tenant+")")
 }
 
 // runLink links to a run, unless the name cannot be that of a run, as for a malformed input or a hand-over.

@@ -36,6 +36,13 @@ func TestRunListPagesAndFilters(t *testing.T) {
 			t.Errorf("%s lists %q, want %q", query, got, want)
 		}
 	}
+	s.send("Küche/温度 links", "message", "1")
+	s.send("温度", "message", "1")
+	for text, want := range map[string]string{"KÜCHE": "Küche/温度 links", "che/温度 li": "Küche/温度 links", "温度": "温度"} {
+		if got := s.get("/runs?q=" + url.QueryEscape(text)).column("Run"); !slices.Equal(got, []string{node.RunName(want)}) {
+			t.Errorf("a search for %s lists %v", text, got)
+		}
+	}
 	s.get("/runs?q=zzz").wantText("No run matches")
 }
 
@@ -109,7 +116,7 @@ func TestRewindDoesOnlyWhatItsDryRunShowed(t *testing.T) {
 	const dryRun = "/runs/default/r/rewind?to=1"
 	stale := s.get(dryRun).wantText("Steps abandoned2", "Records withheld2", "Not redelivered")
 	s.send("r", "message", "4")
-	stale.submit("Rewind to step 1").wantStatus(409).wantText("the run has changed")
+	stale.submit("Rewind to step 1").wantStatus(409).wantText("The run has changed")
 	s.do("POST", "/runs/default/r/rewind", url.Values{"to": {"1"}}).wantStatus(400)
 	if d := s.show("r"); d.Gen != 1 || d.Step != 4 {
 		t.Fatalf("the run was rewound: %+v", d.RunInfo)
@@ -162,7 +169,7 @@ func TestPausedAndEndedRunsOfferTheirAction(t *testing.T) {
 	s.get("/runs/default/r").wantNoText("Send an input").submit("Reopen").wantText("Send an input")
 	entries, err := query.Audit(t.Context(), s.Store(), 0, 10)
 	must(t, err)
-	if got := s.get("/audit").column("Action"); !slices.Equal(got, []string{"reopen", "drop", "resume"}) || entries[2].Detail != "in the console" {
+	if got := s.get("/audit").column("Action"); !slices.Equal(got, []string{"reopen", "drop", "resume"}) || entries[2].Detail != "(console)" {
 		t.Errorf("the audit log shows %v: %v", got, entries)
 	}
 }
@@ -202,11 +209,11 @@ func TestBadAddressesAreExplained(t *testing.T) {
 		"/runs/default/other": 404, "/runs/default/r?branch=x": 404, "/runs/default/r?before=-1": 400, "/runs/default/r?before=1": 200, "/runs?status=x": 400,
 		steps + "/0": 404, steps + "/2": 404, steps + "/x": 400, steps + "/9223372036854775807": 404, "/runs/default/r/rewind": 400, "/runs/default/r/rewind?to=2": 404,
 		"/inputs/9": 404, "/inputs/x": 400, "/calls/x": 404, "/dead?inputs_after=x": 400, "/audit?before=x": 400, "/approvals?after=x": 400,
-		"/fleet/n0": 404, "/fleet/%00": 404, "/events?before=x": 400, "/events?since=x": 400, "/assets/none.js": 404, "/assets/vendor": 404,
+		"/fleet/n0": 404, "/fleet/%00": 404, "/events?before=x": 400, "/assets/none.js": 404, "/assets/vendor": 404,
 	} {
 		s.get(path).wantStatus(status)
 	}
-	if got := s.do("GET", "/inputs/9", nil, "HX-Request", "true").wantStatus(404); got.source != "not found: there is no input 9" {
+	if got := s.do("GET", "/inputs/9", nil, "HX-Request", "true").wantStatus(404); got.source != "there is no input 9" {
 		t.Errorf("a script gets %q", got.source)
 	}
 }

@@ -24,6 +24,12 @@ func RunName(text string) string {
 	if CheckName(text) == nil {
 		return text
 	}
+	sum := sha256.Sum256([]byte(text))
+	return cmp.Or(ReadableName(text), "run") + "-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:runHashLength])
+}
+
+// ReadableName returns the part of a derived run name that precedes the hash. It is empty if text has no usable character.
+func ReadableName(text string) string {
 	var b []byte
 	for _, c := range text {
 		letters, known := transliterations[unicode.ToLower(c)]
@@ -40,9 +46,7 @@ func RunName(text string) string {
 		}
 	}
 	readable := strings.TrimLeft(string(b), "-") // a leading hyphen would look like a flag
-	readable = strings.TrimRight(readable[:min(len(readable), maxReadable)], "-")
-	sum := sha256.Sum256([]byte(text))
-	return cmp.Or(readable, "run") + "-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:runHashLength])
+	return strings.TrimRight(readable[:min(len(readable), maxReadable)], "-")
 }
 
 // CheckRunText validates the text by which a sender names a run. It may be anything that a topic could contain, except the

@@ -22,6 +22,7 @@
   const clicked = new WeakSet();
 
   let paused = false;
+  let onHold = false; // the last refresh was skipped, because the page was in use
   let pressed = false;
   let lastUpdate = new Date();
   let slowTimer = 0;
@@ -36,7 +37,7 @@
 
   /** @param {string} problem why the page is out of date; "" if it is not */
   function showConnection(problem) {
-    const live = "static" in connection.dataset ? "Connected" : "Live";
+    const live = "static" in connection.dataset ? "Snapshot" : onHold ? "On hold" : "Live";
     const state = problem ? "Disconnected" : paused ? "Paused" : live;
     setText("connection", state);
     document.body.dataset.connection = state.toLowerCase();
@@ -81,10 +82,22 @@
     return xhr.getResponseHeader("Content-Type")?.startsWith("text/plain") ? xhr.responseText : `status ${xhr.status}`;
   }
 
-  /** @returns {boolean} whether a refresh could move something that the user is about to click, confirm or copy */
-  function isInUse() {
-    return pressed || document.querySelector("details.confirm[open]") !== null || getSelection()?.type === "Range";
+  /** @returns {Element[]} the steps and events that the user has expanded */
+  function expandedItems() {
+    return [...document.querySelectorAll("details[open]")].filter((d) => clicked.has(d)).flatMap((d) => d.closest(".timeline > li, #events tr") ?? []);
   }
+
+  /**
+   * @param {string} page the response to a refresh
+   * @returns {boolean} whether the refresh could move what the user is about to click, confirm or copy, or remove what they read
+   */
+  function isInUse(page) {
+    const confirming = document.querySelector("details.confirm[open]") !== null;
+    return pressed || confirming || getSelection()?.type === "Range" || expandedItems().some((item) => !page.includes(` id="${item.id}"`));
+  }
+
+  /** @type {{item: Element, top: number} | undefined} an expanded item, which stays in place while newer ones appear above it */
+  let anchor;
 
   // A refresh keeps what the user has typed, opened or closed.
   Idiomorph.defaults.callbacks.beforeNodeMorphed = (node) =>
@@ -113,11 +126,20 @@
 
   on("htmx:beforeSwap", (event) => {
     if (event.detail.requestConfig.elt !== poller || !event.detail.shouldSwap) return;
-    if (paused || isInUse()) {
+    onHold = isInUse(event.detail.xhr.responseText);
+    if (paused || onHold) {
       event.detail.shouldSwap = false;
-    } else {
-      lastUpdate = new Date();
+      return;
     }
+    lastUpdate = new Date();
+    anchor = expandedItems()
+      .map((item) => ({ item, top: item.getBoundingClientRect().top }))
+      .find(({ item, top }) => top < innerHeight && item.getBoundingClientRect().bottom > 0);
+  });
+
+  on("htmx:afterSwap", () => {
+    if (anchor) scrollBy(0, anchor.item.getBoundingClientRect().top - anchor.top);
+    anchor = undefined;
   });
 
   on("htmx:afterRequest", ({ detail: { requestConfig, xhr } }) => {
@@ -129,11 +151,16 @@
       showFailure("Your session has ended, so nothing was changed. Log in again.");
     } else if (xhr.status >= 400) {
       showFailure(errorText(xhr));
+      refresh(); // the page may be stale, or the action may have succeeded in part
     }
   });
 
   const refresh = () => poller.dispatchEvent(new Event("refresh"));
   document.addEventListener("visibilitychange", refresh);
+  // The second click of a double click can arrive after the next page has loaded, on the button of another item.
+  document.addEventListener("click", (event) => {
+    if (event.detail > 1 && event.target instanceof Element && event.target.closest("main button")) event.preventDefault();
+  });
   document.addEventListener("pointerdown", () => (pressed = true));
   for (const name of ["pointerup", "pointercancel", "pointerleave", "contextmenu"]) {
     document.addEventListener(name, () => (pressed = false));
