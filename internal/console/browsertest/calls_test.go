@@ -36,6 +36,7 @@ func TestApprovalShowsAndPerformsTheExactArguments(t *testing.T) {
 	}
 	n.wantPerformed()
 
+	b.click("Approve…")
 	b.follow("Approve")
 	b.wantConfirmation("The call was approved.")
 	b.see("Needs attention", "Nothing needs attention")
