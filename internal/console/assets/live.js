@@ -18,6 +18,10 @@
   /** A refresh that takes longer than this, in milliseconds, counts as a lost connection until its response arrives. */
   const slowAfter = 6000;
 
+  /** After a costly refresh, the next one waits this many times as long, but at most maxDelay milliseconds. */
+  const delayFactor = 10;
+  const maxDelay = 30000;
+
   /** The details elements that the user has clicked, or toggled by keyboard. */
   const clicked = new WeakSet();
 
@@ -26,6 +30,8 @@
   let pressed = false;
   let lastUpdate = new Date();
   let slowTimer = 0;
+  let sentAt = 0;
+  let notBefore = 0;
 
   /**
    * @param {string} id
@@ -57,6 +63,7 @@
   /** @param {XMLHttpRequest} xhr */
   function afterRefresh(xhr) {
     clearTimeout(slowTimer);
+    notBefore = xhr.status === 0 ? 0 : performance.now() + Math.min(delayFactor * (performance.now() - sentAt), maxDelay);
     if (xhr.status === 0) {
       showConnection("Disconnected: the process does not answer. Retrying.");
     } else if (xhr.status === 401) {
@@ -117,9 +124,10 @@
   on("htmx:beforeRequest", (event) => {
     if (event.target !== poller) {
       failure.replaceChildren();
-    } else if (document.hidden || paused) {
+    } else if (document.hidden || paused || performance.now() < notBefore) {
       event.preventDefault();
     } else {
+      sentAt = performance.now();
       slowTimer = setTimeout(() => showConnection("Disconnected: the process is slow to answer. Waiting."), slowAfter);
     }
   });
@@ -155,7 +163,11 @@
     }
   });
 
-  const refresh = () => poller.dispatchEvent(new Event("refresh"));
+  function refresh() {
+    notBefore = 0;
+    poller.dispatchEvent(new Event("refresh"));
+  }
+
   document.addEventListener("visibilitychange", refresh);
   // The second click of a double click can arrive after the next page has loaded, on the button of another item.
   document.addEventListener("click", (event) => {

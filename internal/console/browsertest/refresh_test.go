@@ -70,6 +70,24 @@ func TestExpandedStepStaysInPlaceOnABusyRun(t *testing.T) {
 	b.seeNo(wholePage, "On hold")
 }
 
+// requestIsSent is true unless the page cancels a periodic refresh. It sends no request itself.
+const requestIsSent = `document.getElementById("poller").dispatchEvent(new CustomEvent("htmx:beforeRequest", {bubbles: true, cancelable: true}))`
+
+func TestCostlyRefreshDelaysTheNext(t *testing.T) {
+	t.Parallel()
+	b := newTab(t, startNode(t).origin)
+	b.open("/runs")
+	// One script plays a refresh that takes a second, so that no real refresh comes in between.
+	sent := eval[string](b, `(() => {
+		const sentAt = (now) => (performance.now = () => 1e12 + now, `+requestIsSent+`);
+		const first = sentAt(0), elt = document.getElementById("poller");
+		performance.now = () => 1e12 + 1000;
+		elt.dispatchEvent(new CustomEvent("htmx:afterRequest", {bubbles: true, detail: {requestConfig: {elt}, xhr: {status: 200}}}));
+		return [first, sentAt(10900), sentAt(11100)].join();
+	})()`)
+	equal(t, "whether refreshes are sent at 0, 10.9 and 11.1 s", sent, "true,false,true")
+}
+
 func TestUpdatesCanBePaused(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -78,8 +96,7 @@ func TestUpdatesCanBePaused(t *testing.T) {
 	b.click("Pause updates")
 	b.see(wholePage, "Paused")
 	n.send("oven", "measured", "1")
-	const requestIsSent = `document.getElementById("poller").dispatchEvent(new CustomEvent("htmx:beforeRequest", {bubbles: true, cancelable: true}))`
-	equal(t, "whether a refresh is sent", eval[bool](b, requestIsSent), false)
+	equal(t, "whether a refresh is sent", eval[bool](b, "(performance.now = () => 1e12, "+requestIsSent+")"), false)
 	b.click("Resume updates")
 	b.see(wholePage, "Live", "oven")
 }
