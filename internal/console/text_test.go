@@ -60,6 +60,7 @@ func FuzzUsersData(f *testing.F) {
 	f.Add([]byte(`{"<img src=x>":["</pre><script>"]}`), []byte(`{"<img src=x>":[1,"\u202e"]}`))
 	f.Add([]byte(`{"a":1,"a":2}`), []byte(`{"a":0,"a":2}`))
 	f.Add([]byte("null"), []byte("{}"))
+	f.Add([]byte("<b>\u202e<i>"), []byte("<b>\x00"))
 	f.Add([]byte("\xff<b>"), []byte(`"`+strings.Repeat("é", 80)+`"`))
 	own := []string{`<ul class="diff">`, "", `<span class="muted">`, "", `<p class="muted small">`, ""}
 	for _, tag := range strings.Fields("ul li div del ins code pre p mark span") {

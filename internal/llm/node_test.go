@@ -1,4 +1,4 @@
-package llm
+package llm_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/llm"
 	"postrider/internal/llmtest"
 	"postrider/internal/testkit"
 	"postrider/node"
@@ -27,8 +28,8 @@ type host struct {
 
 func startNode(t *testing.T, settings string, model llmtest.Model) host {
 	t.Helper()
-	tools := testTools()
-	a := newAgent(t, llmtest.Start(t, model).URL, settings, Options{Tools: tools})
+	tools := llm.FixtureTools()
+	a := llm.FixtureAgent(t, llmtest.Start(t, model).URL, settings, llm.Options{Tools: tools})
 	n, err := node.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"),
 		node.Options{Name: "n1", Agents: map[string]agent.Agent{"pumps": a}, Tools: tools, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -46,7 +47,7 @@ func startNode(t *testing.T, settings string, model llmtest.Model) host {
 
 func (h host) say(run, text string) {
 	h.t.Helper()
-	if _, err := h.Send(context.Background(), node.Input{Agent: "pumps", Run: run, Data: encode(object{"text": text})}); err != nil {
+	if _, err := h.Send(context.Background(), node.Input{Agent: "pumps", Run: run, Data: []byte(`{"text":` + llmtest.Quote(text) + "}")}); err != nil {
 		h.t.Fatal(err)
 	}
 }
@@ -56,7 +57,7 @@ func (h host) await(run, status string, turns int64) (d query.RunDetail) {
 	h.t.Helper()
 	testkit.Eventually(h.t, fmt.Sprintf("run %s is %s after %d turns", run, status, turns), func() bool {
 		d, _ = query.Show(context.Background(), h.Store(), "default", run)
-		usage, _ := UsageOf(d.State)
+		usage, _ := llm.UsageOf(d.State)
 		return d.Status == status && usage.Turns == turns
 	})
 	return d
@@ -65,7 +66,7 @@ func (h host) await(run, status string, turns int64) (d query.RunDetail) {
 func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 	t.Parallel()
 	var turns atomic.Int64
-	h := startNode(t, payTool+"max_history: 12KiB", func(llmtest.Request) llmtest.Reply {
+	h := startNode(t, llm.PayTool+"max_history: 12KiB", func(llmtest.Request) llmtest.Reply {
 		var text string
 		for len(text) < 400 {
 			text += rand.Text() // does not compress much
@@ -101,9 +102,9 @@ func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 
 func TestBudgetFollowsTheLineageThroughResumeAndRewind(t *testing.T) {
 	t.Parallel()
-	h := startNode(t, payTool+"max_run_tokens: 300", llmtest.Script(llmtest.Calls("pay", "{}")))
+	h := startNode(t, llm.PayTool+"max_run_tokens: 300", llmtest.Script(llmtest.Calls("pay", "{}")))
 	h.say("r", "go")
-	contains(t, "the reason", h.await("r", "paused", 3).LastError, "token budget exhausted")
+	llm.Contains(t, "the reason", h.await("r", "paused", 3).LastError, "token budget exhausted")
 	if _, err := admin.Resume(context.Background(), h.Store(), "default", "r", ""); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +124,7 @@ func TestConversationThatBreaksTheServerDoesNotHoldOthers(t *testing.T) {
 			t.Parallel()
 			h := startNode(t, "", func(r llmtest.Request) llmtest.Reply {
 				if strings.Contains(r.Body, "poison") {
-					return serverErrors[failure]
+					return llm.ServerErrors[failure]
 				}
 				return llmtest.Text("ok")
 			})
