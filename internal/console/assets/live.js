@@ -169,6 +169,8 @@
   }
 
   document.addEventListener("visibilitychange", refresh);
+  // A page that the Back button restores would send its next input with an ID that has been used.
+  addEventListener("pageshow", (event) => event.persisted && location.reload());
   // The second click of a double click can arrive after the next page has loaded, on the button of another item.
   document.addEventListener("click", (event) => {
     if (event.detail > 1 && event.target instanceof Element && event.target.closest("main button")) event.preventDefault();

@@ -54,3 +54,19 @@ func TestLLMRunReadsAsAConversation(t *testing.T) {
 	equal(t, "the message field", b.value("Message"), "")
 	equal(t, "the step", n.show("chat").Step, 3)
 }
+
+func TestFormWorksAgainAfterTheBackButton(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	b := newTab(t, n.origin)
+	b.open("/send")
+	b.navigate("a restore from the browser's cache", func() {
+		eval[int](b, `setTimeout(() => dispatchEvent(new PageTransitionEvent("pageshow", {persisted: true})))`)
+	})
+	for step := range int64(2) {
+		b.fill("Run", "oven")
+		b.follow("Send")
+		n.awaitStep("oven", step+1)
+		b.navigate("going back", func() { eval[int](b, "setTimeout(() => history.back())") })
+	}
+}
