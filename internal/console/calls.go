@@ -14,8 +14,6 @@ import (
 
 const callsPerPage = 20
 
-var unfinishedCalls = []string{query.CallPending, query.CallAwaitingApproval, query.CallStarted, query.CallUncertain}
-
 func (c *Console) approvalsPage(ctx context.Context, r *http.Request) (view, error) {
 	after, err := parseNumber("after", field(r, "after"))
 	if err != nil {

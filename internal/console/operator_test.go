@@ -146,6 +146,19 @@ func TestDecisionsAboutCalls(t *testing.T) {
 	}
 }
 
+func TestRunSaysThatItHasMoreCallsThanItShows(t *testing.T) {
+	s := newSite(t, func(o *node.Options) {
+		o.Calls.Approve = []string{"pay"}
+		o.Tools = agent.Tools{"pay": agent.ToolFunc(func(context.Context, agent.ToolRequest) (json.RawMessage, error) { return nil, nil })}
+	})
+	for range 20 {
+		s.send("r", "pay", "1")
+	}
+	s.get("/runs/default/r").wantNoText("Only the oldest")
+	s.send("r", "pay", "1")
+	s.get("/runs/default/r").wantText("Only the oldest 20 unfinished calls are shown.")
+}
+
 func TestEventBrowserPagesAndFilters(t *testing.T) {
 	s := newSite(t, func(o *node.Options) { o.Dev = &node.Dev{} })
 	s.get("/events").wantText("No events yet")

@@ -13,6 +13,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/llm"
 	"postrider/internal/record"
+	"postrider/internal/report"
 )
 
 // runOf returns the run that the path names. The name may be that of a device.
@@ -41,7 +42,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	calls, err := query.Calls(ctx, c.Node.Store, query.CallFilter{Tenant: d.Tenant, Run: d.Run, Statuses: unfinishedCalls, Limit: callsPerPage})
+	calls, err := report.UnfinishedCalls(ctx, c.Node.Store, d.Tenant, d.Run)
 	if err != nil {
 		return view{}, err
 	}
@@ -68,7 +69,8 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		h.Div(h.ID("run"), h.Class("columns split"),
 			h.Div(h.ID("run-history"), h.Class("stack"),
 				g.If(isLLM && branch == d.Branch && before == 0, card("conversation", "Conversation", conversation(messages, newest), g.If(open, messageForm(&d.RunInfo)))),
-				g.Map(calls, func(call query.CallInfo) g.Node { return callCard(&call, here) }),
+				g.Map(calls[:min(len(calls), callsPerPage)], func(call query.CallInfo) g.Node { return callCard(&call, here) }),
+				g.If(len(calls) > callsPerPage, h.P(muted(g.Textf("Only the oldest %d unfinished calls are shown.", callsPerPage)))),
 				steps),
 			h.Div(h.ID("run-details"), h.Class("stack"),
 				state, queued, card("branches", "Branches", padded(branchTree(d, branch))),
