@@ -78,7 +78,10 @@ func newSite(t *testing.T, change func(*node.Options)) *site {
 // visitor returns a client for the same node that has not logged in.
 func (s *site) visitor() *site {
 	jar, _ := cookiejar.New(nil)
-	return &site{s.Node, s.t, &http.Client{Jar: jar, Timeout: testkit.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}}
+	// The connection is reused, because the server closes a new one if the machine stalls for 5 seconds before the request.
+	client := &http.Client{Jar: jar, Timeout: testkit.Timeout, Transport: &http.Transport{}}
+	s.t.Cleanup(client.CloseIdleConnections)
+	return &site{s.Node, s.t, client}
 }
 
 func must(t *testing.T, err error) {

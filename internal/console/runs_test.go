@@ -162,7 +162,7 @@ func TestInputForAnotherNodeLeadsToItsPage(t *testing.T) {
 func TestPausedAndEndedRunsOfferTheirAction(t *testing.T) {
 	s := newSite(t, nil)
 	s.send("r", "retryable", `"jam"`)
-	s.await("/", `cannot read "jam"`).wantText("1 item needs your attention").submit("Resume").wantText("The run was resumed.")
+	s.await("/", "1 item needs your attention").wantText(`cannot read "jam"`).submit("Resume").wantText("The run was resumed.")
 	testkit.Eventually(t, "the run to pause again", func() bool { return s.show("r").Status == "paused" })
 	s.get("/runs/default/r").wantText("This run is paused.").submit("Drop the input").wantText("Dropped.")
 	s.send("r", "done", "1")
