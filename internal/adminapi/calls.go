@@ -31,7 +31,7 @@ func (a *API) listCalls(q *request) operation {
 }
 
 // addCalls adds the calls of one query to a page, and reports whether another query is needed. It reads one result at a time, so
-// that it reads none that the page has no room for.
+// that it reads none that does not fit on the page.
 func (a *API) addCalls(ctx context.Context, p *page, f query.CallFilter) (more bool, err error) {
 	calls, err := query.Calls(ctx, a.store, f)
 	for i := range calls {

@@ -523,10 +523,10 @@ paths:
     post:
       operationId: acceptGaps
       tags: [fold]
-      summary: Give up the missing events of a node permanently
+      summary: Accept the permanent loss of a node's missing events
       responses:
         <<: *actionErrors
-        "200": {description: What was given up., content: {application/json: {schema: {$ref: "#/components/schemas/Accepted"}}}}
+        "200": {description: The accepted losses., content: {application/json: {schema: {$ref: "#/components/schemas/Accepted"}}}}
   /v1/fold/runs:
     get:
       operationId: listFoldRuns

@@ -170,7 +170,7 @@ Submitted:
     duplicate: {type: boolean, description: "True if the same input was stored before, so that nothing has changed."}
 
 Outcome:
-  description: What became of a stored input while the request waited. Only the outcome consumed has a step.
+  description: The outcome of a stored input for which the request waited. Only the outcome consumed has a step.
   oneOf:
     - optional: [calls, more_calls]
       properties: {<<: [*submitted, *effects], outcome: {type: string, const: consumed}}
@@ -461,7 +461,7 @@ Verification:
     silent: {type: array, items: {properties: {node: *text, tenant: *text}}}
 
 Accepted:
-  description: The gaps and undelivered events that were given up, and whether the node was silent.
+  description: The gaps and undelivered events that were accepted as lost, and whether the node was silent.
   properties: {gaps: *integer, undelivered: *integer, silent: *boolean}
 
 # Lists

@@ -35,7 +35,7 @@ func (a *API) Wait(ctx context.Context, sent executor.Submitted, limit time.Dura
 	}
 }
 
-// readOutcome returns nil while the input is on its way.
+// readOutcome returns nil while the input has no outcome yet.
 func (a *API) readOutcome(ctx context.Context, sent executor.Submitted) ([]byte, error) {
 	in, err := report.ReadSubmitted(ctx, a.store, sent)
 	switch {

@@ -129,7 +129,7 @@ func (c *Console) fleetNodePage(ctx context.Context, r *http.Request) (view, err
 		return gapColumns.row("", link(withQuery("/events", "node", f.Node, "tenant", f.Tenant, "run", f.Run), runName(f.Tenant, f.Run)), code(f.Branch),
 			g.Text(decimal(f.After)), g.Text(decimal(f.Missing)))
 	})), padded(h.P(g.If(len(gaps) == pageRows, g.Textf("These are the first %d gaps. ", pageRows)),
-		g.Text("The fold requests missing events until they arrive. If the node is gone for good, give them up with "), code("postrider fold accept "+n.Node), g.Text(".")))}
+		g.Text("The fold requests missing events until they arrive. If the node was permanently removed, accept their loss with "), code("postrider fold accept "+n.Node), g.Text(".")))}
 	if len(gaps) == 0 {
 		content = g.Group{emptyState("No known gaps", g.Text("The fold knows of no event of this node that it has not received."))}
 	}
