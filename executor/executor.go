@@ -120,9 +120,9 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	e := &Executor{
 		store: store, node: node, boot: store.Boot(), agents: agents, o: o, log: log, m: newMetrics(o.Metrics, store, agents),
 		wakeScheduler: make(chan struct{}, 1), wakeMaintenance: make(chan struct{}, 1),
-		router: inbox.NewRouter(store, o.Notify), cleaner: retention.NewCleaner(store, o.retentionPolicy(), log),
-		pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{},
+		router: inbox.NewRouter(store, o.Notify), pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{},
 	}
+	e.cleaner = retention.NewCleaner(store, o.retentionPolicy(), log, e.m.expired)
 	e.ticker = ticker.New(store, e.writeAndClaim, o.Schedules, log, o.Metrics)
 	for name, a := range agents {
 		e.pools[name] = newPool(a, o.Workers, len(agents))

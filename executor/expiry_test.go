@@ -6,7 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/executor/admin"
 	"postrider/executor/internal/validate"
@@ -101,6 +104,32 @@ func TestRunsExpireAfterTheirOwnPeriod(t *testing.T) {
 			for _, want := range c.want {
 				n.age(1)
 				n.mustHaveRuns(want)
+			}
+		})
+	}
+}
+
+func TestExpiredRunsAreCounted(t *testing.T) {
+	t.Parallel()
+	n := newExpiringNode(t)
+	n.do("done", "in1", finish)
+	n.do("idle", "in1", "{}")
+	n.ship()
+	n.do("unshipped", "in1", finish)
+	n.age(1)
+	if got := testutil.ToFloat64(n.m.expired); got != 2 {
+		t.Errorf("postrider_runs_expired_total is %v, want 2", got)
+	}
+}
+
+func TestNodeSaysWhenShippedRecordsDelayExpiry(t *testing.T) {
+	t.Parallel()
+	for idle, want := range map[time.Duration]int{0: 0, time.Hour: 1, day: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			var log testkit.Log
+			newIdleNode(t, Options{KeepIdle: idle, KeepShipped: day, Logger: log.Logger()})
+			if got := log.Count("runs expire no sooner"); got != want {
+				t.Errorf("KeepIdle %s: got %d warnings, want %d:\n%s", idle, got, want, log.String())
 			}
 		})
 	}

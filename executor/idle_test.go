@@ -109,6 +109,19 @@ func TestIdleExecutorRarelyQueriesOrCommits(t *testing.T) {
 	})
 }
 
+func TestShortRetentionPeriodsCauseNoIdleCommits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newIdleNode(t, Options{KeepShipped: time.Minute, KeepFor: time.Minute, KeepFinished: time.Minute, DedupWindow: time.Minute})
+		n.sendFromOutside(Input{Agent: "a", Run: "r"})
+		advance(5 * time.Minute)
+		before := n.value("SELECT commit_seq FROM meta")
+		if advance(10 * time.Minute); n.value("SELECT commit_seq FROM meta") != before {
+			t.Errorf("the commit sequence number went from %s to %s", before, n.value("SELECT commit_seq FROM meta"))
+		}
+	})
+}
+
 func TestIdleExecutorWakesOnTime(t *testing.T) {
 	t.Parallel()
 	const poll, later = 200 * time.Millisecond, 7777 * time.Millisecond

@@ -13,6 +13,7 @@ import (
 // ends. Each task works in short transactions, so none delays a step for long. Retention runs only when the others have no
 // backlog.
 func (e *Executor) runMaintenance(ctx context.Context) {
+	e.cleaner.WarnOfDelayedExpiry()
 	e.idsExpired = time.Now()
 	poller := e.store.Poller(e.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, e.wakeMaintenance, delay); {

@@ -17,6 +17,7 @@ type metrics struct {
 	steps    *prometheus.CounterVec
 	duration prometheus.Histogram
 	refused  prometheus.Gauge
+	expired  prometheus.Counter
 
 	duplicateCommands prometheus.CounterFunc
 
@@ -38,6 +39,9 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "postrider_inputs_refused", Help: "1 while outside inputs are refused because the disk is nearly full, the WAL is too large or too many records are pending.",
 		}),
+		expired: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "postrider_runs_expired_total", Help: "Finished and idle runs that retention has deleted.",
+		}),
 		duplicateCommands: prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "postrider_commands_duplicate_total", Help: "Commands that were dropped because their sender had already used the ID.",
 		}, func() float64 { return float64(inbox.DuplicateCommands(store)) }),
@@ -48,7 +52,7 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 		}
 	}
 	if reg != nil {
-		reg.MustRegister(m.steps, m.duration, m.refused, m.duplicateCommands)
+		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.duplicateCommands)
 	}
 	return m
 }

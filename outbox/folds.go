@@ -185,6 +185,10 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 		f := t.fold(messages[i].fold)
 		f.seenUS, f.heardUS, f.heard = s.nowUS, t.box.store.NowUS(), true
 		f.apply(&messages[i], &s)
+		if s.expiry && messages[i].cursorsConfirm && !f.warned {
+			f.warned = true
+			t.log.Warn("a fold of an earlier version will hide expired runs if this node is restored; upgrade the fold", "fold", messages[i].fold)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.folds)) {
 		f := t.folds[name]
@@ -247,9 +251,9 @@ func (o *Outbox) shipState(ctx context.Context) (s shipState, err error) {
 	}
 	// The age of a shipment comes from the same samples and clock as in retention, so setting the clock affects neither.
 	var keepUS int64
-	err = o.store.Get(ctx, `SELECT epoch, (`+lastShipmentQuery+`), keep_shipped_us, `+sqlite.ObservedNowSQL+`,
+	err = o.store.Get(ctx, `SELECT epoch, (`+lastShipmentQuery+`), keep_shipped_us, keep_finished_us > 0 OR keep_idle_us > 0, `+sqlite.ObservedNowSQL+`,
 		COALESCE((SELECT ship_seq FROM age WHERE keep_shipped_us > 0 AND seen_us <= `+sqlite.ObservedNowSQL+` - keep_shipped_us / 2 ORDER BY seen_us DESC LIMIT 1), 0)
-		FROM meta WHERE id = 1`, []any{o.store.SteadyUS()}, &s.epoch, &s.seq, &keepUS, &s.nowUS, &s.agedSeq)
+		FROM meta WHERE id = 1`, []any{o.store.SteadyUS()}, &s.epoch, &s.seq, &keepUS, &s.expiry, &s.nowUS, &s.agedSeq)
 	if err != nil {
 		return s, fmt.Errorf("read retention state: %w", err)
 	}

@@ -146,6 +146,20 @@ func TestCursorConfirmsOnlyForEarlierVersions(t *testing.T) {
 	b.expect("current:0 released:2", "")
 }
 
+func TestNodeWithExpiryWarnsOfAnEarlierFold(t *testing.T) {
+	b := newFoldsFixture(t)
+	const warning = "will hide expired runs"
+	for i, idle := range []time.Duration{0, time.Hour, time.Hour} {
+		b.exec("UPDATE meta SET keep_idle_us = ?", idle.Microseconds())
+		b.ask("current", record.ReadsBoth, "t1", 2)
+		b.ask("released", "", "t1", 2)
+		b.must(b.tracker.Refresh(t.Context()))
+		if b.logged.Count(warning) != min(i, 1) || b.logged.Count("fold=released") != min(i, 1) {
+			t.Fatalf("after request %d, the log is:\n%s", i, b.logged.String())
+		}
+	}
+}
+
 func TestConfirmationCanGoBack(t *testing.T) {
 	b := newFoldsFixture(t)
 	b.confirm("wall", "t2", "t2", 2)

@@ -40,6 +40,7 @@ type knownFold struct {
 	stored  foldRow // as last read or written; zero if the fold is not stored yet
 	changed bool    // foldPositions differs from foldRow.positions
 	heard   bool    // during the current refresh
+	warned  bool    // this process has logged that the fold does not support expiry
 
 	asked   map[string]uint16 // the scope of the requests since askedUS
 	askedUS int64
@@ -61,6 +62,7 @@ type shipState struct {
 	db         string
 	epoch, seq int64
 	keep       time.Duration // retention of shipped records; 0 means forever
+	expiry     bool          // runs expire
 	nowUS      int64         // observed time
 	agedSeq    int64         // the shipments up to this one are past half of their retention
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -35,6 +36,8 @@ func brokerFlags(f *pflag.FlagSet, b *node.Broker, more string) {
 		"wait `DURATION` for each answer from the broker, or longer on a slow link (default: 10s while connecting, then 2s to 3s)")
 	f.DurationVar(&b.KeepAlive, "broker-keepalive", 0,
 		"ping an idle connection every `DURATION`; a longer one saves traffic, but a dead idle connection goes unnoticed for as long (default: 30s)")
+	keepAlive := f.Lookup("broker-keepalive")
+	keepAlive.Value = keepAliveValue{keepAlive.Value}
 	f.IntVar(&b.MaxInFlight, "broker-max-inflight", 0, "keep at most `N` unacknowledged messages on a connection (default: 1024 records)")
 	f.IntVar(&b.MaxInFlightBytes, "broker-max-inflight-bytes", 0,
 		"keep at most `BYTES` unacknowledged on a connection; a larger message is sent alone (default: 8 MiB of records)")
@@ -64,6 +67,16 @@ func (l *brokerList) Replace(values []string) error {
 		_ = l.Set(s)
 	}
 	return nil
+}
+
+// keepAliveValue refuses 0, which means "off" in MQTT but would select the default.
+type keepAliveValue struct{ pflag.Value }
+
+func (v keepAliveValue) Set(s string) error {
+	if d, err := time.ParseDuration(s); err == nil && d == 0 {
+		return errors.New("pings cannot be turned off; use a long interval, such as 20m")
+	}
+	return v.Value.Set(s)
 }
 
 // inboundFlags defines the flags for separate credentials of the connection that receives inputs.

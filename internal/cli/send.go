@@ -41,9 +41,10 @@ an agent on another node, and the input is handed over to that node through MQTT
 variable holds a valid W3C traceparent, it is attached to the input.
 
 With --wait, the command waits until a step consumes the input and prints that step's effects. For a duplicate input, it
-prints the effects of the step that consumed the original. For an input that goes to another node, it waits only until
-the hand-over. The exit code is 1 if the input is dead-lettered, dropped or cancelled, if the run pauses at it, or if
-the run ends without consuming it. The exit code is 124 if --timeout expires; the input then stays queued.
+prints the effects of the step that consumed the original, or exits with code 3 if retention has deleted that step.
+For an input that goes to another node, it waits only until the hand-over. The exit code is 1 if the input is
+dead-lettered, dropped or cancelled, if the run pauses at it, or if the run ends without consuming it. The exit code is
+124 if --timeout expires; the input then stays queued.
 
 --wait lists the tool calls that the step has requested, but does not wait for them. To wait for the answer of an LLM
 agent, use postrider chat.`,

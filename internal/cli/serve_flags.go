@@ -47,9 +47,9 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.DurationVar(&n.Retention.KeepFor, "keep-for", n.Retention.KeepFor,
 		"keep steps for rewinding for at least `DURATION`, minimum 1m (default: forever, unless --keep-steps is set)")
 	f.DurationVar(&n.Retention.KeepFinished, "keep-finished", n.Retention.KeepFinished,
-		"remove a done or failed run after `DURATION` without activity, at least 1m, and not before --keep-shipped (default: keep it forever)")
+		"remove a done or failed run after `DURATION` without activity, at least 1m, and not before --keep-shipped (default: 0, which keeps it forever)")
 	f.DurationVar(&n.Retention.KeepIdle, "keep-idle", n.Retention.KeepIdle,
-		"remove an idle run and its state after `DURATION` without activity, at least 1m, and not before --keep-shipped (default: keep it forever)")
+		"remove an idle run and its state after `DURATION` without activity, at least 1m, and not before --keep-shipped (default: 0, which keeps it forever)")
 	f.Int64Var(&n.Limits.MinFree, "min-free-disk", n.Limits.MinFree,
 		"reject new inputs when free disk space is below `BYTES` or a quarter of the disk, whichever is less; 0 disables the limit")
 	f.Int64Var(&n.Limits.MaxWAL, "max-wal", n.Limits.MaxWAL,

@@ -46,6 +46,9 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	}
 	for {
 		in, err := read()
+		if errors.Is(err, report.ErrOriginalDeleted) {
+			return withHint(err, "use another --id if this is a new input")
+		}
 		if err != nil {
 			return storedButUnreadable(sent, err)
 		}

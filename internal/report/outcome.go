@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"postrider/executor"
@@ -10,13 +11,21 @@ import (
 	"postrider/internal/sqlite"
 )
 
+// ErrOriginalDeleted means that an input's ID is still known, but its outcome is not.
+var ErrOriginalDeleted = errors.New("is a duplicate and was not stored again; retention has deleted the original and its outcome")
+
 // ReadSubmitted reads the current state of a stored input. It prefers the row, because finding a generated ID scans the run's
 // inputs.
-func ReadSubmitted(ctx context.Context, store *sqlite.Store, sent executor.Submitted) (query.InputInfo, error) {
+func ReadSubmitted(ctx context.Context, store *sqlite.Store, sent executor.Submitted) (in query.InputInfo, err error) {
 	if sent.Row != 0 {
-		return query.ReadInput(ctx, store, sent.Row)
+		in, err = query.ReadInput(ctx, store, sent.Row)
+	} else {
+		in, err = query.FindInput(ctx, store, sent.Tenant, sent.Run, sent.ID)
 	}
-	return query.FindInput(ctx, store, sent.Tenant, sent.Run, sent.ID)
+	if sent.Duplicate && errors.Is(err, executor.ErrNotFound) {
+		err = fmt.Errorf("%w: input %s of run %s %w", executor.ErrNotFound, sent.ID, sent.Run, ErrOriginalDeleted)
+	}
+	return in, err
 }
 
 // HandedOver returns the output of send --wait for an input that was handed over to another node.

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -23,6 +25,7 @@ type Cleaner struct {
 	log    *slog.Logger
 	pass   passState
 
+	expired      prometheus.Counter
 	nextExpiryUS int64 // steady time of the next search for expired runs
 	throttle     retry.Throttle
 }
@@ -42,9 +45,9 @@ type passState struct {
 	expiryRun int64 // last run examined for expiry
 }
 
-// NewCleaner returns a Cleaner whose first pass is due at once.
-func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger) *Cleaner {
-	return &Cleaner{store: store, policy: policy, log: log}
+// NewCleaner returns a Cleaner whose first pass is due at once. It counts the runs that expire in expired.
+func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger, expired prometheus.Counter) *Cleaner {
+	return &Cleaner{store: store, policy: policy, log: log, expired: expired}
 }
 
 // RunBatch runs the next batch of a pass, at most two transactions, and reports whether the pass has more work.

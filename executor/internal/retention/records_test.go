@@ -22,7 +22,7 @@ func TestPassPrunesSettledRetainedTopics(t *testing.T) {
 		}
 		return err
 	})
-	c := retention.NewCleaner(store, retention.Policy{DedupWindow: time.Hour}, slog.New(slog.DiscardHandler))
+	c := retention.NewCleaner(store, retention.Policy{DedupWindow: time.Hour}, slog.New(slog.DiscardHandler), nil)
 	for more := true; more && err == nil; {
 		more, err = c.RunBatch(t.Context())
 	}

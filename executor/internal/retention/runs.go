@@ -54,6 +54,14 @@ func (p *Policy) expiryPeriod() time.Duration {
 	return max(p.KeepFinished, p.KeepIdle)
 }
 
+// WarnOfDelayedExpiry logs a warning if runs will stay longer than their own period says.
+func (c *Cleaner) WarnOfDelayedExpiry() {
+	if period := c.policy.expiryPeriod(); period > 0 && period < c.policy.KeepShipped {
+		c.log.Warn("runs expire no sooner than their shipped records; lower --keep-shipped to remove them earlier",
+			"period", period, "keep_shipped", c.policy.KeepShipped)
+	}
+}
+
 // expireRuns removes a batch of finished and idle runs. An index by age would cost a page in every step, so it scans table run
 // instead, eight times in a period and at least hourly.
 func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
@@ -139,6 +147,7 @@ func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error 
 	})
 	if err == nil {
 		c.pass.removed += removed
+		c.expired.Add(float64(removed))
 	}
 	return err
 }

@@ -10,21 +10,28 @@ import (
 	"postrider/internal/sqlite"
 )
 
-const observedNow = sqlite.ObservedNowSQL
+const (
+	observedNow = sqlite.ObservedNowSQL
+
+	currentWatermarks = `COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'checkpoint'), 0),
+		COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'inbox'), 0), COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0)`
+
+	// recentWatermarksQuery is true if the newest watermarks are younger than ?2 if they are still current, or else ?3.
+	recentWatermarksQuery = `SELECT COALESCE((SELECT seen_us > ` + observedNow + ` - iif((checkpoint, input, ship_seq) = (` + currentWatermarks + `), ?2, ?3)
+		FROM age ORDER BY seen_us DESC LIMIT 1), 0)`
+)
 
 // watermarks are the highest row IDs of the large tables at one time.
 type watermarks struct{ checkpoint, input, ship int64 }
 
-// recordWatermarks stores the current watermarks. It does so often enough that rows barely outlive their retention, and at
-// least hourly, because only transactions record that time has passed.
+// recordWatermarks stores the current watermarks. While they move, it does so often enough that rows barely outlive their
+// retention. Otherwise it does so hourly, because only transactions record that time has passed.
 func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
-	const last = "COALESCE((SELECT seq FROM sqlite_sequence WHERE name = '%s'), 0)"
 	var recent bool
-	err := c.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM age WHERE seen_us > "+observedNow+" - ?2)", []any{c.store.SteadyUS(), min(time.Hour, c.shortestWindow()/64).Microseconds()}, &recent)
+	err := c.store.Get(ctx, recentWatermarksQuery, []any{c.store.SteadyUS(), time.Hour.Microseconds(), min(time.Hour, c.shortestWindow()/64).Microseconds()}, &recent)
 	if err == nil && !recent {
 		err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, fmt.Sprintf("INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+observedNow+", "+last+", "+last+", "+last,
-				"checkpoint", "inbox", "ship_log"), tx.SteadyUS)
+			_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+observedNow+", "+currentWatermarks, tx.SteadyUS)
 			if err != nil {
 				return err
 			}
