@@ -115,6 +115,16 @@ func (s *soak) await(db *sql.DB, what, condition string, args ...any) {
 	})
 }
 
+// awaitRetention waits for as long as the node keeps committing, because retention needs time in proportion to the round.
+func (s *soak) awaitRetention(what, condition string, args ...any) {
+	s.t.Helper()
+	for ok := false; !ok; {
+		var seq int64
+		must(s.t, s.store.Get(s.t.Context(), "SELECT commit_seq, ("+condition+") FROM meta", args, &seq, &ok))
+		s.await(s.store.Reader(), what, fmt.Sprintf("SELECT (%s) OR commit_seq > %d FROM meta", condition, seq+100), args...)
+	}
+}
+
 // send publishes messages, and waits until the fold has their events. Four in five go to long-lived runs. The others
 // each start a run, which either finishes or stays idle.
 func (s *soak) send(messages int) {
@@ -162,8 +172,8 @@ func (s *soak) advance(perRound int) {
 	s.elapsed.Add(int64(soakPeriod))
 	_, err := s.fold.Prune(s.t.Context(), soakPeriod+1)
 	must(s.t, err)
-	s.await(s.store.Reader(), "the node records its watermarks", "SELECT EXISTS (SELECT 1 FROM age WHERE seen_us = ?)", s.store.SteadyUS())
-	s.await(s.store.Reader(), "the node has deleted its old rows", `SELECT iif(EXISTS (SELECT 1 FROM remains), 0,
+	s.awaitRetention("the node records its watermarks", "SELECT EXISTS (SELECT 1 FROM age WHERE seen_us = ?)", s.store.SteadyUS())
+	s.awaitRetention("the node has deleted its old rows", `SELECT iif(EXISTS (SELECT 1 FROM remains), 0,
 		(SELECT count(*) FROM run) <= ?1 + ?2 AND (SELECT count(*) FROM checkpoint) <= 2 * (?1 + ?2 * ?3))`, perRound/10*3, soakLongRuns, soakSteps)
 }
 
