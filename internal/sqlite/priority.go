@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	minIdle     = 5 * time.Millisecond
+	minIdle     = 2 * time.Millisecond
 	maxPriority = 10 * time.Millisecond
-	writeGap    = 500 * time.Microsecond // expected gap between the commits of an input, its claim and its step
+	writeGap    = time.Millisecond // expected gap between the commits of an input and its step
 )
 
 // writePriority gives foreground writes priority over bulk work. Goroutines have no priorities: beside a relay that uses
-// every processor, the three commits from an input to its step take twice as long, and four times as long at p99.
+// every processor, the commits from an input to its step take twice as long, and four times as long at p99.
 //
 // Writes get priority only after an idle period, and for no longer than that period lasted. Bulk work therefore keeps at
 // least about half of the time, and loses none to writes that hang or never pause.

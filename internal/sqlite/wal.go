@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	checkpointBytes = 4 << 20 // pages in the WAL at which SQLite starts its own checkpoint
-	walLimit        = 6 << 20 // size above which the writer truncates the WAL; checkpointBytes plus a large transaction
+	pauseCheckpointBytes = 2 << 20 // pages in the WAL from which the writer uses a pause for a checkpoint
+	checkpointBytes      = 4 << 20 // pages in the WAL at which SQLite starts its own checkpoint
+	walLimit             = 6 << 20 // size above which the writer truncates the WAL; checkpointBytes plus a large transaction
 )
 
 // walCheckInterval is how often the writer checks the size of the WAL. Checking on every commit would slow fsync down:
@@ -23,6 +24,20 @@ const (
 const walCheckInterval = 50 * time.Millisecond
 
 var truncateBackoff = retry.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
+
+// checkpointInPause copies the WAL to the main file while no write is waiting. SQLite's own checkpoint runs inside a COMMIT, so
+// the caller of that write waits for it, several times as long as for the commit itself.
+func (w *writer) checkpointInPause() {
+	if len(w.queue) > 0 {
+		return
+	}
+	now := w.o.Clocks.Wall()
+	w.groupStarted.Store(&now) // a checkpoint that hangs blocks writes too
+	defer w.groupStarted.Store(nil)
+	if err := w.exec("PRAGMA wal_checkpoint(PASSIVE)"); err != nil {
+		w.log.Debug("checkpoint failed; will retry after the next commit", "err", err)
+	}
+}
 
 // truncateWAL empties a WAL that has outgrown walLimit. SQLite's automatic checkpoint never waits, so with constantly
 // overlapping readers the WAL would never restart. This checkpoint blocks writers for up to 50 ms until the current

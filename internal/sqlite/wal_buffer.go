@@ -29,7 +29,7 @@ type walBuffer struct {
 	id         int64
 	collecting bool
 	data       []byte
-	offset     int64 // of data in the file
+	offset     int64 // of data in the file; after a commit, near the end of the log
 
 	base *lib.Tsqlite3_io_methods // the default VFS's methods for the WAL
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -26,6 +27,46 @@ func walSize(t *testing.T, s *Store) int64 {
 		t.Fatal(err)
 	}
 	return fi.Size()
+}
+
+func TestWriterCheckpointsInAPause(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, err := Open(t.Context(), newPath(t), rowsSchema, Options{Create: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		// sizeAfter writes until the WAL has reached walBytes, pauses, and returns the size of the main file.
+		sizeAfter := func(walBytes int64, pause time.Duration) int64 {
+			for walSize(t, s) < walBytes {
+				err := s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
+					_, _, err := tx.Exec(ctx, "CREATE TABLE IF NOT EXISTS filler (data BLOB); INSERT INTO filler VALUES (zeroblob(65536))")
+					return err
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			<-time.After(pause)
+			synctest.Wait()
+			fi, err := os.Stat(s.Path())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return fi.Size()
+		}
+		empty := sizeAfter(0, time.Minute)
+		if size := sizeAfter(pauseCheckpointBytes/2, time.Minute); size != empty {
+			t.Errorf("a short WAL was checkpointed: the file grew from %d to %d bytes", empty, size)
+		}
+		if size := sizeAfter(pauseCheckpointBytes*5/4, writeGap/2); size != empty {
+			t.Errorf("the WAL was checkpointed without a pause: the file grew from %d to %d bytes", empty, size)
+		}
+		if size := sizeAfter(0, writeGap/2); size < pauseCheckpointBytes {
+			t.Errorf("the WAL was not checkpointed in a pause: the file has %d bytes", size)
+		}
+	})
 }
 
 // overlappingReaders always hold a snapshot: a new one opens before the oldest closes. They rotate only while they have

@@ -203,10 +203,13 @@ func (w *writer) close() error {
 func (w *writer) loop() {
 	defer close(w.done)                         // makes the remaining requests return ErrClosed
 	defer func() { w.closeErr = w.cleanup() }() // runs even if a unit calls runtime.Goexit
+	pause := time.NewTimer(Forever)
 	for {
 		select {
 		case <-w.quit:
 			return
+		case <-pause.C:
+			w.checkpointInPause()
 		case r := <-w.queue:
 			now := w.o.Clocks.Wall()
 			w.groupStarted.Store(&now)
@@ -214,6 +217,9 @@ func (w *writer) loop() {
 			w.commitGroup(w.withDeferred(w.fillGroup(w.addToGroup(nil, r))), false)
 			w.truncateWAL()
 			w.groupStarted.Store(nil)
+			if pause.Stop(); w.walBuffer.offset >= pauseCheckpointBytes {
+				pause.Reset(writeGap)
+			}
 		}
 	}
 }
