@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -142,7 +143,23 @@ func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
 	if f.Dev != nil {
 		a.Log.Info("to send an input, run this command in another terminal", "command", a.exampleSend(f.agentSpecs[0]))
 	}
-	return errors.Join(n.Run(ctx), n.Close())
+	stopWatching := a.watchWAL(ctx, n.Store())
+	err = n.Run(ctx)
+	stopWatching()
+	return errors.Join(err, n.Close())
+}
+
+// watchWAL lets an idle node poll less often until stop is called. Node.Run does not do this itself, so that programs can test
+// an embedded node with synctest.
+func (a *app) watchWAL(ctx context.Context, store *node.Store) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if err := store.WatchWAL(ctx); err != nil {
+			a.Log.Info("cannot watch the database for writes; polling instead", "err", err)
+		}
+	})
+	return func() { cancel(); watching.Wait() }
 }
 
 // exampleSend returns a shell command that sends an input to the agent described by one --agent value.

@@ -57,6 +57,7 @@ func BenchmarkBarLowLoad(b *testing.B) {
 }
 
 // BenchmarkBarIdle measures the CPU time and the MQTT traffic of an idle node that a fold watches, and the same for the release.
+// The case "alone" is the CPU time of a node without a relay.
 func BenchmarkBarIdle(b *testing.B) {
 	// A fold sends more requests during the first 135 s. After that, the traffic of both versions repeats every minute.
 	const settle, window = 140 * time.Second, 2 * time.Minute
@@ -71,12 +72,15 @@ func BenchmarkBarIdle(b *testing.B) {
 	nowBin, releasedBin := current(b, b.TempDir()), release(b, b.TempDir())
 	now, released := start(nowBin), start(releasedBin)
 	all := []*cost{now, released}
+	const alone = "serve --db alone.db --no-relay --node n2 --agent a=go:counter"
+	nowAlone, releasedAlone := &cost{system: &system{node: nowBin.start(alone)}}, &cost{system: &system{node: releasedBin.start(alone)}}
+	measured := []*cost{now, released, nowAlone, releasedAlone}
 	<-time.After(settle)
-	for _, c := range all {
+	for _, c := range measured {
 		c.cpu, c.bytes = -c.node.cpuTime(), -c.nodeBytes.Load()
 	}
 	<-time.After(window)
-	for _, c := range all {
+	for _, c := range measured {
 		c.cpu += c.node.cpuTime()
 		c.bytes += c.nodeBytes.Load()
 	}
@@ -87,6 +91,7 @@ func BenchmarkBarIdle(b *testing.B) {
 	percent := func(c *cost) float64 { return 100 * c.cpu.Seconds() / window.Seconds() }
 	perHour := func(c *cost) float64 { return float64(c.bytes) / 1e3 / window.Hours() }
 	b.Run("cpu", func(b *testing.B) { reportRatio(b, "%core", percent(now), percent(released)) })
+	b.Run("alone", func(b *testing.B) { reportRatio(b, "%core", percent(nowAlone), percent(releasedAlone)) })
 	b.Run("network", func(b *testing.B) { reportRatio(b, "kB/h", perHour(now), perHour(released)) })
 }
 

@@ -12,9 +12,17 @@ import (
 // Forever is the delay of a loop that has nothing to do until something is committed.
 const Forever time.Duration = math.MaxInt64
 
-// FallbackPolls is the number of polls without a change after which Wait returns anyway. The scan that follows finds what
+// FallbackPolls is the number of poll intervals without a change after which Wait returns anyway. The scan that follows finds what
 // polling cannot see, such as a disk that is filling up or a row that was edited with the sqlite3 shell.
 const FallbackPolls = 50
+
+// Waking up costs more than the query of a poll. So while Store.WatchWAL runs, a poller that has found nothing quietPolls times
+// polls only every idleInterval, until the WAL is written. A commit becomes visible after its writes and their fsync, so the last
+// of the quiet polls follows the request for a notification, and a notification is followed by quiet polls again.
+const (
+	quietPolls   = 5
+	idleInterval = time.Second
+)
 
 // Until returns the time until a steady time, which is negative if that has passed, and at most Forever.
 func (s *Store) Until(steadyUS int64) time.Duration {
@@ -33,9 +41,12 @@ type Poller struct {
 	interval   time.Duration
 	timer      *time.Timer
 	seq, jumps int64 // from changes, when the loop's last scan started
+
+	quiet   int             // polls that have found nothing since the last notification of a write
+	written <-chan struct{} // from walWatch.nextWrite; nil if no notification is expected
 }
 
-// Poller returns a Poller for a loop that must notice a change within interval. Call it before the loop's first scan.
+// Poller returns a Poller for a loop that must notice a commit within interval. Call it before the loop's first scan.
 func (s *Store) Poller(interval time.Duration) *Poller {
 	p := &Poller{store: s, interval: interval, timer: time.NewTimer(Forever)}
 	p.startScan()
@@ -53,16 +64,19 @@ func (p *Poller) startScan() {
 //   - a poll finds that any process has committed since the last scan started,
 //   - a poll finds that the wall clock was set or the machine was suspended, so that delay is out of date,
 //   - a poll fails, so that the scan can report the error, or
-//   - FallbackPolls polls have found nothing.
+//   - polls have found nothing for FallbackPolls intervals.
 func (p *Poller) Wait(ctx context.Context, wake <-chan struct{}, delay time.Duration) bool {
 	defer p.startScan()
 	start := time.Now()
-	for range FallbackPolls {
-		now := time.Now()
+	for left := FallbackPolls * p.interval; left > 0; {
+		now, interval := time.Now(), p.interval
+		if p.written != nil && p.quiet >= quietPolls {
+			interval = max(interval, idleInterval)
+		}
 		sleep := max(delay, 0) - now.Sub(start)
-		poll := sleep > p.interval // otherwise the scan comes soon enough
+		poll := sleep > interval // otherwise the scan comes soon enough
 		if poll {
-			sleep = retry.UntilTick(p.interval)
+			sleep = retry.UntilTick(interval)
 		}
 		p.timer.Reset(sleep)
 		select {
@@ -70,6 +84,9 @@ func (p *Poller) Wait(ctx context.Context, wake <-chan struct{}, delay time.Dura
 			return false
 		case <-wake:
 			return true
+		case <-p.written:
+			p.quiet, p.written = 0, nil
+			continue
 		case <-p.timer.C:
 		}
 		if !poll || p.changed() || p.store.poll(ctx, now.Add(sleep)) != nil || p.changed() {
@@ -78,6 +95,10 @@ func (p *Poller) Wait(ctx context.Context, wake <-chan struct{}, delay time.Dura
 		if p.OnIdle != nil {
 			p.OnIdle()
 		}
+		if p.quiet++; p.written == nil && p.quiet >= quietPolls-1 {
+			p.quiet, p.written = quietPolls-1, p.store.changes.wal.nextWrite()
+		}
+		left -= interval
 	}
 	return ctx.Err() == nil
 }
@@ -90,6 +111,7 @@ func (p *Poller) changed() bool {
 type changes struct {
 	seq   atomic.Int64 // the highest meta.commit_seq that is known to be visible to readers
 	jumps atomic.Int64 // how often a poll has found that a clock jumped
+	wal   walWatch
 
 	polling      chan struct{} // a mutex for the following fields that a context can interrupt; its capacity is 1
 	polledAt     time.Time     // when the last successful poll started

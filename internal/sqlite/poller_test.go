@@ -131,6 +131,56 @@ func TestPollersShareOneQuery(t *testing.T) {
 	})
 }
 
+func TestIdlePollerSlowsDownOnlyWhileWritesAreReported(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		request func() error
+		want    int64 // polls in ten seconds
+	}{
+		"reported":      {func() error { return nil }, 10},
+		"not watched":   {nil, 50},
+		"request fails": {func() error { return errors.New("too many watches") }, 50},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newPolledStore(t)
+			s.changes.wal.notify(c.request)
+			p := s.Poller(testPoll)
+			p.Wait(t.Context(), nil, Forever)
+			s.reads.Store(0)
+			start := time.Now()
+			if p.Wait(t.Context(), nil, Forever); s.reads.Load() != c.want || time.Since(start) != FallbackPolls*testPoll {
+				t.Errorf("%s: %d polls in %s, want %d", name, s.reads.Load(), time.Since(start), c.want)
+			}
+		})
+	}
+}
+
+func TestIdlePollerNoticesACommitWithinItsInterval(t *testing.T) {
+	t.Parallel()
+	for writeAt := 10 * time.Millisecond; writeAt < 3*idleInterval; writeAt += 170 * time.Millisecond {
+		for _, fsync := range []time.Duration{0, testPoll} {
+			synctest.Test(t, func(t *testing.T) {
+				s, request := newPolledStore(t), func() error { return nil }
+				other := open(t, s.Path(), s.options)
+				s.changes.wal.notify(request)
+				p, start := s.Poller(testPoll), time.Now()
+				var writer sync.WaitGroup
+				defer writer.Wait()
+				writer.Go(func() {
+					<-time.After(writeAt)
+					s.changes.wal.notify(request)
+					<-time.After(fsync)
+					mustInsert(t, other)
+				})
+				p.Wait(t.Context(), nil, Forever)
+				if late := time.Since(start) - writeAt - fsync; late < 0 || late > testPoll {
+					t.Errorf("written at %s and synced in %s: noticed after %s", writeAt, fsync, late)
+				}
+			})
+		}
+	}
+}
+
 func TestFailedPollIsNoHeartbeat(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
