@@ -39,6 +39,8 @@ stress: # the suite, shuffled, beside two busy loops, which exit with their shel
 
 race: # the race detector needs a C compiler and its headers; SQLite and its C runtime are left out, or they would be 20 times slower
 	CGO_ENABLED=1 go test -race $(foreach p,sqlite/lib libc memory,-gcflags=modernc.org/$(p)=-race=false) -shuffle=on -timeout 15m $(SUITE)
+	@# A program that embeds a node checks SQLite's pointers too.
+	CGO_ENABLED=1 go test -race -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
 
 vet: # the last line is the only check for macOS
 	go vet ./...

@@ -75,5 +75,22 @@ func goFunc[F any](p uintptr) F { return *(*F)(unsafe.Pointer(&p)) }
 // cString returns the address of a string constant that ends with a NUL byte.
 func cString(constant string) uintptr { return uintptr(unsafe.Pointer(unsafe.StringData(constant))) }
 
+// cAlloc allocates memory that SQLite may access. In a program that is built with -race, access to Go memory through a uintptr
+// is a fatal error.
+func cAlloc(tls *libc.TLS, size uintptr) uintptr {
+	address := libc.Xmalloc(tls, libc.Tsize_t(size))
+	if address == 0 {
+		panic("sqlite: out of memory")
+	}
+	return address
+}
+
+// cCopy returns the address of a copy of v that is never freed.
+func cCopy[T any](tls *libc.TLS, v T) uintptr {
+	address := cAlloc(tls, unsafe.Sizeof(v))
+	*pointerAt[T](address) = v
+	return address
+}
+
 // pointerAt returns a pointer to memory that SQLite owns.
 func pointerAt[T any](address uintptr) *T { return *(**T)(unsafe.Pointer(&address)) }

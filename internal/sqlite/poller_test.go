@@ -162,6 +162,9 @@ func TestIdlePollerNoticesACommitWithinItsInterval(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, request := newPolledStore(t), func() error { return nil }
 				other := open(t, s.Path(), s.options)
+				if err := s.Write(t.Context(), insert(2)); err != nil { // so that s knows of the commit that opened the other
+					t.Fatal(err)
+				}
 				s.changes.wal.notify(request)
 				p, start := s.Poller(testPoll), time.Now()
 				var writer sync.WaitGroup

@@ -28,8 +28,8 @@ const (
 type walBuffer struct {
 	id         int64
 	collecting bool
-	data       []byte
-	offset     int64 // of data in the file; after a commit, near the end of the log
+	data       []byte // in C memory, while the WAL is open
+	offset     int64  // of data in the file; after a commit, near the end of the log
 
 	base *lib.Tsqlite3_io_methods // the default VFS's methods for the WAL
 }
@@ -39,15 +39,14 @@ var (
 	walBuffersByID   sync.Map // int64 → *walBuffer
 	walBuffersByFile sync.Map // address of a sqlite3_file → *walBuffer
 
-	// SQLite keeps the addresses of these values, so they must not move or be freed.
-	defaultVFS, bufferedVFS *lib.Tsqlite3_vfs
-	bufferedMethods         lib.Tsqlite3_io_methods
-	bufferedMethodsOnce     sync.Once
+	defaultVFS          *lib.Tsqlite3_vfs
+	bufferedMethods     uintptr // address of a sqlite3_io_methods
+	bufferedMethodsOnce sync.Once
 )
 
 // newWALBuffer returns a buffer, and the DSN parameters of the one connection that may use it. The caller must call release.
 func newWALBuffer() (b *walBuffer, params string) {
-	b = &walBuffer{id: lastWALBuffer.Add(1), data: make([]byte, 0, walBufferSize)}
+	b = &walBuffer{id: lastWALBuffer.Add(1)}
 	walBuffersByID.Store(b.id, b)
 	return b, "&vfs=postrider&wal_buffer=" + strconv.FormatInt(b.id, 10)
 }
@@ -64,9 +63,9 @@ func (b *walBuffer) during(commit func() error) error {
 // registerWALBufferVFS registers a copy of the default VFS that opens the WAL with the methods below.
 func registerWALBufferVFS(tls *libc.TLS) {
 	defaultVFS = pointerAt[lib.Tsqlite3_vfs](lib.Xsqlite3_vfs_find(tls, 0))
-	bufferedVFS = new(*defaultVFS)
-	bufferedVFS.FzName, bufferedVFS.FxOpen = cString(walBufferVFS), cFunc(openBuffered)
-	lib.Xsqlite3_vfs_register(tls, uintptr(unsafe.Pointer(bufferedVFS)), 0)
+	vfs := *defaultVFS
+	vfs.FzName, vfs.FxOpen = cString(walBufferVFS), cFunc(openBuffered)
+	lib.Xsqlite3_vfs_register(tls, cCopy(tls, vfs), 0)
 }
 
 func openBuffered(tls *libc.TLS, vfs, name, file uintptr, flags int32, outFlags uintptr) int32 {
@@ -84,10 +83,11 @@ func openBuffered(tls *libc.TLS, vfs, name, file uintptr, flags int32, outFlags 
 		m := *b.base
 		m.FxWrite, m.FxRead, m.FxSync = cFunc(writeBuffered), cFunc(readBuffered), cFunc(syncBuffered)
 		m.FxTruncate, m.FxFileSize, m.FxClose = cFunc(truncateBuffered), cFunc(sizeBuffered), cFunc(closeBuffered)
-		bufferedMethods = m
+		bufferedMethods = cCopy(tls, m)
 	})
+	b.data = libc.GoBytes(cAlloc(tls, walBufferSize), walBufferSize)[:0]
 	walBuffersByFile.Store(file, b)
-	f.FpMethods = uintptr(unsafe.Pointer(&bufferedMethods))
+	f.FpMethods = bufferedMethods
 	return rc
 }
 
@@ -157,5 +157,7 @@ func flushAndCall[T any](tls *libc.TLS, file uintptr, b *walBuffer, method uintp
 func closeBuffered(tls *libc.TLS, file uintptr) int32 {
 	b := bufferOf(file)
 	walBuffersByFile.Delete(file)
+	libc.Xfree(tls, uintptr(unsafe.Pointer(unsafe.SliceData(b.data))))
+	b.data = nil
 	return goFunc[func(*libc.TLS, uintptr) int32](b.base.FxClose)(tls, file)
 }
