@@ -165,6 +165,7 @@ func TestIdlePollerNoticesACommitWithinItsInterval(t *testing.T) {
 				if err := s.Write(t.Context(), insert(2)); err != nil { // so that s knows of the commit that opened the other
 					t.Fatal(err)
 				}
+				<-time.After(2 * testPoll) // so that the quiet polls do not end at a tick of idleInterval
 				s.changes.wal.notify(request)
 				p, start := s.Poller(testPoll), time.Now()
 				var writer sync.WaitGroup
