@@ -18,7 +18,7 @@ const (
 
 	// recentWatermarksQuery is true if the newest watermarks are younger than ?2 if they are still current, or else ?3.
 	recentWatermarksQuery = `SELECT COALESCE((SELECT seen_us > ` + observedNow + ` - iif((checkpoint, input, ship_seq) = (` + currentWatermarks + `), ?2, ?3)
-		FROM age ORDER BY seen_us DESC LIMIT 1), 0)`
+		FROM age WHERE seen_us = (SELECT max(seen_us) FROM age)), 0)`
 )
 
 // watermarks are the highest row IDs of the large tables at one time.
