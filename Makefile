@@ -80,7 +80,7 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 # BARS selects benchmarks as -bench does, for example BARS='Pipeline/50|Peer'. The -skip pattern excludes all but BenchmarkBar*.
 RUN_BARS = test -tags faults -run '^$$' -bench '$(or $(value BARS),.)' -skip '^Benchmark([^B]|B[^a])' -benchtime 1x -p 1 -timeout 1h
 
-bars: # measures and rewrites the table in docs/performance.md; takes about 25 minutes
+bars: # measures and rewrites the table in docs/performance.md; takes about 35 minutes
 	@{ go $(RUN_BARS) ./internal/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/e2e; \
 		go -C internal/peerbench $(RUN_BARS) .; } | awk -v all=$(if $(value BARS),0,1) -f testdata/bars.awk - docs/performance.md
 

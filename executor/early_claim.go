@@ -17,9 +17,9 @@ const dueRunsQuery = "SELECT id FROM run WHERE agent = ? AND status IN ('ready',
 // errEarlyClaim marks an error that occurred after the inputs were stored.
 var errEarlyClaim = errors.New("claim with the input")
 
-// writeAndClaim is Store.Write for a unit that stores inputs. In the same unit it claims runs that are due, and it starts their
+// WriteAndClaim is Store.Write for a unit that stores inputs. In the same unit it claims runs that are due, and it starts their
 // workers after the commit.
-func (e *Executor) writeAndClaim(ctx context.Context, unit sqlite.Unit) error {
+func (e *Executor) WriteAndClaim(ctx context.Context, unit sqlite.Unit) error {
 	var reserved []*worker
 	var claims []*claim // one for each reserved worker; nil if its run has no step to take
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {

@@ -123,7 +123,7 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 		router: inbox.NewRouter(store, o.Notify), pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{},
 	}
 	e.cleaner = retention.NewCleaner(store, o.retentionPolicy(), log, e.m.expired)
-	e.ticker = ticker.New(store, e.writeAndClaim, o.Schedules, log, o.Metrics)
+	e.ticker = ticker.New(store, e.WriteAndClaim, o.Schedules, log, o.Metrics)
 	for name, a := range agents {
 		e.pools[name] = newPool(a, o.Workers, len(agents))
 	}

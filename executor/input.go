@@ -70,17 +70,17 @@ func Receive(ctx context.Context, store *sqlite.Store, in []record.Inbound) ([]r
 
 // Submit is the function [Submit] for the executor's store, followed by Wake. It saves a commit if the run can start at once.
 func (e *Executor) Submit(ctx context.Context, in Input) (Submitted, error) {
-	return inbox.Submit(ctx, e.store, e.writeAndClaim, in)
+	return inbox.Submit(ctx, e.store, e.WriteAndClaim, in)
 }
 
 // SubmitBatch is to the function [SubmitBatch] as [Executor.Submit] is to [Submit].
 func (e *Executor) SubmitBatch(ctx context.Context, batch []Input) ([]Submitted, error) {
-	return inbox.SubmitBatch(ctx, e.store, e.writeAndClaim, batch)
+	return inbox.SubmitBatch(ctx, e.store, e.WriteAndClaim, batch)
 }
 
 // Receive is to the function [Receive] as [Executor.Submit] is to [Submit].
 func (e *Executor) Receive(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
-	return inbox.Receive(ctx, e.store, e.writeAndClaim, in)
+	return inbox.Receive(ctx, e.store, e.WriteAndClaim, in)
 }
 
 // Registered returns an error until an executor has registered its agents or routes in the database. Before that, every

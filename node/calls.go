@@ -13,6 +13,7 @@ import (
 	"postrider/executor/runner"
 	"postrider/internal/glob"
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 )
 
 // Calls configures how tool calls are performed. In a pattern, * matches any text and ? one character.
@@ -77,7 +78,8 @@ func (n *Node) newRunner() *runner.Runner {
 	return runner.New(n.db.store, n.o.Tools, runner.Options{
 		Approve: c.Approve, Idempotent: c.Idempotent, Timeout: c.Timeout, MaxResult: c.MaxResult, Concurrency: c.Concurrency, MaxAttempts: n.o.Steps.MaxAttempts,
 		Logger: n.o.Logger, Metrics: n.http.metrics, BeforeCalls: n.awaitStateCheck,
-		Notify: n.wake,
+		Notify:       n.wake,
+		WriteOutcome: func(ctx context.Context, unit sqlite.Unit) error { return n.executor.WriteAndClaim(ctx, unit) }, // the executor is created later
 	})
 }
 

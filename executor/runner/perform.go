@@ -171,7 +171,7 @@ func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a 
 	stopping := ctx.Err() != nil
 	var c *calls.Call
 	for failures := 0; ; failures++ {
-		err := r.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		err := r.o.WriteOutcome(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			if c, err = calls.Load(ctx, tx, row); err != nil {
 				return err
 			}

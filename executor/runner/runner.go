@@ -47,6 +47,9 @@ type Options struct {
 	Notify      func()                    // called after a commit that may have stored a result or an event; must not block
 	Logger      *slog.Logger
 	Metrics     prometheus.Registerer // nil: none
+
+	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteAndClaim saves a commit.
+	WriteOutcome func(context.Context, sqlite.Unit) error
 }
 
 // Runner performs the calls of one node. Only one may run on a database.
@@ -72,6 +75,9 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 	o.MaxAttempts = cmp.Or(o.MaxAttempts, 5)
 	o.Poll = cmp.Or(o.Poll, 200*time.Millisecond)
 	o.Grace = cmp.Or(o.Grace, 4*time.Second)
+	if o.WriteOutcome == nil {
+		o.WriteOutcome = store.Write
+	}
 	if o.Notify == nil {
 		o.Notify = func() {}
 	}

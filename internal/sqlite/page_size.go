@@ -3,7 +3,7 @@ package sqlite
 import "fmt"
 
 // A node's usual commit changes a few bytes in each of about ten tables and indexes, and the WAL stores whole pages. Small pages
-// therefore cut its disk writes to less than half, and shorten its fsyncs. A fold commits in large batches, which large pages suit
+// therefore cut its disk writes to under a third, and shorten its fsyncs. A fold commits in large batches, which large pages suit
 // better.
 const (
 	nodePageSize    = 1024
