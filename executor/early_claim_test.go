@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/runner"
 	"postrider/internal/record"
 	"postrider/internal/schedule"
 	"postrider/internal/sqlite"
@@ -84,6 +86,38 @@ func TestInputForAnIdleRunCostsTwoCommits(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestResultOfACallCostsTwoCommits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, singleAgent(func(_ context.Context, s agent.Step) (effects agent.Effects, _ error) {
+			if s.Number == 1 {
+				effects.Calls = []agent.Call{{Tool: "slow", Args: []byte("{}")}}
+			}
+			return effects, nil
+		}), Options{})
+		answer := make(chan json.RawMessage)
+		slow := agent.ToolFunc(func(context.Context, agent.ToolRequest) (json.RawMessage, error) { return <-answer, nil })
+		calls := runner.New(n.store, agent.Tools{"slow": slow}, runner.Options{WriteOutcome: n.WriteAndClaim})
+		n.o.Calls = calls
+		n.start(t)
+		done := make(chan error)
+		go func() { done <- calls.Run(t.Context()) }()
+		t.Cleanup(func() {
+			if err := <-done; err != nil {
+				t.Error(err)
+			}
+		})
+		n.submitAndWait(t, "r")
+		before := n.commits()
+		answer <- nil
+		synctest.Wait()
+		n.mustHaveConsumed(t, "2 of 2")
+		if got := n.commits() - before; got != 2 {
+			t.Errorf("the result took %d commits, want 2", got)
+		}
+	})
 }
 
 func TestTickOfAScheduleCostsTwoCommits(t *testing.T) {

@@ -2,14 +2,12 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"postrider/agent"
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/record"
@@ -36,29 +34,6 @@ func TestInputsWakeTheExecutor(t *testing.T) {
 		stepped("http", err)
 		_, err = n.receive(t.Context(), []record.Inbound{{Tenant: "default", Agent: "a", Run: "mqtt", Type: "t", Data: []byte("1")}})
 		stepped("mqtt", err)
-	})
-}
-
-func TestCallResultClaimsItsStep(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		o, answer := echoOptions(t), make(chan json.RawMessage)
-		o.Agents["a"], o.Tools = agent.Func(payer), agent.Tools{"pay": agent.ToolFunc(func(context.Context, agent.ToolRequest) (json.RawMessage, error) {
-			return <-answer, nil
-		})}
-		n := open(t, newPath(t), o)
-		start(t, n.Run)
-		read := func() (commits, steps int) {
-			synctest.Wait()
-			must(t, n.Store().Get(t.Context(), "SELECT commit_seq, (SELECT count(consumed_step) FROM inbox) FROM meta", nil, &commits, &steps))
-			return commits, steps
-		}
-		send(t, n, Input{Agent: "a"})
-		before, _ := read()
-		answer <- nil
-		if after, steps := read(); after-before != 2 || steps != 2 {
-			t.Errorf("the result and its step took %d commits, and the run has taken %d steps; want 2 and 2", after-before, steps)
-		}
 	})
 }
 
