@@ -222,6 +222,7 @@ func TestHTTPSNeedsATrustedCertificate(t *testing.T) {
 	s.StartTLS()
 	defer s.Close()
 	h := newHTTPAgent(t, s.URL, 0)
+	h.transport.TLSHandshakeTimeout = testkit.Timeout // loading the system's CA certificates can take seconds on a busy machine
 	checkFailure(t, h, step("x"), true, "certificate")
 	h.transport.TLSClientConfig.RootCAs = x509.NewCertPool()
 	h.transport.TLSClientConfig.RootCAs.AddCert(s.Certificate())

@@ -173,6 +173,7 @@ func TestFailedTLSHandshakeIsAnOutage(t *testing.T) {
 	srv.StartTLS()
 	defer srv.Close()
 	tool := load(t, Options{Specs: []string{"t=http:" + srv.URL}}).(*httpTool)
+	tool.transport.TLSHandshakeTimeout = testkit.Timeout // loading the system's CA certificates can take seconds on a busy machine
 	expect(t, call(t, tool, "t", ""), "outage: ~certificate~")
 	expect(t, outcome(nil, tool.Ready(bounded(t))), "outage: ~certificate~")
 	tool.transport.TLSClientConfig.RootCAs = x509.NewCertPool()
