@@ -102,13 +102,7 @@ func TestResultOfACallCostsTwoCommits(t *testing.T) {
 		calls := runner.New(n.store, agent.Tools{"slow": slow}, runner.Options{WriteOutcome: n.WriteAndClaim})
 		n.o.Calls = calls
 		n.start(t)
-		done := make(chan error)
-		go func() { done <- calls.Run(t.Context()) }()
-		t.Cleanup(func() {
-			if err := <-done; err != nil {
-				t.Error(err)
-			}
-		})
+		startCalls(t, calls)
 		n.submitAndWait(t, "r")
 		before := n.commits()
 		answer <- nil

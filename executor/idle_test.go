@@ -35,6 +35,13 @@ func newIdleNode(t *testing.T, o Options) *idleNode {
 	o.Calls, o.Routes = calls, map[string]Route{"durable": {Node: "n2"}, "lossy": {Node: "n2", BestEffort: true}}
 	n.Executor = New(store, "n1", singleAgent(adder), o)
 	n.start(t)
+	startCalls(t, calls)
+	advance(3 * time.Second)
+	return n
+}
+
+// startCalls runs a call runner until the test ends.
+func startCalls(t *testing.T, calls *runner.Runner) {
 	done := make(chan error)
 	go func() { done <- calls.Run(t.Context()) }()
 	t.Cleanup(func() {
@@ -42,8 +49,6 @@ func newIdleNode(t *testing.T, o Options) *idleNode {
 			t.Error(err)
 		}
 	})
-	advance(3 * time.Second)
-	return n
 }
 
 // sendFromOutside stores an input through the other process.
