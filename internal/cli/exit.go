@@ -38,7 +38,7 @@ var exitStatuses = []struct {
 	{executor.ErrInvalid, exitUsage, ""},
 	{sqlite.ErrSideFile, exitUsage, "choose another name"},
 	{sqlite.ErrNotFound, exitNotFound, "create a database with postrider dev or postrider serve, or select another with --db FILE"},
-	{sqlite.ErrAccess, exitNotFound, "grant write access to the database, its -wal and -shm files and their directory; reading requires it too"},
+	{sqlite.ErrAccess, exitNotFound, "run the command as the database's owner or as root; even reading needs write access to the database, its side files and their directory"},
 	{sqlite.ErrForeign, exitNotFound, "select the database with --db FILE"},
 	{sqlite.ErrGone, exitNotFound, "put the file back and restart; inputs sent in the meantime are lost"},
 	{sqlite.ErrNewer, exitNotFound, "use the version of postrider that wrote the database, or a later one"},

@@ -190,7 +190,7 @@ func copyDatabase(ctx context.Context, from, to string) error {
 	defer db.Close()
 	_, err := db.ExecContext(ctx, fmt.Sprintf("PRAGMA page_size = %d; VACUUM INTO ?", nodePageSize), to) // the size applies only to the copy
 	switch {
-	case isDiskFull(err):
+	case IsDiskFull(err):
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	case resultCode(err)&0xff == lib.SQLITE_CORRUPT:
 		return fmt.Errorf("%w: %s: %w", ErrForeign, from, err)

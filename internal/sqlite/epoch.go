@@ -50,7 +50,7 @@ func (f epochFile) write(db string) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(epochPath(db), append(b, '\n'))
+	return writeFile(epochPath(db), append(b, '\n'), ownerOf(db))
 }
 
 // nextEpoch chooses the epoch for a new database and writes the epoch file. The epoch is greater than both the file's

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 
 	"modernc.org/sqlite"
 	lib "modernc.org/sqlite/lib"
@@ -46,9 +47,10 @@ func resultCode(err error) int {
 	return 0
 }
 
-// isDiskFull reports whether err means a full disk. SQLite reports that as an I/O error for the -shm file.
-func isDiskFull(err error) bool {
-	return resultCode(err)&0xff == lib.SQLITE_FULL || resultCode(err) == lib.SQLITE_IOERR_SHMSIZE
+// IsDiskFull reports whether err means a full disk. SQLite reports that as an I/O error for the -shm file.
+func IsDiskFull(err error) bool {
+	return resultCode(err)&0xff == lib.SQLITE_FULL || resultCode(err) == lib.SQLITE_IOERR_SHMSIZE ||
+		errors.Is(err, ErrFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 // IsOutage reports whether a write failed because of its environment, such as the disk, another process or a timeout,
@@ -77,7 +79,7 @@ func openError(path string, err error) error {
 	if resultCode(err)&0xff == lib.SQLITE_BUSY {
 		return fmt.Errorf("open %s: %w", path, ErrBusy)
 	}
-	if isDiskFull(err) {
+	if IsDiskFull(err) {
 		return fmt.Errorf("%w: open %s: %w", ErrFull, path, err)
 	}
 	if errors.Is(err, os.ErrPermission) { // from opening a lock file

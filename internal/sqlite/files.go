@@ -3,7 +3,6 @@ package sqlite
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -44,12 +43,13 @@ func realPath(path string) (string, error) {
 	return "", fmt.Errorf("too many symbolic links")
 }
 
-// writeFile atomically and durably replaces the file at path.
-func writeFile(path string, b []byte) error {
+// writeFile atomically and durably replaces the file at path with one that belongs to o.
+func writeFile(path string, b []byte, o owner) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return err
 	}
+	o.grant(f)
 	_, err = f.Write(b)
 	if err == nil {
 		err = f.Sync()
@@ -94,16 +94,4 @@ func sameFile(a, b string) bool {
 	x, err := os.Stat(a)
 	y, exists := os.Stat(b)
 	return err == nil && exists == nil && os.SameFile(x, y)
-}
-
-// copyOwner sets the owner and group of path to those in fi. It ignores permission errors.
-func copyOwner(path string, fi fs.FileInfo) error {
-	st, ok := fi.Sys().(*syscall.Stat_t)
-	if !ok {
-		return nil
-	}
-	if err := os.Chown(path, int(st.Uid), int(st.Gid)); err != nil && !errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"postrider/internal/retry"
 )
 
 // stuckAfter is how long one group may be in flight before Health fails: twice the default busy timeout.
@@ -32,17 +34,31 @@ func (s *Store) Health(ctx context.Context) error {
 	if s.writer == nil {
 		return nil
 	}
-	now := s.writer.o.Clocks.Wall()
-	if since := s.writer.groupStarted.Load(); since != nil && now.Sub(*since) > stuckAfter {
-		return fmt.Errorf("a commit to %s has been in flight for %s", filepath.Base(s.path), now.Sub(*since).Round(time.Second))
+	if err := s.checkCommitTime(stuckAfter); err != nil {
+		return err
 	}
-	if f := s.writer.lastFailure.Load(); f != nil && now.Sub(f.at) < failureWindow {
+	if f := s.writer.lastFailure.Load(); f != nil && s.writer.o.Clocks.Wall().Sub(f.at) < failureWindow {
 		return fmt.Errorf("the last commit to %s failed: %w", filepath.Base(s.path), f.err)
 	}
 	if free, _, err := s.Disk(); err != nil {
 		return err
 	} else if free < minFreeBytes {
 		return fmt.Errorf("%w: %.0f KiB free for %s", ErrFull, free/1024, filepath.Base(s.path))
+	}
+	return nil
+}
+
+// CheckProgress returns an error if a commit has been in flight for more than a minute. Commits that fail do not affect it.
+func (s *Store) CheckProgress() error { return s.checkCommitTime(retry.StallTimeout) }
+
+func (s *Store) checkCommitTime(limit time.Duration) error {
+	if s.writer == nil {
+		return nil
+	}
+	if since := s.writer.groupStarted.Load(); since != nil {
+		if took := s.writer.o.Clocks.Wall().Sub(*since); took > limit {
+			return fmt.Errorf("a commit to %s has been in flight for %s", filepath.Base(s.path), took.Round(time.Second))
+		}
 	}
 	return nil
 }

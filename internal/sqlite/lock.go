@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 )
@@ -16,10 +17,10 @@ var ErrLocked = errors.New("locked")
 type Lock struct{ f *os.File }
 
 // TakeLock acquires the lock file at path and writes holder, a description of this process, into it. If another process
-// holds the lock, TakeLock fails with ErrLocked, and the error includes that process's description. path must not be a
-// database file; see the package comment.
+// holds the lock, TakeLock fails with ErrLocked, and the error includes that process's description. path is the name of a
+// database plus an extension, and the file belongs to that database's owner.
 func TakeLock(path, holder string) (*Lock, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := ownerOf(strings.TrimSuffix(path, filepath.Ext(path))).open(path, 0o600)
 	if err != nil {
 		return nil, err
 	}

@@ -153,7 +153,11 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 			return 0, err
 		}
 	}
+	if err := prepareWALFiles(path, abs); err != nil {
+		return 0, err
+	}
 	id, version, tables, err = readHeader(ctx, abs, "&_busy_timeout=5000")
+	shareWALFiles(abs)
 	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 		return 0, err
 	}
@@ -194,6 +198,9 @@ func checkHeader(path string, schema Schema, id int32, version, tables int, err 
 
 // create initializes the database. If another process initializes it first, that process's database is kept.
 func create(ctx context.Context, abs string, schema Schema, o Options) error {
+	if err := createForOwner(abs); err != nil {
+		return err
+	}
 	// When two processes switch a file to WAL mode at the same time, both can get SQLITE_BUSY despite busy_timeout.
 	for deadline := time.Now().Add(o.BusyTimeout); ; {
 		err := initialize(ctx, abs, schema, o)

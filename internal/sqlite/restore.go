@@ -304,7 +304,7 @@ func (r *restore) readTargetEpoch(ctx context.Context) (epoch int64, readable bo
 // unreadable database is not opened, because SQLite would apply or discard its WAL; the WAL is renamed along with it.
 func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (string, error) {
 	fail := func(err error) (string, error) { return "", fmt.Errorf("replace %s: %w", r.path, err) }
-	fi, err := os.Stat(r.abs)
+	_, err := os.Stat(r.abs)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fail(err)
 	}
@@ -317,8 +317,8 @@ func (r *restore) swap(ctx context.Context, next, kept string, readable bool) (s
 			return fail(ErrBusy)
 		}
 	}
-	if exists {
-		if err := errors.Join(os.Chmod(next, fi.Mode().Perm()), copyOwner(next, fi)); err != nil {
+	if o := ownerOf(r.abs); exists || o.isOtherUser() {
+		if err := o.adopt(next, o.mode); err != nil {
 			return fail(err)
 		}
 	}
@@ -369,6 +369,11 @@ func (r *restore) createWorkDir() (cleanup func(unfinished bool) error, err erro
 	tmp, err := os.MkdirTemp(dir, prefix+"*")
 	if err != nil {
 		return nil, err
+	}
+	if o := ownerOf(r.abs); o.isOtherUser() { // so that the service notices the restore, also if it is killed
+		if err := o.adopt(tmp, 0); err != nil {
+			return nil, errors.Join(err, os.RemoveAll(tmp))
+		}
 	}
 	l, err := TakeLock(filepath.Join(tmp, "lock"), fmt.Sprint(os.Getpid()))
 	if err != nil {

@@ -103,7 +103,7 @@ func copyReadable(ctx context.Context, from, to string, schema Schema) error {
 		err = conn.QueryRowContext(ctx, "SELECT (SELECT commit_seq FROM main.meta) = (SELECT commit_seq FROM old.meta)").Scan(&unchanged)
 	}
 	switch {
-	case isDiskFull(err):
+	case IsDiskFull(err):
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	case err == nil && !unchanged:
 		return fmt.Errorf("%w: it was written during the salvage", ErrBusy)

@@ -42,7 +42,7 @@ func (s *Store) write(ctx context.Context, unit Unit) error {
 		return fmt.Errorf("write %s: database is open read-only", s.path)
 	}
 	err := s.writer.submit(ctx, unit)
-	if isDiskFull(err) {
+	if IsDiskFull(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err
