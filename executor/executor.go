@@ -76,6 +76,7 @@ type Executor struct {
 	stopping        atomic.Bool               // workers release their run after the current step
 	diskLow         atomic.Bool               // likewise
 	lastScan        atomic.Pointer[time.Time] // last successful scan for ready runs; nil: none yet
+	loop            retry.Heartbeat           // also beats when a scan fails
 
 	// Used only by the scheduler loop in Run.
 	firstAgent    int // rotates, so that no agent is always scheduled first
@@ -164,6 +165,7 @@ func (e *Executor) Run(ctx context.Context) error {
 	wg.Go(func() { e.runMaintenance(ctx) })
 	checkFenced := false
 	for delay := time.Duration(0); poller.Wait(ctx, e.wakeScheduler, delay); {
+		e.loop.Beat()
 		rewound, err := watch.Rewound(ctx)
 		if err != nil && ctx.Err() == nil { // its connection may be broken
 			if again, werr := box.Watch(ctx); werr == nil {
@@ -222,5 +224,9 @@ func (e *Executor) Health() error {
 	}
 	return nil
 }
+
+// CheckProgress returns an error if Run has not started, or its scheduler has hung for a minute. Unlike Health, it ignores scans
+// that fail, for example on a full disk.
+func (e *Executor) CheckProgress() error { return e.loop.Check("the scheduler") }
 
 func (e *Executor) hosted(name string) bool { return e.agents[name] != nil }

@@ -1,26 +1,22 @@
 package fold
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"postrider/internal/retry"
 )
 
-const (
-	// heartbeatTimeout is how long Run may go without a heartbeat. Its reconnect delay is at most half a minute by default.
-	heartbeatTimeout = time.Minute
-	// heartbeatInterval is the time between the heartbeats of an idle session. It also records one before each batch.
-	heartbeatInterval = 20 * time.Second
-)
+// heartbeatInterval is the time between the heartbeats of an idle session. It also records one before each batch.
+const heartbeatInterval = 20 * time.Second
 
 // healthState is the state of a Subscriber that Health reports.
 type healthState struct {
-	lastHeartbeat atomic.Pointer[time.Time] // nil until Run is called
-	connecting    atomic.Bool               // connecting has its own timeouts, and may take longer than heartbeatTimeout
+	loop retry.Heartbeat
 
 	mu      sync.Mutex
 	up      bool         // subscribed
@@ -28,11 +24,6 @@ type healthState struct {
 	lastErr error        // why the last session ended
 	since   time.Time
 	next    time.Time // when the next session starts
-}
-
-func (c *healthState) heartbeat() {
-	now := time.Now()
-	c.lastHeartbeat.Store(&now)
 }
 
 func (c *healthState) connected(refused func() error) {
@@ -56,12 +47,8 @@ func (c *healthState) disconnected(err error, progress bool, delay time.Duration
 // lack some, and is otherwise empty. err is non-nil if Run has not been called or has stalled. An unreachable broker is
 // reported as trouble, not as an error.
 func (s *Subscriber) Health() (trouble string, err error) {
-	at := s.health.lastHeartbeat.Load()
-	if at == nil {
-		return "", errors.New("the fold has not started yet")
-	}
-	if age := time.Since(*at); age > heartbeatTimeout && !s.health.connecting.Load() {
-		return "", fmt.Errorf("the fold has been stalled for %s", age.Round(time.Second))
+	if err := s.health.loop.Check("the fold"); err != nil {
+		return "", err
 	}
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
@@ -76,6 +63,12 @@ func (s *Subscriber) Health() (trouble string, err error) {
 	}
 	reason, _, _ := strings.Cut(s.health.lastErr.Error(), "\n") // omit the stack trace of a panic
 	return fmt.Sprintf("not subscribed since %s: %s; next retry at %s", s.health.since.UTC().Format(time.RFC3339), reason, s.health.next.UTC().Format(time.RFC3339)), nil
+}
+
+// CheckProgress returns an error if Run has not been called, or if it or a commit has stalled for a minute. It ignores failures that
+// the subscriber retries, such as a full disk.
+func (s *Subscriber) CheckProgress() error {
+	return cmp.Or(s.health.loop.Check("the fold"), s.fold.store.CheckProgress())
 }
 
 // Check returns an error if the path no longer refers to the database file that was opened. Further writes would be lost.

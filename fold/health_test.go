@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/retry"
 	"postrider/internal/testkit"
 )
 
@@ -34,8 +35,8 @@ func TestHealthOfASubscriber(t *testing.T) {
 	}
 	fine := func(degraded string) bool { return degraded == "" }
 	expect("subscribed", fine)
-	before := s.health.lastHeartbeat.Load()
-	testkit.Eventually(t, "an idle subscriber records a heartbeat", func() bool { return s.health.lastHeartbeat.Load() != before })
+	before := s.health.loop.Last()
+	testkit.Eventually(t, "an idle subscriber records a heartbeat", func() bool { return s.health.loop.Last() != before })
 	b.Down()
 	expect("not subscribed", func(degraded string) bool {
 		return strings.HasPrefix(degraded, "not subscribed since 20") && strings.Contains(degraded, "; next retry at 20") && !strings.Contains(degraded, "\n")
@@ -53,13 +54,13 @@ func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s Subscriber
-		s.health.heartbeat()
+		s.health.loop.Beat()
 		if degraded, err := s.Health(); err != nil || degraded != "not subscribed yet" {
 			t.Errorf("%q, %v", degraded, err)
 		}
 		for range 3 {
 			<-time.After(30 * time.Second) // synctest's fake time
-			s.health.heartbeat()
+			s.health.loop.Beat()
 			s.health.disconnected(mqtt.ErrUnreachable, false, 30*time.Second)
 		}
 		want := "not subscribed since 2000-01-01T00:00:30Z: broker unreachable; next retry at 2000-01-01T00:02:00Z"
@@ -67,7 +68,7 @@ func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 			t.Errorf("%q, %v", degraded, err)
 		}
 		s.health.connected(func() error { return nil })
-		<-time.After(heartbeatTimeout) // synctest's fake time
+		<-time.After(retry.StallTimeout) // synctest's fake time
 		if degraded, err := s.Health(); err != nil || degraded != "" {
 			t.Errorf("%q, %v", degraded, err)
 		}

@@ -125,7 +125,7 @@ func (s *Subscriber) Run(ctx context.Context) error {
 	recorder.Go(func() { s.recorder.run(ctx, s.o.CheckEvery) })
 	var throttle retry.Throttle
 	for failures := 0; ; failures++ {
-		s.health.heartbeat()
+		s.health.loop.Beat()
 		progress, err := s.recoverSession(ctx)
 		if ctx.Err() != nil {
 			return nil
@@ -168,10 +168,9 @@ func (s *Subscriber) recoverSession(ctx context.Context) (progress bool, err err
 // session receives and stores messages on one connection. It acknowledges a message only after its commit, so after an
 // error the broker redelivers the whole batch on the next connection.
 func (s *Subscriber) session(ctx context.Context, progress *bool) error {
-	s.health.connecting.Store(true)
+	s.health.loop.Suspend() // connecting has its own timeouts
 	conn, err := mqtt.Subscribe(ctx, s.o.Broker, s.sub)
-	s.health.heartbeat()
-	s.health.connecting.Store(false)
+	s.health.loop.Beat()
 	if err != nil {
 		// The broker may have lost the session and created an empty one for this failed attempt, so subscribe again next time.
 		// That causes no redelivery, because events are not retained.
@@ -217,7 +216,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	for {
 		select {
 		case <-heartbeat.C:
-			s.health.heartbeat()
+			s.health.loop.Beat()
 			continue
 		case m := <-conn.C():
 			b.add(m)
@@ -226,7 +225,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		s.health.heartbeat()
+		s.health.loop.Beat()
 		b.fill(conn.C())
 		if err := s.store(ctx, b.arrived, requester); err != nil {
 			return &internalError{err}

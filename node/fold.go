@@ -38,6 +38,7 @@ type FoldOptions struct {
 	AdminTokenFile string // without it, the admin API and the console are disabled
 
 	NoLegacyTopics bool
+	NotifySystemd  bool
 }
 
 // RunFold subscribes to the events of all nodes and stores each exactly once in the fold database at path, until ctx ends.
@@ -110,6 +111,9 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	g.Add(actor(ctx, http.serve))
 	g.Add(actor(ctx, http.sampleForConsole))
 	g.Add(actor(ctx, watchFile(f.Check)))
+	if o.NotifySystemd {
+		notifySystemd(ctx, &g, log, http.checks, subscriber.CheckProgress)
+	}
 	return g.Run()
 }
 

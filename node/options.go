@@ -52,6 +52,10 @@ type Options struct {
 	// TokenFile. Without it they are disabled, except with Dev on a loopback address without a TokenFile, where they are open.
 	AdminTokenFile string
 
+	// NotifySystemd reports readiness, health and progress to systemd, for a unit with Type=notify and optionally WatchdogSec.
+	// It has no effect unless NOTIFY_SOCKET is set. Set it for at most one node, relay or fold in a process.
+	NotifySystemd bool
+
 	Logger *slog.Logger // default slog.Default(); to tell several nodes apart, give each its own Logger.With
 	Dev    *Dev         // if set, a broker and a fold run in this process; excludes Broker
 }

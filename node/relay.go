@@ -25,6 +25,7 @@ type RelayOptions struct {
 	Logger    *slog.Logger
 
 	NoLegacyTopics bool
+	NotifySystemd  bool
 }
 
 // RunRelay publishes the records of the existing node database at path and receives its MQTT inputs, until ctx ends. The node
@@ -51,10 +52,14 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 
 	var g run.Group
 	folds := newFoldTracker(db, o.Logger, http)
-	g.Add(actor(ctx, newRelay(db, &o, receiveOnceRegistered(db.store), folds, http).Run))
+	shipper := newRelay(db, &o, receiveOnceRegistered(db.store), folds, http)
+	g.Add(actor(ctx, shipper.Run))
 	g.Add(actor(ctx, folds.Run))
 	g.Add(actor(ctx, http.serve))
 	g.Add(actor(ctx, watchFile(db.store.Check)))
+	if r.NotifySystemd {
+		notifySystemd(ctx, &g, o.Logger, http.checks, db.store.CheckProgress, shipper.CheckProgress)
+	}
 	return g.Run()
 }
 

@@ -79,6 +79,9 @@ func (n *Node) supervise(ctx context.Context) error {
 	g.Add(actor(ctx, watchFile(n.db.store.Check)))
 	g.Add(actor(ctx, n.db.keepEpochFileCurrent))
 	g.Add(actor(ctx, func(ctx context.Context) error { return n.db.store.SampleSize(ctx, n.o.Logger) }))
+	if n.o.NotifySystemd {
+		notifySystemd(ctx, &g, n.o.Logger, n.http.checks, n.progressChecks()...)
+	}
 	return g.Run()
 }
 

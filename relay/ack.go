@@ -25,7 +25,7 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		stop = nil
 		grace = time.After(s.r.o.Grace)
 	}
-	defer s.r.health.supervisor.beat()
+	defer s.r.health.supervisor.Beat()
 	for {
 		var f inFlightRecord
 		var open bool
@@ -33,11 +33,11 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		for f.delivery == nil {
 			if idle { // sleep without waking up for heartbeats
 				check.Stop()
-				s.r.health.supervisor.suspend()
+				s.r.health.supervisor.Suspend()
 			}
 			select {
 			case f, open = <-s.inFlight:
-				s.r.health.supervisor.beat()
+				s.r.health.supervisor.Beat()
 				if !open { // the publisher is exiting; wait, so that its error becomes the session's error
 					if stop != nil {
 						<-stop
@@ -73,7 +73,7 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 					return err
 				}
 			case now := <-check.C: // the time of the tick, so that a slow commit does not cause a PUBACK timeout
-				s.r.health.supervisor.beat()
+				s.r.health.supervisor.Beat()
 				if s.behindBurst(&f) {
 					rate.lastAck = now
 				}

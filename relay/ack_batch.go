@@ -76,7 +76,7 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 
 // tick commits the batch if it is due, and otherwise defers it to the next transaction.
 func (b *ackBatch) tick(ctx context.Context) error {
-	b.s.r.health.supervisor.beat()
+	b.s.r.health.supervisor.Beat()
 	b.finishDeferred()
 	left := time.Until(b.due)
 	if b.n == 0 || b.prompt || b.n >= largeAckBatch || left <= 0 {
@@ -139,7 +139,7 @@ func (b *ackBatch) store(ctx context.Context, list []outbox.Shipped) error {
 		t := time.NewTimer(storeBackoff.Limit(failures))
 		select {
 		case <-t.C:
-			b.s.r.health.supervisor.beat()
+			b.s.r.health.supervisor.Beat()
 		case <-b.stop:
 			t.Stop()
 			return err

@@ -92,7 +92,7 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 		select {
 		case <-changed:
 		case <-time.After(retry.UntilTick(idleBeatInterval)):
-			v.health.loop.beat()
+			v.health.loop.Beat()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

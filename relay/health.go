@@ -9,40 +9,15 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
-// stallTimeout is how long a loop may go without a heartbeat. The default backoff between sessions is at most 30 s, and
-// the loops of a session run continuously.
-const stallTimeout = time.Minute
-
-// heartbeat records when a loop last ran. It does not allocate, because it is updated for every record.
-type heartbeat struct{ last atomic.Int64 } // nanoseconds since processStart; 0 before the first beat
-
-var processStart = time.Now()
-
-func (s *heartbeat) beat() { s.last.Store(int64(time.Since(processStart))) }
-
-// suspend stops the clock until the next beat. Connecting has its own timeouts, and may take longer than stallTimeout.
-func (s *heartbeat) suspend() { s.last.Store(-1) }
-
-// age returns the time since the last beat, or a negative value if there was none.
-func (s *heartbeat) age() time.Duration {
-	at := s.last.Load()
-	switch at {
-	case 0:
-		return -1
-	case -1:
-		return 0
-	}
-	return time.Since(processStart) - time.Duration(at)
-}
-
 // relayHealth is the state that Relay.Health reports.
 type relayHealth struct {
-	supervisor     heartbeat   // updated by Run, and by ackLoop during a session
-	publisher      heartbeat   // updated by publishLoop
-	waitingForAcks atomic.Bool // publishLoop is waiting for PUBACKs, which is not a stall
+	supervisor     retry.Heartbeat // updated by Run, and by ackLoop during a session
+	publisher      retry.Heartbeat // updated by publishLoop
+	waitingForAcks atomic.Bool     // publishLoop is waiting for PUBACKs, which is not a stall
 
 	mu            sync.Mutex
 	session       *session // nil while disconnected
@@ -76,7 +51,7 @@ func (c *relayHealth) countShortSession(end sessionResult, onTrial bool) bool {
 
 // connected records the start of a session.
 func (c *relayHealth) connected(s *session) {
-	c.publisher.beat()
+	c.publisher.Beat()
 	c.waitingForAcks.Store(false)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,6 +69,27 @@ func (c *relayHealth) ended(end sessionResult, localFault bool, delay time.Durat
 	c.session, c.lastErr, c.localFault, c.retryAt = nil, end.err, localFault, now.Add(delay)
 }
 
+// checkProgress requires c.mu.
+func (c *relayHealth) checkProgress() error {
+	err := c.supervisor.Check("the relay")
+	if err == nil && c.session != nil && !c.waitingForAcks.Load() {
+		err = c.publisher.Check("the relay")
+	}
+	return err
+}
+
+// CheckProgress returns an error if Run has not started, or if the relay or its receiver has stalled for a minute. Unlike Health,
+// it ignores failures that the relay retries, such as a full disk.
+func (r *Relay) CheckProgress() error {
+	r.health.mu.Lock()
+	err := r.health.checkProgress()
+	r.health.mu.Unlock()
+	if err == nil && r.o.Receiver != nil {
+		_, err = r.o.Receiver.Health()
+	}
+	return err
+}
+
 // Health reports the state of the relay. trouble is one line that explains why records are not being shipped, or empty if
 // nothing prevents shipping. An unreachable broker is reported as trouble, not as an error.
 //
@@ -105,15 +101,8 @@ func (r *Relay) Health() (trouble string, err error) {
 	r.health.mu.Lock()
 	defer r.health.mu.Unlock()
 	s, failed := r.health.session, r.health.lastErr
-	idle := r.health.supervisor.age()
-	if idle < 0 {
-		return "", errors.New("the relay has not started yet")
-	}
-	if s != nil && !r.health.waitingForAcks.Load() {
-		idle = max(idle, r.health.publisher.age())
-	}
-	if idle > stallTimeout {
-		return "", fmt.Errorf("the relay has been stalled for %s", idle.Round(time.Second))
+	if err := r.health.checkProgress(); err != nil {
+		return "", err
 	}
 	if r.o.Birth != nil && r.o.Birth.sharedID.Load() {
 		return sharedIDMessage, nil

@@ -11,6 +11,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
@@ -34,7 +35,7 @@ func TestHealthTracksSessionProgress(t *testing.T) {
 		}
 		unacked := []int64{1}
 		wantError("before Run", "the relay has not started yet")
-		r.health.supervisor.beat()
+		r.health.supervisor.Beat()
 		wantTrouble("the first session begins", "not connected yet")
 		s := &session{}
 		r.health.connected(s)
@@ -70,11 +71,11 @@ func TestHealthTracksSessionProgress(t *testing.T) {
 		wantTrouble("reconnected after the local failure", "")
 		r.health.ended(sessionResult{err: errors.New("closed")}, false, time.Second)
 
-		<-time.After(stallTimeout - 25*time.Second)
+		<-time.After(retry.StallTimeout - 25*time.Second)
 		wantTrouble("at the stall timeout", "nothing shipped")
 		<-time.After(time.Second)
 		wantError("past the stall timeout", "the relay has been stalled for 1m1s")
-		r.health.supervisor.beat()
+		r.health.supervisor.Beat()
 		wantTrouble("after a new heartbeat", "nothing shipped")
 	})
 }
@@ -102,7 +103,7 @@ func TestHealthReportsRepeatedShortSessions(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := New(outbox.New(nil, "n1"), record.Topics{}, nil, Options{})
-		r.health.supervisor.beat()
+		r.health.supervisor.Beat()
 		for i, onTrial := range []bool{false, false, true, false, false, false} {
 			r.health.countShortSession(sessionResult{err: mqtt.ErrPeerClosed, connected: true}, onTrial)
 			r.health.connected(&session{connectedAt: time.Now()})

@@ -90,7 +90,7 @@ func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err erro
 		return false, err
 	}
 	s.r.health.waitingForAcks.Store(true)
-	defer func() { s.r.health.publisher.beat(); s.r.health.waitingForAcks.Store(false) }()
+	defer func() { s.r.health.publisher.Beat(); s.r.health.waitingForAcks.Store(false) }()
 	if !s.waitWhile(ctx, func() bool { return s.inFlightBytes.Load() > 0 }) {
 		return true, nil
 	}

@@ -81,10 +81,10 @@ func (s *session) publishLoop(ctx context.Context) error {
 		}
 	}()
 	poller := s.r.box.Poller(s.r.o.Poll)
-	poller.OnIdle = s.r.health.publisher.beat
+	poller.OnIdle = s.r.health.publisher.Beat
 	fetch()
 	for tried := true; ; {
-		s.r.health.publisher.beat()
+		s.r.health.publisher.Beat()
 		batch := wait()
 		if batch.err != nil {
 			return batch.err
@@ -188,7 +188,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		if i%16 == 15 {
 			s.r.box.GiveWay() // otherwise paho and this loop keep the processor between them, and steps are delayed
 		}
-		s.r.health.publisher.beat()
+		s.r.health.publisher.Beat()
 		order, err := s.awaitRetainedOrder(ctx, it)
 		if err != nil && ctx.Err() == nil {
 			return i, err
@@ -256,7 +256,7 @@ func (s *session) acquireWindow(ctx context.Context, size int64) bool {
 		return true
 	}
 	s.r.health.waitingForAcks.Store(true)
-	defer func() { s.r.health.publisher.beat(); s.r.health.waitingForAcks.Store(false) }()
+	defer func() { s.r.health.publisher.Beat(); s.r.health.waitingForAcks.Store(false) }()
 	if !taken {
 		select {
 		case s.slots <- struct{}{}:

@@ -126,10 +126,11 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 
 // run runs one session at a time until ctx is done. After any error or panic, it reconnects with backoff.
 func (v *Receiver) run(ctx context.Context) {
+	v.health.loop.Beat()
 	v.health.setRunning(true)
 	defer v.health.setRunning(false)
 	for failures := 0; ctx.Err() == nil; failures++ {
-		v.health.loop.beat()
+		v.health.loop.Beat()
 		progress := false
 		err := recovering(func() error { return v.runSession(ctx, &progress) })()
 		if ctx.Err() != nil {
@@ -166,9 +167,9 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		}
 	}
 	resume := v.sub.Resume
-	v.health.loop.suspend()
+	v.health.loop.Suspend()
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
-	v.health.loop.beat()
+	v.health.loop.Beat()
 	// A refused CONNECT leaves the broker's session unchanged, so the session can still be resumed.
 	if resume && !v.sub.Resume && mqtt.LeftSessionUnchanged(err) {
 		v.sub.Resume = true

@@ -38,7 +38,7 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 		if len(b.acks) == 0 {
 			select {
 			case <-tick.C:
-				v.health.loop.beat()
+				v.health.loop.Beat()
 				tick.Reset(retry.UntilTick(idleBeatInterval))
 				continue
 			case m := <-conn.C():
@@ -159,7 +159,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []recor
 	})()
 	start, from := time.Now(), commandSources(in)
 	for failures := 0; ; failures++ {
-		v.health.loop.beat()
+		v.health.loop.Beat()
 		outcomes, err := v.receive(commitCtx, in)
 		if err == nil {
 			v.health.committed(nil)

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"postrider/internal/retry"
 )
 
 // receiverHealth is the state that Receiver.Health reports.
 type receiverHealth struct {
-	loop heartbeat
+	loop retry.Heartbeat
 
 	mu             sync.Mutex
 	running        bool
@@ -79,11 +81,11 @@ func (v *Receiver) Health() (trouble string, err error) {
 		cause, _, _ := strings.Cut(err.Error(), "\n") // omit the stack trace of a panic
 		return fmt.Sprintf("%s since %s: %s", what, since.UTC().Format(time.RFC3339), truncate(cause))
 	}
-	switch idle := v.health.loop.age(); {
+	switch stalled := v.health.loop.Check("the receiver"); {
 	case !v.health.running:
 		return "not subscribed: this process does not hold the relay lock", nil
-	case idle > stallTimeout:
-		return "", fmt.Errorf("the receiver has been stalled for %s", idle.Round(time.Second))
+	case stalled != nil:
+		return "", stalled
 	case v.health.commitErr != nil:
 		return line("inputs cannot be stored", v.health.since, v.health.commitErr), nil
 	case v.health.subscribed && errors.Is(v.health.lastErr, errStore):

@@ -38,12 +38,12 @@ func (s *session) awaitRetainedOrder(ctx context.Context, it *outbox.Item) (outb
 		case sent > order.Position:
 			waiting := s.r.health.waitingForAcks.Swap(true)
 			s.waitWhile(ctx, func() bool { return s.uncommittedPosition(it.Topic) != 0 })
-			s.r.health.publisher.beat() // before the health check expects heartbeats again
+			s.r.health.publisher.Beat() // before the health check expects heartbeats again
 			s.r.health.waitingForAcks.Store(waiting)
 		default:
 			return order, nil
 		}
-		s.r.health.publisher.beat()
+		s.r.health.publisher.Beat()
 	}
 	return outbox.RetainedOrder{}, context.Cause(ctx)
 }

@@ -69,9 +69,9 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	if err != nil {
 		return sessionResult{err: err}
 	}
-	r.health.supervisor.suspend()
+	r.health.supervisor.Suspend()
 	conn, err := r.dial(ctx) // with a Birth, this is Birth.connect
-	r.health.supervisor.beat()
+	r.health.supervisor.Beat()
 	if err != nil {
 		return sessionResult{err: err, fence: fence}
 	}

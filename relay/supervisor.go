@@ -35,7 +35,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 	defer release()
 	for failures := 0; ctx.Err() == nil; failures++ {
-		r.health.supervisor.beat()
+		r.health.supervisor.Beat()
 		var end sessionResult
 		if lock != nil && !lock.Stands() { // the lock file was removed, so another relay may have started
 			release()

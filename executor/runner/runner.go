@@ -59,6 +59,7 @@ type Runner struct {
 	o        Options
 	log      *slog.Logger
 	throttle retry.Throttle
+	loop     retry.Heartbeat
 	m        *metrics
 	wake     chan struct{}
 
@@ -110,6 +111,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err := r.recoverCalls(ctx); err != nil {
 		return fmt.Errorf("start call runner: %w", err)
 	}
+	r.loop.Beat()
 	if r.o.BeforeCalls != nil {
 		r.o.BeforeCalls(ctx)
 	}
@@ -126,6 +128,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	}()
 	poller := r.store.Poller(r.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, r.wake, delay); {
+		r.loop.Beat()
 		delay, err = r.scan(ctx, node.Older, func(q *queue, row int64) {
 			wg.Go(func() { r.perform(ctx, inFlight, q, row) })
 		})
@@ -138,6 +141,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	return nil
 }
+
+// CheckProgress returns an error if Run has not started, or has hung for a minute. Slow or failing tools do not affect it.
+func (r *Runner) CheckProgress() error { return r.loop.Check("the call runner") }
 
 // recoverCalls handles the calls that the previous process left started. It also queues the uncertain calls of idempotent
 // tools, which a restore leaves behind.

@@ -65,7 +65,8 @@ type app struct {
 
 // execute runs the command that the arguments name.
 func (a *app) execute(ctx context.Context, root *cobra.Command) error {
-	err := inFlagTerms(root.ExecuteContext(ctx))
+	c, err := root.ExecuteContextC(ctx)
+	err = hintAtService(c, inFlagTerms(err))
 	if errors.Is(err, sqlite.ErrForeign) && slices.Contains(a.fromEnv, "db") {
 		hint := "this database was selected by POSTRIDER_DB; use --db FILE to select another"
 		if other := hintOf(err); other != "" {
@@ -108,11 +109,17 @@ Exit codes:
   6    temporarily rejected; retry later
   124  timeout`,
 		Example:           "  postrider dev --agent counter=exec:'python3 counter.py'\n  postrider send counter run-1 --data '{\"hello\": 1}'\n  postrider runs show run-1",
-		Args:              a.noArgs,
-		RunE:              func(c *cobra.Command, _ []string) error { return c.Help() },
+		Args:              a.ignoreEnvironment(a.noArgs, "version"),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return a.prepare(c) },
+	}
+	version := root.Flags().Bool("version", false, "the same as postrider version")
+	root.RunE = func(c *cobra.Command, _ []string) error {
+		if *version {
+			return a.printVersion(c)
+		}
+		return c.Help()
 	}
 	root.SetIn(a.Stdin)
 	a.help.Writer = a.Stdout

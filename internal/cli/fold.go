@@ -31,7 +31,7 @@ The mark's reason is "acknowledged but not delivered".
 
 With --postgres, the fold also maintains the table postrider.events in a PostgreSQL database. Settings that the URL
 leaves out come from the PG* environment variables and ~/.pgpass, so "postgres://" alone is a valid URL. While
-PostgreSQL is down, the fold goes on and catches up later. --keep-for deletes only events that PostgreSQL has, even
+PostgreSQL is down, the fold keeps running and catches up later. --keep-for deletes only events that PostgreSQL has, even
 after a restart without --postgres. Use "--postgres off" to end that.
 
 ` + brokerHelp,
@@ -83,7 +83,7 @@ after a restart without --postgres. Use "--postgres off" to end that.
 			}
 		}
 		o.Logger = a.Log
-		return untilSignal(c.Context(), a, a.runFold, o)
+		return runService(c.Context(), a, a.runFold, o)
 	}
 	c.AddCommand(a.foldLs(), a.foldNodes(), a.foldEvents(), a.foldShow(), a.foldVerify(), a.foldAccept())
 	return c
@@ -103,6 +103,7 @@ func checkPostgresFlag(c *cobra.Command, url string) error {
 }
 
 func (a *app) runFold(ctx context.Context, o node.FoldOptions) error {
+	o.NotifySystemd = true
 	return node.RunFold(ctx, a.foldDB, o)
 }
 

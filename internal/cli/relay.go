@@ -48,11 +48,12 @@ node is stopped. If several relays use the same database, one is active and the 
 			return err
 		}
 		r.Logger = a.Log
-		return untilSignal(c.Context(), a, a.runRelay, r)
+		return runService(c.Context(), a, a.runRelay, r)
 	}
 	return c
 }
 
 func (a *app) runRelay(ctx context.Context, o node.RelayOptions) error {
+	o.NotifySystemd = true
 	return node.RunRelay(ctx, a.db, o)
 }

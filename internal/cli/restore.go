@@ -42,7 +42,7 @@ new branch and in a new epoch, and folds abandon the events that are not in the 
 already sent cannot be recalled. Inputs that the node received after the backup must be sent again.
 
 Every unfinished tool call becomes uncertain, because the lost history may have performed it. So do the calls that
-follow from inputs that were pending in the backup. Settle them with postrider calls retry or postrider calls resolve.
+follow from inputs that were pending in the backup. Use postrider calls retry or postrider calls resolve for each.
 
 A restore in place keeps all steps, including those taken after a rollback. Records that are not shipped yet move to the
 new branch, because their keys may have been used before the rollback. An ordinary backup keeps its keys.

@@ -65,7 +65,7 @@ There are four kinds of agents:
 		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
 			return err
 		}
-		return untilSignal(c.Context(), a, a.serve, n)
+		return runService(c.Context(), a, a.serve, n)
 	}
 	return c
 }
@@ -107,7 +107,7 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
 			return err
 		}
-		return untilSignal(c.Context(), a, a.serve, n)
+		return runService(c.Context(), a, a.serve, n)
 	}
 	return c
 }
@@ -128,7 +128,7 @@ format and must contain a different token. Only dev opens them without a token, 
 // serve runs a node until ctx is canceled.
 func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
 	defer holdHeapBallast()()
-	f.Logger, f.exec.Logger = a.Log, a.Log
+	f.Logger, f.exec.Logger, f.NotifySystemd = a.Log, a.Log, true
 	if f.Tools, err = loadTools(f.tools, f.agentSpecs, a.Log); err != nil {
 		return err
 	}

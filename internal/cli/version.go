@@ -13,28 +13,51 @@ import (
 
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:     "version",
-		Short:   "Print the versions of Postrider, Go and SQLite",
+		Use:   "version",
+		Short: "Print Postrider's version and commit, and the versions of Go and SQLite",
+		Long: `Print Postrider's version and commit, and the versions of Go and SQLite.
+
+The version is the commit's tag, or is made from the commit's time and hash. It ends in +dirty if there were uncommitted
+changes. Go records neither for go run or outside a git checkout; the version is then ` + untrackedVersion + `.`,
 		Example: "  postrider version -o json",
 		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
-		RunE: func(c *cobra.Command, _ []string) error {
-			own := "unknown"
-			if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-				own = info.Main.Version
-			}
-			db, err := sql.Open("sqlite", ":memory:")
-			if err != nil {
-				return fmt.Errorf("query SQLite version: %w", err)
-			}
-			defer db.Close()
-			var lib string
-			if err := db.QueryRowContext(c.Context(), "SELECT sqlite_version()").Scan(&lib); err != nil {
-				return fmt.Errorf("query SQLite version: %w", err)
-			}
-			if a.output != "table" {
-				return a.printJSON(report.Object("version", own, "go", runtime.Version(), "sqlite", lib))
-			}
-			return a.fields("postrider", own, "go", runtime.Version(), "sqlite", lib)
-		},
+		RunE:    func(c *cobra.Command, _ []string) error { return a.printVersion(c) },
 	}
+}
+
+func (a *app) printVersion(c *cobra.Command) error {
+	info, _ := debug.ReadBuildInfo()
+	version, commit := BuildVersion(info)
+	db, err := sql.Open("sqlite", ":memory:")
+	if err != nil {
+		return fmt.Errorf("query SQLite version: %w", err)
+	}
+	defer db.Close()
+	var lib string
+	if err := db.QueryRowContext(c.Context(), "SELECT sqlite_version()").Scan(&lib); err != nil {
+		return fmt.Errorf("query SQLite version: %w", err)
+	}
+	if a.output != "table" {
+		return a.printJSON(report.Object("version", version, "commit", commit, "go", runtime.Version(), "sqlite", lib))
+	}
+	return a.fields("postrider", version, "commit", commit, "go", runtime.Version(), "sqlite", lib)
+}
+
+const untrackedVersion = "v0.0.0-dev"
+
+// BuildVersion returns the version and the git commit of a binary. info may be nil.
+func BuildVersion(info *debug.BuildInfo) (version, commit string) {
+	version, commit = untrackedVersion, "unknown"
+	if info == nil {
+		return version, commit
+	}
+	if v := info.Main.Version; v != "" && v != "(devel)" {
+		version = v
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			commit = s.Value
+		}
+	}
+	return version, commit
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -95,6 +96,23 @@ func newReadiness(server context.Context, checks []Check, running *sync.WaitGrou
 		}
 		return collectResults(ctx, checks, calls)
 	}
+}
+
+// NewSummary returns a function that runs the checks and describes the result in one line: "ok", or each check that does not pass.
+// The checks run until ctx ends, and wait blocks until they have returned.
+func NewSummary(ctx context.Context, checks []Check) (summary func(context.Context) string, wait func()) {
+	var running sync.WaitGroup
+	readiness := newReadiness(ctx, checks, &running)
+	return func(ctx context.Context) string {
+		r := readiness(ctx)
+		parts := []string{r.Status}
+		for _, c := range r.Checks {
+			if c.Status != statusOK {
+				parts = append(parts, c.Name+": "+c.Detail)
+			}
+		}
+		return strings.Join(parts, " | ")
+	}, running.Wait
 }
 
 func collectResults(ctx context.Context, checks []Check, calls []*checkCall) Readiness {

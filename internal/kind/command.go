@@ -74,7 +74,11 @@ func (m *noProgramError) Error() string { return m.text }
 
 func (m *noProgramError) Is(target error) bool { return target == ErrNoProgram }
 
-// childEnv returns the environment without POSTRIDER_ variables, which may hold a broker password.
+// childEnv returns the environment without POSTRIDER_ variables, which may hold a broker password, and without those that
+// systemd sets for the node's own notifications.
 func childEnv() []string {
-	return slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "POSTRIDER_") })
+	return slices.DeleteFunc(os.Environ(), func(s string) bool {
+		name, _, _ := strings.Cut(s, "=")
+		return strings.HasPrefix(name, "POSTRIDER_") || name == "NOTIFY_SOCKET" || name == "WATCHDOG_USEC" || name == "WATCHDOG_PID"
+	})
 }
