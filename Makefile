@@ -1,4 +1,4 @@
-# build, test, stress, bench and docs need only Go. CONTRIBUTING.md lists what the other targets need.
+# build, dist, test, stress, bench and docs need only Go. CONTRIBUTING.md lists what the other targets need.
 
 GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 BINARY = postrider
@@ -18,7 +18,7 @@ TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibChec
 VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
 VENDOR_DIR = internal/console/assets/vendor
 
-.PHONY: all build docs test stress race vet lint lint-python lint-js bench bars test-browser test-faults test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models ci
+.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bars test-browser test-faults test-dist test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models ci
 
 all: build test
 
@@ -27,6 +27,9 @@ test stress race test-soak: export GOGC = 400
 
 build: # a static, stripped binary; HTTP/2 is left out because the listener serves only HTTP/1.1, also with TLS
 	CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
+
+dist: # archives, deb packages and checksums in dist/; MAINTAINER='NAME <ADDRESS>' names the packages' maintainer
+	go run ./packaging
 
 docs: # regenerates docs/cli.md
 	go test . -run TestCLIReferenceIsCurrent -update
@@ -42,11 +45,14 @@ race: # the race detector needs a C compiler and its headers; SQLite and its C r
 	@# A program that embeds a node checks SQLite's pointers too.
 	CGO_ENABLED=1 go test -race -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
 
-vet: # the last line is the only check for macOS
+ALL_TAGS = -tags browser,dist,faults,fleet,models
+
+vet: # also for 32-bit ARM and macOS
 	go vet ./...
-	go vet -tags browser,faults,fleet,models ./...
+	go vet $(ALL_TAGS) ./...
 	go -C examples/embed vet ./...
 	go -C internal/peerbench vet ./...
+	GOOS=linux GOARCH=arm GOARM=7 CGO_ENABLED=0 go vet $(ALL_TAGS) ./...
 	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
 
 lint: # builds the linter on first use
@@ -58,6 +64,11 @@ lint-python:
 	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE)
 	mypy --cache-dir /dev/null --ignore-missing-imports $(filter-out examples/feed,$(PYTHON_SOURCE))
 	mypy --cache-dir /dev/null examples/feed # separately, because testdata/consumer also has a module named consumer
+
+lint-packaging: # the package's scripts and the alert rules
+	shellcheck .ci/run $(filter-out %.yaml,$(wildcard packaging/deb/*))
+	promtool check rules packaging/prometheus/alerts.yml
+	promtool test rules packaging/prometheus/alerts_test.yml
 
 lint-js: $(JS_MODULES)/.package-lock.json # installs the tools on first use
 	$(JS_MODULES)/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0 $(JS_SOURCE) $(BROWSER_JS_SOURCE)
@@ -96,6 +107,9 @@ test-faults:
 	go test -tags faults -count 1 -p 1 -parallel 4 -timeout 15m -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
 		$(sort $(dir $(FAULTS)))
 
+test-dist: dist # installs the release files outside the checkout and uses them
+	go test -tags dist -count 1 -parallel 4 -timeout 15m ./packaging -run '^TestDist'
+
 # The contract suite on the brokers other than Mosquitto, which test-faults covers. Not part of ci.
 E2E = go test -tags faults -count 1 -parallel 4 -timeout 15m ./internal/e2e -run
 
@@ -123,4 +137,4 @@ test-soak: # a million messages through a node, a broker and a fold with retenti
 test-models: # an LLM agent with a scripted model in real servers; needs llama-server and ollama in the PATH; not part of ci
 	go test -tags faults,models -count 1 -timeout 15m ./internal/e2e -run '^TestRealModelServer'
 
-ci: lint lint-python lint-js vet build test race test-browser test-faults
+ci: lint lint-python lint-js lint-packaging vet build test race test-browser test-faults test-dist

@@ -54,7 +54,7 @@ func pages(t *testing.T) map[string]string {
 		t.Fatal(err)
 	}
 	all := map[string]string{}
-	for _, file := range append(files, "examples/thermostat/README.md", "examples/order/README.md", "README.md", "CONTRIBUTING.md", "CHANGELOG.md") {
+	for _, file := range append(files, "examples/thermostat/README.md", "examples/order/README.md", "examples/alarm/README.md", "README.md", "CONTRIBUTING.md", "CHANGELOG.md") {
 		all[file] = read(t, file)
 	}
 	return all

@@ -67,8 +67,8 @@ func sources(t *testing.T) map[string]*source {
 // package that is missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "executor/runner", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/report", "internal/schedule", "internal/sqlite", "internal/starter", "internal/glob", "internal/llm", "internal/tool"},
-	"node":                        {"agent", "executor", "executor/query", "executor/runner", "fold", "outbox", "relay", "internal/adminapi", "internal/console", "internal/devbroker", "internal/glob", "internal/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "executor/runner", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/report", "internal/schedule", "internal/sqlite", "internal/starter", "internal/systemd", "internal/glob", "internal/llm", "internal/tool"},
+	"node":                        {"agent", "executor", "executor/query", "executor/runner", "fold", "outbox", "relay", "internal/adminapi", "internal/console", "internal/devbroker", "internal/glob", "internal/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite", "internal/systemd"},
 	"internal/console":            {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/httpapi", "internal/llm", "internal/record", "internal/report", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"examples/embed/follow":       {"fold"},
@@ -113,6 +113,8 @@ var arrows = map[string][]string{
 	"internal/retry":              {},
 	"internal/units":              {},
 	"internal/leaktest":           {},
+	"internal/systemd":            {},
+	"packaging":                   {"internal/cli"},
 	"internal/secret":             {},
 	"internal/compat":             {},
 	"internal/peerbench":          {},
@@ -129,16 +131,17 @@ var onlyImporters = map[string][]string{
 	"github.com/eclipse/paho.mqtt":     {"internal/mqtt"},
 	"github.com/mochi-mqtt/":           {"internal/devbroker"},
 	"github.com/jackc/":                {"internal/postgres", "internal/pgtest"},
-	"github.com/spf13/":                {"internal/cli"},
+	"github.com/spf13/":                {"internal/cli", "packaging"},
 	"golang.org/x/term":                {"internal/cli", "internal/demo"},
 	"github.com/modelcontextprotocol/": {"internal/tool"},
 	"maragu.dev/gomponents":            {"internal/console"},
 	"go.yaml.in/":                      {"internal/adminapi", "internal/llm"},
+	"github.com/coreos/go-systemd":     {"internal/systemd"},
 	"github.com/oklog/run":             {"node", "relay"},
 	"github.com/klauspost/compress":    {"internal/delta"},
 	"github.com/netresearch/go-cron":   {"internal/schedule"},
 	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
-	"os/exec":                          {"internal/kind", "internal/tool", "internal/benchtest", "internal/pgtest"},
+	"os/exec":                          {"internal/kind", "internal/tool", "internal/benchtest", "internal/pgtest", "packaging"},
 	"net/http":                         {"internal/adminapi", "internal/console", "internal/httpapi", "internal/kind", "internal/llm", "internal/llmtest", "internal/mqtt", "internal/testkit", "internal/tool"}, // mqtt: for websockets
 	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                      // an independent reader, for tests
 }

@@ -1,0 +1,90 @@
+//go:build dist
+
+package main
+
+import (
+	"bufio"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// isolatedTerminal returns a terminal in a mount namespace, where changes to the system's directories go to memory. systemctl is
+// a script that appends its arguments to /run/systemctl.log, so that the machine's own service manager is not involved.
+func isolatedTerminal(t *testing.T) *terminal {
+	t.Helper()
+	s := newTerminal(t)
+	holder := exec.CommandContext(t.Context(), "sh", "-ec", `
+		mount -t tmpfs -o mode=755 tmpfs /run
+		for dir in etc usr var; do
+			mkdir -p /run/upper/$dir /run/work/$dir
+			mount -t overlay overlay -o lowerdir=/$dir,upperdir=/run/upper/$dir,workdir=/run/work/$dir /$dir
+		done
+		test -L /lib # otherwise the package would install its units on the machine
+		rm -rf /etc/postrider /var/lib/postrider /var/lib/postrider-fold /etc/dpkg/dpkg.cfg.d/* # small images exclude documentation
+		mkdir -p /run/bin /run/systemd/system
+		printf '#!/bin/sh\necho "$*" >>/run/systemctl.log\n' >/run/bin/systemctl
+		chmod +x /run/bin/systemctl
+		echo ready
+		exec sleep infinity`)
+	holder.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	out, err := holder.StdoutPipe()
+	if holder.Stderr = holder.Stdout; err == nil {
+		err = holder.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { holder.Wait() })
+	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
+		t.Fatalf("create the namespace: %s %v", line, err)
+	}
+	s.prefix = []string{"nsenter", "--mount", "--target", strconv.Itoa(holder.Process.Pid)}
+	s.path = "/run/bin:/usr/sbin:/usr/bin"
+	return s
+}
+
+func TestDistDeb(t *testing.T) {
+	t.Parallel()
+	s, deb := isolatedTerminal(t), distFile(t, native(t).debArch+".deb")
+	s.run("dpkg --install " + deb)
+	s.expect("postrider runs ls 2>&1 || true", "use sudo and --db /var/lib/postrider/postrider.db")
+	s.expect("postrider fold ls 2>&1 || true", "use sudo and --db /var/lib/postrider-fold/postrider.fold.db")
+	s.getStarted("postrider")
+	s.expect("man -w postrider postrider-fold-show", "/postrider.1.gz", "/postrider-fold-show.1.gz")
+	s.run("ls /usr/share/bash-completion/completions/postrider /usr/share/doc/postrider/THIRD_PARTY_NOTICES.txt /usr/share/postrider/*/*")
+	s.expect("stat -c '%n %U %a' /var/lib/postrider* /etc/postrider/*",
+		"/postrider postrider 750", "/postrider-fold postrider-fold 750", "node.env root 600", "fold.env root 600")
+
+	for _, unit := range []string{"postrider.service", "postrider-fold.service"} {
+		// verify only warns about an unknown setting or an invalid value.
+		if out := s.run("systemd-analyze verify /lib/systemd/system/" + unit + " 2>&1"); strings.Contains(out, "postrider") {
+			t.Errorf("systemd-analyze verify: %s", out)
+		}
+		s.run("systemd-analyze security --offline=true --threshold=20 " + unit) // an exposure of at most 2.0 of 10
+	}
+
+	const db = " --db /var/lib/postrider/postrider.db"
+	_, stop := s.startNode("setpriv --reuid postrider --regid postrider --clear-groups postrider serve --no-relay --node a --agent c=go:counter" + db)
+	s.run("postrider send c kept --wait" + db)
+	stop()
+	const setting, checksums = "POSTRIDER_NODE=a", "sha256sum /var/lib/postrider/*"
+	data := s.run("echo " + setting + " >>/etc/postrider/node.env; " + checksums)
+
+	// The next version has another environment file, which must not replace the edited one.
+	s.run("dpkg-deb --raw-extract " + deb + ` next
+		sed -i 's/^Version: .*/&+next/' next/DEBIAN/control
+		echo '# changed' >>next/etc/postrider/node.env
+		dpkg-deb -Znone --build next next.deb
+		: >/run/systemctl.log
+		dpkg --force-confold --install next.deb`)
+	s.expect("cat /run/systemctl.log /etc/postrider/node.env", "daemon-reload\ntry-restart --no-block postrider-fold.service postrider.service\n", setting)
+	s.expect("dpkg --remove postrider; cat /run/systemctl.log /etc/postrider/node.env", "stop postrider.service postrider-fold.service\n", setting)
+	s.expect("dpkg --purge postrider; test ! -e /usr/bin/postrider", "keeping the data in /var/lib/postrider\n")
+	if after := s.run(checksums); after != data {
+		t.Errorf("the data has changed from\n%sto\n%s", data, after)
+	}
+	s.expect("dpkg --install "+deb+"; runuser -u postrider -- postrider runs ls"+db, "default  kept")
+}

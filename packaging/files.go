@@ -1,0 +1,78 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"postrider/internal/cli"
+)
+
+// files holds the contents of files by their relative paths.
+type files map[string][]byte
+
+// add reads the files and directories with the given paths under root, except for hidden files.
+func (f files) add(root string, paths ...string) error {
+	for _, p := range paths {
+		err := fs.WalkDir(os.DirFS(root), p, func(name string, d fs.DirEntry, err error) error {
+			if err == nil && d.Type().IsRegular() && !strings.HasPrefix(d.Name(), ".") {
+				f[name], err = os.ReadFile(filepath.Join(root, name))
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write creates the files under dir.
+func (f files) write(dir string) error {
+	for name, content := range f {
+		file := filepath.Join(dir, name)
+		// Chmod, because the umask must not affect a package.
+		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, content, 0o644), os.Chmod(file, modeOf(name)))
+		for parent := path.Dir(name); parent != "."; parent = path.Dir(parent) {
+			err = errors.Join(err, os.Chmod(filepath.Join(dir, parent), 0o755))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func modeOf(name string) fs.FileMode {
+	if name == "postrider" {
+		return 0o755
+	}
+	return 0o644
+}
+
+// manualPaths lists the manual and the files that it links to. The Go example is listed by file, because running it leaves a
+// binary and a database in its directory.
+var manualPaths = []string{
+	"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs", "schema.sql", "fold/schema.sql",
+	"examples/alarm", "examples/feed/consumer.py", "examples/mosquitto", "examples/order", "examples/thermostat",
+	"examples/embed/main.go", "examples/embed/follow/main.go",
+	"packaging/systemd", "packaging/prometheus/alerts.yml", "packaging/grafana",
+	"testdata/agents/counter.py", "testdata/consumer/consumer.py", "testdata/consumer/fold.py", "testdata/wire", consoleLicenses,
+}
+
+func readManual(root string) (files, error) {
+	manual := files{}
+	return manual, manual.add(root, manualPaths...)
+}
+
+// completions returns the same scripts as postrider completion.
+func completions() (files, error) {
+	var bash, zsh, fish bytes.Buffer
+	root := cli.Commands()
+	err := errors.Join(root.GenBashCompletionV2(&bash, true), root.GenZshCompletion(&zsh), root.GenFishCompletion(&fish, true))
+	return files{"completions/postrider.bash": bash.Bytes(), "completions/postrider.zsh": zsh.Bytes(), "completions/postrider.fish": fish.Bytes()}, err
+}

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"postrider/internal/cli"
+)
+
+func TestPackagedManualHasEveryLinkedFile(t *testing.T) {
+	t.Parallel()
+	manual, err := readManual("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	present := map[string]bool{}
+	for name := range manual {
+		present[name], present[path.Dir(name)] = true, true
+	}
+	links := 0
+	for name, text := range manual {
+		if path.Ext(name) != ".md" {
+			continue
+		}
+		for _, m := range regexp.MustCompile(`\]\(([^)#:]+)[)#]`).FindAllSubmatch(text, -1) {
+			if links++; !present[path.Join(path.Dir(name), string(m[1]))] {
+				t.Errorf("%s links to %s, which manualPaths lacks", name, m[1])
+			}
+		}
+	}
+	if links == 0 {
+		t.Error("found no links")
+	}
+}
+
+func TestManPagesListEveryFlagAndCommand(t *testing.T) {
+	t.Parallel()
+	pages, err := manPages("1.2.3", time.Unix(0, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for queue := []*cobra.Command{cli.Commands()}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
+		c := queue[0]
+		page := string(pages["man/"+pageName(c)+".1"])
+		requireItem := func(term string) {
+			if !regexp.MustCompile(`\.TP\n\\fB(\\-\w, )?` + regexp.QuoteMeta(roff(term)) + `( \S+)?\\fR\n\S`).MatchString(page) {
+				t.Errorf("the page of %s has no item %s", c.CommandPath(), term)
+			}
+		}
+		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				requireItem("--" + f.Name)
+			}
+		})
+		for _, sub := range c.Commands() {
+			requireItem(sub.Name())
+		}
+	}
+}
+
+func TestRoffKeepsTextLiteral(t *testing.T) {
+	t.Parallel()
+	if got, want := roff(".fold.db --a \\\n.x\n'y'"), "\\&.fold.db \\-\\-a \\e\n\\&.x\n\\(aqy\\(aq"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// setting matches an assignment in an environment file, which may be commented out and may have several lines.
+var setting = regexp.MustCompile(`(?m)^(#?)POSTRIDER_(\w+)=("[^"]*"|.*)$`)
+
+func TestEnvironmentFilesSuggestValidFlags(t *testing.T) {
+	t.Parallel()
+	for file, command := range map[string]string{"systemd/node.env": "serve", "systemd/fold.env": "fold"} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, _, _ := cli.Commands().Find([]string{command})
+		for _, m := range setting.FindAllStringSubmatch(string(text), -1) {
+			if m[1] == "" {
+				t.Errorf("%s: %s is not commented out", file, m[2])
+			}
+			for value := range strings.SplitSeq(strings.Trim(m[3], `"`), "\n#") {
+				if err := c.Flags().Set(strings.ToLower(strings.ReplaceAll(m[2], "_", "-")), value); err != nil {
+					t.Errorf("%s: %v", file, err)
+				}
+			}
+		}
+		if !c.Flags().Changed("keep-for") {
+			t.Errorf("%s recommends no retention", file)
+		}
+	}
+}
