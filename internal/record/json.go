@@ -3,7 +3,6 @@ package record
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -288,56 +287,6 @@ func hex4(b []byte, i int) (rune, bool) {
 	return r, true
 }
 
-// appendText appends s as the contents of a JSON string, without the quotes. It escapes only the characters that JSON
-// requires. Invalid UTF-8 becomes U+FFFD, so the result is valid for any s.
-func appendText(dst []byte, s string) []byte {
-	const digits = "0123456789abcdef"
-	start := 0
-	for i := 0; i < len(s); {
-		c := s[i]
-		if c >= utf8.RuneSelf {
-			r, size := utf8.DecodeRuneInString(s[i:])
-			if r == utf8.RuneError && size == 1 {
-				dst = append(append(dst, s[start:i]...), "\ufffd"...)
-				start = i + 1
-			}
-			i += size
-			continue
-		}
-		if c >= 0x20 && c != '"' && c != '\\' {
-			i++
-			continue
-		}
-		dst = append(dst, s[start:i]...)
-		switch c {
-		case '"', '\\':
-			dst = append(dst, '\\', c)
-		case '\n':
-			dst = append(dst, `\n`...)
-		case '\r':
-			dst = append(dst, `\r`...)
-		case '\t':
-			dst = append(dst, `\t`...)
-		default:
-			dst = append(dst, '\\', 'u', '0', '0', digits[c>>4], digits[c&15])
-		}
-		i++
-		start = i
-	}
-	return append(dst, s[start:]...)
-}
-
-// appendField appends name verbatim, followed by s as a JSON string. name must include its own quotes, comma and colon.
-func appendField(dst []byte, name, s string) []byte {
-	dst = append(append(dst, name...), '"')
-	return append(appendText(dst, s), '"')
-}
-
-// appendNumber is like appendField but appends a number.
-func appendNumber(dst []byte, name string, n int64) []byte {
-	return strconv.AppendInt(append(dst, name...), n, 10)
-}
-
 // parseDecimal parses a decimal number that has no sign and no leading zeros.
 func parseDecimal(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 19 || b[0] == '0' && len(b) > 1 {
@@ -371,33 +320,6 @@ func depth(b []byte) (deepest int) {
 		}
 	}
 	return deepest
-}
-
-func appendString(dst []byte, s string) []byte { return appendField(dst, "", s) }
-
-func appendBool(dst []byte, name string, v bool) []byte {
-	if v {
-		return append(append(dst, name...), "true"...)
-	}
-	return append(append(dst, name...), "false"...)
-}
-
-func appendList[T any](dst []byte, name string, list []T, one func([]byte, T) []byte) []byte {
-	dst = append(append(dst, name...), '[')
-	for i, v := range list {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = one(dst, v)
-	}
-	return append(dst, ']')
-}
-
-func appendOptional(dst []byte, name, s string) []byte {
-	if s == "" {
-		return dst
-	}
-	return appendField(dst, name, s)
 }
 
 // stringAt returns the unescaped text of the string at b[i], and the index after it. On success, text is never nil.
