@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+)
+
+// Reply is one line of output from an agent that runs in another process. If Log is set, the line is a log message.
+// Otherwise it refers to the step named by ID and carries a heartbeat, an Error or the step's Effects.
+type Reply struct {
+	ID        string
+	Log       *string
+	Heartbeat bool
+	Error     *Error
+	Effects   Effects
+}
+
+// DecodeReply parses one line as strictly as DecodeEffects. On error it still sets ID if the line has one, even after the
+// invalid field, so that the caller can attribute the error to that step. An error without an ID belongs to no step.
+func DecodeReply(b []byte) (Reply, error) {
+	var r Reply
+	f := r.Effects.fields()
+	f["id"] = text(&r.ID)
+	f["heartbeat"] = boolean(&r.Heartbeat)
+	f["log"] = func(path string, raw json.RawMessage) error {
+		r.Log = new(string)
+		return text(r.Log)(path, raw)
+	}
+	f["error"] = func(path string, raw json.RawMessage) (err error) {
+		r.Error, err = decodeError(path, raw)
+		return err
+	}
+	seen, err := document(b, f)
+	if err == nil {
+		err = r.check(seen)
+	}
+	if err != nil {
+		return Reply{ID: r.ID}, err
+	}
+	if r.Log != nil || r.Heartbeat || r.Error != nil {
+		r.Effects = Effects{} // drop a null state
+	}
+	return r, nil
+}
+
+// check rejects a line that mixes the forms of a reply. An agent that encodes one struct for all forms writes a null state
+// and often empty lists beside an error or a heartbeat. They are allowed there, because ignoring them loses nothing.
+func (r *Reply) check(seen map[string]bool) error {
+	e := &r.Effects
+	if isNull(e.State) {
+		delete(seen, "state")
+	}
+	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Calls)+len(e.Cancel) > 0
+	switch {
+	case seen["log"] && len(seen) > 1:
+		return errors.New("log: must be the only field")
+	case seen["log"]:
+		return nil
+	case r.ID == "":
+		return errors.New("id: missing")
+	case seen["heartbeat"] && (!r.Heartbeat || hasEffects || seen["error"]):
+		return errors.New("heartbeat: must be true, with no other field except id")
+	case seen["error"] && hasEffects:
+		return errors.New("error: must be the only field besides id")
+	}
+	return nil
+}
+
+func decodeError(path string, raw json.RawMessage) (*Error, error) {
+	var e Error
+	var code string
+	seen, err := object(path, raw, fields{
+		"code":        text(&code),
+		"message":     text(&e.Message),
+		"retry_after": duration(&e.RetryAfter, 0),
+	})
+	if err != nil {
+		return nil, err
+	}
+	switch e.Code = Code(code); e.Code {
+	case Retryable, Terminal, Busy:
+	default:
+		return nil, fmt.Errorf("%s.code: want retryable, terminal or busy, not %s", path, quote(code))
+	}
+	if seen["retry_after"] && e.Code != Busy {
+		return nil, fmt.Errorf("%s.retry_after: allowed only with code busy", path)
+	}
+	return &e, nil
+}
