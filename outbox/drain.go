@@ -3,7 +3,6 @@ package outbox
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"math"
 	"slices"
 
@@ -31,58 +30,6 @@ type Item struct {
 	Deliveries int64 // sends without a PUBACK so far
 
 	checksum sql.NullInt64 // see storedChecksum
-}
-
-// Cursor is a relay session's position in the outbox. For each branch it tracks the records that Drain has returned and that
-// are not yet acknowledged, and for each tenant the branch to serve next. Drain advances it. The zero value starts at the
-// shipped LSN of every branch. A Cursor is not safe for concurrent use.
-type Cursor struct {
-	branches map[int64]position
-	tenants  map[string]*roundRobin
-	tenant   string          // the tenant served last
-	damaged  map[int64]int64 // by branch: the steady time at which to read its damaged record again
-}
-
-type position struct{ lsn, bytes int64 }
-
-// roundRobin is a tenant's position in its ring of backlogged branches, which are ordered by backlog_id.
-type roundRobin struct {
-	maxSeen    int64 // highest backlog_id seen; higher ones are new backlogs, which go first for one quantum
-	lastServed int64 // backlog_id that the ring served last
-	roundEnd   int64 // highest backlog_id of this round, so that the round ends even if new backlogs keep appearing
-	odd        int   // alternates between 0 and 1, so that new backlogs and the ring take turns at a batch's odd record
-}
-
-// Settle reports that a branch is acknowledged up to lsn. If that covers every record that Drain returned, the cursor forgets
-// the branch, because the shipped LSN now gives the same position.
-func (c *Cursor) Settle(branch, lsn int64) {
-	if c.branches[branch].lsn <= lsn {
-		delete(c.branches, branch)
-	}
-}
-
-// Return moves the cursor back before items that will not be sent, so that Drain can return them again. The items must be
-// in the order in which Drain returned them.
-func (c *Cursor) Return(items []Item) {
-	for _, it := range slices.Backward(items) {
-		c.branches[it.Branch] = position{it.LSN - 1, it.Bytes - size(&it.Record)}
-	}
-}
-
-// candidate is a branch with a backlog.
-type candidate struct {
-	id, gen, epoch, shipped, shippedBytes, exportable, head, tail, backlog int64
-	tenant, run, ulid                                                      string
-	held                                                                   bool // its first pending record is on probation
-	parent, parentShipped, parentExportable                                sql.NullInt64
-}
-
-const candidateColumns = `b.id, b.gen, b.epoch, b.shipped, b.shipped_bytes, b.exportable, b.head_lsn, b.tail_id,
-	b.backlog_id, b.hold_us IS NOT NULL, b.tenant, r.name, b.ulid, b.parent, p.shipped, p.exportable`
-
-func (c *candidate) fields() []any {
-	return []any{&c.id, &c.gen, &c.epoch, &c.shipped, &c.shippedBytes, &c.exportable, &c.head, &c.tail,
-		&c.backlog, &c.held, &c.tenant, &c.run, &c.ulid, &c.parent, &c.parentShipped, &c.parentExportable}
 }
 
 // Drain returns up to limit pending records after the cursor, and advances the cursor. An empty tenant means all tenants,
@@ -143,29 +90,6 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 		}
 	}
 	return items, nil
-}
-
-const backloggedQuery = `WITH RECURSIVE t (tenant) AS (
-	SELECT min(tenant) FROM branch WHERE shipped < exportable
-	UNION ALL SELECT (SELECT min(tenant) FROM branch WHERE shipped < exportable AND tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL)
-	SELECT tenant FROM t WHERE tenant IS NOT NULL LIMIT 100000`
-
-// backloggedTenants lists the tenants with pending records, using one index lookup per tenant.
-func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
-	rows, err := o.store.Query(ctx, backloggedQuery)
-	if err != nil {
-		return nil, fmt.Errorf("list backlogged tenants: %w", err)
-	}
-	defer rows.Close()
-	var tenants []string
-	for rows.Next() {
-		var t string
-		if err := rows.Scan(&t); err != nil {
-			return nil, fmt.Errorf("list backlogged tenants: %w", err)
-		}
-		tenants = append(tenants, t)
-	}
-	return tenants, rows.Err()
 }
 
 // maxCandidates is the maximum number of branches that one query returns.
@@ -242,61 +166,6 @@ func sizeOf(items []Item) (n int64) {
 		n += size(&items[i].Record)
 	}
 	return n
-}
-
-// roundRobinOf returns the tenant's position. Branches that are backlogged when a session first sees the tenant form its
-// ring; later ones count as new.
-func (o *Outbox) roundRobinOf(ctx context.Context, tenant string, after *Cursor) (*roundRobin, error) {
-	if after.branches == nil {
-		after.branches, after.damaged = map[int64]position{}, map[int64]int64{}
-	}
-	if after.tenants == nil {
-		after.tenants = map[string]*roundRobin{}
-	}
-	if t := after.tenants[tenant]; t != nil {
-		return t, nil
-	}
-	newest, err := o.newestBacklog(ctx, tenant)
-	if err != nil {
-		return nil, err
-	}
-	t := &roundRobin{maxSeen: newest, roundEnd: newest}
-	after.tenants[tenant] = t
-	return t, nil
-}
-
-const newestQuery = "SELECT COALESCE(max(backlog_id), 0) FROM branch WHERE tenant = ? AND shipped < exportable"
-
-func (o *Outbox) newestBacklog(ctx context.Context, tenant string) (id int64, err error) {
-	if err := o.store.Get(ctx, newestQuery, []any{tenant}, &id); err != nil {
-		return 0, fmt.Errorf("find newest backlog of %s: %w", tenant, err)
-	}
-	return id, nil
-}
-
-const candidatesQuery = "SELECT " + candidateColumns + `
-	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
-	WHERE b.tenant = ? AND b.shipped < b.exportable AND b.backlog_id > ? AND b.backlog_id <= ? ORDER BY b.backlog_id LIMIT ?`
-
-func (o *Outbox) candidates(ctx context.Context, tenant string, after, upTo int64, limit int) ([]candidate, error) {
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
-	// The query is short, so it ignores cancellation. Watching ctx would cost two goroutines.
-	rows, err := o.store.Query(context.WithoutCancel(ctx), candidatesQuery, tenant, after, upTo, limit)
-	if err != nil {
-		return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
-	}
-	defer rows.Close()
-	var list []candidate
-	for rows.Next() {
-		var c candidate
-		if err := rows.Scan(c.fields()...); err != nil {
-			return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
-		}
-		list = append(list, c)
-	}
-	return list, rows.Err()
 }
 
 // drainBranch returns one branch's next records and advances the cursor.

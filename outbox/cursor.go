@@ -1,0 +1,63 @@
+package outbox
+
+import (
+	"context"
+	"slices"
+)
+
+// Cursor is a relay session's position in the outbox. For each branch it tracks the records that Drain has returned and that
+// are not yet acknowledged, and for each tenant the branch to serve next. Drain advances it. The zero value starts at the
+// shipped LSN of every branch. A Cursor is not safe for concurrent use.
+type Cursor struct {
+	branches map[int64]position
+	tenants  map[string]*roundRobin
+	tenant   string          // the tenant served last
+	damaged  map[int64]int64 // by branch: the steady time at which to read its damaged record again
+}
+
+type position struct{ lsn, bytes int64 }
+
+// roundRobin is a tenant's position in its ring of backlogged branches, which are ordered by backlog_id.
+type roundRobin struct {
+	maxSeen    int64 // highest backlog_id seen; higher ones are new backlogs, which go first for one quantum
+	lastServed int64 // backlog_id that the ring served last
+	roundEnd   int64 // highest backlog_id of this round, so that the round ends even if new backlogs keep appearing
+	odd        int   // alternates between 0 and 1, so that new backlogs and the ring take turns at a batch's odd record
+}
+
+// Settle reports that a branch is acknowledged up to lsn. If that covers every record that Drain returned, the cursor forgets
+// the branch, because the shipped LSN now gives the same position.
+func (c *Cursor) Settle(branch, lsn int64) {
+	if c.branches[branch].lsn <= lsn {
+		delete(c.branches, branch)
+	}
+}
+
+// Return moves the cursor back before items that will not be sent, so that Drain can return them again. The items must be
+// in the order in which Drain returned them.
+func (c *Cursor) Return(items []Item) {
+	for _, it := range slices.Backward(items) {
+		c.branches[it.Branch] = position{it.LSN - 1, it.Bytes - size(&it.Record)}
+	}
+}
+
+// roundRobinOf returns the tenant's position. Branches that are backlogged when a session first sees the tenant form its
+// ring; later ones count as new.
+func (o *Outbox) roundRobinOf(ctx context.Context, tenant string, after *Cursor) (*roundRobin, error) {
+	if after.branches == nil {
+		after.branches, after.damaged = map[int64]position{}, map[int64]int64{}
+	}
+	if after.tenants == nil {
+		after.tenants = map[string]*roundRobin{}
+	}
+	if t := after.tenants[tenant]; t != nil {
+		return t, nil
+	}
+	newest, err := o.newestBacklog(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	t := &roundRobin{maxSeen: newest, roundEnd: newest}
+	after.tenants[tenant] = t
+	return t, nil
+}

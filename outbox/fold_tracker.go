@@ -1,0 +1,296 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"postrider/internal/record"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+const (
+	maxKnownFolds   = 32
+	maxFoldMessages = 1 << 16 // between two refreshes; folds repeat the dropped ones
+	refreshInterval = 2 * time.Second
+	seenInterval    = time.Hour          // between writes that only record that a fold is still there
+	forgetMargin    = 7 * 24 * time.Hour // a fold is forgotten after being silent for this long plus the retention period
+)
+
+// FoldTracker follows how far the known folds have confirmed the node's shipments. A fold is known once it has sent a sync
+// request. The tracker warns before and after retention deletes records that one has not confirmed; it does not hold up
+// retention.
+//
+// The folds are stored in table fold, so that a tracker also works without a broker and in a process without a relay.
+type FoldTracker struct {
+	box      *Outbox
+	log      *slog.Logger
+	throttle retry.Throttle
+	folds    map[string]*knownFold // owned by the caller of Refresh
+
+	mu       sync.Mutex
+	messages []foldMessage
+	statuses []FoldStatus
+	err      error // of the last refresh
+}
+
+// NewFoldTracker returns a tracker for the node that owns box. It does no I/O.
+func NewFoldTracker(box *Outbox, log *slog.Logger) *FoldTracker {
+	return &FoldTracker{box: box, log: log.With("component", "outbox"), folds: map[string]*knownFold{}}
+}
+
+// Observe notes a sync request on the topic of a tenant and partition for the next refresh. It does no I/O.
+func (t *FoldTracker) Observe(tenant string, part int, request *record.Sync) {
+	node := t.box.node
+	if request.Consumes == nil && !request.WantsHeads(node) {
+		return
+	}
+	m := foldMessage{fold: request.Fold, tenant: tenant, part: part, consumes: request.Consumes, cursorsConfirm: request.Topics == ""}
+	for _, c := range request.Confirmed {
+		if c.Node == node {
+			m.confirmed = &c
+		}
+	}
+	for _, c := range request.After {
+		if c.Node == node {
+			m.cursors = append(m.cursors, c)
+		}
+	}
+	parts := []int{part}
+	if request.Check != 0 {
+		parts = request.CheckedParts()
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m.part = range parts {
+		if len(t.messages) < maxFoldMessages {
+			t.messages = append(t.messages, m)
+		}
+	}
+}
+
+// Run refreshes the tracker until ctx ends, and then stores the last confirmations and returns nil.
+func (t *FoldTracker) Run(ctx context.Context) error {
+	for running := true; running; running = retry.Sleep(ctx, retry.UntilTick(refreshInterval)) {
+		if err := t.Refresh(ctx); err != nil && ctx.Err() == nil && t.throttle.Allow("refresh") {
+			t.log.Warn("cannot track the confirmations of folds; will retry", "err", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_ = t.Refresh(ctx) // folds repeat their confirmations
+	return nil
+}
+
+// Refresh applies the observed requests, updates the statuses, logs warnings and stores what has changed. It must not be
+// called concurrently, or while Run is running.
+func (t *FoldTracker) Refresh(ctx context.Context) error {
+	statuses, err := t.evaluate(ctx)
+	t.mu.Lock()
+	if t.err = err; err == nil {
+		t.statuses = statuses
+	}
+	t.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	for _, s := range statuses {
+		if s.AtRisk && s.LostUS == 0 && t.throttle.Allow("risk "+s.Name) {
+			t.log.Warn("retention will delete records that a fold has not confirmed", "fold", s.Name,
+				"oldest", time.UnixMicro(s.OldestUS).UTC(), "keep_shipped", s.Keep, "last_seen", time.UnixMicro(s.SeenUS).UTC())
+		}
+	}
+	return t.store(ctx)
+}
+
+// evaluate updates t.folds in memory. A fold that is to be forgotten is left there with a zero seenUS.
+func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err error) {
+	if err := t.load(ctx); err != nil {
+		return nil, err
+	}
+	t.mu.Lock()
+	messages := t.messages
+	t.messages = nil
+	t.mu.Unlock()
+	if len(t.folds) == 0 && len(messages) == 0 {
+		return nil, nil
+	}
+	s, err := t.box.shipState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for name, f := range t.folds { // before the messages, because a fold also confirms shipments that it has as holes
+		f.heard = false
+		if err := t.checkLoss(ctx, name, f, &s); err != nil {
+			return nil, err
+		}
+	}
+	for i := range messages {
+		f := t.fold(messages[i].fold)
+		f.seenUS, f.heardUS, f.heard = s.nowUS, t.box.store.NowUS(), true
+		f.apply(&messages[i], &s)
+		if s.expiry && messages[i].cursorsConfirm && !f.warned {
+			f.warned = true
+			t.log.Warn("a fold of an earlier version will hide expired runs if this node is restored; upgrade the fold", "fold", messages[i].fold)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.folds)) {
+		f := t.folds[name]
+		if f.seenUS != 0 && s.nowUS-f.seenUS > (s.keep+forgetMargin).Microseconds() {
+			t.log.Warn("forgetting a fold that has sent no sync request for a long time", "fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
+			f.seenUS = 0
+		}
+		if f.seenUS == 0 {
+			continue
+		}
+		oldestUS, err := f.advance(ctx, t.box, &s)
+		if err != nil {
+			return nil, err
+		}
+		if f.heard && !f.atRisk(&s) {
+			f.lostUS = 0
+		}
+		statuses = append(statuses, FoldStatus{Name: name, SeenUS: f.heardUS, ConfirmedSeq: f.confirmedSeq, ShipSeq: s.seq,
+			OldestUS: oldestUS, AtRisk: f.atRisk(&s), LostUS: f.lostUS, Keep: s.keep})
+	}
+	return statuses, nil
+}
+
+// load reads the folds that another process has added, changed or removed.
+func (t *FoldTracker) load(ctx context.Context) error {
+	found := map[string]bool{}
+	err := sqlite.EachRow(ctx, t.box.store, "list known folds", "SELECT name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions FROM fold", nil, func(rows *sql.Rows) error {
+		var name string
+		var r foldRow
+		if err := rows.Scan(&name, &r.seenUS, &r.heardUS, &r.lostUS, &r.confirmedSeq, &r.unconfirmedSeq, &r.positions); err != nil {
+			return err
+		}
+		found[name] = true
+		old := t.folds[name]
+		if old != nil && old.stored == r {
+			return nil
+		}
+		f := &knownFold{foldRow: r, stored: r}
+		if err := json.Unmarshal([]byte(r.positions), &f.foldPositions); err != nil || f.Scope == nil || f.Seqs == nil {
+			return fmt.Errorf("the positions of fold %s are invalid; run postrider outbox forget %[1]s", name)
+		}
+		if old != nil {
+			f.asked, f.askedUS = old.asked, old.askedUS
+			if old.seenUS > f.seenUS {
+				f.seenUS, f.heardUS = old.seenUS, old.heardUS
+			}
+		}
+		t.folds[name] = f
+		return nil
+	})
+	if err == nil {
+		maps.DeleteFunc(t.folds, func(name string, f *knownFold) bool { return f.stored != foldRow{} && !found[name] })
+	}
+	return err
+}
+
+func (o *Outbox) shipState(ctx context.Context) (s shipState, err error) {
+	if s.db, err = o.DB(ctx); err != nil {
+		return s, err
+	}
+	// The age of a shipment comes from the same samples and clock as in retention, so setting the clock affects neither.
+	var keepUS int64
+	err = o.store.Get(ctx, `SELECT epoch, (`+lastShipmentQuery+`), keep_shipped_us, keep_finished_us > 0 OR keep_idle_us > 0, `+sqlite.ObservedNowSQL+`,
+		COALESCE((SELECT ship_seq FROM age WHERE keep_shipped_us > 0 AND seen_us <= `+sqlite.ObservedNowSQL+` - keep_shipped_us / 2 ORDER BY seen_us DESC LIMIT 1), 0)
+		FROM meta WHERE id = 1`, []any{o.store.SteadyUS()}, &s.epoch, &s.seq, &keepUS, &s.expiry, &s.nowUS, &s.agedSeq)
+	if err != nil {
+		return s, fmt.Errorf("read retention state: %w", err)
+	}
+	s.keep = time.Duration(keepUS) * time.Microsecond
+	return s, nil
+}
+
+// checkLoss notes whether retention has deleted the fold's oldest unconfirmed shipment.
+func (t *FoldTracker) checkLoss(ctx context.Context, name string, f *knownFold, s *shipState) error {
+	if !f.atRisk(s) {
+		return nil
+	}
+	var kept bool
+	if err := t.box.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM ship_log WHERE seq = ?)", []any{f.unconfirmedSeq}, &kept); err != nil {
+		return fmt.Errorf("read ship log: %w", err)
+	}
+	if !kept {
+		f.lostUS = cmp.Or(f.lostUS, t.box.store.NowUS())
+		if t.throttle.Allow("loss " + name) {
+			t.log.Warn("retention has deleted records that a fold had not confirmed", "fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
+		}
+	}
+	return nil
+}
+
+// fold returns the fold with a name. A new one displaces the fold that was seen longest ago, if there are too many.
+func (t *FoldTracker) fold(name string) *knownFold {
+	if f := t.folds[name]; f != nil && f.seenUS != 0 {
+		return f
+	}
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(t.folds)), func(name string) bool { return t.folds[name].seenUS == 0 })
+	if len(names) >= maxKnownFolds {
+		oldest := slices.MinFunc(names, func(a, b string) int { return cmp.Compare(t.folds[a].seenUS, t.folds[b].seenUS) })
+		if t.folds[oldest].seenUS = 0; t.folds[oldest].stored == (foldRow{}) {
+			delete(t.folds, oldest)
+		}
+		if t.throttle.Allow("too many") {
+			t.log.Warn("too many folds are known; forgetting the one that was seen longest ago", "fold", oldest, "limit", maxKnownFolds)
+		}
+	}
+	if t.folds[name] == nil {
+		t.folds[name] = &knownFold{foldPositions: foldPositions{Scope: map[string]uint16{}, Seqs: map[string][record.Partitions]int64{}}, changed: true}
+	}
+	return t.folds[name]
+}
+
+// store writes the folds that have changed. Confirmations change only after shipments, so an idle node writes once in
+// seenInterval.
+func (t *FoldTracker) store(ctx context.Context) error {
+	for name, f := range t.folds {
+		if f.changed {
+			positions, err := json.Marshal(f.foldPositions)
+			if err != nil {
+				return err
+			}
+			f.positions, f.changed = string(positions), false
+		}
+		row := f.stored
+		var query string
+		var args []any
+		switch {
+		case f.seenUS == 0:
+			query, args = "DELETE FROM fold WHERE name = ?", []any{name}
+		case f.positions != row.positions, f.seenUS-row.seenUS >= seenInterval.Microseconds():
+			row = f.foldRow
+			query = "INSERT OR REPLACE INTO fold (name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions) VALUES (?, ?, ?, ?, ?, ?, ?)"
+			args = []any{name, row.seenUS, row.heardUS, row.lostUS, row.confirmedSeq, row.unconfirmedSeq, row.positions}
+		case f.lostUS != row.lostUS, f.unconfirmedSeq != row.unconfirmedSeq && row.lostUS == 0:
+			// Only these columns, because the relay of another process may have stored newer positions.
+			row.lostUS, row.unconfirmedSeq = f.lostUS, f.unconfirmedSeq
+			query = "UPDATE fold SET lost_us = ?, unconfirmed_seq = ? WHERE name = ? AND positions = ?"
+			args = []any{row.lostUS, row.unconfirmedSeq, name, row.positions}
+		default:
+			continue
+		}
+		err := t.box.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+			_, _, err := tx.Exec(ctx, query, args...)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("store fold %s: %w", name, err)
+		}
+		if f.stored = row; f.seenUS == 0 {
+			delete(t.folds, name)
+		}
+	}
+	return nil
+}
