@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -71,4 +72,30 @@ func checkRecipients(m node.Messaging, hosted func(agent string) bool) error {
 		}
 	}
 	return nil
+}
+
+func topicRootFlag(f *pflag.FlagSet, root *string) {
+	f.StringVar(root, "topic-root", record.DefaultRoot, "root `TOPIC` that prefixes Postrider's topics; nodes and folds must use the same one")
+	setFlagGroup(f, groupBroker, "topic-root")
+}
+
+// legacyTopicsFlag defines --legacy-topics, which is true by default, and stores its inverse in off.
+func legacyTopicsFlag(f *pflag.FlagSet, off *bool) {
+	f.VarPF((*invertedBool)(off), "legacy-topics", "",
+		"also use the topics that do not name their writer, which earlier versions need; turn off with --legacy-topics=false").NoOptDefVal = "true"
+	setFlagGroup(f, groupBroker, "legacy-topics")
+}
+
+// invertedBool is a boolean flag that stores the opposite of its value.
+type invertedBool bool
+
+func (b *invertedBool) Type() string   { return "bool" }
+func (b *invertedBool) String() string { return strconv.FormatBool(!bool(*b)) }
+
+func (b *invertedBool) Set(s string) error {
+	on, err := strconv.ParseBool(s)
+	if err == nil {
+		*b = invertedBool(!on)
+	}
+	return err
 }

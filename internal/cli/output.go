@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -135,4 +136,17 @@ func yesNo(b bool) string {
 		return "yes"
 	}
 	return "no"
+}
+
+// size formats a number of bytes in binary units, such as "1.5 MiB".
+func size(bytes float64) string {
+	if math.IsInf(bytes, 1) {
+		return "unlimited space"
+	}
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	i := 0
+	for ; bytes >= 1024 && i < len(units)-1; i++ {
+		bytes /= 1024
+	}
+	return fmt.Sprintf("%.*f %s", min(i, 1), bytes, units[i])
 }
