@@ -59,10 +59,9 @@ type cause struct {
 type claimedInput struct {
 	row int64 // inbox.id
 	agent.Input
-	atUS                            int64
-	correlation, causation, traceID string
-	hops, dueUS, replayUS           int64
-	attributes                      string // see record.Attributes
+	atUS, dueUS, replayUS int64
+	correlation, traceID  string
+	attributes            string // see record.Attributes
 }
 
 // forAgent returns the input as the agent receives it.
@@ -181,10 +180,9 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 		var due, expires int64
 		var data []byte
 		err := tx.Get(ctx, `SELECT id, due_us, COALESCE(expires_us, 0), input_id, type, data, source, arrived_us, COALESCE(correlation, ''),
-			COALESCE(causation, ''), COALESCE(trace, ''), hops, COALESCE(attributes, ''), COALESCE(replay_us, 0) FROM inbox
+			COALESCE(trace, ''), COALESCE(attributes, ''), COALESCE(replay_us, 0) FROM inbox
 			WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL ORDER BY due_us, id LIMIT 1`, []any{run},
-			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.causation, &in.traceID, &in.hops, &in.attributes,
-			&in.replayUS)
+			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.traceID, &in.attributes, &in.replayUS)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, 0, nil
 		}
