@@ -80,7 +80,7 @@ var arrows = map[string][]string{
 	"internal/schedule":           {},
 	"executor/internal/salvage":   {"executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
 	"executor/admin":              {"executor/query", "executor/runner", "executor/internal/calls", "executor/internal/salvage", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},
-	"executor/runner":             {"executor/internal/calls", "executor/internal/validate", "agent", "internal/glob", "internal/sqlite"},
+	"executor/runner":             {"executor/internal/calls", "executor/internal/validate", "agent", "internal/glob", "internal/record", "internal/sqlite"},
 	"executor/internal/calls":     {"executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},
 	"executor/query":              {"executor/internal/calls", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "internal/record", "internal/sqlite"},
 	"executor/internal/retention": {"executor/internal/inbox", "executor/internal/history", "outbox", "internal/record", "internal/sqlite"},

@@ -9,7 +9,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
-	"postrider/executor/internal/validate"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -140,7 +140,7 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 	case restStatus == "":
 		return after, nil
 	case restStatus == "paused":
-		return nil, pauseRun(ctx, tx, c, head, c.step, cmp.Or(validate.Truncate(plan.pause, 1024), fmt.Sprintf("%d steps in a row without input", continues)), "")
+		return nil, pauseRun(ctx, tx, c, head, c.step, cmp.Or(record.Truncate(plan.pause, 1024), fmt.Sprintf("%d steps in a row without input", continues)), "")
 	}
 	return nil, nil
 }

@@ -9,7 +9,6 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
-	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
@@ -33,11 +32,11 @@ const (
 
 // classify turns an agent's error into what happens to its input.
 func (e *Executor) classify(c *claim, stepErr error) failure {
-	f := failure{reason: validate.Truncate(stepErr.Error(), 4096), public: fmt.Sprintf("%d failed attempts", c.attempt), status: "waiting", attempts: c.attempt}
+	f := failure{reason: record.Truncate(stepErr.Error(), 4096), public: fmt.Sprintf("%d failed attempts", c.attempt), status: "waiting", attempts: c.attempt}
 	now := e.store.SteadyUS()
 	var agentErr *agent.Error
 	if errors.As(stepErr, &agentErr) {
-		f.public = validate.Truncate(agentErr.Error(), 1024)
+		f.public = record.Truncate(agentErr.Error(), 1024)
 	}
 	switch {
 	case agentErr != nil && agentErr.Code == agent.Busy:
@@ -65,7 +64,7 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 
 // outageFailure makes a run wait for the next probe of its agent's outage, without counting the attempt.
 func (e *Executor) outageFailure(c *claim, stepErr error, delay time.Duration) failure {
-	return failure{reason: validate.Truncate(stepErr.Error(), 4096), status: "waiting", wakeUS: e.store.SteadyUS() + delay.Microseconds(), attempts: c.attempt - 1}
+	return failure{reason: record.Truncate(stepErr.Error(), 4096), status: "waiting", wakeUS: e.store.SteadyUS() + delay.Microseconds(), attempts: c.attempt - 1}
 }
 
 // retryDelay returns the delay after a failed attempt, counted from 1. It is at least a tenth of the first limit, so that

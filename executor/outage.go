@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/executor/internal/validate"
+	"postrider/internal/record"
 	"postrider/internal/retry"
 )
 
@@ -82,7 +82,7 @@ func (o *outage) leave(w *worker) {
 // fail records an outage error and returns the delay until the next probe. Steps that were already in flight when the outage
 // started do not lengthen the backoff. mayLog decides whether the failure is logged.
 func (o *outage) fail(w *worker, err *agent.OutageError, mayLog bool) time.Duration {
-	reason := validate.Truncate(err.Error(), 1024)
+	reason := record.Truncate(err.Error(), 1024)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := time.Now()

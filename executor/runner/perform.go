@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/validate"
 	"postrider/internal/glob"
+	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -150,7 +151,7 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 }
 
 func unreachable(err error) attempt {
-	a := attempt{outcome: outcomeUnreachable, text: validate.Truncate(err.Error(), 1024)}
+	a := attempt{outcome: outcomeUnreachable, text: record.Truncate(err.Error(), 1024)}
 	if outage, ok := errors.AsType[*agent.OutageError](err); ok {
 		a.retryAfter = outage.RetryAfter
 	}

@@ -8,6 +8,8 @@ import (
 	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
+
+	"postrider/internal/record"
 )
 
 // escape makes untrusted text safe to print on one line of a terminal. It replaces unprintable characters with Go escapes.
@@ -38,10 +40,7 @@ func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n] + "…"
+	return record.Truncate(s, n) + "…"
 }
 
 // table prints rows in aligned columns. It escapes every cell and prints "-" for an empty one.

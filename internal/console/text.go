@@ -12,6 +12,8 @@ import (
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
+
+	"postrider/internal/record"
 )
 
 // text shows a user's text. It makes the characters visible that would hide or reorder other text, but keeps the spaces and
@@ -65,10 +67,7 @@ func shorten(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n] + "…"
+	return record.Truncate(s, n) + "…"
 }
 
 func code(s string) g.Node { return h.Code(text(s)) }

@@ -119,3 +119,14 @@ func checkTopicText(s string) error {
 func isControl(c rune) bool { return c < 0x20 || 0x7f <= c && c <= 0x9f }
 
 func isNonCharacter(c rune) bool { return c&0xfffe == 0xfffe || 0xfdd0 <= c && c <= 0xfdef }
+
+// Truncate shortens s to at most n bytes without splitting a character.
+func Truncate(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	for n > 0 && !utf8.RuneStart(s[n]) {
+		n--
+	}
+	return s[:n]
+}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 )
 
 // ReservedPrefix is the type prefix of the runtime's own events. Agents may not use it.
@@ -102,23 +101,11 @@ const maxMarkText = 256
 
 // AppendData appends the mark's data to dst as JSON. Each string is truncated to 256 bytes.
 func (d *Dead) AppendData(dst []byte) []byte {
-	dst = appendField(dst, `{"type":`, truncateMarkText(d.Type))
+	dst = appendField(dst, `{"type":`, Truncate(d.Type, maxMarkText))
 	dst = appendNumber(dst, `,"attempts":`, d.Attempts)
-	dst = appendField(dst, `,"reason":`, truncateMarkText(d.Reason))
-	dst = appendField(dst, `,"first_error":`, truncateMarkText(d.FirstError))
-	return append(appendField(dst, `,"last_error":`, truncateMarkText(d.LastError)), '}')
-}
-
-// truncateMarkText shortens s to at most maxMarkText bytes without splitting a character.
-func truncateMarkText(s string) string {
-	if len(s) <= maxMarkText {
-		return s
-	}
-	n := maxMarkText
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
+	dst = appendField(dst, `,"reason":`, Truncate(d.Reason, maxMarkText))
+	dst = appendField(dst, `,"first_error":`, Truncate(d.FirstError, maxMarkText))
+	return append(appendField(dst, `,"last_error":`, Truncate(d.LastError, maxMarkText)), '}')
 }
 
 // ParseDead parses the data of a mark. It ignores unknown fields.

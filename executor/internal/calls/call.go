@@ -212,7 +212,7 @@ func quote(s string) []byte {
 func cleanText(s string) string {
 	const mark = "… (truncated)"
 	if s = strings.ToValidUTF8(s, "\uFFFD"); len(s) > maxError {
-		s = validate.Truncate(s, maxError-len(mark)) + mark
+		s = record.Truncate(s, maxError-len(mark)) + mark
 	}
 	return s
 }

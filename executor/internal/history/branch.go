@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strings"
 
-	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -88,7 +87,7 @@ func Append(ctx context.Context, tx *sqlite.Tx, head outbox.Head, step int64, re
 func ReasonData(reason string) []byte {
 	b, err := json.Marshal(struct {
 		Reason string `json:"reason"`
-	}{strings.ToValidUTF8(validate.Truncate(reason, 1024), "\uFFFD")})
+	}{strings.ToValidUTF8(record.Truncate(reason, 1024), "\uFFFD")})
 	if err != nil {
 		panic(err) // a string always marshals
 	}

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/executor/internal/validate"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -51,5 +51,5 @@ func MarkDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) erro
 
 func reportDeadLetter(tx *sqlite.Tx, row int64, a Arrival, reason string) {
 	tx.Warn("input stored as a dead letter", "n", row, "tenant", a.Tenant, "run", a.Run, "agent", a.Agent,
-		"source", validate.Truncate(a.Source, 256), "reason", reason)
+		"source", record.Truncate(a.Source, 256), "reason", reason)
 }

@@ -117,7 +117,7 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row in
 	if err := tr.Send(ctx, r); err != nil { // delay the retry so that other runs go first, in case the broker rejects only this input
 		werr := store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, `UPDATE inbox SET attempts = attempts + 1, next_us = ? + ? * min(60, attempts + 1), last_error = ?
-				WHERE id = ? AND run IS NULL AND ended_us IS NULL`, tx.SteadyUS, time.Second.Microseconds(), validate.Truncate(err.Error(), 1024), row)
+				WHERE id = ? AND run IS NULL AND ended_us IS NULL`, tx.SteadyUS, time.Second.Microseconds(), record.Truncate(err.Error(), 1024), row)
 			return err
 		})
 		return errors.Join(err, werr)

@@ -63,7 +63,7 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 		fault = validateInbound(in)
 	}
 	if fault != "" {
-		_, err := Insert(ctx, tx, 0, a, validate.Truncate(fault, 1024))
+		_, err := Insert(ctx, tx, 0, a, record.Truncate(fault, 1024))
 		return record.DeadInput, err
 	}
 	if other, ok := record.OtherID(in.ID, in.Occurred); ok {
