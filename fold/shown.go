@@ -1,15 +1,10 @@
 package fold
 
 import (
-	"bytes"
-	"encoding/json"
-	"fmt"
 	"io"
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"postrider/internal/record"
 )
@@ -90,24 +85,10 @@ func (s *Shown) WriteJSON(w io.Writer) error {
 	return err
 }
 
-// appendString appends s as a JSON string. Unlike json.Marshal, it does not escape HTML. It does escape DEL, U+0080 to
-// U+009F and the bidirectional control characters, because a terminal would interpret them.
+// appendString is record.AppendPrintableJSON for a string, with a fast path for one that needs no escapes.
 func appendString(dst []byte, s string) []byte {
 	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
 		return append(append(append(dst, '"'), s...), '"')
 	}
-	b := bytes.NewBuffer(nil)
-	enc := json.NewEncoder(b)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(s); err != nil {
-		panic(err) // a string can always be encoded
-	}
-	for _, r := range string(b.Bytes()[:b.Len()-1]) { // without Encode's newline
-		if r >= 0x7f && r < 0xa0 || unicode.Is(unicode.Bidi_Control, r) {
-			dst = fmt.Appendf(dst, `\u%04x`, r)
-		} else {
-			dst = utf8.AppendRune(dst, r)
-		}
-	}
-	return dst
+	return record.AppendPrintableJSON(dst, s)
 }

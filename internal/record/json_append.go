@@ -1,7 +1,11 @@
 package record
 
 import (
+	"bytes"
+	"encoding/json"
+	"fmt"
 	"strconv"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -88,4 +92,23 @@ func appendNonzero(dst []byte, before string, n int64) []byte {
 		return dst
 	}
 	return appendNumber(dst, before, n)
+}
+
+// AppendPrintableJSON appends v to b as JSON. Unlike json.Marshal, it does not escape HTML characters. It does escape DEL,
+// bidirectional controls and the C1 controls (U+0080 to U+009F), some of which start a terminal escape sequence just as ESC [ does.
+func AppendPrintableJSON(b []byte, v any) []byte {
+	w := bytes.NewBuffer(nil)
+	enc := json.NewEncoder(w)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
+		panic(err) // callers pass only strings, numbers and structs of them, which always encode
+	}
+	for _, r := range string(w.Bytes()[:w.Len()-1]) { // omit Encode's newline; the output is always valid UTF-8
+		if r >= 0x7f && r < 0xa0 || unicode.Is(unicode.Bidi_Control, r) {
+			b = fmt.Appendf(b, `\u%04x`, r)
+		} else {
+			b = utf8.AppendRune(b, r)
+		}
+	}
+	return b
 }

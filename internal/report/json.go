@@ -1,12 +1,11 @@
 package report
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
-	"unicode"
 	"unicode/utf8"
+
+	"postrider/internal/record"
 )
 
 // Raw is JSON that Object copies byte for byte. A json.RawMessage would be compacted and escaped.
@@ -41,24 +40,8 @@ func Array(values [][]byte) Raw {
 	return append(b, ']')
 }
 
-// AppendJSON appends v to b as JSON. Unlike json.Marshal, it does not escape HTML characters. It does escape DEL, bidirectional
-// controls and the C1 controls (U+0080 to U+009F), some of which start a terminal escape sequence just as ESC [ does.
-func AppendJSON(b []byte, v any) []byte {
-	w := bytes.NewBuffer(nil)
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		panic(err) // callers pass only strings, numbers and structs of them, which always encode
-	}
-	for _, r := range string(w.Bytes()[:w.Len()-1]) { // omit Encode's newline; the output is always valid UTF-8
-		if r >= 0x7f && r < 0xa0 || unicode.Is(unicode.Bidi_Control, r) {
-			b = fmt.Appendf(b, `\u%04x`, r)
-		} else {
-			b = utf8.AppendRune(b, r)
-		}
-	}
-	return b
-}
+// AppendJSON appends v to b as JSON that is safe to print on a terminal.
+func AppendJSON(b []byte, v any) []byte { return record.AppendPrintableJSON(b, v) }
 
 // payload returns data as arguments for Object: unchanged under "data" if it is valid JSON, otherwise under "data_base64".
 func payload(data []byte) []any {
