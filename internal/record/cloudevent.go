@@ -95,17 +95,13 @@ func (e *envelope) scan(b []byte) error {
 	if !utf8.Valid(b) {
 		return errors.New("not UTF-8")
 	}
-	i := skipSpace(b, 0)
-	if i >= len(b) || b[i] != '{' {
-		return errors.New("not a JSON object")
+	i, more, err := firstMember(b)
+	if err != nil {
+		return err
 	}
 	var seen uint32
 	var others map[string]struct{}
-	i = skipSpace(b, i+1)
-	for first := true; ; first = false {
-		if i < len(b) && b[i] == '}' && first {
-			break
-		}
+	for more {
 		name, end, err := stringAt(b, i)
 		if err != nil {
 			return fmt.Errorf("attribute name: %w", err)
@@ -143,20 +139,9 @@ func (e *envelope) scan(b []byte) error {
 			seen |= 1 << a
 		}
 
-		i = skipSpace(b, end)
-		if i >= len(b) {
-			return errTruncated
+		if i, more, err = nextMember(b, end); err != nil {
+			return err
 		}
-		if b[i] == '}' {
-			break
-		}
-		if b[i] != ',' {
-			return unexpected(b, i)
-		}
-		i = skipSpace(b, i+1)
-	}
-	if i = skipSpace(b, i+1); i != len(b) {
-		return fmt.Errorf("trailing data after the JSON object: %w", unexpected(b, i))
 	}
 	return nil
 }

@@ -45,12 +45,11 @@ func (e *externalEvent) fail(format string, args ...any) {
 // scan reads the attributes of the JSON object in b. It returns an error only if b is not a JSON object, or if a value
 // nests deeper than maxDepth. Other problems are recorded in e.err.
 func (e *externalEvent) scan(b []byte) error {
-	i := skipSpace(b, 0)
-	if i >= len(b) || b[i] != '{' {
-		return errors.New("not a JSON object")
+	i, more, err := firstMember(b)
+	if err != nil {
+		return err
 	}
-	i = skipSpace(b, i+1)
-	for first := true; !first || i >= len(b) || b[i] != '}'; first = false {
+	for more {
 		end, escaped, err := skipString(b, i)
 		if err != nil {
 			return err
@@ -80,20 +79,9 @@ func (e *externalEvent) scan(b []byte) error {
 		case !known || a.isExtension():
 			e.attributes.addExtension(quoted, value)
 		}
-		i = skipSpace(b, end)
-		if i >= len(b) {
-			return errTruncated
+		if i, more, err = nextMember(b, end); err != nil {
+			return err
 		}
-		if b[i] == '}' {
-			break
-		}
-		if b[i] != ',' {
-			return unexpected(b, i)
-		}
-		i = skipSpace(b, i+1)
-	}
-	if i = skipSpace(b, i+1); i < len(b) {
-		return fmt.Errorf("trailing data after the JSON object: %w", unexpected(b, i))
 	}
 	return nil
 }

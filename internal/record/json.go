@@ -97,6 +97,33 @@ func skipValue(b []byte, i int) (int, error) {
 	}
 }
 
+// firstMember returns the index of the first member of the object that b holds. more is false if the object is empty.
+func firstMember(b []byte) (i int, more bool, err error) {
+	i = skipSpace(b, 0)
+	if i >= len(b) || b[i] != '{' {
+		return 0, false, errors.New("not a JSON object")
+	}
+	if i = skipSpace(b, i+1); i < len(b) && b[i] == '}' {
+		return nextMember(b, i)
+	}
+	return i, true, nil
+}
+
+// nextMember returns the index of the member after the one that ends at index end. If there is none, more is false, and only
+// white space may follow the object.
+func nextMember(b []byte, end int) (i int, more bool, err error) {
+	switch i = skipSpace(b, end); {
+	case i < len(b) && b[i] == ',':
+		return skipSpace(b, i+1), true, nil
+	case i >= len(b) || b[i] != '}':
+		return 0, false, unexpected(b, i)
+	}
+	if i = skipSpace(b, i+1); i < len(b) {
+		return 0, false, fmt.Errorf("trailing data after the JSON object: %w", unexpected(b, i))
+	}
+	return i, false, nil
+}
+
 // skipName returns the index after the name at b[i] and its colon.
 func skipName(b []byte, i int) (int, error) {
 	i, _, err := skipString(b, i)
