@@ -76,3 +76,14 @@ func (a *app) requireTenant() error {
 	}
 	return nil
 }
+
+// checkPage validates the --limit and --after flags of a listing.
+func checkPage(limit int, after int64) error {
+	switch {
+	case limit < 1 || limit > maxListed:
+		return usagef("--limit: %d is out of range (1 to %d)", limit, maxListed)
+	case after < 0:
+		return usagef("--after: %d is negative", after)
+	}
+	return nil
+}

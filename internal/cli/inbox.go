@@ -129,11 +129,8 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 }
 
 func (a *app) listInputs(c *cobra.Command, f query.InputFilter, columns []string) error {
-	switch {
-	case f.Limit < 1 || f.Limit > maxListed:
-		return usagef("--limit: %d is out of range (1 to %d)", f.Limit, maxListed)
-	case f.After < 0:
-		return usagef("--after: %d is negative", f.After)
+	if err := checkPage(f.Limit, f.After); err != nil {
+		return err
 	}
 	f.Tenant = a.tenant
 	return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {

@@ -54,13 +54,11 @@ of the next retry and the last error.`,
 	c.Flags().IntVar(&f.Limit, "limit", f.Limit, fmt.Sprintf("maximum `NUMBER` of records to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
-		switch {
-		case f.Kind != "" && !slices.Contains(report.RecordKinds, f.Kind):
+		if f.Kind != "" && !slices.Contains(report.RecordKinds, f.Kind) {
 			return usagef("--kind: %q is not event, command or message", f.Kind)
-		case f.Limit < 1 || f.Limit > maxListed:
-			return usagef("--limit: %d is out of range (1 to %d)", f.Limit, maxListed)
-		case f.After < 0:
-			return usagef("--after: %d is negative", f.After)
+		}
+		if err := checkPage(f.Limit, f.After); err != nil {
+			return err
 		}
 		if f.States, err = report.RecordStates(f.States); err != nil {
 			return usagef("--state: %w", err)

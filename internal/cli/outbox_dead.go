@@ -32,11 +32,8 @@ A dead letter stays until you requeue or drop it:
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
 	must(c.RegisterFlagCompletionFunc("run", a.completeRun(0)))
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		switch {
-		case f.Limit < 1 || f.Limit > maxListed:
-			return usagef("--limit: %d is out of range (1 to %d)", f.Limit, maxListed)
-		case f.After < 0:
-			return usagef("--after: %d is negative", f.After)
+		if err := checkPage(f.Limit, f.After); err != nil {
+			return err
 		}
 		f.Tenant = a.tenant
 		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
