@@ -99,7 +99,7 @@ func (g growthCheck) finding() finding {
 		if g.reserve > 0 {
 			limit += " except for the " + size(g.reserve) + " of --min-free-disk"
 		}
-		f.detail += fmt.Sprintf("; at that rate, %.*f days until %s", decimals(days), days, limit)
+		f.detail += fmt.Sprintf("; at that rate, %s until %s", formatDaysLeft(days), limit)
 		if days < warnDaysLeft && g.Day.Period >= warnGrowthHistory {
 			f.state = stateWarn
 		}
@@ -107,11 +107,15 @@ func (g growthCheck) finding() finding {
 	return f
 }
 
-func decimals(days float64) int {
-	if days < 10 {
-		return 1
+// formatDaysLeft formats an estimate with less precision the further it reaches.
+func formatDaysLeft(days float64) string {
+	switch {
+	case days < 10:
+		return fmt.Sprintf("%.1f days", days)
+	case days > 10*365.25:
+		return "more than 10 years"
 	}
-	return 0
+	return fmt.Sprintf("%.0f days", days)
 }
 
 func (g growthCheck) hint() string {

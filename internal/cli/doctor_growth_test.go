@@ -26,6 +26,8 @@ func TestDoctorDescribesGrowth(t *testing.T) {
 			stateOK, "level over the last 24 hours (1.0 MiB a day over 7 days)", `"bytes_per_day":0,`},
 		"growing": {sqlite.Trend{Period: day, PerDay: mib}, sqlite.Trend{Period: day, PerDay: mib}, 100 * mib, 0,
 			stateOK, "1.0 MiB a day over the last 24 hours; at that rate, 100 days until the disk is full", `"bytes_per_day":1048576,"days_until_full":100,`},
+		"growing slowly": {sqlite.Trend{Period: day, PerDay: mib}, sqlite.Trend{}, 4000 * mib, 0,
+			stateOK, "at that rate, more than 10 years until the disk is full", `"days_until_full":4000,`},
 		"near the reserve": {sqlite.Trend{Period: day, PerDay: 8 * mib}, sqlite.Trend{}, 100 * mib, 64 * mib,
 			stateWarn, "4.5 days until the disk is full except for the 64.0 MiB of --min-free-disk", `"days_until_full":4.5,`},
 		"within the reserve": {sqlite.Trend{Period: day, PerDay: mib}, sqlite.Trend{}, mib, 64 * mib,
