@@ -2,11 +2,14 @@ package cli
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
+
+	"postrider/internal/record"
 )
 
 // escape makes untrusted text safe to print on one line of a terminal. It replaces unprintable characters with Go escapes.
@@ -37,10 +40,7 @@ func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n] + "…"
+	return record.Truncate(s, n) + "…"
 }
 
 // table prints rows in aligned columns. It escapes every cell and prints "-" for an empty one.
@@ -135,4 +135,17 @@ func yesNo(b bool) string {
 		return "yes"
 	}
 	return "no"
+}
+
+// size formats a number of bytes in binary units, such as "1.5 MiB".
+func size(bytes float64) string {
+	if math.IsInf(bytes, 1) {
+		return "unlimited space"
+	}
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	i := 0
+	for ; bytes >= 1024 && i < len(units)-1; i++ {
+		bytes /= 1024
+	}
+	return fmt.Sprintf("%.*f %s", min(i, 1), bytes, units[i])
 }
