@@ -16,7 +16,7 @@ import (
 func (a *app) callsCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:   "calls",
-		Short: "List tool calls, approve or reject them, and settle uncertain ones",
+		Short: "List tool calls, approve or reject them, and resolve uncertain ones",
 		Example: "  postrider calls ls --status awaiting_approval,uncertain\n" +
 			"  postrider calls show " + exampleCall + "\n" +
 			"  postrider calls approve " + exampleCall,

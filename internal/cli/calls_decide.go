@@ -56,7 +56,7 @@ func (a *app) callsRetry() *cobra.Command {
 		Short: "Perform an uncertain call again",
 		Long: `Perform an uncertain call again, under the same idempotency key. Retry a call only if its action did not happen;
 otherwise it happens twice. Check the tool's own records first, and use postrider calls resolve if it did happen. A call
-that needs approval and has none yet goes on to await it. The node does not have to be running.
+that needs approval and has none yet then awaits it. The node does not have to be running.
 
 After a restore, a retry also tells the node that the lost history did not get this far. The calls that follow from this
 one then run normally. After calls resolve they are uncertain too, because the lost history may have performed them. So
@@ -88,7 +88,7 @@ The exit code is 4 if the call has any other status.`,
 	return a.decision(c, auditedReason, func(string) (decideFunc, error) {
 		failed := c.Flags().Changed("error")
 		if failed == c.Flags().Changed("result") {
-			return nil, withHint(usagef("exactly one of --result and --error is required"), "use --result JSON if the action happened, or --error TEXT to give up on it")
+			return nil, withHint(usagef("exactly one of --result and --error is required"), "use --result JSON if the action happened, or --error TEXT to mark it as failed")
 		}
 		if failed {
 			return func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error) {
@@ -141,7 +141,7 @@ func callHint(id, status string) string {
 	format := "the call has ended; run postrider calls show %s to see its outcome"
 	switch status {
 	case query.CallPending:
-		format = "the call needs no further decision; run postrider calls show %s to see what it waits for, or postrider calls resolve %[1]s --error TEXT to give up on it"
+		format = "the call needs no further decision; run postrider calls show %s to see what it waits for, or postrider calls resolve %[1]s --error TEXT to mark it as failed"
 	case query.CallAwaitingApproval:
 		format = "run postrider calls approve %s, or postrider calls reject %[1]s --reason TEXT"
 	case query.CallStarted:

@@ -67,7 +67,7 @@ func callAdvice(c *query.CallInfo) []string {
 			"check in the tool's own records whether the action happened",
 			"if it did: postrider calls resolve " + c.ID + " --result JSON",
 			"only if it did not: postrider calls retry " + c.ID,
-			"to give up: postrider calls resolve " + c.ID + " --error TEXT",
+			"to mark it as failed: postrider calls resolve " + c.ID + " --error TEXT",
 		}
 		if c.Undone {
 			lines[2] = "only if it did not, and you still want it despite the rewind: postrider calls retry " + c.ID

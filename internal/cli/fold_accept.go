@@ -14,8 +14,8 @@ import (
 func (a *app) foldAccept() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "accept NODE",
-		Short: "Give up the missing events of a node that cannot resend them",
-		Long: `Give up the events of a node that are missing now, for example because the device is dead. The fold may be running.
+		Short: "Accept the loss of missing events that a node cannot resend",
+		Long: `Accept the loss of a node's currently missing events, for example because the device is dead. The fold may be running.
 
 The node's gaps and undelivered events become holes. The fold stops requesting them, shows the events that follow them,
 and no longer reports them in /readyz and fold verify. This cannot be undone.

@@ -125,7 +125,7 @@ func (a *app) verifyFailed(v *fold.Verification) error {
 	if hint == "" {
 		return err
 	}
-	return withHint(err, "%s; to give up instead, run postrider fold accept NODE", hint)
+	return withHint(err, "%s; to accept the loss instead, run postrider fold accept NODE", hint)
 }
 
 // verified is the output of `fold verify -o json`.

@@ -71,7 +71,7 @@ func decisions(call *query.CallInfo, back string) g.Node {
 		return confirmable(name+"-"+call.ID, label, form(pathOf("calls", call.ID, name), back, h.Class("stack"),
 			h.P(h.Strong(text(call.Tool)), g.Text(" called by "), h.Strong(text(runName(call.Tenant, call.Run)))), g.Group(fields), actions(button(label, class))))
 	}
-	giveUp := decision("fail", "Give up", "danger", textInput("Error for the agent", "error", "", h.Required()))
+	fail := decision("fail", "Mark as failed", "danger", textInput("Error for the agent", "error", "", h.Required()))
 	switch call.Status {
 	case query.CallAwaitingApproval:
 		// A second step keeps a double click, or a refresh just before a click, from approving another call.
@@ -83,10 +83,10 @@ func decisions(call *query.CallInfo, back string) g.Node {
 			actions(decision("resolve", "It was performed", "primary", jsonInput("Result for the agent (JSON)", "result", "null"), reasonInput()),
 				decision("retry", "Retry", "danger", h.P(g.Text("Retry only if the action did not happen. Otherwise it happens twice.")),
 					g.If(call.Replayed, h.P(g.Text("A retry also lets the calls that follow from this one run normally. "+
-						"If the call had failed or was rejected before the restore, give up instead."))), reasonInput()),
-				giveUp)}
+						"If the call had failed or was rejected before the restore, mark it as failed instead."))), reasonInput()),
+				fail)}
 	case query.CallPending:
-		return g.If(call.Error != "", actions(giveUp))
+		return g.If(call.Error != "", actions(fail))
 	}
 	return nil
 }

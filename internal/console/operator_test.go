@@ -140,7 +140,7 @@ func TestDecisionsAboutCalls(t *testing.T) {
 	}
 
 	s.send("failed", "lose", "{}")
-	s.await("/approvals", "connection reset").submit("Give up", "error", "no such payment")
+	s.await("/approvals", "connection reset").submit("Mark as failed", "error", "no such payment")
 	if call := finished("failed"); call.Outcome != "error" || call.Error != "no such payment" {
 		t.Errorf("failed: %+v", call)
 	}
