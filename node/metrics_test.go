@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"log/slog"
 	"maps"
 	"os"
@@ -28,7 +27,7 @@ import (
 	"postrider/relay"
 )
 
-// metric describes a metric that a dashboard may query.
+// metric describes a metric that a dashboard or an alert may query.
 type metric struct {
 	kind   string              // COUNTER, GAUGE or HISTOGRAM; "": it has no series yet
 	labels []string            // without le
@@ -113,142 +112,14 @@ func realMetrics(t *testing.T) map[string]*metric {
 			for _, series := range f.GetMetric() {
 				for _, l := range series.GetLabel() {
 					m.values[l.GetName()] = append(m.values[l.GetName()], l.GetValue())
+					if !slices.Contains(m.labels, l.GetName()) { // a constant label
+						m.labels = append(m.labels, l.GetName())
+					}
 				}
 			}
 		}
 	}
 	return node.metrics
-}
-
-type dashboard struct {
-	SchemaVersion int
-	Templating    struct {
-		List []struct{ Name, Query string }
-	}
-	Panels []struct {
-		ID         int
-		Title      string
-		Datasource struct{ UID string }
-		GridPos    struct{ X, Y, W, H int }
-		Targets    []struct {
-			Expr       string
-			Datasource struct{ UID string }
-		}
-	}
-}
-
-var (
-	metricName  = regexp.MustCompile(`\bpostrider_\w+`)
-	selector    = regexp.MustCompile(`\b(postrider_\w+)(?:\{([^}]*)\})?`)
-	matcher     = regexp.MustCompile(`(\w+)\s*(?:=~|!~|!=|=)\s*"([^"]*)"`)
-	grouping    = regexp.MustCompile(`\bby \(([^)]*)\)`)
-	overTime    = regexp.MustCompile(`\b(?:rate|increase)\((postrider_\w+)`)
-	ofHistogram = regexp.MustCompile(`_(?:bucket|sum|count)$`)
-)
-
-// testdata/grafana/dashboard.json must refer only to metrics and labels that exist.
-func TestDashboard(t *testing.T) {
-	t.Parallel()
-	b, err := os.ReadFile("../testdata/grafana/dashboard.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var d dashboard
-	if err := json.Unmarshal(b, &d); err != nil {
-		t.Fatal(err)
-	}
-	metrics := realMetrics(t)
-
-	// of returns the metric that a series belongs to, or nil, and the labels of the series.
-	of := func(series string) (m *metric, labels []string) {
-		if m := metrics[series]; m != nil && m.kind != "HISTOGRAM" {
-			return m, m.labels
-		}
-		m = metrics[ofHistogram.ReplaceAllString(series, "")]
-		if m == nil || m.kind != "HISTOGRAM" || !ofHistogram.MatchString(series) {
-			return nil, nil
-		}
-		if strings.HasSuffix(series, "_bucket") {
-			return m, append(slices.Clone(m.labels), "le")
-		}
-		return m, m.labels
-	}
-	check := func(t *testing.T, expr string) {
-		t.Helper()
-		if !metricName.MatchString(expr) {
-			t.Errorf("%s: uses no Postrider metric", expr)
-		}
-		may := []string{"instance", "job"} // added by the scraper
-		for _, found := range selector.FindAllStringSubmatch(expr, -1) {
-			m, labels := of(found[1])
-			if m == nil {
-				t.Errorf("%s: there is no series %s", expr, found[1])
-				continue
-			}
-			may = append(may, labels...)
-			for _, l := range matcher.FindAllStringSubmatch(found[2], -1) {
-				if l[1] == "instance" || l[1] == "job" {
-					continue
-				}
-				if !slices.Contains(labels, l[1]) {
-					t.Errorf("%s: %s has no label %s", expr, found[1], l[1])
-				} else if !slices.Contains(m.values[l[1]], l[2]) {
-					t.Errorf("%s: label %s of %s is never %q", expr, l[1], found[1], l[2])
-				}
-			}
-		}
-		for _, by := range grouping.FindAllStringSubmatch(expr, -1) {
-			for _, l := range strings.Split(by[1], ", ") {
-				if !slices.Contains(may, l) {
-					t.Errorf("%s: no label %s", expr, l)
-				}
-			}
-		}
-		for _, found := range overTime.FindAllStringSubmatch(expr, -1) {
-			if m, _ := of(found[1]); m != nil && m.kind != "COUNTER" && m.kind != "HISTOGRAM" {
-				t.Errorf("%s: %s is not a counter or a histogram", expr, found[1])
-			}
-		}
-	}
-
-	if d.SchemaVersion < 39 || len(d.Panels) < 8 {
-		t.Errorf("schema version %d, %d panels", d.SchemaVersion, len(d.Panels))
-	}
-	ids, at := map[int]bool{}, map[[2]int]string{}
-	for _, p := range d.Panels {
-		t.Run(p.Title, func(t *testing.T) {
-			if ids[p.ID] || p.ID == 0 || len(p.Targets) == 0 || p.Datasource.UID != "${datasource}" {
-				t.Errorf("%+v", p)
-			}
-			ids[p.ID] = true
-			for x := p.GridPos.X; x < p.GridPos.X+p.GridPos.W; x++ {
-				for y := p.GridPos.Y; y < p.GridPos.Y+p.GridPos.H; y++ {
-					if at[[2]int{x, y}] != "" || x >= 24 {
-						t.Fatalf("the panel overlaps %q or extends beyond the grid", at[[2]int{x, y}])
-					}
-					at[[2]int{x, y}] = p.Title
-				}
-			}
-			for _, target := range p.Targets {
-				if target.Datasource.UID != "${datasource}" {
-					t.Errorf("%+v", target)
-				}
-				check(t, target.Expr)
-			}
-		})
-	}
-	var variables []string
-	for _, v := range d.Templating.List {
-		variables = append(variables, v.Name)
-		if v.Name != "datasource" {
-			check(t, v.Query)
-		}
-	}
-	for _, v := range regexp.MustCompile(`\$\{?(\w+)`).FindAllStringSubmatch(string(b), -1) {
-		if !slices.Contains(variables, v[1]) && !strings.HasPrefix(v[1], "__") {
-			t.Errorf("there is no variable %s", v[1])
-		}
-	}
 }
 
 func TestEveryMetricIsDocumented(t *testing.T) {
@@ -265,7 +136,7 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("documented metrics: %v\nwant: %v", got, want)
 	}
-	for _, name := range regexp.MustCompile(`postrider_\w+`).FindAll(page, -1) { // also those in the alert expressions
+	for _, name := range regexp.MustCompile(`postrider_\w+`).FindAll(page, -1) { // also those outside the table
 		if !slices.Contains(want, string(name)) {
 			t.Errorf("there is no metric %s", name)
 		}

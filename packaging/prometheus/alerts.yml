@@ -1,0 +1,249 @@
+# Prometheus alert rules for Postrider. monitoring.md in the manual has a scrape configuration. Each runbook annotation is a
+# path within the manual: docs/ in the source tree, or /usr/share/doc/postrider/docs/ after installing the package.
+#
+# Two patterns recur:
+#
+# - A timestamp gauge is 0 if nothing is waiting, so "> 0" filters it before it is subtracted from time().
+# - A node and its separate relay both export the outbox and store metrics of their database. Only the node exports
+#   postrider_inputs_refused, so "and postrider_inputs_refused" selects the node's series, whatever that gauge's value is.
+#
+# After a change, run: promtool test rules alerts_test.yml
+
+groups:
+  - name: postrider-processes
+    rules:
+      - alert: PostriderDown
+        expr: up{job=~"postrider.*"} == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A process is down
+          description: Prometheus cannot scrape {{ $labels.instance }}, so no other alert can fire for it.
+          runbook: troubleshooting.md#a-process-is-down
+
+      # 256 MiB is four times the default --min-free-disk. If you raise that flag, raise the threshold here and in the next rule.
+      - alert: PostriderLowDisk
+        expr: |
+          postrider_store_free_bytes < 256 * 1024 * 1024
+          and (postrider_inputs_refused or postrider_fold_connected)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Disk space is low
+          description: The database's disk on {{ $labels.instance }} has {{ $value | humanize1024 }}B free.
+          runbook: troubleshooting.md#disk-space-is-low
+
+      - alert: PostriderDiskFillingUp
+        expr: |
+          predict_linear(postrider_store_free_bytes[6h], 24 * 3600) < 256 * 1024 * 1024
+          and deriv(postrider_store_free_bytes[6h]) < 0
+          and (postrider_inputs_refused or postrider_fold_connected)
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk is filling up
+          description: At the current rate, the database's disk on {{ $labels.instance }} will be almost full within a day.
+          runbook: troubleshooting.md#disk-space-is-low
+
+  - name: postrider-runs
+    rules:
+      - alert: PostriderInputsRefused
+        expr: postrider_inputs_refused == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Inputs are refused
+          description: The node {{ $labels.instance }} has reached its limit on disk space, WAL size or pending records.
+          runbook: troubleshooting.md#inputs-are-refused
+
+      - alert: PostriderDatabaseDamaged
+        expr: postrider_damaged_branches > 0 and postrider_inputs_refused
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The database is damaged
+          description: "Damaged branches on {{ $labels.instance }}: {{ $value }}."
+          runbook: troubleshooting.md#the-database-is-damaged
+
+      - alert: PostriderRunsPaused
+        expr: postrider_runs{status="paused"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Runs are paused
+          description: "Paused runs on {{ $labels.instance }}: {{ $value }}. They take no steps until an operator acts."
+          runbook: troubleshooting.md#a-run-is-paused
+
+      - alert: PostriderDeadInputs
+        expr: postrider_inbox_dead > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Inputs are dead letters
+          description: "Inputs that {{ $labels.instance }} could not process: {{ $value }}. Requeue or drop them."
+          runbook: troubleshooting.md#there-are-dead-letters
+
+      - alert: PostriderAgentUnavailable
+        expr: postrider_agent_outage == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: An agent is unavailable
+          description: The service of agent {{ $labels.agent }} on {{ $labels.instance }} is unavailable, so its runs wait.
+          runbook: troubleshooting.md#an-agent-is-unavailable
+
+  - name: postrider-calls
+    rules:
+      - alert: PostriderCallsUncertain
+        expr: postrider_calls{status="uncertain"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Calls are uncertain
+          description: "Calls with an unknown outcome on {{ $labels.instance }}: {{ $value }}. Resolve or retry them."
+          runbook: troubleshooting.md#a-call-is-uncertain
+
+      # This uses the age, because on a busy node the count may never reach 0 although every call is approved promptly.
+      - alert: PostriderApprovalOverdue
+        expr: time() - (postrider_calls_oldest_timestamp_seconds{status="awaiting_approval"} > 0) > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A call is waiting for approval
+          description: The oldest call awaiting approval on {{ $labels.instance }} is {{ $value | humanizeDuration }} old.
+          runbook: troubleshooting.md#a-call-is-waiting-for-approval
+
+      - alert: PostriderToolUnreachable
+        expr: postrider_tool_outage == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A tool is unreachable
+          description: The node {{ $labels.instance }} cannot reach the tool {{ $labels.tool }}, so its calls wait.
+          runbook: troubleshooting.md#a-tool-is-unreachable
+
+  - name: postrider-outbox
+    rules:
+      # One alert per node, because a broker outage affects all its tenants. Raise the threshold for nodes that are often offline.
+      - alert: PostriderRelayLag
+        expr: |
+          time() - min without (tenant) (postrider_outbox_oldest_pending_timestamp_seconds > 0) > 600
+          and postrider_inputs_refused
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Records are not reaching the broker
+          description: The oldest pending record on {{ $labels.instance }} is {{ $value | humanizeDuration }} old.
+          runbook: troubleshooting.md#records-stay-pending
+
+      - alert: PostriderDeadRecords
+        expr: postrider_outbox_dead_records > 0 and postrider_inputs_refused
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Records are dead letters
+          description: "Records of {{ $labels.instance }} that the broker rejected: {{ $value }}. Requeue or drop them."
+          runbook: troubleshooting.md#there-are-dead-letters
+
+      - alert: PostriderCommandsUnreceipted
+        expr: postrider_outbox_unreceipted_records > 0 and postrider_inputs_refused
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Another node is not confirming commands
+          description: "Commands of {{ $labels.instance }} without a receipt after --receipt-timeout: {{ $value }}."
+          runbook: troubleshooting.md#commands-do-not-reach-another-node
+
+      - alert: PostriderFoldBehind
+        expr: |
+          time() - (postrider_outbox_fold_oldest_unconfirmed_timestamp_seconds > 0) > 3600
+          and ignoring (fold) postrider_inputs_refused
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A fold is behind
+          description: The fold {{ $labels.fold }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}.
+          runbook: troubleshooting.md#a-fold-is-behind
+
+      - alert: PostriderFoldRetentionRisk
+        expr: postrider_outbox_fold_retention_risk > 0 and ignoring (fold) postrider_inputs_refused
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A fold may lose events to retention
+          description: >-
+            Retention on {{ $labels.instance }} {{ if eq $value 2.0 }}has deleted{{ else }}will delete{{ end }}
+            records that the fold {{ $labels.fold }} has not confirmed.
+          runbook: troubleshooting.md#a-fold-is-behind
+
+  - name: postrider-folds
+    rules:
+      - alert: PostriderFoldGaps
+        expr: postrider_fold_incomplete_runs + postrider_fold_undelivered_events + postrider_fold_silent_nodes > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A fold may lack events
+          description: The fold {{ $labels.instance }} has incomplete runs, undelivered events or silent nodes.
+          runbook: troubleshooting.md#events-are-missing-at-the-fold
+
+      # increase() misses conflicts that were counted before a fold's first scrape. The second line covers those.
+      - alert: PostriderFoldConflicts
+        expr: |
+          increase(postrider_fold_conflicts_total[1h]) > 0
+          or (postrider_fold_conflicts_total > 0 unless last_over_time(postrider_fold_conflicts_total[1d] offset 1h))
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A fold has conflicting events
+          description: In the last hour, the fold {{ $labels.instance }} received different events under the same key.
+          runbook: troubleshooting.md#the-fold-reports-conflicts
+
+      - alert: PostriderPostgresLag
+        expr: time() - (postrider_postgres_oldest_pending_timestamp_seconds > 0) > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: PostgreSQL is behind
+          description: PostgreSQL is {{ $value | humanizeDuration }} behind the fold {{ $labels.instance }}.
+          runbook: troubleshooting.md#postgresql-is-behind
+
+      # The delay leaves time to restart the old fold after moving its partitions.
+      - alert: PostriderPostgresFenced
+        expr: postrider_postgres_fenced_partitions > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Two folds claim the same partitions
+          description: "Partitions of {{ $labels.instance }} that another fold has taken over: {{ $value }}."
+          runbook: troubleshooting.md#two-folds-claim-the-same-partitions
+
+      - alert: PostriderPostgresMissingEvents
+        expr: postrider_postgres_missing_events > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: PostgreSQL lacks pruned events
+          description: "Events that the fold {{ $labels.instance }} has pruned and PostgreSQL lacks: {{ $value }}."
+          runbook: troubleshooting.md#postgresql-lacks-pruned-events

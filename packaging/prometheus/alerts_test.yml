@@ -1,0 +1,524 @@
+# Unit tests of alerts.yml: promtool test rules alerts_test.yml
+#
+# The clock starts at Unix time 0, and series have one sample a minute. An entry without exp_alerts expects no alert.
+# edge:8421 is the separate relay of the node edge:8420, and exports the same outbox and store metrics.
+
+rule_files:
+  - alerts.yml
+
+evaluation_interval: 1m
+
+tests:
+  - name: only Postrider jobs count as down, and a restart does not
+    interval: 1m
+    input_series:
+      - series: up{job="postrider", instance="edge:8420"}
+        values: 1 0 0 1x6 0x9 1
+      - series: up{job="other", instance="web"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: PostriderDown, eval_time: 2m} # a restart
+      - {alertname: PostriderDown, eval_time: 14m}
+      - alertname: PostriderDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: postrider, instance: "edge:8420"}
+            exp_annotations:
+              summary: A process is down
+              description: Prometheus cannot scrape edge:8420, so no other alert can fire for it.
+              runbook: troubleshooting.md#a-process-is-down
+      - {alertname: PostriderDown, eval_time: 20m}
+
+  - name: low disk fires before inputs are refused, once for a node and its relay
+    interval: 1m
+    input_series:
+      - series: postrider_store_free_bytes{instance="edge:8420"} # 320 MiB, less 32 MiB a minute
+        values: 335544320-33554432x9 1073741824
+      - series: postrider_store_free_bytes{instance="edge:8421"}
+        values: 335544320-33554432x9 1073741824
+      - series: postrider_inputs_refused{instance="edge:8420"} # 1 below 64 MiB
+        values: 0x8 1 0
+    alert_rule_test:
+      - {alertname: PostriderLowDisk, eval_time: 2m} # 256 MiB
+      - {alertname: PostriderLowDisk, eval_time: 3m}
+      - alertname: PostriderLowDisk
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "edge:8420"}
+            exp_annotations:
+              summary: Disk space is low
+              description: The database's disk on edge:8420 has 192MiB free.
+              runbook: troubleshooting.md#disk-space-is-low
+      - {alertname: PostriderInputsRefused, eval_time: 4m}
+      - {alertname: PostriderLowDisk, eval_time: 10m}
+
+  - name: low disk covers folds, but not a file system that reports no size
+    interval: 1m
+    input_series:
+      - series: postrider_store_free_bytes{instance="hub:8422"}
+        values: 104857600x5
+      - series: postrider_fold_connected{instance="hub:8422"}
+        values: 0x5
+      - series: postrider_store_free_bytes{instance="edge:8420"}
+        values: Inf Inf Inf Inf Inf Inf
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x5
+    alert_rule_test:
+      - alertname: PostriderLowDisk
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "hub:8422"}
+            exp_annotations:
+              summary: Disk space is low
+              description: The database's disk on hub:8422 has 100MiB free.
+              runbook: troubleshooting.md#disk-space-is-low
+
+  - name: a disk is filling up only if it shrinks fast enough
+    interval: 1m
+    input_series:
+      - series: postrider_store_free_bytes{instance="edge:8420"} # full in 17 hours
+        values: 10e9-10e6x120
+      - series: postrider_store_free_bytes{instance="edge:8421"}
+        values: 10e9-10e6x120
+      - series: postrider_store_free_bytes{instance="slow"} # full in a week
+        values: 10e9-1e6x120
+      - series: postrider_store_free_bytes{instance="small"} # low, but level
+        values: 200e6x120
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x120
+      - series: postrider_inputs_refused{instance="slow"}
+        values: 0x120
+      - series: postrider_inputs_refused{instance="small"}
+        values: 0x120
+    alert_rule_test:
+      - {alertname: PostriderDiskFillingUp, eval_time: 55m}
+      - alertname: PostriderDiskFillingUp
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420"}
+            exp_annotations:
+              summary: The disk is filling up
+              description: At the current rate, the database's disk on edge:8420 will be almost full within a day.
+              runbook: troubleshooting.md#disk-space-is-low
+
+  - name: inputs are refused
+    interval: 1m
+    input_series:
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0 1 0 1 1 0
+    alert_rule_test:
+      - {alertname: PostriderInputsRefused, eval_time: 1m} # a single scrape
+      - alertname: PostriderInputsRefused
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "edge:8420"}
+            exp_annotations:
+              summary: Inputs are refused
+              description: The node edge:8420 has reached its limit on disk space, WAL size or pending records.
+              runbook: troubleshooting.md#inputs-are-refused
+      - {alertname: PostriderInputsRefused, eval_time: 5m}
+
+  - name: damage fires once for a node and its relay
+    interval: 1m
+    input_series:
+      - series: postrider_damaged_branches{instance="edge:8420"}
+        values: 0x4 2x4 0
+      - series: postrider_damaged_branches{instance="edge:8421"}
+        values: 0x4 2x4 0
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x10
+    alert_rule_test:
+      - {alertname: PostriderDatabaseDamaged, eval_time: 4m}
+      - alertname: PostriderDatabaseDamaged
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "edge:8420"}
+            exp_annotations:
+              summary: The database is damaged
+              description: "Damaged branches on edge:8420: 2."
+              runbook: troubleshooting.md#the-database-is-damaged
+      - {alertname: PostriderDatabaseDamaged, eval_time: 10m}
+
+  - name: only paused runs count
+    interval: 1m
+    input_series:
+      - series: postrider_runs{instance="edge:8420", status="paused"}
+        values: 0x9 2x9 0
+      - series: postrider_runs{instance="edge:8420", status="idle"}
+        values: 7x20
+    alert_rule_test:
+      - {alertname: PostriderRunsPaused, eval_time: 9m}
+      - {alertname: PostriderRunsPaused, eval_time: 14m} # not yet for 5 minutes
+      - alertname: PostriderRunsPaused
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420", status: paused}
+            exp_annotations:
+              summary: Runs are paused
+              description: "Paused runs on edge:8420: 2. They take no steps until an operator acts."
+              runbook: troubleshooting.md#a-run-is-paused
+      - {alertname: PostriderRunsPaused, eval_time: 20m}
+
+  - name: dead inputs and dead records fire separately, once for a node and its relay
+    interval: 1m
+    input_series:
+      - series: postrider_inbox_dead{instance="edge:8420"}
+        values: 0x9 1x9 0
+      - series: postrider_outbox_dead_records{instance="edge:8420"}
+        values: 0x9 3x9 0
+      - series: postrider_outbox_dead_records{instance="edge:8421"}
+        values: 0x9 3x9 0
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: PostriderDeadInputs, eval_time: 14m}
+      - {alertname: PostriderDeadRecords, eval_time: 14m}
+      - alertname: PostriderDeadInputs
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420"}
+            exp_annotations:
+              summary: Inputs are dead letters
+              description: "Inputs that edge:8420 could not process: 1. Requeue or drop them."
+              runbook: troubleshooting.md#there-are-dead-letters
+      - alertname: PostriderDeadRecords
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420"}
+            exp_annotations:
+              summary: Records are dead letters
+              description: "Records of edge:8420 that the broker rejected: 3. Requeue or drop them."
+              runbook: troubleshooting.md#there-are-dead-letters
+      - {alertname: PostriderDeadInputs, eval_time: 20m}
+      - {alertname: PostriderDeadRecords, eval_time: 20m}
+
+  - name: an outage names its agent
+    interval: 1m
+    input_series:
+      - series: postrider_agent_outage{instance="edge:8420", agent="billing"}
+        values: 0x9 1x9 0
+      - series: postrider_agent_outage{instance="edge:8420", agent="counter"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: PostriderAgentUnavailable, eval_time: 9m}
+      - {alertname: PostriderAgentUnavailable, eval_time: 14m} # not yet for 5 minutes
+      - alertname: PostriderAgentUnavailable
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420", agent: billing}
+            exp_annotations:
+              summary: An agent is unavailable
+              description: The service of agent billing on edge:8420 is unavailable, so its runs wait.
+              runbook: troubleshooting.md#an-agent-is-unavailable
+      - {alertname: PostriderAgentUnavailable, eval_time: 20m}
+
+  - name: only uncertain calls count
+    interval: 1m
+    input_series:
+      - series: postrider_calls{instance="edge:8420", status="uncertain"}
+        values: 0x9 1x9 0
+      - series: postrider_calls{instance="edge:8420", status="started"}
+        values: 4x20
+      - series: postrider_calls{instance="edge:8420", status="awaiting_approval"}
+        values: 2x20
+    alert_rule_test:
+      - {alertname: PostriderCallsUncertain, eval_time: 9m}
+      - {alertname: PostriderCallsUncertain, eval_time: 14m} # not yet for 5 minutes
+      - alertname: PostriderCallsUncertain
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420", status: uncertain}
+            exp_annotations:
+              summary: Calls are uncertain
+              description: "Calls with an unknown outcome on edge:8420: 1. Resolve or retry them."
+              runbook: troubleshooting.md#a-call-is-uncertain
+      - {alertname: PostriderCallsUncertain, eval_time: 20m}
+
+  - name: an approval is overdue after an hour
+    interval: 1m
+    input_series:
+      - series: postrider_calls_oldest_timestamp_seconds{instance="edge:8420", status="awaiting_approval"}
+        values: 0 60x78 0
+      - series: postrider_calls_oldest_timestamp_seconds{instance="edge:8420", status="pending"}
+        values: 0 60x80
+      - series: postrider_calls_oldest_timestamp_seconds{instance="idle", status="awaiting_approval"} # no call is waiting
+        values: 0x80
+      - series: postrider_calls_oldest_timestamp_seconds{instance="busy", status="awaiting_approval"} # calls are approved within a minute
+        values: 0 1+60x80
+    alert_rule_test:
+      - {alertname: PostriderApprovalOverdue, eval_time: 66m}
+      - alertname: PostriderApprovalOverdue
+        eval_time: 67m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420", status: awaiting_approval}
+            exp_annotations:
+              summary: A call is waiting for approval
+              description: The oldest call awaiting approval on edge:8420 is 1h 6m 0s old.
+              runbook: troubleshooting.md#a-call-is-waiting-for-approval
+      - {alertname: PostriderApprovalOverdue, eval_time: 80m}
+
+  - name: an outage names its tool
+    interval: 1m
+    input_series:
+      - series: postrider_tool_outage{instance="edge:8420", tool="pay"}
+        values: 0x9 1x9 0
+      - series: postrider_tool_outage{instance="edge:8420", tool="files.*"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: PostriderToolUnreachable, eval_time: 9m}
+      - {alertname: PostriderToolUnreachable, eval_time: 14m} # not yet for 5 minutes
+      - alertname: PostriderToolUnreachable
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420", tool: pay}
+            exp_annotations:
+              summary: A tool is unreachable
+              description: The node edge:8420 cannot reach the tool pay, so its calls wait.
+              runbook: troubleshooting.md#a-tool-is-unreachable
+      - {alertname: PostriderToolUnreachable, eval_time: 20m}
+
+  - name: relay lag fires once per node, with the age of its oldest record
+    interval: 1m
+    input_series:
+      - series: postrider_outbox_oldest_pending_timestamp_seconds{instance="edge:8420", tenant="a"}
+        values: 0 60x28 0
+      - series: postrider_outbox_oldest_pending_timestamp_seconds{instance="edge:8420", tenant="b"}
+        values: 0 0 120x27 0
+      - series: postrider_outbox_oldest_pending_timestamp_seconds{instance="edge:8420", tenant="c"} # must not hide the other tenants
+        values: 0x30
+      - series: postrider_outbox_oldest_pending_timestamp_seconds{instance="edge:8421", tenant="a"}
+        values: 0 60x28 0
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x30
+    alert_rule_test:
+      - {alertname: PostriderRelayLag, eval_time: 16m}
+      - alertname: PostriderRelayLag
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420"}
+            exp_annotations:
+              summary: Records are not reaching the broker
+              description: The oldest pending record on edge:8420 is 16m 0s old.
+              runbook: troubleshooting.md#records-stay-pending
+      - {alertname: PostriderRelayLag, eval_time: 30m}
+
+  - name: an empty or moving outbox has no relay lag
+    interval: 1m
+    input_series:
+      - series: postrider_outbox_oldest_pending_timestamp_seconds{instance="idle", tenant="a"}
+        values: 0x30
+      - series: postrider_outbox_oldest_pending_timestamp_seconds{instance="busy", tenant="a"}
+        values: 0 1+60x30
+      - series: postrider_inputs_refused{instance="idle"}
+        values: 0x30
+      - series: postrider_inputs_refused{instance="busy"}
+        values: 0x30
+    alert_rule_test:
+      - {alertname: PostriderRelayLag, eval_time: 30m}
+
+  - name: unreceipted commands fire once for a node and its relay
+    interval: 1m
+    input_series:
+      - series: postrider_outbox_unreceipted_records{instance="edge:8420"}
+        values: 0x9 4x9 0
+      - series: postrider_outbox_unreceipted_records{instance="edge:8421"}
+        values: 0x9 4x9 0
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: PostriderCommandsUnreceipted, eval_time: 9m}
+      - {alertname: PostriderCommandsUnreceipted, eval_time: 14m} # not yet for 5 minutes
+      - alertname: PostriderCommandsUnreceipted
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420"}
+            exp_annotations:
+              summary: Another node is not confirming commands
+              description: "Commands of edge:8420 without a receipt after --receipt-timeout: 4."
+              runbook: troubleshooting.md#commands-do-not-reach-another-node
+      - {alertname: PostriderCommandsUnreceipted, eval_time: 20m}
+
+  - name: a fold is behind after an hour
+    interval: 1m
+    input_series:
+      - series: postrider_outbox_fold_oldest_unconfirmed_timestamp_seconds{instance="edge:8420", fold="east"}
+        values: 0 60x78 0
+      - series: postrider_outbox_fold_oldest_unconfirmed_timestamp_seconds{instance="edge:8421", fold="east"}
+        values: 0 60x78 0
+      - series: postrider_outbox_fold_oldest_unconfirmed_timestamp_seconds{instance="edge:8420", fold="west"} # has confirmed everything
+        values: 0x80
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x80
+    alert_rule_test:
+      - {alertname: PostriderFoldBehind, eval_time: 66m}
+      - alertname: PostriderFoldBehind
+        eval_time: 67m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420", fold: east}
+            exp_annotations:
+              summary: A fold is behind
+              description: The fold east is 1h 6m 0s behind edge:8420.
+              runbook: troubleshooting.md#a-fold-is-behind
+      - {alertname: PostriderFoldBehind, eval_time: 80m}
+
+  - name: retention risk says whether records were deleted
+    interval: 1m
+    input_series:
+      - series: postrider_outbox_fold_retention_risk{instance="edge:8420", fold="east"}
+        values: 0x9 1x9 2x9 0
+      - series: postrider_outbox_fold_retention_risk{instance="edge:8421", fold="east"}
+        values: 0x9 1x9 2x9 0
+      - series: postrider_outbox_fold_retention_risk{instance="edge:8420", fold="west"}
+        values: 0x30
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x30
+    alert_rule_test:
+      - {alertname: PostriderFoldRetentionRisk, eval_time: 14m}
+      - alertname: PostriderFoldRetentionRisk
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "edge:8420", fold: east}
+            exp_annotations:
+              summary: A fold may lose events to retention
+              description: Retention on edge:8420 will delete records that the fold east has not confirmed.
+              runbook: troubleshooting.md#a-fold-is-behind
+      - alertname: PostriderFoldRetentionRisk
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "edge:8420", fold: east}
+            exp_annotations:
+              summary: A fold may lose events to retention
+              description: Retention on edge:8420 has deleted records that the fold east has not confirmed.
+              runbook: troubleshooting.md#a-fold-is-behind
+      - {alertname: PostriderFoldRetentionRisk, eval_time: 30m}
+
+  - name: each kind of gap fires on its own
+    interval: 1m
+    input_series:
+      - series: postrider_fold_incomplete_runs{instance="hub:8422"}
+        values: 0x14 2x14 0x40
+      - series: postrider_fold_undelivered_events{instance="hub:8422"}
+        values: 0x34 1x14 0x20
+      - series: postrider_fold_silent_nodes{instance="hub:8422"}
+        values: 0x54 1x14 0
+    alert_rule_test:
+      - {alertname: PostriderFoldGaps, eval_time: 14m}
+      - {alertname: PostriderFoldGaps, eval_time: 24m}
+      - alertname: PostriderFoldGaps
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "hub:8422"}
+            exp_annotations:
+              summary: A fold may lack events
+              description: The fold hub:8422 has incomplete runs, undelivered events or silent nodes.
+              runbook: troubleshooting.md#events-are-missing-at-the-fold
+      - alertname: PostriderFoldGaps
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "hub:8422"}
+            exp_annotations:
+              summary: A fold may lack events
+              description: The fold hub:8422 has incomplete runs, undelivered events or silent nodes.
+              runbook: troubleshooting.md#events-are-missing-at-the-fold
+      - alertname: PostriderFoldGaps
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "hub:8422"}
+            exp_annotations:
+              summary: A fold may lack events
+              description: The fold hub:8422 has incomplete runs, undelivered events or silent nodes.
+              runbook: troubleshooting.md#events-are-missing-at-the-fold
+      - {alertname: PostriderFoldGaps, eval_time: 70m}
+
+  - name: a conflict fires for an hour, and a restart does not fire
+    interval: 1m
+    input_series:
+      - series: postrider_fold_conflicts_total{instance="hub:8422"}
+        values: 0x89 1x89 0x20
+    alert_rule_test:
+      - {alertname: PostriderFoldConflicts, eval_time: 30m} # the counter starts at 0
+      - alertname: PostriderFoldConflicts
+        eval_time: 91m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "hub:8422"}
+            exp_annotations:
+              summary: A fold has conflicting events
+              description: In the last hour, the fold hub:8422 received different events under the same key.
+              runbook: troubleshooting.md#the-fold-reports-conflicts
+      - {alertname: PostriderFoldConflicts, eval_time: 155m}
+      - {alertname: PostriderFoldConflicts, eval_time: 185m} # the counter was reset
+
+  - name: a conflict before the first scrape fires, and a gap in the scrapes does not
+    interval: 1m
+    input_series:
+      - series: postrider_fold_conflicts_total{instance="hub:8422"}
+        values: _x10 1x79 stale _x19 1x90
+    alert_rule_test:
+      - alertname: PostriderFoldConflicts
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "hub:8422"}
+            exp_annotations:
+              summary: A fold has conflicting events
+              description: In the last hour, the fold hub:8422 received different events under the same key.
+              runbook: troubleshooting.md#the-fold-reports-conflicts
+      - {alertname: PostriderFoldConflicts, eval_time: 75m}
+      - {alertname: PostriderFoldConflicts, eval_time: 160m} # an hour after the gap
+
+  - name: PostgreSQL lags only while an old change is pending
+    interval: 1m
+    input_series:
+      - series: postrider_postgres_oldest_pending_timestamp_seconds{instance="hub:8422"}
+        values: 0 60x28 0
+      - series: postrider_postgres_oldest_pending_timestamp_seconds{instance="idle"}
+        values: 0x30
+      - series: postrider_postgres_oldest_pending_timestamp_seconds{instance="busy"}
+        values: 0 1+60x30
+    alert_rule_test:
+      - {alertname: PostriderPostgresLag, eval_time: 16m}
+      - alertname: PostriderPostgresLag
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "hub:8422"}
+            exp_annotations:
+              summary: PostgreSQL is behind
+              description: PostgreSQL is 16m 0s behind the fold hub:8422.
+              runbook: troubleshooting.md#postgresql-is-behind
+      - {alertname: PostriderPostgresLag, eval_time: 30m}
+
+  - name: fenced partitions fire unless the fold is restarted in time
+    interval: 1m
+    input_series:
+      - series: postrider_postgres_fenced_partitions{instance="hub:8422"}
+        values: 0x19 8x19 0
+      - series: postrider_postgres_fenced_partitions{instance="moved"}
+        values: 0x24 8x9 0x5
+    alert_rule_test:
+      - {alertname: PostriderPostgresFenced, eval_time: 34m}
+      - alertname: PostriderPostgresFenced
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "hub:8422"}
+            exp_annotations:
+              summary: Two folds claim the same partitions
+              description: "Partitions of hub:8422 that another fold has taken over: 8."
+              runbook: troubleshooting.md#two-folds-claim-the-same-partitions
+      - {alertname: PostriderPostgresFenced, eval_time: 40m}
+
+  - name: PostgreSQL lacks pruned events
+    interval: 1m
+    input_series:
+      - series: postrider_postgres_missing_events{instance="hub:8422"}
+        values: 0x9 12x9 0
+    alert_rule_test:
+      - {alertname: PostriderPostgresMissingEvents, eval_time: 9m}
+      - {alertname: PostriderPostgresMissingEvents, eval_time: 14m} # not yet for 5 minutes
+      - alertname: PostriderPostgresMissingEvents
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "hub:8422"}
+            exp_annotations:
+              summary: PostgreSQL lacks pruned events
+              description: "Events that the fold hub:8422 has pruned and PostgreSQL lacks: 12."
+              runbook: troubleshooting.md#postgresql-lacks-pruned-events
+      - {alertname: PostriderPostgresMissingEvents, eval_time: 20m}
