@@ -9,6 +9,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/retry"
+	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
 )
 
@@ -53,7 +54,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var s Subscriber
+		s := Subscriber{fold: &Fold{store: &sqlite.Store{}}}
 		s.health.loop.Beat()
 		if degraded, err := s.Health(); err != nil || degraded != "not subscribed yet" {
 			t.Errorf("%q, %v", degraded, err)
@@ -79,6 +80,9 @@ func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 		<-time.After(time.Second) // synctest's fake time
 		if _, err := s.Health(); err == nil || err.Error() != "the fold has been stalled for 1m1s" {
 			t.Errorf("%v", err)
+		}
+		if s.CheckProgress() == nil {
+			t.Error("CheckProgress does not notice the stall")
 		}
 	})
 }

@@ -67,6 +67,9 @@ func TestHealthTracksSessionProgress(t *testing.T) {
 		wantTrouble("ended with nothing to ship", "nothing shipped since 2000-01-01T00:00:25Z: closed")
 		r.health.ended(sessionResult{err: errors.New("disk is full")}, true, time.Second)
 		wantError("local failure", "nothing shipped since 2000-01-01T00:00:25Z: disk is full")
+		if err := r.CheckProgress(); err != nil {
+			t.Errorf("a local failure counts as a stall: %v", err)
+		}
 		r.health.connected(&session{})
 		wantTrouble("reconnected after the local failure", "")
 		r.health.ended(sessionResult{err: errors.New("closed")}, false, time.Second)
@@ -75,6 +78,9 @@ func TestHealthTracksSessionProgress(t *testing.T) {
 		wantTrouble("at the stall timeout", "nothing shipped")
 		<-time.After(time.Second)
 		wantError("past the stall timeout", "the relay has been stalled for 1m1s")
+		if r.CheckProgress() == nil {
+			t.Error("CheckProgress does not notice the stall")
+		}
 		r.health.supervisor.Beat()
 		wantTrouble("after a new heartbeat", "nothing shipped")
 	})
