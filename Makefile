@@ -25,8 +25,11 @@ all: build test
 # Less garbage collection in the linker and the tests saves about a tenth of the time.
 test stress race test-soak: export GOGC = 400
 
+# Records the version and the commit whatever GOFLAGS says, unless git cannot read the checkout.
+BUILDVCS = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo auto || echo false)
+
 build: # a static, stripped binary; HTTP/2 is left out because the listener serves only HTTP/1.1, also with TLS
-	CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
+	CGO_ENABLED=0 go build -buildvcs=$(BUILDVCS) -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
 
 dist: # archives, deb packages and checksums in dist/; MAINTAINER='NAME <ADDRESS>' names the packages' maintainer
 	go run ./packaging

@@ -201,7 +201,9 @@ func TestDistArchive(t *testing.T) {
 func TestDistGoInstall(t *testing.T) {
 	t.Parallel()
 	build, s := newTerminal(t), newTerminal(t)
-	build.run("git clone -q file://" + checkout(t) + " source; cd source; GOBIN=" + build.dir + "/bin go install .; cd ..; rm -rf source")
+	// GOFLAGS is replaced because it may turn off version stamping. With -trimpath, the build cache applies in any directory.
+	build.run("git clone -q file://" + checkout(t) + " source; cd source\n" +
+		"GOFLAGS=-trimpath CGO_ENABLED=0 GOBIN=" + build.dir + "/bin go install .; cd ..; rm -rf source")
 	s.path = build.dir + "/bin:" + s.path
 	s.getStarted("postrider")
 }

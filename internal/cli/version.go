@@ -18,7 +18,8 @@ func (a *app) versionCommand() *cobra.Command {
 		Long: `Print Postrider's version and commit, and the versions of Go and SQLite.
 
 The version is the commit's tag, or is made from the commit's time and hash. It ends in +dirty if there were uncommitted
-changes. Go records neither for go run or outside a git checkout; the version is then ` + untrackedVersion + `.`,
+changes. Go records neither for go run, with -buildvcs=false, or outside a git checkout. The version is then
+` + untrackedVersion + `.`,
 		Example: "  postrider version -o json",
 		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
 		RunE:    func(c *cobra.Command, _ []string) error { return a.printVersion(c) },
