@@ -66,7 +66,8 @@ var manualPaths = []string{
 
 func readManual(root string) (files, error) {
 	manual := files{}
-	return manual, manual.add(root, manualPaths...)
+	err := manual.add(root, manualPaths...)
+	return manual, err
 }
 
 // completions returns the same scripts as postrider completion.

@@ -70,7 +70,7 @@ func (s *terminal) expect(script string, texts ...string) string {
 	out := s.run(script)
 	for _, text := range texts {
 		if !strings.Contains(out, text) {
-			s.t.Errorf("the output of %s lacks %q:\n%.2000s", script, text, out)
+			s.t.Errorf("the output of %s lacks %q:\n%.500s", script, text, out)
 		}
 	}
 	return out

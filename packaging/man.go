@@ -85,4 +85,9 @@ func manPage(c *cobra.Command, version string, date time.Time) (string, error) {
 // roffEscapes keeps text literal, and ASCII characters as they are typed.
 var roffEscapes = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, `"`, `\(dq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`, "\n.", "\n\\&.")
 
-func roff(text string) string { return roffEscapes.Replace("\n" + text)[1:] }
+var notASCII = regexp.MustCompile(`[[:^ascii:]]`)
+
+func roff(text string) string {
+	escaped := roffEscapes.Replace("\n" + text)[1:]
+	return notASCII.ReplaceAllStringFunc(escaped, func(char string) string { return fmt.Sprintf(`\[u%04X]`, []rune(char)[0]) })
+}

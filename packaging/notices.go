@@ -52,7 +52,8 @@ func licenseNotices(ctx context.Context) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return out.Bytes(), writeNotice(out, "Libraries of the web console", consoleLicenses)
+	err = writeNotice(out, "Libraries of the web console", consoleLicenses)
+	return out.Bytes(), err
 }
 
 // component is a module, or Go itself.

@@ -67,7 +67,7 @@ func TestManPagesListEveryFlagAndCommand(t *testing.T) {
 
 func TestRoffKeepsTextLiteral(t *testing.T) {
 	t.Parallel()
-	if got, want := roff(".fold.db --a \\\n.x\n'y'"), "\\&.fold.db \\-\\-a \\e\n\\&.x\n\\(aqy\\(aq"; got != want {
+	if got, want := roff(".fold.db --a \\\n.x\n'y'…"), "\\&.fold.db \\-\\-a \\e\n\\&.x\n\\(aqy\\(aq\\[u2026]"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
