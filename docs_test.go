@@ -184,8 +184,8 @@ func TestDocsNameExistingCode(t *testing.T) {
 func TestDocsNameExistingCommandsAndFlags(t *testing.T) {
 	root := cli.Commands()
 	hasFlag := func(c *cobra.Command, name string) bool { return name == "help" || c.Flag(name) != nil }
-	// A command line starts a line or a code span, and continues after a backslash.
-	inPages(t, "(?m)(?:^ *|`)(?:postrider|go run \\.) ([a-z](?:\\\\\n|[^`#|\n])*)", func(page, line string) {
+	// A command line starts a line, a code span or a command substitution, and continues after a backslash.
+	inPages(t, "(?m)(?:^ *|`|sudo |\\$\\()(?:postrider|go run \\.) ([a-z](?:\\\\\n|\\$[^(\n]|[^`#|$\n])*)", func(page, line string) {
 		if page == cliReference { // its sentences also start lines with the word postrider
 			return
 		}

@@ -52,6 +52,7 @@ func TestDistDeb(t *testing.T) {
 	s.run("dpkg --install " + deb)
 	s.expect("postrider runs ls 2>&1 || true", "use sudo and --db /var/lib/postrider/postrider.db")
 	s.expect("postrider fold ls 2>&1 || true", "use sudo and --db /var/lib/postrider-fold/postrider.fold.db")
+	s.expect("postrider doctor", "use sudo and --db")
 	s.getStarted("postrider")
 	s.expect("man -w postrider postrider-fold-show", "/postrider.1.gz", "/postrider-fold-show.1.gz")
 	s.run("ls /usr/share/bash-completion/completions/postrider /usr/share/doc/postrider/THIRD_PARTY_NOTICES.txt /usr/share/postrider/*/*")
@@ -70,6 +71,7 @@ func TestDistDeb(t *testing.T) {
 	_, stop := s.startNode("setpriv --reuid postrider --regid postrider --clear-groups postrider serve --no-relay --node a --agent c=go:counter" + db)
 	s.run("postrider send c kept --wait" + db)
 	stop()
+	s.expect("mkdir new; cd new; postrider backup b"+db+"; postrider restore b 2>&1", "which the service does not use")
 	const setting, checksums = "POSTRIDER_NODE=a", "sha256sum /var/lib/postrider/*"
 	data := s.run("echo " + setting + " >>/etc/postrider/node.env; " + checksums)
 

@@ -66,8 +66,8 @@ type app struct {
 // execute runs the command that the arguments name.
 func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	c, err := root.ExecuteContextC(ctx)
-	err = hintAtService(c, inFlagTerms(err))
-	if errors.Is(err, sqlite.ErrForeign) && slices.Contains(a.fromEnv, "db") {
+	err = inFlagTerms(err)
+	if errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) && slices.Contains(a.fromEnv, "db") {
 		hint := "this database was selected by POSTRIDER_DB; use --db FILE to select another"
 		if other := hintOf(err); other != "" {
 			hint = other + "; " + hint
@@ -79,7 +79,7 @@ func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 			err = withHint(err, "%s is the run for %q; a device's name must match exactly, including case; run postrider runs ls to list the runs", run, a.deviceName)
 		}
 	}
-	return errors.Join(err, a.help.err)
+	return errors.Join(hintAtService(c, err), a.help.err)
 }
 
 // rootCommand builds the command tree and defines the global flags.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,8 +61,8 @@ func (a *app) checkStore(ctx context.Context) storeChecks {
 	folder, ferr := os.Stat(filepath.Dir(a.db))
 	switch {
 	case errors.Is(err, sqlite.ErrNotFound) && ferr == nil && folder.IsDir():
-		return skipRest("there is no database",
-			finding{"file", stateWarn, "database " + a.db + " does not exist yet", "start a node to create it, or select another with --db FILE"})
+		advice := cmp.Or(serviceDatabaseHint(a.db), "start a node to create it, or select another with --db FILE")
+		return skipRest("there is no database", finding{"file", stateWarn, "database " + a.db + " does not exist yet", advice})
 	case errors.Is(err, sqlite.ErrOlder):
 		return skipRest(closed, finding{"file", stateOK, a.db, ""}, finding{"schema", stateWarn, err.Error(), diagnosticHint(err)})
 	case errors.Is(err, sqlite.ErrNewer):

@@ -38,7 +38,7 @@ var exitStatuses = []struct {
 	{executor.ErrInvalid, exitUsage, ""},
 	{sqlite.ErrSideFile, exitUsage, "choose another name"},
 	{sqlite.ErrNotFound, exitNotFound, "create a database with postrider dev or postrider serve, or select another with --db FILE"},
-	{sqlite.ErrAccess, exitNotFound, "run the command as the database's owner or as root; even reading needs write access to the database, its side files and their directory"},
+	{sqlite.ErrAccess, exitNotFound, "even reading needs write access to the database, its side files and their directory; run the command as their owner, or fix them with chown and chmod"},
 	{sqlite.ErrForeign, exitNotFound, "select the database with --db FILE"},
 	{sqlite.ErrGone, exitNotFound, "put the file back and restart; inputs sent in the meantime are lost"},
 	{sqlite.ErrNewer, exitNotFound, "use the version of postrider that wrote the database, or a later one"},
@@ -60,7 +60,7 @@ var exitStatuses = []struct {
 	{fold.ErrOtherName, exitConflict, "omit --name, or select another database with --db FILE"},
 	{sqlite.ErrOtherNode, exitConflict, "omit --node, or select another database with --db FILE"},
 	{executor.ErrConflict, exitConflict, ""},
-	{syscall.EADDRINUSE, exitConflict, "check whether another postrider dev is running, or use --mqtt 127.0.0.1:0 to pick a free port"},
+	{syscall.EADDRINUSE, exitConflict, "check whether a broker such as Mosquitto or another postrider dev is running, or use --mqtt 127.0.0.1:0 to pick a free port"},
 	{syscall.EADDRNOTAVAIL, exitUsage, "listen on an address of this machine, such as 127.0.0.1:0"},
 	{errNoNode, exitUnreachable, ""},
 	{mqtt.ErrUnreachable, exitUnreachable, "check that the broker is running at this address"},
@@ -68,6 +68,7 @@ var exitStatuses = []struct {
 	{sqlite.ErrBusy, exitTryLater, "retry the command"},
 	{executor.ErrRefused, exitTryLater, "retry when the node is back within its limits, which are set by --min-free-disk, --max-wal and --max-backlog"},
 	{sqlite.ErrFull, exitTryLater, "free some disk space and retry"},
+	{os.ErrPermission, exitFailure, "run the command with sudo, or as a user who has access to that file"},
 	{context.DeadlineExceeded, exitTimeout, ""},
 }
 
@@ -128,6 +129,8 @@ func inFlagTerms(err error) error {
 		return tokenFileError("--admin-token-file", err)
 	case bad.Option == "TLS" && errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("--tls-cert and --tls-key: %w", err)
+	case bad.Option == "TLS" && errors.Is(err, os.ErrPermission):
+		return withHint(usagef("--tls-cert and --tls-key: %w", err), "%s", secretAccessHint)
 	case bad.Option == "TLS":
 		return withHint(usagef("--tls-cert and --tls-key: %w", err), "use a certificate and its unencrypted key, both in PEM format; the key file must have mode 0600 or 0640")
 	case bad.Option == "Listen" && errors.Is(err, syscall.EADDRINUSE):
@@ -138,7 +141,12 @@ func inFlagTerms(err error) error {
 	return &usageError{err}
 }
 
+const secretAccessHint = "give the file the group of the user who runs postrider, and mode 0640: chgrp GROUP FILE; chmod 640 FILE"
+
 func tokenFileError(flag string, err error) error {
+	if errors.Is(err, os.ErrPermission) {
+		return withHint(usagef("%s: %w", flag, err), "%s", secretAccessHint)
+	}
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%s: %w", flag, err)
 	}

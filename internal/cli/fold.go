@@ -83,7 +83,7 @@ after a restart without --postgres. Use "--postgres off" to end that.
 			}
 		}
 		o.Logger = a.Log
-		return runService(c.Context(), a, a.runFold, o)
+		return runService(c, a, a.runFold, o)
 	}
 	c.AddCommand(a.foldLs(), a.foldNodes(), a.foldEvents(), a.foldShow(), a.foldVerify(), a.foldAccept())
 	return c

@@ -48,7 +48,7 @@ node is stopped. If several relays use the same database, one is active and the 
 			return err
 		}
 		r.Logger = a.Log
-		return runService(c.Context(), a, a.runRelay, r)
+		return runService(c, a, a.runRelay, r)
 	}
 	return c
 }

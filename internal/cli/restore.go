@@ -85,6 +85,9 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 			return epoch, err
 		}
 	}
+	if hint := serviceDatabaseHint(a.db); hint != "" {
+		log.Warn("restored to a new database in the current directory, which the service does not use", "db", a.db, "hint", hint)
+	}
 	out, err := sqlite.Restore(ctx, r.File, a.db, executor.RenewRestored, o)
 	_, backupErr := os.Stat(r.File)
 	switch {

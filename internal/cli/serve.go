@@ -65,7 +65,7 @@ There are four kinds of agents:
 		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
 			return err
 		}
-		return runService(c.Context(), a, a.serve, n)
+		return runService(c, a, a.serve, n)
 	}
 	return c
 }
@@ -107,7 +107,7 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
 			return err
 		}
-		return runService(c.Context(), a, a.serve, n)
+		return runService(c, a, a.serve, n)
 	}
 	return c
 }
@@ -136,6 +136,7 @@ func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
 	if f.Agents, err = hostAgents(f.agentSpecs, f.exec, models); err != nil {
 		return err
 	}
+	a.warnAboutUnreadableScripts(slices.Concat(f.agentSpecs, f.tools.Specs))
 	n, err := node.Open(ctx, a.db, f.Options)
 	if err != nil {
 		return err

@@ -62,6 +62,9 @@ func find(command string) (path string, err error) {
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, os.ErrNotExist):
 		return "", &noProgramError{fmt.Sprintf("command %s not found", program)}
 	case errors.Is(err, os.ErrPermission):
+		if _, err := os.Stat(program); err != nil {
+			return "", &noProgramError{fmt.Sprintf("command %s: %s for one of its directories", program, errors.Unwrap(err))}
+		}
 		return "", &noProgramError{fmt.Sprintf("command %s is not executable", program)}
 	}
 	return "", &noProgramError{fmt.Sprintf("command %s: %s", program, errors.Unwrap(err))}

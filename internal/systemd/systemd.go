@@ -51,7 +51,7 @@ func (n *Notifier) Status(text string) {
 // Run reports readiness once progress returns nil. From then on it sends watchdog keep-alives only while progress returns nil, and
 // keeps the status line current. When ctx ends, it reports that the process is stopping.
 func (n *Notifier) Run(ctx context.Context, progress func() error, status func(context.Context) string) {
-	defer n.notify(daemon.SdNotifyStopping)
+	defer n.notify(daemon.SdNotifyStopping + "\nSTATUS=") // systemd would show the last status of a stopped unit
 	for progress() != nil {
 		if !retry.Sleep(ctx, startPoll) {
 			return

@@ -56,7 +56,7 @@ func TestKeepAlivesFollowProgress(t *testing.T) {
 		}
 		cancel()
 		running.Wait()
-		if last := sent[len(sent)-1]; last != "STOPPING=1" {
+		if last := sent[len(sent)-1]; last != "STOPPING=1\nSTATUS=" {
 			t.Errorf("the last notification is %q", last)
 		}
 	})

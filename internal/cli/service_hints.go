@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"postrider/internal/sqlite"
+	"postrider/internal/systemd"
+)
+
+// serviceDatabases maps the default values of --db to the databases of the units in packaging/systemd.
+var serviceDatabases = map[string]string{
+	"postrider.db":      "/var/lib/postrider/postrider.db",
+	"postrider.fold.db": "/var/lib/postrider-fold/postrider.fold.db",
+}
+
+// serviceDatabaseHint names the service's database if the services are installed, and db is a default that does not exist.
+// Otherwise it returns "".
+func serviceDatabaseHint(db string) string {
+	path, isDefault := serviceDatabases[db]
+	if !isDefault || exists(db) || !exists(filepath.Dir(path)) { // only its user and root can enter the directory
+		return ""
+	}
+	return "for the service's database, use sudo and --db " + path
+}
+
+// homePath matches a path that the units' sandbox hides.
+var homePath = regexp.MustCompile(`(^|[\s"'=:])/(home|root)/`)
+
+const homeHint = "the packaged services cannot read /home or /root; move the file to a directory such as /opt/agents"
+
+// hintAtService adapts the hint of an error to the systemd services.
+func hintAtService(c *cobra.Command, err error) error {
+	if err == nil {
+		return nil
+	}
+	code, hint := exitStatus(err)
+	hint = cmp.Or(hintOf(err), hint)
+	var more string
+	switch {
+	case code == exitNotFound && errors.Is(err, sqlite.ErrNotFound) && c.Name() != "restore": // restore may lack its backup
+		more = serviceDatabaseHint(c.Flag("db").Value.String())
+	case !systemd.Supervised():
+	case homePath.MatchString(err.Error()) && (code == exitNotFound || errors.Is(err, fs.ErrPermission)):
+		hint = homeHint
+	case code == exitUsage && !errors.Is(err, fs.ErrPermission):
+		more = "the packaged services take their flags from the POSTRIDER_ variables in /etc/postrider/node.env and fold.env"
+	}
+	if hint == "" || more == "" || strings.HasSuffix(hint, "?") {
+		return withHint(err, "%s", cmp.Or(hint, more))
+	}
+	return withHint(err, "%s; %s", hint, more)
+}
+
+// scriptPath matches an --agent or --tool value that passes a script with an absolute path to an interpreter.
+var scriptPath = regexp.MustCompile(`^[^=]+=exec:\S+ +(/[\w./+-]+\.(?:py|[cm]?js|ts|sh|rb))(?: |$)`)
+
+// warnAboutUnreadableScripts reports at startup what would otherwise fail only at the first input. It is no error, because an
+// interpreter such as ssh may look for the script elsewhere.
+func (a *app) warnAboutUnreadableScripts(specs []string) {
+	for _, spec := range specs {
+		m := scriptPath.FindStringSubmatch(spec)
+		if m == nil {
+			continue
+		}
+		switch _, err := os.Stat(m[1]); {
+		case err != nil && systemd.Supervised() && homePath.MatchString(m[1]):
+			a.Log.Warn("cannot read a script", "err", err, "hint", homeHint)
+		case err != nil:
+			a.Log.Warn("cannot read a script", "err", err)
+		}
+	}
+}
