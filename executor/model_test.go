@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -87,7 +88,7 @@ func (s *mScript) json(m *model) string {
 
 // on reports whether a position is on its run's live lineage.
 func (p *mPosition) on() bool {
-	upTo := 1 << 60
+	upTo := math.MaxInt
 	for l := p.line.run.live; l != nil; l = l.parent {
 		if l == p.line {
 			return p.step <= upTo
@@ -99,7 +100,7 @@ func (p *mPosition) on() bool {
 
 // steps lists the live lineage, from step 1.
 func (r *mRun) steps() (list []mStep) {
-	upTo := 1 << 60
+	upTo := math.MaxInt
 	for l := r.live; l != nil; l = l.parent {
 		own := l.steps[:min(len(l.steps), upTo-l.fork)]
 		list = append(slices.Clone(own), list...)
@@ -170,7 +171,7 @@ func (m *model) step(r *mRun) {
 
 func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string) {
 	old := map[*mBranch]int{} // last live step of each branch
-	upTo := 1 << 60
+	upTo := math.MaxInt
 	for l := r.live; l != nil; l = l.parent {
 		old[l] = min(upTo, l.fork+len(l.steps))
 		upTo = l.fork

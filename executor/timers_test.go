@@ -522,7 +522,7 @@ func TestNodeContinuesFromASchema1Database(t *testing.T) {
 		advanceTime(2 * time.Minute)
 		d.want(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s", "timers pr:n1/d/timers/soon 58m0s", "busy 1 58m0s")
 		advanceTime(time.Hour)
-		if got := n.value("SELECT group_concat(run_name || ' ' || input_id || ' ' || reason, ', ') FROM inbox WHERE outcome = 'dead' AND ended_us > ?", last); got != "timers pr:n1/d/timers/brief expired before its step" {
+		if got := n.value("SELECT group_concat(run_name || ' ' || input_id || ' ' || reason, ', ') FROM inbox WHERE outcome = 'dead' AND ended_us > ?", int64(last)); got != "timers pr:n1/d/timers/brief expired before its step" {
 			t.Errorf("dead letters: %s", got)
 		}
 		if got := n.show("paused"); got.Status != "paused" || got.Pending != 1 {
