@@ -49,7 +49,7 @@ func fill(t *testing.T, dir string, left int64) {
 		if err := syscall.Statfs(dir, &disk); err != nil {
 			t.Fatal(err)
 		}
-		if int64(disk.Bfree)*disk.Bsize <= left {
+		if disk.Bfree*uint64(disk.Bsize) <= uint64(left) {
 			return
 		}
 		if _, err := f.Write(block); errors.Is(err, syscall.ENOSPC) {
