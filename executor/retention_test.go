@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"postrider/executor/query"
 	"postrider/internal/record"
@@ -91,23 +92,25 @@ func TestReshipAfterRetention(t *testing.T) {
 // A running node applies retention by itself, and shrinks the file in small batches.
 func TestRunningExecutorAppliesRetention(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, singleAgent(scripted), noBackoff)
-	for i := range 60 {
-		n.send("a", "r", fmt.Sprint("in", i), `{"state": "`+strings.Repeat("x", 200_000)+`"}`)
-	}
-	n.settle()
-	n.ackPending(1000, nil)
-	pages := func() (p int) {
-		fmt.Sscan(n.value("SELECT page_count FROM pragma_page_count"), &p)
-		return p
-	}
-	had := pages()
-	n.o.KeepSteps = 2
-	n.resetCleaner()
-	n.start(t)
-	testkit.Eventually(t, "the file shrinks", func() bool { return pages() < had/4 })
-	testkit.Eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
-	n.mustBe("r", "idle", "")
+	synctest.Test(t, func(t *testing.T) { // the hundreds of paced batches take minutes of real time on an overloaded machine
+		n := newNode(t, singleAgent(scripted), noBackoff)
+		for i := range 60 {
+			n.send("a", "r", fmt.Sprint("in", i), `{"state": "`+strings.Repeat("x", 200_000)+`"}`)
+		}
+		n.settle()
+		n.ackPending(1000, nil)
+		pages := func() (p int) {
+			fmt.Sscan(n.value("SELECT page_count FROM pragma_page_count"), &p)
+			return p
+		}
+		had := pages()
+		n.o.KeepSteps = 2
+		n.resetCleaner()
+		n.start(t)
+		testkit.Eventually(t, "the file shrinks", func() bool { return pages() < had/4 })
+		testkit.Eventually(t, "the oldest step is 59", func() bool { return n.value("SELECT oldest FROM run") == "59" })
+		n.mustBe("r", "idle", "")
+	})
 }
 
 // Rewinding the sender of a command frees the command's ID, even if the consuming step was abandoned and pruned since.
