@@ -14,8 +14,10 @@ type T interface {
 	Fatalf(format string, args ...any)
 }
 
-// Eventually polls until ok returns true, and fails the test after Timeout. The interval grows from 1 ms to 25 ms, so that
-// a long wait leaves the processor to the code under test. The condition must stay true once it is reached.
+// Eventually polls until ok returns true, and fails the test after Timeout. The condition must stay true once it is reached.
+//
+// To leave the processor to the code under test, the pause grows from 1 ms to 25 ms, and later to a hundredth of the time waited.
+// After a slow check, it is as long as that check, up to half a second.
 func Eventually(t T, what string, ok func() bool) {
 	t.Helper()
 	EventuallyEvery(t, time.Millisecond, what, ok)
@@ -24,12 +26,16 @@ func Eventually(t T, what string, ok func() bool) {
 // EventuallyEvery is Eventually with a minimum interval, for a condition that is expensive to check.
 func EventuallyEvery(t T, interval time.Duration, what string, ok func() bool) {
 	t.Helper()
-	for start := time.Now(); !ok(); {
-		waited := time.Since(start)
+	for start := time.Now(); ; {
+		checked := time.Now()
+		if ok() {
+			return
+		}
+		took, waited := time.Since(checked), time.Since(start)
 		if waited > Timeout {
 			t.Fatalf("timed out after %s waiting for: %s", Timeout, what)
 		}
-		<-time.After(interval + min(waited/10, 24*time.Millisecond))
+		<-time.After(max(interval+min(waited/10, 24*time.Millisecond), waited/100, min(took, time.Second/2)))
 	}
 }
 
