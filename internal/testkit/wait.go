@@ -17,7 +17,7 @@ type T interface {
 // Eventually polls until ok returns true, and fails the test after Timeout. The condition must stay true once it is reached.
 //
 // To leave the processor to the code under test, the pause grows from 1 ms to 25 ms, and later to a hundredth of the time waited.
-// After a slow check, it is as long as that check, up to half a second.
+// If checks are slow, it grows to four times their duration, up to half a second.
 func Eventually(t T, what string, ok func() bool) {
 	t.Helper()
 	EventuallyEvery(t, time.Millisecond, what, ok)
@@ -35,7 +35,7 @@ func EventuallyEvery(t T, interval time.Duration, what string, ok func() bool) {
 		if waited > Timeout {
 			t.Fatalf("timed out after %s waiting for: %s", Timeout, what)
 		}
-		<-time.After(max(interval+min(waited/10, 24*time.Millisecond), waited/100, min(took, time.Second/2)))
+		<-time.After(max(interval+min(waited/10, 24*time.Millisecond), waited/100, min(4*took, waited, time.Second/2)))
 	}
 }
 
