@@ -2,8 +2,10 @@ package adminapi_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -15,6 +17,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/gorillamux"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"postrider/internal/testkit"
 )
@@ -23,7 +26,33 @@ import (
 var spec struct {
 	sync.Mutex // also guards validation, which is not documented as safe for concurrent use
 	doc        *openapi3.T
-	routers    []routers.Router // for the document as it is served, and with undocumented fields forbidden
+	variants   []variant // the document as it is served, and with undocumented fields forbidden
+}
+
+// variant validates exchanges against one variant of the document.
+type variant struct {
+	router routers.Router
+
+	// openapi3 compiles a schema for every value that it validates, which takes far longer than a request. So response bodies
+	// and events are validated with this compiler, which keeps its results.
+	schemas *jsonschema.Compiler
+}
+
+const documentURL = "file:///openapi.json"
+
+var escapePointer = strings.NewReplacer("~", "~0", "/", "~1", "{", "%7B", "}", "%7D").Replace
+
+// validateJSON checks text against the schema at a reference such as "#/components/schemas/Problem".
+func (v variant) validateJSON(reference string, text []byte) error {
+	schema, err := v.schemas.Compile(documentURL + reference)
+	if err != nil {
+		return err
+	}
+	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
+	if err != nil {
+		return err
+	}
+	return schema.Validate(value)
 }
 
 // client checks every response against the OpenAPI document, and also every request that succeeds.
@@ -40,7 +69,7 @@ func newClient(t *testing.T, addr string) *client {
 	t.Cleanup(c.http.CloseIdleConnections)
 	spec.Lock()
 	defer spec.Unlock()
-	if spec.routers == nil {
+	if spec.variants == nil {
 		_, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/openapi.json")
 		must(t, err)
 		var tree any
@@ -54,7 +83,12 @@ func newClient(t *testing.T, addr string) *client {
 			must(t, spec.doc.Validate(t.Context()))
 			router, err := gorillamux.NewRouter(spec.doc)
 			must(t, err)
-			spec.routers = append(spec.routers, router)
+			document, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
+			must(t, err)
+			schemas := jsonschema.NewCompiler()
+			schemas.DefaultDraft(jsonschema.Draft2020)
+			must(t, schemas.AddResource(documentURL, document))
+			spec.variants = append(spec.variants, variant{router, schemas})
 		}
 		for _, kind := range []string{"application/cloudevents+json", "application/cloudevents-batch+json"} {
 			openapi3filter.RegisterBodyDecoder(kind, openapi3filter.JSONBodyDecoder)
@@ -98,14 +132,14 @@ func (c *client) request(method, path, body string, headers ...string) *http.Req
 func validate(r *http.Request, status int, header http.Header, body []byte) (op *openapi3.Operation, err error) {
 	spec.Lock()
 	defer spec.Unlock()
-	for i := 0; i < len(spec.routers) && err == nil; i++ {
-		op, err = validateWith(spec.routers[i], r, status, header, body)
+	for i := 0; i < len(spec.variants) && err == nil; i++ {
+		op, err = spec.variants[i].validate(r, status, header, body)
 	}
 	return op, err
 }
 
-func validateWith(router routers.Router, r *http.Request, status int, header http.Header, body []byte) (*openapi3.Operation, error) {
-	route, params, err := router.FindRoute(r)
+func (v variant) validate(r *http.Request, status int, header http.Header, body []byte) (*openapi3.Operation, error) {
+	route, params, err := v.router.FindRoute(r)
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +150,14 @@ func validateWith(router routers.Router, r *http.Request, status int, header htt
 		if err := openapi3filter.ValidateRequest(context.Background(), in); err != nil {
 			return nil, err
 		}
+	}
+	if response, kind := route.Operation.Responses.Status(status), header.Get("Content-Type"); response != nil && strings.HasSuffix(kind, "json") &&
+		response.Value.Content[kind] != nil {
+		at := cmp.Or(response.Ref, fmt.Sprintf("#/paths/%s/%s/responses/%d", escapePointer(route.Path), strings.ToLower(route.Method), status))
+		if err := v.validateJSON(at+"/content/"+escapePointer(kind)+"/schema", body); err != nil {
+			return nil, err
+		}
+		o.ExcludeResponseBody = true
 	}
 	return route.Operation, openapi3filter.ValidateResponse(context.Background(),
 		&openapi3filter.ResponseValidationInput{RequestValidationInput: in, Status: status, Header: header, Body: io.NopCloser(bytes.NewReader(body)), Options: o})

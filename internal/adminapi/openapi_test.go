@@ -94,7 +94,7 @@ func TestValidatorRejectsWrongExchanges(t *testing.T) {
 		}
 	}
 	spec.Lock()
-	_, err := validateWith(spec.routers[0], d.request("GET", "/v1/runs", ""), 200, header, []byte(`{"added_later":1,`+good[1:]))
+	_, err := spec.variants[0].validate(d.request("GET", "/v1/runs", ""), 200, header, []byte(`{"added_later":1,`+good[1:]))
 	spec.Unlock()
 	if err != nil {
 		t.Errorf("the served document does not allow a new field in a response: %v", err)

@@ -2,12 +2,9 @@ package adminapi_test
 
 import (
 	"bufio"
-	"encoding/json"
 	"io"
 	"net/http"
 	"strings"
-
-	"github.com/getkin/kin-openapi/openapi3"
 )
 
 type received struct{ name, id, data string }
@@ -81,10 +78,8 @@ func (s *stream) next() received {
 		if e.name == "error" {
 			schema = "Problem"
 		}
-		var value any
-		must(s.t, json.Unmarshal([]byte(e.data), &value))
 		spec.Lock()
-		err := spec.doc.Components.Schemas[schema].Value.VisitJSON(value, openapi3.EnableJSONSchema2020())
+		err := spec.variants[1].validateJSON("#/components/schemas/"+schema, []byte(e.data))
 		spec.Unlock()
 		if err != nil || e.id == "" {
 			s.t.Fatalf("event %.500v has no ID or differs from the document: %v", e, err)
