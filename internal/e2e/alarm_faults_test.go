@@ -10,6 +10,7 @@ import (
 )
 
 func TestAlarmExampleCommands(t *testing.T) {
+	t.Parallel()
 	server := llmtest.Start(t, func(r llmtest.Request) llmtest.Reply {
 		switch last := r.Last(); {
 		case last.Role == "user" && strings.Contains(last.Content, `"code": "E17"`):
@@ -21,6 +22,5 @@ func TestAlarmExampleCommands(t *testing.T) {
 		}
 		return llmtest.Text("The bearing of p3 was too hot, so I stopped the pump.")
 	})
-	t.Setenv("MODEL_URL", server.URL)
-	followPage(t, "examples/alarm/README.md")
+	followPage(t, "examples/alarm/README.md", "MODEL_URL="+server.URL)
 }

@@ -42,9 +42,12 @@ var (
 )
 
 // followPage does what a page tells its reader to do, in one shell and in a copy of the repository. It changes only the ports,
-// because the defaults may be in use.
-func followPage(t *testing.T, page string) {
-	binary(t) // fills the build cache, so that no command of the page has to compile the dependencies
+// because the defaults may be in use. The shell also gets the variables in env.
+func followPage(t *testing.T, page string, env ...string) {
+	// Building the binary fills the build cache. With the same settings, "go run" finds every package there, although the copy
+	// has another path.
+	binary(t)
+	env = append(env, "CGO_ENABLED=0", "GOFLAGS="+strings.TrimSpace(output(t, "go", "env", "GOFLAGS"))+" -trimpath -tags=nethttpomithttp2")
 	dir := copyRepository(t)
 	text, err := os.ReadFile(filepath.Join(dir, page))
 	if err != nil {
@@ -53,7 +56,7 @@ func followPage(t *testing.T, page string) {
 	mqttAddr, httpAddr := mqtttest.Port(t), mqtttest.Port(t)
 	_, mqttPort, _ := net.SplitHostPort(mqttAddr)
 	ports := strings.NewReplacer("1883", mqttPort, "127.0.0.1:8420", httpAddr)
-	sh := startShell(t, dir, "POSTRIDER_MQTT="+mqttAddr, "POSTRIDER_LISTEN="+httpAddr, "TMPDIR="+t.TempDir())
+	sh := startShell(t, dir, append(env, "POSTRIDER_MQTT="+mqttAddr, "POSTRIDER_LISTEN="+httpAddr, "TMPDIR="+t.TempDir())...)
 
 	checked := 0
 	for _, block := range codeBlock.FindAllStringSubmatch(string(text), -1) {
