@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	runChild()
 	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
 	err := errors.Join(flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", strconv.Itoa(propertyCases)),
-		flag.Set("rapid.steps", strconv.Itoa(max(10, 30/raceDivisor))), createEmptyDatabase())
+		flag.Set("rapid.steps", strconv.Itoa(testkit.Size(30, 10))), createEmptyDatabase())
 	if err != nil {
 		panic(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -13,14 +14,15 @@ import (
 	"postrider/internal/leaktest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/testkit"
 )
 
 // rapidChecks is the number of cases per property test. The faults tag raises it.
-var rapidChecks = quickChecks
+var rapidChecks = testkit.Size(10, 4)
 
 func TestMain(m *testing.M) {
 	// Set before the flags are parsed, so that the command line overrides them; -rapid.seed=0 picks a random seed.
-	if err := errors.Join(flag.Set("rapid.checks", rapidChecks), flag.Set("rapid.seed", "1")); err != nil {
+	if err := errors.Join(flag.Set("rapid.checks", strconv.Itoa(rapidChecks)), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
 	leaktest.Main(m)

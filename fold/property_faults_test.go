@@ -4,7 +4,7 @@ package fold
 
 import "testing"
 
-func init() { rapidChecks = "100" }
+func init() { rapidChecks = 100 }
 
 // The fault suite runs only tests from its own files, so the full number of cases needs a name here.
 func TestOrderNeverMattersFull(t *testing.T) { TestOrderNeverMatters(t) }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"strconv"
 	"sync"
 	"testing"
 
@@ -36,7 +37,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
-	if err := errors.Join(flag.Set("rapid.checks", "20"), flag.Set("rapid.seed", "1")); err != nil {
+	if err := errors.Join(flag.Set("rapid.checks", strconv.Itoa(testkit.Size(20, 4))), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
 	leaktest.Main(m)

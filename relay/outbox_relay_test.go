@@ -101,7 +101,7 @@ type savedBacklog struct {
 
 func saveBacklog(t *testing.T) *savedBacklog {
 	t.Helper()
-	s := &savedBacklog{source: newNode(t), keys: someRuns(3, 4)}
+	s := &savedBacklog{source: newNode(t), keys: someRuns(3, testkit.Size(4, 2))}
 	stop := s.source.startRelay(mqtttest.Port(t), nil, relay.Options{}) // the broker is down
 	s.source.runWorkload(s.keys)
 	stop()
@@ -239,7 +239,7 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 // its goroutine. TestImportArrows in package main checks that the executor and the client do not import each other, and
 // TestNotifyOnlySignals checks that Notify does no I/O.
 func executorNeverCallsBroker(t *testing.T) {
-	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
+	n, broker, keys := newNode(t), startBroker(t), someRuns(3, testkit.Size(4, 2))
 	var calls atomic.Int64
 	checkStack := func() {
 		calls.Add(1)

@@ -319,10 +319,11 @@ func TestRekeyKeepsTheCommitOrderOfRetainedMessages(t *testing.T) {
 // Waiting for PUBACKs must not cost a round trip for each turn of a branch. The times are those of the simulated link.
 func TestSharedRetainedTopicBarelySlowsTheRelay(t *testing.T) {
 	t.Parallel()
+	steps := testkit.Size(128, 32)
 	roundTrips := func(retain bool) (trips int) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newDeviceNode(t)
-			for i := range 128 {
+			for i := range steps {
 				n.step([]string{"a", "c"}[i%2], 31, agent.Message{Topic: pump, Payload: fmt.Appendf(nil, "%03d", i), Retain: retain})
 			}
 			begin := time.Now()
@@ -334,7 +335,7 @@ func TestSharedRetainedTopicBarelySlowsTheRelay(t *testing.T) {
 	}
 	plain, shared := roundTrips(false), roundTrips(true)
 	t.Logf("%d round trips with retained messages, %d without", shared, plain)
-	if batches := 128 * 32 / 512; shared > plain+batches {
+	if batches := steps * 32 / 512; shared > plain+batches {
 		t.Errorf("want at most one more round trip for each of the %d batches", batches)
 	}
 }

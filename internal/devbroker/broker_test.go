@@ -150,8 +150,9 @@ func TestReaderThatLagsLosesNothing(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	s := subscribe(t, b.URL(), "s")
-	publish(t, dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"}), 0, 40_000)
-	expect(t, s, 0, 40_000)
+	total := testkit.Size(40_000, 10_000)
+	publish(t, dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"}), 0, total)
+	expect(t, s, 0, total)
 }
 
 func TestNothingIsLostWhileASubscriberReconnects(t *testing.T) {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -17,7 +19,12 @@ import (
 	"postrider/internal/testkit"
 )
 
-func TestMain(m *testing.M) { leaktest.Main(m) }
+func TestMain(m *testing.M) {
+	if err := flag.Set("rapid.checks", strconv.Itoa(testkit.Size(100, 20))); err != nil { // the command line overrides it
+		panic(err)
+	}
+	leaktest.Main(m)
+}
 
 // payTool lists the tool pay, with a schema, and the tools of the server files.
 const payTool = `tools:

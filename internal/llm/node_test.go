@@ -77,13 +77,14 @@ func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 		return llmtest.Calls("files_read_file", `{"path":"`+text+`"}`)
 	})
 	var sizes []int64
+	each := int64(testkit.Size(500, 100)) // turns in each half
 	for half := range int64(3) {
 		if half > 0 {
-			for range 50 {
+			for range each / 10 {
 				h.say("r", "go")
 			}
-			testkit.Eventually(t, "the model has taken 500 more turns", func() bool { return turns.Load() == 500*half })
-			if d := h.await("r", "idle", 500*half); len(d.State) > 14<<10 {
+			testkit.Eventually(t, "the model has taken the turns of this half", func() bool { return turns.Load() == each*half })
+			if d := h.await("r", "idle", each*half); len(d.State) > 14<<10 {
 				t.Fatalf("the state has %d bytes", len(d.State))
 			}
 		}
@@ -94,8 +95,8 @@ func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 		sizes = append(sizes, size)
 	}
 	first, second := sizes[1]-sizes[0], sizes[2]-sizes[1]
-	t.Logf("the database grew by %d bytes in the first 500 turns, and by %d in the next", first, second)
-	if second > first*3/2 || second > 500*6000 {
+	t.Logf("the database grew by %d bytes in the first %d turns, and by %d in the next", first, each, second)
+	if second > first*3/2 || second > each*6000 {
 		t.Error("the growth is not linear, or each turn stores much of the history again")
 	}
 }

@@ -1,6 +1,0 @@
-//go:build race
-
-package fold
-
-// SQLite in Go is some 20 times slower under the race detector.
-const quickChecks = "15"
