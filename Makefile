@@ -5,8 +5,8 @@ BINARY = postrider
 NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
-# once than a small machine has cores.
-SUITE = -p 4 -parallel 8 ./relay ./executor . ./...
+# once than a small machine has cores. The test targets leave vet to its own target.
+SUITE = -vet=off -p 4 -parallel 8 ./relay ./executor . ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates testdata/tinymodel examples/thermostat examples/feed
 JS_SOURCE = internal/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wildcard examples/order/*.js)
 BROWSER_JS_SOURCE = $(wildcard internal/console/assets/*.js internal/console/browsertest/testdata/*.js)
@@ -24,6 +24,9 @@ all: build test
 
 # Less garbage collection in the linker and the tests saves about a tenth of the time.
 test stress race test-soak: export GOGC = 400
+
+# By default, the race detector delays the exit of every process by a second.
+race: export GORACE = atexit_sleep_ms=0
 
 # Records the version and the commit whatever GOFLAGS says, unless git cannot read the checkout.
 BUILDVCS = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo auto || echo false)
@@ -46,7 +49,7 @@ stress: # the suite, shuffled, beside two busy loops, which exit with their shel
 race: # the race detector needs a C compiler and its headers; SQLite and its C runtime are left out, or they would be 20 times slower
 	CGO_ENABLED=1 go test -race $(foreach p,sqlite/lib libc memory,-gcflags=modernc.org/$(p)=-race=false) -shuffle=on -timeout 15m $(SUITE)
 	@# A program that embeds a node checks SQLite's pointers too.
-	CGO_ENABLED=1 go test -race -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
+	CGO_ENABLED=1 go test -race -vet=off -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
 
 ALL_TAGS = -tags browser,dist,faults,fleet,models
 
@@ -99,16 +102,21 @@ bars: # measures and rewrites the table in docs/performance.md; takes about 35 m
 		go -C internal/peerbench $(RUN_BARS) .; } | awk -v all=$(if $(value BARS),0,1) -f testdata/bars.awk - docs/performance.md
 
 test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; installs axe-core on first use
-	go test -tags browser -count 1 -parallel 4 -timeout 10m ./internal/console/browsertest
+	go test -tags browser -vet=off -count 1 -parallel 4 -timeout 10m ./internal/console/browsertest
 
 # Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
-# here, one package at a time, because one test compares timings. A missing tool fails them; they never skip.
+# here. A missing tool fails them; they never skip.
 FAULTS = $(shell grep -l --include='*_test.go' -r '^//go:build.*faults' .)
+TEST_FAULTS = go test -tags faults -vet=off -count 1 -parallel 4 -timeout 15m
 
-test-faults:
+# These tests measure a duration, a rate or the peak memory of a process, so they run alone.
+MEASURING = ^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|LargeMessagesNeedLittleMemory)$$
+
+test-faults: # the slowest packages come first; the others use the time in which they wait
 	@test -n "$(FAULTS)"
-	go test -tags faults -count 1 -p 1 -parallel 4 -timeout 15m -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
-		$(sort $(dir $(FAULTS)))
+	$(TEST_FAULTS) -p 3 -skip '$(MEASURING)' -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
+		./internal/e2e ./fold $(sort $(dir $(FAULTS)))
+	$(TEST_FAULTS) -p 1 -run '$(MEASURING)' ./relay ./internal/e2e
 
 test-dist: dist # installs the release files outside the checkout and uses them
 	go test -tags dist -count 1 -parallel 4 -timeout 15m ./packaging -run '^TestDist'
