@@ -43,7 +43,7 @@ docs: # regenerates docs/cli.md
 test:
 	go test $(SUITE)
 
-stress: # the suite, shuffled, beside two busy loops, which exit with their shell
+stress: # the suite, shuffled, alongside two busy loops, which exit with their shell
 	@for i in 1 2; do while kill -0 $$$$ 2>/dev/null; do :; done & done; go test -count 1 -shuffle on -timeout 20m $(SUITE); exit $$?
 
 race: # the race detector needs a C compiler and its headers; SQLite and its C runtime are left out, or they would be 20 times slower
