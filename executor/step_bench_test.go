@@ -130,7 +130,7 @@ func (l *bareLoop) exec(st driver.Stmt, args ...any) (id int64) {
 
 func (l *bareLoop) next(r *bareRun) {
 	var unused any
-	if err := l.find.QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 13)...)...); err != nil {
+	if err := l.find.QueryRow(r.id).Scan(append([]any{&r.input}, slices.Repeat([]any{&unused}, 11)...)...); err != nil {
 		l.t.Fatal(err)
 	}
 }

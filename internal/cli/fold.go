@@ -31,8 +31,8 @@ The mark's reason is "acknowledged but not delivered".
 
 With --postgres, the fold also maintains the table postrider.events in a PostgreSQL database. Settings that the URL
 leaves out come from the PG* environment variables and ~/.pgpass, so "postgres://" alone is a valid URL. While
-PostgreSQL is down, the fold keeps running and catches up later. --keep-for deletes only events that PostgreSQL has, even
-after a restart without --postgres. Use "--postgres off" to end that.
+PostgreSQL is down, the fold keeps running and catches up later. --keep-for deletes only events that PostgreSQL has,
+even after a restart without --postgres. Use "--postgres off" to end that.
 
 ` + brokerHelp,
 		Example: "  postrider fold --broker tcp://broker:1883\n  postrider fold --broker tcp://broker:1883 --partitions 0-7 --name east --db east.db",

@@ -39,7 +39,7 @@ func (a *app) printVersion(c *cobra.Command) error {
 		return fmt.Errorf("query SQLite version: %w", err)
 	}
 	if a.output != "table" {
-		return a.printJSON(report.Object("version", version, "commit", commit, "go", runtime.Version(), "sqlite", lib))
+		return a.printJSON(report.Object("version", version, "go", runtime.Version(), "sqlite", lib, "commit", commit))
 	}
 	return a.fields("postrider", version, "commit", commit, "go", runtime.Version(), "sqlite", lib)
 }

@@ -48,7 +48,7 @@ func printNextSteps(s *screen, self string) {
 		{self + " send counter run-1", "send an input to an agent"},
 		{self + " fold show run-1", "show the received events"},
 		{self + " rewind run-1 --to 0", "undo the run's steps"},
-		{self + " init my-agent", "write an agent of your own"},
+		{self + " init my-agent", "write your own agent"},
 	} {
 		s.println(fmt.Sprintf("   %-29s  %s", c[0], c[1]))
 	}
