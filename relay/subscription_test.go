@@ -267,16 +267,17 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	if n := proxy.Counts().Unsubscribes; n != 1 {
 		t.Errorf("got %d UNSUBSCRIBEs, want 1", n)
 	}
-	if err := testutil.GatherAndCompare(reg, strings.NewReader(`# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, by outcome; unmatched counts dropped messages.
+	const counts = `# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, by outcome; unmatched counts dropped messages.
 # TYPE postrider_inbound_messages_total counter
 postrider_inbound_messages_total{outcome="conflict"} 0
 postrider_inbound_messages_total{outcome="dead"} 0
 postrider_inbound_messages_total{outcome="duplicate"} 0
 postrider_inbound_messages_total{outcome="stored"} 2
 postrider_inbound_messages_total{outcome="unmatched"} 2
-`), "postrider_inbound_messages_total"); err != nil {
-		t.Error(err)
-	}
+`
+	testkit.Eventually(t, "2 messages count as stored and 2 as unmatched", func() bool { // a message is counted after the inbox has it
+		return testutil.GatherAndCompare(reg, strings.NewReader(counts), "postrider_inbound_messages_total") == nil
+	})
 }
 
 // A retained message becomes an ordinary input that is flagged as retained.
