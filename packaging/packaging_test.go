@@ -41,7 +41,6 @@ func TestPackagedManualHasEveryLinkedFile(t *testing.T) {
 }
 
 func TestManPagesListEveryFlagAndCommand(t *testing.T) {
-	t.Parallel()
 	pages, err := manPages("1.2.3", time.Unix(0, 0))
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +75,6 @@ func TestRoffKeepsTextLiteral(t *testing.T) {
 var setting = regexp.MustCompile(`(?m)^(#?)POSTRIDER_(\w+)=("[^"]*"|.*)$`)
 
 func TestEnvironmentFilesSuggestValidFlags(t *testing.T) {
-	t.Parallel()
 	for file, command := range map[string]string{"systemd/node.env": "serve", "systemd/fold.env": "fold"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
