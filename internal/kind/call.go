@@ -76,7 +76,8 @@ func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout t
 	c := &call{id: id, result: make(chan result, 1), heartbeat: make(chan struct{}, 1), notJSON: make(chan string, 1)}
 	p.mu.Lock()
 	fault, used := p.fault, p.served && p.exited
-	p.call = c
+	c.text.Store(p.startupText)
+	p.call, p.invoked, p.startupText = c, true, nil
 	p.mu.Unlock()
 	if fault != nil || used {
 		p.kill(context.WithoutCancel(ctx))

@@ -48,6 +48,9 @@ type process struct {
 	exited bool  // the child has exited, although other members of its group may still run
 	fault  error // a protocol error while no step was in flight
 
+	invoked     bool      // a step has been sent; guarded by mu
+	startupText *textLine // the last plain text before that; guarded by mu
+
 	logLimit LogLimit
 }
 

@@ -29,7 +29,12 @@ func (p *process) handleText(line []byte) {
 		return
 	}
 	p.logLine(fromStdout, string(line[:min(len(line), maxLogLine)]))
-	c := p.inFlight()
+	p.mu.Lock()
+	c := p.call
+	if !p.invoked { // the first step is about to be sent
+		p.startupText = &textLine{quoted: quote(line)}
+	}
+	p.mu.Unlock()
 	if c == nil {
 		return
 	}
