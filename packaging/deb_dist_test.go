@@ -19,8 +19,8 @@ func isolatedTerminal(t *testing.T) *terminal {
 	holder := exec.CommandContext(t.Context(), "sh", "-ec", `
 		mount -t tmpfs -o mode=755 tmpfs /run
 		for dir in etc usr var; do
-			mkdir -p /run/upper/$dir /run/work/$dir
-			mount -t overlay overlay -o lowerdir=/$dir,upperdir=/run/upper/$dir,workdir=/run/work/$dir /$dir
+			mkdir -p /run/upper/$dir /run/scratch/$dir
+			mount -t overlay overlay -o lowerdir=/$dir,upperdir=/run/upper/$dir,workdir=/run/scratch/$dir /$dir
 		done
 		test -L /lib # otherwise the package would install its units on the machine
 		rm -rf /etc/postrider /var/lib/postrider /var/lib/postrider-fold /etc/dpkg/dpkg.cfg.d/* # small images exclude documentation

@@ -7,7 +7,7 @@ import (
 
 // The release stored no retention settings, and kept shipped records for 7 days by default.
 func TestDoctorAssumesTheDefaultRetentionOfAVersion3Node(t *testing.T) {
-	if *pin != "" {
+	if *pin != "" { // -pin runs the tests against the released binary; CI never sets it
 		t.Skip("the release has no growth check")
 	}
 	t.Parallel()
