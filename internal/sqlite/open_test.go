@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"modernc.org/sqlite"
@@ -403,6 +404,50 @@ func TestCloseLeavesOneFile(t *testing.T) {
 	}
 	if entries, err := os.ReadDir(filepath.Dir(path)); err != nil || len(entries) != 1 {
 		t.Errorf("left behind: %v, %v", entries, err)
+	}
+}
+
+// When the context of a read transaction ends, database/sql rolls it back in the background, so Rollback may return before the
+// connection is free.
+func TestCloseWaitsForReadsThatAreEnding(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name            string
+		readFor, closed time.Duration
+		files           int
+	}{
+		{"ends soon", time.Second, time.Second, 1},
+		{"never ends", time.Hour, readCloseTimeout, 3},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				path := newPath(t)
+				s, err := Open(t.Context(), path, rowsSchema, Options{Create: true})
+				if err != nil {
+					t.Fatal(err)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), c.readFor)
+				defer cancel()
+				tx, err := s.Reader().BeginTx(ctx, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				var rows int
+				if err := errors.Join(tx.QueryRowContext(ctx, "SELECT count(*) FROM meta").Scan(&rows), s.Write(t.Context(), insert(1))); err != nil {
+					t.Fatal(err)
+				}
+				start := time.Now()
+				if err := s.Close(); err != nil {
+					t.Error(err)
+				}
+				if took := time.Since(start).Round(time.Second); took != c.closed {
+					t.Errorf("Close took %s, want %s", took, c.closed)
+				}
+				if entries, err := os.ReadDir(filepath.Dir(path)); err != nil || len(entries) != c.files {
+					t.Errorf("got files %v, %v; want %d", entries, err, c.files)
+				}
+			})
+		})
 	}
 }
 

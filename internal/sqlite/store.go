@@ -29,6 +29,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/internal/retry"
 )
 
 // Options configures Open. The zero value opens an existing file for reading and writing.
@@ -94,9 +96,23 @@ type Store struct {
 func (s *Store) Close() error {
 	var errs []error
 	s.stmts.Range(func(_, st any) bool { errs = append(errs, st.(*sql.Stmt).Close()); return true })
-	err := errors.Join(append(errs, s.read.Close())...)
+	err := errors.Join(append(errs, s.closeReaders())...)
 	if s.writer != nil {
 		err = errors.Join(err, s.writer.close())
+	}
+	return err
+}
+
+// readCloseTimeout limits the wait for reads that are still open when a store closes.
+const readCloseTimeout = 5 * time.Second
+
+// closeReaders closes the read pool and waits for its connections. sql.DB.Close does not wait for a connection whose transaction
+// was canceled and is being rolled back in the background.
+func (s *Store) closeReaders() error {
+	err := s.read.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), readCloseTimeout)
+	defer cancel()
+	for s.read.Stats().OpenConnections > 0 && retry.Sleep(ctx, time.Millisecond) {
 	}
 	return err
 }
