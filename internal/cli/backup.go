@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/fold"
 	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -51,6 +52,11 @@ func (a *app) verifyRecords(ctx context.Context) error {
 	return err
 }
 
+func isFoldDatabase(ctx context.Context, path string) bool {
+	f, err := fold.Open(ctx, path, fold.Options{Store: sqlite.Options{ReadOnly: true}})
+	return err == nil && f.Close() == nil
+}
+
 func (a *app) backup(ctx context.Context, file string) error {
 	bar := a.progress()
 	var c sqlite.BackupInfo
@@ -64,6 +70,9 @@ func (a *app) backup(ctx context.Context, file string) error {
 	}
 	if sqlite.IsDamage(err) {
 		return withHint(err, "%s", salvageHint)
+	}
+	if errors.Is(err, sqlite.ErrForeign) && isFoldDatabase(ctx, a.db) {
+		return withHint(err, `this is a fold database; back it up with sqlite3 FILE "VACUUM INTO 'BACKUP'"`)
 	}
 	if err != nil {
 		return err
