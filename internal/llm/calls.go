@@ -16,11 +16,12 @@ import (
 // These limits keep a turn within the executor's limits for a step, and within those of servers for a message.
 const (
 	maxCalls     = 100
+	maxCallID    = 255     // bytes
 	maxArguments = 1 << 20 // bytes of all calls of a turn
 	maxExtra     = 1 << 20 // bytes of the unknown fields of a turn
 )
 
-var usableCallID = regexp.MustCompile(`^[!-~]{1,255}$`)
+var printableASCII = regexp.MustCompile(`^[!-~]+$`)
 
 // addCalls appends a turn with calls. A call that cannot be made gets its tool message at once.
 func (s *step) addCalls(r *reply, tools toolset) {
@@ -32,7 +33,7 @@ func (s *step) addCalls(r *reply, tools toolset) {
 	capacity, extraSize := maxArguments, len(encode(r.extra))
 	for i, p := range r.calls[:min(len(r.calls), maxCalls+1)] {
 		c := call{ID: p.id, Name: aliasOf(p.name), Args: "{}", Extra: p.extra}
-		if !usableCallID.MatchString(c.ID) || ids[c.ID] {
+		if len(c.ID) > maxCallID || !printableASCII.MatchString(c.ID) || ids[c.ID] {
 			c.ID = newCallID()
 		}
 		tool := tools.find(p.name)

@@ -147,16 +147,18 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 	}
 	// Read the header without locks or the WAL first, because even a read-only connection leaves -wal and -shm files next
 	// to another program's WAL-mode database. This read may be stale, so it is used only to reject a file.
-	id, version, tables, err := readHeader(ctx, abs, "&immutable=1")
-	if err == nil || resultCode(err)&0xff == lib.SQLITE_NOTADB {
-		if err := checkHeader(path, schema, id, version, tables, err); err != nil {
-			return 0, err
+	if !hasCurrentHeader(ctx, abs, schema) {
+		id, version, tables, err := readHeader(ctx, abs, "&immutable=1")
+		if err == nil || resultCode(err)&0xff == lib.SQLITE_NOTADB {
+			if err := checkHeader(path, schema, id, version, tables, err); err != nil {
+				return 0, err
+			}
 		}
 	}
 	if err := prepareWALFiles(path, abs); err != nil {
 		return 0, err
 	}
-	id, version, tables, err = readHeader(ctx, abs, "&_busy_timeout=5000")
+	id, version, tables, err := readHeader(ctx, abs, "&_busy_timeout=5000")
 	shareWALFiles(abs)
 	if err := checkHeader(path, schema, id, version, tables, err); err != nil {
 		return 0, err
@@ -168,6 +170,17 @@ func probe(ctx context.Context, path, abs string, schema Schema) (fileState, err
 		return fileOutdated, nil
 	}
 	return fileCurrent, nil
+}
+
+// hasCurrentHeader reports whether the main file, without its WAL, has the schema's ID and version. It is much faster than
+// readHeader, because these two statements do not make SQLite parse the schema.
+func hasCurrentHeader(ctx context.Context, abs string, schema Schema) bool {
+	db := openPool(dsn(abs, "ro", "&immutable=1"), 1)
+	defer db.Close()
+	var id int32
+	var version int
+	return db.QueryRowContext(ctx, "PRAGMA application_id").Scan(&id) == nil && id == schema.AppID &&
+		db.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version) == nil && version == schema.Version
 }
 
 func readHeader(ctx context.Context, abs, params string) (id int32, version, tables int, err error) {
