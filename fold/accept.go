@@ -22,7 +22,7 @@ type Accepted struct {
 // lostRange is the events lo to hi, inclusive, of a branch.
 type lostRange struct{ run, branch, lo, hi int64 }
 
-// Accept gives up the events of a node that are missing now in the fold's tenants and partitions. Its gaps and undelivered
+// Accept accepts the loss of a node's events that are missing now in the fold's tenants and partitions. Its gaps and undelivered
 // events become holes, so the fold stops requesting them and shows the events after them. If the node is silent, that is no
 // longer reported until the node ships more. A Subscriber may be running.
 func (f *Fold) Accept(ctx context.Context, node string) (a Accepted, err error) {

@@ -75,7 +75,7 @@ func ResolveCall(ctx context.Context, store *sqlite.Store, id string, result []b
 	}}.apply(ctx, store, id)
 }
 
-// FailCall ends an uncertain call with an error, without performing it. It also gives up on a pending call, for example if the
+// FailCall ends an uncertain call with an error, without performing it. It also fails a pending call, for example if the
 // tool stays unreachable.
 func FailCall(ctx context.Context, store *sqlite.Store, id, text, reason string) (Decided, error) {
 	if strings.TrimSpace(text) == "" || len(text) > 4096 {

@@ -75,7 +75,7 @@ func (a *app) callsResolve() *cobra.Command {
 		Use:   "resolve ID {--result JSON | --error TEXT}",
 		Short: "End an uncertain call with a result or an error, without performing it",
 		Long: `End an uncertain call without performing it. With --result, the agent receives the status "ok" and that JSON. With
---error, it receives the status "error" and that text. --error also gives up on a pending call, for example if its tool
+--error, it receives the status "error" and that text. --error also fails a pending call, for example if its tool
 stays unreachable. The decision is recorded in the audit table. The node does not have to be running.
 
 The exit code is 4 if the call has any other status.`,

@@ -31,7 +31,7 @@ func (a *app) foldVerify() *cobra.Command {
 		Long: `Check every run in a fold's database. The exit code is 1 if there are gaps, events parked behind a gap, or conflicts
 (records that arrived with two different contents). It is also 1 if the fold has only a mark for an event that the
 broker does not deliver, or if an online node did not answer the fold's probes when the fold last ran. Missing events
-count only in the tenants and partitions that the fold consumes. postrider fold accept gives them up.
+count only in the tenants and partitions that the fold consumes. postrider fold accept accepts their loss.
 
 With --against, also compare the fold with a node's database, event by event. The exit code is 1 if any event differs:
 

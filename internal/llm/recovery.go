@@ -26,7 +26,7 @@ func (a *Agent) newAttempt(h history, tools toolset, lastError string) *attempt 
 }
 
 // run returns a reply, or a failure whose cause says what to do: wait if it is unavailable, pause if it is misconfigured,
-// and otherwise give up on the input.
+// and otherwise fail the input.
 func (t *attempt) run(ctx context.Context) (r *reply, f *failure) {
 	if t.score < suspectScore {
 		if r, f = t.send(ctx, t.history); f.is(faulty) {

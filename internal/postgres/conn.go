@@ -141,7 +141,7 @@ func (c *conn) close() {
 	c.closeSockets()
 }
 
-// transact runs do in a transaction that both sides give up after c.timeout.
+// transact runs do in a transaction that both sides abort after c.timeout.
 //
 // The isolation level must let a statement see what was committed while an earlier one waited for a lock. The commit must be
 // durable, because the fold then prunes the events.
