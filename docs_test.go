@@ -95,6 +95,7 @@ func anchors(text string) (list []string) {
 }
 
 func TestDocLinksResolve(t *testing.T) {
+	headings := map[string][]string{} // of each page that a link has led to
 	inPages(t, `\]\(([^)]*)\)`, func(page, link string) {
 		if strings.HasPrefix(link, "https://") {
 			return
@@ -106,8 +107,13 @@ func TestDocLinksResolve(t *testing.T) {
 		target = filepath.Join(filepath.Dir(page), target)
 		if _, err := os.Stat(target); err != nil || !filepath.IsLocal(target) {
 			t.Errorf("%s: link %s does not lead to a file of the repository", page, link)
-		} else if hasAnchor && !slices.Contains(anchors(read(t, target)), anchor) {
-			t.Errorf("%s: link %s does not lead to a heading", page, link)
+		} else if hasAnchor {
+			if headings[target] == nil {
+				headings[target] = anchors(read(t, target))
+			}
+			if !slices.Contains(headings[target], anchor) {
+				t.Errorf("%s: link %s does not lead to a heading", page, link)
+			}
 		}
 	})
 	for _, suffix := range []string{".go", ".sql", ".py"} {
