@@ -6,7 +6,7 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores. The test targets leave vet to its own target.
-SUITE = -vet=off -p 4 -parallel 8 ./relay ./executor . ./...
+SUITE = -vet=off -p 4 -parallel 8 ./relay ./executor . ./node ./fold ./outbox ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates testdata/tinymodel examples/thermostat examples/feed
 JS_SOURCE = internal/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wildcard examples/order/*.js)
 BROWSER_JS_SOURCE = $(wildcard internal/console/assets/*.js internal/console/browsertest/testdata/*.js)

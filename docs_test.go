@@ -118,7 +118,7 @@ func TestDocLinksResolve(t *testing.T) {
 	})
 	for _, suffix := range []string{".go", ".sql", ".py"} {
 		for file, source := range readAll(t, suffix) {
-			for _, page := range matches(`\b(docs/\w+\.md)`, source) {
+			for _, page := range matches(`(docs/\w+\.md)`, source) {
 				if _, err := os.Stat(page); err != nil {
 					t.Errorf("%s: %v", file, err)
 				}
@@ -143,8 +143,10 @@ func TestReadmeIsShortAndListsEveryPage(t *testing.T) {
 func TestDocsNameExistingTests(t *testing.T) {
 	needsFaultsTag := map[string]bool{}
 	for _, source := range readAll(t, "_test.go") {
-		for _, name := range matches(`(?m)^func (Test\w+)\(`, source) {
-			needsFaultsTag[name] = regexp.MustCompile(`(?m)^//go:build.*faults`).MatchString(source)
+		header, code, _ := strings.Cut("\n"+source, "\npackage ")
+		faults := regexp.MustCompile(`(?m)^//go:build.*faults`).MatchString(header)
+		for _, name := range matches(`\nfunc (Test\w+)\(`, code) {
+			needsFaultsTag[name] = faults
 		}
 	}
 	for file := range readAll(t, ".txtar") {
