@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"log/slog"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -82,27 +83,34 @@ func (h *sessions) OnSessionEstablish(cl *mochi.Client, pk packets.Packet) {
 // moveInflight moves a session's queued messages and renumbers them. mochi would copy them and sort them for deletion,
 // which delays the CONNACK by seconds.
 func moveInflight(from, to *mochi.Inflight) {
-	if from.Len() == 0 {
-		return
-	}
-	type waiting struct {
-		created int64
-		id      uint16
-	}
-	var all []waiting // packets are large, so collect only their keys instead of using GetAll
-	for id := range uint16(math.MaxUint16) {
-		if pk, ok := from.Get(id + 1); ok {
-			all = append(all, waiting{pk.Created, id + 1})
-		}
-	}
-	slices.SortFunc(all, func(a, b waiting) int { return cmp.Compare(a.created, b.created) })
-	for i, w := range all {
-		if pk, ok := from.Get(w.id); ok {
+	for i, id := range queuedIDs(from) {
+		if pk, ok := from.Get(id); ok {
 			pk.Created = int64(i)
 			to.Set(pk)
-			from.Delete(w.id)
+			from.Delete(id)
 		}
 	}
+}
+
+// queue is the part of mochi.Inflight that queuedIDs needs.
+type queue interface {
+	Len() int
+	Get(id uint16) (packets.Packet, bool)
+}
+
+// queuedIDs returns the packet IDs of the queued messages, oldest first. It avoids GetAll, which copies and sorts the large
+// packets. mochi assigns IDs upward from 1 on each connection, so the search usually ends early.
+func queuedIDs(q queue) []uint16 {
+	n := q.Len()
+	created := make(map[uint16]int64, n)
+	for id := uint16(0); id < math.MaxUint16 && len(created) < n; id++ {
+		if pk, ok := q.Get(id + 1); ok {
+			created[id+1] = pk.Created
+		}
+	}
+	return slices.SortedFunc(maps.Keys(created), func(a, b uint16) int {
+		return cmp.Or(cmp.Compare(created[a], created[b]), cmp.Compare(a, b))
+	})
 }
 
 // OnPacketSent completes a takeover. Once the CONNACK is sent, the new connection is in the client list.
