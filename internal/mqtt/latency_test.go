@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
 	"testing"
@@ -48,17 +49,48 @@ func TestLongRoundTripWorksWithDefaultOptions(t *testing.T) {
 	}
 }
 
+// trickleConnack makes the broker answer with a CONNACK so long that it takes seconds on a slow network.
+func trickleConnack(network *mqtt.FakeNetwork) {
+	network.Broker.OnConnect(func(conn int) int {
+		network.Broker.Send(conn, append([]byte{mqtttest.Connack << 4, 0x80, 0x08}, make([]byte, 1024)...)...)
+		return mqtttest.NoConnack
+	})
+}
+
 func TestHandshakeThatTricklesTimesOut(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {
 		network.Rate = 200
-		network.Broker.OnConnect(func(int) int {
-			network.Broker.Send(1, append([]byte{mqtttest.Connack << 4, 0x80, 0x08}, make([]byte, 1024)...)...)
-			return mqtttest.NoConnack
-		})
+		trickleConnack(network)
 		start := time.Now()
 		_, err := tryDial(t, network.Options(mqtt.Options{ClientID: "c", ConnectTimeout: time.Second}))
 		wantErr(t, err, mqtt.ErrTimeout)
 		wantElapsed(t, start, 3*time.Second, 3*time.Second)
+	})
+}
+
+// BeforeConnect writes to the database. A slow disk must not be reported as a broker that does not answer.
+func TestBeforeConnectDoesNotCountTowardConnectTimeout(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {
+		network.Rate = 200
+		o := network.Options(mqtt.Options{ClientID: "s", ConnectTimeout: time.Second})
+		sub := mqtt.Subscription{Filters: []string{"t"}, BeforeConnect: func(context.Context) error {
+			<-time.After(5 * time.Second)
+			return nil
+		}}
+		subscribe(t, o, sub).Close()
+
+		wantTimeoutAfter := func(d time.Duration) {
+			t.Helper()
+			start := time.Now()
+			_, err := trySubscribe(t, o, sub)
+			wantErr(t, err, mqtt.ErrTimeout)
+			wantElapsed(t, start, 5*time.Second+d, 5*time.Second+d)
+		}
+		trickleConnack(network)
+		wantTimeoutAfter(3 * time.Second)
+		network.Stalled.Store(true)
+		wantTimeoutAfter(time.Second)
 	})
 }

@@ -77,10 +77,12 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 		return nil, explain(err)
 	}
 	if connecting != nil {
+		resume := o.handshake.pause()
 		if err := connecting(parent); err != nil {
 			l.Close()
 			return nil, localError{err}
 		}
+		resume()
 	}
 	s := &session{host: u.Host, server: o.server, stopped: make(chan struct{}), lost: make(chan struct{})}
 	s.conn = newConn(l, o, s.fail)

@@ -32,7 +32,8 @@ type Subscription struct {
 	// refusals in the other are ignored.
 	Either [2][]string
 	// BeforeConnect, if not nil, is called after the network connection opens and before the CONNECT is sent. If it returns
-	// an error, Subscribe fails. It is not called if the network connection cannot be opened.
+	// an error, Subscribe fails. It is not called if the network connection cannot be opened. Its duration does not count
+	// toward Options.ConnectTimeout.
 	//
 	// A broker that has no session creates an empty one on CONNECT, and reports it as present on the next connection. The
 	// caller must therefore clear its Resume flag here, including any copy on disk, until Subscriber.Confirmed reports true.
