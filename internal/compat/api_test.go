@@ -14,24 +14,25 @@ import (
 	"testing"
 )
 
-// releasedPackages are the packages that other modules could import at the release.
-var releasedPackages = []string{"postrider/executor", "postrider/fold", "postrider/outbox", "postrider/relay"}
-
-// renamedTypes maps internal types to their names at the release. Another module cannot spell those names, so only the
-// members of these types must stay.
-var renamedTypes = map[string]string{"record.Ingress": "record.Inlets"}
-
 func TestGoAPI(t *testing.T) {
 	t.Parallel()
-	checkPins(t, "api.txt", exportedAPI(t, sourceDir(t)))
+	dir := sourceDir(t)
+	for _, r := range releases {
+		switch *pin {
+		case "":
+			r.checkPins(t, "api.txt", exportedAPI(compile(t, dir, r.packages), r.renamedTypes))
+		case r.version:
+			r.checkPins(t, "api.txt", exportedAPI(compile(t, dir, r.packages), nil))
+		}
+	}
 }
 
-// exportedAPI compiles the module in dir and describes each export in one line. Internal types that appear in an
+// exportedAPI describes each export of the packages in one line. Internal types that appear in an
 // exported signature are included: another module cannot name them, but it can use their fields and methods.
-func exportedAPI(t *testing.T, dir string) []string {
-	t.Helper()
-	packages := compile(t, dir)
-	a := api{names: maps.Clone(renamedTypes), seen: map[*types.Named]bool{}}
+func exportedAPI(packages []*types.Package, renamedTypes map[string]string) []string {
+	a := api{names: map[string]string{}, seen: map[*types.Named]bool{}}
+	maps.Copy(a.names, renamedTypes)
+
 	var exports []types.Object
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {
@@ -54,16 +55,23 @@ func exportedAPI(t *testing.T, dir string) []string {
 			a.add("func %s %s", name, a.describe(o.Type()))
 		case *types.TypeName:
 			a.add("type %s", name)
-			a.describe(o.Type())
+			if target := a.describe(o.Type()); target != name {
+				a.add("alias %s = %s", name, target)
+			}
 		}
 	}
 	return a.lines
 }
 
-// compile returns the compiler's type information for releasedPackages.
-func compile(t *testing.T, dir string) (packages []*types.Package) {
+// compile returns the compiler's type information for the named packages of the module in dir.
+func compile(t *testing.T, dir string, names []string) (packages []*types.Package) {
 	t.Helper()
-	list := exec.CommandContext(t.Context(), "go", append([]string{"list", "-export", "-f", "{{.Export}}"}, releasedPackages...)...)
+	var paths []string
+	for _, name := range names {
+		paths = append(paths, "postrider/"+name)
+	}
+
+	list := exec.CommandContext(t.Context(), "go", append([]string{"list", "-export", "-f", "{{.Export}}"}, paths...)...)
 	list.Dir, list.Stderr = dir, t.Output()
 	out, err := list.Output()
 	if err != nil {
@@ -71,9 +79,9 @@ func compile(t *testing.T, dir string) (packages []*types.Package) {
 	}
 	files := strings.Split(string(out), "\n")
 	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
-		return os.Open(files[slices.Index(releasedPackages, path)])
+		return os.Open(files[slices.Index(paths, path)])
 	})
-	for _, path := range releasedPackages {
+	for _, path := range paths {
 		p, err := from.Import(path)
 		if err != nil {
 			t.Fatal(err)

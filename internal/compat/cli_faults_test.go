@@ -67,7 +67,7 @@ func TestEnvironmentVariables(t *testing.T) {
 			tested = append(tested, flag)
 		}
 	}
-	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(readFile(t, repoRoot+"/testdata/compat/commands.txt"), -1) {
+	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(readFile(t, repoRoot+"/testdata/compat/0.1.0/commands.txt"), -1) {
 		if !slices.Contains(tested, m[1]) {
 			t.Errorf("the variable of --%s is not tested", m[1])
 		}

@@ -1,10 +1,10 @@
-// Package compat contains only tests. They check that programs, scripts and databases that worked with the released
-// commit ff44241 still work. The files in testdata/compat record what that commit offers, one fact per line. A later
+// Package compat contains only tests. They check that programs, scripts and databases that worked with a released
+// version still work. The files in testdata/compat/VERSION record what it offers, one fact per line. A later
 // version may offer more, but may not remove or change anything.
 //
-// After extending a test, regenerate those files from a checkout of the release:
+// After extending a test, regenerate those files from the git history:
 //
-//	go test -tags faults ./internal/compat -pin /path/to/checkout
+//	go test -tags faults ./internal/compat -pin 0.2.0
 //
 // Add -fixtures to also have the release write new version 3 databases to testdata/schema.
 //

@@ -16,7 +16,7 @@ import (
 // The feed retracts what a restore has undone, and nothing else: not the runs in the backup, and not a run that was removed.
 func TestFeedFollowsARestoredNode(t *testing.T) {
 	t.Parallel()
-	for name, version := range map[string]func(testing.TB, string) binary{"release": release, "current": current} {
+	for name, version := range map[string]func(testing.TB, string) binary{"0.1.0": v010.in, "current": current} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			node, broker := version(t, t.TempDir()), startBroker(t)

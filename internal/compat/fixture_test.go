@@ -81,7 +81,7 @@ func writeFixtures(t *testing.T) {
 		}
 		db.Close()
 		writeFile(t, fixtureDir+f.name+"-rows.sql", strings.Join(lines, "\n")+"\n")
-		writeFile(t, fixtureDir+f.name+".sql", readFile(t, filepath.Join(*pin, f.schema)))
+		writeFile(t, fixtureDir+f.name+".sql", readFile(t, filepath.Join(sourceDir(t), f.schema)))
 	}
 	// With another file's inode number, the node would treat the loaded database as a copy and fork every run.
 	epoch := regexp.MustCompile(`"file":\d+`).ReplaceAllString(readFile(t, filepath.Join(b.dir, nodeDB+".epoch")), `"file":0`)
@@ -105,7 +105,7 @@ func loadFixtures(t *testing.T) binary {
 // upgrade opens both databases for writing, which brings them to the current schema version without running a step.
 func (b binary) upgrade() binary {
 	b.t.Helper()
-	if *pin == "" {
+	if *pin != v010.version {
 		path := filepath.Join(b.dir, nodeDB)
 		store, err := sqlite.Open(b.t.Context(), path, sqlite.NodeSchema("", path), sqlite.Options{})
 		must(b.t, err)
@@ -134,7 +134,7 @@ func (b binary) expectDoctorPasses(checks ...string) {
 }
 
 func TestVersion3RowsSurviveOpening(t *testing.T) {
-	if *regenerate && *pin != "" {
+	if *regenerate && *pin == v010.version {
 		writeFixtures(t) // before any parallel test reads them
 	}
 	t.Parallel()

@@ -19,13 +19,13 @@ import (
 func BenchmarkBarLowLoad(b *testing.B) {
 	const inputs, interval = 240, 250 * time.Millisecond
 	oldDir := b.TempDir()
-	release(b, oldDir).start("serve --node n1 --agent a=go:counter --no-relay").stop()
+	v010.in(b, oldDir).start("serve --node n1 --agent a=go:counter --no-relay").stop()
 	type cost struct {
 		*system
 		commits, written float64
 	}
 	start := func(bin binary) *cost { return &cost{system: startSystem(b, bin, systemOptions{runs: 1})} }
-	now, released, upgraded := start(current(b, b.TempDir())), start(release(b, b.TempDir())), start(current(b, oldDir))
+	now, released, upgraded := start(current(b, b.TempDir())), start(v010.in(b, b.TempDir())), start(current(b, oldDir))
 	all := []*cost{now, released, upgraded}
 	for _, c := range all {
 		c.awaitShipped()
@@ -69,7 +69,7 @@ func BenchmarkBarIdle(b *testing.B) {
 	start := func(bin binary) *cost {
 		return &cost{system: startSystem(b, bin, systemOptions{runs: 1, metered: true})}
 	}
-	nowBin, releasedBin := current(b, b.TempDir()), release(b, b.TempDir())
+	nowBin, releasedBin := current(b, b.TempDir()), v010.in(b, b.TempDir())
 	now, released := start(nowBin), start(releasedBin)
 	all := []*cost{now, released}
 	const alone = "serve --db alone.db --no-relay --node n2 --agent a=go:counter"

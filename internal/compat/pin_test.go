@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -15,7 +14,7 @@ import (
 
 const repoRoot = "../.."
 
-var pin = flag.String("pin", "", "rewrite the files in testdata/compat from the release checked out in this `directory`")
+var pin = flag.String("pin", "", "rewrite the files in testdata/compat for this released `version`")
 
 // sourceDir returns the module under test: this one, or the release with -pin.
 //
@@ -29,20 +28,39 @@ func sourceDir(t testing.TB) string {
 		}
 		return err
 	}))
-	return cmp.Or(*pin, repoRoot)
+	if *pin == "" {
+		return repoRoot
+	}
+	i := slices.IndexFunc(releases, func(r *release) bool { return r.version == *pin })
+	if i < 0 {
+		t.Fatalf("-pin %s: no such release", *pin)
+	}
+	return extract(t, releases[i].commit)
 }
 
-// checkPins fails the test for each line of testdata/compat/name that is missing from facts.
+// checkPins compares facts with the file of this name of every release.
 func checkPins(t *testing.T, name string, facts []string) {
 	t.Helper()
-	file := filepath.Join(repoRoot, "testdata/compat", name)
-	slices.Sort(facts)
-	if facts = slices.Compact(facts); *pin != "" {
-		writeFile(t, file, strings.Join(facts, "\n")+"\n")
+	for _, r := range releases {
+		r.checkPins(t, name, facts)
 	}
+}
+
+// checkPins fails the test for each line of the release's file that is missing from facts.
+func (r *release) checkPins(t *testing.T, name string, facts []string) {
+	t.Helper()
+	file := filepath.Join(repoRoot, "testdata/compat", r.version, name)
+	facts = slices.Compact(slices.Sorted(slices.Values(facts)))
+	if *pin != "" {
+		if *pin == r.version {
+			writeFile(t, file, strings.Join(facts, "\n")+"\n")
+		}
+		return
+	}
+
 	for line := range strings.SplitSeq(strings.TrimSpace(readFile(t, file)), "\n") {
 		if _, ok := slices.BinarySearch(facts, line); !ok {
-			t.Errorf("removed or changed: %s", line)
+			t.Errorf("removed or changed since %s: %s", r.version, line)
 		}
 	}
 }

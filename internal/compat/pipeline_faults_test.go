@@ -25,7 +25,7 @@ func BenchmarkBarPipeline(b *testing.B) {
 					return float64(c.readings) / s.awaitEvents().Sub(begin).Seconds()
 				}
 			}
-			benchtest.Compare(b, 5, "messages/s", rate(current), rate(release))
+			benchtest.Compare(b, 5, "messages/s", rate(current), rate(v010.in))
 		})
 	}
 }

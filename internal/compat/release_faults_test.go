@@ -3,10 +3,7 @@
 package compat
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,35 +11,9 @@ import (
 	"postrider/internal/testkit"
 )
 
-const releaseCommit = "ff44241bedc14bb0da0539f9aa2ff3487fcfa130"
-
-var releaseBuild build
-
-// release returns the released binary, built from git history.
-func release(t testing.TB, dir string) binary {
-	return releaseBuild.in(t, dir, func(t testing.TB) string { return extract(t, releaseCommit) })
-}
-
-// extract returns a directory with the source of a commit. It stays in the user's cache directory, because Go's
-// build cache reuses a compiled package only for the same path.
-func extract(t testing.TB, commit string) string {
-	archive := filepath.Join(t.TempDir(), "release.tar")
-	if err := runTool(repoRoot, "git", "archive", "-o", archive, commit); err != nil {
-		t.Fatalf("this test needs commit %.7s in the git history; in a shallow clone, run git fetch --unshallow\n%v", commit, err)
-	}
-	cache, err := os.UserCacheDir()
-	if err != nil || os.MkdirAll(cache, 0o700) != nil {
-		cache = t.TempDir()
-	}
-	staging, err := os.MkdirTemp(cache, "postrider-")
-	must(t, err)
-	defer os.RemoveAll(staging)
-	must(t, runTool(staging, "tar", "-xf", archive))
-	source := filepath.Join(cache, "postrider-"+commit)
-	if err := os.Rename(staging, source); !errors.Is(err, fs.ErrExist) {
-		must(t, err)
-	}
-	return source
+// in returns the released binary, set up to run in dir.
+func (r *release) in(t testing.TB, dir string) binary {
+	return r.build.in(t, dir, func(t testing.TB) string { return extract(t, r.commit) })
 }
 
 // bothWays runs a test twice, with the two versions in each order. The versions share a directory.
@@ -50,12 +21,12 @@ func bothWays(t *testing.T, test func(t *testing.T, first, second binary)) {
 	t.Run("release first", func(t *testing.T) {
 		t.Parallel()
 		dir := t.TempDir()
-		test(t, release(t, dir), current(t, dir))
+		test(t, v010.in(t, dir), current(t, dir))
 	})
 	t.Run("current first", func(t *testing.T) {
 		t.Parallel()
 		dir := t.TempDir()
-		test(t, current(t, dir), release(t, dir))
+		test(t, current(t, dir), v010.in(t, dir))
 	})
 }
 
@@ -109,7 +80,7 @@ func TestCommandsBetweenVersions(t *testing.T) {
 // The release ignores the attributes of a handed-over event, and accepts the command.
 func TestReleaseAcceptsACommandWithAttributes(t *testing.T) {
 	t.Parallel()
-	sender, receiver, broker := current(t, t.TempDir()), release(t, t.TempDir()), startBroker(t)
+	sender, receiver, broker := current(t, t.TempDir()), v010.in(t, t.TempDir()), startBroker(t)
 	serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
 	receiver.start(serveReceiver).stop() // the broker keeps its session
 	node := sender.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
@@ -129,7 +100,7 @@ func TestUpgradeContinuesOnTheReleasesDatabases(t *testing.T) {
 	t.Parallel()
 	const serve = "serve --node n1 --agent a=exec:agent.sh "
 	dir, broker := t.TempDir(), startBroker(t)
-	old, upgraded := release(t, dir), current(t, dir)
+	old, upgraded := v010.in(t, dir), current(t, dir)
 	var history []string
 	for turn, b := range []binary{old, upgraded} {
 		fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
@@ -162,7 +133,7 @@ func TestUpgradedFoldShowsWhatTheReleaseHid(t *testing.T) {
 	t.Parallel()
 	const serve = "serve --node n1 --agent a=exec:agent.sh --broker "
 	dir, broker := t.TempDir(), startBroker(t)
-	old, upgraded, stray := release(t, dir), current(t, dir), release(t, t.TempDir())
+	old, upgraded, stray := v010.in(t, dir), current(t, dir), v010.in(t, t.TempDir())
 	fold, node := old.start("fold --broker "+broker), old.start(serve+broker)
 	old.emit("r", "first")
 	old.run(`send a r --wait --data {"next":"done"}`)
@@ -192,7 +163,7 @@ func TestUpgradedFoldShowsWhatTheReleaseHid(t *testing.T) {
 func TestReleasesMisnamedDeadLettersCanBeRequeued(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)
-	old, upgraded := release(t, dir), current(t, dir)
+	old, upgraded := v010.in(t, dir), current(t, dir)
 	publish(t, broker, "zigbee2mqtt/Küche", true, `{"temperature":21.50}`)
 	node := old.start("serve --node n1 --agent e=go:counter --subscribe zigbee2mqtt/+=e/{1} --broker " + broker)
 	old.awaitSQL(`SELECT count(*) > 0 FROM inbox WHERE outcome = 'dead'`)

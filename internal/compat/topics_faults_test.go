@@ -56,7 +56,7 @@ func TestQueuedLegacyCommandBecomesADeadLetter(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)
 	sender, receiver := current(t, t.TempDir()), current(t, dir)
-	release(t, dir).start(serveReceiver + broker).stop()
+	v010.in(t, dir).start(serveReceiver + broker).stop()
 	sender.start(serveSender + broker)
 	sender.run("send counter r --wait")
 	sender.awaitShipped()
@@ -80,7 +80,7 @@ func TestLateFoldsOfBothVersions(t *testing.T) {
 	node.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
 	node.emit("r", "one")
 	node.awaitShipped()
-	for flags, fold := range map[string]binary{"": release(t, t.TempDir()), " --legacy-topics=false": current(t, t.TempDir())} {
+	for flags, fold := range map[string]binary{"": v010.in(t, t.TempDir()), " --legacy-topics=false": current(t, t.TempDir())} {
 		p := fold.start("fold --broker " + broker + flags)
 		p.await("the event", func() bool {
 			return strings.Contains(fold.try(strings.Fields("fold show r -o jsonl")).stdout, `"data":"one"`)
@@ -98,7 +98,7 @@ func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	old := release(t, dir)
+	old := v010.in(t, dir)
 	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
 	doctor := "doctor --broker-timeout " + testkit.Timeout.String()
 	current(t, t.TempDir()).expect(doctor+" -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
@@ -122,7 +122,7 @@ func TestUpgradeRepeatsNoRetainedInput(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)
 	publish(t, broker, "sensor", true, "1")
-	old, serve := release(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
+	old, serve := v010.in(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
 	p := old.start(serve)
 	old.awaitStep("sensor", 1)
 	p.stop()
