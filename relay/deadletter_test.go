@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/fold"
 	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
@@ -40,7 +40,7 @@ func TestRequeuedEventThatIsLostReplacesItsMark(t *testing.T) {
 	t.Parallel()
 	m, c, keys, _ := newDeadLetterFixture(t)
 	m.lose(isEvent)
-	if _, err := executor.RequeueRecords(m.ctx, m.store, executor.Selection{Tenant: keys[0].tenant, Run: keys[0].run}, "mended"); err != nil {
+	if _, err := admin.RequeueRecords(m.ctx, m.store, admin.Selection{Tenant: keys[0].tenant, Run: keys[0].run}, "mended"); err != nil {
 		t.Fatal(err)
 	}
 	m.awaitConverged(c, keys)
@@ -82,9 +82,9 @@ func TestRequeuedRecordsReplaceTheirMarks(t *testing.T) {
 	if s := n.stats(); s.Dead != 150 || s.Shipped != 1 {
 		t.Fatalf("after the marks: %+v", s)
 	}
-	all := executor.Selection{Tenant: w.run.tenant, Run: w.run.run}
+	all := admin.Selection{Tenant: w.run.tenant, Run: w.run.run}
 	for i := range 2 { // the second requeue changes nothing
-		if done, err := executor.RequeueRecords(n.ctx, n.store, all, "mended"); err != nil || len(done) != 150 {
+		if done, err := admin.RequeueRecords(n.ctx, n.store, all, "mended"); err != nil || len(done) != 150 {
 			t.Fatalf("requeue %d: %d, %v", i, len(done), err)
 		}
 	}
@@ -142,8 +142,8 @@ func TestDeadLettersThatCannotBeRequeued(t *testing.T) {
 		})
 		held := n.count("SELECT id FROM outbox WHERE kind = 3")
 		n.rewind(runKey{"t", "r"}, 1)
-		try := func(do func(context.Context, *sqlite.Store, executor.Selection, string) ([]executor.Handled, error), row int64) string {
-			if _, err := do(n.ctx, n.store, executor.Selection{Tenant: "t", Rows: []int64{row}}, ""); err != nil {
+		try := func(do func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error), row int64) string {
+			if _, err := do(n.ctx, n.store, admin.Selection{Tenant: "t", Rows: []int64{row}}, ""); err != nil {
 				return err.Error()
 			}
 			return "done"
@@ -151,15 +151,15 @@ func TestDeadLettersThatCannotBeRequeued(t *testing.T) {
 		for _, c := range []struct {
 			got, want string
 		}{
-			{try(executor.RequeueRecords, 4), "a rewind abandoned it"},
-			{try(executor.RequeueRecords, 3), "is shipped, not dead"},
-			{try(executor.RequeueRecords, held), "it is holding up its branch"},
-			{try(executor.DropRecords, 1), "is shipped, not dead"},
-			{try(executor.DropRecords, 4), "done"},
-			{try(executor.DropRecords, 4), "done"},
-			{try(executor.RequeueRecords, 4), "is dropped, not dead"},
-			{try(executor.DropRecords, held), "done"},
-			{try(executor.RequeueRecords, 2), "done"},
+			{try(admin.RequeueRecords, 4), "a rewind abandoned it"},
+			{try(admin.RequeueRecords, 3), "is shipped, not dead"},
+			{try(admin.RequeueRecords, held), "it is holding up its branch"},
+			{try(admin.DropRecords, 1), "is shipped, not dead"},
+			{try(admin.DropRecords, 4), "done"},
+			{try(admin.DropRecords, 4), "done"},
+			{try(admin.RequeueRecords, 4), "is dropped, not dead"},
+			{try(admin.DropRecords, held), "done"},
+			{try(admin.RequeueRecords, 2), "done"},
 		} {
 			if !strings.Contains(c.got, c.want) {
 				t.Errorf("got %q, want it to contain %q", c.got, c.want)

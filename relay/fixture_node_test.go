@@ -15,6 +15,8 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
+	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/fold"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
@@ -222,7 +224,7 @@ func (n *node) awaitStatus(keys []runKey, status string) {
 			return false
 		}
 		for _, k := range keys {
-			d, err := executor.Show(n.ctx, n.store, k.tenant, k.run)
+			d, err := query.Show(n.ctx, n.store, k.tenant, k.run)
 			if err != nil {
 				n.t.Fatal(err)
 			}
@@ -261,9 +263,9 @@ func (n *node) runWorkload(keys []runKey) {
 	n.awaitStatus(keys, "done")
 }
 
-func (n *node) rewind(k runKey, to int64) executor.Rewound {
+func (n *node) rewind(k runKey, to int64) admin.Rewound {
 	n.t.Helper()
-	r, err := executor.Rewind(n.ctx, n.store, k.tenant, k.run, to, "test")
+	r, err := admin.Rewind(n.ctx, n.store, k.tenant, k.run, to, "test")
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -271,9 +273,9 @@ func (n *node) rewind(k runKey, to int64) executor.Rewound {
 	return r
 }
 
-func (n *node) show(k runKey) executor.RunDetail {
+func (n *node) show(k runKey) query.RunDetail {
 	n.t.Helper()
-	d, err := executor.Show(n.ctx, n.store, k.tenant, k.run)
+	d, err := query.Show(n.ctx, n.store, k.tenant, k.run)
 	if err != nil {
 		n.t.Fatal(err)
 	}

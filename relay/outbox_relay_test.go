@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
@@ -302,7 +302,7 @@ func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
 	other := n.reopen(nil).store
 	withheld := int64(0)
 	for i, k := range keys {
-		r, err := executor.Rewind(n.ctx, other, k.tenant, k.run, int64(2+i%3), "test")
+		r, err := admin.Rewind(n.ctx, other, k.tenant, k.run, int64(2+i%3), "test")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -3,7 +3,7 @@ package relay_test
 import (
 	"testing"
 
-	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/fold"
 	"postrider/internal/testkit"
 )
@@ -25,7 +25,7 @@ func (m *syncFixture) finish() runKey {
 
 func (m *syncFixture) remove(k runKey) {
 	m.t.Helper()
-	if _, err := executor.RemoveRun(m.ctx, m.store, k.tenant, k.run, "test"); err != nil {
+	if _, err := admin.RemoveRun(m.ctx, m.store, k.tenant, k.run, "test"); err != nil {
 		m.t.Fatal(err)
 	}
 }

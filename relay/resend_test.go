@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/fold"
 	"postrider/internal/mqtttest"
 	"postrider/internal/record"
@@ -264,7 +264,7 @@ func TestRemovedEventsAreAHole(t *testing.T) {
 	stopFold()
 	m.write("DELETE FROM outbox WHERE lsn <= 64 AND branch = (SELECT live FROM run WHERE name = 'run0')")
 	m.write("UPDATE branch SET gone_lsn = 64 WHERE id = (SELECT live FROM run WHERE name = 'run0')")
-	if _, err := executor.RemoveRun(t.Context(), m.store, "tenant0", "run1", "test"); err != nil {
+	if _, err := admin.RemoveRun(t.Context(), m.store, "tenant0", "run1", "test"); err != nil {
 		t.Fatal(err)
 	}
 	m.lose(func(mqtttest.Packet) bool { return false })

@@ -15,6 +15,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
@@ -139,7 +140,7 @@ func (n *deviceNode) prune() {
 
 func (n *deviceNode) requeueAll() {
 	n.t.Helper()
-	if _, err := executor.RequeueRecords(n.ctx, n.store, executor.Selection{All: true}, ""); err != nil {
+	if _, err := admin.RequeueRecords(n.ctx, n.store, admin.Selection{All: true}, ""); err != nil {
 		n.t.Fatal(err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/executor"
+	"postrider/executor/admin"
 	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
@@ -94,7 +94,7 @@ func TestRewindAfterAKilledRelay(t *testing.T) {
 	n.awaitStatus(keys, "idle")
 	possibly := func() int64 {
 		t.Helper()
-		out, err := executor.Rewinding{Tenant: keys[0].tenant, Run: keys[0].run, To: 0, DryRun: true}.Do(n.ctx, n.store)
+		out, err := admin.Rewinding{Tenant: keys[0].tenant, Run: keys[0].run, To: 0, DryRun: true}.Do(n.ctx, n.store)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,7 +135,7 @@ func TestRewindCountsRecordsWithUncommittedAcks(t *testing.T) {
 		if sent <= outbox.Window {
 			t.Fatalf("%d records are beyond the shipped mark, want more than a window", sent)
 		}
-		out, err := executor.Rewinding{Tenant: keys[0].tenant, Run: keys[0].run, To: 0, DryRun: true}.Do(n.ctx, n.store)
+		out, err := admin.Rewinding{Tenant: keys[0].tenant, Run: keys[0].run, To: 0, DryRun: true}.Do(n.ctx, n.store)
 		if err != nil || out.Possibly < sent {
 			t.Errorf("got %d possibly sent records, want at least %d (error: %v)", out.Possibly, sent, err)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/executor"
+	"postrider/executor/query"
 )
 
 // Assertion 2 of TestOutboxRelay: steps and whole runs take as long with the broker down or silent as with it up. An
@@ -22,7 +22,7 @@ func TestOutboxRelayPairedTiming(t *testing.T) {
 				n, took := completeRuns(t, condition, keys)
 				runs[condition] = append(runs[condition], took)
 				for _, k := range keys {
-					list, err := executor.Steps(n.ctx, n.store, k.tenant, k.run, 0, 1000)
+					list, err := query.Steps(n.ctx, n.store, k.tenant, k.run, 0, 1000)
 					if err != nil {
 						t.Fatal(err)
 					}

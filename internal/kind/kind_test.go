@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/testkit"
@@ -122,7 +123,7 @@ func TestGoAgentPanicFailsItsStepAndKeepsItsStack(t *testing.T) {
 		}
 		e.Wake()
 		synctest.Wait()
-		run, err := executor.Show(t.Context(), store, "d", "r")
+		run, err := query.Show(t.Context(), store, "d", "r")
 		if err != nil || run.Status != "paused" || !strings.HasSuffix(run.LastError, "panic: oh") {
 			t.Errorf("run is %s with error %q: %v", run.Status, run.LastError, err)
 		}
