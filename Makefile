@@ -28,7 +28,7 @@ test stress race test-soak: export GOGC = 400
 # By default, the race detector delays the exit of every process by a second.
 race: export GORACE = atexit_sleep_ms=0
 
-# Records the version and the commit whatever GOFLAGS says, unless git cannot read the checkout.
+# Records the commit whatever GOFLAGS says, unless git cannot read the checkout.
 BUILDVCS = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo auto || echo false)
 
 build: # a static, stripped binary; HTTP/2 is left out because the listener serves only HTTP/1.1, also with TLS

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"postrider/internal/cli"
 	"postrider/internal/testkit"
 )
 
@@ -101,7 +102,7 @@ func (s *terminal) startNode(command string) (log *testkit.Log, stop func()) {
 func (s *terminal) getStarted(program string) {
 	s.t.Helper()
 	commit := strings.TrimSpace(newTerminal(s.t).run("git -C " + checkout(s.t) + " rev-parse HEAD"))
-	hints := s.expect(program+" version", commit)
+	hints := s.expect(program+" version", " v"+cli.Version+"\n", commit)
 	hints += s.expect(program+" demo", " "+program+" dev")
 	var printed struct{ Dev, Send string }
 	if err := json.Unmarshal([]byte(s.run(program+" init hello --lang python -o json")), &printed); err != nil {
@@ -159,7 +160,7 @@ func TestDistFilesMatchTheirNames(t *testing.T) {
 		if text := info.String(); !strings.Contains(text, "GOOS="+p.goos+"\n") || !strings.Contains(text, "GOARCH="+p.goarch+"\n") {
 			t.Errorf("the binary for %s is for another platform:\n%s", p.name, text)
 		}
-		if name := "postrider_" + info.Main.Version[1:] + "_" + p.name + ".tar.gz"; !strings.Contains(sums, name+": OK") {
+		if name := "postrider_" + cli.Version + "_" + p.name + ".tar.gz"; !strings.Contains(sums, name+": OK") {
 			t.Errorf("%s has no checksum:\n%s", name, sums)
 		}
 		notices := s.expect("cat THIRD_PARTY_NOTICES.txt", "Go "+info.GoVersion+": LICENSE", "Eclipse Distribution License", "htmx")
@@ -170,7 +171,7 @@ func TestDistFilesMatchTheirNames(t *testing.T) {
 		}
 		if p.debArch != "" {
 			deb := distFile(t, p.debArch+".deb")
-			s.expect("dpkg-deb --field "+deb, "Architecture: "+p.debArch+"\n", "Version: "+debVersion(info.Main.Version[1:])+"\n")
+			s.expect("dpkg-deb --field "+deb, "Architecture: "+p.debArch+"\n", "Version: "+debVersion(cli.Version)+"\n")
 			s.run("dpkg-deb --extract " + deb + " deb; cmp postrider deb/usr/bin/postrider")
 			if !strings.Contains(sums, filepath.Base(deb)+": OK") {
 				t.Errorf("%s has no checksum", deb)
@@ -181,7 +182,7 @@ func TestDistFilesMatchTheirNames(t *testing.T) {
 
 func TestDistVersionsIncrease(t *testing.T) {
 	t.Parallel()
-	versions := []string{"0.0.0-20260101000000-ffffffffffff", "0.0.0-20260102000000-000000000000", "1.0.0-rc.1", "1.0.0", "1.0.1-0.20260103000000-0123456789ab", "1.0.1"}
+	versions := []string{"0.0.0-20260101000000-ffffffffffff", "0.0.0-20260102000000-000000000000", "0.3.0", "1.0.0-rc.1", "1.0.0", "1.0.1-0.20260103000000-0123456789ab", "1.0.1"}
 	for i, v := range versions[1:] {
 		newTerminal(t).run("dpkg --compare-versions " + debVersion(versions[i]) + " lt " + debVersion(v))
 	}
@@ -201,7 +202,7 @@ func TestDistArchive(t *testing.T) {
 func TestDistGoInstall(t *testing.T) {
 	t.Parallel()
 	build, s := newTerminal(t), newTerminal(t)
-	// GOFLAGS is replaced because it may turn off version stamping. With -trimpath, the build cache applies in any directory.
+	// GOFLAGS is replaced because it may turn off the recording of the commit. With -trimpath, the build cache applies in any directory.
 	build.run("git clone -q file://" + checkout(t) + " source; cd source\n" +
 		"GOFLAGS=-trimpath CGO_ENABLED=0 GOBIN=" + build.dir + "/bin go install .; cd ..; rm -rf source")
 	s.path = build.dir + "/bin:" + s.path

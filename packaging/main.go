@@ -92,14 +92,13 @@ func build(ctx context.Context) (err error) {
 	return writeChecksums()
 }
 
-// newRelease takes the version from a binary, so that the file names agree with postrider version.
+// newRelease takes the commit's date from a binary.
 func newRelease(ctx context.Context, binary string) (*release, error) {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil {
 		return nil, err
 	}
-	version, _ := cli.BuildVersion(info)
-	r := &release{version: strings.TrimPrefix(version, "v"), date: time.Now()}
+	r := &release{version: cli.Version, date: time.Now()}
 	for _, s := range info.Settings {
 		if date, err := time.Parse(time.RFC3339, s.Value); s.Key == "vcs.time" && err == nil {
 			r.date = date

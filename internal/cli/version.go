@@ -11,15 +11,18 @@ import (
 	"postrider/internal/report"
 )
 
+// Version is the version of this source tree. It is a constant because Go records no version without a git checkout, and
+// only a pseudo-version without a tag.
+const Version = "0.3.0"
+
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print Postrider's version and commit, and the versions of Go and SQLite",
 		Long: `Print Postrider's version and commit, and the versions of Go and SQLite.
 
-The version is the commit's tag, or is made from the commit's time and hash. It ends in +dirty if there were uncommitted
-changes. Go records neither for go run, with -buildvcs=false, or outside a git checkout. The version is then
-` + untrackedVersion + `.`,
+The commit is unknown if Go did not record it: for go run, with -buildvcs=false, or outside a git checkout. The field
+"modified" appears if the checkout had uncommitted changes.`,
 		Example: "  postrider version -o json",
 		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
 		RunE:    func(c *cobra.Command, _ []string) error { return a.printVersion(c) },
@@ -27,8 +30,6 @@ changes. Go records neither for go run, with -buildvcs=false, or outside a git c
 }
 
 func (a *app) printVersion(c *cobra.Command) error {
-	info, _ := debug.ReadBuildInfo()
-	version, commit := BuildVersion(info)
 	db, err := sql.Open("sqlite", ":memory:")
 	if err != nil {
 		return fmt.Errorf("query SQLite version: %w", err)
@@ -38,27 +39,35 @@ func (a *app) printVersion(c *cobra.Command) error {
 	if err := db.QueryRowContext(c.Context(), "SELECT sqlite_version()").Scan(&lib); err != nil {
 		return fmt.Errorf("query SQLite version: %w", err)
 	}
-	if a.output != "table" {
-		return a.printJSON(report.Object("version", version, "go", runtime.Version(), "sqlite", lib, "commit", commit))
+
+	info, _ := debug.ReadBuildInfo()
+	commit, modified := buildCommit(info)
+	pairs := []any{"version", "v" + Version, "go", runtime.Version(), "sqlite", lib, "commit", commit}
+	fields := []string{"postrider", "v" + Version, "commit", commit, "go", runtime.Version(), "sqlite", lib}
+	if modified {
+		pairs = append(pairs, "modified", true)
+		fields = append(fields, "modified", "yes")
 	}
-	return a.fields("postrider", version, "commit", commit, "go", runtime.Version(), "sqlite", lib)
+
+	if a.output != "table" {
+		return a.printJSON(report.Object(pairs...))
+	}
+	return a.fields(fields...)
 }
 
-const untrackedVersion = "v0.0.0-dev"
-
-// BuildVersion returns the version and the git commit of a binary. info may be nil.
-func BuildVersion(info *debug.BuildInfo) (version, commit string) {
-	version, commit = untrackedVersion, "unknown"
+// buildCommit returns the git commit of a binary, and whether its checkout had uncommitted changes. info may be nil.
+func buildCommit(info *debug.BuildInfo) (commit string, modified bool) {
+	commit = "unknown"
 	if info == nil {
-		return version, commit
-	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		version = v
+		return commit, false
 	}
 	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
+		switch s.Key {
+		case "vcs.revision":
 			commit = s.Value
+		case "vcs.modified":
+			modified = s.Value == "true"
 		}
 	}
-	return version, commit
+	return commit, modified
 }

@@ -5,14 +5,26 @@ import (
 	"testing"
 )
 
-func TestBuildVersion(t *testing.T) {
+func TestBuildCommit(t *testing.T) {
 	t.Parallel()
-	tagged := &debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}, Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "0123abc"}}}
-	for info, want := range map[*debug.BuildInfo]string{
-		tagged: "v1.2.3 0123abc", {Main: debug.Module{Version: "(devel)"}}: "v0.0.0-dev unknown", nil: "v0.0.0-dev unknown",
+	checkout := func(modified string) *debug.BuildInfo {
+		return &debug.BuildInfo{Settings: []debug.BuildSetting{
+			{Key: "vcs.revision", Value: "0123abc"},
+			{Key: "vcs.modified", Value: modified},
+		}}
+	}
+	for _, c := range []struct {
+		info     *debug.BuildInfo
+		commit   string
+		modified bool
+	}{
+		{checkout("false"), "0123abc", false},
+		{checkout("true"), "0123abc", true},
+		{&debug.BuildInfo{}, "unknown", false},
+		{nil, "unknown", false},
 	} {
-		if version, commit := BuildVersion(info); version+" "+commit != want {
-			t.Errorf("got %s %s, want %s", version, commit, want)
+		if commit, modified := buildCommit(c.info); commit != c.commit || modified != c.modified {
+			t.Errorf("got %s %t, want %s %t", commit, modified, c.commit, c.modified)
 		}
 	}
 }
