@@ -39,7 +39,7 @@ linters:
               desc: only internal/sqlite may import the driver
         paho:
           list-mode: lax
-          files: ["$all", "!**/internal/mqtt/*.go", "!**/internal/mqtttest/*.go"]
+          files: ["$all", "!**/internal/mqtt/*.go", "!**/internal/test/mqtttest/*.go"]
           deny:
             - pkg: github.com/eclipse/paho.mqtt.golang
               desc: only internal/mqtt may import the client, whose defaults lose messages
@@ -112,7 +112,7 @@ linters:
       - path: ^main\.go$
         linters: [forbidigo]
         text: os\.Exit
-      - path: ^examples/|^internal/starter/templates/ # small programs that print and exit
+      - path: ^examples/|^internal/cli/starter/templates/ # small programs that print and exit
         linters: [forbidigo]
       - path: _test\.go$ # test binaries that act as other programs
         linters: [forbidigo]
@@ -120,7 +120,7 @@ linters:
       - source: for .*(deadline|time\.Now\(\)\.Before) # polls until a deadline
         linters: [forbidigo]
         text: time\.Sleep
-      - path: _test\.go$|internal/mqtttest/ # a test that misses an error fails at its next assertion
+      - path: _test\.go$|internal/test/mqtttest/ # a test that misses an error fails at its next assertion
         linters: [errcheck, errorlint, rowserrcheck, sqlclosecheck]
       - text: \.Close` is not checked # irrelevant after reading; code that writes joins the error itself
         linters: [errcheck]

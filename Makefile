@@ -7,16 +7,16 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores. The test targets leave vet to its own target.
 SUITE = -vet=off -p 4 -parallel 8 ./relay ./executor . ./node ./fold ./outbox ./...
-PYTHON_SOURCE = testdata/agents testdata/consumer internal/starter/templates testdata/tinymodel examples/thermostat examples/feed
-JS_SOURCE = internal/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wildcard examples/order/*.js)
-BROWSER_JS_SOURCE = $(wildcard internal/console/assets/*.js internal/console/browsertest/testdata/*.js)
+PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates testdata/tinymodel examples/thermostat examples/feed
+JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wildcard examples/order/*.js)
+BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
 JS_TOOLS = .ci/js
 JS_MODULES = $(JS_TOOLS)/node_modules
 TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022
 
 # The files that the console embeds, as paths in their npm packages.
 VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
-VENDOR_DIR = internal/console/assets/vendor
+VENDOR_DIR = internal/web/console/assets/vendor
 
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bars test-browser test-faults test-dist test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models ci
 
@@ -57,14 +57,14 @@ vet: # also for 32-bit ARM and macOS
 	go vet ./...
 	go vet $(ALL_TAGS) ./...
 	go -C examples/embed vet ./...
-	go -C internal/peerbench vet ./...
+	go -C internal/test/peerbench vet ./...
 	GOOS=linux GOARCH=arm GOARM=7 CGO_ENABLED=0 go vet $(ALL_TAGS) ./...
 	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
 
 lint: # builds the linter on first use
 	$(GOLANGCI) run ./...
 	cd examples/embed && $(GOLANGCI) run ./...
-	cd internal/peerbench && $(GOLANGCI) run ./...
+	cd internal/test/peerbench && $(GOLANGCI) run ./...
 
 lint-python:
 	flake8 --max-line-length 160 --extend-ignore E401 $(PYTHON_SOURCE)
@@ -98,11 +98,11 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 RUN_BARS = test -tags faults -run '^$$' -bench '$(or $(value BARS),.)' -skip '^Benchmark([^B]|B[^a])' -benchtime 1x -p 1 -timeout 1h
 
 bars: # measures and rewrites the table in docs/performance.md; takes about 35 minutes
-	@{ go $(RUN_BARS) ./internal/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/e2e; \
-		go -C internal/peerbench $(RUN_BARS) .; } | awk -v all=$(if $(value BARS),0,1) -f testdata/bars.awk - docs/performance.md
+	@{ go $(RUN_BARS) ./internal/test/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/test/e2e; \
+		go -C internal/test/peerbench $(RUN_BARS) .; } | awk -v all=$(if $(value BARS),0,1) -f testdata/bars.awk - docs/performance.md
 
 test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; installs axe-core on first use
-	go test -tags browser -vet=off -count 1 -parallel 4 -timeout 10m ./internal/console/browsertest
+	go test -tags browser -vet=off -count 1 -parallel 4 -timeout 10m ./internal/web/console/browsertest
 
 # Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
 # here. A missing tool fails them; they never skip.
@@ -115,14 +115,14 @@ MEASURING = ^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|La
 test-faults: # the slowest packages come first; the others use the time in which they wait
 	@test -n "$(FAULTS)"
 	$(TEST_FAULTS) -p 3 -skip '$(MEASURING)' -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
-		./internal/e2e ./fold $(sort $(dir $(FAULTS)))
-	$(TEST_FAULTS) -p 1 -run '$(MEASURING)' ./relay ./internal/e2e
+		./internal/test/e2e ./fold $(sort $(dir $(FAULTS)))
+	$(TEST_FAULTS) -p 1 -run '$(MEASURING)' ./relay ./internal/test/e2e
 
 test-dist: dist # installs the release files outside the checkout and uses them
 	go test -tags dist -count 1 -parallel 4 -timeout 15m ./packaging -run '^TestDist'
 
 # The contract suite on the brokers other than Mosquitto, which test-faults covers. Not part of ci.
-E2E = go test -tags faults -count 1 -parallel 4 -timeout 15m ./internal/e2e -run
+E2E = go test -tags faults -count 1 -parallel 4 -timeout 15m ./internal/test/e2e -run
 
 test-brokers: test-nats test-rabbitmq test-cloud
 
@@ -140,12 +140,12 @@ test-cloud: # Mosquitto behind a proxy that enforces the limits of AWS IoT Core 
 	POSTRIDER_TEST_BROKER=cloud $(E2E) '^TestContract$$'
 
 test-fleet: # 20 nodes, a NATS cluster, two folds and PostgreSQL, killed under load; not part of ci
-	$(WITH_NATS) go test -tags faults,fleet -count 1 -timeout 15m ./internal/e2e -run '^TestFleetSurvivesKills$$'
+	$(WITH_NATS) go test -tags faults,fleet -count 1 -timeout 15m ./internal/test/e2e -run '^TestFleetSurvivesKills$$'
 
 test-soak: # a million messages through a node, a broker and a fold with retention; not part of ci
 	go test -tags faults -count 1 -timeout 1h -v ./node -run '^TestSoak$$' -soak 1000000
 
 test-models: # an LLM agent with a scripted model in real servers; needs llama-server and ollama in the PATH; not part of ci
-	go test -tags faults,models -count 1 -timeout 15m ./internal/e2e -run '^TestRealModelServer'
+	go test -tags faults,models -count 1 -timeout 15m ./internal/test/e2e -run '^TestRealModelServer'
 
 ci: lint lint-python lint-js lint-packaging vet build test race test-browser test-faults test-dist

@@ -15,7 +15,7 @@ import (
 	"postrider/internal/cli"
 )
 
-// The tests in this file check the documentation against the code. internal/e2e runs the commands of the README and the
+// The tests in this file check the documentation against the code. internal/test/e2e runs the commands of the README and the
 // tutorial.
 
 func read(t *testing.T, file string) string {

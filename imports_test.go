@@ -67,16 +67,16 @@ func sources(t *testing.T) map[string]*source {
 // package that is missing here fails the test, so every new package needs an explicit entry.
 var arrows = map[string][]string{
 	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "executor/runner", "outbox", "fold", "internal/bench", "internal/demo", "internal/httpapi", "internal/kind", "internal/mqtt", "internal/postgres", "internal/presence", "internal/record", "internal/report", "internal/schedule", "internal/sqlite", "internal/starter", "internal/systemd", "internal/glob", "internal/llm", "internal/tool"},
-	"node":                        {"agent", "executor", "executor/query", "executor/runner", "fold", "outbox", "relay", "internal/adminapi", "internal/console", "internal/devbroker", "internal/glob", "internal/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite", "internal/systemd"},
-	"internal/console":            {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/httpapi", "internal/llm", "internal/record", "internal/report", "internal/sqlite"},
+	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "executor/runner", "outbox", "fold", "internal/cli/bench", "internal/cli/demo", "internal/web/httpapi", "internal/host/kind", "internal/mqtt", "internal/postgres", "internal/mqtt/presence", "internal/record", "internal/ops", "internal/schedule", "internal/sqlite", "internal/cli/starter", "internal/systemd", "internal/glob", "internal/host/llm", "internal/host/tool"},
+	"node":                        {"agent", "executor", "executor/query", "executor/runner", "fold", "outbox", "relay", "internal/web/adminapi", "internal/web/console", "internal/mqtt/devbroker", "internal/glob", "internal/web/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite", "internal/systemd"},
+	"internal/web/console":        {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/web/httpapi", "internal/host/llm", "internal/record", "internal/ops", "internal/sqlite"},
 	"examples/embed":              {"agent", "executor/query", "node"},
 	"examples/embed/follow":       {"fold"},
-	"internal/e2e":                {},
+	"internal/test/e2e":           {},
 	"executor":                    {"executor/admin", "executor/query", "executor/internal/calls", "executor/internal/ticker", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
 	"executor/internal/ticker":    {"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite"},
-	"internal/adminapi":           {"executor", "executor/admin", "executor/query", "executor/runner", "fold", "outbox", "internal/httpapi", "internal/record", "internal/report", "internal/sqlite"},
-	"internal/report":             {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/llm", "internal/record", "internal/sqlite"},
+	"internal/web/adminapi":       {"executor", "executor/admin", "executor/query", "executor/runner", "fold", "outbox", "internal/web/httpapi", "internal/record", "internal/ops", "internal/sqlite"},
+	"internal/ops":                {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/host/llm", "internal/record", "internal/sqlite"},
 	"internal/schedule":           {},
 	"executor/internal/salvage":   {"executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
 	"executor/admin":              {"executor/query", "executor/runner", "executor/internal/calls", "executor/internal/salvage", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},
@@ -87,63 +87,63 @@ var arrows = map[string][]string{
 	"executor/internal/inbox":     {"executor/internal/history", "executor/internal/validate", "outbox", "internal/record", "internal/sqlite"},
 	"executor/internal/history":   {"executor/internal/validate", "outbox", "internal/delta", "internal/record", "internal/sqlite"},
 	"executor/internal/validate":  {"agent", "internal/record"},
-	"relay":                       {"outbox", "internal/record", "internal/mqtt", "internal/presence"},
-	"internal/presence":           {"internal/record", "internal/mqtt"},
+	"relay":                       {"outbox", "internal/record", "internal/mqtt", "internal/mqtt/presence"},
+	"internal/mqtt/presence":      {"internal/record", "internal/mqtt"},
 	"outbox":                      {"internal/record", "internal/sqlite"},
 	"fold":                        {"internal/record", "internal/mqtt", "internal/sqlite"},
 	"internal/postgres":           {"fold", "internal/record"},
-	"internal/kind":               {"agent"},
+	"internal/host/kind":          {"agent"},
 	"agent":                       {},
-	"internal/llm":                {"agent", "internal/glob", "internal/kind", "internal/record", "internal/secret"},
-	"internal/llmtest":            {},
+	"internal/host/llm":           {"agent", "internal/glob", "internal/host/kind", "internal/record", "internal/secret"},
+	"internal/test/llmtest":       {},
 	"internal/glob":               {},
-	"internal/tool":               {"agent", "internal/glob", "internal/kind"},
+	"internal/host/tool":          {"agent", "internal/glob", "internal/host/kind"},
 	"internal/delta":              {},
 	"internal/record":             {},
 	"internal/sqlite":             {},
 	"internal/mqtt":               {"internal/secret"},
-	"internal/demo":               {"executor", "executor/admin", "executor/query", "fold", "outbox", "relay", "agent", "internal/devbroker", "internal/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
-	"internal/bench":              {"executor", "executor/admin", "executor/query", "fold", "outbox", "relay", "agent", "internal/devbroker", "internal/mqtt", "internal/record", "internal/sqlite"},
-	"internal/benchtest":          {"agent", "internal/bench", "internal/mqtttest", "internal/sqlite", "internal/testkit"},
-	"internal/devbroker":          {"internal/freeport"},
+	"internal/cli/demo":           {"executor", "executor/admin", "executor/query", "fold", "outbox", "relay", "agent", "internal/mqtt/devbroker", "internal/host/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/cli/bench":          {"executor", "executor/admin", "executor/query", "fold", "outbox", "relay", "agent", "internal/mqtt/devbroker", "internal/mqtt", "internal/record", "internal/sqlite"},
+	"internal/test/benchtest":     {"agent", "internal/cli/bench", "internal/test/mqtttest", "internal/sqlite", "internal/test/testkit"},
+	"internal/mqtt/devbroker":     {"internal/freeport"},
 	"internal/freeport":           {},
-	"internal/mqtttest":           {"internal/freeport", "internal/testkit"},
-	"internal/pgtest":             {"internal/freeport", "internal/testkit"},
-	"internal/testkit":            {"internal/sqlite"},
+	"internal/test/mqtttest":      {"internal/freeport", "internal/test/testkit"},
+	"internal/test/pgtest":        {"internal/freeport", "internal/test/testkit"},
+	"internal/test/testkit":       {"internal/sqlite"},
 	"internal/retry":              {},
 	"internal/units":              {},
-	"internal/leaktest":           {},
+	"internal/test/leaktest":      {},
 	"internal/systemd":            {},
 	"packaging":                   {"internal/cli"},
 	"internal/secret":             {},
-	"internal/compat":             {},
-	"internal/peerbench":          {},
-	"internal/httpapi":            {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},
+	"internal/test/compat":        {},
+	"internal/test/peerbench":     {},
+	"internal/web/httpapi":        {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},
 
-	"internal/console/browsertest":  {},
-	"internal/starter":              {},
-	"internal/starter/templates/go": {}, // must build outside this module
+	"internal/web/console/browsertest":  {},
+	"internal/cli/starter":              {},
+	"internal/cli/starter/templates/go": {}, // must build outside this module
 }
 
 // onlyImporters maps an external import prefix to the packages that may use it. This confines each technology to few packages.
 var onlyImporters = map[string][]string{
 	"modernc.org/":                     {"internal/sqlite"},
 	"github.com/eclipse/paho.mqtt":     {"internal/mqtt"},
-	"github.com/mochi-mqtt/":           {"internal/devbroker"},
-	"github.com/jackc/":                {"internal/postgres", "internal/pgtest"},
+	"github.com/mochi-mqtt/":           {"internal/mqtt/devbroker"},
+	"github.com/jackc/":                {"internal/postgres", "internal/test/pgtest"},
 	"github.com/spf13/":                {"internal/cli", "packaging"},
-	"golang.org/x/term":                {"internal/cli", "internal/demo"},
-	"github.com/modelcontextprotocol/": {"internal/tool"},
-	"maragu.dev/gomponents":            {"internal/console"},
-	"go.yaml.in/":                      {"internal/adminapi", "internal/llm"},
+	"golang.org/x/term":                {"internal/cli", "internal/cli/demo"},
+	"github.com/modelcontextprotocol/": {"internal/host/tool"},
+	"maragu.dev/gomponents":            {"internal/web/console"},
+	"go.yaml.in/":                      {"internal/web/adminapi", "internal/host/llm"},
 	"github.com/coreos/go-systemd":     {"internal/systemd"},
 	"github.com/oklog/run":             {"node", "relay"},
 	"github.com/klauspost/compress":    {"internal/delta"},
 	"github.com/netresearch/go-cron":   {"internal/schedule"},
 	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
-	"os/exec":                          {"internal/kind", "internal/tool", "internal/benchtest", "internal/pgtest", "packaging"},
-	"net/http":                         {"internal/adminapi", "internal/console", "internal/httpapi", "internal/kind", "internal/llm", "internal/llmtest", "internal/mqtt", "internal/testkit", "internal/tool"}, // mqtt: for websockets
-	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                      // an independent reader, for tests
+	"os/exec":                          {"internal/host/kind", "internal/host/tool", "internal/test/benchtest", "internal/test/pgtest", "packaging"},
+	"net/http":                         {"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt", "internal/test/testkit", "internal/host/tool"}, // mqtt: for websockets
+	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                                                           // an independent reader, for tests
 }
 
 // TestImportArrows enforces the allowed imports of each package. docs/architecture.md describes the packages.
@@ -174,7 +174,7 @@ func TestImportArrows(t *testing.T) {
 			t.Errorf("arrows has %s, which does not exist", dir)
 		}
 	}
-	for _, pair := range [][2]string{{"executor", "relay"}, {"executor", "internal/mqtt"}, {"executor", "internal/llm"}, {"relay", "executor"}} {
+	for _, pair := range [][2]string{{"executor", "relay"}, {"executor", "internal/mqtt"}, {"executor", "internal/host/llm"}, {"relay", "executor"}} {
 		if slices.Contains(reach(all, pair[0]), pair[1]) {
 			t.Errorf("%s must not depend on %s, even indirectly", pair[0], pair[1])
 		}

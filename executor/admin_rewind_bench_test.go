@@ -13,7 +13,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // watchdog is an agent whose steps create every kind of effect that a rewind examines. Each step resets its timer, sends a

@@ -17,7 +17,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

@@ -21,7 +21,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // adminBatchSize is the number of dead letters that package admin handles in one transaction.

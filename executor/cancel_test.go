@@ -11,7 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // sameIDWatchdog restarts the timer "dog" in every step. It fails the step for a timer while reject returns true.

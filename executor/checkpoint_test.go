@@ -16,7 +16,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // commitStates commits steps of run r, many per transaction. next computes each state from the previous one; nil leaves it

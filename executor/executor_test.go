@@ -17,7 +17,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func TestStepsOfOneRunAreStrictlyInOrder(t *testing.T) {

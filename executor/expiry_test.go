@@ -13,7 +13,7 @@ import (
 
 	"postrider/executor/admin"
 	"postrider/executor/internal/validate"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 const finish = `{"next": "done"}`

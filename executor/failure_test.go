@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // failing returns an agent that calls how to fail the first attempts of each step, up to times.

@@ -14,7 +14,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/schedule"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // idleNode is a running executor and call runner whose queries are counted. Agent a counts its steps, and the agents durable and

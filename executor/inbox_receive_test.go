@@ -14,7 +14,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // mqttInput returns an input from an MQTT client that is not a node.

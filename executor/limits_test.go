@@ -14,7 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 const mib = 1 << 20

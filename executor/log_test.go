@@ -11,7 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func TestCommitErrorsAreThrottled(t *testing.T) {

@@ -22,10 +22,10 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/leaktest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/leaktest"
+	"postrider/internal/test/testkit"
 )
 
 // runChild is set under the faults tag. It does not return if this process is the child of a kill test.

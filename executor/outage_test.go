@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/agent"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // service is an agent that reports an outage while it is down.

@@ -16,7 +16,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func formatEvent(e query.Event) string {

@@ -15,7 +15,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // runInChild runs this test binary as a node on n's database until it settles or dies. env holds the settings for

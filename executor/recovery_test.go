@@ -20,7 +20,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // claimWith claims the next step of a run with the claim info h, and leaves it in flight.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // BenchmarkBesideRetention measures the latency of a small transaction while retention deletes, at full speed, steps with 1

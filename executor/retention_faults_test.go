@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"postrider/executor/admin"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // addExpiredRows creates every kind of row that retention deletes, and advances the clock by ten days.

@@ -14,7 +14,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/retention"
 	"postrider/executor/query"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

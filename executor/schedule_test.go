@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // bounded is an agent with a limited number of concurrent steps.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
+	"postrider/internal/cli/bench"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/benchtest"
 )
 
 // BenchmarkBarSteps compares a whole executor, from its start, with a bare loop over as many runs on the same disk. The

@@ -14,7 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // returns creates an agent that returns the given effects in order, and empty effects after that.

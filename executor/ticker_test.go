@@ -18,7 +18,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/internal/record"
 	"postrider/internal/schedule"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // tickedNode is a node with schedules for run r of agent a, on a fake machine.

@@ -12,7 +12,7 @@ import (
 
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // Timers with the same time fire in arrival order, although no two readings of the clocks agree to the microsecond. That

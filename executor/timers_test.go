@@ -18,7 +18,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // fakeMachine is a machine in a synctest bubble. Its uptime follows the bubble's clock, and the test sets its wall clock.

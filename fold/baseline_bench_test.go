@@ -9,12 +9,12 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // the unwrapped client is the baseline
 
 	"postrider/fold"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
+	"postrider/internal/cli/bench"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // chain returns the events first to last of a branch, each following the one before.

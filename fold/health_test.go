@@ -10,7 +10,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func TestHealthOfASubscriber(t *testing.T) {

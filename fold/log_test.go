@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // The log is throttled even if every session receives a message.

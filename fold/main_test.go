@@ -11,10 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"postrider/internal/leaktest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/leaktest"
+	"postrider/internal/test/testkit"
 )
 
 // rapidChecks is the number of cases per property test. The faults tag raises it.

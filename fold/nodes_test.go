@@ -8,7 +8,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // presenceSim drives a presenceRecorder without a broker.

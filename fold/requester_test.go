@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // scanGaps checks all queued runs once, and dequeues the complete ones.

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // A step's records hold at most 8 MiB of data, whatever --max-record is.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"postrider/fold"
-	"postrider/internal/benchtest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/benchtest"
 )
 
 // Sizes of the folds that BenchmarkBarView compares.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 const adminSecret, inputSecret = "admin-0123456789abcdef", "input-0123456789abcdef"

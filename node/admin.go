@@ -4,7 +4,7 @@ import (
 	"log/slog"
 
 	"postrider/fold"
-	"postrider/internal/adminapi"
+	"postrider/internal/web/adminapi"
 )
 
 // addAdminAPI serves the node's admin routes, and with Dev also those of its fold.

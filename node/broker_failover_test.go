@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // testCluster is two addresses of one broker. A process starts with the first, because the second is down until failOver.

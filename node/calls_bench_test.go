@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"postrider/agent"
-	"postrider/internal/benchtest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/testkit"
 )
 
 // BenchmarkBarCallCommits counts the commits that a call adds to the step that makes it and the step that takes its result. The

@@ -13,8 +13,8 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/query"
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"postrider/internal/console"
+	"postrider/internal/web/console"
 )
 
 // addConsole serves the console. It sets the options that belong to the listener.

@@ -13,8 +13,8 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/query"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
+	"postrider/internal/cli/bench"
+	"postrider/internal/test/benchtest"
 	"postrider/outbox"
 )
 

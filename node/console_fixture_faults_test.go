@@ -18,8 +18,8 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/query"
-	"postrider/internal/benchtest"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/benchtest"
 	"postrider/outbox"
 )
 

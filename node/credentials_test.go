@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // Credentials may be wrong, missing or renewed while a node runs. The reason appears in /readyz and once a minute in the

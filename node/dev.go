@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/fold"
-	"postrider/internal/devbroker"
+	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record"
 	"postrider/outbox"
 )

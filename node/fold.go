@@ -11,10 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/fold"
-	"postrider/internal/console"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/web/console"
 )
 
 // FoldOptions configure RunFold. Broker is required. Fields without a comment mean the same as in Options.

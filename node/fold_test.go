@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func TestBadFoldOptionIsNamedAndCreatesNothing(t *testing.T) {

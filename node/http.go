@@ -11,8 +11,8 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
-	"postrider/internal/console"
-	"postrider/internal/httpapi"
+	"postrider/internal/web/console"
+	"postrider/internal/web/httpapi"
 )
 
 // TLS makes a listener serve HTTPS instead of HTTP. The files are in PEM format. They are read for every connection, so a

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 func TestEveryListenerServesTLS(t *testing.T) {

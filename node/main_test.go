@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"postrider/agent"
-	"postrider/internal/devbroker"
-	"postrider/internal/leaktest"
-	"postrider/internal/testkit"
+	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/test/leaktest"
+	"postrider/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -10,8 +10,8 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/query"
-	"postrider/internal/benchtest"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/benchtest"
 )
 
 // BenchmarkBarMetrics compares the cost of /metrics and /readyz on a node with 50,000 runs with that at 5,000. Each run has taken

@@ -11,9 +11,9 @@ import (
 	"postrider/agent"
 	"postrider/executor/query"
 	"postrider/fold"
-	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 func TestInputSentBeforeRunReachesAFold(t *testing.T) {

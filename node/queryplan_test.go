@@ -16,10 +16,10 @@ import (
 	"postrider/executor"
 	"postrider/executor/runner"
 	"postrider/fold"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
+	"postrider/internal/cli/bench"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // A relay that starts before its node leaves inputs at the broker and reports why: no agent is registered yet, so each input

@@ -6,8 +6,8 @@ import (
 
 	"github.com/oklog/run"
 
-	"postrider/internal/httpapi"
 	"postrider/internal/systemd"
+	"postrider/internal/web/httpapi"
 )
 
 // notifySystemd adds the actor that reports to systemd, if the process runs in a unit that expects it. Each progress check fails

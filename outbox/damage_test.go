@@ -10,7 +10,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // Checksums are stored, so every later version must compute the same ones.

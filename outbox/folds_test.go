@@ -11,7 +11,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 const testKeep = time.Hour

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"testing"
 
-	"postrider/internal/leaktest"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/leaktest"
+	"postrider/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func TestWatchSeesARewindOfAnotherProcess(t *testing.T) {

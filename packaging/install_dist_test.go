@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"postrider/internal/cli"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // These tests use the files that make dist has written. They need root, and run in directories outside the checkout.

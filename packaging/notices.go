@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-const consoleLicenses = "internal/console/assets/vendor/LICENSES.txt"
+const consoleLicenses = "internal/web/console/assets/vendor/LICENSES.txt"
 
 // licenseFile matches the names of files with license terms or attributions. The Paho client names two after its licenses.
 var licenseFile = regexp.MustCompile(`(?i)^(.*licen[cs]e|copying|copyright|notice|patents|e[dp]l-v)`)

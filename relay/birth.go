@@ -10,7 +10,7 @@ import (
 	"github.com/oklog/run"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/presence"
+	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/outbox"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/presence"
+	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 )

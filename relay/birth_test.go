@@ -9,14 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
-	"postrider/internal/presence"
+	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

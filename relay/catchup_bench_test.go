@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"postrider/fold"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
-	"postrider/internal/devbroker"
+	"postrider/internal/cli/bench"
 	"postrider/internal/mqtt"
+	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/benchtest"
 	"postrider/outbox"
 )
 

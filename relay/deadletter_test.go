@@ -8,9 +8,9 @@ import (
 
 	"postrider/executor/admin"
 	"postrider/fold"
-	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )

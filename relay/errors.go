@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/presence"
+	"postrider/internal/mqtt/presence"
 	"postrider/outbox"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/presence"
+	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // HandleSync passes a fold's request to the relay, as its receiver would.

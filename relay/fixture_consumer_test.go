@@ -13,7 +13,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )

@@ -13,11 +13,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"postrider/internal/devbroker"
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )

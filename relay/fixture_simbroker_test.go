@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
 	"postrider/internal/retry"
+	"postrider/internal/test/mqtttest"
 	"postrider/relay"
 )
 

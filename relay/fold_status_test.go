@@ -9,9 +9,9 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )

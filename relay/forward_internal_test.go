@@ -10,7 +10,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

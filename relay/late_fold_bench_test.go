@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"postrider/fold"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
+	"postrider/internal/cli/bench"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

@@ -3,7 +3,7 @@ package relay_test
 import (
 	"testing"
 
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // A fold that starts after a node has gone quiet learns of the node's tenants, even if it gets no retained state.

@@ -10,11 +10,11 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
-	"postrider/internal/mqtttest"
+	"postrider/internal/cli/bench"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // The load of BenchmarkBarLatency. A round is long enough for the relay to time out on a hanging broker and reconnect.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

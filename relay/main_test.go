@@ -12,9 +12,9 @@ import (
 	"sync"
 	"testing"
 
-	"postrider/internal/leaktest"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/leaktest"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

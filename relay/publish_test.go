@@ -14,7 +14,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

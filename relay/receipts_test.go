@@ -11,9 +11,9 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

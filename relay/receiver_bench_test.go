@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"postrider/executor"
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
-	"postrider/internal/devbroker"
+	"postrider/internal/cli/bench"
 	"postrider/internal/mqtt"
+	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/benchtest"
 	"postrider/outbox"
 	"postrider/relay"
 )

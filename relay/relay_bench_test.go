@@ -6,11 +6,11 @@ import (
 
 	paho "github.com/eclipse/paho.mqtt.golang" //nolint:depguard // the unwrapped client is the baseline
 
-	"postrider/internal/bench"
-	"postrider/internal/benchtest"
+	"postrider/internal/cli/bench"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/benchtest"
 	"postrider/outbox"
 	"postrider/relay"
 )

@@ -5,7 +5,7 @@ import (
 
 	"postrider/executor/admin"
 	"postrider/fold"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // finish rewinds, completes and ships the only run of a tenant.

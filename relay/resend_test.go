@@ -11,9 +11,9 @@ import (
 
 	"postrider/executor/admin"
 	"postrider/fold"
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )

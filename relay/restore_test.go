@@ -13,10 +13,10 @@ import (
 
 	"postrider/agent"
 	"postrider/fold"
-	"postrider/internal/mqtttest"
-	"postrider/internal/presence"
+	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"postrider/agent"
-	"postrider/internal/mqtttest"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/mqtttest"
 	"postrider/relay"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // oneClientID returns the address of a broker that gives the client ID "gw" to all connections of the user gw. It

@@ -3,8 +3,8 @@ package relay_test
 import (
 	"testing"
 
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

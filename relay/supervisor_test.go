@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
 

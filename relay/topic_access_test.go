@@ -3,9 +3,9 @@ package relay_test
 import (
 	"testing"
 
-	"postrider/internal/mqtttest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // An ACL from before the upgrade allows only the legacy topics. Brokers deny a publish by dropping it or by disconnecting.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // Each batch of dead letters is found by an index seek. Only the dead letters of a single run may be sorted.

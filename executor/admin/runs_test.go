@@ -8,7 +8,7 @@ import (
 
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // Triggers stand in for a node on which every resumed run pauses again at once, and new runs keep pausing.

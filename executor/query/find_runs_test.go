@@ -12,7 +12,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func execute(t *testing.T, store *sqlite.Store, statement string, args ...any) {

@@ -11,7 +11,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // FindInput searches several places for a generated ID. It finds an input that moves between them during the search.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func TestLoadCountsEachRunAndInputOnce(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // queryPlan returns the lines of a statement's query plan.

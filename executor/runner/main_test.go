@@ -17,9 +17,9 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/executor/runner"
-	"postrider/internal/leaktest"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/leaktest"
+	"postrider/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -16,7 +16,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/executor/runner"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // Calls meet random outcomes, decisions, rewinds, restarts and restores. Then an operator settles whatever is left.

@@ -7,8 +7,8 @@ import (
 
 	"postrider/agent"
 	"postrider/executor"
-	"postrider/internal/kind"
-	"postrider/internal/llm"
+	"postrider/internal/host/kind"
+	"postrider/internal/host/llm"
 	"postrider/internal/record"
 )
 

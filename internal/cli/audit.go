@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -48,7 +48,7 @@ and removed runs, requeued and dropped dead letters, and decisions about tool ca
 var auditLayout = layout[query.AuditEntry]{
 	tableHead: []string{"ID", "TIME", "ACTION", "SUBJECT", "DETAIL"},
 	tableRow: func(e *query.AuditEntry) []string {
-		return []string{number(e.ID), report.Timestamp(e.AtUS), e.Action, truncate(e.Subject, 200), truncate(e.Detail, 200)}
+		return []string{number(e.ID), ops.Timestamp(e.AtUS), e.Action, truncate(e.Subject, 200), truncate(e.Detail, 200)}
 	},
-	json: func(e *query.AuditEntry, dst []byte) []byte { return append(dst, report.AuditEntry(e)...) },
+	json: func(e *query.AuditEntry, dst []byte) []byte { return append(dst, ops.AuditEntry(e)...) },
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -78,7 +78,7 @@ func (a *app) backup(ctx context.Context, file string) error {
 		return err
 	}
 	if a.output != "table" {
-		return a.printJSON(report.Object("file", file, "node", c.Node, "epoch", c.Epoch, "commit_seq", c.CommitSeq, "bytes", c.Bytes))
+		return a.printJSON(ops.Object("file", file, "node", c.Node, "epoch", c.Epoch, "commit_seq", c.CommitSeq, "bytes", c.Bytes))
 	}
 	return a.fields("file", file, "node", c.Node, "epoch", number(c.Epoch), "commits", number(c.CommitSeq), "bytes", number(c.Bytes))
 }

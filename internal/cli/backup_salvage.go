@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"postrider/executor/admin"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -24,7 +24,7 @@ func (a *app) salvage(ctx context.Context, file string) error {
 	case err != nil:
 		return err
 	case a.output != "table":
-		return a.printJSON(report.Object("file", file, "node", s.Node, "epoch", s.Epoch, "commit_seq", s.CommitSeq, "bytes", s.Bytes,
+		return a.printJSON(ops.Object("file", file, "node", s.Node, "epoch", s.Epoch, "commit_seq", s.CommitSeq, "bytes", s.Bytes,
 			"lost", append([]admin.Loss{}, s.Lost...), "ended", append([]string{}, s.Ended...)))
 	}
 	fields := []string{"file", file, "node", s.Node, "epoch", number(s.Epoch), "commits", number(s.CommitSeq), "bytes", number(s.Bytes)}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/bench"
+	"postrider/internal/cli/bench"
+	"postrider/internal/ops"
 	"postrider/internal/record"
-	"postrider/internal/report"
 	"postrider/node"
 )
 
@@ -105,7 +105,7 @@ func (w warnings) WithAttrs(as []slog.Attr) slog.Handler        { return warning
 func (a *app) printMeasured(m bench.Result) error {
 	fsync, latency := distributionOf(m.Fsync), distributionOf(m.Latency)
 	if a.output != "table" {
-		return a.printJSON(report.Object("fsync", fsync, "steps_per_second_alone", int64(m.OneRun), "steps_per_second_together", int64(m.ManyRuns),
+		return a.printJSON(ops.Object("fsync", fsync, "steps_per_second_alone", int64(m.OneRun), "steps_per_second_together", int64(m.ManyRuns),
 			"drained_records_per_second", int64(m.Drain), "commit_to_fold", latency))
 	}
 	lines := []string{

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/presence"
+	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
 	"postrider/node"
 )

@@ -9,7 +9,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -70,7 +70,7 @@ complete arguments and results. The flags that select calls are not read from th
 		if c.Flags().Changed("limit") && f.Limit < 1 {
 			return usagef("--limit must be at least 1")
 		}
-		if f.Statuses, err = report.CallStatuses(statuses); err != nil {
+		if f.Statuses, err = ops.CallStatuses(statuses); err != nil {
 			return usagef("--status: %w", err)
 		}
 		f.Tenant = a.tenant
@@ -103,7 +103,7 @@ func (a *app) printCalls(ctx context.Context, store *sqlite.Store, f query.CallF
 		}
 		if len(calls) == 0 {
 			if printed == 0 {
-				err = noRun(report.CheckRun(ctx, store, f.Tenant, f.Run))
+				err = noRun(ops.CheckRun(ctx, store, f.Tenant, f.Run))
 			}
 			return nil, false, err
 		}
@@ -113,7 +113,7 @@ func (a *app) printCalls(ctx context.Context, store *sqlite.Store, f query.CallF
 		f.After, after, printed = last.Row, last.ID, printed+len(calls)
 		truncated = more && printed == limit
 		if a.output != "table" {
-			err = report.ReadResults(ctx, store, calls)
+			err = ops.ReadResults(ctx, store, calls)
 		}
 		return calls, more && !truncated, err
 	})

@@ -10,7 +10,7 @@ import (
 
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -128,7 +128,7 @@ func (a *app) decision(c *cobra.Command, reasonUsage string, choose func(reason 
 				return noCall(err)
 			}
 			if a.output != "table" {
-				return a.printJSON(report.AppendJSON(nil, out))
+				return a.printJSON(ops.AppendJSON(nil, out))
 			}
 			return a.fields("id", out.ID, "tenant", out.Tenant, "run", out.Run, "tool", out.Tool, "was", out.Was, "status", out.Status)
 		})

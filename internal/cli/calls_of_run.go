@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 )
 
 // printCallTable prints a blank line and the calls of a run or a step, with title above the IDs. It prints nothing for no calls.
@@ -14,11 +14,11 @@ func (a *app) printCallTable(title string, calls []query.CallInfo) error {
 		return nil
 	}
 	var rows [][]string
-	for i := range calls[:min(len(calls), report.ShownCalls)] {
+	for i := range calls[:min(len(calls), ops.ShownCalls)] {
 		c := &calls[i]
 		rows = append(rows, []string{c.ID, number(c.Step), c.Tool, c.Status, truncate(string(c.Args), 60), callNote(c)})
 	}
-	if err := errors.Join(a.blank(), a.table([]string{title, "STEP", "TOOL", "STATUS", "ARGS", "NOTE"}, rows)); err != nil || len(calls) <= report.ShownCalls {
+	if err := errors.Join(a.blank(), a.table([]string{title, "STEP", "TOOL", "STATUS", "ARGS", "NOTE"}, rows)); err != nil || len(calls) <= ops.ShownCalls {
 		return err
 	}
 	_, err := fmt.Fprintf(a.Stdout, "and more; use postrider calls ls --run %s to list them all\n", calls[0].Run)

@@ -5,15 +5,15 @@ import (
 	"strings"
 
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 )
 
 var callLayout = layout[query.CallInfo]{
 	tableHead: []string{"ID", "TENANT", "RUN", "STEP", "TOOL", "STATUS", "OUTCOME", "UPDATED", "ARGS", "NOTE"},
 	tableRow: func(c *query.CallInfo) []string {
-		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, report.Timestamp(c.UpdatedUS), truncate(string(c.Args), 60), callNote(c)}
+		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, ops.Timestamp(c.UpdatedUS), truncate(string(c.Args), 60), callNote(c)}
 	},
-	json: func(c *query.CallInfo, b []byte) []byte { return append(b, report.Call(c)...) },
+	json: func(c *query.CallInfo, b []byte) []byte { return append(b, ops.Call(c)...) },
 }
 
 // callNote summarizes why a call has failed or does not proceed.
@@ -34,10 +34,10 @@ func callNote(c *query.CallInfo) string {
 // printCall prints a call for calls show. It truncates nothing, because an approval covers all arguments.
 func (a *app) printCall(c *query.CallInfo) error {
 	if a.output != "table" {
-		return a.printJSON(report.Call(c))
+		return a.printJSON(ops.Call(c))
 	}
 	pairs := []string{"id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "step", number(c.Step), "call id", c.CallID,
-		"created", report.Timestamp(c.CreatedUS), "updated", report.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts), "approved", yesNo(c.Approved),
+		"created", ops.Timestamp(c.CreatedUS), "updated", ops.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts), "approved", yesNo(c.Approved),
 		"tool", c.Tool, "args", string(c.Args), "status", c.Status}
 	for _, p := range [][2]string{{"outcome", c.Outcome}, {"result", string(c.Result)}, {"error", c.Error}, {"waits for", c.WaitsFor}} {
 		if p[1] != "" {

@@ -14,8 +14,8 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/record"
-	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -216,7 +216,7 @@ func (c *chat) send(ctx context.Context, text string) error {
 	}
 	submitCtx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	sent, err := executor.Submit(submitCtx, c.store, executor.Input{Tenant: c.tenant, Agent: c.Agent, Run: c.Run, Type: "message", Source: "cli", Data: report.Object("text", text)})
+	sent, err := executor.Submit(submitCtx, c.store, executor.Input{Tenant: c.tenant, Agent: c.Agent, Run: c.Run, Type: "message", Source: "cli", Data: ops.Object("text", text)})
 	if err != nil {
 		return fmt.Errorf("send the message: %w", err)
 	}

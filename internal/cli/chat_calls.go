@@ -12,7 +12,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 )
 
 // chatExcerpt is the number of bytes of arguments and results that chat prints, except in a request for approval.
@@ -35,7 +35,7 @@ func (c *chat) announce(call *query.CallInfo) {
 // catchUp prints the run's new history, the unfinished calls of steps from before chat joined, and the changes of all calls.
 func (c *chat) catchUp(ctx context.Context, t *turn) error {
 	// The list is read first, so that a new step's calls are printed with that step.
-	calls, err := report.UnfinishedCalls(ctx, c.store, c.tenant, c.Run)
+	calls, err := ops.UnfinishedCalls(ctx, c.store, c.tenant, c.Run)
 	if err == nil {
 		err = c.reportHistory(ctx, t)
 	}

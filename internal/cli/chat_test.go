@@ -19,11 +19,11 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/kind"
-	"postrider/internal/llm"
-	"postrider/internal/llmtest"
-	"postrider/internal/report"
-	"postrider/internal/testkit"
+	"postrider/internal/host/kind"
+	"postrider/internal/host/llm"
+	"postrider/internal/ops"
+	"postrider/internal/test/llmtest"
+	"postrider/internal/test/testkit"
 	"postrider/node"
 )
 
@@ -88,19 +88,19 @@ func (n *chatNode) step(_ context.Context, s agent.Step) (e agent.Effects, err e
 	var in struct{ Text, Status, Error string }
 	_ = json.Unmarshal(s.State, &state)
 	finish := func(typ, text string) {
-		e.Events = []agent.Event{{Type: typ, Subject: state.Input, Data: report.Object("text", text)}}
+		e.Events = []agent.Event{{Type: typ, Subject: state.Input, Data: ops.Object("text", text)}}
 	}
 	if s.Input != nil {
 		if _ = json.Unmarshal(s.Input.Data, &in); in.Text != "" {
 			state.Input = s.Input.ID
 		}
 	}
-	e.State = report.Object("llm", 1, "usage", report.Raw(`{"turns":2,"input_tokens":30,"output_tokens":4}`), "input", state.Input)
+	e.State = ops.Object("llm", 1, "usage", ops.Raw(`{"turns":2,"input_tokens":30,"output_tokens":4}`), "input", state.Input)
 	switch word, rest, _ := strings.Cut(in.Text, " "); word {
 	case "":
 		finish("answer", strings.TrimSpace("result "+in.Status+" "+in.Error))
 	case "pay", "look", "evil", "lost", "flaky":
-		e.Calls = []agent.Call{{Tool: word, Args: report.Object("what", rest)}}
+		e.Calls = []agent.Call{{Tool: word, Args: ops.Object("what", rest)}}
 	case "many":
 		e.Calls = slices.Repeat([]agent.Call{{Tool: "pay"}}, 2*callsPage+1)
 	case "error":

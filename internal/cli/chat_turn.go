@@ -11,7 +11,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
-	"postrider/internal/llm"
+	"postrider/internal/host/llm"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/node"
 )
 
@@ -78,7 +78,7 @@ func TestEscapeRemovesTerminalControlCodes(t *testing.T) {
 
 func TestObjectKeepsRawBytes(t *testing.T) {
 	state := "{ \"a\" : 1.0,\n \"b\":\"<&>\\u0041\", \"big\":12345678901234567890 }"
-	got := string(report.Object("run", "<r>", "state", report.Raw(state), "n", int64(1)))
+	got := string(ops.Object("run", "<r>", "state", ops.Raw(state), "n", int64(1)))
 	if want := `{"run":"<r>","state":` + state + `,"n":1}`; got != want {
 		t.Errorf("object: %s, want %s", got, want)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"postrider/internal/report"
-	"postrider/internal/starter"
+	"postrider/internal/cli/starter"
+	"postrider/internal/ops"
 	"postrider/outbox"
 )
 
@@ -25,7 +25,7 @@ var choices = map[string][]string{
 	"on-exhausted": {"pause", "dead-letter"},
 	"on-poison":    {"dead-letter", "hold"},
 	"state":        append(slices.Clone(outbox.States), "all"),
-	"kind":         report.RecordKinds,
+	"kind":         ops.RecordKinds,
 	"lang":         starter.Names(),
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/demo"
+	"postrider/internal/cli/demo"
 )
 
 func (a *app) demoCommand() *cobra.Command {

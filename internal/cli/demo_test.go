@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"postrider/internal/demo"
+	"postrider/internal/cli/demo"
 )
 
 func TestDemoRejectsIrrelevantFlags(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/agent"
+	"postrider/internal/host/tool"
+	"postrider/internal/ops"
 	"postrider/internal/record"
-	"postrider/internal/report"
-	"postrider/internal/tool"
 	"postrider/node"
 )
 
@@ -171,7 +171,7 @@ func (a *app) printFindings(all []finding, growth growthCheck) error {
 		if f.check == "growth" {
 			fields = append(fields, growth.fields()...)
 		}
-		if err := out.add(report.Object(fields...)); err != nil {
+		if err := out.add(ops.Object(fields...)); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"postrider/internal/kind"
+	"postrider/internal/host/kind"
 )
 
 func checkAgent(ctx context.Context, d doctorFlags, agent string) finding {

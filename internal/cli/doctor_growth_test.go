@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -38,7 +38,7 @@ func TestDoctorDescribesGrowth(t *testing.T) {
 			stateOK, "1.0 MiB a day", `"days_until_full":null,`},
 	} {
 		g := growthCheck{Growth: sqlite.Growth{Day: c.day, Week: c.week, FreeBytes: c.free}, reserve: c.reserve}
-		f, numbers := g.finding(), string(report.Object(g.fields()...))
+		f, numbers := g.finding(), string(ops.Object(g.fields()...))
 		if f.state != c.state || !strings.Contains(f.detail, c.detail) || !strings.Contains(numbers, c.numbers) || (f.hint == "") != (name == "level") {
 			t.Errorf("%s: %+v, %s", name, f, numbers)
 		}

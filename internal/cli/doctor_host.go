@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -62,7 +62,7 @@ func diskFinding(d sqlite.Disk) finding {
 
 // checkClock compares now with lastUS, the time of the last transaction in Unix microseconds, or 0 if unknown.
 func checkClock(now time.Time, lastUS int64) finding {
-	f := finding{"clock", stateOK, report.Timestamp(now.UnixMicro()), ""}
+	f := finding{"clock", stateOK, ops.Timestamp(now.UnixMicro()), ""}
 	const set = "set the clock, for example with NTP; certificates, epochs and timers with an absolute time depend on it"
 	last := time.UnixMicro(lastUS)
 	known := sqlite.PlausibleClock(last)
@@ -70,10 +70,10 @@ func checkClock(now time.Time, lastUS int64) finding {
 	case !sqlite.PlausibleClock(now):
 		f.state, f.detail, f.hint = stateFail, f.detail+" is earlier than this program was written", set
 	case known && elapsed < -24*time.Hour:
-		f.state, f.detail = stateFail, fmt.Sprintf("%s is %.0f days before the last transaction (%s)", f.detail, -elapsed.Hours()/24, report.Timestamp(lastUS))
+		f.state, f.detail = stateFail, fmt.Sprintf("%s is %.0f days before the last transaction (%s)", f.detail, -elapsed.Hours()/24, ops.Timestamp(lastUS))
 		f.hint = "set the clock if this time is wrong; otherwise start or restart the node, and new events get the correct time"
 	case known && elapsed < -time.Minute:
-		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %s before the last transaction (%s)", f.detail, -elapsed.Round(time.Second), report.Timestamp(lastUS)), set
+		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %s before the last transaction (%s)", f.detail, -elapsed.Round(time.Second), ops.Timestamp(lastUS)), set
 	case known && elapsed > 365*24*time.Hour:
 		f.state, f.detail, f.hint = stateWarn, fmt.Sprintf("%s is %.0f days after the last transaction", f.detail, elapsed.Hours()/24), "set the clock if this time is wrong"
 	}
@@ -85,7 +85,7 @@ func checkClock(now time.Time, lastUS int64) finding {
 func checkEpoch(clock finding, now time.Time, epoch int64) finding {
 	if clock.state == stateOK && epoch > now.Add(time.Hour).Unix() {
 		clock.state, clock.hint = stateWarn, "take a new backup, and give --broker URL to every restore"
-		clock.detail += fmt.Sprintf("; epoch %d was chosen while the clock was ahead (%s)", epoch, report.Timestamp(epoch*1e6))
+		clock.detail += fmt.Sprintf("; epoch %d was chosen while the clock was ahead (%s)", epoch, ops.Timestamp(epoch*1e6))
 	}
 	return clock
 }

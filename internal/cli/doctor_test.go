@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/mqtttest"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/mqtttest"
 )
 
 func TestDoctorClassifiesFindings(t *testing.T) {
@@ -66,7 +66,7 @@ func TestDoctorEscapesUntrustedText(t *testing.T) {
 	// The agent returns that text as its error. The broker check fails before it connects, on a file whose name contains the text.
 	script := filepath.Join(t.TempDir(), "refuse.sh")
 	reply := `{"id":"%s","error":{"code":"terminal","message":%s}}\n`
-	source := `while read -r step; do id=${step#*'"id":"'}; printf '` + reply + `' "${id%%'"'*}" '` + string(report.AppendJSON(nil, evil)) + `'; done`
+	source := `while read -r step; do id=${step#*'"id":"'}; printf '` + reply + `' "${id%%'"'*}" '` + string(ops.AppendJSON(nil, evil)) + `'; done`
 	if err := os.WriteFile(script, []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}

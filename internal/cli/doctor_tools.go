@@ -10,7 +10,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/glob"
-	"postrider/internal/tool"
+	"postrider/internal/host/tool"
 	"postrider/node"
 )
 

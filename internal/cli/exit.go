@@ -9,12 +9,12 @@ import (
 
 	"postrider/executor"
 	"postrider/fold"
-	"postrider/internal/demo"
-	"postrider/internal/httpapi"
-	"postrider/internal/kind"
+	"postrider/internal/cli/demo"
+	"postrider/internal/cli/starter"
+	"postrider/internal/host/kind"
 	"postrider/internal/mqtt"
 	"postrider/internal/sqlite"
-	"postrider/internal/starter"
+	"postrider/internal/web/httpapi"
 	"postrider/node"
 	"postrider/outbox"
 )

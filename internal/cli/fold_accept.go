@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 )
 
 func (a *app) foldAccept() *cobra.Command {
@@ -33,7 +33,7 @@ If the node is announced as online but does not answer probes, that is no longer
 			case err != nil:
 				return err
 			case a.output != "table":
-				return a.printJSON(report.AppendJSON(nil, accepted))
+				return a.printJSON(ops.AppendJSON(nil, accepted))
 			}
 			return a.fields("gaps", number(accepted.Gaps), "undelivered", number(accepted.Undelivered), "silent", strconv.FormatBool(accepted.Silent))
 		})

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 )
 
 // eventsFlags holds the options of fold events.
@@ -90,10 +90,10 @@ The command's own flags are not read from the environment.`,
 
 // parsePeriod parses --since and --until. An empty value gives the zero time.
 func parsePeriod(since, until string, now time.Time) (from, to time.Time, err error) {
-	if from, err = report.ParsePastTime(since, now); err != nil {
+	if from, err = ops.ParsePastTime(since, now); err != nil {
 		return from, to, withHint(usagef("--since: %w", err), pastTimeHint)
 	}
-	if to, err = report.ParsePastTime(until, now); err != nil {
+	if to, err = ops.ParsePastTime(until, now); err != nil {
 		return from, to, withHint(usagef("--until: %w", err), pastTimeHint)
 	}
 	if !to.IsZero() && from.After(to) {
@@ -121,11 +121,11 @@ func eventLayout() layout[fold.Event] {
 	return layout[fold.Event]{
 		tableHead: []string{"TIME", "TENANT", "NODE", "RUN", "LSN", "TYPE", "SUBJECT", "DATA"},
 		tableRow: func(e *fold.Event) []string {
-			return []string{report.EventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type, truncate(e.Subject, 80), truncate(string(e.Data), 200)}
+			return []string{ops.EventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type, truncate(e.Subject, 80), truncate(string(e.Data), 200)}
 		},
 		csvHead: []string{"tenant", "node", "database", "run", "branch", "lsn", "step", "type", "subject", "time", "correlation", "data"},
 		csvRow: func(e *fold.Event) []string {
-			return append(csvBranch(e), number(e.LSN), number(e.Step), csvText(e.Type), csvText(e.Subject), report.EventTime(e.Time), csvText(e.Correlation), csvData(e.Data))
+			return append(csvBranch(e), number(e.LSN), number(e.Step), csvText(e.Type), csvText(e.Subject), ops.EventTime(e.Time), csvText(e.Correlation), csvData(e.Data))
 		},
 		json: (*fold.Event).AppendJSON,
 	}

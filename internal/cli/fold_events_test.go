@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"postrider/fold"
+	"postrider/internal/ops"
 	"postrider/internal/record"
-	"postrider/internal/report"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // foldWith returns a fold database with one run of n events. change may modify each event.
@@ -170,12 +170,12 @@ func TestPastTimes(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	for text, ago := range map[string]time.Duration{"1h": time.Hour, "-90m": 90 * time.Minute, " 1d ago": 24 * time.Hour, "now": 0, "0": 0,
 		"2030-01-02T11:00:00Z": time.Hour, "2030-01-02 12:00+02:00": 2 * time.Hour} {
-		if got, err := report.ParsePastTime(text, now); err != nil || now.Sub(got) != ago {
+		if got, err := ops.ParsePastTime(text, now); err != nil || now.Sub(got) != ago {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
 	for text, want := range map[string]string{"2030-01-02": "no time of day", "2030-01-02T11:00": "no offset", "1893585600": "Unix time", "yesterday": `"yesterday"`} {
-		if _, err := report.ParsePastTime(text, now); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ops.ParsePastTime(text, now); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 )
 
 func (a *app) foldShow() *cobra.Command {
@@ -113,7 +113,7 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	}
 	rows := make([][]string, len(s.Records))
 	for i, r := range s.Records {
-		rows[i] = []string{number(r.LSN), r.Branch, report.EventTime(r.Time), r.Type, truncate(r.Subject, 80), truncate(string(r.Data), 200)}
+		rows[i] = []string{number(r.LSN), r.Branch, ops.EventTime(r.Time), r.Type, truncate(r.Subject, 80), truncate(string(r.Data), 200)}
 	}
 	return a.table([]string{"LSN", "BRANCH", "TIME", "TYPE", "SUBJECT", "DATA"}, rows)
 }

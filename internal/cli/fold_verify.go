@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/ops"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
-	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -89,7 +89,7 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 				return err
 			}
 			if a.output != "table" {
-				err = a.printJSON(report.AppendJSON(nil, v))
+				err = a.printJSON(ops.AppendJSON(nil, v))
 			} else if err = a.verification(v); err == nil && v.Postgres != nil {
 				err = a.postgresComparison(v.Postgres)
 			}

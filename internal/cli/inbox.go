@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -54,8 +54,8 @@ The N column is the number to pass to inbox requeue and inbox drop.`,
 	a.inputFlags(c, &f)
 	must(c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(append(slices.Clone(query.InputStates), "all"), cobra.ShellCompDirectiveNoFileComp)))
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
-		switch f.States, err = report.InputStates(states, f.Run); {
-		case errors.Is(err, report.ErrNeedsRun):
+		switch f.States, err = ops.InputStates(states, f.Run); {
+		case errors.Is(err, ops.ErrNeedsRun):
 			return usagef("--state consumed requires --run RUN")
 		case err != nil:
 			return usagef("--state: %w", err)
@@ -119,7 +119,7 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 		reason = query.Cause(in.LastError)
 	}
 	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": truncate(in.ID, 80), "TYPE": truncate(in.Type, 80), "STATE": in.State,
-		"DUE": report.Timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": report.Timestamp(in.NextUS), "FROM": truncate(in.Source, 120), "DIED": report.Timestamp(in.EndedUS),
+		"DUE": ops.Timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": ops.Timestamp(in.NextUS), "FROM": truncate(in.Source, 120), "DIED": ops.Timestamp(in.EndedUS),
 		"WHY": truncate(query.Cause(reason), 200)}
 	row := make([]string, len(columns))
 	for i, name := range columns {
@@ -163,7 +163,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 					row = append(row, truncate(string(in.Data), 200))
 				}
 				rows = append(rows, row)
-			} else if err := out.add(report.Input(in, f.Data)); err != nil {
+			} else if err := out.add(ops.Input(in, f.Data)); err != nil {
 				return err
 			}
 			f.After = in.Row
@@ -171,7 +171,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 		listed, left = listed+len(inputs), left-len(inputs)
 	}
 	if listed == 0 {
-		if err := report.CheckRun(ctx, store, f.Tenant, f.Run); err != nil {
+		if err := ops.CheckRun(ctx, store, f.Tenant, f.Run); err != nil {
 			return noRun(err)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/report"
-	"postrider/internal/starter"
+	"postrider/internal/cli/starter"
+	"postrider/internal/ops"
 )
 
 func (a *app) initCommand() *cobra.Command {
@@ -61,7 +61,7 @@ func (a *app) initAgent(dir, lang string) error {
 	dev := fmt.Sprintf("%s dev --agent %s=exec:%s", programName(), name, shellQuote(shellCommand(language.Command(dir))))
 	send := fmt.Sprintf(`%s send %s run-1 --data '{"hello": 1}' --wait`, programName(), name)
 	if a.output != "table" {
-		return a.printJSON(report.Object("agent", name, "lang", language.Name, "files", files, "dev", dev, "send", send))
+		return a.printJSON(ops.Object("agent", name, "lang", language.Name, "files", files, "dev", dev, "send", send))
 	}
 	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, send it an input:\n\n  %s\n",
 		strings.Join(files, " and "), dev, send)
@@ -74,7 +74,7 @@ func (a *app) printModelStart(name string, files []string) error {
 	doctor, dev, chat := programName()+" doctor "+flag, programName()+" dev "+flag, programName()+" chat "+name
 	if a.output != "table" {
 		send := fmt.Sprintf(`%s send %s run-1 --data '{"text": "Hello"}' --wait`, programName(), name)
-		return a.printJSON(report.Object("agent", name, "lang", "llm", "files", files, "doctor", doctor, "dev", dev, "send", send, "chat", chat))
+		return a.printJSON(ops.Object("agent", name, "lang", "llm", "files", files, "doctor", doctor, "dev", dev, "send", send, "chat", chat))
 	}
 	_, err := fmt.Fprintf(a.Stdout, "Created %s. Set its model and base_url, and check that the model responds:\n\n  %s\n\n"+
 		"Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, talk to it:\n\n  %s\n", files[0], doctor, dev, chat)

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"time"
 
-	"postrider/internal/llm"
+	"postrider/internal/host/llm"
 )
 
 // hostModel creates an agent of kind llm from its file.

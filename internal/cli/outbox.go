@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -54,13 +54,13 @@ of the next retry and the last error.`,
 	c.Flags().IntVar(&f.Limit, "limit", f.Limit, fmt.Sprintf("maximum `NUMBER` of records to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
-		if f.Kind != "" && !slices.Contains(report.RecordKinds, f.Kind) {
+		if f.Kind != "" && !slices.Contains(ops.RecordKinds, f.Kind) {
 			return usagef("--kind: %q is not event, command or message", f.Kind)
 		}
 		if err := checkPage(f.Limit, f.After); err != nil {
 			return err
 		}
-		if f.States, err = report.RecordStates(f.States); err != nil {
+		if f.States, err = ops.RecordStates(f.States); err != nil {
 			return usagef("--state: %w", err)
 		}
 		f.Tenant = a.tenant
@@ -70,7 +70,7 @@ of the next retry and the last error.`,
 }
 
 func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Filter) error {
-	records, more, err := report.ReadRecords(ctx, store, f)
+	records, more, err := ops.ReadRecords(ctx, store, f)
 	if sqlite.IsDamage(err) {
 		return explainDamage(ctx, outbox.New(store, ""), err)
 	}
@@ -82,15 +82,15 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	showErrors := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
 	for _, r := range records {
 		if a.output == "table" {
-			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, truncate(r.Destination, 120), r.State, report.Timestamp(r.RecordedUS),
+			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, truncate(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS),
 				number(r.Bytes)}
 			if showErrors {
-				row = append(row, number(r.Deliveries), number(r.Attempts), report.Timestamp(r.NextUS), truncate(r.LastError, 200))
+				row = append(row, number(r.Deliveries), number(r.Attempts), ops.Timestamp(r.NextUS), truncate(r.LastError, 200))
 			}
 			rows = append(rows, row)
 			continue
 		}
-		err := out.add(report.Record(&r))
+		err := out.add(ops.Record(&r))
 		if err != nil {
 			return err
 		}
@@ -128,16 +128,16 @@ func (a *app) outboxStats() *cobra.Command {
 		Args:    a.noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
-				s, err := report.ReadStats(ctx, store, a.tenant)
+				s, err := ops.ReadStats(ctx, store, a.tenant)
 				if err != nil {
 					return err
 				}
 				if a.output != "table" {
-					return a.printJSON(report.Stats(&s))
+					return a.printJSON(ops.Stats(&s))
 				}
 				return a.table([]string{"PENDING", "PENDING BYTES", "SHIPPED", "WITHHELD", "DEAD", "DROPPED", "EXPIRED", "UNRECEIPTED", "SUPERSEDED", "OLDEST PENDING"},
 					[][]string{{number(s.Pending), number(s.PendingBytes), number(s.Shipped), number(s.Withheld), number(s.Dead), number(s.Dropped), number(s.Expired),
-						number(s.Unreceipted), number(s.Superseded), report.Timestamp(s.OldestUS)}})
+						number(s.Unreceipted), number(s.Superseded), ops.Timestamp(s.OldestUS)}})
 			})
 		},
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -44,8 +44,8 @@ func (a *app) printFolds(folds []outbox.FoldStatus) error {
 	var rows [][]string
 	for _, f := range folds {
 		if a.output == "table" {
-			rows = append(rows, []string{f.Name, report.FoldState(&f), number(f.ConfirmedSeq), number(f.ShipSeq - f.ConfirmedSeq), report.Timestamp(f.OldestUS), report.Timestamp(f.SeenUS)})
-		} else if err := out.add(report.KnownFold(&f)); err != nil {
+			rows = append(rows, []string{f.Name, ops.FoldState(&f), number(f.ConfirmedSeq), number(f.ShipSeq - f.ConfirmedSeq), ops.Timestamp(f.OldestUS), ops.Timestamp(f.SeenUS)})
+		} else if err := out.add(ops.KnownFold(&f)); err != nil {
 			return err
 		}
 	}
@@ -75,7 +75,7 @@ A node also forgets a fold that has sent no request for --keep-shipped plus 7 da
 			case err != nil:
 				return err
 			case a.output != "table":
-				return a.printJSON(report.Forgotten(args[0]))
+				return a.printJSON(ops.Forgotten(args[0]))
 			}
 			return a.fields("forgotten", args[0])
 		})

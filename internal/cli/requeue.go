@@ -10,7 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -111,7 +111,7 @@ func (a *app) operation(name, short, long, example string,
 				return operationHint(group, err)
 			}
 			if len(all) == 0 {
-				if err := report.CheckRun(ctx, store, a.tenant, which.Run); err != nil {
+				if err := ops.CheckRun(ctx, store, a.tenant, which.Run); err != nil {
 					return noRun(err)
 				}
 			}
@@ -142,16 +142,16 @@ func operationHint(group string, err error) error {
 }
 
 func (a *app) printHandled(group, action string, all []admin.Handled) error {
-	if err := report.AllRefused(action, all); err != nil {
+	if err := ops.AllRefused(action, all); err != nil {
 		return operationHint(group, err)
 	}
 	out := list{app: a}
 	var rows [][]string
 	for _, h := range all {
 		if a.output == "table" {
-			result, note := report.HandledResult(action, &h)
+			result, note := ops.HandledResult(action, &h)
 			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, truncate(h.ID, 80), result, truncate(note, 300)})
-		} else if err := out.add(report.Handled(action, &h)); err != nil {
+		} else if err := out.add(ops.Handled(action, &h)); err != nil {
 			return err
 		}
 	}

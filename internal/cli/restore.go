@@ -13,8 +13,8 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/record"
-	"postrider/internal/report"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -120,7 +120,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		if uncertain > 0 {
 			pairs = append(pairs, "uncertain_calls", uncertain)
 		}
-		return a.printJSON(report.Object(pairs...))
+		return a.printJSON(ops.Object(pairs...))
 	}
 	fields := []string{"db", a.db, "node", out.Node, "epoch", number(out.Epoch), "epoch before", number(out.BackupEpoch)}
 	if out.OldPath != "" {

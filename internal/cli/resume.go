@@ -9,7 +9,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -53,7 +53,7 @@ postrider inbox drop N instead.`,
 			return resumeOne(c, given)
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			resumed, err := report.ResumeAll(ctx, store, a.tenant, agents, c.Flag("reason").Value.String())
+			resumed, err := ops.ResumeAll(ctx, store, a.tenant, agents, c.Flag("reason").Value.String())
 			switch {
 			case err == nil:
 				return a.printResumed(resumed)
@@ -78,7 +78,7 @@ func (a *app) printResumed(resumed []admin.Resumed) error {
 	}
 	out := list{app: a}
 	for _, r := range resumed {
-		if err := out.add(report.AppendJSON(nil, r)); err != nil {
+		if err := out.add(ops.AppendJSON(nil, r)); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -102,7 +102,7 @@ if an input cannot be injected or redelivered.`,
 				return err
 			}
 			if a.output != "table" {
-				return a.printJSON(report.AppendJSON(nil, out))
+				return a.printJSON(ops.AppendJSON(nil, out))
 			}
 			return a.printRewound(&out)
 		})

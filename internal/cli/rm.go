@@ -10,7 +10,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -51,7 +51,7 @@ A later run with the same name is a new run, and folds keep the events of both.`
 				return noRun(err)
 			}
 			if a.output != "table" {
-				return a.printJSON(report.AppendJSON(nil, out))
+				return a.printJSON(ops.AppendJSON(nil, out))
 			}
 			return a.fields("tenant", out.Tenant, "run", out.Run, "was", out.Status, "steps", number(out.Steps),
 				"inputs left", number(out.Inputs), "dead inputs", number(out.DeadInputs))

@@ -10,7 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
@@ -44,10 +44,10 @@ func (a *app) runsLs() *cobra.Command {
 					for _, r := range runs {
 						if a.output == "table" {
 							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), report.Timestamp(r.UpdatedUS), truncate(query.Cause(r.LastError), 120)})
+								number(r.Dead), ops.Timestamp(r.UpdatedUS), truncate(query.Cause(r.LastError), 120)})
 							continue
 						}
-						err := out.add(report.Run(&r))
+						err := out.add(ops.Run(&r))
 						if err != nil {
 							return err
 						}
@@ -92,7 +92,7 @@ the input that directly caused the row's record or input. An external input has 
 				return err
 			}
 			return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
-				d, err := report.ReadRun(ctx, store, a.tenant, given[0])
+				d, err := ops.ReadRun(ctx, store, a.tenant, given[0])
 				if err != nil {
 					return noRun(err)
 				}
@@ -105,7 +105,7 @@ the input that directly caused the row's record or input. An external input has 
 					pairs = append(pairs, "attempts", number(d.Attempts), "last error", truncate(d.LastError, 1000))
 				}
 				if d.WakeUS != 0 {
-					pairs = append(pairs, "wakes", report.Timestamp(d.WakeUS))
+					pairs = append(pairs, "wakes", ops.Timestamp(d.WakeUS))
 				}
 				if usage := d.Usage; usage != nil {
 					pairs = append(pairs, "usage", fmt.Sprintf("%d turns, %d input tokens, %d output tokens", usage.Turns, usage.InputTokens, usage.OutputTokens))
@@ -192,7 +192,7 @@ func (a *app) restartCommand(name, short, long, example string, do func(context.
 				return noRun(err)
 			}
 			if a.output != "table" {
-				return a.printJSON(report.AppendJSON(nil, out))
+				return a.printJSON(ops.AppendJSON(nil, out))
 			}
 			return a.fields("tenant", out.Tenant, "run", out.Run, "was", out.Was, "branch", out.Branch, "step", number(out.Step), "lsn", number(out.LSN))
 		})
@@ -238,10 +238,10 @@ func (a *app) runsSteps() *cobra.Command {
 			var rows [][]string
 			for _, s := range steps {
 				if a.output == "table" {
-					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next, report.Timestamp(s.CommittedUS)})
+					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next, ops.Timestamp(s.CommittedUS)})
 					continue
 				}
-				err := out.add(report.Step(&s))
+				err := out.add(ops.Step(&s))
 				if err != nil {
 					return err
 				}

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/internal/ops"
 	"postrider/internal/record"
-	"postrider/internal/report"
 	"postrider/internal/sqlite"
 )
 
@@ -107,7 +107,7 @@ agent, use postrider chat.`,
 			return a.wait(c.Context(), out, timeout)
 		}
 		if a.output != "table" {
-			return a.printJSON(report.AppendJSON(nil, out))
+			return a.printJSON(ops.AppendJSON(nil, out))
 		}
 		return a.table([]string{"TENANT", "RUN", "ID", "DUPLICATE"}, [][]string{{out.Tenant, out.Run, out.ID, yesNo(out.Duplicate)}})
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/llm"
+	"postrider/internal/host/llm"
 	"postrider/internal/record"
 	"postrider/node"
 )

@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"postrider/internal/httpapi"
-	"postrider/internal/kind"
+	"postrider/internal/host/kind"
+	"postrider/internal/host/tool"
 	"postrider/internal/record"
 	"postrider/internal/schedule"
-	"postrider/internal/tool"
+	"postrider/internal/web/httpapi"
 	"postrider/node"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -103,7 +103,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 			return err
 		}
 	}
-	statuses := report.StatusFilter{Skip: o.Last == 0}
+	statuses := ops.StatusFilter{Skip: o.Last == 0}
 	poll := time.NewTicker(tailPoll)
 	defer poll.Stop()
 	for {
@@ -141,7 +141,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 const tailRow = "%-27s  %-6s  %-5s  %-5s  %-26s  %-8s  %s\n"
 
 func (a *app) tailRow(us int64, kind string, step, lsn int64, branch, next, detail string) error {
-	row := []any{report.Timestamp(us), kind, number(step), number(lsn), branch, next, detail}
+	row := []any{ops.Timestamp(us), kind, number(step), number(lsn), branch, next, detail}
 	if branch == "" {
 		row[2], row[3], row[4] = "-", "-", "-"
 	}
@@ -172,21 +172,21 @@ func (a *app) printEvent(e *query.Event, withData bool) error {
 		}
 		return a.tailRow(e.AtUS, e.Kind, e.Step, e.LSN, e.Branch, e.Next, detail)
 	}
-	return a.printLine(report.Event(e, withData))
+	return a.printLine(ops.Event(e, withData))
 }
 
 func (a *app) printStatus(t *query.Tailed) error {
 	if a.output != "table" {
-		return a.printLine(report.Status(t))
+		return a.printLine(ops.Status(t))
 	}
 	detail := truncate(query.Cause(t.LastError), 500)
 	switch {
 	case t.Status == "unhosted":
 		detail = "agent " + t.Agent + " is not hosted on this node"
 	case t.WakeUS != 0 && detail == "":
-		detail = "until " + report.Timestamp(t.WakeUS)
+		detail = "until " + ops.Timestamp(t.WakeUS)
 	case t.WakeUS != 0:
-		detail = fmt.Sprintf("until %s, after attempt %d: %s", report.Timestamp(t.WakeUS), t.Attempts, detail)
+		detail = fmt.Sprintf("until %s, after attempt %d: %s", ops.Timestamp(t.WakeUS), t.Attempts, detail)
 	}
 	return a.tailRow(t.UpdatedUS, "status", t.Step, t.LSN, t.Branch, t.Status, detail)
 }

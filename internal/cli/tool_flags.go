@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/agent"
-	"postrider/internal/kind"
-	"postrider/internal/tool"
+	"postrider/internal/host/kind"
+	"postrider/internal/host/tool"
 )
 
 // toolFlags defines the flags that name the tools.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/report"
+	"postrider/internal/ops"
 )
 
 // Version is the version of this source tree. It is a constant because Go records no version without a git checkout, and
@@ -50,7 +50,7 @@ func (a *app) printVersion(c *cobra.Command) error {
 	}
 
 	if a.output != "table" {
-		return a.printJSON(report.Object(pairs...))
+		return a.printJSON(ops.Object(pairs...))
 	}
 	return a.fields(fields...)
 }

@@ -8,7 +8,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
-	"postrider/internal/report"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -42,11 +42,11 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	read := func() (query.InputInfo, error) {
 		ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 		defer cancel()
-		return report.ReadSubmitted(ctx, store, sent)
+		return ops.ReadSubmitted(ctx, store, sent)
 	}
 	for {
 		in, err := read()
-		if errors.Is(err, report.ErrOriginalDeleted) {
+		if errors.Is(err, ops.ErrOriginalDeleted) {
 			return withHint(err, "use another --id if this is a new input")
 		}
 		if err != nil {
@@ -58,7 +58,7 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		case query.InputHanded:
 			return a.printHandedOver(sent, &in)
 		}
-		if err := report.NotConsumed(&in); err != nil {
+		if err := ops.NotConsumed(&in); err != nil {
 			return notConsumedHint(err, &in)
 		}
 		select {
@@ -69,7 +69,7 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	}
 }
 
-// notConsumedHint adds the action that lets an input proceed to an error from report.NotConsumed.
+// notConsumedHint adds the action that lets an input proceed to an error from ops.NotConsumed.
 func notConsumedHint(err error, in *query.InputInfo) error {
 	switch {
 	case in.State == query.InputDead:
@@ -94,13 +94,13 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 	case in.LastError != "":
 		text += fmt.Sprintf(", failed %d times", in.Attempts)
 		if in.NextUS != 0 {
-			text += ", next retry at " + report.Timestamp(in.NextUS)
+			text += ", next retry at " + ops.Timestamp(in.NextUS)
 		}
 		text += ": " + query.Cause(in.LastError)
 	case in.Reason != "":
 		text += ", " + in.Reason
 	case in.State == query.InputWaiting:
-		text += " until " + report.Timestamp(in.DueUS)
+		text += " until " + ops.Timestamp(in.DueUS)
 	}
 	hint := "run postrider runs show " + in.Run + " to see the run's status; the input stays queued"
 	if in.RunStatus == "" { // the run does not exist on this node
@@ -117,7 +117,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 
 func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) error {
 	if a.output != "table" {
-		return a.printJSON(report.HandedOver(sent, in))
+		return a.printJSON(ops.HandedOver(sent, in))
 	}
 	return a.fields("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "outcome", in.State, "node", in.Node)
 }
@@ -125,7 +125,7 @@ func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) erro
 func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent executor.Submitted, in *query.InputInfo) error {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	l, err := report.ReadEffects(ctx, store, in.Branch, in.Step)
+	l, err := ops.ReadEffects(ctx, store, in.Branch, in.Step)
 	if err != nil {
 		return fmt.Errorf("input %s of run %s was consumed, but its step cannot be shown: %w", in.ID, in.Run, err)
 	}

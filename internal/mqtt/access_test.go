@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"postrider/internal/devbroker"
-	"postrider/internal/mqtttest"
+	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/test/mqtttest"
 )
 
 // Without MQTT 5, a message counts as accepted only if it comes back.

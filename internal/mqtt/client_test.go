@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/test/mqtttest"
 )
 
 func TestDeliveryNeedsPuback(t *testing.T) {

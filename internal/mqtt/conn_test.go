@@ -15,8 +15,8 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // tcpPair returns a conn over loopback TCP, its peer, and the channel that receives its failure.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/test/mqtttest"
 )
 
 // serverTLS returns the TLS configuration for a broker with the given host name.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"postrider/internal/devbroker"
-	"postrider/internal/mqtttest"
+	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/test/mqtttest"
 )
 
 func TestOneOfEitherSetOfFiltersIsEnough(t *testing.T) {

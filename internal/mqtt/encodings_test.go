@@ -12,7 +12,7 @@ import (
 	"unicode/utf16"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/test/mqtttest"
 )
 
 func inUTF16(order binary.AppendByteOrder, text string) string {

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // WithTestTimeouts makes every unset timeout longer than a test waits. Options from FakeNetwork are returned unchanged,

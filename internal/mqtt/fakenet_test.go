@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/mqtttest"
 	"postrider/internal/retry"
+	"postrider/internal/test/mqtttest"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/test/mqtttest"
 )
 
 func TestIdleConnectionSleepsBetweenPings(t *testing.T) {

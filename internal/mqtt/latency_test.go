@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/test/mqtttest"
 )
 
 func TestLongRoundTripWorksWithDefaultOptions(t *testing.T) {

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/devbroker"
-	"postrider/internal/leaktest"
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/test/leaktest"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // TestMain checks that no goroutine is left after a lost connection, a failed Dial, a Close or a Kill.

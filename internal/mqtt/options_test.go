@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/test/mqtttest"
 )
 
 func TestParseBroker(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // The kernel reports the progress that fakeSocket simulates.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 func TestPersistentSessionGetsMessagesSentWhileOffline(t *testing.T) {

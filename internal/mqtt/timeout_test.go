@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
-	"postrider/internal/testkit"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 // inBubble runs test on a fake clock and an in-memory network.

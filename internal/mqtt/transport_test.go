@@ -12,7 +12,7 @@ import (
 	"github.com/gorilla/websocket"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtttest"
+	"postrider/internal/test/mqtttest"
 )
 
 var discardLog = log.New(io.Discard, "", 0)

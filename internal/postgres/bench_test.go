@@ -14,10 +14,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/fold"
-	"postrider/internal/benchtest"
-	"postrider/internal/pgtest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/pgtest"
+	"postrider/internal/test/testkit"
 )
 
 // BenchmarkBarSink compares the sink, from its start until it has committed a backlog, with one binary COPY of the same rows that

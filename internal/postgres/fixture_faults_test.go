@@ -16,10 +16,10 @@ import (
 	"go.uber.org/goleak"
 
 	"postrider/fold"
-	"postrider/internal/pgtest"
 	"postrider/internal/record"
 	"postrider/internal/retry"
-	"postrider/internal/testkit"
+	"postrider/internal/test/pgtest"
+	"postrider/internal/test/testkit"
 )
 
 // server is shared by the tests that do not stop it.

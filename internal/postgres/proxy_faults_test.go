@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"postrider/internal/pgtest"
+	"postrider/internal/test/pgtest"
 )
 
 // proxy forwards connections to the shared server, and can disturb them.

@@ -9,7 +9,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 const missingSQL = "SELECT run, from_lsn, to_lsn, expected, missing, accepted FROM postrider.missing ORDER BY run"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"postrider/fold"
-	"postrider/internal/pgtest"
+	"postrider/internal/test/pgtest"
 )
 
 func TestFoldsCreateTheSchemaAtOnce(t *testing.T) {

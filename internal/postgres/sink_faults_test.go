@@ -18,9 +18,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"postrider/internal/pgtest"
 	"postrider/internal/record"
-	"postrider/internal/testkit"
+	"postrider/internal/test/pgtest"
+	"postrider/internal/test/testkit"
 )
 
 func TestTableFollowsTheView(t *testing.T) {

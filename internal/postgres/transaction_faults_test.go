@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 func newConn(t *testing.T) *conn {

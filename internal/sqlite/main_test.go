@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/leaktest"
+	"postrider/internal/test/leaktest"
 )
 
-// testTimeout turns a hang into a failure. It and eventually stand in for internal/testkit, which imports this package.
+// testTimeout turns a hang into a failure. It and eventually stand in for internal/test/testkit, which imports this package.
 const testTimeout = 2 * time.Minute
 
 // TestMain also lets the test binary run as a helper program, which prints one line per event.

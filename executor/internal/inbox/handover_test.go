@@ -9,7 +9,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 

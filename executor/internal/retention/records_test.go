@@ -8,7 +8,7 @@ import (
 
 	"postrider/executor/internal/retention"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // Topics are pruned even if the policy keeps all records.

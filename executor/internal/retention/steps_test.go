@@ -11,7 +11,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/internal/retention"
 	"postrider/internal/sqlite"
-	"postrider/internal/testkit"
+	"postrider/internal/test/testkit"
 )
 
 // A run may be rewound between the planning of a prune and its transaction. The stale plan must then change nothing.

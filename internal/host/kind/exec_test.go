@@ -1,0 +1,654 @@
+package kind
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/test/testkit"
+)
+
+func TestCounterCountsAcrossStepsInOneProcess(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "exec sh ../../testdata/agents/counter.sh", ExecOptions{})
+	testCounter(t, h)
+	if n := h.log.Count("agent process started"); n != 1 {
+		t.Errorf("%d processes for strictly sequential steps", n)
+	}
+}
+
+// testCounter checks the behavior that all counter agents share, in any language.
+func testCounter(t *testing.T, a agent.Agent) {
+	t.Helper()
+	s := step("x")
+	for i := range 12 {
+		s.Number = int64(i + 1)
+		s.Input.ID = `odd "id" \ ,"tenant": <é> ` + strconv.Itoa(i)
+		eff, err := a.Step(t.Context(), s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, b := range [][]byte{eff.State, eff.Events[0].Data} {
+			var got struct{ N int }
+			if err := json.Unmarshal(b, &got); err != nil || got.N != i+1 {
+				t.Fatalf("step %d: %s, %v", i+1, b, err)
+			}
+		}
+		if len(eff.Events) != 1 || eff.Events[0].Type != "counted" {
+			t.Fatalf("events %+v", eff.Events)
+		}
+		s.State = eff.State
+	}
+}
+
+func TestRequestHasTheAttributesOfAnEvent(t *testing.T) {
+	t.Parallel()
+	s := step("i")
+	s.Input.Subject, s.Input.Time, s.Input.Extensions = `a"b`, "2026-01-31T13:00:00+01:00", json.RawMessage("{\"x\":[0.10,\n1]}")
+	const want = `"source":"cli","subject":"a\"b","time":"2026-01-31T13:00:00+01:00","extensions":{"x":[0.10, 1]}}}` + "\n"
+	if got := appendFrame(nil, s); !bytes.HasSuffix(got, []byte(want)) {
+		t.Errorf("got %s, want it to end with %s", got, want)
+	}
+}
+
+func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
+	t.Parallel()
+	s := step(`i"1`)
+	s.State = json.RawMessage("{\"n\": 9007199254740993,\r\n \"x\":\"\\ud800\\n<\", \"input\":0.10}")
+	s.Input.Data = json.RawMessage("[-0.0,\n{\"a\":1,\"a\":2}]")
+	s.Now, s.Deadline = stepTime.In(time.FixedZone("", 3600)), stepTime.Truncate(time.Second)
+	const want = `{"id":"t/r/b/1/i\"1","tenant":"t","run":"r","branch":"b","agent":"a","step":1,"attempt":1,` +
+		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000000Z",` +
+		`"state":{"n": 9007199254740993,   "x":"\ud800\n<", "input":0.10},` +
+		`"input":{"id":"i\"1","type":"in","data":[-0.0, {"a":1,"a":2}],"at":"2026-02-03T04:05:06.000007Z","source":"cli"}}` + "\n"
+	if got := string(appendFrame(nil, s)); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	if !bytes.Contains(s.State, []byte("\r\n")) {
+		t.Error("the caller's state was changed")
+	}
+	s = agent.Step{Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 2, Attempt: 3, Now: stepTime, Deadline: stepTime, LastError: "no\nway"}
+	const bare = `{"id":"t/r/b/2/-","tenant":"t","run":"r","branch":"b","agent":"a","step":2,"attempt":3,` +
+		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000007Z","state":null,"input":null,"last_error":"no\nway"}` + "\n"
+	if got := string(appendFrame(nil, s)); got != bare {
+		t.Errorf("got  %s\nwant %s", got, bare)
+	}
+}
+
+func TestStateAndDataSurviveTheRoundTrip(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, program("echo"), ExecOptions{})
+	s := step("x")
+	s.State = json.RawMessage(`{"n": 9007199254740993, "x":"\ud800\u00e9é<", "input":0.10}`)
+	s.Input.Data = json.RawMessage(`[-0.0,{"a":1,"a":2}]`)
+	eff, err := h.Step(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(eff.State) != string(s.State) || string(eff.Events[1].Data) != string(s.Input.Data) {
+		t.Errorf("state %s\ndata %s", eff.State, eff.Events[1].Data)
+	}
+}
+
+func TestAgentErrorsAreReturnedUnchanged(t *testing.T) {
+	t.Parallel()
+	for reply, want := range map[string]agent.Error{
+		`"error":{"code":"terminal","message":"no such invoice"}`:           {Code: agent.Terminal, Message: "no such invoice"},
+		`"error":{"code":"busy","message":"later","retry_after":"3s"}`:      {Code: agent.Busy, Message: "later", RetryAfter: 3 * time.Second},
+		`"error":{"code":"retryable","message":"the model did not answer"}`: {Code: agent.Retryable, Message: "the model did not answer"},
+	} {
+		h := newHost(t, odd("say", reply), ExecOptions{})
+		for range 2 { // an error reported by the agent keeps the process
+			_, err := h.step("x")
+			got, ok := errors.AsType[*agent.Error](err)
+			if !ok || *got != want || err.Error() != want.Error() {
+				t.Errorf("%s: %#v", reply, err)
+			}
+		}
+		if n := h.log.Count("agent process started"); n != 1 {
+			t.Errorf("%d processes", n)
+		}
+	}
+}
+
+func TestInvalidEffectsFailTheStepAndKeepTheProcess(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("say", `"events":[{"type":"x","foo":1}]`), ExecOptions{})
+	for range 2 {
+		h.fails("x", `invalid effects: events[0].foo: unknown field in the line "{\"id\":\"t/r/b/1/x\",`)
+	}
+	if _, err := h.step("x"); errors.As(err, new(*agent.Error)) {
+		t.Error("invalid effects were reported as an *agent.Error")
+	}
+	if n := h.log.Count("agent process started"); n != 1 {
+		t.Errorf("%d processes", n)
+	}
+}
+
+func TestASilentProcessIsKilledAndTheNextStepGetsAFreshOne(t *testing.T) {
+	t.Parallel()
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{StepTimeout: 20 * time.Millisecond})
+	h.gateOnLog("in flight", 1)
+	h.fails("x", "no reply or heartbeat for 20ms")
+	fifo.waitAllExited()
+	h.gateOnLog("in flight", 2)
+	h.fails("y", "no reply or heartbeat for 20ms")
+	fifo.waitAllExited()
+	if n := h.log.Count("in flight"); n != 2 {
+		t.Errorf("%d processes had a step in flight", n)
+	}
+}
+
+func TestARetryAfterSilenceSucceeds(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("flaky"), ExecOptions{StepTimeout: 20 * time.Millisecond})
+	h.gateOnLog("in flight", 1)
+	h.fails("x", "no reply or heartbeat")
+	h.o.StepTimeout = testkit.Timeout
+	s := step("x")
+	s.Attempt = 2
+	if _, err := h.Step(t.Context(), s); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestProcessThatNeverReadsTimesOut(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("deaf"), ExecOptions{StepTimeout: 20 * time.Millisecond})
+	s := step("x")
+	s.State = json.RawMessage(`"` + strings.Repeat("s", 1<<20) + `"`) // more than a pipe holds
+	_, err := h.Step(t.Context(), s)
+	checkError(t, err, "no reply or heartbeat for 20ms")
+}
+
+func TestAStoppedProcessIsKilled(t *testing.T) {
+	t.Parallel()
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("stopped"), ExecOptions{StepTimeout: 20 * time.Millisecond, KillGrace: 50 * time.Millisecond})
+	h.gateOnLog("in flight", 1)
+	h.fails("x", "no reply or heartbeat")
+	fifo.waitAllExited()
+}
+
+// The agent stops itself with SIGSTOP and ignores SIGTERM. After the timeout, a helper in the same process group receives
+// the SIGTERM and resumes the agent, which then replies late.
+func TestLateReplyFromAStoppedProcessIsIgnored(t *testing.T) {
+	t.Parallel()
+	said := filepath.Join(t.TempDir(), "said")
+	command := `agent=$$; (trap "while kill -CONT $agent; do sleep 0.02; done; exit" TERM; echo "trap is set" >&2; exec 2>&-; ` +
+		`while :; do sleep 0.02; done) >&- & ` +
+		`trap "" TERM; read -r line; if test -e ` + said + `; then echo '{"id":"t/r/b/1/x","state":"fresh"}'; read -r line; exit; fi; ` +
+		`echo "trap is set" >&2; kill -STOP $$; echo '{"id":"t/r/b/1/x","state":"late"}' && echo said >` + said
+	h := newHost(t, command, ExecOptions{StepTimeout: 20 * time.Millisecond})
+	h.gateOnLog("trap is set", 2)
+	h.fails("x", "no reply or heartbeat for 20ms")
+	if _, err := os.Stat(said); err != nil {
+		t.Errorf("the agent sent no late reply: %v", err)
+	}
+	h.o.StepTimeout = testkit.Timeout
+	eff, err := h.step("x") // the next attempt, with the same ID
+	if err != nil || string(eff.State) != `"fresh"` {
+		t.Errorf("state %s, error %v", eff.State, err)
+	}
+}
+
+// The agent sends 14 heartbeats one second apart, and the step timeout is two seconds.
+func TestHeartbeatsKeepAStepAlive(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, last     string // the line that follows the heartbeats
+		deadline, want time.Duration
+		wantErr        string
+	}{
+		{"until the reply", `{"id":"x"}`, time.Hour, 14 * time.Second, "<nil>"},
+		{"until they stop", `{"log":"busy"}`, time.Hour, 15 * time.Second, "no reply or heartbeat for 2s"},
+		{"until the deadline", `{"id":"x"}`, 5 * time.Second, 5 * time.Second, "deadline exceeded"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, w := io.Pipe()
+			pending := &call{id: "x", result: make(chan result, 1), heartbeat: make(chan struct{}, 1)}
+			p := &process{stdout: r, call: pending, log: slog.New(slog.DiscardHandler)}
+			var running sync.WaitGroup
+			defer running.Wait()
+			running.Go(p.readStdout)
+			running.Go(func() {
+				defer w.Close()
+				for range 14 {
+					fmt.Fprintln(w, `{"id":"x","heartbeat":true}`)
+					<-time.After(time.Second)
+				}
+				fmt.Fprintln(w, c.last)
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
+			defer cancel()
+			start := time.Now()
+			a := p.await(ctx, pending, nil, 2*time.Second)
+			if took := time.Since(start); took != c.want || a.err != nil || !strings.Contains(fmt.Sprint(a.fault), c.wantErr) {
+				t.Errorf("%s: after %v: %+v", c.name, took, a)
+			}
+		})
+	}
+}
+
+func TestAHeartbeatIsNotAReply(t *testing.T) {
+	t.Parallel()
+	newHost(t, odd("beats", "1"), ExecOptions{}).pid("x")
+}
+
+func TestHeartbeatsDoNotMoveTheDeadline(t *testing.T) {
+	t.Parallel()
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, `exec 9>`+fifo.path+`; echo held >&9; read -r line; `+
+		`while :; do echo '{"id":"t/r/b/1/x","heartbeat":true}'; echo '{"log":"beat"}'; sleep 0.02; done`, ExecOptions{})
+	ctx, expire := context.WithCancelCause(t.Context())
+	h.ready = func() {
+		h.waitLog("text=beat", 3)
+		expire(context.DeadlineExceeded)
+	}
+	_, err := h.Step(gatedContext{ctx, h}, step("x"))
+	if !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
+	}
+	checkError(t, err, "agent a, step t/r/b/1/x: wait for reply")
+	fifo.waitAllExited()
+}
+
+func TestCancelledStepKillsItsProcessAndReportsTheCause(t *testing.T) {
+	t.Parallel()
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{})
+	ctx, cancel := context.WithCancelCause(t.Context())
+	h.ready = func() {
+		h.waitLog("in flight", 1)
+		cancel(errors.New("rewound"))
+	}
+	_, err := h.Step(gatedContext{ctx, h}, step("x"))
+	checkError(t, err, "rewound")
+	fifo.waitAllExited()
+}
+
+func TestBrokenJSONOnStdoutIsQuotedInAProtocolError(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("say", `"state":`), ExecOptions{})
+	for range 2 { // the second step gets a new process
+		h.fails("x", `protocol error: not JSON: `, `in the line "{\"id\":\"t/r/b/1/x\",\"state\":}"`)
+	}
+	h.waitLog("agent process started", 2)
+	h = newHost(t, `while read -r line; do printf '{"\001%0300d"\n' 7; done`, ExecOptions{})
+	h.fails("x", "protocol error", `in the line "{\"\x01`+strings.Repeat("0", 197)+`"…`)
+}
+
+func TestALongLineIsAProtocolErrorAndNotBuffered(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("long"), ExecOptions{})
+	h.fails("x", `protocol error: line longer than 33554432 bytes: "`+strings.Repeat("x", maxQuote)+`"…`)
+}
+
+func TestALineMayBeAsLongAsTheLimit(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		in, line string
+		err      error
+	}{
+		{"123456789012345678\nx", "123456789012345678", nil},
+		{"1234567890123456789\n", "", errProtocol},
+		{"\nx", "", nil},
+		{"12", "12", io.EOF},
+	} {
+		line, err := readLine(bufio.NewReaderSize(strings.NewReader(c.in), 16), 18)
+		if string(line) != c.line || !errors.Is(err, c.err) {
+			t.Errorf("%q: %q, %v", c.in, line, err)
+		}
+	}
+}
+
+func TestExitBeforeReplyReportsStatusAndStderr(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("crash"), ExecOptions{})
+	for range 2 {
+		h.fails("x", `exited before replying: exit status 3`, `last stderr line "boom: it \"broke\""`)
+	}
+	h = newHost(t, "nope --model m", ExecOptions{})
+	h.fails("x", `exit status 127`, "nope: not found")
+	h = newHost(t, odd("noend"), ExecOptions{})
+	h.fails("x", "exit status 0", `stdout line without a newline "{\"id\":`)
+	h = newHost(t, "exec >&-; read -r line; kill -KILL $$", ExecOptions{})
+	h.fails("x", "signal: killed")
+}
+
+func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("stale"), ExecOptions{})
+	first := h.pid("x")
+	if second := h.pid("y"); second != first {
+		t.Error("the process was replaced")
+	}
+	if err := h.Close(t.Context()); err != nil { // ensures that all output has been read
+		t.Fatal(err)
+	}
+	if n := h.Stale(); n != 6 {
+		t.Errorf("%d stale replies, want 3 per step", n)
+	}
+}
+
+func TestProcessFailureBetweenStepsFailsNoStep(t *testing.T) {
+	t.Parallel()
+	for after, seen := range map[string]string{
+		`echo {\"broken`: "agent process will be replaced",
+		`exit 7`:         "status=\"exit status 7\"",
+		`kill -KILL $$`:  "status=\"signal: killed\"",
+	} {
+		h := newHost(t, odd("then", after), ExecOptions{})
+		first := h.pid("x")
+		h.waitLog(seen, 1)
+		if second := h.pid("y"); second == first {
+			t.Errorf("%s: the process was kept", after)
+		}
+	}
+}
+
+func TestAgentMayExitAfterEachStep(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("once"), ExecOptions{})
+	seen := make(map[int]bool)
+	for range 20 { // no delay, so that the exit races with the next request
+		seen[h.pid("x")] = true
+	}
+	if len(seen) != 20 {
+		t.Errorf("%d processes for 20 steps", len(seen))
+	}
+}
+
+func TestReplyIsAcceptedAfterItsProcessExits(t *testing.T) {
+	t.Parallel()
+	p := &process{done: make(chan struct{})}
+	close(p.done)
+	for range 50 { // select picks at random
+		c := &call{result: make(chan result, 1)}
+		c.result <- result{effects: agent.Effects{Next: agent.Done}}
+		if a := p.await(t.Context(), c, make(chan struct{}), time.Hour); a.fault != nil || a.effects.Next != agent.Done {
+			t.Fatal(a.fault)
+		}
+	}
+}
+
+// The agent logs nothing else, because the rate limit could drop the line.
+func TestLongStderrLineIsTruncated(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, `head -c 1000000 /dev/zero | tr '\0' e >&2; echo >&2; `+odd("say", `"next":"wait"`), ExecOptions{})
+	if _, err := h.Step(t.Context(), step("x")); err != nil {
+		t.Fatal(err)
+	}
+	h.waitLog("text="+strings.Repeat("e", maxLogLine)+"\n", 1)
+}
+
+func TestLogFloodDoesNotBlockSteps(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("floods"), ExecOptions{})
+	s := step("x")
+	s.State = json.RawMessage(`"` + strings.Repeat("s", 100_000) + `"`) // more than a pipe holds
+	for range 2 {
+		if _, err := h.Step(t.Context(), s); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := h.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	// Every line is logged or counted as dropped: three floods, each with 20,000 log lines and one stderr line.
+	sum := h.log.Count("text=flood") + h.log.Count("text=eee")
+	if sum > 30_000 { // far above the rate limit, even on a slow machine
+		t.Errorf("%d lines are in the log", sum)
+	}
+	for _, m := range regexp.MustCompile(`lines dropped" .*lines=([0-9]+)`).FindAllStringSubmatch(h.log.String(), -1) {
+		n, err := strconv.Atoi(m[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		sum += n
+	}
+	if sum != 60_003 {
+		t.Errorf("%d lines were logged or counted as dropped, want 60,003", sum)
+	}
+}
+
+// The node's POSTRIDER_ variables may hold secrets, so agents must not inherit them.
+func TestAgentsDoNotGetTheNodesSettings(t *testing.T) {
+	t.Setenv("POSTRIDER_BROKER", "tcp://u:secret@broker")
+	t.Setenv("OTHER", "stays")
+	h := newHost(t, `echo "broker=$POSTRIDER_BROKER other=$OTHER" >&2; exec cat >/dev/null`, ExecOptions{})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := make(chan struct{})
+	go func() { _, _ = h.Step(ctx, step("x")); close(done) }()
+	h.waitLog(`broker= other=stays`, 1)
+	cancel()
+	<-done
+}
+
+func TestProcessesAreBoundedAndAWaitHonoursItsContext(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("silent"), ExecOptions{Procs: 2})
+	ctx, cancel := context.WithCancel(t.Context())
+	var inFlight sync.WaitGroup
+	for _, id := range []string{"x", "y"} {
+		inFlight.Go(func() { _, _ = h.Step(ctx, step(id)) })
+	}
+	h.waitLog("in flight", 2)
+	short, stop := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer stop()
+	_, err := h.Step(short, step("z"))
+	checkError(t, err, "agent a, step t/r/b/1/z: wait for a free process: context deadline exceeded")
+	if n := h.log.Count("agent process started"); n != 2 {
+		t.Errorf("%d processes", n)
+	}
+	cancel()
+	inFlight.Wait()
+}
+
+func TestCloseEndsStdinAndWaits(t *testing.T) {
+	t.Parallel()
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
+	h.pid("x")
+	if err := h.Close(context.Background()); err != nil { // the grandchild holds the pipes open until SIGTERM stops it
+		t.Error(err)
+	}
+	fifo.waitAllExited()
+	h.waitLog("agent process exited", 1)
+	if _, err := h.step("y"); !errors.Is(err, errClosed) {
+		t.Error(err)
+	}
+	if err := h.Close(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestCloseSendsTermAndThenKill(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("polite"), ExecOptions{CloseGrace: 20 * time.Millisecond, KillGrace: time.Hour})
+	h.pid("x")
+	_ = h.Close(context.Background())
+	h.waitLog("text=TERM", 1)
+
+	fifo := newLivenessFIFO(t)
+	h = newHost(t, "HOLD="+fifo.path+" "+odd("stubborn"), ExecOptions{CloseGrace: 20 * time.Millisecond, KillGrace: 20 * time.Millisecond})
+	h.pid("x")
+	h.waitLog("ignoring", 1)
+	_ = h.Close(context.Background())
+	fifo.waitAllExited()
+	h.waitLog(`status="signal: killed"`, 1)
+}
+
+func TestCloseKillsWhatTheChildLeftBehind(t *testing.T) {
+	t.Parallel()
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-stubborn"), ExecOptions{KillGrace: 20 * time.Millisecond})
+	h.pid("x")
+	h.waitLog("ignoring", 1)
+	_ = h.Close(context.Background())
+	fifo.waitAllExited()
+}
+
+func TestCancelledCloseSkipsGracePeriods(t *testing.T) {
+	t.Parallel()
+	fifo := newLivenessFIFO(t)
+	h := newHost(t, "HOLD="+fifo.path+" "+odd("stubborn"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
+	h.pid("x")
+	h.waitLog("ignoring", 1)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_ = h.Close(ctx)
+	fifo.waitAllExited()
+}
+
+func TestCloseEndsStepsInFlightAndStepsThatWait(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("silent"), ExecOptions{CloseGrace: 20 * time.Millisecond})
+	errs := make(chan error, 2)
+	for _, id := range []string{"x", "y"} {
+		go func() { _, err := h.step(id); errs <- err }()
+	}
+	h.waitLog("in flight", 1)
+	_ = h.Close(context.Background())
+	for range 2 {
+		if testkit.Receive(t, "the step to end", errs) == nil {
+			t.Error("the step succeeded")
+		}
+	}
+	if n := h.log.Count("agent process started"); n != 1 {
+		t.Errorf("%d processes", n)
+	}
+}
+
+func TestAClosedAgentStartsNoFreshProcess(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("leaves"), ExecOptions{CloseGrace: time.Hour})
+	h.pid("x")
+	done := make(chan error, 1)
+	go func() { _, err := h.step("y"); done <- err }()
+	h.waitLog("in flight", 1)
+	_ = h.Close(context.Background()) // the process exits with status 0, which normally causes a new one to start
+	if err := <-done; !errors.Is(err, errClosed) {
+		t.Error(err)
+	}
+	if n := h.log.Count("agent process started"); n != 1 {
+		t.Errorf("%d processes", n)
+	}
+}
+
+func TestStepInFlightMayReplyDuringClose(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("last"), ExecOptions{CloseGrace: time.Hour})
+	done := make(chan error, 1)
+	go func() { _, err := h.step("x"); done <- err }()
+	h.waitLog("in flight", 1)
+	_ = h.Close(context.Background())
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDetachedChildDoesNotBlock(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, program("escape")+" & "+odd("say", `"next":"wait"`), ExecOptions{KillGrace: 20 * time.Millisecond})
+	if _, err := h.step("x"); err != nil {
+		t.Fatal(err)
+	}
+	h.waitLog("escaped", 1)
+	pid, err := strconv.Atoi(regexp.MustCompile(`escaped (\d+)`).FindStringSubmatch(h.log.String())[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- h.Close(context.Background()) }()
+	testkit.Receive(t, "Close to return", closed)
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+		t.Errorf("the escaped process did not outlive Close: %v", err)
+	}
+}
+
+func TestUnusedAgentStartsNothing(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, odd("ok"), ExecOptions{})
+	if err := h.Close(t.Context()); err != nil || h.log.Count("") != 1 {
+		t.Error(err, h.log.String())
+	}
+}
+
+func TestStepsRunInParallel(t *testing.T) {
+	t.Parallel()
+	e := NewExec("a", odd("ok"), ExecOptions{}) // the zero value works
+	var all sync.WaitGroup
+	for i := range 40 {
+		all.Go(func() {
+			if _, err := e.Step(t.Context(), step(strconv.Itoa(i))); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	if err := e.Close(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+// A command may contain a secret, and more people can see step errors than the node's command line.
+func TestErrorsDoNotRepeatTheCommand(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"DBPASS=hunter2 sh -c 'exit 3'", "DBPASS=hunter2 \x00"} { // the second cannot be started
+		_, err := newHost(t, command, ExecOptions{}).Step(t.Context(), step("x"))
+		if err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("got error %v, want one without the command", err)
+		}
+	}
+}
+
+func TestIsSimpleCommand(t *testing.T) {
+	t.Parallel()
+	for command, want := range map[string]bool{
+		"python3 agent.py":              true,
+		"/usr/bin/env python3 -u a.py":  true,
+		"./agent --model=m a=b":         true,
+		"A=1 python3 agent.py":          false,
+		"python3 agent.py; true":        false,
+		"while read l; do echo x; done": false,
+		"cd agents":                     false,
+		"exec python3 agent.py":         false,
+		"python3 'my agent.py'":         false,
+		"python3 $HOME/agent.py":        false,
+		"python3 agent.py | tee log":    false,
+		"":                              false,
+	} {
+		if got := isSimpleCommand(command); got != want {
+			t.Errorf("isSimpleCommand(%q) is %v", command, got)
+		}
+	}
+}
+
+func TestTimeoutErrorMentionsAReplyWithTheWrongID(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 20 * time.Millisecond})
+	h.gateOnLog("text=replied", 1)
+	_, err := h.step("x")
+	if err == nil || !strings.Contains(err.Error(), "no reply or heartbeat") || !strings.Contains(err.Error(), "did not match this step") {
+		t.Errorf("error: %v", err)
+	}
+}

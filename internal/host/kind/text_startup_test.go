@@ -1,0 +1,24 @@
+package kind
+
+import (
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"postrider/internal/test/testkit"
+)
+
+// Whether a new process prints before or after its first step is sent depends on timing. The step's error must not.
+func TestErrorQuotesTextFromBeforeTheFirstStep(t *testing.T) {
+	t.Parallel()
+	p, err := startProcess("echo hello", time.Second, slog.New(slog.DiscardHandler), new(atomic.Int64))
+	if err != nil {
+		t.Fatal(err)
+	}
+	testkit.Receive(t, "the process has exited", p.done)
+	if got := p.invoke(t.Context(), "1", []byte("{}\n"), testkit.Timeout); got.fault == nil || !strings.Contains(got.fault.Error(), `plain text "hello"`) {
+		t.Errorf("got %v", got.fault)
+	}
+}

@@ -1,0 +1,109 @@
+package llm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"postrider/agent"
+	"postrider/internal/host/kind"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+)
+
+// Types of the events that end an input. Their data is {"text": …}, and their subject is the input's ID.
+const (
+	TypeAnswer = "answer"
+	TypeError  = "error"
+)
+
+// Options describes the node that hosts an agent.
+type Options struct {
+	Tools     agent.Tools
+	Topics    record.Topics
+	MaxRecord int // bytes of an event's data or a call's arguments; 0: 256 KiB
+	Logger    *slog.Logger
+}
+
+// Agent is an agent.Agent that invokes a model. It is also a prometheus.Collector.
+type Agent struct {
+	*metrics
+
+	file      *File
+	client    *client
+	catalog   *catalog
+	topics    record.Topics
+	maxRecord int
+	log       *slog.Logger
+	throttle  retry.Throttle
+}
+
+// New returns the agent that f describes. It fails if the key is missing, or if f lists tools or topics that the node cannot
+// provide. It contacts no server.
+func New(name string, f *File, o Options) (*Agent, error) {
+	if _, err := f.key(); err != nil {
+		return nil, fmt.Errorf("%s: %w", f.path, err)
+	}
+	if err := checkListed(f, o.Tools); err != nil {
+		return nil, fmt.Errorf("%s: %w", f.path, err)
+	}
+	for _, filter := range f.topics {
+		if err := checkTopicFilter(filter, o.Topics); err != nil {
+			return nil, fmt.Errorf("%s: line %d: publish: %w", f.path, f.topicsLine, err)
+		}
+	}
+	log, m := cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("agent", name), newMetrics(name)
+	c := &client{file: f, transport: kind.NewTransport(f.endpoint), metrics: m, log: log}
+	return &Agent{metrics: m, file: f, client: c, catalog: &catalog{file: f, tools: o.Tools, log: log},
+		topics: o.Topics, maxRecord: cmp.Or(o.MaxRecord, 256<<10), log: log}, nil
+}
+
+// Kind returns "llm".
+func (a *Agent) Kind() string { return "llm" }
+
+// Slots returns the limit of concurrent steps.
+func (a *Agent) Slots() int { return a.file.concurrency }
+
+// Close cancels the connection attempts that cancelled steps have left behind.
+func (a *Agent) Close(context.Context) error {
+	a.client.transport.CloseIdleConnections()
+	return nil
+}
+
+// warn logs at most one line a minute for each key.
+func (a *Agent) warn(key, message string, args ...any) {
+	if a.throttle.Allow(key) {
+		a.log.Warn(message, args...) //nolint:sloglint // the callers pass constants
+	}
+}
+
+// Step implements agent.Agent. Apart from a state of a later version, it fails only for an outage or a cancelled context.
+// Every other problem is committed, as an error event or a pause.
+func (a *Agent) Step(ctx context.Context, in agent.Step) (agent.Effects, error) {
+	st, err := parseState(in.State)
+	if errors.Is(err, errForeignState) {
+		a.log.Warn("the run's state is not a conversation; starting a new one", "run", in.Run, "step", in.Number)
+	} else if err != nil {
+		return agent.Effects{}, err
+	}
+	s := &step{Agent: a, state: st, run: in.Run}
+	switch {
+	case in.Input == nil:
+	case in.Input.Type == agent.TypeCallResult:
+		s.takeResult(in.Input.Data)
+	default:
+		s.hold(in.Input)
+	}
+	if s.hasWork() {
+		if err := s.advance(ctx, in.LastError); err != nil {
+			return agent.Effects{}, err
+		}
+	}
+	if s.hasWork() {
+		s.effects.Next = agent.Continue
+	}
+	s.effects.State = encode(s.state)
+	return s.effects, nil
+}

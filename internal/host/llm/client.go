@@ -1,0 +1,129 @@
+package llm
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"postrider/internal/host/kind"
+	"postrider/internal/retry"
+)
+
+const maxResponse = 16 << 20
+
+// client sends chat requests to one server.
+type client struct {
+	file      *File
+	transport *http.Transport
+	metrics   *metrics
+	log       *slog.Logger
+	throttle  retry.Throttle
+
+	wantsCompletionLimit atomic.Bool // the server has asked for max_completion_tokens instead of max_tokens
+}
+
+// complete sends a request. The usage of its reply is always filled in.
+func (c *client) complete(ctx context.Context, req request) (*reply, *failure) {
+	if !c.wantsCompletionLimit.Load() {
+		r, f := c.send(ctx, req.body(c.file, "max_tokens"))
+		if f == nil || f.cause != rejected || req.maxTokens == 0 || !strings.Contains(f.text, "max_completion_tokens") {
+			return r, f
+		}
+		c.wantsCompletionLimit.Store(true)
+	}
+	return c.send(ctx, req.body(c.file, "max_completion_tokens"))
+}
+
+func (c *client) send(ctx context.Context, body []byte) (*reply, *failure) {
+	r, f := c.post(ctx, body)
+	if f != nil {
+		if !errors.Is(ctx.Err(), context.Canceled) {
+			c.metrics.requests.WithLabelValues(outcomes[f.cause]).Inc()
+		}
+		return nil, f
+	}
+	switch estimate := estimateTokens(len(body)); {
+	case r.usage.InputTokens == 0:
+		r.usage.InputTokens = estimate
+	case estimate > 2048 && r.usage.InputTokens < estimate/2 && c.throttle.Allow("prompt"):
+		c.log.Warn("the model server counted far fewer tokens than were sent, so it may have truncated the prompt; raise its context size or lower max_history",
+			"counted", r.usage.InputTokens, "estimated", estimate)
+	}
+	if r.usage.OutputTokens == 0 {
+		size := len(r.content) + len(encode(r.extra))
+		for _, p := range r.calls {
+			size += len(p.name) + len(encode(p.args))
+		}
+		r.usage.OutputTokens = estimateTokens(size)
+	}
+	c.metrics.count(r.usage)
+	return r, nil
+}
+
+// post makes one HTTP request. It does not follow redirects, which would carry the key elsewhere.
+func (c *client) post(ctx context.Context, body []byte) (*reply, *failure) {
+	key, err := c.file.key()
+	if err != nil {
+		return nil, &failure{cause: misconfigured, text: err.Error()}
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.file.timeout)
+	defer cancel()
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.file.endpoint.String(), bytes.NewReader(body))
+	if err != nil {
+		return nil, &failure{cause: misconfigured, text: "base_url is invalid"} // err quotes the URL
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Accept", "application/json")
+	req.Header.Set("User-Agent", "postrider")
+	if key != "" {
+		req.Header.Set("Authorization", "Bearer "+key)
+	}
+	// An error message loses nothing by the removal of a short key, or of the URL's query.
+	redact, others := newRedactor(key), kind.SecretHider(c.file.endpoint, key, url.QueryEscape(key), strings.ReplaceAll(key, "/", `\/`))
+	hide := func(s string) string { return others.Replace(redact.text(s)) }
+	start := time.Now()
+	resp, err := c.transport.RoundTrip(req)
+	if err == nil {
+		defer resp.Body.Close()
+		body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	}
+	switch {
+	case err != nil && !connected.Load():
+		return nil, connectFailure(err, hide)
+	case err != nil && ctx.Err() != nil:
+		return nil, &failure{cause: noReply, timedOut: true, text: fmt.Sprintf("no reply within %v", time.Since(start).Round(100*time.Millisecond)), hint: "for a slow model, raise timeout or set max_tokens"}
+	case err != nil:
+		return nil, &failure{cause: noReply, text: "the connection failed before the reply was complete: " + oneLine(hide(err.Error()), 200), hint: "see the model server's log"}
+	case len(body) > maxResponse:
+		return nil, &failure{cause: oversized, text: fmt.Sprintf("the response is longer than %d bytes", maxResponse), hint: "set max_tokens"}
+	}
+	r, f := parseResponse(resp.StatusCode, body, hide)
+	if f != nil {
+		f.retryAfter = kind.RetryAfter(resp)
+		return nil, f
+	}
+	redact.reply(r)
+	return r, nil
+}
+
+func connectFailure(err error, hide func(string) string) *failure {
+	f := &failure{cause: unavailable, text: "connect: " + oneLine(hide(err.Error()), 300), hint: "start the model server, or correct base_url"}
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok { // also what a captive portal causes, so it may pass
+		f.hint = "check the clock, and name a private CA certificate in SSL_CERT_FILE"
+	} else if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		f.cause, f.hint = misconfigured, "the server does not speak TLS, so base_url must start with http://"
+	}
+	return f
+}

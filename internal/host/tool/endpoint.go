@@ -1,0 +1,114 @@
+package tool
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/host/kind"
+)
+
+// endpoint is the URL of an HTTP tool or an MCP server. Messages name only its host, because the rest may be secret.
+type endpoint struct {
+	url       *url.URL
+	transport *http.Transport
+	secrets   *strings.Replacer
+}
+
+func newEndpoint(u *url.URL, secrets ...string) *endpoint {
+	return &endpoint{url: u, transport: kind.NewTransport(u), secrets: kind.SecretHider(u, secrets...)}
+}
+
+// send sends req once, on a new connection, and follows no redirect. It sets sent before it writes the first byte. A status
+// other than 2xx is a *statusError.
+func (e *endpoint) send(req *http.Request, sent *atomic.Bool) (*http.Response, error) {
+	req = req.Clone(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent.Store(true) }}))
+	req.Header.Set("User-Agent", cmp.Or(req.Header.Get("User-Agent"), "postrider"))
+	if user := e.url.User; user != nil && req.Header.Get("Authorization") == "" {
+		password, _ := user.Password()
+		req.SetBasicAuth(user.Username(), password)
+	}
+	resp, err := e.transport.RoundTrip(req)
+	if err != nil {
+		return nil, errors.New(e.secrets.Replace(err.Error())) // it may quote a malformed response
+	}
+	if resp.StatusCode/100 == 2 {
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	status := &statusError{code: resp.StatusCode, retryAfter: kind.RetryAfter(resp), location: resp.Header.Get("Location")}
+	if resp.StatusCode/100 == 3 {
+		target, _, _ := strings.Cut(status.location, "?")
+		status.detail = "redirects are not followed; the target is " + excerpt(e.secrets.Replace(target), maxExcerpt)
+	} else if resp.StatusCode != http.StatusSwitchingProtocols { // its body is the connection, which ignores the context
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxExcerpt)) // the status is the answer, even if the body is cut off
+		status.detail = excerpt(e.secrets.Replace(string(body)), maxExcerpt)
+	}
+	return nil, status
+}
+
+// probe opens and closes a connection without sending a request. If there is a proxy, it connects only to the proxy.
+func (e *endpoint) probe(ctx context.Context) (address string, err error) {
+	target := e.url
+	if e.transport.Proxy != nil {
+		proxy, err := e.transport.Proxy(&http.Request{URL: e.url})
+		if err != nil {
+			return "", errors.New("the proxy's URL in the environment is invalid") // err quotes it
+		}
+		target = cmp.Or(proxy, target)
+	}
+	ports := map[string]string{"http": "80", "https": "443", "socks5": "1080", "socks5h": "1080"}
+	address = net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), ports[target.Scheme]))
+	conn, err := e.transport.DialContext(ctx, "tcp", address)
+	if err == nil {
+		defer conn.Close()
+		if target.Scheme == "https" {
+			ctx, cancel := context.WithTimeout(ctx, e.transport.TLSHandshakeTimeout)
+			defer cancel()
+			config := e.transport.TLSClientConfig.Clone()
+			config.ServerName = target.Hostname()
+			err = tls.Client(conn, config).HandshakeContext(ctx)
+		}
+	}
+	if err != nil {
+		return "", fmt.Errorf("connect to %s: %w", address, err)
+	}
+	return address, nil
+}
+
+// statusError is a response whose status is not 2xx. Its text omits the body, which may repeat the arguments.
+type statusError struct {
+	code       int
+	detail     string
+	location   string
+	retryAfter time.Duration
+}
+
+func (s *statusError) Error() string { return kind.StatusText(s.code) }
+
+// outcome returns the error of a call that received this response.
+func (s *statusError) outcome(idempotent bool) error {
+	switch s.code {
+	case http.StatusBadGateway, http.StatusGatewayTimeout:
+		return uncertainf("%w: the gateway may have forwarded the call", s)
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusServiceUnavailable:
+		if idempotent { // a handler can send these after it has done its work, so other calls must not be repeated
+			return &agent.OutageError{Err: s, RetryAfter: s.retryAfter}
+		}
+	}
+	if s.detail == "" {
+		return s
+	}
+	return fmt.Errorf("%w: %s", s, s.detail)
+}

@@ -1,0 +1,144 @@
+package tool
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+
+	"postrider/agent"
+	"postrider/internal/host/kind"
+)
+
+// execTool runs a shell command for each call.
+type execTool struct {
+	command   string
+	maxResult int
+	hiddenEnv []string
+}
+
+// Ready returns an outage if the program is missing, as it may be during a deployment.
+func (t *execTool) Ready(context.Context) error {
+	if _, err := kind.CheckCommand(t.command); err != nil {
+		return outage(err)
+	}
+	return nil
+}
+
+// Check implements Checker.
+func (t *execTool) Check(context.Context) (string, error) {
+	checked, err := kind.CheckCommand(t.command)
+	if !checked {
+		return "", fmt.Errorf("%w: the command uses shell syntax", ErrNotChecked)
+	}
+	return "the program exists", err
+}
+
+// ErrNotChecked is returned by Check if only a call could show whether the tool works.
+var ErrNotChecked = errors.New("not checked")
+
+// Call implements agent.Tool.
+func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+	if ctx.Err() != nil {
+		return nil, outage(context.Cause(ctx))
+	}
+	if err := t.Ready(ctx); err != nil {
+		return nil, err
+	}
+	cmd := kind.ShellCommand(t.command)
+	// No name may be that of a flag's variable, because the program may itself run postrider.
+	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), "POSTRIDER_IDEMPOTENCY_KEY="+r.Key, "POSTRIDER_CALL_TOOL="+r.Tool,
+		"POSTRIDER_CALL_RUN="+r.Run, "POSTRIDER_CALL_TENANT="+r.Tenant, "POSTRIDER_CALL_AGENT="+r.Agent)
+	var stdout []byte
+	var stderr string
+	c, err := startChild(cmd, func(out io.Reader) {
+		stdout, _ = io.ReadAll(io.LimitReader(out, int64(outputLimit(t.maxResult))+1))
+		_, _ = io.Copy(io.Discard, out) // let the tool finish its work
+	}, func(out io.Reader) { stderr = readTail(out) })
+	if err != nil {
+		return nil, outage(fmt.Errorf("start the program: %w", err))
+	}
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	writer.Go(func() {
+		_, _ = c.stdin.Write(argsOf(r)) // a tool need not read its arguments
+		_ = c.stdin.Close()
+	})
+	select {
+	case <-c.exited:
+	case <-ctx.Done():
+	}
+	if !closed(c.exited) {
+		c.kill(context.WithoutCancel(ctx))
+		return nil, uncertainf("the program was killed before it finished: %w", context.Cause(ctx))
+	}
+	if signalled(c.err) {
+		c.kill(ctx)
+		return nil, uncertainf("the program was ended by a signal (%s)", c.status())
+	}
+	<-c.done
+	switch {
+	case c.err == nil:
+		return textResult(stdout, t.maxResult)
+	case stderr != "":
+		return nil, fmt.Errorf("%s: %s", c.status(), stderr)
+	case excerpt(string(stdout), maxExcerpt) != "":
+		return nil, fmt.Errorf("%s: %s", c.status(), excerpt(string(stdout), maxExcerpt))
+	}
+	return nil, errors.New(c.status())
+}
+
+// signalled reports whether a program ended without choosing its exit status. A shell exits with 128+n if signal n has
+// killed its last command.
+func signalled(waitErr error) bool {
+	const maxSignal = 64
+	exit, ok := errors.AsType[*exec.ExitError](waitErr)
+	if !ok {
+		return waitErr != nil
+	}
+	code := exit.ExitCode()
+	return code < 0 || code > 128 && code <= 128+maxSignal
+}
+
+// readTail reads r to its end and returns the last maxExcerpt bytes as valid UTF-8.
+func readTail(r io.Reader) string {
+	var tail []byte
+	var prefix string
+	for buf := make([]byte, 8<<10); ; {
+		n, err := r.Read(buf)
+		if tail = append(tail, buf[:n]...); len(tail) > maxExcerpt {
+			tail, prefix = slices.Delete(tail, 0, len(tail)-maxExcerpt), "…"
+		}
+		if err != nil {
+			return prefix + excerpt(string(tail), maxExcerpt)
+		}
+	}
+}
+
+func withoutVariables(env, names []string) []string {
+	return slices.DeleteFunc(env, func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return slices.Contains(names, name)
+	})
+}
+
+func argsOf(r agent.ToolRequest) []byte {
+	if len(r.Args) == 0 {
+		return []byte("{}")
+	}
+	return r.Args
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,248 @@
+package tool
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/host/kind"
+	"postrider/internal/retry"
+)
+
+const (
+	startTimeout = 2 * time.Minute  // for the handshake and the first list of tools; npx may have to download the server
+	pingTimeout  = 5 * time.Second  // for each liveness check
+	stableAfter  = 30 * time.Second // a session of this age resets the backoff
+	minFrame     = 16 << 20         // bytes of one message that are always accepted
+)
+
+var errClosed = errors.New("the tool is shut down")
+
+// server performs the calls of one MCP server. It starts a session when it needs one, and shares it between all callers.
+type server struct {
+	serverConfig
+	env         []string  // the whole environment of a stdio server
+	endpoint    *endpoint // nil for a stdio server
+	secrets     *strings.Replacer
+	maxResult   int
+	maxFrame    int
+	pingTimeout time.Duration
+	backoff     retry.Backoff
+	log         *slog.Logger
+
+	ctx     context.Context // ends with Close; callers' contexts never control a session
+	cancel  context.CancelCauseFunc
+	killCtx context.Context // ends when Close may no longer wait for a process to exit
+	abort   context.CancelFunc
+	tasks   sync.WaitGroup // started only while mu is held and ctx is not done, or by another task
+
+	mu       sync.Mutex
+	current  *session // the latest session, which may have ended
+	failures int      // consecutive sessions that ended without being useful
+	retryAt  time.Time
+}
+
+func newServer(c serverConfig, o Options) *server {
+	s := &server{
+		serverConfig: c, maxResult: o.MaxResult, pingTimeout: pingTimeout, log: o.Logger.With("server", c.name),
+		maxFrame: max(minFrame, 4*o.MaxResult), // servers send a result twice, and escape one of the copies
+		backoff:  retry.Backoff{Min: 250 * time.Millisecond, Max: 30 * time.Second},
+	}
+	if c.url != nil {
+		s.endpoint = newEndpoint(c.url, c.secrets...)
+		s.secrets = s.endpoint.secrets
+	} else {
+		s.env, s.secrets = append(minimalEnv(o.HiddenEnv), c.env...), kind.SecretHider(&url.URL{}, c.secrets...)
+	}
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	s.killCtx, s.abort = context.WithCancel(context.Background())
+	return s
+}
+
+// Ready connects if necessary, and checks that the server answers. Without this check, a server that died earlier would make
+// the next call uncertain.
+func (s *server) Ready(ctx context.Context) error {
+	return s.withSession(ctx, func(c *session, fresh bool) error {
+		if fresh {
+			return nil
+		}
+		return c.checkAlive(ctx)
+	})
+}
+
+// ListTools returns the server's tools, from the cache unless the list may have changed.
+func (s *server) ListTools(ctx context.Context) (tools []agent.ToolInfo, err error) {
+	err = s.withSession(ctx, func(c *session, _ bool) (err error) {
+		tools, err = c.listTools(ctx, false)
+		return err
+	})
+	return tools, err
+}
+
+// Check implements Checker.
+func (s *server) Check(ctx context.Context) (string, error) {
+	tools, err := s.ListTools(ctx)
+	if err != nil {
+		return "", err
+	}
+	names := make([]string, len(tools))
+	for i, t := range tools {
+		names[i] = t.Name
+	}
+	switch len(names) {
+	case 0:
+		return "", ErrNoTools
+	case 1:
+		return "1 tool: " + names[0], nil
+	}
+	return fmt.Sprintf("%d tools: %s", len(names), strings.Join(names, ", ")), nil
+}
+
+// ErrNoTools is returned by Check for an MCP server that works but offers no tools.
+var ErrNoTools = errors.New("the server answers, but lists no tools")
+
+// Call implements agent.Tool.
+func (s *server) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+	args, err := objectArgs(r.Args)
+	if err != nil {
+		return nil, err
+	}
+	var c *session
+	var listed bool
+	err = s.withSession(ctx, func(current *session, _ bool) (err error) {
+		c = current
+		listed, err = c.hasTool(ctx, r.Tool)
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case !listed: // a server might accept another spelling, which an approval pattern would miss
+		return nil, fmt.Errorf("the MCP server %s has no tool %q", s.name, strings.TrimPrefix(r.Tool, s.name+"."))
+	}
+	return c.call(ctx, r, args)
+}
+
+// Close ends the session and waits for the server's process to exit. If ctx ends first, the process is killed.
+func (s *server) Close(ctx context.Context) error {
+	s.mu.Lock()
+	s.cancel(errClosed)
+	s.mu.Unlock()
+	defer context.AfterFunc(ctx, s.abort)()
+	s.tasks.Wait()
+	if s.endpoint != nil {
+		s.endpoint.transport.CloseIdleConnections()
+	}
+	return nil
+}
+
+// withSession runs f, which must not call a tool, on an established session. If f finds that an old session is broken, it runs
+// again on a new one. Every error is an outage.
+func (s *server) withSession(ctx context.Context, f func(c *session, fresh bool) error) error {
+	for retried := false; ; retried = true {
+		c, wait := s.session()
+		if c == nil {
+			return s.outage(errClosed, 0)
+		}
+		fresh := !closed(c.established)
+		select {
+		case <-c.established:
+		case <-c.ended:
+		case <-ctx.Done():
+			return s.outage(fmt.Errorf("wait for the connection: %w", context.Cause(ctx)), 0)
+		}
+		if wait > 0 || !closed(c.established) {
+			return s.outage(c.cause, wait)
+		}
+		err := f(c, fresh)
+		if err == nil {
+			return nil
+		}
+		if fresh || retried || !closed(c.ended) {
+			return s.outage(err, 0)
+		}
+	}
+}
+
+// session returns the current session, and starts one if necessary. During the backoff it returns the session that has ended,
+// and the remaining time. After Close it returns nil.
+func (s *server) session() (c *session, wait time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return nil, 0
+	}
+	previous := s.current
+	if previous != nil && !closed(previous.ended) {
+		return previous, 0
+	}
+	if wait := time.Until(s.retryAt); wait > 0 {
+		return previous, wait
+	}
+	next := newSession(s)
+	s.current = next
+	s.tasks.Go(func() { next.run(previous) })
+	return next, 0
+}
+
+// end stops new requests on a session and schedules the next one. Calls in flight may still finish. Only the first cause counts.
+func (s *server) end(c *session, cause error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if closed(c.ended) {
+		return
+	}
+	if closed(c.established) && (c.answered.Load() || time.Since(c.started) > stableAfter) {
+		s.failures = 0
+	} else {
+		if s.failures > 0 || !closed(c.established) { // the first restart of a server that worked is immediate
+			s.retryAt = time.Now().Add(s.backoff.Limit(s.failures))
+		}
+		s.failures++
+	}
+	c.cause = cause
+	close(c.ended)
+	if s.ctx.Err() == nil && closed(c.established) { // the caller reports a failure to connect
+		s.log.Warn("lost the connection to an MCP server", "err", s.describe(cause))
+	}
+}
+
+// spawn runs f in a goroutine that Close waits for. It reports false after Close.
+func (s *server) spawn(f func()) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return false
+	}
+	s.tasks.Go(f)
+	return true
+}
+
+func (s *server) outage(cause error, wait time.Duration) error {
+	if status, ok := errors.AsType[*statusError](cause); ok {
+		wait = max(wait, status.retryAfter)
+	}
+	return &agent.OutageError{Err: &serverError{"MCP server " + s.name + ": " + s.describe(cause), cause}, RetryAfter: wait}
+}
+
+// describe returns the text of err, bounded and without secrets.
+func (s *server) describe(err error) string {
+	return excerpt(s.secrets.Replace(err.Error()), maxExcerpt)
+}
+
+// serverError replaces the text of its cause.
+type serverError struct {
+	text  string
+	cause error
+}
+
+func (e *serverError) Error() string { return e.text }
+
+func (e *serverError) Unwrap() error { return e.cause }

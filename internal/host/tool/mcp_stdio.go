@@ -1,0 +1,240 @@
+package tool
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+
+	"postrider/internal/host/kind"
+)
+
+const closeGrace = 2 * time.Second // between closing stdin and SIGTERM
+
+// process is the link to a stdio server. It replaces the SDK's stdio transport, which ends the connection, and with it every
+// call in flight, after one line of plain text or one oversized message.
+type process struct {
+	session  *session
+	child    *child
+	incoming chan jsonrpc.Message
+	outgoing chan []byte
+	eof      chan struct{} // stdout has ended
+	closing  chan struct{}
+	close    func()
+	writer   sync.WaitGroup
+	logLimit kind.LogLimit
+	lastLine string // of stderr; valid once the child is done
+}
+
+// exitError reports that a stdio server has stopped.
+type exitError struct{ text string }
+
+func (e *exitError) Error() string { return e.text }
+
+func startProcess(c *session) (link, error) {
+	cmd, err := c.server.program(c.server.env)
+	if err != nil {
+		return nil, err
+	}
+	p := &process{session: c, incoming: make(chan jsonrpc.Message), outgoing: make(chan []byte), eof: make(chan struct{}), closing: make(chan struct{})}
+	p.close = sync.OnceFunc(func() { close(p.closing) })
+	if p.child, err = startChild(cmd, p.readStdout, p.readStderr); err != nil {
+		return nil, fmt.Errorf("start the program: %w", err)
+	}
+	p.writer.Go(p.writeStdin)
+	return p, nil
+}
+
+// Write hands a message to writeStdin, so that a caller who gives up never leaves half a message in the pipe.
+func (p *process) Write(ctx context.Context, msg jsonrpc.Message) error {
+	frame, err := jsonrpc.EncodeMessage(msg)
+	switch {
+	case err != nil:
+		return err
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case closed(p.child.exited):
+		return p.exitError()
+	}
+	select {
+	case p.outgoing <- append(frame, '\n'):
+		exchangeOf(ctx).sent.Store(true)
+		return nil
+	case <-p.eof:
+		return p.exitError()
+	case <-p.closing:
+		return errClosed
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (p *process) writeStdin() {
+	for {
+		select {
+		case frame := <-p.outgoing:
+			_, _ = p.child.stdin.Write(frame) // Read reports a server that has exited, and probe one that does not answer
+		case <-p.closing:
+			return
+		}
+	}
+}
+
+func (p *process) Read(ctx context.Context) (jsonrpc.Message, error) {
+	select {
+	case msg := <-p.incoming:
+		return msg, nil
+	case <-p.eof:
+		return nil, p.exitError()
+	case <-p.closing:
+		return nil, io.EOF
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// exitError waits briefly for the exit status of a server whose output has ended.
+func (p *process) exitError() error {
+	select {
+	case <-p.child.done:
+	case <-time.After(closeGrace):
+		return &exitError{"the process closed its stdout"}
+	}
+	text := "the process exited (" + p.child.status() + ")"
+	if p.lastLine != "" && !closed(p.session.established) { // later lines may repeat the arguments of a call
+		text += ": " + p.lastLine
+	}
+	return &exitError{text}
+}
+
+func (p *process) Close() error {
+	p.close()
+	return nil
+}
+
+func (p *process) SessionID() string { return "" }
+
+func (p *process) opened(string) {}
+
+// release asks the server to exit by closing its stdin, and then kills whatever remains of its process group.
+func (p *process) release() {
+	killCtx := p.session.server.killCtx
+	_ = p.child.stdin.Close()
+	select {
+	case <-p.child.exited:
+	case <-time.After(closeGrace):
+	case <-killCtx.Done():
+	}
+	p.child.kill(killCtx)
+	p.writer.Wait()
+	p.logLimit.Flush()
+}
+
+func (p *process) readStdout(stdout io.Reader) {
+	defer close(p.eof)
+	for r := bufio.NewReaderSize(stdout, 64<<10); ; {
+		line, tail, err := readLine(r, p.session.server.maxFrame)
+		if msg := p.decode(line, tail); msg != nil {
+			select {
+			case p.incoming <- msg:
+			case <-p.closing:
+			}
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// An oversized reply is recognized by an ID at the start or at the end of its top-level object.
+var (
+	idAtStart = regexp.MustCompile(`^\{\s*(?:"jsonrpc"\s*:\s*"2\.0"\s*,\s*)?"id"\s*:\s*(\d+)\s*,`)
+	idAtEnd   = regexp.MustCompile(`,\s*"id"\s*:\s*(\d+)\s*(?:,\s*"jsonrpc"\s*:\s*"2\.0"\s*)?\}\s*$`)
+	replyHead = regexp.MustCompile(`^\{\s*(?:"(?:jsonrpc|id)"\s*:[^,]*,\s*)*"(?:result|error)"`)
+)
+
+// decode returns the message in a line of stdout, or nil if there is none. tail is set if the line was cut off.
+func (p *process) decode(line, tail []byte) jsonrpc.Message {
+	line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte(bom)))
+	if tail == nil {
+		if msg, err := jsonrpc.DecodeMessage(line); err == nil {
+			return msg
+		}
+	} else if replyHead.Match(line) {
+		m := idAtStart.FindSubmatch(line)
+		if m == nil {
+			m = idAtEnd.FindSubmatch(tail)
+		}
+		if m != nil {
+			n, _ := strconv.ParseFloat(string(m[1]), 64)
+			id, _ := jsonrpc.MakeID(n)
+			return &jsonrpc.Response{ID: id, Error: errOversized}
+		}
+	}
+	if bytes.HasPrefix(line, []byte("{")) || bytes.Contains(line, []byte(`"jsonrpc"`)) { // it may contain a result
+		p.logLine("stdout", "(a line of JSON that is too long, or not a valid message)")
+	} else {
+		p.logLine("stdout", string(line[:min(len(line), 4*maxExcerpt)]))
+	}
+	return nil
+}
+
+// crashDetail matches the lines of a stack trace, and those that Node.js writes after one.
+var crashDetail = regexp.MustCompile(`^(\s|\}\s*$|Node\.js v\d)`)
+
+func (p *process) readStderr(stderr io.Reader) {
+	for r := bufio.NewReader(stderr); ; {
+		line, _, err := readLine(r, 4*maxExcerpt)
+		if text := p.logLine("stderr", string(line)); text != "" && (p.lastLine == "" || !crashDetail.Match(line)) {
+			p.lastLine = text
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// logLine logs a line within the limits and without secrets, and returns that form.
+func (p *process) logLine(stream, line string) string {
+	s := p.session.server
+	if strings.TrimSpace(line) == "" {
+		return ""
+	}
+	line = excerpt(s.secrets.Replace(line), maxExcerpt)
+	if p.logLimit.Allow(line, p.reportDropped) {
+		s.log.Info("output of an MCP server", "stream", stream, "text", line)
+	}
+	return line
+}
+
+func (p *process) reportDropped(lines int, last string) {
+	p.session.server.log.Warn("an MCP server exceeded the log rate limit; lines dropped", "lines", lines, "last", last)
+}
+
+// readLine reads a whole line, with its line feed. Of a line that is longer than limit, it returns only the start, and the last
+// bytes as tail.
+func readLine(r *bufio.Reader, limit int) (line, tail []byte, err error) {
+	const tailSize = 128
+	var end []byte
+	for total := 0; ; {
+		part, err := r.ReadSlice('\n')
+		total += len(part)
+		line = append(line, part[:min(len(part), limit-len(line))]...)
+		end = append(end[max(len(end)-tailSize, 0):], part[max(len(part)-tailSize, 0):]...)
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			if total > limit {
+				tail = end
+			}
+			return line, tail, err
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package presence
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/test/leaktest"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
+)
+
+func TestMain(m *testing.M) { leaktest.Main(m) }
+
+var stateTopic = record.Topics{}.NodeState("n1")
+
+func query(f *mqtttest.Fake) Query {
+	return Query{Self: shipping, Broker: mqtt.Options{Broker: f.URL(), ClientID: "look",
+		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout}}
+}
+
+// deliver sends a message to the publisher of p at QoS 0.
+func deliver(f *mqtttest.Fake, p mqtttest.FakePublish, topic string, retained bool, payload []byte) {
+	n := 2 + len(topic) + len(payload)
+	head := []byte{mqtttest.Publish << 4, byte(n&127 | 128), byte(n >> 7), 0, byte(len(topic))}
+	if retained {
+		head[0] |= 1
+	}
+	f.Send(p.Conn, append(append(head, topic...), payload...)...)
+}
+
+// onProbe scripts the broker's reaction to each probe on the state topic. They are numbered from 1.
+func onProbe(f *mqtttest.Fake, react func(n int, p mqtttest.FakePublish) mqtttest.Response) {
+	n := 0
+	f.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
+		if p.Topic != stateTopic {
+			return mqtttest.Ack
+		}
+		n++
+		return react(n, p)
+	})
+}
+
+func look(t *testing.T, q Query) Report {
+	t.Helper()
+	r, err := Look(t.Context(), q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestRetainedStateMayArriveAfterTheProbe(t *testing.T) {
+	t.Parallel()
+	f, ahead := mqtttest.NewFake(t), state(ownDB, "own", 7, 101, false)
+	onProbe(f, func(n int, p mqtttest.FakePublish) mqtttest.Response {
+		if n == 2 {
+			deliver(f, p, stateTopic, true, ahead.Append(nil))
+		}
+		return mqtttest.Ack
+	})
+	if r := look(t, query(f)); !errors.Is(shipping.Judge(r).Err, ErrOutdated) {
+		t.Errorf("the late state was missed: %+v", r)
+	}
+}
+
+func TestOwnStateEndsTheLookAtTheFirstEcho(t *testing.T) {
+	t.Parallel()
+	f := mqtttest.NewFake(t)
+	onProbe(f, func(_ int, p mqtttest.FakePublish) mqtttest.Response {
+		deliver(f, p, stateTopic, true, shipping.Append(nil))
+		return mqtttest.Ack
+	})
+	l := &lookup{Query: query(f)}
+	if err := l.run(t.Context()); err != nil || l.waited != 0 || l.Retained == nil {
+		t.Errorf("waited %s for %+v, error %v", l.waited, l.Report, err)
+	}
+}
+
+func TestStartingDatabasesExchangeClaims(t *testing.T) {
+	t.Parallel()
+	f, other := mqtttest.NewFake(t), state(otherDB, "o", 4, 1, false)
+	onProbe(f, func(_ int, p mqtttest.FakePublish) mqtttest.Response {
+		if own, _ := ParseProbe([]byte(p.Payload)); own.Claim != nil && own.Claim.DB == ownDB {
+			deliver(f, p, stateTopic, false, Probe{ID: "other", Claim: &other.Birth}.Payload())
+		}
+		return mqtttest.Ack
+	})
+	q := query(f)
+	q.Claim, q.Broker.Prompt = true, true
+	if r := look(t, q); !errors.Is(shipping.Judge(r).Err, ErrNameInUse) {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestLateSubscriptionIsNotABan(t *testing.T) {
+	t.Parallel()
+	f := mqtttest.NewFake(t)
+	onProbe(f, func(n int, _ mqtttest.FakePublish) mqtttest.Response {
+		if n < 3 {
+			return mqtttest.AckAndDiscard
+		}
+		return mqtttest.Ack
+	})
+	q := query(f)
+	q.Broker.Prompt = true
+	if r := look(t, q); !r.ProgressUsable || r.Retained != nil {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestProgressTopicIsOptional(t *testing.T) {
+	t.Parallel()
+	for _, deny := range []mqtttest.Response{mqtttest.Close, mqtttest.AckAndDiscard} {
+		f := mqtttest.NewFake(t)
+		f.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
+			if p.Topic != stateTopic {
+				return deny
+			}
+			return mqtttest.Ack
+		})
+		q := query(f)
+		q.Broker.Prompt = true
+		if r := look(t, q); r.ProgressUsable {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
+func TestForbiddenStateTopic(t *testing.T) {
+	t.Parallel()
+	f := mqtttest.NewFake(t)
+	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.AckAndDiscard })
+	q := query(f)
+	q.Broker.PingTimeout = 200 * time.Millisecond
+	testkit.Eventually(t, "ErrNotDelivered", func() bool { _, err := Look(t.Context(), q); return errors.Is(err, mqtt.ErrNotDelivered) })
+	f.Suback(0x80)
+	if _, err := Look(t.Context(), query(f)); !errors.As(err, new(*mqtt.SubscribeError)) {
+		t.Errorf("got %v, want a SubscribeError", err)
+	}
+}
+
+// A retained online state counts only if its node answers: a current version to the probe, an earlier one to a sync request.
+func TestRetainedOnlineNeedsConfirmation(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		db                        string
+		answers, acl, live, guess bool
+	}{
+		"live":                      {db: otherDB, answers: true, live: true},
+		"dead":                      {db: otherDB},
+		"released, live":            {answers: true, live: true},
+		"released, dead":            {},
+		"released, cannot be asked": {acl: true, live: true, guess: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, other, first := mqtttest.NewFake(t), state(c.db, "o", 4, 1, true), true
+			f.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
+				request, err := record.ParseSync([]byte(p.Payload))
+				switch {
+				case p.Topic == stateTopic && (first || c.answers && c.db != ""):
+					deliver(f, p, stateTopic, first, other.Append(nil))
+					first = false
+				case c.acl && strings.Contains(p.Topic, "/sync/"):
+					return mqtttest.AckAndDiscard
+				case err == nil && c.answers:
+					g := request.Ranges[0]
+					hole := record.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To}
+					deliver(f, p, record.Topics{}.Resend("default", request.Fold, g.Node, g.Run), false, hole.Append(nil))
+				}
+				return mqtttest.Ack
+			})
+			if r := look(t, query(f)); len(r.States) != 1 || r.States[0].Live != c.live || r.States[0].Assumed != c.guess {
+				t.Errorf("%+v", r)
+			}
+		})
+	}
+}
+
+func FuzzParseProbe(f *testing.F) {
+	f.Add(Probe{ID: "A"}.Payload())
+	f.Add(Probe{ID: "A", Claim: &shipping.Birth}.Payload())
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		p, ok := ParseProbe(payload)
+		if !ok || p.Claim == nil {
+			return
+		}
+		p.ID = "A"
+		if again, ok := ParseProbe(p.Payload()); !ok || again.Claim == nil || string(again.Payload()) != string(p.Payload()) {
+			t.Errorf("%s does not survive a round trip", p.Payload())
+		}
+	})
+}

@@ -1,0 +1,247 @@
+package compat
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/test/testkit"
+)
+
+// The default database files, which all tests use.
+const (
+	nodeDB = "postrider.db"
+	foldDB = "postrider.fold.db"
+)
+
+// buildDir holds the binaries of one test run.
+var buildDir string
+
+func TestMain(m *testing.M) {
+	var err error
+	if buildDir, err = os.MkdirTemp("", "postrider-compat-"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(buildDir)
+	m.Run()
+}
+
+// build compiles a binary at most once per test run.
+type build struct {
+	once sync.Once
+	path string
+}
+
+var currentBuild build
+
+// in returns the binary, set up to run in dir. The first call compiles the module that source returns.
+func (b *build) in(t testing.TB, dir string, source func(testing.TB) string) binary {
+	t.Helper()
+	b.once.Do(func() {
+		out, err := os.MkdirTemp(buildDir, "")
+		must(t, err)
+		// These flags affect only linking, so compiled packages are shared with other builds.
+		must(t, runTool(source(t), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", out, "."))
+		b.path = filepath.Join(out, "postrider")
+	})
+	if b.path == "" {
+		t.Fatal("the build failed in another test")
+	}
+	return binary{t, b.path, dir}
+}
+
+func runTool(dir, name string, args ...string) error {
+	cmd := exec.Command(name, args...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	}
+	return nil
+}
+
+// current returns the binary under test.
+func current(t testing.TB, dir string) binary { return currentBuild.in(t, dir, sourceDir) }
+
+// binary runs one version of postrider in one directory. Its methods split command lines at spaces.
+type binary struct {
+	t         testing.TB
+	path, dir string
+}
+
+// command inherits no POSTRIDER_ variables, and finds testdata/compat/agent.sh in PATH.
+func (b binary) command(ctx context.Context, args []string, env ...string) *exec.Cmd {
+	agents, err := filepath.Abs(repoRoot + "/testdata/compat")
+	must(b.t, err)
+	cmd := exec.CommandContext(ctx, b.path, args...)
+	cmd.Dir, cmd.Env = b.dir, append(env, "PATH="+agents+":"+os.Getenv("PATH"), "TMPDIR="+b.dir)
+	return cmd
+}
+
+type result struct {
+	stdout, stderr string
+	code           int
+}
+
+// try runs a command that may fail.
+func (b binary) try(args []string, env ...string) result {
+	b.t.Helper()
+	ctx, cancel := context.WithTimeout(b.t.Context(), testkit.Timeout)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	cmd := b.command(ctx, args, append(env, "GOMAXPROCS=1", "GOGC=400")...) // cheaper for short commands
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	if err := cmd.Run(); cmd.ProcessState.ExitCode() < 0 {
+		b.t.Fatalf("%s: %v\n%s", args, err, &stderr)
+	}
+	return result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+}
+
+// run runs a command that must succeed, and returns its output.
+func (b binary) run(line string) string {
+	b.t.Helper()
+	r := b.try(strings.Fields(line))
+	if r.code != 0 {
+		b.t.Fatalf("%s: exit code %d\n%s%s", line, r.code, r.stdout, r.stderr)
+	}
+	return r.stdout
+}
+
+// expect runs a command whose output must contain each of want.
+func (b binary) expect(line string, want ...string) {
+	b.t.Helper()
+	out := b.run(line)
+	for _, w := range want {
+		if !strings.Contains(out, w) {
+			b.t.Errorf("%s: no %s in %s", line, w, out)
+		}
+	}
+}
+
+// emit has agent a, which must be agent.sh, commit one step per name, each with an event that has the name as its data.
+func (b binary) emit(run string, names ...string) {
+	b.t.Helper()
+	for _, name := range names {
+		b.run(fmt.Sprintf(`send a %s --wait --data {"state":{"last":%[2]q},"events":[{"type":"emitted","data":%[2]q}]}`, run, name))
+	}
+}
+
+// expectHistory checks which events from emit the fold shows for a run.
+func (b binary) expectHistory(run string, want ...string) {
+	b.t.Helper()
+	var got []string
+	for _, m := range regexp.MustCompile(`"type":"emitted","data":"(.*?)"`).FindAllStringSubmatch(b.run("fold show -o jsonl "+run), -1) {
+		got = append(got, m[1])
+	}
+	if !slices.Equal(got, want) {
+		b.t.Errorf("the fold shows %q for %s, want %q", got, run, want)
+	}
+}
+
+// process is a command that runs in the background.
+type process struct {
+	t      testing.TB
+	cmd    *exec.Cmd
+	output testkit.Log
+	exited chan struct{}
+	url    string // of its HTTP server
+}
+
+func (b binary) background(line string) *process {
+	b.t.Helper()
+	p := &process{t: b.t, cmd: b.command(b.t.Context(), strings.Fields(line)), exited: make(chan struct{})}
+	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
+	must(b.t, p.cmd.Start())
+	go func() { p.cmd.Wait(); close(p.exited) }()
+	b.t.Cleanup(func() {
+		if <-p.exited; b.t.Failed() {
+			b.t.Logf("%s:\n%s", line, &p.output)
+		}
+	})
+	return p
+}
+
+// start starts serve, dev, relay or fold, and returns when it is ready, connected and subscribed.
+func (b binary) start(line string) *process {
+	b.t.Helper()
+	p := b.background(line + " --listen 127.0.0.1:0")
+	p.url = "http://" + p.awaitOutput(` http=(\S+)\s`)[1]
+	disconnected := regexp.MustCompile(`(?m)^postrider_\w+_connected 0$`)
+	p.await("readiness", func() bool {
+		if res, _ := p.request("GET /readyz", ""); res.StatusCode != http.StatusOK {
+			return false
+		}
+		res, metrics := p.request("GET /metrics", "")
+		return res.StatusCode != http.StatusServiceUnavailable && !disconnected.MatchString(metrics)
+	})
+	return p
+}
+
+// await is testkit.Eventually, but fails as soon as the process exits.
+func (p *process) await(what string, ok func() bool) {
+	p.t.Helper()
+	testkit.Eventually(p.t, what, func() bool {
+		select {
+		case <-p.exited:
+			p.t.Fatalf("%s while waiting for: %s", p.cmd.ProcessState, what)
+		default:
+		}
+		return ok()
+	})
+}
+
+func (p *process) awaitOutput(pattern string) (match []string) {
+	p.t.Helper()
+	re := regexp.MustCompile(pattern)
+	p.await(pattern, func() bool { match = re.FindStringSubmatch(p.output.String()); return match != nil })
+	return match
+}
+
+// stop sends SIGTERM and expects exit code 0.
+func (p *process) stop() {
+	p.t.Helper()
+	must(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
+	if testkit.Receive(p.t, "the process to exit", p.exited); !p.cmd.ProcessState.Success() {
+		p.t.Fatalf("%s: %s after SIGTERM", p.cmd, p.cmd.ProcessState)
+	}
+}
+
+// request sends "METHOD /path" with a JSON body and headers of the form "Name: value".
+func (p *process) request(route, body string, headers ...string) (*http.Response, string) {
+	p.t.Helper()
+	method, path, _ := strings.Cut(route, " ")
+	req, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, strings.NewReader(body))
+	must(p.t, err)
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Accept-Encoding", "identity")
+	for _, h := range headers {
+		if name, value, ok := strings.Cut(h, ": "); ok {
+			req.Header.Set(name, value)
+		}
+	}
+	res, err := (&http.Client{Timeout: testkit.Timeout}).Do(req)
+	must(p.t, err)
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	must(p.t, err)
+	return res, string(text)
+}
+
+// startBroker returns the address of a new in-process broker.
+func startBroker(t *testing.T) string {
+	t.Helper()
+	broker, err := devbroker.Start("", nil)
+	must(t, err)
+	t.Cleanup(broker.Close)
+	return broker.Addr()
+}

@@ -1,0 +1,75 @@
+//go:build faults
+
+package compat
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"postrider/internal/test/mqtttest"
+)
+
+// These tests take too much processor time for the default run.
+
+func TestJSONLinesOutput(t *testing.T) { testOutput(t, "jsonl") }
+
+func TestDemoJSONOutput(t *testing.T) {
+	t.Parallel()
+	var f facts
+	f.addJSON(t, "demo", current(t, t.TempDir()).run("demo --keep -o json"))
+	checkPins(t, "output-demo.txt", f)
+}
+
+// The commands below change nothing. A command reads a variable if an invalid value changes its result.
+func TestEnvironmentVariables(t *testing.T) {
+	t.Parallel()
+	b, broker := loadFixtures(t).upgrade(), " --broker "+mqtttest.Port(t)
+	const noDB = " --db missing/x.db --listen off"
+	tested := []string{"help", "dir"} // --help has no variable
+	if r := b.try(strings.Fields("bench --for 100ms"), "POSTRIDER_DIR=missing"); r.code == 0 {
+		t.Error("bench ignores POSTRIDER_DIR")
+	}
+	for command, flags := range map[string]string{
+		"serve --agent a=go:counter" + noDB + broker: `node no-relay agent-procs step-timeout workers max-attempts on-exhausted max-continue
+			max-record route dedup-window keep-shipped keep-steps keep-for min-free-disk max-wal max-backlog token-file`,
+		"relay" + noDB + broker: `broker-user broker-password-file broker-ca broker-cert broker-key broker-client-id on-poison public
+			subscribe receipt-timeout topic-root`,
+		"relay" + noDB:                    "broker",
+		"fold" + noDB + broker:            "name partitions retry-marks",
+		"dev --agent invalid":             "mqtt listen",
+		"fold show unknown":               "db branches",
+		"fold verify":                     "against",
+		"send unknown run":                "type id data in at wait timeout",
+		"runs show unknown":               "db tenant output log-level log-format",
+		"runs steps unknown":              "limit before",
+		"runs tail unknown":               "last until-done",
+		"rewind unknown":                  "to dry-run",
+		"rewind rewound --to 0 --dry-run": "reason inputs inject expect-step",
+		"inbox ls --state dead":           "run agent after",
+		"inbox drop":                      "all",
+		"outbox ls":                       "state kind",
+		"outbox dead":                     "causes",
+		"bench --dir missing":             "for",
+		"demo --output invalid":           "keep",
+	} {
+		args := strings.Fields(command)
+		baseline := b.try(args)
+		if again := b.try(args); again != baseline {
+			t.Errorf("%s: the result varies: %v, then %v", command, baseline, again)
+		}
+		for flag := range strings.FieldsSeq(flags) {
+			name := "POSTRIDER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+			if b.try(args, name+"=#/,\x01\xff") == baseline {
+				t.Errorf("%s ignores %s: %v", command, name, baseline)
+			}
+			tested = append(tested, flag)
+		}
+	}
+	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(readFile(t, repoRoot+"/testdata/compat/0.1.0/commands.txt"), -1) {
+		if !slices.Contains(tested, m[1]) {
+			t.Errorf("the variable of --%s is not tested", m[1])
+		}
+	}
+}

@@ -1,0 +1,175 @@
+//go:build faults
+
+package compat
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"postrider/internal/test/testkit"
+)
+
+// in returns the released binary, set up to run in dir.
+func (r *release) in(t testing.TB, dir string) binary {
+	return r.build.in(t, dir, func(t testing.TB) string { return extract(t, r.commit) })
+}
+
+// bothWays runs a test twice, with the two versions in each order. The versions share a directory.
+func bothWays(t *testing.T, test func(t *testing.T, first, second binary)) {
+	t.Run("release first", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		test(t, v010.in(t, dir), current(t, dir))
+	})
+	t.Run("current first", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		test(t, current(t, dir), v010.in(t, dir))
+	})
+}
+
+func TestNodeAndFoldOfDifferentVersions(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, node, fold binary) {
+		broker := startBroker(t)
+		node.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+		node.emit("early", "one", "undone")
+		node.awaitShipped()
+		node.run("rewind early --to 1")
+		node.emit("early", "two")
+		node.awaitShipped()
+
+		// The broker had no subscriber and dropped those events, so the fold must request a resend.
+		fold.start("fold --broker " + broker)
+		fold.awaitFolded()
+		fold.expectHistory("early", "one", "two")
+
+		node.emit("live", "one", "undone")
+		fold.awaitFolded()
+		fold.expectHistory("live", "one", "undone")
+		node.run("rewind live --to 1")
+		node.emit("live", "two")
+		current(t, fold.dir).verifyFold() // the release cannot read the current version's database
+		fold.expectHistory("live", "one", "two")
+	})
+}
+
+func TestCommandsBetweenVersions(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, sender, receiver binary) {
+		receiver.dir = t.TempDir()
+		broker := startBroker(t)
+		sender.start("serve --node n1 --agent a=exec:agent.sh --route counter=n2 --broker " + broker)
+		serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
+		receiver.start(serveReceiver).stop() // the broker keeps its session
+		sender.run(`send a r --wait --data {"commands":[{"agent":"counter@n2","run":"r","type":"command","data":9007199254740993}]}`)
+		sender.run(`send counter r --wait --type routed`)
+		// A sender ignores a receipt that arrives before it has stored the PUBACK, and resends the command after 30 s.
+		sender.awaitShipped()
+		receiver.start(serveReceiver)
+		receiver.awaitStep("r", 2)
+		sender.awaitSQL(`SELECT count(*) = 2 AND NOT EXISTS (SELECT 1 FROM unreceipted) FROM receipt WHERE outcome IN ('stored', 'duplicate')`)
+		receiver.expect("runs steps r -o jsonl", `"input_type":"command"`, `"input_type":"routed"`)
+		receiver.awaitSQL(`SELECT CAST(data AS TEXT) = '9007199254740993' FROM inbox`)
+		receiver.expect("runs show r -o json", `"state":{"n":2}`)
+	})
+}
+
+// The release ignores the attributes of a handed-over event, and accepts the command.
+func TestReleaseAcceptsACommandWithAttributes(t *testing.T) {
+	t.Parallel()
+	sender, receiver, broker := current(t, t.TempDir()), v010.in(t, t.TempDir()), startBroker(t)
+	serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
+	receiver.start(serveReceiver).stop() // the broker keeps its session
+	node := sender.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+	code, body, err := testkit.Fetch(t.Context(), node.url+"/v1/tenants/default/agents/counter@n2/runs/r/inputs",
+		`{"specversion":"1.0","id":"7","source":"/s","type":"hot","subject":"s","time":"now","n":1}`, "Content-Type: application/cloudevents+json")
+	if code != 202 {
+		t.Fatalf("%d %s %v", code, body, err)
+	}
+	sender.awaitSQL(`SELECT count(*) = 1 FROM outbox WHERE attributes IS NOT NULL`)
+	receiver.start(serveReceiver)
+	receiver.awaitStep("r", 1)
+	receiver.expect("runs steps r -o jsonl", `"input_type":"hot"`)
+}
+
+// The current version continues on the release's databases. The release refuses the upgraded files.
+func TestUpgradeContinuesOnTheReleasesDatabases(t *testing.T) {
+	t.Parallel()
+	const serve = "serve --node n1 --agent a=exec:agent.sh "
+	dir, broker := t.TempDir(), startBroker(t)
+	old, upgraded := v010.in(t, dir), current(t, dir)
+	var history []string
+	for turn, b := range []binary{old, upgraded} {
+		fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
+		online, offline := fmt.Sprint("online-", turn), fmt.Sprint("offline-", turn)
+		b.emit("r", online)
+		upgraded.verifyFold()
+		b.expectHistory("r", append(history, online)...)
+		node.stop()
+		fold.stop()
+
+		// Leave a backlog and a rewind for the next version.
+		node = b.start(serve + "--no-relay")
+		b.emit("r", offline, "withheld")
+		node.stop()
+		history = append(history, online, offline)
+		b.run(fmt.Sprint("rewind r --to ", len(history)))
+		b.expectHealthyFile()
+		upgraded.expectHealthyFile()
+	}
+	if out := upgraded.run("fold verify -o json"); strings.Contains(out, `"databases"`) || !strings.Contains(out, `"runs":1,`) {
+		t.Errorf("the events from before the upgrade did not join the database: %s", out)
+	}
+	if r := old.try([]string{"runs", "ls"}); r.code != 3 || !strings.Contains(r.stderr, "schema 8") {
+		t.Errorf("the release on an upgraded database: %+v", r)
+	}
+}
+
+// The released fold takes a second database under a node name for a restore, and a reused run name for a rewind.
+func TestUpgradedFoldShowsWhatTheReleaseHid(t *testing.T) {
+	t.Parallel()
+	const serve = "serve --node n1 --agent a=exec:agent.sh --broker "
+	dir, broker := t.TempDir(), startBroker(t)
+	old, upgraded, stray := v010.in(t, dir), current(t, dir), v010.in(t, t.TempDir())
+	fold, node := old.start("fold --broker "+broker), old.start(serve+broker)
+	old.emit("r", "first")
+	old.run(`send a r --wait --data {"next":"done"}`)
+	old.awaitFolded()
+	old.run("runs rm r")
+	old.emit("r", "second")
+	old.awaitFolded()
+	node.stop()
+
+	// A new database takes an epoch above the one in the epoch file, so the test need not wait for the next second.
+	writeFile(t, filepath.Join(stray.dir, nodeDB+".epoch"), readFile(t, filepath.Join(dir, nodeDB+".epoch")))
+	stray.start(serve + broker)
+	stray.emit("other", "stray")
+	testkit.Eventually(t, "the stray event", func() bool { return strings.Contains(old.try([]string{"fold", "show", "other"}).stdout, "stray") })
+	old.expect("fold show r -o json", `"records":[]`)
+	fold.stop()
+
+	for range 2 { // before and after the upgrade of the file
+		upgraded.expectHistory("r", "second")
+		upgraded.expect("fold show r --history 1", `"first"`, "1 of 2")
+		upgraded.expect("fold verify -o json", `"runs":3,`, `"abandoned":0,`, `"databases":[{`)
+		upgraded.start("fold --broker " + broker).stop()
+	}
+}
+
+// The release stores a message as a dead letter if its topic does not give a valid run name.
+func TestReleasesMisnamedDeadLettersCanBeRequeued(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	old, upgraded := v010.in(t, dir), current(t, dir)
+	publish(t, broker, "zigbee2mqtt/Küche", true, `{"temperature":21.50}`)
+	node := old.start("serve --node n1 --agent e=go:counter --subscribe zigbee2mqtt/+=e/{1} --broker " + broker)
+	old.awaitSQL(`SELECT count(*) > 0 FROM inbox WHERE outcome = 'dead'`)
+	node.stop()
+	upgraded.expect("inbox requeue 1 -o json", `"run":"Kuche-vhwioltgde"`)
+	upgraded.start("serve --agent e=go:counter --no-relay")
+	upgraded.awaitStep("Kuche-vhwioltgde", 1)
+	upgraded.expect("inbox ls --run Küche --state consumed --data -o json", `{"topic":"zigbee2mqtt/Küche","json":{"temperature":21.50},"retained":false}`)
+}

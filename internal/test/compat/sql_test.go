@@ -1,0 +1,100 @@
+package compat
+
+import (
+	"database/sql"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"postrider/internal/test/testkit"
+)
+
+// database reads and writes a file directly, as an outside program would.
+type database struct {
+	*sql.DB
+	t testing.TB
+}
+
+func (b binary) open(file string) database {
+	b.t.Helper()
+	db, err := sql.Open("sqlite", fmt.Sprintf("%s?_pragma=busy_timeout(%d)", filepath.Join(b.dir, file), testkit.Timeout.Milliseconds()))
+	must(b.t, err)
+	db.SetMaxOpenConns(1) // ATTACH and PRAGMA apply to one connection
+	return database{db, b.t}
+}
+
+func (b binary) execSQL(file, statements string) {
+	b.t.Helper()
+	db := b.open(file)
+	defer db.Close()
+	_, err := db.Exec(statements)
+	must(b.t, err)
+}
+
+// column returns the rows of a query with one column.
+func (db database) column(query string, args ...any) (values []string) {
+	db.t.Helper()
+	rows, err := db.Query(query, args...)
+	must(db.t, err)
+	defer rows.Close()
+	for rows.Next() {
+		var v string
+		must(db.t, rows.Scan(&v))
+		values = append(values, v)
+	}
+	must(db.t, rows.Err())
+	return values
+}
+
+// dumpQuery returns a query that formats a table's rows as INSERT statements. It names the columns that exist now, so it
+// gives the same result after an upgrade that adds some.
+func (db database) dumpQuery(table string) string {
+	columns := db.column(`SELECT 'quote("' || name || '")' FROM pragma_table_info(?)`, table)
+	return fmt.Sprintf(`SELECT 'INSERT INTO %s VALUES(' || concat_ws(',', %s) || ');' FROM %[1]s`, table, strings.Join(columns, ", "))
+}
+
+func (db database) tables() []string {
+	return db.column(`SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name = 'sqlite_sequence', rowid`)
+}
+
+// awaitSQL waits until a query of the node database returns true. That is much cheaper than polling with a command.
+func (b binary) awaitSQL(query string) {
+	b.t.Helper()
+	db := b.open(nodeDB)
+	defer db.Close()
+	testkit.Eventually(b.t, query, func() bool { return slices.Contains(db.column(query), "1") })
+}
+
+func (b binary) awaitStep(run string, step int) {
+	b.t.Helper()
+	b.awaitSQL(fmt.Sprintf(`SELECT head_step >= %d FROM run JOIN branch ON branch.id = live WHERE name = '%s'`, step, run))
+}
+
+func (b binary) awaitShipped() {
+	b.t.Helper()
+	b.awaitSQL(`SELECT count(*) = 0 FROM record_state WHERE state = 'pending'`)
+}
+
+// awaitFolded waits until the node has shipped its backlog and the fold has every shipped event that was not rewound.
+func (b binary) awaitFolded() {
+	b.t.Helper()
+	b.awaitShipped()
+	node, fold := b.open(nodeDB), b.open(foldDB)
+	defer node.Close()
+	defer fold.Close()
+	for _, event := range node.column(`SELECT concat_ws(' ', ulid, lsn, iif(state = 'dead', 'postrider.record.dead', type))
+		FROM record_state JOIN branch ON ulid = record_state.branch WHERE kind = 'event' AND lsn <= exportable`) {
+		testkit.Eventually(b.t, "the fold to store "+event, func() bool {
+			return slices.Contains(fold.column(`SELECT concat_ws(' ', ulid, lsn, type) FROM record JOIN branch ON branch.id = record.branch`), event)
+		})
+	}
+}
+
+// verifyFold waits for the fold to catch up, and compares it with the node's database.
+func (b binary) verifyFold() {
+	b.t.Helper()
+	b.awaitFolded()
+	b.expect("fold verify -o json --against "+nodeDB, `"gaps":0`, `"conflicts":0`, `"malformed":0`, `"pending":0`, `"faults":0`)
+}

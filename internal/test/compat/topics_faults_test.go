@@ -1,0 +1,137 @@
+//go:build faults
+
+package compat
+
+import (
+	"strings"
+	"testing"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
+)
+
+const (
+	serveSender   = "serve --node n1 --agent a=exec:agent.sh --route counter=n2 --route fast=n2,best-effort --broker "
+	serveReceiver = "serve --node n2 --agent counter=go:counter --agent fast=go:counter --broker "
+)
+
+// publish sends one message on its own connection, and waits for the PUBACK.
+func publish(t *testing.T, broker, topic string, retain bool, payload string) {
+	t.Helper()
+	c, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "test",
+		ConnectTimeout: testkit.Timeout, KeepAlive: testkit.Timeout, PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout})
+	must(t, err)
+	defer c.Close()
+	sent := c.Publish(topic, retain, []byte(payload))
+	testkit.Receive(t, "the PUBACK", sent.Done())
+	must(t, sent.Error())
+}
+
+// The receiver is offline and has no retained state, so the sender cannot know its version. The sender stops before the
+// receiver returns, so no retry can help.
+func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, sender, receiver binary) {
+		receiver.dir = t.TempDir()
+		broker := startBroker(t)
+		receiver.start(serveReceiver + broker).stop()
+		publish(t, broker, record.Topics{}.NodeState("n2"), true, "")
+
+		sending := sender.start(serveSender + broker)
+		sender.run("send counter durable --wait")
+		sender.run("send fast direct --wait")
+		sender.awaitShipped()
+		sending.stop()
+		receiver.start(serveReceiver + broker)
+		receiver.awaitStep("durable", 1)
+		receiver.awaitStep("direct", 1)
+		receiver.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
+	})
+}
+
+// The release's session has a command queued on the legacy topic when the node is upgraded and turns those topics off.
+func TestQueuedLegacyCommandBecomesADeadLetter(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	sender, receiver := current(t, t.TempDir()), current(t, dir)
+	v010.in(t, dir).start(serveReceiver + broker).stop()
+	sender.start(serveSender + broker)
+	sender.run("send counter r --wait")
+	sender.awaitShipped()
+
+	p := receiver.start(serveReceiver + broker + " --legacy-topics=false")
+	p.awaitOutput("removed subscriptions")
+	receiver.awaitSQL(`SELECT outcome = 'dead' FROM inbox ORDER BY id LIMIT 1`)
+	receiver.expect("inbox dead -o jsonl", "legacy topics are turned off")
+	// The command has no receipt, so it is retried, now on the named topic.
+	p.await("the retry", func() bool {
+		sender.execSQL(nodeDB, `UPDATE unreceipted SET next_us = 0`)
+		return strings.Contains(receiver.run("runs ls -o jsonl"), `"step":1`)
+	})
+}
+
+// A node answers each fold on the topics that this fold reads.
+func TestLateFoldsOfBothVersions(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	node := current(t, dir)
+	node.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+	node.emit("r", "one")
+	node.awaitShipped()
+	for flags, fold := range map[string]binary{"": v010.in(t, t.TempDir()), " --legacy-topics=false": current(t, t.TempDir())} {
+		p := fold.start("fold --broker " + broker + flags)
+		p.await("the event", func() bool {
+			return strings.Contains(fold.try(strings.Fields("fold show r -o jsonl")).stdout, `"data":"one"`)
+		})
+	}
+}
+
+func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	legacyOnly := mqtttest.NewProxy(t, broker)
+	legacyOnly.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+		if topic, err := (record.Topics{}).Parse(p.Topic()); err == nil && topic.Writer != "" {
+			return mqtttest.CutBefore
+		}
+		return mqtttest.Pass
+	})
+	old := v010.in(t, dir)
+	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
+	doctor := "doctor --broker-timeout " + testkit.Timeout.String()
+	current(t, t.TempDir()).expect(doctor+" -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
+	out := current(t, dir).try(strings.Fields(doctor + " --broker " + legacyOnly.Addr())).stdout
+	if !strings.Contains(out, "could not verify reading postrider/v1/default/nodes/n1/inbox") {
+		t.Errorf("doctor on the release's database:\n%s", out)
+	}
+	old.emit("r", "one")
+	old.verifyFold()
+	old.expect("fold verify -o json", `"malformed":0`)
+	old.awaitSQL(`SELECT count(*) = 1 FROM inbox`)
+	for _, p := range []*process{fold, node} {
+		if out := p.output.String(); strings.Contains(out, "dropped a message") || strings.Contains(out, "invalid sync") || strings.Contains(out, "malformed") {
+			t.Errorf("the release reacted to a probe:\n%s", out)
+		}
+	}
+}
+
+// Subscribing to the named inbox must not make the broker repeat the retained messages of the other filters.
+func TestUpgradeRepeatsNoRetainedInput(t *testing.T) {
+	t.Parallel()
+	dir, broker := t.TempDir(), startBroker(t)
+	publish(t, broker, "sensor", true, "1")
+	old, serve := v010.in(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
+	p := old.start(serve)
+	old.awaitStep("sensor", 1)
+	p.stop()
+
+	node := current(t, dir)
+	node.start(serve + " --broker-timeout " + testkit.Timeout.String()) // a reconnect before the SUBACK would subscribe again
+	publish(t, broker, record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
+		`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`)
+	node.awaitStep("named", 1)
+	node.expect("runs show sensor -o json", `"state":{"n":1}`)
+	node.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
+}

@@ -1,0 +1,175 @@
+//go:build faults
+
+package e2e
+
+import (
+	"bytes"
+	"cmp"
+	"debug/buildinfo"
+	"encoding/json"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
+)
+
+var binaryDir string
+
+func TestMain(m *testing.M) {
+	var err error
+	if binaryDir, err = os.MkdirTemp("", "postrider-e2e"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(binaryDir)
+	os.Setenv("POSTRIDER_LISTEN", "off") // the default ports may be in use
+	m.Run()
+}
+
+var build = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("make", "-C", "../../..", "build", "BINARY="+filepath.Join(binaryDir, "postrider")).CombinedOutput()
+})
+
+// binary returns the path of the release binary, which is built once.
+func binary(t *testing.T) string {
+	t.Helper()
+	if out, err := build(); err != nil {
+		t.Fatalf("build: %v\n%s", err, out)
+	}
+	return filepath.Join(binaryDir, "postrider")
+}
+
+func TestBuildsWithoutCgo(t *testing.T) {
+	t.Parallel()
+	info, err := buildinfo.ReadFile(binary(t))
+	if err != nil || !slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "0"}) {
+		t.Errorf("build settings: %v, %v", info, err)
+	}
+	if out := output(t, binary(t), "version", "-o", "json"); !strings.Contains(out, runtime.Version()) {
+		t.Errorf("version: %s", out)
+	}
+}
+
+// process is a background command that is killed when the test ends.
+type process struct {
+	*exec.Cmd
+	done   chan struct{}
+	stdout testkit.Log
+	err    error // valid after done is closed
+}
+
+func spawn(t *testing.T, name string, args ...string) *process {
+	t.Helper()
+	return spawnCmd(t, exec.Command(name, args...))
+}
+
+func spawnCmd(t *testing.T, cmd *exec.Cmd) *process {
+	t.Helper()
+	s := &process{Cmd: cmd, done: make(chan struct{})}
+	s.Stdout = &s.stdout
+	s.SysProcAttr = cmp.Or(s.SysProcAttr, &syscall.SysProcAttr{})
+	s.SysProcAttr.Setpgid = true // so that a signal reaches both strace and its child
+	s.WaitDelay = 5 * time.Second
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+	go func() { s.err = s.Wait(); close(s.done) }()
+	t.Cleanup(func() { s.stop(syscall.SIGKILL) })
+	return s
+}
+
+func (s *process) exited() bool {
+	select {
+	case <-s.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// stop signals the process group and waits for the process to exit. It may be called more than once.
+func (s *process) stop(signal syscall.Signal) {
+	if !s.exited() {
+		_ = syscall.Kill(-s.Process.Pid, signal)
+	}
+	<-s.done
+}
+
+func succeeds(t *testing.T, bin string, args ...string) bool {
+	s := spawn(t, bin, args...)
+	<-s.done
+	return s.err == nil
+}
+
+// output runs a command that must succeed, and returns its stdout.
+func output(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, &stderr)
+	}
+	return string(out)
+}
+
+type shownRun struct {
+	Step  int64
+	State json.RawMessage
+}
+
+func showRun(t *testing.T, bin, db string) (r shownRun) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(output(t, bin, "runs", "show", "r", "--db", db, "-o", "json")), &r); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// awaitReady waits until every readiness check at addr is ok. The broker drops messages published before the process subscribes.
+func awaitReady(t *testing.T, addr string) {
+	t.Helper()
+	testkit.Eventually(t, addr+" is ready and subscribed", func() bool {
+		code, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/readyz")
+		return err == nil && code == http.StatusOK && !bytes.Contains(body, []byte(`"degraded"`))
+	})
+}
+
+// awaitShipped waits until every input is consumed and every record is shipped. An empty outbox alone may only mean that
+// the next step has not run yet.
+func awaitShipped(t *testing.T, db string) {
+	t.Helper()
+	testkit.Eventually(t, "the inbox is empty", func() bool { return output(t, binary(t), "inbox", "ls", "--db", db, "-o", "jsonl") == "" })
+	testkit.Eventually(t, "the outbox is empty", func() bool {
+		return strings.Contains(output(t, binary(t), "outbox", "stats", "--db", db, "-o", "json"), `"pending":0,`)
+	})
+}
+
+// startFold starts a fold, waits until it has subscribed, and returns its HTTP address.
+func startFold(t *testing.T, broker, db string) (addr string) {
+	t.Helper()
+	addr = mqtttest.Port(t)
+	spawn(t, binary(t), "fold", "--broker", broker, "--db", db, "--listen", addr)
+	awaitReady(t, addr)
+	return addr
+}
+
+func published(f *mqtttest.Fake, what string) (n int) {
+	for _, p := range f.Published() {
+		if strings.Contains(p.Payload, what) {
+			n++
+		}
+	}
+	return n
+}

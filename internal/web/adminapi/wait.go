@@ -1,0 +1,54 @@
+package adminapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"postrider/executor"
+	"postrider/executor/query"
+	"postrider/internal/ops"
+	"postrider/internal/retry"
+)
+
+// Wait is an httpapi.WaitFunc. It returns the effects of the step that consumes the input, or the outcome of an input that was
+// handed over or cannot proceed without an operator. It returns nil if none of these happens within limit.
+func (a *API) Wait(ctx context.Context, sent executor.Submitted, limit time.Duration) (body []byte, err error) {
+	waiting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	poll := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+	for polls := 0; ; polls++ {
+		last := !retry.Sleep(waiting, poll.Limit(polls)) // the input is read once more at the limit
+		p := a.useDatabase(ctx, databaseTimeout, func(ctx context.Context) (err error) {
+			body, err = a.readOutcome(ctx, sent)
+			return err
+		})
+		if p != nil && (last || p.Status != http.StatusServiceUnavailable) {
+			return nil, problemError{p}
+		}
+		if body != nil {
+			return append(body, '\n'), nil
+		}
+		if last {
+			return nil, nil
+		}
+	}
+}
+
+// readOutcome returns nil while the input has no outcome yet.
+func (a *API) readOutcome(ctx context.Context, sent executor.Submitted) ([]byte, error) {
+	in, err := ops.ReadSubmitted(ctx, a.store, sent)
+	switch {
+	case err != nil:
+		return nil, err
+	case in.State == query.InputHanded:
+		return ops.HandedOver(sent, &in), nil
+	case in.State != query.InputConsumed:
+		return ops.Blocked(sent, &in), nil
+	}
+	effects, err := ops.ReadEffects(ctx, a.store, in.Branch, in.Step)
+	if err != nil {
+		return nil, err
+	}
+	return effects.Consumed(sent), nil
+}

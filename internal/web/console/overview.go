@@ -1,0 +1,156 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/internal/web/httpapi"
+)
+
+func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, error) {
+	checks := c.Readiness(ctx).Checks
+	n, err := c.readCounts(ctx)
+	var items g.Group
+	if err == nil {
+		items, err = c.attention(ctx, &n)
+	}
+	v := view{title: "Overview", section: "/"}
+	if err != nil { // the checks may tell why
+		v.body = g.Group{pageHeader(g.Text("Overview"), nil), healthBanner("bad", "The database cannot be read: "+err.Error()+".", checks)}
+		return v, nil
+	}
+	if len(items) == 0 {
+		items = g.Group{emptyState("Nothing needs attention",
+			g.Text("Paused runs, dead letters and calls that wait for a decision appear here."), linkButton("/send", "Send an input"))}
+	}
+	samples := c.history.recent()
+	throughput := []series{{"Steps/s", func(s sample) *float64 { return s.steps }}}
+	if c.Node.Shipped != nil {
+		throughput = append(throughput, series{"Records shipped/s", func(s sample) *float64 { return s.shipped }})
+	}
+	tone, summary := nodeHealth(&n, checks, c.Node.Broker != "")
+	v.body = g.Group{
+		pageHeader(g.Text("Overview"), nil),
+		healthBanner(tone, summary, checks),
+		c.pipeline(&n, checks, samples),
+		card("attention", "Needs attention", items),
+		h.Div(h.ID("charts"), h.Class("columns"),
+			chart("backlog", "Backlog", "Recorded while a console is open.", samples,
+				series{"Inputs due", func(s sample) *float64 { return s.inbox }}, series{"Records pending", func(s sample) *float64 { return s.outbox }}),
+			chart("throughput", "Throughput", "Up to 15 minutes, since the process started.", samples, throughput...)),
+	}
+	return v, nil
+}
+
+// checkSubjects names what each readiness check is about.
+var checkSubjects = map[string]string{
+	"store": "the database", "executor": "the executor", "inputs": "accepting inputs", "relay": "publishing", "inbound": "receiving over MQTT",
+	"agents": "an agent's service", "calls": "a tool", "damage": "the database's integrity", "retention": "retention", "fold": "the fold",
+	"postgres": "writing to PostgreSQL",
+}
+
+func checkSubject(name string) string {
+	if subject, ok := checkSubjects[name]; ok {
+		return subject
+	}
+	return name
+}
+
+// subjectsWith returns the subjects of the checks that have a status.
+func subjectsWith(status string, checks []httpapi.CheckResult) (subjects []string) {
+	for _, check := range checks {
+		if check.Status == status {
+			subjects = append(subjects, checkSubject(check.Name))
+		}
+	}
+	return subjects
+}
+
+func passes(checks []httpapi.CheckResult, name string) bool {
+	return slices.ContainsFunc(checks, func(c httpapi.CheckResult) bool { return c.Name == name && c.Status == "ok" })
+}
+
+// nodeHealth sums up a node in one sentence. The tone is good only if every check passes and nothing waits for an operator.
+func nodeHealth(n *counts, checks []httpapi.CheckResult, hasRelay bool) (tone, summary string) {
+	if failing := subjectsWith("failing", checks); len(failing) > 0 {
+		return "bad", "The node is not working: there is a problem with " + joinWords(failing) + "."
+	}
+	var troubles []string
+	switch degraded := subjectsWith("degraded", checks); {
+	case hasRelay && !passes(checks, "relay"):
+		troubles = append(troubles, "the broker is unavailable"+when(n.Pending > 0, " ("+plural(n.Pending, "record")+" waiting in the outbox)"))
+	case len(degraded) > 0:
+		troubles = append(troubles, "there is a problem with "+joinWords(degraded))
+	}
+	if n.Retrying > 0 {
+		troubles = append(troubles, plural(n.Retrying, "failed step")+" will be retried")
+	}
+	if total := n.needAttention(); total > 0 {
+		troubles = append(troubles, fmt.Sprintf("%s need%s your attention", plural(total, "item"), when(total == 1, "s")))
+	}
+	switch {
+	case len(troubles) > 0:
+		return "warn", "The node is running, but " + joinWords(troubles) + "."
+	case !hasRelay && n.Pending > 0:
+		return "", "The node is running, with " + plural(n.Pending, "record") + " waiting for a separate relay."
+	case n.Pending > 0:
+		return "good", "The node is healthy, and is shipping " + plural(n.Pending, "record") + "."
+	}
+	return "good", "The node is healthy, and no record is waiting to be shipped."
+}
+
+// healthBanner shows the summary, and below it each check that does not pass.
+func healthBanner(tone, summary string, checks []httpapi.CheckResult) g.Node {
+	var details g.Group
+	for _, check := range checks {
+		// An unreachable broker fails both connections for the same reason.
+		repeated := check.Name == "inbound" && !passes(checks, "relay") && strings.Contains(check.Detail, "broker unreachable")
+		if check.Status != "ok" && !repeated {
+			details = append(details, h.Li(h.Strong(g.Text(capitalize(checkSubject(check.Name))+": ")), text(check.Detail)))
+		}
+	}
+	return h.Div(h.ID("health"), h.Class("notice health "+tone), h.P(h.Role("status"), text(summary)), g.If(len(details) > 0, h.Ul(details)))
+}
+
+func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sample) g.Node {
+	var last sample
+	if len(samples) > 0 {
+		last = samples[len(samples)-1]
+	}
+	perSecond := func(rate *float64, noun string) g.Node {
+		if rate == nil {
+			return nil
+		}
+		return h.Li(g.Text(strconv.FormatFloat(*rate, 'f', -1, 64) + " " + noun + "/s"))
+	}
+	detail := func(count int64, to, label string) g.Node { return g.If(count > 0, h.Li(link(to, label))) }
+	brokerTone, brokerStatus := "good", "Connected"
+	switch {
+	case c.Node.Broker == "":
+		brokerTone, brokerStatus = "", "No relay"
+	case !passes(checks, "relay"):
+		brokerTone, brokerStatus = "bad", "Unavailable"
+	}
+	return h.Ol(h.ID("pipeline"), h.Class("pipeline"), h.Aria("label", "Pipeline"),
+		stage("Inbox", when(!passes(checks, "inputs"), "bad"), quantity(n.Due), "due",
+			h.Li(g.Text(quantity(n.Timers)+" scheduled")), detail(n.DeadInputs, "/dead", plural(n.DeadInputs, "dead letter"))),
+		stage("Executor", when(!passes(checks, "executor"), "bad"), quantity(n.Running), "in flight",
+			h.Li(g.Text(quantity(n.Ready)+" ready")), perSecond(last.steps, "steps"), detail(n.Paused, "/runs?status=paused", quantity(n.Paused)+" paused")),
+		stage("Outbox", when(brokerTone == "bad" && n.Pending > 0, "warn"), quantity(n.Pending), "pending",
+			h.Li(g.Text(byteSize(n.PendingBytes))), g.If(n.OldestUS != 0, h.Li(g.Text("oldest from "), relativeTime(n.OldestUS))),
+			detail(n.Dead, "/dead", plural(n.Dead, "dead letter"))),
+		stage("Broker", brokerTone, brokerStatus, "",
+			g.If(c.Node.Broker != "", h.Li(text(c.Node.Broker))), g.If(c.Node.Broker == "", h.Li(g.Text("in this process"))), perSecond(last.shipped, "records")))
+}
+
+func stage(name, tone, value, unit string, details ...g.Node) g.Node {
+	return h.Li(h.ID("stage-"+name), h.Class("card "+tone), h.H2(g.Text(name)),
+		h.P(h.Strong(h.Class("figure"), g.Text(value)), g.Text(" "), muted(g.Text(unit))), h.Ul(details...))
+}
