@@ -32,7 +32,7 @@ func (p *segment) firstWanted(from, to int64) int64 {
 
 // lineage is the history that ends on one row of the view head.
 type lineage struct {
-	owner    string    // the database; see identity.go
+	owner    string    // the database; see apply_identity.go
 	latest   int64     // its latest epoch
 	known    bool      // the head is live; otherwise it is unplaced, and is the only segment
 	shipped  int64     // LSN of the head's last shipped event, according to heads; 0 if none is reported

@@ -10,7 +10,7 @@
 //
 // Every read for publishing verifies the record's checksum. A damaged record holds only its own branch; see damage.go.
 //
-// Retained messages on one topic take effect in commit order, across branches; see retained.go.
+// Retained messages on one topic take effect in commit order, across branches; see drain_retained.go.
 //
 // A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a send.
 // Once a newer lease exists, those methods change nothing and return ErrFenced.

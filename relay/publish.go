@@ -91,7 +91,7 @@ func (s *session) publishLoop(ctx context.Context) error {
 		}
 		idle := len(batch.items) == 0
 		trialDelay := time.Duration(0)
-		if tried = !tried || idle; tried { // trials (see probation.go) alternate with ordinary batches, which go first
+		if tried = !tried || idle; tried { // trials (see publish_probation.go) alternate with ordinary batches, which go first
 			var err error
 			trialDelay, err = s.r.box.UntilSuspect(ctx)
 			if tried = err == nil && trialDelay <= 0; tried {

@@ -16,7 +16,7 @@ import (
 //
 //   - parked events, which no consumer has yet;
 //   - marks and conflicts, with their entries, because they may still be replaced and Verify must go on reporting them;
-//   - retractions, which a sink needs when it starts again, until their run is forgotten (see forget.go).
+//   - retractions, which a sink needs when it starts again, until their run is forgotten (see retention_forget.go).
 
 // pruneBatch is about how many events one transaction deletes.
 const pruneBatch = 1024

@@ -13,7 +13,7 @@ import (
 //
 //   - Heads.Expired is the greatest ID of an expired branch. A node's branch IDs ascend, so a branch up to that ID was opened
 //     before any backup that has this value, and a restore has not discarded it.
-//   - Heads.Gone says which branches the node no longer has. Retention may forget those; see forget.go.
+//   - Heads.Gone says which branches the node no longer has. Retention may forget those; see retention_forget.go.
 
 // keepExpired treats the expired branches of a run as if the complete heads of a restored node had listed them. A branch that
 // is already undone stays so: Heads.Expired passes the branches that a restore has discarded once later runs expire.

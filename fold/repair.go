@@ -15,11 +15,11 @@ import (
 // A broker's PUBACK does not mean that a consumer received the message: the broker may still drop it. So the fold looks for
 // missing events and requests them from their node:
 //
-//  1. For each partition of each tenant, the fold asks what was shipped after its cursors (request_heads.go), or asks
+//  1. For each partition of each tenant, the fold asks what was shipped after its cursors (repair_heads.go), or asks
 //     once per tenant what was shipped after its confirmations. Nodes that have shipped more reply with the head of each branch.
-//  2. If an event or a head refers to an event that has not arrived, the fold requests that range (request_ranges.go).
+//  2. If an event or a head refers to an event that has not arrived, the fold requests that range (repair_ranges.go).
 //  3. The node sends the events, a hole for those it has removed, and an "answered" message. These replies have lower
-//     priority than the records that it is shipping. Each reply makes room for more requests (request_window.go).
+//     priority than the records that it is shipping. Each reply makes room for more requests (repair_window.go).
 //
 // After maxFailedResends replies without the event, the fold requests a mark instead.
 

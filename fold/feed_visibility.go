@@ -15,7 +15,7 @@ import (
 //   - A lineage leaves the branch at a fork. The events after the fork are undone.
 //   - The branch descends from a lineage whose head is newer. All of its events are undone.
 //   - The branch is from before a restore, and the node's complete heads list neither it nor a descendant, and do not show that
-//     it expired. See undecided.go.
+//     it expired. See feed_undecided.go.
 //
 // Table visible grows as the rule says.
 

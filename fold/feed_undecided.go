@@ -9,7 +9,7 @@ import (
 )
 
 // A restore discards the runs that were created after the backup, and no event says so. The evidence is that the node's heads
-// of the new epoch list all branches of the partition, but not theirs, and do not show that they expired (see expired.go).
+// of the new epoch list all branches of the partition, but not theirs, and do not show that they expired (see retention_expired.go).
 // Until those heads are complete, the runs from before the restore wait in table undecided, and stay visible.
 
 // completeCursorSQL joins a row c of table cursor with its epoch, if it ends a reply from the database's latest epoch. A cursor
