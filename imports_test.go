@@ -63,66 +63,138 @@ func sources(t *testing.T) map[string]*source {
 	return all
 }
 
-// arrows lists the packages of this module that each package may import, besides internal/retry and internal/units. A
-// package that is missing here fails the test, so every new package needs an explicit entry.
-var arrows = map[string][]string{
-	".":                           {"internal/cli"},
-	"internal/cli":                {"node", "agent", "executor", "executor/admin", "executor/query", "executor/runner", "outbox", "fold", "internal/cli/bench", "internal/cli/demo", "internal/web/httpapi", "internal/host/kind", "internal/mqtt", "internal/postgres", "internal/mqtt/presence", "internal/record", "internal/ops", "internal/schedule", "internal/sqlite", "internal/cli/starter", "internal/systemd", "internal/glob", "internal/host/llm", "internal/host/tool"},
-	"node":                        {"agent", "executor", "executor/query", "executor/runner", "fold", "outbox", "relay", "internal/web/adminapi", "internal/web/console", "internal/mqtt/devbroker", "internal/glob", "internal/web/httpapi", "internal/mqtt", "internal/postgres", "internal/record", "internal/schedule", "internal/sqlite", "internal/systemd"},
-	"internal/web/console":        {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/web/httpapi", "internal/host/llm", "internal/record", "internal/ops", "internal/sqlite"},
-	"examples/embed":              {"agent", "executor/query", "node"},
-	"examples/embed/follow":       {"fold"},
-	"internal/test/e2e":           {},
-	"executor":                    {"executor/admin", "executor/query", "executor/internal/calls", "executor/internal/ticker", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/delta", "internal/record", "internal/sqlite"},
-	"executor/internal/ticker":    {"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite"},
-	"internal/web/adminapi":       {"executor", "executor/admin", "executor/query", "executor/runner", "fold", "outbox", "internal/web/httpapi", "internal/record", "internal/ops", "internal/sqlite"},
-	"internal/ops":                {"agent", "executor", "executor/admin", "executor/query", "fold", "outbox", "internal/host/llm", "internal/record", "internal/sqlite"},
-	"internal/schedule":           {},
-	"executor/internal/salvage":   {"executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
-	"executor/admin":              {"executor/query", "executor/runner", "executor/internal/calls", "executor/internal/salvage", "executor/internal/retention", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},
-	"executor/runner":             {"executor/internal/calls", "executor/internal/validate", "agent", "internal/glob", "internal/record", "internal/sqlite"},
-	"executor/internal/calls":     {"executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "outbox", "agent", "internal/record", "internal/sqlite"},
-	"executor/query":              {"executor/internal/calls", "executor/internal/inbox", "executor/internal/history", "executor/internal/validate", "internal/record", "internal/sqlite"},
-	"executor/internal/retention": {"executor/internal/inbox", "executor/internal/history", "outbox", "internal/record", "internal/sqlite"},
-	"executor/internal/inbox":     {"executor/internal/history", "executor/internal/validate", "outbox", "internal/record", "internal/sqlite"},
-	"executor/internal/history":   {"executor/internal/validate", "outbox", "internal/delta", "internal/record", "internal/sqlite"},
-	"executor/internal/validate":  {"agent", "internal/record"},
-	"relay":                       {"outbox", "internal/record", "internal/mqtt", "internal/mqtt/presence"},
-	"internal/mqtt/presence":      {"internal/record", "internal/mqtt"},
-	"outbox":                      {"internal/record", "internal/sqlite"},
-	"fold":                        {"internal/record", "internal/mqtt", "internal/sqlite"},
-	"internal/postgres":           {"fold", "internal/record"},
-	"internal/host/kind":          {"agent"},
-	"agent":                       {},
-	"internal/host/llm":           {"agent", "internal/glob", "internal/host/kind", "internal/record", "internal/secret"},
-	"internal/test/llmtest":       {},
-	"internal/glob":               {},
-	"internal/host/tool":          {"agent", "internal/glob", "internal/host/kind"},
-	"internal/delta":              {},
-	"internal/record":             {},
-	"internal/sqlite":             {},
-	"internal/mqtt":               {"internal/secret"},
-	"internal/cli/demo":           {"executor", "executor/admin", "executor/query", "fold", "outbox", "relay", "agent", "internal/mqtt/devbroker", "internal/host/kind", "internal/mqtt", "internal/record", "internal/sqlite"},
-	"internal/cli/bench":          {"executor", "executor/admin", "executor/query", "fold", "outbox", "relay", "agent", "internal/mqtt/devbroker", "internal/mqtt", "internal/record", "internal/sqlite"},
-	"internal/test/benchtest":     {"agent", "internal/cli/bench", "internal/test/mqtttest", "internal/sqlite", "internal/test/testkit"},
-	"internal/mqtt/devbroker":     {"internal/freeport"},
-	"internal/freeport":           {},
-	"internal/test/mqtttest":      {"internal/freeport", "internal/test/testkit"},
-	"internal/test/pgtest":        {"internal/freeport", "internal/test/testkit"},
-	"internal/test/testkit":       {"internal/sqlite"},
-	"internal/retry":              {},
-	"internal/units":              {},
-	"internal/test/leaktest":      {},
-	"internal/systemd":            {},
-	"packaging":                   {"internal/cli"},
-	"internal/secret":             {},
-	"internal/test/compat":        {},
-	"internal/test/peerbench":     {},
-	"internal/web/httpapi":        {"executor", "executor/admin", "executor/query", "internal/record", "internal/secret", "internal/sqlite"},
+// basics are small packages that every package may import.
+var basics = []string{"internal/rawjson", "internal/retry", "internal/units"}
 
-	"internal/web/console/browsertest":  {},
+// arrows lists the packages of this module that each package may import, besides the basics. A package that is
+// missing here fails the test, so every new package needs an explicit entry.
+var arrows = map[string][]string{
+	".":                     {"internal/cli"},
+	"agent":                 {},
+	"examples/embed":        {"agent", "executor/query", "node"},
+	"examples/embed/follow": {"fold"},
+	"executor": {
+		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
+		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
+		"internal/delta", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
+	},
+	"executor/admin": {
+		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
+		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
+		"executor/runner", "internal/record", "internal/sqlite", "outbox",
+	},
+	"executor/internal/calls": {
+		"agent", "executor/internal/history", "executor/internal/inbox", "executor/internal/validate",
+		"internal/record", "internal/sqlite", "outbox",
+	},
+	"executor/internal/history": {
+		"executor/internal/validate", "internal/delta", "internal/record", "internal/sqlite", "outbox",
+	},
+	"executor/internal/inbox": {
+		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
+		"internal/sqlite", "outbox",
+	},
+	"executor/internal/retention": {
+		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/sqlite", "outbox",
+	},
+	"executor/internal/salvage": {"executor/internal/history", "internal/record", "internal/sqlite", "outbox"},
+	"executor/internal/ticker": {
+		"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite",
+	},
+	"executor/internal/validate": {"agent", "internal/record"},
+	"executor/query": {
+		"executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
+		"executor/internal/validate", "internal/record", "internal/sqlite",
+	},
+	"executor/runner": {
+		"agent", "executor/internal/calls", "executor/internal/validate", "internal/glob", "internal/record",
+		"internal/sqlite",
+	},
+	"fold": {
+		"internal/mqtt", "internal/record", "internal/record/control", "internal/sqlite",
+	},
+	"internal/cli": {
+		"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/cli/bench",
+		"internal/cli/demo", "internal/cli/starter", "internal/glob", "internal/host/kind", "internal/host/llm",
+		"internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/postgres",
+		"internal/record", "internal/record/control", "internal/record/ingress", "internal/schedule",
+		"internal/sqlite", "internal/systemd", "internal/web/httpapi", "node", "outbox",
+	},
+	"internal/cli/bench": {
+		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/mqtt", "internal/mqtt/devbroker",
+		"internal/record", "internal/sqlite", "outbox", "relay",
+	},
+	"internal/cli/demo": {
+		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/kind", "internal/mqtt",
+		"internal/mqtt/devbroker", "internal/record", "internal/sqlite", "outbox", "relay",
+	},
 	"internal/cli/starter":              {},
 	"internal/cli/starter/templates/go": {}, // must build outside this module
+	"internal/delta":                    {},
+	"internal/freeport":                 {},
+	"internal/glob":                     {},
+	"internal/host/kind":                {"agent"},
+	"internal/host/llm": {
+		"agent", "internal/glob", "internal/host/kind", "internal/record", "internal/record/ingress",
+		"internal/secret",
+	},
+	"internal/host/tool":      {"agent", "internal/glob", "internal/host/kind"},
+	"internal/mqtt":           {"internal/secret"},
+	"internal/mqtt/devbroker": {"internal/freeport"},
+	"internal/mqtt/presence":  {"internal/mqtt", "internal/record", "internal/record/control"},
+	"internal/ops": {
+		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/record",
+		"internal/sqlite", "outbox",
+	},
+	"internal/postgres":       {"fold", "internal/record"},
+	"internal/rawjson":        {},
+	"internal/record":         {},
+	"internal/record/control": {"internal/record"},
+	"internal/record/ingress": {"internal/record"},
+	"internal/retry":          {},
+	"internal/schedule":       {},
+	"internal/secret":         {},
+	"internal/sqlite":         {},
+	"internal/systemd":        {},
+	"internal/test/benchtest": {
+		"agent", "internal/cli/bench", "internal/sqlite", "internal/test/mqtttest", "internal/test/testkit",
+	},
+	"internal/test/compat":    {},
+	"internal/test/e2e":       {},
+	"internal/test/leaktest":  {},
+	"internal/test/llmtest":   {},
+	"internal/test/mqtttest":  {"internal/freeport", "internal/test/testkit"},
+	"internal/test/peerbench": {},
+	"internal/test/pgtest":    {"internal/freeport", "internal/test/testkit"},
+	"internal/test/testkit":   {"internal/sqlite"},
+	"internal/units":          {},
+	"internal/web/adminapi": {
+		"executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/ops", "internal/record",
+		"internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "outbox",
+	},
+	"internal/web/console": {
+		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/ops",
+		"internal/record", "internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "outbox",
+	},
+	"internal/web/console/browsertest": {},
+	"internal/web/httpapi": {
+		"executor", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
+		"internal/secret", "internal/sqlite",
+	},
+	"node": {
+		"agent", "executor", "executor/query", "executor/runner", "fold", "internal/glob", "internal/mqtt",
+		"internal/mqtt/devbroker", "internal/postgres", "internal/record", "internal/record/ingress",
+		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
+		"internal/web/httpapi", "outbox", "relay",
+	},
+	"outbox": {
+		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",
+	},
+	"packaging": {"internal/cli"},
+	"relay": {
+		"internal/mqtt", "internal/mqtt/presence", "internal/record", "internal/record/control",
+		"internal/record/ingress", "outbox",
+	},
 }
 
 // onlyImporters maps an external import prefix to the packages that may use it. This confines each technology to few packages.
@@ -156,7 +228,8 @@ func TestImportArrows(t *testing.T) {
 			continue
 		}
 		for name, file := range s.imports {
-			if inner, ok := strings.CutPrefix(name, "postrider/"); ok && inner != "internal/retry" && inner != "internal/units" && !slices.Contains(may, inner) {
+			inner, ok := strings.CutPrefix(name, "postrider/")
+			if ok && !slices.Contains(basics, inner) && !slices.Contains(may, inner) {
 				t.Errorf("%s: %s must not import %s", file, dir, inner)
 			}
 			for outside, importers := range onlyImporters {

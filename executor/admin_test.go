@@ -20,6 +20,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -209,8 +210,8 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 	n.send("a", "p", "stuck", "{}")
 	n.settle()
 	n.send("a", "r", "later", "{}")
-	if _, err := Receive(t.Context(), n.store, []record.Inbound{
-		{Tenant: "d", Agent: "a", Run: "r", Type: record.TypeRaw, Source: "mqtt:x", Data: []byte(`{"fine": true}`), Fault: "is no CloudEvent"},
+	if _, err := Receive(t.Context(), n.store, []ingress.Inbound{
+		{Tenant: "d", Agent: "a", Run: "r", Type: ingress.TypeRaw, Source: "mqtt:x", Data: []byte(`{"fine": true}`), Fault: "is no CloudEvent"},
 		{Tenant: "d", Agent: "a", Run: "r", ID: "pr:x", Type: "t", Source: "mqtt:x", Data: []byte(`{}`)},
 	}); err != nil {
 		t.Fatal(err)
@@ -271,7 +272,7 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 func TestRequeueCreatesAMissingRun(t *testing.T) {
 	t.Parallel()
 	n := newFailingNode(t, failByID{}, noBackoff)
-	in := []record.Inbound{{Tenant: "d", Agent: "c", Run: "r", ID: "1", Type: "t", Source: "mqtt:x", Data: []byte(`{}`)}}
+	in := []ingress.Inbound{{Tenant: "d", Agent: "c", Run: "r", ID: "1", Type: "t", Source: "mqtt:x", Data: []byte(`{}`)}}
 	if out, err := Receive(t.Context(), n.store, in); err != nil || out[0] != record.DeadInput {
 		t.Fatalf("%v, %v", out, err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/testkit"
 )
 
@@ -119,9 +120,9 @@ func TestDuplicateCommandFromAnotherNodeIsLogged(t *testing.T) {
 	var log testkit.Log
 	n := newLoggingNode(t, &log, singleAgent(scripted), noBackoff)
 	for _, c := range []struct{ lsn, want int }{{2, 0}, {2, 0}, {3, 1}} {
-		in := record.Inbound{Tenant: "d", Agent: "a", Run: "r", ID: "pr:n2/d/s/c", Type: "t", Source: "/n2/d/s/b", Data: []byte("{}"),
+		in := ingress.Inbound{Tenant: "d", Agent: "a", Run: "r", ID: "pr:n2/d/s/c", Type: "t", Source: "/n2/d/s/b", Data: []byte("{}"),
 			FromNode: "n2", From: record.BranchKey{Tenant: "d", Run: "s", Branch: "b"}, LSN: int64(c.lsn)}
-		if _, err := Receive(t.Context(), n.store, []record.Inbound{in}); err != nil {
+		if _, err := Receive(t.Context(), n.store, []ingress.Inbound{in}); err != nil {
 			t.Fatal(err)
 		}
 		if logged, counted := log.Count("command dropped as a duplicate"), testutil.ToFloat64(n.m.duplicateCommands); logged != c.want || int(counted) != c.want {

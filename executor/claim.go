@@ -11,7 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -61,12 +61,12 @@ type claimedInput struct {
 	agent.Input
 	atUS, dueUS, replayUS int64
 	correlation, traceID  string
-	attributes            string // see record.Attributes
+	attributes            string // see ingress.Attributes
 }
 
 // forAgent returns the input as the agent receives it.
 func (c *claimedInput) forAgent() (*agent.Input, error) {
-	attributes, err := record.ParseAttributes(c.attributes)
+	attributes, err := ingress.ParseAttributes(c.attributes)
 	if err != nil {
 		return nil, fmt.Errorf("attributes of input %s %w", c.ID, err)
 	}

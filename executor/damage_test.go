@@ -12,6 +12,7 @@ import (
 	"postrider/executor/internal/salvage"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -61,7 +62,7 @@ func (n *node) salvage(t *testing.T) admin.Salvaged {
 // mixedSteps gives the runs r0, r1 and so on steps with two events each. Every third also sends a message.
 func (n *node) mixedSteps(t *testing.T, runs, from, to int) {
 	t.Helper()
-	var batch []record.Inbound
+	var batch []ingress.Inbound
 	for step := from; step <= to; step++ {
 		effects := fmt.Sprintf(`{"state": "%d %s", "events": [{"type": "a"}, {"type": "b"}]`, step, strings.Repeat("s", 200))
 		if step%3 == 0 {

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 func TestEverySenderReachesADevicesRunByItsOwnName(t *testing.T) {
@@ -21,9 +22,9 @@ func TestEverySenderReachesADevicesRunByItsOwnName(t *testing.T) {
 	}
 	n.send("a", "sender", "", `{"commands": [{"run": "Living Room", "type": "t", "id": "c", "data": {}}, {"agent": "a@n2", "run": "Living Room", "type": "t"}]}`)
 	n.settle()
-	ingress := record.Ingress{Node: "n1", Public: []string{"a"}}
+	decoder := ingress.Ingress{Node: "n1", Public: []string{"a"}}
 	event := `{"specversion": "1.0", "id": "1", "source": "/s", "type": "t", "torun": "Living Room", "data": {}}`
-	if _, err := Receive(t.Context(), n.store, ingress.Decode("postrider/v1/d/agents/a/inbox", []byte(event), false)); err != nil {
+	if _, err := Receive(t.Context(), n.store, decoder.Decode("postrider/v1/d/agents/a/inbox", []byte(event), false)); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()
@@ -60,8 +61,8 @@ func TestDeadLettersWithAnInvalidRunNameCanBeRequeued(t *testing.T) {
 		{"not a CloudEvent", "1", "not a CloudEvent"},
 	}
 	for _, c := range cases {
-		dead := record.Inbound{Tenant: "default", Agent: "a", Type: record.TypeRaw, Source: "mqtt:z/Küche", Data: []byte(c.payload), Fault: c.reason}
-		if _, err := Receive(t.Context(), n.store, []record.Inbound{dead}); err != nil {
+		dead := ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche", Data: []byte(c.payload), Fault: c.reason}
+		if _, err := Receive(t.Context(), n.store, []ingress.Inbound{dead}); err != nil {
 			t.Fatal(err)
 		}
 	}

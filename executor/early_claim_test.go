@@ -15,7 +15,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/runner"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/schedule"
 	"postrider/internal/sqlite"
 )
@@ -66,7 +66,7 @@ func TestInputForAnIdleRunCostsTwoCommits(t *testing.T) {
 			return err
 		},
 		"Receive": func(ctx context.Context, n *node) error {
-			_, err := n.Receive(ctx, []record.Inbound{mqttInput("a", "r", "", "{}")})
+			_, err := n.Receive(ctx, []ingress.Inbound{mqttInput("a", "r", "", "{}")})
 			return err
 		},
 	} {

@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/delta"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 const (
@@ -219,7 +220,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		a.Source = "timer"
 	}
 	if a.Routed && a.ReplayUS != 0 {
-		a.Attributes = record.ReplayAttributes(a.ReplayUS - max(cmd.In.Microseconds(), atUS-stamp.Occurred, 0))
+		a.Attributes = ingress.ReplayAttributes(a.ReplayUS - max(cmd.In.Microseconds(), atUS-stamp.Occurred, 0))
 	}
 	if otherNode && !timer {
 		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred))

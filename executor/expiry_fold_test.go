@@ -13,6 +13,8 @@ import (
 	"postrider/executor/admin"
 	"postrider/fold"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -25,7 +27,7 @@ type expiryFold struct {
 	n       *expiringNode
 	clock   testkit.Clock
 	taken   int // of n.arrived
-	cursors [record.Partitions]record.Cursor
+	cursors [record.Partitions]control.Cursor
 	box     *outbox.Outbox
 	store   *sqlite.Store // of box
 }
@@ -74,7 +76,7 @@ func (f *expiryFold) syncHeads() {
 			if f.must(err); h == nil {
 				break
 			}
-			more, h.Partial, f.cursors[part] = again, again, record.Cursor{Node: "n1", Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
+			more, h.Partial, f.cursors[part] = again, again, control.Cursor{Node: "n1", Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
 			for _, m := range h.Split() {
 				f.tell(fmt.Sprintf("postrider/v1/d/heads/%d/n1", part), m.Append(nil))
 			}
@@ -155,7 +157,7 @@ func (f *expiryFold) mustHaveBranchesOf(want string) {
 // tick ships a new run in every partition, so that the node has heads to send.
 func (f *expiryFold) tick() {
 	f.t.Helper()
-	var batch []record.Inbound
+	var batch []ingress.Inbound
 	for seen := map[int]bool{}; len(seen) < record.Partitions; f.n.serial++ {
 		run := fmt.Sprint("tick", f.n.serial)
 		if part := record.Partition("d", run); !seen[part] {
@@ -248,7 +250,7 @@ func TestHoleOfAnExpiredBranchRetractsNothing(t *testing.T) {
 	f.syncHeads()
 	n.age(1)
 	n.mustHaveRuns("")
-	a, err := f.box.Answer(t.Context(), "d", record.Range{Run: "r", Branch: child, From: 3, To: 3})
+	a, err := f.box.Answer(t.Context(), "d", control.Range{Run: "r", Branch: child, From: 3, To: 3})
 	f.must(err)
 	f.tell(record.Topics{}.Resend("d", f.Name(), "n1", "r"), a.Hole.Append(nil))
 	f.mustShow("r:1")
@@ -294,7 +296,7 @@ func TestFoldForgetsRunsBetweenManyThatStay(t *testing.T) {
 	n := newExpiringNode(t)
 	n.policy.KeepIdle = 0
 	f := newExpiryFold(t, n)
-	var batch []record.Inbound
+	var batch []ingress.Inbound
 	var idle []string
 	for i := 0; len(batch) < 20; i++ {
 		switch run := fmt.Sprint("r", i); {

@@ -13,6 +13,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -48,8 +49,8 @@ func (n *node) sendEvent(agentName string, delay time.Duration) Submitted {
 // deliver passes a command to node n2 in its wire format.
 func (n *node) deliver(r *record.Record) {
 	n.t.Helper()
-	ingress := record.Ingress{Node: "n2"}
-	if got := n.receive(ingress.Decode(ingress.Topics.Of(r), r.AppendCloudEvent(nil), false)...); len(got) != 1 || got[0] != record.Stored {
+	decoder := ingress.Ingress{Node: "n2"}
+	if got := n.receive(decoder.Decode(decoder.Topics.Of(r), r.AppendCloudEvent(nil), false)...); len(got) != 1 || got[0] != record.Stored {
 		n.t.Fatalf("the command's outcome is %v", got)
 	}
 	n.settle()
@@ -129,8 +130,8 @@ func TestMalformedAttributesFromANodeMakeADeadLetter(t *testing.T) {
 func TestPaddedMessageIsHandedOverAsText(t *testing.T) {
 	t.Parallel()
 	n, number := newNode(t, map[string]agent.Agent{}, routed("b=n2")), strings.Repeat("1", 200<<10)
-	ingress := record.Ingress{Node: "n1", Rules: []record.Rule{{Filter: "x", Agent: "b", Run: "r"}}}
-	n.receive(append(ingress.Decode("x", []byte(number+"\x00"), false), ingress.Decode("x", []byte("1\x00"), false)...)...)
+	decoder := ingress.Ingress{Node: "n1", Rules: []ingress.Rule{{Filter: "x", Agent: "b", Run: "r"}}}
+	n.receive(append(decoder.Decode("x", []byte(number+"\x00"), false), decoder.Decode("x", []byte("1\x00"), false)...)...)
 	n.settle()
 	var data []string
 	for _, it := range n.pending() {
@@ -162,7 +163,7 @@ func TestRequeuedMisnamedEventHasItsAttributes(t *testing.T) {
 	t.Parallel()
 	var log attributeLog
 	n := newNode(t, singleAgent(log.step), noBackoff)
-	n.receive(record.Inbound{Tenant: "default", Agent: "a", Type: record.TypeRaw, Source: "mqtt:z/Küche",
+	n.receive(ingress.Inbound{Tenant: "default", Agent: "a", Type: ingress.TypeRaw, Source: "mqtt:z/Küche",
 		Data:  []byte(`{"specversion":"1.0","id":"1","source":"/s","type":"hot","subject":"s","time":"now","n":1}`),
 		Fault: `run z-{1} of the topic "z-Küche" has a character other than A-Z, a-z, 0-9, _ and -`})
 	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{All: true}, ""); err != nil {

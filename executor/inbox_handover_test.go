@@ -19,6 +19,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -83,12 +84,12 @@ func (n *node) want(what string, got, want []string) {
 }
 
 // fromNode returns a command that this node receives from another node.
-func fromNode(node string, branch int, lsn int64, agentName, run, id, data string, hops int64) record.Inbound {
-	return record.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "/" + node + "/d/~node/x", Data: []byte(data), Hops: hops,
+func fromNode(node string, branch int, lsn int64, agentName, run, id, data string, hops int64) ingress.Inbound {
+	return ingress.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "/" + node + "/d/~node/x", Data: []byte(data), Hops: hops,
 		FromNode: node, From: record.BranchKey{Tenant: "d", Run: record.NodeRun, Branch: fmt.Sprintf("%026d", branch)}, LSN: lsn}
 }
 
-func (n *node) receive(in ...record.Inbound) []record.Outcome {
+func (n *node) receive(in ...ingress.Inbound) []record.Outcome {
 	n.t.Helper()
 	out, err := Receive(context.Background(), n.store, in)
 	if err != nil {

@@ -14,12 +14,13 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/testkit"
 )
 
 // mqttInput returns an input from an MQTT client that is not a node.
-func mqttInput(agentName, run, id, data string) record.Inbound {
-	return record.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "mqtt:x", Data: []byte(data)}
+func mqttInput(agentName, run, id, data string) ingress.Inbound {
+	return ingress.Inbound{Tenant: "d", Agent: agentName, Run: run, ID: id, Type: "t", Source: "mqtt:x", Data: []byte(data)}
 }
 
 func TestReceivedInputsCountOnce(t *testing.T) {
@@ -31,7 +32,7 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 	long := strings.Repeat("x", 513)
 	for _, c := range []struct {
 		what string
-		in   record.Inbound
+		in   ingress.Inbound
 		want record.Outcome
 	}{
 		{"new ID", mqttInput("a", "r", "f", `{}`), record.Stored},
@@ -50,7 +51,7 @@ func TestReceivedInputsCountOnce(t *testing.T) {
 		{"not UTF-8", mqttInput("a", "r", "g", "\"\xff\""), record.DeadInput},
 		{"ID too long", mqttInput("a", "r", long, `{}`), record.DeadInput},
 		{"ID reserved for commands", mqttInput("a", "r", "pr:x", `{}`), record.DeadInput},
-		{"malformed message", record.Inbound{Fault: "no CloudEvent", Data: []byte{0xff, 0}}, record.DeadInput},
+		{"malformed message", ingress.Inbound{Fault: "no CloudEvent", Data: []byte{0xff, 0}}, record.DeadInput},
 		{"no ID", mqttInput("a", "r", "", `{}`), record.Stored},
 		{"no ID again", mqttInput("a", "r", "", `{}`), record.Stored},
 		{"no run", mqttInput("a", "", "", `{}`), record.Stored},
@@ -123,7 +124,7 @@ func TestFaultInReceiveLeavesNothing(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("fault")
 	n := newNode(t, singleAgent(scripted), routed("b=n2"))
-	in := []record.Inbound{mqttInput("a", "r", "f", `{}`), fromNode("n2", 1, 7, "b", "q", "pr:x", `{}`, 1), mqttInput("c", "r", "x", "{}"), {Fault: "odd"}}
+	in := []ingress.Inbound{mqttInput("a", "r", "f", `{}`), fromNode("n2", 1, 7, "b", "q", "pr:x", `{}`, 1), mqttInput("c", "r", "x", "{}"), {Fault: "odd"}}
 	before := dump(t, n.store, false)
 	for k := 1; ; k++ {
 		i := 0
@@ -173,7 +174,7 @@ func TestConcurrentSubmitAndReceiveStoreAnIDOnce(t *testing.T) {
 			var fresh bool
 			switch i % 3 {
 			case 0:
-				out, err := Receive(t.Context(), n.store, []record.Inbound{mqttInput("a", "r", "x", "{}")})
+				out, err := Receive(t.Context(), n.store, []ingress.Inbound{mqttInput("a", "r", "x", "{}")})
 				if err != nil {
 					t.Error(err)
 					return

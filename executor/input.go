@@ -7,6 +7,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -64,7 +65,7 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, batch []Input) ([]Sub
 
 // Receive stores messages from a broker and returns the outcome of each. They may be acknowledged only if the error is
 // nil. A malformed message becomes a dead letter, not an error, so that the broker does not redeliver it forever.
-func Receive(ctx context.Context, store *sqlite.Store, in []record.Inbound) ([]record.Outcome, error) {
+func Receive(ctx context.Context, store *sqlite.Store, in []ingress.Inbound) ([]record.Outcome, error) {
 	return inbox.Receive(ctx, store, store.Write, in)
 }
 
@@ -79,7 +80,7 @@ func (e *Executor) SubmitBatch(ctx context.Context, batch []Input) ([]Submitted,
 }
 
 // Receive is to the function [Receive] as [Executor.Submit] is to [Submit].
-func (e *Executor) Receive(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+func (e *Executor) Receive(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 	return inbox.Receive(ctx, e.store, e.WriteAndClaim, in)
 }
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -43,7 +43,7 @@ func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 		n, left := limitedNode(t, Limits{MinFree: 64 * mib})
 		send := func() error { _, err := n.trySend("a", "r", "", "1"); return err }
 		receive := func() error {
-			_, err := Receive(t.Context(), n.store, []record.Inbound{{Tenant: "default", Agent: "a", Run: "r", Type: "message", Data: []byte("1"), Source: "mqtt:t"}})
+			_, err := Receive(t.Context(), n.store, []ingress.Inbound{{Tenant: "default", Agent: "a", Run: "r", Type: "message", Data: []byte("1"), Source: "mqtt:t"}})
 			return err
 		}
 		for _, c := range []struct {
@@ -151,7 +151,7 @@ func TestTenantLimitIsReported(t *testing.T) {
 	if log.Count("refusing inputs") != 0 {
 		t.Errorf("the log reports that the whole node refuses inputs:\n%s", &log)
 	}
-	if _, err := Receive(t.Context(), n.store, []record.Inbound{{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("1"), Source: "mqtt:t"}}); err != nil {
+	if _, err := Receive(t.Context(), n.store, []ingress.Inbound{{Tenant: "d", Agent: "a", Run: "r", Type: "t", Data: []byte("1"), Source: "mqtt:t"}}); err != nil {
 		t.Error(err)
 	}
 }

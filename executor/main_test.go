@@ -23,6 +23,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/testkit"
@@ -261,7 +262,7 @@ func (n *node) send(agentName, run, id, data string) Submitted {
 // from 0.
 func (n *node) sendMany(count, runs int) {
 	n.t.Helper()
-	batch := make([]record.Inbound, count)
+	batch := make([]ingress.Inbound, count)
 	for i := range batch {
 		batch[i] = mqttInput("a", fmt.Sprint("r", i%runs), fmt.Sprint(i/runs), "{}")
 	}

@@ -18,6 +18,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -265,12 +266,12 @@ func TestRestoreForksInsideAStepWhoseStartIsDeleted(t *testing.T) {
 func (j *pipeline) deliverCommands(to *node) (outcomes []string) {
 	j.t.Helper()
 	var topics record.Topics
-	ingress := record.Ingress{Topics: topics, Node: "n2"}
+	decoder := ingress.Ingress{Topics: topics, Node: "n2"}
 	for _, it := range j.ackPending(1000, nil) {
 		if it.Kind != record.Command || it.Withheld {
 			continue
 		}
-		for _, outcome := range to.receive(ingress.Decode(topics.Of(&it.Record), it.AppendCloudEvent(nil), false)...) {
+		for _, outcome := range to.receive(decoder.Decode(topics.Of(&it.Record), it.AppendCloudEvent(nil), false)...) {
 			outcomes = append(outcomes, fmt.Sprint(it.Type, " ", outcome))
 		}
 	}

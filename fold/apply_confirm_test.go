@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // timeline appends random events and commands to branch A, and returns the events with the last LSN used.
@@ -87,7 +88,7 @@ func (f *rapidFold) answerRequests(t *rapid.T, truth []record.Record, epoch int6
 	}
 	f.apply(t, rapid.Permutation(answers).Draw(t, "answers"))
 	for _, m := range requests {
-		end := record.Answered{Branch: m.Branch, From: m.From, To: m.To}
+		end := control.Answered{Branch: m.Branch, From: m.From, To: m.To}
 		applyMessages(t, f.Fold, Arrive(record.Topics{}, record.Topics{}.Resend("acme", "f", "n1", "r1"), end.Append(nil)))
 	}
 	return len(requests) > 0

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -26,7 +27,7 @@ func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessa
 
 // applyHeads records which branches a node has shipped, and how far. Every fold receives the reply to any fold's request,
 // so the cursor advances only if the reply starts at or before it.
-func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Heads) error {
+func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *control.Heads) error {
 	node, err := upsertNode(ctx, tx, h.Node, h.Epoch)
 	if err != nil {
 		return err
@@ -81,7 +82,7 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 
 // applyHead records the head of one branch, unless a newer head is stored. If the head reports a new requeue, applyHead
 // schedules a resend request for every event on the branch for which only a mark is stored.
-func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads, head record.Head) error {
+func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *control.Heads, head control.Head) error {
 	n, _, err := tx.Exec(ctx, `UPDATE branch SET kept_epoch = ?1, heads_seq = ?2, heads_live = ?3, heads_lsn = ?4, requeue_seq = iif(kept_epoch = ?1, requeue_seq, 0)
 		WHERE id = ?5 AND (kept_epoch IS NULL OR (kept_epoch, heads_seq) < (?1, ?2))`, h.Epoch, h.Seq, bit(head.Live), head.EventLSN, branch)
 	if err != nil || n == 0 || head.RequeueSeq == 0 {
@@ -95,7 +96,7 @@ func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *record.Heads
 }
 
 // applyHole records which events of a branch will never arrive. A hole only grows.
-func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *record.Hole) error {
+func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *control.Hole) error {
 	node, err := upsertNode(ctx, tx, where.Node, 0)
 	if err != nil {
 		return err
@@ -116,7 +117,7 @@ func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic
 		db = ""
 	}
 	b.feed.touch(run)
-	branch, err := b.linkBranchFromHead(ctx, tx, node, run, db, record.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
+	branch, err := b.linkBranchFromHead(ctx, tx, node, run, db, control.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -94,7 +94,7 @@ func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, ins
 
 // applyBirth records the database that a node announces. A birth without a database ID says nothing about history, because
 // its epoch may belong to a restored database or to a new one.
-func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *record.Birth) error {
+func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth) error {
 	node, err := upsertNode(ctx, tx, m.Node, m.Epoch)
 	if err != nil || m.DB == "" {
 		return err

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // showAll returns every history of a run name, oldest first.
@@ -31,14 +32,14 @@ func showAll(t interface{ Fatal(...any) }, f *Fold, run, node string) (list []*S
 }
 
 // headsMessage, birthMessage and holeMessage return control messages about tenant acme as they arrive from the broker.
-func headsMessage(run string, h record.Heads) Arrived {
+func headsMessage(run string, h control.Heads) Arrived {
 	where := record.Topic{Kind: record.HeadsTopic, Tenant: "acme", Part: record.Partition("acme", run)}
 	return Arrived{control: &controlMessage{topic: where, heads: &h}}
 }
 
-func birthMessage(b record.Birth) Arrived { return Arrived{control: &controlMessage{birth: &b}} }
+func birthMessage(b control.Birth) Arrived { return Arrived{control: &controlMessage{birth: &b}} }
 
-func holeMessage(run string, h record.Hole) Arrived {
+func holeMessage(run string, h control.Hole) Arrived {
 	return Arrive(record.Topics{}, record.Topics{}.Resend("acme", "f", "n1", run), h.Append(nil))
 }
 
@@ -67,16 +68,16 @@ func (h *history) messages() (list []Arrived) {
 		}
 		list = append(list, Arrived{Record: r})
 	}
-	heads := record.Heads{Node: h.node, Epoch: h.epoch, Seq: 1}
+	heads := control.Heads{Node: h.node, Epoch: h.epoch, Seq: 1}
 	if upgraded {
 		heads.DB = h.db
 	}
-	list = append(list, birthMessage(record.Birth{Node: h.node, DB: heads.DB, Epoch: h.epoch, Online: true}))
+	list = append(list, birthMessage(control.Birth{Node: h.node, DB: heads.DB, Epoch: h.epoch, Online: true}))
 	for _, r := range slices.SortedFunc(slices.Values(h.visible()), func(a, b runState) int { return strings.Compare(a.live.key.Branch, b.live.key.Branch) }) {
 		heads.Runs = nil
 		branches, _ := r.lineage()
 		for _, l := range branches {
-			head := record.Head{Run: l.key.Run, Branch: l.key.Branch, Gen: l.gen, Epoch: l.epoch, ForkLSN: l.fork.lsn}
+			head := control.Head{Run: l.key.Run, Branch: l.key.Branch, Gen: l.gen, Epoch: l.epoch, ForkLSN: l.fork.lsn}
 			if l.parent != nil {
 				head.Parent = l.parent.key.Branch
 			}
@@ -153,8 +154,8 @@ func TestShowSelectsTheHistoryWithTheNewestEvent(t *testing.T) {
 		}
 	}
 	apply(t, f, opened("D", "C", 1, 1, db("a"), gen(3, 9))) // a restore does not renumber the histories
-	applyMessages(t, f, headsMessage("r1", record.Heads{Node: "n1", DB: "aaaaaaaaaaaa", Epoch: 9, Seq: 1,
-		Runs: []record.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1}, {Run: "r1", Branch: ulid("C"), Gen: 2, Epoch: 1}}}))
+	applyMessages(t, f, headsMessage("r1", control.Heads{Node: "n1", DB: "aaaaaaaaaaaa", Epoch: 9, Seq: 1,
+		Runs: []control.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1}, {Run: "r1", Branch: ulid("C"), Gen: 2, Epoch: 1}}}))
 	var got []string
 	for _, s := range showAll(t, f, "r1", "") {
 		got = append(got, fmt.Sprint(s.History, " ", s.Histories[s.History-1].DB[:1], " ", s.short()))
@@ -170,13 +171,13 @@ func TestSecondDatabaseIsReported(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	f := openNew(t, Options{Logger: slog.New(slog.NewTextHandler(&lines, nil)), Metrics: reg})
 	apply(t, f, ev("A", 1, 0))
-	applyMessages(t, f, birthMessage(record.Birth{Node: "n1", DB: "aaaaaaaaaaaa", Epoch: 1}))                 // upgraded
-	applyMessages(t, f, birthMessage(record.Birth{Node: "n1", DB: "aaaaaaaaaaaa", Epoch: 2, BackupEpoch: 1})) // restored
+	applyMessages(t, f, birthMessage(control.Birth{Node: "n1", DB: "aaaaaaaaaaaa", Epoch: 1}))                 // upgraded
+	applyMessages(t, f, birthMessage(control.Birth{Node: "n1", DB: "aaaaaaaaaaaa", Epoch: 2, BackupEpoch: 1})) // restored
 	apply(t, f, opened("B", "A", 1, 1, db("a"), gen(2, 2)))
 	if v := verify(t, f); v.Databases != nil || lines.Len() > 0 {
 		t.Fatalf("one database is reported as several: %+v\n%s", v, &lines)
 	}
-	applyMessages(t, f, birthMessage(record.Birth{Node: "n1", DB: "bbbbbbbbbbbb", Epoch: 3}))
+	applyMessages(t, f, birthMessage(control.Birth{Node: "n1", DB: "bbbbbbbbbbbb", Epoch: 3}))
 	v := verify(t, f)
 	if want := []Database{{"n1", "aaaaaaaaaaaa", 2, 1}, {"n1", "bbbbbbbbbbbb", 3, 0}}; !slices.Equal(v.Databases, want) || !v.OK() {
 		t.Errorf("got %+v, want the databases %+v", v, want)
@@ -191,7 +192,7 @@ func TestRestoreKeepsRunsThatPrecedeAKeptRun(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
 	apply(t, f, ev("A", 1, 0), ev("B", 1, 0, gen(2, 1)), ev("C", 1, 0, gen(3, 1)))
-	applyMessages(t, f, headsMessage("r1", record.Heads{Node: "n1", Epoch: 2, Seq: 1, Runs: []record.Head{{Run: "r1", Branch: ulid("B"), Gen: 2, Epoch: 1}}}))
+	applyMessages(t, f, headsMessage("r1", control.Heads{Node: "n1", Epoch: 2, Seq: 1, Runs: []control.Head{{Run: "r1", Branch: ulid("B"), Gen: 2, Epoch: 1}}}))
 	if all := showAll(t, f, "r1", ""); len(all) != 2 || all[0].Branch != ulid("A") || all[1].Branch != ulid("B") {
 		t.Errorf("got %d histories, want A and B, and not C, which began after the backup", len(all))
 	}
@@ -203,7 +204,7 @@ func TestHoleFromAnotherDatabaseIsIgnored(t *testing.T) {
 	for _, c := range []struct{ name, events, hole string }{{"both current", "a", "b"}, {"earlier version answers", "a", ""}, {"earlier version asked", "", "b"}, {"both earlier", "", ""}} {
 		f := openNew(t, Options{})
 		apply(t, f, ev("A", 1, 0, db(c.events)), ev("A", 3, 2, db(c.events)), ev("R", 1, 0, run("r2"), gen(1, 5), db(c.hole)))
-		applyMessages(t, f, holeMessage("r1", record.Hole{Branch: ulid("A"), Gen: 1, From: 2, To: 2, DB: strings.Repeat(c.hole, 12)}))
+		applyMessages(t, f, holeMessage("r1", control.Hole{Branch: ulid("A"), Gen: 1, From: 2, To: 2, DB: strings.Repeat(c.hole, 12)}))
 		if v := verify(t, f); v.Gaps != 1 || v.Holes != 0 {
 			t.Errorf("%s: %+v", c.name, v)
 		}
@@ -212,18 +213,18 @@ func TestHoleFromAnotherDatabaseIsIgnored(t *testing.T) {
 
 func TestOnlyTheOnlineDatabaseIsAsked(t *testing.T) {
 	t.Parallel()
-	current, earlier := missingRange{latest: 1, Range: record.Range{DB: "a"}}, missingRange{latest: 1}
+	current, earlier := missingRange{latest: 1, Range: control.Range{DB: "a"}}, missingRange{latest: 1}
 	for _, c := range []struct {
-		state record.Birth
+		state control.Birth
 		m     missingRange
 		want  bool
 	}{
-		{record.Birth{DB: "a", Epoch: 1, Online: true}, current, true},
-		{record.Birth{DB: "a", Epoch: 1}, current, false},
-		{record.Birth{DB: "b", Epoch: 1, Online: true}, current, false},
-		{record.Birth{DB: "b", Epoch: 2, Online: true}, earlier, false},
-		{record.Birth{Epoch: 1, Online: true}, earlier, true},
-		{record.Birth{Epoch: 2, Online: true}, earlier, false},
+		{control.Birth{DB: "a", Epoch: 1, Online: true}, current, true},
+		{control.Birth{DB: "a", Epoch: 1}, current, false},
+		{control.Birth{DB: "b", Epoch: 1, Online: true}, current, false},
+		{control.Birth{DB: "b", Epoch: 2, Online: true}, earlier, false},
+		{control.Birth{Epoch: 1, Online: true}, earlier, true},
+		{control.Birth{Epoch: 2, Online: true}, earlier, false},
 	} {
 		if got := (&presence{Birth: c.state}).canResend(c.m); got != c.want {
 			t.Errorf("state %+v, range of %q: got %v", c.state, c.m.DB, got)
@@ -235,7 +236,7 @@ func TestOnlyTheOnlineDatabaseIsAsked(t *testing.T) {
 func TestEventAfterAHoleOfItsBranchRecordsItsEpoch(t *testing.T) {
 	t.Parallel()
 	for _, epoch := range []int64{0, 5} {
-		hole := holeMessage("r1", record.Hole{Branch: ulid("A"), Gen: 1, Epoch: epoch, From: 1, To: 1})
+		hole := holeMessage("r1", control.Hole{Branch: ulid("A"), Gen: 1, Epoch: epoch, From: 1, To: 1})
 		event := Arrived{Record: ev("A", 2, 1, gen(1, epoch))}
 		holeFirst, eventFirst := openNew(t, Options{}), openNew(t, Options{})
 		applyMessages(t, holeFirst, hole, event)
@@ -250,14 +251,14 @@ func TestEventAfterAHoleOfItsBranchRecordsItsEpoch(t *testing.T) {
 func TestBirthOfAnotherDatabaseDropsTheCursor(t *testing.T) {
 	t.Parallel()
 	f, first, second := openNew(t, Options{}), record.DatabaseID("first"), record.DatabaseID("second")
-	applyMessages(t, f, headsMessage("r1", record.Heads{Node: "n1", DB: first, Epoch: 1, Seq: 7}))
+	applyMessages(t, f, headsMessage("r1", control.Heads{Node: "n1", DB: first, Epoch: 1, Seq: 7}))
 	for _, step := range []struct {
-		birth   record.Birth
+		birth   control.Birth
 		cursors int
 	}{
-		{record.Birth{Node: "n1", DB: first, Epoch: 1, Online: true}, 1},
-		{record.Birth{Node: "n1", DB: second, Epoch: 2}, 1},
-		{record.Birth{Node: "n1", DB: second, Epoch: 2, Online: true}, 0},
+		{control.Birth{Node: "n1", DB: first, Epoch: 1, Online: true}, 1},
+		{control.Birth{Node: "n1", DB: second, Epoch: 2}, 1},
+		{control.Birth{Node: "n1", DB: second, Epoch: 2, Online: true}, 0},
 	} {
 		applyMessages(t, f, birthMessage(step.birth))
 		if list, err := f.listCursors(t.Context(), partition{"acme", record.Partition("acme", "r1")}); err != nil || len(list) != step.cursors {

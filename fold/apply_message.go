@@ -6,6 +6,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // Arrived is one received message: an event, a node's control message, or a message that could not be parsed.
@@ -54,10 +55,10 @@ func arriveOversized(m mqtt.Message) Arrived {
 // controlMessage is a node's message about its records or its state. At most one of the pointers is set.
 type controlMessage struct {
 	topic    record.Topic
-	birth    *record.Birth
-	heads    *record.Heads
-	hole     *record.Hole
-	answered *record.Answered
+	birth    *control.Birth
+	heads    *control.Heads
+	hole     *control.Hole
+	answered *control.Answered
 }
 
 // parseControl parses a control message, or returns nil if the payload is an event. An unreadable node state is ignored:
@@ -66,11 +67,11 @@ func parseControl(where record.Topic, payload []byte) (t *controlMessage, err er
 	t = &controlMessage{topic: where}
 	switch {
 	case where.Kind == record.NodeStateTopic:
-		if b, err := record.ParseBirth(payload); err == nil && b.Node == where.Node {
+		if b, err := control.ParseBirth(payload); err == nil && b.Node == where.Node {
 			t.birth = &b
 		}
 	case where.Kind == record.HeadsTopic:
-		h, err := record.ParseHeads(payload)
+		h, err := control.ParseHeads(payload)
 		if err == nil {
 			err = where.CheckWriter(h.Node)
 		}
@@ -81,12 +82,12 @@ func parseControl(where record.Topic, payload []byte) (t *controlMessage, err er
 		}
 		t.heads = &h
 		return t, err
-	case where.Kind == record.ResendTopic && record.IsHole(payload):
-		h, err := record.ParseHole(payload)
+	case where.Kind == record.ResendTopic && control.IsHole(payload):
+		h, err := control.ParseHole(payload)
 		t.hole = &h
 		return t, err
-	case where.Kind == record.ResendTopic && record.IsAnswered(payload):
-		a, err := record.ParseAnswered(payload)
+	case where.Kind == record.ResendTopic && control.IsAnswered(payload):
+		a, err := control.ParseAnswered(payload)
 		t.answered = &a
 		return t, err
 	default:

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -45,7 +46,7 @@ func upsertParent(ctx context.Context, tx *sqlite.Tx, run int64, ulid string) (i
 
 // linkBranchFromHead makes a branch known and sets its parent and fork point from a control message, unless its
 // branch.opened event has already set them. db is the message's database ID.
-func (b *batch) linkBranchFromHead(ctx context.Context, tx *sqlite.Tx, node, run int64, db string, h record.Head) (id int64, err error) {
+func (b *batch) linkBranchFromHead(ctx context.Context, tx *sqlite.Tx, node, run int64, db string, h control.Head) (id int64, err error) {
 	row := branchRow{node: node, run: run, db: db, epoch: h.Epoch, gen: h.Gen}
 	if err := b.upsertBranch(ctx, tx, &row, h.Branch); err != nil {
 		return 0, err

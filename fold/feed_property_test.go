@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // fleet is the messages of two databases with one node name, each with rewinds, removed runs and restores.
@@ -26,7 +27,7 @@ func drawFleet(t *rapid.T) *fleet {
 		h := (&history{t: t, node: "n1", db: id, epoch: 7 + 1000*int64(i), serial: 1000 * i}).generate(true)
 		maps.Copy(all.unstable, h.undone)
 		maps.Copy(all.truth, h.visibleIDs())
-		heads := map[int]*record.Heads{}
+		heads := map[int]*control.Heads{}
 		var sent []record.Record
 		for _, m := range h.messages() {
 			switch c := m.control; {
@@ -35,7 +36,7 @@ func drawFleet(t *rapid.T) *fleet {
 			case c.birth != nil:
 				all.messages = append(all.messages, m)
 				for _, run := range []string{"r1", "r2"} {
-					reply := headsMessage(run, record.Heads{Node: h.node, DB: c.birth.DB, Epoch: h.epoch, Seq: 1})
+					reply := headsMessage(run, control.Heads{Node: h.node, DB: c.birth.DB, Epoch: h.epoch, Seq: 1})
 					heads[reply.control.topic.Part], all.heads = reply.control.heads, append(all.heads, reply)
 				}
 			default:

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -27,12 +28,12 @@ func chain(letter string, first, last int64, change ...func(*record.Record)) (li
 }
 
 // restoredHeads returns the heads of database a in epoch 2 for the partition of run r1.
-func restoredHeads(partial bool, runs ...record.Head) Arrived {
-	return headsMessage("r1", record.Heads{Node: "n1", DB: strings.Repeat("a", 12), Epoch: 2, Seq: 1 + bit(!partial), Partial: partial, Runs: runs})
+func restoredHeads(partial bool, runs ...control.Head) Arrived {
+	return headsMessage("r1", control.Heads{Node: "n1", DB: strings.Repeat("a", 12), Epoch: 2, Seq: 1 + bit(!partial), Partial: partial, Runs: runs})
 }
 
-func rootHead(letter string) record.Head {
-	return record.Head{Run: "r1", Branch: ulid(letter), Gen: 1, Epoch: 1}
+func rootHead(letter string) control.Head {
+	return control.Head{Run: "r1", Branch: ulid(letter), Gen: 1, Epoch: 1}
 }
 
 func TestFeed(t *testing.T) {
@@ -42,38 +43,38 @@ func TestFeed(t *testing.T) {
 		want     string
 	}
 	events := func(want string, records ...record.Record) step { return step{arrived(records), want} }
-	control := func(want string, messages ...Arrived) step { return step{messages, want} }
+	applied := func(want string, messages ...Arrived) step { return step{messages, want} }
 	start := events("+A.1 +A.2 +A.3", chain("A", 1, 3, db("a"))...)
-	birth := birthMessage(record.Birth{Node: "n1", DB: strings.Repeat("a", 12), Epoch: 2, BackupEpoch: 1, Online: true})
-	fullPage := record.Heads{Node: "n1", Epoch: 2, Seq: 1}
+	birth := birthMessage(control.Birth{Node: "n1", DB: strings.Repeat("a", 12), Epoch: 2, BackupEpoch: 1, Online: true})
+	fullPage := control.Heads{Node: "n1", Epoch: 2, Seq: 1}
 	for i := 0; len(fullPage.Runs) < legacyHeadsPage; i++ {
 		if run := fmt.Sprint("other-", i); record.Partition("acme", run) == record.Partition("acme", "r1") {
-			fullPage.Runs = append(fullPage.Runs, record.Head{Run: run, Branch: fmt.Sprintf("%026d", i), Gen: 1, Epoch: 1})
+			fullPage.Runs = append(fullPage.Runs, control.Head{Run: run, Branch: fmt.Sprintf("%026d", i), Gen: 1, Epoch: 1})
 		}
 	}
 	for name, steps := range map[string][]step{
 		"a duplicate adds nothing":  {start, events("", ev("A", 2, 1, db("a")))},
 		"a gap parks later events":  {start, events("", chain("A", 5, 6)...), events("", ev("A", 7, 6)), events("+A.4 +A.5 +A.6 +A.7", ev("A", 4, 3)), events("+A.8", ev("A", 8, 7))},
-		"a hole closes a gap":       {start, events("", ev("A", 6, 5)), control("+A.6", holeMessage("r1", record.Hole{Branch: ulid("A"), Gen: 1, Epoch: 1, From: 4, To: 5})), events("+A.5", ev("A", 5, 4))},
+		"a hole closes a gap":       {start, events("", ev("A", 6, 5)), applied("+A.6", holeMessage("r1", control.Hole{Branch: ulid("A"), Gen: 1, Epoch: 1, From: 4, To: 5})), events("+A.5", ev("A", 5, 4))},
 		"a rewind retracts a range": {start, events("-A.2-3 +B.2", opened("B", "A", 1, 1, gen(2, 1), db("a"))), events("", ev("A", 4, 3))},
 		"a rewind to the end":       {start, events("+B.4", opened("B", "A", 3, 3, gen(2, 1), db("a")))},
 		"an event replaces a mark":  {start, events("+A.4", mark(ev("A", 4, 3), "poison")), events("-A.4-4 +A.4", ev("A", 4, 3)), events("", mark(ev("A", 4, 3), "lost"))},
 		"a missing parent retracts nothing": {start, events("", opened("C", "B", 3, 3, gen(3, 1), db("a"))),
 			events("-A.3-3 +B.3 +C.4", opened("B", "A", 2, 2, gen(2, 1), db("a")))},
 		"another database retracts nothing": {start, events("+B.1", ev("B", 1, 0, gen(1, 9), db("b")))},
-		"a higher epoch retracts nothing": {start, control("", birth), events("+X.1", ev("X", 1, 0, gen(1, 2), db("a"), run("r2"))),
+		"a higher epoch retracts nothing": {start, applied("", birth), events("+X.1", ev("X", 1, 0, gen(1, 2), db("a"), run("r2"))),
 			events("-A.3-3 +B.3", opened("B", "A", 2, 2, gen(2, 2), db("a")))},
-		"complete heads retract a discarded run": {start, control("", birth), control("", restoredHeads(true)), control("-A.1-3", restoredHeads(false))},
-		"heads keep a removed run":               {start, control("", birth, restoredHeads(false, rootHead("A")))},
+		"complete heads retract a discarded run": {start, applied("", birth), applied("", restoredHeads(true)), applied("-A.1-3", restoredHeads(false))},
+		"heads keep a removed run":               {start, applied("", birth, restoredHeads(false, rootHead("A")))},
 		"heads keep the ancestors of a removed run whose name is in use again": {start, events("+B.4", opened("B", "A", 3, 3, gen(2, 1), db("a"))),
 			events("", opened("D", "C", 1, 1, gen(4, 2), db("a"))),
-			control("", restoredHeads(false, record.Head{Run: "r1", Branch: ulid("B"), Gen: 2, Epoch: 1, Parent: ulid("A"), ForkLSN: 3}))},
-		"a full page of an earlier version": {events("+A.1", ev("A", 1, 0)), control("", headsMessage("r1", fullPage)),
-			control("-A.1-1", headsMessage("r1", record.Heads{Node: "n1", Epoch: 2, After: 1, Seq: 2}))},
+			applied("", restoredHeads(false, control.Head{Run: "r1", Branch: ulid("B"), Gen: 2, Epoch: 1, Parent: ulid("A"), ForkLSN: 3}))},
+		"a full page of an earlier version": {events("+A.1", ev("A", 1, 0)), applied("", headsMessage("r1", fullPage)),
+			applied("-A.1-1", headsMessage("r1", control.Heads{Node: "n1", Epoch: 2, After: 1, Seq: 2}))},
 		"a restore reverses a rewind": {start, events("-A.2-3 +B.2", opened("B", "A", 1, 1, gen(2, 1), db("a"))),
 			events("-B.2-2 +A.2 +A.3 +C.4", opened("C", "A", 3, 3, gen(2, 2), db("a")))},
 		"partial heads do not reverse a rewind": {start, events("-A.2-3 +B.2", opened("B", "A", 1, 1, gen(2, 1), db("a"))),
-			control("", restoredHeads(true, rootHead("A"))), control("-B.2-2 +A.2 +A.3", restoredHeads(false))},
+			applied("", restoredHeads(true, rootHead("A"))), applied("-B.2-2 +A.2 +A.3", restoredHeads(false))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -284,7 +285,7 @@ func TestUpdatesStateWhatIsTrueNow(t *testing.T) {
 
 	// The fold is rebuilt after a rewind, and the node has deleted the first two events and cannot deliver the third.
 	f, sink.cursor = openNew(t, Options{}), ""
-	applyMessages(t, f, holeMessage("r1", record.Hole{Branch: ulid("A"), Gen: 1, Epoch: 1, From: 1, To: 2}))
+	applyMessages(t, f, holeMessage("r1", control.Hole{Branch: ulid("A"), Gen: 1, Epoch: 1, From: 1, To: 2}))
 	apply(t, f, mark(ev("A", 3, 2), "a"), ev("A", 4, 3), opened("B", "A", 4, 4, gen(2, 1)))
 	for _, reason := range []string{"b", "c", "d", "e"} { // one of these replaces the first mark
 		apply(t, f, mark(ev("A", 3, 2), reason))

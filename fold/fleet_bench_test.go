@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // BenchmarkFleetOverhead measures what a fold spends on idle nodes of one tenant: its memory, and the time and the sync requests
@@ -64,11 +65,11 @@ func idleFleet(nodes int) (list []Arrived) {
 	for i := range nodes {
 		name := fmt.Sprintf("edge-%05d", i)
 		id := record.DatabaseID(name)
-		list = append(list, birthMessage(record.Birth{Node: name, DB: id, Epoch: 1767225600, ShipSeq: 100_000, Online: true, Tenants: []string{"acme"}}))
+		list = append(list, birthMessage(control.Birth{Node: name, DB: id, Epoch: 1767225600, ShipSeq: 100_000, Online: true, Tenants: []string{"acme"}}))
 		for part := range record.Partitions {
-			heads := &record.Heads{Node: name, DB: id, Epoch: 1767225600, Seq: 100_000}
+			heads := &control.Heads{Node: name, DB: id, Epoch: 1767225600, Seq: 100_000}
 			if part == record.Partition("acme", "r1") {
-				heads.Runs = []record.Head{{Run: "r1", Branch: fmt.Sprintf("%026d", i), Gen: 1, Epoch: heads.Epoch}}
+				heads.Runs = []control.Head{{Run: "r1", Branch: fmt.Sprintf("%026d", i), Gen: 1, Epoch: heads.Epoch}}
 			}
 			list = append(list, Arrived{control: &controlMessage{topic: record.Topic{Kind: record.HeadsTopic, Tenant: "acme", Part: part}, heads: heads}})
 		}

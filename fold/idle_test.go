@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // idleSim runs the loops of a subscriber on a fake clock, with a simulated node n1 that has the run r1 in tenant acme. The
@@ -24,7 +25,7 @@ type idleSim struct {
 	db        string // empty for a node of an earlier version
 	seq       int64  // the ship sequence number, and the last LSN of r1
 	confirmed int64
-	lose      func(*record.Sync) bool // may be nil
+	lose      func(*control.Sync) bool // may be nil
 	offline   bool
 	traffic   idleTraffic
 }
@@ -82,7 +83,7 @@ func (m *idleSim) send(topic string, payload []byte) {
 
 func (m *idleSim) announce(online bool) {
 	m.change(func() { m.offline = !online })
-	b := record.Birth{Node: "n1", Instance: "i", Epoch: 1, ShipSeq: 1, Online: online, Tenants: []string{"acme"}, DB: m.db}
+	b := control.Birth{Node: "n1", Instance: "i", Epoch: 1, ShipSeq: 1, Online: online, Tenants: []string{"acme"}, DB: m.db}
 	m.send(record.Topics{}.NodeState("n1"), b.Append(nil))
 }
 
@@ -97,7 +98,7 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 	defer m.mu.Unlock()
 	topics := record.Topics{}
 	where, _ := topics.Parse(topic)
-	q, err := record.ParseSync(payload)
+	q, err := control.ParseSync(payload)
 	if err != nil {
 		m.t.Error(err)
 	}
@@ -105,7 +106,7 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 		return nil
 	}
 	m.traffic.bytes += len(topic) + len(payload)
-	h := record.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: m.seq}
+	h := control.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: m.seq}
 	if slices.Contains(q.Probe, "n1") {
 		probed := h
 		probed.After, probed.Probe = m.seq, true
@@ -120,7 +121,7 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 			m.send(topics.Resend("acme", q.Fold, "n1", "r1"), m.event(lsn))
 		}
 		if g.Node == "n1" {
-			m.send(topics.Resend("acme", q.Fold, "n1", "r1"), (&record.Answered{Branch: g.Branch, From: g.From, To: g.To}).Append(nil))
+			m.send(topics.Resend("acme", q.Fold, "n1", "r1"), (&control.Answered{Branch: g.Branch, From: g.From, To: g.To}).Append(nil))
 		}
 	}
 	if !q.WantsHeads("n1") {
@@ -137,7 +138,7 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 		h.After = c.Seq
 	}
 	if slices.Contains(parts, idlePart) && h.After < m.seq && !m.offline {
-		h.Runs = []record.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1, Live: true, EventLSN: m.seq}}
+		h.Runs = []control.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1, Live: true, EventLSN: m.seq}}
 		m.send(topics.Heads("acme", idlePart), h.Append(nil))
 	}
 	return nil
@@ -230,7 +231,7 @@ func TestSleepingFoldRepairsAGapWithinSeconds(t *testing.T) {
 
 func TestLostConfirmationIsRepeated(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
-		m.change(func() { m.seq, m.lose = 2, func(q *record.Sync) bool { return q.Consumes != nil } })
+		m.change(func() { m.seq, m.lose = 2, func(q *control.Sync) bool { return q.Consumes != nil } })
 		m.pass(5 * time.Minute)
 		m.change(func() { m.lose = nil })
 		m.pass(2 * time.Minute)
@@ -243,7 +244,7 @@ func TestConnectingNodeIsAskedWithCursors(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
 		m.announce(false)
 		m.pass(time.Minute)
-		m.change(func() { m.seq, m.confirmed, m.lose = 2, 2, func(q *record.Sync) bool { return q.Consumes != nil } })
+		m.change(func() { m.seq, m.confirmed, m.lose = 2, 2, func(q *control.Sync) bool { return q.Consumes != nil } })
 		m.announce(true)
 		m.pass(65 * time.Second)
 		m.expect(2)
@@ -268,7 +269,7 @@ func TestEarlierVersionIsAskedWithCursorsWhileItIsOnline(t *testing.T) {
 
 func TestSleepingFoldReportsASilentNodeAndThenAsksWithCursors(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
-		m.change(func() { m.lose = func(q *record.Sync) bool { return len(q.Probe) > 0 } })
+		m.change(func() { m.lose = func(q *control.Sync) bool { return len(q.Probe) > 0 } })
 		m.pass((idleProbe - 150) * time.Second)
 		m.expect(1)
 		m.pass((silentAfter + 2*checkInterval) * time.Second)
@@ -294,7 +295,7 @@ func TestSleepingFoldRecordsAWillAtOnce(t *testing.T) {
 // A check is answered with the first page after the confirmation, which may end before the fold's cursor.
 func TestUnfinishedListingIsRequestedInEveryRound(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
-		m.send(record.Topics{}.Heads("acme", idlePart), (&record.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: 1, More: true}).Append(nil))
+		m.send(record.Topics{}.Heads("acme", idlePart), (&control.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: 1, More: true}).Append(nil))
 		m.pass(3 * time.Minute) // the retries end
 		if got := m.pass(2 * time.Minute); got.checks != 2 || got.cursorRequests != 2 {
 			t.Errorf("got %+v", got)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
@@ -63,7 +64,7 @@ type monitor struct {
 	// The fields up to mu belong to the goroutine that calls connected, and then tick.
 	ticks    int
 	open     completeness
-	sent     map[source]record.Confirmed
+	sent     map[source]control.Confirmed
 	connects int64 // presenceTable.connects at the last repetition
 
 	mu     sync.Mutex
@@ -190,9 +191,9 @@ func (m *monitor) tick(ctx context.Context, publish func(topic string, payload [
 		}
 	}()
 	m.ticks++
-	statuses := map[string]*record.Sync{}
+	statuses := map[string]*control.Sync{}
 	for tenant, nodes := range m.advance() {
-		statuses[tenant] = &record.Sync{Probe: nodes}
+		statuses[tenant] = &control.Sync{Probe: nodes}
 	}
 	if m.ticks%checkInterval == 0 {
 		if err = m.check(ctx); err == nil {
@@ -304,12 +305,12 @@ func (m *monitor) report(alarms alarmTable) {
 }
 
 // addConfirmations adds the confirmations that have changed, and from time to time those that a node may have missed.
-func (m *monitor) addConfirmations(statuses map[string]*record.Sync) {
-	status := func(tenant string) *record.Sync {
+func (m *monitor) addConfirmations(statuses map[string]*control.Sync) {
+	status := func(tenant string) *control.Sync {
 		if statuses[tenant] == nil {
-			statuses[tenant] = &record.Sync{}
+			statuses[tenant] = &control.Sync{}
 		}
-		statuses[tenant].Consumes = &record.Scope{Tenant: m.s.o.Tenant, Parts: m.s.o.Partitions}
+		statuses[tenant].Consumes = &control.Scope{Tenant: m.s.o.Tenant, Parts: m.s.o.Partitions}
 		return statuses[tenant]
 	}
 	repeat := m.sent == nil || m.ticks%repeatAllInterval == 0

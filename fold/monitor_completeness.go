@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 const (
@@ -22,11 +23,11 @@ type sourcePart struct {
 // incompleteRun is a run that may lack events: it is queued for a gap check, or has an undelivered event.
 type incompleteRun struct {
 	sourcePart
-	times   int64         // doubt.times when the run was last examined
-	waited  wait          // since the run was opened or last examined
-	overdue bool          // the last examination found missing events
-	held    record.Cursor // the run is complete up to this position in its node's shipments
-	seen    int           // the last check that found it open
+	times   int64          // doubt.times when the run was last examined
+	waited  wait           // since the run was opened or last examined
+	overdue bool           // the last examination found missing events
+	held    control.Cursor // the run is complete up to this position in its node's shipments
+	seen    int            // the last check that found it open
 }
 
 // completeness tracks how long runs stay incomplete, and derives how far the fold holds each partition. A run that is not open
@@ -36,8 +37,8 @@ type completeness struct {
 	checks int
 	runs   map[int64]*incompleteRun
 	// listed is the last cursor of each partition that ended a reply, so that heads have listed every branch up to it. Its Seq is
-	// record.Unchanged if this process has seen none.
-	listed      map[sourcePart]record.Cursor
+	// control.Unchanged if this process has seen none.
+	listed      map[sourcePart]control.Cursor
 	undelivered nodeCounts
 }
 
@@ -106,7 +107,7 @@ func (o *completeness) open(id int64, src source, name string) *incompleteRun {
 	if r == nil {
 		r = &incompleteRun{sourcePart: sourcePart{src, record.Partition(src.tenant, name)}}
 		if r.held = o.listed[r.sourcePart]; o.checks == 1 {
-			r.held.Seq = record.Unchanged
+			r.held.Seq = control.Unchanged
 		}
 		o.runs[id] = r
 	}
@@ -156,10 +157,10 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 	defer rows.Close()
-	listed := make(map[sourcePart]record.Cursor, len(o.listed))
+	listed := make(map[sourcePart]control.Cursor, len(o.listed))
 	for rows.Next() {
 		var p sourcePart
-		var c record.Cursor
+		var c control.Cursor
 		var partial bool
 		if err := rows.Scan(&p.node, &p.tenant, &p.part, &c.DB, &c.Epoch, &c.Seq, &partial); err != nil {
 			return err
@@ -168,7 +169,7 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
 		case !o.scope.hasTenant(p.tenant):
 			continue
 		case partial && o.checks == 1:
-			c.Seq = record.Unchanged
+			c.Seq = control.Unchanged
 		case partial:
 			c.Seq = seqIn(o.listed[p], c.DB, c.Epoch)
 		}
@@ -179,25 +180,25 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
 }
 
 // seqIn returns the position of a cursor in one epoch of a database.
-func seqIn(c record.Cursor, db string, epoch int64) int64 {
-	if c.Seq != record.Unchanged && (c.DB != db || c.Epoch != epoch) {
+func seqIn(c control.Cursor, db string, epoch int64) int64 {
+	if c.Seq != control.Unchanged && (c.DB != db || c.Epoch != epoch) {
 		return 0
 	}
 	return c.Seq
 }
 
 // confirmed returns how far the fold holds the given partitions of each source, except those of offline nodes.
-func (o *completeness) confirmed(p *prober, parts []int) map[source]record.Confirmed {
-	all := map[source]record.Confirmed{}
+func (o *completeness) confirmed(p *prober, parts []int) map[source]control.Confirmed {
+	all := map[source]control.Confirmed{}
 	for at, c := range o.listed { // a node may have no state at the broker
 		if _, known := p.states[at.node]; !known && c.Epoch >= all[at.source].Epoch {
-			all[at.source] = record.Confirmed{Node: at.node, DB: c.DB, Epoch: c.Epoch}
+			all[at.source] = control.Confirmed{Node: at.node, DB: c.DB, Epoch: c.Epoch}
 		} else if state := p.states[at.node]; state.Online && state.DB != "" {
-			all[at.source] = record.Confirmed{Node: at.node, DB: state.DB, Epoch: state.Epoch}
+			all[at.source] = control.Confirmed{Node: at.node, DB: state.DB, Epoch: state.Epoch}
 		}
 	}
 	for src := range p.online {
-		all[src] = record.Confirmed{Node: src.node, DB: p.states[src.node].DB, Epoch: p.states[src.node].Epoch}
+		all[src] = control.Confirmed{Node: src.node, DB: p.states[src.node].DB, Epoch: p.states[src.node].Epoch}
 	}
 	limits := map[sourcePart]int64{}
 	for _, r := range o.runs {

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // presenceTable holds the latest birth message or will of each node.
@@ -14,7 +14,7 @@ type presenceTable struct {
 	connects atomic.Int64 // how often any node has come online
 }
 
-func (p *presenceTable) update(b *record.Birth) {
+func (p *presenceTable) update(b *control.Birth) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old := p.nodes[b.Node]
@@ -37,7 +37,7 @@ func (p *presenceTable) get(node string) (at presence, known bool) {
 }
 
 type presence struct {
-	record.Birth
+	control.Birth
 	connects int // how often the node has come online
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -124,7 +125,7 @@ func (r *presenceRow) see(us int64) {
 }
 
 // announce records a birth or a will.
-func (r *presenceRow) announce(b *record.Birth, own scope) {
+func (r *presenceRow) announce(b *control.Birth, own scope) {
 	if r.fresh && r.announced == "online" && !b.Online && b.DB != r.db { // the will of a database that has been replaced
 		return
 	}
@@ -140,7 +141,7 @@ func (r *presenceRow) announce(b *record.Birth, own scope) {
 }
 
 // report records heads, unless they are from another database or epoch than the node's state.
-func (r *presenceRow) report(h *record.Heads) {
+func (r *presenceRow) report(h *control.Heads) {
 	if r.epoch == 0 {
 		r.db, r.epoch = h.DB, h.Epoch
 	}

@@ -3,7 +3,7 @@ package fold
 import (
 	"slices"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // If a broker acknowledges and drops a node's events and heads, the fold sees no gap. It therefore probes the nodes that are
@@ -31,15 +31,15 @@ type probeState struct {
 // prober decides which sources to probe, and which are silent. It does no I/O.
 type prober struct {
 	scope  scope
-	now    int                     // ticks since the connection began
-	states map[string]record.Birth // by node, as received on this connection; without Tenants
+	now    int                      // ticks since the connection began
+	states map[string]control.Birth // by node, as received on this connection; without Tenants
 	online map[source]*probeState
 	silent map[source]int64 // with the node's ship sequence
 }
 
 // connected starts again for a new connection, on which the broker sends the retained states. Silent sources stay silent.
 func (p *prober) connected(stored alarmTable) {
-	*p = prober{scope: p.scope, states: map[string]record.Birth{}, online: map[source]*probeState{}, silent: map[source]int64{}}
+	*p = prober{scope: p.scope, states: map[string]control.Birth{}, online: map[source]*probeState{}, silent: map[source]int64{}}
 	for key, row := range stored {
 		if key.kind == silentAlarm {
 			p.silent[key.source] = row.shipSeq
@@ -48,7 +48,7 @@ func (p *prober) connected(stored alarmTable) {
 }
 
 // state records a birth or a will.
-func (p *prober) state(b record.Birth) {
+func (p *prober) state(b control.Birth) {
 	old := p.states[b.Node]
 	if old.Online && !b.Online && b.DB != old.DB { // the will of a database that has been replaced
 		return
@@ -73,7 +73,7 @@ func (p *prober) state(b record.Birth) {
 // stateDeleted records that a node's retained state was deleted at the broker.
 func (p *prober) stateDeleted(node string) {
 	p.dropSources(node)
-	p.states[node] = record.Birth{Node: node}
+	p.states[node] = control.Birth{Node: node}
 }
 
 func (p *prober) dropSources(node string) {
@@ -85,7 +85,7 @@ func (p *prober) dropSources(node string) {
 }
 
 // heads records an answer. It reports whether it is the first one from a silent source.
-func (p *prober) heads(tenant string, h *record.Heads) (recovered bool) {
+func (p *prober) heads(tenant string, h *control.Heads) (recovered bool) {
 	src := source{h.Node, tenant}
 	s := p.online[src]
 	if s == nil || h.DB != p.states[h.Node].DB {

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 var monitoredDB = record.DatabaseID("n1")
@@ -20,7 +21,7 @@ type monitorSim struct {
 	f        *Fold
 	reg      *prometheus.Registry
 	m        *monitor
-	statuses []record.Sync
+	statuses []control.Sync
 	answers  bool // the nodes answer probes
 }
 
@@ -54,15 +55,15 @@ func (s *monitorSim) receive(topic string, payload []byte) {
 	s.m.observe(batch, result)
 }
 
-func (s *monitorSim) announce(node string, shipSeq int64, change ...func(*record.Birth)) {
-	b := record.Birth{Node: node, Instance: "i", Epoch: 1, ShipSeq: shipSeq, Online: true, Tenants: []string{"acme"}, DB: monitoredDB}
+func (s *monitorSim) announce(node string, shipSeq int64, change ...func(*control.Birth)) {
+	b := control.Birth{Node: node, Instance: "i", Epoch: 1, ShipSeq: shipSeq, Online: true, Tenants: []string{"acme"}, DB: monitoredDB}
 	for _, c := range change {
 		c(&b)
 	}
 	s.receive(record.Topics{}.NodeState(node), b.Append(nil))
 }
 
-func goesOffline(b *record.Birth) { b.Online, b.Tenants = false, nil }
+func goesOffline(b *control.Birth) { b.Online, b.Tenants = false, nil }
 
 func justRecorded(r *record.Record) { r.Recorded = time.Now().UnixMicro() }
 
@@ -75,8 +76,8 @@ func (s *monitorSim) events(records ...record.Record) {
 
 // heads reports that run r1 of node n1 was shipped up to lsn in the shipments (after, seq].
 func (s *monitorSim) heads(after, seq, lsn int64, partial bool) {
-	h := record.Heads{Node: "n1", DB: monitoredDB, Epoch: 1, After: after, Seq: seq, Partial: partial,
-		Runs: []record.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1, Live: true, EventLSN: lsn}}}
+	h := control.Heads{Node: "n1", DB: monitoredDB, Epoch: 1, After: after, Seq: seq, Partial: partial,
+		Runs: []control.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1, Live: true, EventLSN: lsn}}}
 	s.receive(record.Topics{}.Heads("acme", record.Partition("acme", "r1")), h.Append(nil))
 }
 
@@ -88,7 +89,7 @@ func (s *monitorSim) tick(n int) {
 		}
 		var probed []string
 		err := s.m.tick(s.t.Context(), func(_ string, payload []byte) error {
-			m, err := record.ParseSync(payload)
+			m, err := control.ParseSync(payload)
 			if err != nil || len(payload) > record.MaxControlBytes || m.WantsHeads("n1") {
 				s.t.Errorf("status %s: %v", payload, err)
 			}
@@ -100,7 +101,7 @@ func (s *monitorSim) tick(n int) {
 		}
 		for _, node := range probed {
 			if s.answers {
-				s.receive(record.Topics{}.Heads("acme", 0), (&record.Heads{Node: node, DB: monitoredDB, Epoch: 1, Probe: true}).Append(nil))
+				s.receive(record.Topics{}.Heads("acme", 0), (&control.Heads{Node: node, DB: monitoredDB, Epoch: 1, Probe: true}).Append(nil))
 			}
 		}
 	}
@@ -248,9 +249,9 @@ func TestAcceptedSilenceLastsUntilTheNodeShips(t *testing.T) {
 
 func TestNodesThatCannotAnswerAreNotProbed(t *testing.T) {
 	s := newMonitorSim(t, SubscriberOptions{Tenant: "acme"})
-	s.announce("released", 5, func(b *record.Birth) { b.DB = "" })
-	s.announce("empty", 0, func(b *record.Birth) { b.Tenants = nil })
-	s.announce("foreign", 5, func(b *record.Birth) { b.Tenants = []string{"other"} })
+	s.announce("released", 5, func(b *control.Birth) { b.DB = "" })
+	s.announce("empty", 0, func(b *control.Birth) { b.Tenants = nil })
+	s.announce("foreign", 5, func(b *control.Birth) { b.Tenants = []string{"other"} })
 	s.announce("offline", 5)
 	s.announce("offline", 5, goesOffline)
 	s.tick(2 * silentAfter)
@@ -388,9 +389,9 @@ func TestFoldConfirmsOnlyWhatItHolds(t *testing.T) {
 	s.heads(10, 20, 4, false)
 	s.expectConfirmed(10)
 	s.restart(SubscriberOptions{})
-	s.expectConfirmed(record.Unchanged)
+	s.expectConfirmed(control.Unchanged)
 	s.events(ev("A", 3, 2), mark(ev("A", 4, 3), record.Undelivered))
-	s.expectConfirmed(record.Unchanged)
+	s.expectConfirmed(control.Unchanged)
 	s.events(ev("A", 4, 3))
 	s.expectConfirmed(20)
 
@@ -399,6 +400,6 @@ func TestFoldConfirmsOnlyWhatItHolds(t *testing.T) {
 	s.heads(30, 40, 4, false)
 	s.expectConfirmed(40)
 
-	s.announce("n1", 40, func(b *record.Birth) { b.Epoch, b.BackupEpoch = 2, 1 })
+	s.announce("n1", 40, func(b *control.Birth) { b.Epoch, b.BackupEpoch = 2, 1 })
 	s.expectConfirmed(0)
 }

@@ -7,6 +7,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -77,7 +78,7 @@ func firstNode(t *testing.T, f *Fold) NodeInfo {
 }
 
 func stateOf(db string, online bool, shipSeq int64) Arrived {
-	return birthMessage(record.Birth{Node: "n1", DB: db, Epoch: 1, Online: online, ShipSeq: shipSeq})
+	return birthMessage(control.Birth{Node: "n1", DB: db, Epoch: 1, Online: online, ShipSeq: shipSeq})
 }
 
 func asRetained(a Arrived) Arrived {
@@ -135,7 +136,7 @@ func TestShipmentsAreUnconfirmedUntilHeadsCoverThem(t *testing.T) {
 	s := newPresenceSim(t)
 	s.receive(10, stateOf(monitoredDB, true, 7))
 	s.expect(1, "online/online seen=10 delay=<nil> unconfirmed=7")
-	s.receive(20, headsMessage("r1", record.Heads{Node: "n1", DB: monitoredDB, Epoch: 1, After: 2, Seq: 5}), stateOf("0123456789ab", false, 99))
+	s.receive(20, headsMessage("r1", control.Heads{Node: "n1", DB: monitoredDB, Epoch: 1, After: 2, Seq: 5}), stateOf("0123456789ab", false, 99))
 	s.expect(presenceInterval, "online/online seen=20 delay=<nil> unconfirmed=2")
 	s.restart()
 	s.recorder.setConnected(true)
@@ -171,7 +172,7 @@ func TestSubscriberRecordsPresence(t *testing.T) {
 	}
 	defer node.Close()
 	announce := func() {
-		birth := record.Birth{Node: "n1", Instance: "i", Epoch: 1, Online: true}
+		birth := control.Birth{Node: "n1", Instance: "i", Epoch: 1, Online: true}
 		testkit.Receive(t, "the PUBACK", node.Publish(record.Topics{}.NodeState("n1"), true, birth.Append(nil)).Done())
 	}
 	announce()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 func ofType(name string) func(*record.Record) { return func(r *record.Record) { r.Type = name } }
@@ -82,8 +83,8 @@ func TestRunThatARestoreDiscardedIsNotListedAsLive(t *testing.T) {
 		message Arrived
 		want    string
 	}{
-		{birthMessage(record.Birth{Node: "n1", DB: monitoredDB, Epoch: 2, BackupEpoch: 1, Online: true}), "r1 undecided 1@1 false 0"},
-		{headsMessage("r1", record.Heads{Node: "n1", DB: monitoredDB, Epoch: 2, Seq: 1}), "r1 discarded 0@0 false 0"},
+		{birthMessage(control.Birth{Node: "n1", DB: monitoredDB, Epoch: 2, BackupEpoch: 1, Online: true}), "r1 undecided 1@1 false 0"},
+		{headsMessage("r1", control.Heads{Node: "n1", DB: monitoredDB, Epoch: 2, Seq: 1}), "r1 discarded 0@0 false 0"},
 	} {
 		applyMessages(t, f, step.message)
 		if got := listRuns(t, f, RunFilter{}, 100, runSummary); got != step.want {

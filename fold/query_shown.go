@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"postrider/internal/rawjson"
 	"postrider/internal/record"
 )
 
@@ -85,10 +86,10 @@ func (s *Shown) WriteJSON(w io.Writer) error {
 	return err
 }
 
-// appendString is record.AppendPrintableJSON for a string, with a fast path for one that needs no escapes.
+// appendString is rawjson.AppendPrintable for a string, with a fast path for one that needs no escapes.
 func appendString(dst []byte, s string) []byte {
 	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
 		return append(append(append(dst, '"'), s...), '"')
 	}
-	return record.AppendPrintableJSON(dst, s)
+	return rawjson.AppendPrintable(dst, s)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
@@ -193,7 +194,7 @@ func (r *requester) step(ctx context.Context, ticked bool) error {
 	return err
 }
 
-func (r *requester) send(tenant string, part int, m record.Sync) error {
+func (r *requester) send(tenant string, part int, m control.Sync) error {
 	m.Fold, m.Topics = r.s.fold.name, r.s.readsTopics()
 	for _, p := range m.Split(tenant, part) {
 		if err := r.publish(r.s.o.Topics.Sync(tenant, part), p.Append(nil)); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
@@ -31,7 +32,7 @@ func (s *Subscriber) requestBirths(ctx context.Context, conn *mqtt.Subscriber) e
 	if tenant == "" {
 		tenant = record.DefaultTenant
 	}
-	m := record.Sync{Fold: s.fold.name, Topics: s.readsTopics()}
+	m := control.Sync{Fold: s.fold.name, Topics: s.readsTopics()}
 	if err := conn.PublishQoS0(s.o.Topics.Sync(tenant, part), m.AnnounceOnly(tenant, part).Append(nil)); err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func (s *Subscriber) requestBirths(ctx context.Context, conn *mqtt.Subscriber) e
 	if known || s.o.Tenant != "" || s.presence.hasTenant(tenant) {
 		return nil
 	}
-	m.Nodes = &record.NameSpan{} // empty, so that current nodes ignore the request
+	m.Nodes = &control.NameSpan{} // empty, so that current nodes ignore the request
 	for _, part := range s.o.Partitions {
 		if err := conn.PublishQoS0(s.o.Topics.Sync(tenant, part), m.Append(nil)); err != nil {
 			return err

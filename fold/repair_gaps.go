@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -19,7 +19,7 @@ type missingRange struct {
 	tenant string
 	branch int64 // row id
 	latest int64 // the latest epoch of the branch's database
-	record.Range
+	control.Range
 
 	// hasMark means that a mark is stored for the range's only event. runID is set only in that case.
 	hasMark bool
@@ -82,7 +82,7 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 		add := func(confirm bool) func(segment, int64, int64) {
 			return func(p segment, from, to int64) {
 				list = append(list, missingRange{tenant: d.tenant, branch: p.branch, latest: l.latest,
-					Range: record.Range{Node: d.node, DB: databaseID(l.owner), Run: d.name, Branch: p.ulid, From: from, To: to, Confirm: confirm}})
+					Range: control.Range{Node: d.node, DB: databaseID(l.owner), Run: d.name, Branch: p.ulid, From: from, To: to, Confirm: confirm}})
 			}
 		}
 		if !l.known {

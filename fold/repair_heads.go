@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // after a repair. A node replies with one page, and the fold requests the next when it has stored that one, so that heads
 // do not pile up at the broker.
 //
-// A full round sends the cursors of each partition. Most rounds instead send one check for each tenant (record.Sync.Check),
+// A full round sends the cursors of each partition. Most rounds instead send one check for each tenant (control.Sync.Check),
 // whose size does not depend on the number of nodes.
 type headsRequester struct {
 	*requester
@@ -56,10 +56,10 @@ type listingKey struct {
 
 // listing is a node's reply that the fold has not stored completely.
 type listing struct {
-	asked      record.Cursor // the fold's cursor when it last made progress
-	incomplete bool          // the last message showed that heads are outstanding; otherwise that is only possible
-	paged      bool          // the node is a current version
-	retryAt    int           // tick
+	asked      control.Cursor // the fold's cursor when it last made progress
+	incomplete bool           // the last message showed that heads are outstanding; otherwise that is only possible
+	paged      bool           // the node is a current version
+	retryAt    int            // tick
 	retries    int
 }
 
@@ -69,7 +69,7 @@ func newHeadsRequester(r *requester) headsRequester {
 }
 
 func (r *headsRequester) observe(ctx context.Context, o observations) (err error) {
-	last := map[listingKey]*record.Heads{}
+	last := map[listingKey]*control.Heads{}
 	for _, c := range o.controls {
 		switch {
 		case c.heads != nil && !c.heads.Probe:
@@ -90,7 +90,7 @@ func (r *headsRequester) observe(ctx context.Context, o observations) (err error
 	return err
 }
 
-func (r *headsRequester) observeBirth(b *record.Birth) {
+func (r *headsRequester) observeBirth(b *control.Birth) {
 	if !b.Online || b.DB != "" {
 		maps.DeleteFunc(r.earlier, func(src source, _ bool) bool { return src.node == b.Node })
 	}
@@ -115,7 +115,7 @@ func (r *headsRequester) observeBirth(b *record.Birth) {
 
 // observeHeads requests the page after h, and schedules a retry in case part of a reply is lost. Every fold receives every
 // reply, so a page is requested only once for each position of the cursor.
-func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *record.Heads) error {
+func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *control.Heads) error {
 	cursor, err := r.s.fold.readCursor(ctx, key)
 	if err != nil {
 		return err
@@ -137,10 +137,10 @@ func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *re
 	return nil
 }
 
-func (r *headsRequester) askNode(key listingKey, cursor record.Cursor) error {
-	m := record.Sync{Nodes: record.OnlyName(key.node), Paged: true}
+func (r *headsRequester) askNode(key listingKey, cursor control.Cursor) error {
+	m := control.Sync{Nodes: control.OnlyName(key.node), Paged: true}
 	if cursor.Node != "" {
-		m.After = []record.Cursor{cursor}
+		m.After = []control.Cursor{cursor}
 	}
 	return r.send(key.tenant, key.part, m)
 }
@@ -193,7 +193,7 @@ func (r *headsRequester) awaitUndecided(ctx context.Context) error {
 			return err
 		}
 		if cursor.Node == "" { // a cursor from an earlier epoch makes the node reply even if it has no runs left in the tenant
-			cursor = record.Cursor{Node: key.node, DB: state.DB, Epoch: max(state.Epoch-1, 0)}
+			cursor = control.Cursor{Node: key.node, DB: state.DB, Epoch: max(state.Epoch-1, 0)}
 		}
 		r.listings[key] = &listing{asked: cursor, incomplete: true, paged: state.DB != "", retryAt: r.tick}
 	}
@@ -282,7 +282,7 @@ func (r *headsRequester) cover(tenant string) {
 func (r *headsRequester) sendQueued(ctx context.Context) error {
 	checks := min(len(r.checks), headsPerPulse)
 	for range checks {
-		if err := r.send(r.checks[0], r.s.o.Partitions[0], record.Sync{Check: uint16(newScope("", r.s.o.Partitions).parts)}); err != nil {
+		if err := r.send(r.checks[0], r.s.o.Partitions[0], control.Sync{Check: uint16(newScope("", r.s.o.Partitions).parts)}); err != nil {
 			return err
 		}
 		r.checks = r.checks[1:]
@@ -294,12 +294,12 @@ func (r *headsRequester) sendQueued(ctx context.Context) error {
 			return err
 		}
 		// If the cursors of earlier versions do not all fit, the last are left out. Nodes that are offline will not reply.
-		offline := func(c record.Cursor) int {
+		offline := func(c control.Cursor) int {
 			state, known := r.s.presence.get(c.Node)
 			return int(bit(known && !state.Online))
 		}
-		slices.SortStableFunc(cursors, func(a, b record.Cursor) int { return offline(a) - offline(b) })
-		if err := r.send(p.tenant, p.part, record.Sync{After: cursors, Paged: true}); err != nil {
+		slices.SortStableFunc(cursors, func(a, b control.Cursor) int { return offline(a) - offline(b) })
+		if err := r.send(p.tenant, p.part, control.Sync{After: cursors, Paged: true}); err != nil {
 			return err
 		}
 		r.queue = r.queue[1:]

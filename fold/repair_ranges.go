@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 const (
@@ -225,7 +226,7 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 			room -= n.load
 		}
 	}
-	requests := map[partition][]record.Range{}
+	requests := map[partition][]control.Range{}
 	for _, n := range r.nodes {
 		if n.load > int(n.window)*3/4 { // wait for enough room to fill some messages
 			continue
@@ -253,7 +254,7 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 		}
 	}
 	for p, ranges := range requests {
-		err = errors.Join(err, r.send(p.tenant, p.part, record.Sync{Ranges: ranges}))
+		err = errors.Join(err, r.send(p.tenant, p.part, control.Sync{Ranges: ranges}))
 	}
 	return err
 }

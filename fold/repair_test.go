@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/testkit"
 )
 
@@ -44,7 +45,7 @@ type repairSim struct {
 	r   *requester
 	log testkit.Log
 
-	heads   [record.Partitions][]record.Head
+	heads   [record.Partitions][]control.Head
 	shipped int64
 	queue   []Arrived           // at the broker
 	drop    func(*Arrived) bool // nil: the broker drops nothing
@@ -66,7 +67,7 @@ func newRepairSim(t *testing.T) *repairSim {
 }
 
 func (m *repairSim) announce(online bool) {
-	b := record.Birth{Node: "n", Instance: "i", Epoch: 1, Online: online, Tenants: []string{simTenant}, DB: simDB}
+	b := control.Birth{Node: "n", Instance: "i", Epoch: 1, Online: online, Tenants: []string{simTenant}, DB: simDB}
 	m.send(record.Topics{}.NodeState("n"), b.Append(nil))
 	m.r.s.presence.update(&b)
 }
@@ -75,7 +76,7 @@ func (m *repairSim) announce(online bool) {
 func (m *repairSim) ship(runs int, events int64) {
 	for range runs {
 		m.shipped++
-		h := record.Head{Run: fmt.Sprint("r", m.shipped), Branch: fmt.Sprintf("%026d", m.shipped), Gen: 1, Epoch: 1, Live: true, EventLSN: events, ShipSeq: m.shipped}
+		h := control.Head{Run: fmt.Sprint("r", m.shipped), Branch: fmt.Sprintf("%026d", m.shipped), Gen: 1, Epoch: 1, Live: true, EventLSN: events, ShipSeq: m.shipped}
 		part := record.Partition(simTenant, h.Run)
 		m.heads[part] = append(m.heads[part], h)
 	}
@@ -96,17 +97,17 @@ func (m *repairSim) send(topic string, payload []byte) {
 func (m *repairSim) serve(topic string, payload []byte) error {
 	topics := record.Topics{}
 	where, _ := topics.Parse(topic)
-	q, err := record.ParseSync(payload)
+	q, err := control.ParseSync(payload)
 	if err != nil || len(payload) > record.MaxControlBytes {
 		m.t.Fatalf("request of %d bytes: %v", len(payload), err)
 	}
 	if q.WantsHeads("n") {
 		m.headsRequests++
-		h := record.Heads{Node: "n", Epoch: 1, Seq: m.shipped, DB: simDB}
+		h := control.Heads{Node: "n", Epoch: 1, Seq: m.shipped, DB: simDB}
 		for _, c := range q.After {
 			h.After = c.Seq
 		}
-		h.Runs = slices.DeleteFunc(slices.Clone(m.heads[where.Part]), func(b record.Head) bool { return b.ShipSeq <= h.After })
+		h.Runs = slices.DeleteFunc(slices.Clone(m.heads[where.Part]), func(b control.Head) bool { return b.ShipSeq <= h.After })
 		if h.More = len(h.Runs) > simPage; h.More {
 			h.Runs, h.Seq = h.Runs[:simPage], h.Runs[simPage-1].ShipSeq
 		}
@@ -128,7 +129,7 @@ func (m *repairSim) serve(topic string, payload []byte) error {
 			}
 			m.send(topic, e.AppendCloudEvent(nil))
 		}
-		m.send(topic, (&record.Answered{Branch: g.Branch, From: g.From, To: g.To}).Append(nil))
+		m.send(topic, (&control.Answered{Branch: g.Branch, From: g.From, To: g.To}).Append(nil))
 	}
 	return nil
 }
@@ -339,19 +340,19 @@ func TestRestoreTriggersAHeadsRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var cursors []record.Cursor
+	var cursors []control.Cursor
 	r := newRequester(s, func(topic string, payload []byte) error {
-		q, err := record.ParseSync(payload)
+		q, err := control.ParseSync(payload)
 		if topic == s.o.Topics.Sync("acme", record.Partition("acme", "r1")) {
 			cursors = append(cursors, q.After...)
 		}
 		return err
 	})
 	apply(t, f, ev("A", 1, 0, db("a")))
-	birth := record.Birth{Node: "n1", DB: strings.Repeat("a", 12), Epoch: 2, BackupEpoch: 1, Online: true}
+	birth := control.Birth{Node: "n1", DB: strings.Repeat("a", 12), Epoch: 2, BackupEpoch: 1, Online: true}
 	applyMessages(t, f, birthMessage(birth))
 	s.presence.update(&birth)
-	if err := r.step(t.Context(), true); err != nil || !slices.Equal(cursors, []record.Cursor{{Node: "n1", DB: birth.DB, Epoch: 1}}) {
+	if err := r.step(t.Context(), true); err != nil || !slices.Equal(cursors, []control.Cursor{{Node: "n1", DB: birth.DB, Epoch: 1}}) {
 		t.Fatalf("the fold asked with the cursors %+v: %v", cursors, err)
 	}
 	applyMessages(t, f, restoredHeads(false))

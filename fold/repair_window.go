@@ -3,7 +3,7 @@ package fold
 import (
 	"slices"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // A broker drops messages when too many are queued for a client; Mosquitto and others allow 1,000. The fold therefore limits
@@ -83,7 +83,7 @@ func (n *nodeQueue) take(room, tick int, traffic int64) (q request, ok bool) {
 }
 
 // answer removes the request that a reply ends.
-func (n *nodeQueue) answer(a *record.Answered) (q request, ok bool) {
+func (n *nodeQueue) answer(a *control.Answered) (q request, ok bool) {
 	i := slices.IndexFunc(n.inFlight, func(q request) bool { return q.To == a.To && q.Branch == a.Branch })
 	if i < 0 {
 		return request{}, false
@@ -104,7 +104,7 @@ func (n *nodeQueue) answer(a *record.Answered) (q request, ok bool) {
 }
 
 // skipHole keeps a long range from being requested piece by piece where the node has deleted it.
-func (n *nodeQueue) skipHole(h *record.Hole) {
+func (n *nodeQueue) skipHole(h *control.Hole) {
 	for i := range n.wanted {
 		if w := &n.wanted[i]; w.Branch == h.Branch && w.From >= h.From && w.From <= h.To {
 			w.From = min(h.To, w.To)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -35,7 +36,7 @@ func (r *settledRun) keepExpired(ctx context.Context, tx *sqlite.Tx, listing *he
 
 // markGone notes when the fold learned that the node no longer has some branches. It ignores heads from before a restore,
 // which may have brought those branches back.
-func markGone(ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic, h *record.Heads) error {
+func markGone(ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic, h *control.Heads) error {
 	if h.Gone == nil || h.DB == "" {
 		return nil
 	}

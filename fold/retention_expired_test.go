@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -41,7 +42,7 @@ func TestUpgradeShowsExpiredRunsAgain(t *testing.T) {
 	f := openAt(t, path, Options{})
 	defer f.Close()
 	for part := range record.Partitions {
-		h := record.Heads{Node: "n1", Epoch: 2, Seq: 1, DB: record.DatabaseID("n1"), Expired: expired}
+		h := control.Heads{Node: "n1", Epoch: 2, Seq: 1, DB: record.DatabaseID("n1"), Expired: expired}
 		if _, err := f.Apply(t.Context(), []Arrived{Arrive(record.Topics{}, fmt.Sprintf("postrider/v1/acme/heads/%d/n1", part), h.Append(nil))}); err != nil {
 			t.Fatal(err)
 		}

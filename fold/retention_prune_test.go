@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -59,7 +60,7 @@ func TestPrunedEventsAreNeitherRequestedNorCountedAgain(t *testing.T) {
 	requests := func(shipped int64) (ranges [][2]int64) {
 		head := rootHead("A")
 		head.EventLSN = shipped
-		applyMessages(t, f, headsMessage("r1", record.Heads{Node: "n1", Epoch: 1, Seq: shipped, Runs: []record.Head{head}}))
+		applyMessages(t, f, headsMessage("r1", control.Heads{Node: "n1", Epoch: 1, Seq: shipped, Runs: []control.Head{head}}))
 		missing, err := f.scanGaps(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -95,7 +96,7 @@ func TestPrunedEventsAreNeitherRequestedNorCountedAgain(t *testing.T) {
 func TestRetentionKeepsWhatIsUnsettled(t *testing.T) {
 	t.Parallel()
 	f, consumer := openNew(t, Options{}), newReplica()
-	applyMessages(t, f, holeMessage("r1", record.Hole{Branch: ulid("A"), Gen: 1, Epoch: 1, From: 5, To: 5}))
+	applyMessages(t, f, holeMessage("r1", control.Hole{Branch: ulid("A"), Gen: 1, Epoch: 1, From: 5, To: 5}))
 	apply(t, f, ev("A", 1, 0), mark(ev("A", 2, 1), "poison"), ev("A", 3, 2), conflicting(ev("A", 3, 2)), ev("A", 4, 3), ev("A", 6, 5), ev("A", 8, 7))
 	consumer.follow(t, f, 10)
 	prune(t, f)

@@ -26,7 +26,7 @@ func headsAlternatives(o SubscriberOptions) (either [2][]string) {
 	return either
 }
 
-// readsTopics returns the value of record.Sync.Topics for this fold.
+// readsTopics returns the value of control.Sync.Topics for this fold.
 func (s *Subscriber) readsTopics() string {
 	if s.o.Topics.NoLegacy {
 		return record.ReadsNamed

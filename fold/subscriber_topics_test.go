@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // The session may still have every filter of an earlier version that consumed all partitions.
@@ -38,7 +39,7 @@ func TestWhichHeadsAFoldAccepts(t *testing.T) {
 		t.Fatal(err)
 	}
 	filter, legacy := messageFilter{s: s}, s.o.Topics.Heads("t", 3)
-	heads := (&record.Heads{Node: "n", Epoch: 1}).Append(nil)
+	heads := (&control.Heads{Node: "n", Epoch: 1}).Append(nil)
 	expect := func(why, topic string, payload []byte, want string) {
 		t.Helper()
 		a, got := Arrive(s.o.Topics, topic, payload), accepted
@@ -51,7 +52,7 @@ func TestWhichHeadsAFoldAccepts(t *testing.T) {
 			t.Errorf("%s: %s, want %s", why, got, want)
 		}
 	}
-	birth := record.Birth{Node: "n", Instance: "i", Epoch: 1, Online: true, DB: record.DatabaseID("n")}
+	birth := control.Birth{Node: "n", Instance: "i", Epoch: 1, Online: true, DB: record.DatabaseID("n")}
 	s.presence.update(&birth)
 	expect("another writer", record.Named(legacy, "other"), heads, malformed)
 	expect("another partition", record.Named(s.o.Topics.Heads("t", 4), "n"), heads, dropped)

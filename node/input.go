@@ -10,6 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 )
 
@@ -109,7 +110,7 @@ func needsOperator(in *query.InputInfo) bool {
 }
 
 // receive stores inputs from the broker. The relay is built before the executor, so it cannot take the executor's method.
-func (n *Node) receive(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+func (n *Node) receive(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 	return n.executor.Receive(ctx, in)
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // No time passes in the bubble, so the executor never polls.
@@ -32,7 +32,7 @@ func TestInputsWakeTheExecutor(t *testing.T) {
 		stepped("go", err)
 		_, err = httpIngress{n}.Submit(t.Context(), executor.Input{Tenant: "default", Agent: "a", Run: "http", Type: "t", Data: []byte("1")})
 		stepped("http", err)
-		_, err = n.receive(t.Context(), []record.Inbound{{Tenant: "default", Agent: "a", Run: "mqtt", Type: "t", Data: []byte("1")}})
+		_, err = n.receive(t.Context(), []ingress.Inbound{{Tenant: "default", Agent: "a", Run: "mqtt", Type: "t", Data: []byte("1")}})
 		stepped("mqtt", err)
 	})
 }

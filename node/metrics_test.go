@@ -22,6 +22,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 	"postrider/relay"
@@ -89,7 +90,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 	node.MustRegister(outbox.NewFoldTracker(box, slog.New(slog.DiscardHandler)))
 	dial := func(context.Context) (relay.Conn, error) { panic("nobody runs this relay") }
 	relay.New(box, record.Topics{}, dial, relay.Options{Metrics: node})
-	relay.NewReceiver(box, &record.Ingress{}, mqtt.Options{}, nil, relay.ReceiverOptions{Metrics: node})
+	relay.NewReceiver(box, &ingress.Ingress{}, mqtt.Options{}, nil, relay.ReceiverOptions{Metrics: node})
 
 	other := &registry{prometheus.NewRegistry(), node.metrics} // another process
 	f, err := fold.Open(t.Context(), filepath.Join(dir, "f.db"), fold.Options{Metrics: other, Store: sqlite.Options{Create: true, Metrics: other}})

@@ -8,6 +8,7 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // Options configure a node. Agents is required, and so is Name when the database is created.
@@ -170,10 +171,10 @@ func (o *Options) executorOptions() executor.Options {
 }
 
 // ingress describes the topics on which the named node receives inputs.
-func (o *Options) ingress(node string) *record.Ingress {
-	in := &record.Ingress{Topics: o.topics(), Node: node, Public: o.Messaging.Public}
+func (o *Options) ingress(node string) *ingress.Ingress {
+	in := &ingress.Ingress{Topics: o.topics(), Node: node, Public: o.Messaging.Public}
 	for _, s := range o.Messaging.Subscriptions {
-		in.Rules = append(in.Rules, record.Rule(s))
+		in.Rules = append(in.Rules, ingress.Rule(s))
 	}
 	return in
 }

@@ -11,6 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -67,7 +68,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 // registered its agents, inputs stay at the broker, because each would become a dead letter.
 func receiveOnceRegistered(store *Store) relay.Receive {
 	registered := false // the relay calls from one goroutine
-	return func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+	return func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 		if !registered {
 			if err := executor.Registered(ctx, store); err != nil {
 				return nil, err

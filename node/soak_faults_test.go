@@ -24,6 +24,8 @@ import (
 	"postrider/fold"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -85,7 +87,7 @@ func startSoak(t *testing.T) *soak {
 	must(t, err)
 	folds := outbox.NewFoldTracker(outbox.New(s.store, id.Name), o.Logger)
 	var e *executor.Executor
-	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+	receive := func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 		defer e.Wake()
 		return executor.Receive(ctx, s.store, in)
 	}
@@ -155,12 +157,12 @@ func (s *soak) send(messages int) {
 // syncHeads requests the heads that the fold would otherwise get within a minute, and waits for them.
 func (s *soak) syncHeads() {
 	for part := range record.Partitions {
-		var c record.Cursor
+		var c control.Cursor
 		err := s.fold.Reader().QueryRowContext(s.t.Context(), "SELECT coalesce(max(epoch), 0), coalesce(seq, 0), coalesce(db, '') FROM cursor WHERE part = ?", part).
 			Scan(&c.Epoch, &c.Seq, &c.DB)
 		must(s.t, err)
 		c.Node = "n1"
-		m := record.Sync{Fold: s.fold.Name(), After: []record.Cursor{c}, Paged: true, Topics: record.ReadsBoth}
+		m := control.Sync{Fold: s.fold.Name(), After: []control.Cursor{c}, Paged: true, Topics: record.ReadsBoth}
 		s.publisher.Publish(record.Topics{}.Sync(record.DefaultTenant, part), false, m.Append(nil))
 	}
 	s.await(s.fold.Reader(), "the fold has all heads", "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE heads_seq IS NULL)")

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // A fast receiver's receipt can arrive before the relay has stored the command's PUBACK.
@@ -30,7 +31,7 @@ func TestReceiptThatOvertakesThePubackCounts(t *testing.T) {
 			if _, err := b.Receipted(t.Context(), &record.Receipt{From: c.from, Epoch: 7, Items: []record.ReceiptItem{item}}); err != nil {
 				t.Fatal(err)
 			}
-			if _, _, err := b.ReceiverAnnounced(t.Context(), &record.Birth{Node: "n2", Epoch: c.announced, Online: true}); err != nil {
+			if _, _, err := b.ReceiverAnnounced(t.Context(), &control.Birth{Node: "n2", Epoch: c.announced, Online: true}); err != nil {
 				t.Fatal(err)
 			}
 			b.add(root, command("r")) // it did not exist yet, so the receipt cannot cover it

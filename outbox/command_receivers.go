@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -45,7 +45,7 @@ func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
 // instance proves a restore, because a new database gets a new instance.
 //
 // again is the number of commands scheduled. doubtful counts the receipts from earlier epochs whose database stays unknown.
-func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *record.Birth) (again, doubtful int64, err error) {
+func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *control.Birth) (again, doubtful int64, err error) {
 	o.early.forgetBefore(b.Node, b.Epoch)
 	var affected bool
 	err = o.store.Get(ctx, `SELECT EXISTS (SELECT 1 FROM receipt WHERE receiver = ?1 AND epoch <= ?2
@@ -68,7 +68,7 @@ func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *record.Birth) (again,
 	return again, doubtful, nil
 }
 
-func identifyReceipts(ctx context.Context, tx *sqlite.Tx, b *record.Birth) (err error) {
+func identifyReceipts(ctx context.Context, tx *sqlite.Tx, b *control.Birth) (err error) {
 	if b.DB == "" {
 		_, _, err = tx.Exec(ctx, "UPDATE receipt SET instance = ? WHERE receiver = ? AND epoch = ? AND db = '' AND instance = ''", b.Instance, b.Node, b.Epoch)
 	} else {

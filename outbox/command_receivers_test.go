@@ -5,34 +5,35 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 func TestCommandsAreRepeatedOnlyAfterARestoreOfTheirReceiver(t *testing.T) {
 	t.Parallel()
 	a, other := record.DatabaseID("a"), record.DatabaseID("other")
-	state := func(db, instance string, epoch, backup int64) record.Birth {
-		return record.Birth{Node: "n2", DB: db, Instance: instance, Epoch: epoch, BackupEpoch: backup, Online: true}
+	state := func(db, instance string, epoch, backup int64) control.Birth {
+		return control.Birth{Node: "n2", DB: db, Instance: instance, Epoch: epoch, BackupEpoch: backup, Online: true}
 	}
 	for name, c := range map[string]struct {
 		db, instance    string // of the receipt, which is from epoch 7
-		states          []record.Birth
+		states          []control.Birth
 		again, doubtful int64 // after the last state
 	}{
-		"same epoch":                     {a, "", []record.Birth{state(a, "i", 7, 0)}, 0, 0},
-		"restored on another machine":    {a, "", []record.Birth{state(a, "j", 9, 5)}, 1, 0},
-		"restored, but offline":          {a, "", []record.Birth{{Node: "n2", DB: a, Instance: "j", Epoch: 9, BackupEpoch: 5}}, 0, 0},
-		"new database":                   {a, "", []record.Birth{state(other, "j", 9, 0)}, 0, 0},
-		"new database, restored":         {a, "", []record.Birth{state(other, "j", 9, 7)}, 0, 0},
-		"new database, then the restore": {a, "", []record.Birth{state(other, "j", 10, 0), state(a, "i", 9, 7)}, 1, 0},
-		"new database, released":         {a, "", []record.Birth{state("", "j", 9, 0)}, 0, 0},
-		"upgraded, then restored":        {"", "", []record.Birth{state(a, "i", 7, 0), state(a, "j", 9, 5)}, 1, 0},
-		"upgraded by the restore":        {"", "", []record.Birth{state(a, "j", 9, 7)}, 1, 0},
-		"upgraded, same instance":        {"", "i", []record.Birth{state(a, "i", 9, 5)}, 1, 0},
-		"released, then a new database":  {"", "i", []record.Birth{state(other, "j", 9, 0)}, 0, 1},
-		"released, restored":             {"", "i", []record.Birth{state("", "i", 9, 0)}, 1, 0},
-		"released, instance learned":     {"", "", []record.Birth{state("", "i", 7, 0), state("", "i", 9, 0)}, 1, 0},
-		"released, another instance":     {"", "i", []record.Birth{state("", "j", 9, 0)}, 0, 1},
-		"released, no evidence":          {"", "", []record.Birth{state("", "i", 9, 0)}, 0, 1},
+		"same epoch":                     {a, "", []control.Birth{state(a, "i", 7, 0)}, 0, 0},
+		"restored on another machine":    {a, "", []control.Birth{state(a, "j", 9, 5)}, 1, 0},
+		"restored, but offline":          {a, "", []control.Birth{{Node: "n2", DB: a, Instance: "j", Epoch: 9, BackupEpoch: 5}}, 0, 0},
+		"new database":                   {a, "", []control.Birth{state(other, "j", 9, 0)}, 0, 0},
+		"new database, restored":         {a, "", []control.Birth{state(other, "j", 9, 7)}, 0, 0},
+		"new database, then the restore": {a, "", []control.Birth{state(other, "j", 10, 0), state(a, "i", 9, 7)}, 1, 0},
+		"new database, released":         {a, "", []control.Birth{state("", "j", 9, 0)}, 0, 0},
+		"upgraded, then restored":        {"", "", []control.Birth{state(a, "i", 7, 0), state(a, "j", 9, 5)}, 1, 0},
+		"upgraded by the restore":        {"", "", []control.Birth{state(a, "j", 9, 7)}, 1, 0},
+		"upgraded, same instance":        {"", "i", []control.Birth{state(a, "i", 9, 5)}, 1, 0},
+		"released, then a new database":  {"", "i", []control.Birth{state(other, "j", 9, 0)}, 0, 1},
+		"released, restored":             {"", "i", []control.Birth{state("", "i", 9, 0)}, 1, 0},
+		"released, instance learned":     {"", "", []control.Birth{state("", "i", 7, 0), state("", "i", 9, 0)}, 1, 0},
+		"released, another instance":     {"", "i", []control.Birth{state("", "j", 9, 0)}, 0, 1},
+		"released, no evidence":          {"", "", []control.Birth{state("", "i", 9, 0)}, 0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -182,7 +183,7 @@ func TestChangedRecordIsSentOnNoPath(t *testing.T) {
 	if n := b.queryInt("SELECT count(*) FROM unreceipted WHERE lsn = 2 AND next_us > ?", b.store.SteadyUS()); n != 1 {
 		t.Error("the changed command was not postponed")
 	}
-	a, err := b.Answer(ctx, "t", record.Range{Run: "r0", Branch: fmt.Sprintf("01J%023d", 1), From: 1, To: 3})
+	a, err := b.Answer(ctx, "t", control.Range{Run: "r0", Branch: fmt.Sprintf("01J%023d", 1), From: 1, To: 3})
 	if err != nil || len(a.Events) != 2 || a.Events[0].LSN != 1 || a.Events[1].LSN != 3 || a.Complete {
 		t.Errorf("Answer: %+v, error %v; want events 1 and 3, and not complete", a, err)
 	}
@@ -246,7 +247,7 @@ func TestDamagedPageHoldsOnlyItsBranches(t *testing.T) {
 				t.Errorf("Stats: %+v, error %v", s, err)
 			}
 			for _, run := range held {
-				if _, _, err := b.Heads(ctx, "t", record.Partition("t", run), record.Cursor{}); err != nil {
+				if _, _, err := b.Heads(ctx, "t", record.Partition("t", run), control.Cursor{}); err != nil {
 					t.Errorf("Heads: %v", err)
 				}
 			}

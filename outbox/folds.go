@@ -8,6 +8,7 @@ import (
 	"log/slog"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -21,7 +22,7 @@ func (o *Outbox) Folds(ctx context.Context) ([]FoldStatus, error) {
 
 // ConfirmedCursors returns, for each partition of a tenant, the position up to which a fold has confirmed the node's shipments,
 // as stored. It is the start of the current epoch if the fold is unknown or has confirmed nothing.
-func (o *Outbox) ConfirmedCursors(ctx context.Context, fold, tenant string) (cursors [record.Partitions]record.Cursor, err error) {
+func (o *Outbox) ConfirmedCursors(ctx context.Context, fold, tenant string) (cursors [record.Partitions]control.Cursor, err error) {
 	db, err := o.DB(ctx)
 	if err != nil {
 		return cursors, err
@@ -38,7 +39,7 @@ func (o *Outbox) ConfirmedCursors(ctx context.Context, fold, tenant string) (cur
 		return cursors, fmt.Errorf("read the confirmations of fold %s: %w", fold, err)
 	}
 	for part, seq := range seqs {
-		cursors[part] = record.Cursor{Node: o.node, DB: db, Epoch: epoch, Seq: seq}
+		cursors[part] = control.Cursor{Node: o.node, DB: db, Epoch: epoch, Seq: seq}
 	}
 	return cursors, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 const (
@@ -50,11 +51,11 @@ type knownFold struct {
 type foldMessage struct {
 	fold, tenant string
 	part         int
-	consumes     *record.Scope     // nil in a request for heads
-	confirmed    *record.Confirmed // nil if there is none for this node
+	consumes     *control.Scope     // nil in a request for heads
+	confirmed    *control.Confirmed // nil if there is none for this node
 	// cursorsConfirm is set in the requests of earlier versions, whose cursors are the best confirmation available.
 	cursorsConfirm bool
-	cursors        []record.Cursor
+	cursors        []control.Cursor
 }
 
 // shipState is the node's side of the comparison with a fold.
@@ -97,7 +98,7 @@ func (f *knownFold) apply(m *foldMessage, s *shipState) {
 	f.setScope(map[string]uint16{m.consumes.Tenant: parts}, true)
 	if c := m.confirmed; c != nil {
 		for i, seq := range c.Seqs {
-			if seq != record.Unchanged {
+			if seq != control.Unchanged {
 				f.confirm(m.tenant, m.consumes.Parts[i], s.position(c.DB, c.Epoch, seq))
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -24,7 +25,7 @@ type foldsFixture struct {
 	logged  testkit.Log
 	tracker *FoldTracker
 	parts   map[string]int // of each tenant's run
-	cursor  record.Cursor  // without Seq
+	cursor  control.Cursor // without Seq
 }
 
 func newFoldsFixture(t *testing.T) *foldsFixture {
@@ -43,7 +44,7 @@ func newFoldsFixture(t *testing.T) *foldsFixture {
 	b.exec("INSERT INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+sqlite.ObservedNowSQL+", 0, 0, 2", b.store.SteadyUS())
 	s, err := b.Standing(t.Context())
 	b.must(err)
-	b.cursor = record.Cursor{Node: b.Node(), DB: s.DB, Epoch: s.Epoch}
+	b.cursor = control.Cursor{Node: b.Node(), DB: s.DB, Epoch: s.Epoch}
 	b.restart()
 	return b
 }
@@ -59,8 +60,8 @@ func (b *foldsFixture) restart() { b.tracker = NewFoldTracker(b.Outbox, b.logged
 
 // confirm sends the status of a fold that consumes all partitions of scope, with the same position in each.
 func (b *foldsFixture) confirm(fold, scope, tenant string, seq int64) {
-	m := record.Sync{Fold: fold, Topics: record.ReadsBoth, Consumes: &record.Scope{Tenant: scope},
-		Confirmed: []record.Confirmed{{Node: b.Node(), DB: b.cursor.DB, Epoch: b.cursor.Epoch}}}
+	m := control.Sync{Fold: fold, Topics: record.ReadsBoth, Consumes: &control.Scope{Tenant: scope},
+		Confirmed: []control.Confirmed{{Node: b.Node(), DB: b.cursor.DB, Epoch: b.cursor.Epoch}}}
 	for part := range record.Partitions {
 		m.Consumes.Parts, m.Confirmed[0].Seqs = append(m.Consumes.Parts, part), append(m.Confirmed[0].Seqs, seq)
 	}
@@ -69,7 +70,7 @@ func (b *foldsFixture) confirm(fold, scope, tenant string, seq int64) {
 
 // ask sends a request for the heads of the tenant's run. topics is empty for a fold of an earlier version.
 func (b *foldsFixture) ask(fold, topics, tenant string, seq int64) {
-	b.tracker.Observe(tenant, b.parts[tenant], &record.Sync{Fold: fold, Topics: topics, After: []record.Cursor{{Node: b.Node(), Epoch: b.cursor.Epoch, Seq: seq}}})
+	b.tracker.Observe(tenant, b.parts[tenant], &control.Sync{Fold: fold, Topics: topics, After: []control.Cursor{{Node: b.Node(), Epoch: b.cursor.Epoch, Seq: seq}}})
 }
 
 // expect checks each fold's "name:confirmed" and the warning, in the tracker and as another process reads them.
@@ -125,7 +126,7 @@ func TestOnlyAFoldsOwnTenantsAndPartitionsCount(t *testing.T) {
 	for other == b.parts["t1"] || other == b.parts["t2"] {
 		other++
 	}
-	b.tracker.Observe("t1", other, &record.Sync{Fold: "c", Consumes: &record.Scope{Parts: []int{other}}})
+	b.tracker.Observe("t1", other, &control.Sync{Fold: "c", Consumes: &control.Scope{Parts: []int{other}}})
 	b.ask("released", "", "t2", 2)
 	b.expect("a:2 b:2 c:2 released:2", "")
 	b.confirm("b", "", "t3", 0)
@@ -164,7 +165,7 @@ func TestConfirmationCanGoBack(t *testing.T) {
 	b := newFoldsFixture(t)
 	b.confirm("wall", "t2", "t2", 2)
 	b.expect("wall:2", "")
-	b.confirm("wall", "t2", "t2", record.Unchanged)
+	b.confirm("wall", "t2", "t2", control.Unchanged)
 	b.expect("wall:2", "")
 	b.cursor.Epoch--
 	b.confirm("wall", "t2", "t2", 2)
@@ -227,6 +228,6 @@ func TestIdleNodeRarelyWritesItsFolds(t *testing.T) {
 // A fold whose status is lost may send nothing but checks.
 func TestCheckCountsAsARequestForEachOfItsPartitions(t *testing.T) {
 	b := newFoldsFixture(t)
-	b.tracker.Observe("t1", (b.parts["t1"]+1)%record.Partitions, &record.Sync{Fold: "wall", Topics: record.ReadsBoth, Check: 0xffff})
+	b.tracker.Observe("t1", (b.parts["t1"]+1)%record.Partitions, &control.Sync{Fold: "wall", Topics: record.ReadsBoth, Check: 0xffff})
 	b.expect("wall:0", "")
 }

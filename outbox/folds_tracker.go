@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -48,7 +49,7 @@ func NewFoldTracker(box *Outbox, log *slog.Logger) *FoldTracker {
 }
 
 // Observe notes a sync request on the topic of a tenant and partition for the next refresh. It does no I/O.
-func (t *FoldTracker) Observe(tenant string, part int, request *record.Sync) {
+func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
 	node := t.box.node
 	if request.Consumes == nil && !request.WantsHeads(node) {
 		return

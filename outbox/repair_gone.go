@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -33,7 +34,7 @@ type goneListing struct{ at, end string }
 
 // next returns the next part of a partition's listing for h, or nil if the listing is finished and no newer run has expired.
 // A part names about as many branches as h does, so the listing keeps pace with new runs and adds little to the message.
-func (g *goneListings) next(ctx context.Context, tx *sqlite.Snapshot, p tenantPartition, h *record.Heads) (*record.Gone, error) {
+func (g *goneListings) next(ctx context.Context, tx *sqlite.Snapshot, p tenantPartition, h *control.Heads) (*control.Gone, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l := g.last[p]
@@ -48,7 +49,7 @@ func (g *goneListings) next(ctx context.Context, tx *sqlite.Snapshot, p tenantPa
 		return nil, err
 	}
 	defer rows.Close()
-	gone, limit := &record.Gone{After: l.at, Upto: l.end}, min(max(len(h.Runs), minGoneExceptions), record.MaxGoneExceptions)
+	gone, limit := &control.Gone{After: l.at, Upto: l.end}, min(max(len(h.Runs), minGoneExceptions), control.MaxGoneExceptions)
 	for n := 1; rows.Next(); n++ {
 		var id, tenant, run string
 		if err := rows.Scan(&id, &tenant, &run); err != nil {

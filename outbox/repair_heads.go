@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -40,8 +41,8 @@ const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b
 // beginning until each of the partition's restored branches has been shipped at least once.
 //
 // If more is true, call Heads again with a cursor at h.Seq. h is nil if there is nothing to report.
-func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after record.Cursor) (h *record.Heads, more bool, err error) {
-	h = &record.Heads{Node: o.node}
+func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after control.Cursor) (h *control.Heads, more bool, err error) {
+	h = &control.Heads{Node: o.node}
 	if h.DB, err = o.DB(ctx); err != nil {
 		return nil, false, err
 	}
@@ -152,7 +153,7 @@ type headPlace struct{ branch, upto int64 }
 
 // readHeads reads the heads with the given last shipments. behind lists, by index in heads, the branches whose last shipped
 // event may not be their last event.
-func readHeads(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, seqs []int64) (heads []record.Head, behind map[int]headPlace, err error) {
+func readHeads(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, seqs []int64) (heads []control.Head, behind map[int]headPlace, err error) {
 	list, err := json.Marshal(seqs)
 	if err != nil {
 		return nil, nil, err
@@ -164,7 +165,7 @@ func readHeads(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int
 	defer rows.Close()
 	behind = map[int]headPlace{}
 	for rows.Next() {
-		var b record.Head
+		var b control.Head
 		var p headPlace
 		var last int64
 		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &last, &b.ShipSeq, &b.Run, &b.RequeueSeq); err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -25,11 +26,11 @@ func (b *fixture) ship() {
 }
 
 // allHeads requests heads page by page, as a consumer does.
-func allHeads(t *testing.T, b *fixture, tenant string, after record.Cursor) (heads []string, next record.Cursor, pages int) {
+func allHeads(t *testing.T, b *fixture, tenant string, after control.Cursor) (heads []string, next control.Cursor, pages int) {
 	t.Helper()
 	for part := range record.Partitions {
 		for more, at := true, after; more; {
-			var h *record.Heads
+			var h *control.Heads
 			var err error
 			if h, more, err = b.Heads(t.Context(), tenant, part, at); err != nil {
 				t.Fatal(err)
@@ -40,14 +41,14 @@ func allHeads(t *testing.T, b *fixture, tenant string, after record.Cursor) (hea
 			if want := at.Seq; at.Epoch == h.Epoch && h.After != want || h.Seq < h.After {
 				t.Errorf("got heads from sequence %d to %d, requested after %d", h.After, h.Seq, want)
 			}
-			if _, err := record.ParseHeads(h.Append(nil)); err != nil {
+			if _, err := control.ParseHeads(h.Append(nil)); err != nil {
 				t.Error(err)
 			}
 			pages++
 			for _, r := range h.Runs {
 				heads = append(heads, fmt.Sprintf("%s gen %d from %d, %d, live %v", r.Run, r.Gen, r.ForkLSN, r.EventLSN, r.Live))
 			}
-			at = record.Cursor{Node: h.Node, Epoch: h.Epoch, Seq: h.Seq}
+			at = control.Cursor{Node: h.Node, Epoch: h.Epoch, Seq: h.Seq}
 			if at.Seq > next.Seq {
 				next = at
 			}
@@ -70,15 +71,15 @@ func TestHeads(t *testing.T) {
 	b.fill(r0, 20)
 	b.add(r0, message("x"), message("y"))
 	b.fill(r1, 3)
-	if heads, _, _ := allHeads(t, b, "a", record.Cursor{}); len(heads) != 0 {
+	if heads, _, _ := allHeads(t, b, "a", control.Cursor{}); len(heads) != 0 {
 		t.Errorf("before anything was shipped: %q", heads)
 	}
 	b.ship()
-	heads, at, _ := allHeads(t, b, "a", record.Cursor{})
+	heads, at, _ := allHeads(t, b, "a", control.Cursor{})
 	if want := []string{"r0 gen 1 from 0, 20, live true", "r1 gen 1 from 0, 3, live true"}; !slices.Equal(heads, want) {
 		t.Errorf("%q, want %q", heads, want)
 	}
-	if heads, _, _ := allHeads(t, b, "other", record.Cursor{}); len(heads) != 0 {
+	if heads, _, _ := allHeads(t, b, "other", control.Cursor{}); len(heads) != 0 {
 		t.Errorf("another tenant: got %q, want no heads", heads)
 	}
 	if heads, _, pages := allHeads(t, b, "a", at); pages != 0 {
@@ -132,7 +133,7 @@ func TestHeadsArePaginated(t *testing.T) {
 		}
 		return nil
 	})
-	heads, at, pages := allHeads(t, b, "a", record.Cursor{})
+	heads, at, pages := allHeads(t, b, "a", control.Cursor{})
 	if len(slices.Compact(heads)) != runs || at.Seq != runs {
 		t.Errorf("%d heads on %d pages up to %d", len(heads), pages, at.Seq)
 	}
@@ -171,26 +172,26 @@ func TestRestoredNodeReportsHeadsOnlyWhenTheyAreComplete(t *testing.T) {
 	b.fill(b.root("a"), 1) // pending in the backup
 	b.exec("UPDATE run SET live = (SELECT id FROM branch WHERE run = run.id)")
 	b.exec("UPDATE meta SET epoch = epoch + 1")
-	heads := func(tenant, run string, after record.Cursor) *record.Heads {
+	heads := func(tenant, run string, after control.Cursor) *control.Heads {
 		h, _, err := b.Heads(t.Context(), tenant, record.Partition(tenant, run), after)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return h
 	}
-	shipped := heads("a", "r0", record.Cursor{})
-	if pending := heads("a", "r1", record.Cursor{}); shipped == nil || len(shipped.Runs) != 1 || pending != nil {
+	shipped := heads("a", "r0", control.Cursor{})
+	if pending := heads("a", "r1", control.Cursor{}); shipped == nil || len(shipped.Runs) != 1 || pending != nil {
 		t.Fatalf("the shipped run has heads %+v, and the pending one %+v", shipped, pending)
 	}
 	b.ship()
-	if h := heads("a", "r1", record.Cursor{}); h == nil || len(h.Runs) != 1 {
+	if h := heads("a", "r1", control.Cursor{}); h == nil || len(h.Runs) != 1 {
 		t.Errorf("after it was shipped: %+v", h)
 	}
 
-	if h := heads("gone", "r0", record.Cursor{}); h != nil {
+	if h := heads("gone", "r0", control.Cursor{}); h != nil {
 		t.Errorf("a tenant that the node never had: %+v", h)
 	}
-	if h := heads("gone", "r0", record.Cursor{DB: shipped.DB, Epoch: shipped.Epoch - 1}); h == nil || h.After != 0 || len(h.Runs) != 0 {
+	if h := heads("gone", "r0", control.Cursor{DB: shipped.DB, Epoch: shipped.Epoch - 1}); h == nil || h.After != 0 || len(h.Runs) != 0 {
 		t.Errorf("a tenant whose runs the restore discarded: %+v", h)
 	}
 }

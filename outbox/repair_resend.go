@@ -7,13 +7,14 @@ import (
 	"fmt"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
 // Answer is one batch of the response to a consumer's resend request.
 type Answer struct {
 	Events []record.Record // in LSN order; a dead event is replaced by its mark
-	Hole   *record.Hole    // deleted records that precede Events; nil if no record in the range was deleted
+	Hole   *control.Hole   // deleted records that precede Events; nil if no record in the range was deleted
 	Upto   int64           // last LSN of the range that this batch covers
 	// Complete means that the whole requested range was shipped. Withheld and pending records are never resent.
 	// It is also false if the batch lacks a damaged record, so that the consumer does not blame the broker.
@@ -26,7 +27,7 @@ const resendBatch = 4 * stride
 // Answer returns the first batch of shipped events in the range g. For the next batch, call it again with g.From set to
 // Upto + 1. A branch of a removed run is answered with a hole, and so is a range of an unknown branch. If g.Mark is set,
 // every event is replaced by a mark. A range that names another database gets an empty answer that is not Complete.
-func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a Answer, err error) {
+func (o *Outbox) Answer(ctx context.Context, tenant string, g control.Range) (a Answer, err error) {
 	db, err := o.DB(ctx)
 	if err != nil || g.DB != "" && g.DB != db {
 		return Answer{Upto: g.To}, err
@@ -41,8 +42,8 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g record.Range) (a A
 	return a, nil
 }
 
-func (o *Outbox) answer(ctx context.Context, tx *sqlite.Snapshot, db, tenant string, g record.Range) (a Answer, err error) {
-	b := record.Hole{Branch: g.Branch, DB: db}
+func (o *Outbox) answer(ctx context.Context, tx *sqlite.Snapshot, db, tenant string, g control.Range) (a Answer, err error) {
+	b := control.Hole{Branch: g.Branch, DB: db}
 	var id, shipped, gone int64
 	err = tx.QueryRowContext(ctx, `SELECT b.id, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, min(b.shipped, b.exportable), max(b.gone_lsn, b.fork_lsn)
 		FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent WHERE b.ulid = ?1 AND b.tenant = ?2 AND r.name = ?3
@@ -50,7 +51,7 @@ func (o *Outbox) answer(ctx context.Context, tx *sqlite.Snapshot, db, tenant str
 		g.Branch, tenant, g.Run).
 		Scan(&id, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &shipped, &gone)
 	if errors.Is(err, sql.ErrNoRows) {
-		return Answer{Hole: &record.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To, DB: db}, Upto: g.To, Complete: true}, nil
+		return Answer{Hole: &control.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To, DB: db}, Upto: g.To, Complete: true}, nil
 	}
 	if err != nil {
 		return Answer{}, fmt.Errorf("find branch %s: %w", g.Branch, err)

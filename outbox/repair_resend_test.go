@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // An answer contains the range's shipped events in order, exactly as first sent, and a hole for deleted records.
@@ -32,7 +33,7 @@ func TestAnswer(t *testing.T) {
 		}
 		return s
 	}
-	ask := func(g record.Range) (lsns []int64, holes []string, complete bool) {
+	ask := func(g control.Range) (lsns []int64, holes []string, complete bool) {
 		t.Helper()
 		for g.Node, g.Run = "n1", "r0"; g.From <= g.To; {
 			a, err := b.Answer(t.Context(), "a", g)
@@ -41,7 +42,7 @@ func TestAnswer(t *testing.T) {
 			}
 			if a.Hole != nil {
 				holes = append(holes, fmt.Sprint(a.Hole.Gen, " ", a.Hole.From, "-", a.Hole.To))
-				if _, err := record.ParseHole(a.Hole.Append(nil)); err != nil {
+				if _, err := control.ParseHole(a.Hole.Append(nil)); err != nil {
 					t.Error(err)
 				}
 			}
@@ -82,23 +83,23 @@ func TestAnswer(t *testing.T) {
 		{"past the head", root, 1000, 5000, nil, false},
 		{"unshipped records", child, 1, 151, nil, false},
 	} {
-		got, holes, complete := ask(record.Range{Branch: ulid(c.branch), From: c.from, To: c.to})
+		got, holes, complete := ask(control.Range{Branch: ulid(c.branch), From: c.from, To: c.to})
 		if !slices.Equal(got, c.want) || complete != c.complete || len(holes) != 0 {
 			t.Errorf("%s: %v, complete %v, holes %q", c.what, got, complete, holes)
 		}
 	}
-	if got, _, _ := ask(record.Range{Branch: ulid(root), From: 3, To: 6, Mark: true}); !slices.Equal(got, []int64{3, 5}) {
+	if got, _, _ := ask(control.Range{Branch: ulid(root), From: 3, To: 6, Mark: true}); !slices.Equal(got, []int64{3, 5}) {
 		t.Errorf("marks: %v", got)
 	}
 	b.exec("DELETE FROM outbox WHERE branch = ? AND lsn <= 40", root)
 	b.exec("UPDATE branch SET gone_lsn = 40 WHERE id = ?", root)
-	if got, holes, complete := ask(record.Range{Branch: ulid(root), From: 31, To: 140}); !slices.Equal(got, odd(41, 140)) || !slices.Equal(holes, []string{"1 1-40"}) || !complete {
+	if got, holes, complete := ask(control.Range{Branch: ulid(root), From: 31, To: 140}); !slices.Equal(got, odd(41, 140)) || !slices.Equal(holes, []string{"1 1-40"}) || !complete {
 		t.Errorf("partly deleted: %v, %q, complete %v", got, holes, complete)
 	}
-	if got, holes, complete := ask(record.Range{Branch: ulid(root), From: 3, To: 5}); len(got) != 0 || !slices.Equal(holes, []string{"1 1-40"}) || !complete {
+	if got, holes, complete := ask(control.Range{Branch: ulid(root), From: 3, To: 5}); len(got) != 0 || !slices.Equal(holes, []string{"1 1-40"}) || !complete {
 		t.Errorf("all deleted: %v, %q, complete %v", got, holes, complete)
 	}
-	if got, holes, complete := ask(record.Range{Branch: strings.Repeat("7", 26), From: 3, To: 5}); len(got) != 0 || !slices.Equal(holes, []string{"1 3-5"}) || !complete {
+	if got, holes, complete := ask(control.Range{Branch: strings.Repeat("7", 26), From: 3, To: 5}); len(got) != 0 || !slices.Equal(holes, []string{"1 3-5"}) || !complete {
 		t.Errorf("removed run: %v, %q, complete %v", got, holes, complete)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -65,7 +66,7 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 const unmovedColumns = `step, kind, occurred_us, recorded_us, type, subject, correlation, causation, trace, topic, retain, to_node, to_agent, to_run,
 	input_id, hops, expires_us, creator_branch, creator_step, withheld_us, data, attributes`
 
-// QualifyCommands qualifies the automatic IDs of a branch's pending commands (see record.QualifyID), and returns their
+// QualifyCommands qualifies the automatic IDs of a branch's pending commands (see ingress.QualifyID), and returns their
 // number. It skips the commands of steps that are older than a shipped record, and those that came from other nodes.
 func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64, err error) {
 	var shipped, exportable int64
@@ -94,7 +95,7 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64,
 		}
 		r := old.Record
 		var ok bool
-		if r.InputID, ok = record.QualifyID(r.InputID, r.Occurred); ok {
+		if r.InputID, ok = ingress.QualifyID(r.InputID, r.Occurred); ok {
 			n++
 			_, _, err = tx.Exec(ctx, "UPDATE outbox SET input_id = ?, checksum = ? WHERE id = ?", r.InputID, old.checksumAs(branch, &r), id)
 		}

@@ -12,6 +12,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 	"postrider/outbox"
 )
@@ -101,8 +102,8 @@ func (b *Birth) Will() *mqtt.Will { return b.will }
 func (b *Birth) KeepSession() bool { return b.sharedID.Load() }
 
 // state returns the node's state message. A will and a progress message carry no tenants.
-func (b *Birth) state(stored outbox.Standing, online bool) *record.Birth {
-	m := &record.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: stored.Epoch, ShipSeq: stored.ShipSeq, Online: online,
+func (b *Birth) state(stored outbox.Standing, online bool) *control.Birth {
+	m := &control.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: stored.Epoch, ShipSeq: stored.ShipSeq, Online: online,
 		DB: stored.DB, FirstEpoch: stored.FirstEpoch, BackupEpoch: stored.BackupEpoch, Session: sessionHash(b.inbound)}
 	if online {
 		m.Tenants, m.Public = stored.Tenants, b.public

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
@@ -22,9 +22,9 @@ var (
 // admission tells the Receiver whether the node's inputs belong to this database. Birth sets it.
 type admission struct {
 	mu      sync.Mutex
-	refusal error         // why the Receiver must not connect; nil if it may
-	takenBy *record.Birth // an older database that has received the inputs that are queued for this one; nil if none
-	changed chan struct{} // closed and replaced on every change
+	refusal error          // why the Receiver must not connect; nil if it may
+	takenBy *control.Birth // an older database that has received the inputs that are queued for this one; nil if none
+	changed chan struct{}  // closed and replaced on every change
 }
 
 func (a *admission) update(change func()) {
@@ -37,11 +37,11 @@ func (a *admission) update(change func()) {
 	a.changed = make(chan struct{})
 }
 
-func (a *admission) set(refusal error)                 { a.update(func() { a.refusal = refusal }) }
-func (a *admission) inputsTakenBy(other *record.Birth) { a.update(func() { a.takenBy = other }) }
+func (a *admission) set(refusal error)                  { a.update(func() { a.refusal = refusal }) }
+func (a *admission) inputsTakenBy(other *control.Birth) { a.update(func() { a.takenBy = other }) }
 
 // discarded clears takenBy, unless it has been set again since.
-func (a *admission) discarded(other *record.Birth) {
+func (a *admission) discarded(other *control.Birth) {
 	a.update(func() {
 		if a.takenBy == other {
 			a.takenBy = nil
@@ -49,7 +49,7 @@ func (a *admission) discarded(other *record.Birth) {
 	})
 }
 
-func (a *admission) get() (takenBy *record.Birth, changed <-chan struct{}, refusal error) {
+func (a *admission) get() (takenBy *control.Birth, changed <-chan struct{}, refusal error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.takenBy, a.changed, a.refusal
@@ -132,7 +132,7 @@ func (v *Receiver) awaitRevocation(ctx context.Context) error {
 
 // discardSession removes the persistent session, whose queued inputs the other database has received too. A session that both
 // databases use is kept: it holds only inputs that neither has taken.
-func (v *Receiver) discardSession(ctx context.Context, other *record.Birth) error {
+func (v *Receiver) discardSession(ctx context.Context, other *control.Birth) error {
 	// An earlier version does not announce its session, which can be the same only if the client ID was configured.
 	if other.Session == sessionHash(&v.broker) || other.Session == "" && v.o.Session != "" || v.o.Birth.sharedID.Load() {
 		return nil

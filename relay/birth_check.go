@@ -9,7 +9,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
@@ -161,7 +161,7 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 		b.asked.raise()
 	}
 	other := probe.Claim
-	if m, err := record.ParseBirth(payload); err == nil {
+	if m, err := control.ParseBirth(payload); err == nil {
 		other = &m
 	}
 	if other == nil || other.Node != b.box.Node() {
@@ -175,7 +175,7 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 	own := self.IsCopy(*other) && other.Instance == self.Instance
 	switch {
 	case isProbe:
-		if self.Judge(presence.Report{Claims: []record.Birth{*other}}).Err != nil {
+		if self.Judge(presence.Report{Claims: []control.Birth{*other}}).Err != nil {
 			b.contested.Store(true)
 		}
 		return nil
@@ -194,7 +194,7 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 }
 
 // yield stops the Receiver and ends the session without a will. The next check stores the consequences.
-func (b *Birth) yield(other *record.Birth, v presence.Verdict) {
+func (b *Birth) yield(other *control.Birth, v presence.Verdict) {
 	b.contested.Store(true)
 	if errors.Is(v.Err, presence.ErrNameInUse) {
 		b.admission.inputsTakenBy(other)

@@ -12,6 +12,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -41,7 +42,7 @@ func (n *namesake) start(broker string) {
 	look := relay.MQTTOptions(broker, n.clientID+"-look")
 	look.Prompt = false
 	birth := relay.NewBirth(n.box, topics, look, n.identity(), nil, n.log.Logger())
-	n.v = relay.NewReceiver(n.box, ingress(n.t), relay.MQTTOptions(broker, n.clientID+"-in"), n.inbox.receive,
+	n.v = relay.NewReceiver(n.box, newIngress(n.t), relay.MQTTOptions(broker, n.clientID+"-in"), n.inbox.receive,
 		relay.ReceiverOptions{Birth: birth, BackoffMax: 50 * time.Millisecond, Grace: testkit.Timeout, Logger: n.log.Logger()})
 	n.r = relay.New(n.box, topics, func(ctx context.Context) (relay.Conn, error) {
 		o := relay.MQTTOptions(broker, n.clientID)
@@ -235,7 +236,7 @@ func TestStaleStateOfAnotherDatabase(t *testing.T) {
 	}
 	defer c.Close()
 	retain := func(online bool) {
-		dead := record.Birth{Node: nodeName, DB: record.DatabaseID("dead"), Instance: "dead", Epoch: 1 << 40, FirstEpoch: 1, ShipSeq: 5, Online: online}
+		dead := control.Birth{Node: nodeName, DB: record.DatabaseID("dead"), Instance: "dead", Epoch: 1 << 40, FirstEpoch: 1, ShipSeq: 5, Online: online}
 		c.Publish(record.Topics{}.NodeState(nodeName), true, dead.Append(nil))
 		testkit.Receive(t, "a PUBACK", c.Publish("barrier", false, nil).Done())
 	}

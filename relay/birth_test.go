@@ -13,6 +13,7 @@ import (
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/mqtttest"
@@ -27,7 +28,7 @@ func newBirth(t *testing.T, broker string, known Copy) (*Birth, *testkit.Log) {
 }
 
 // olderState is the state of a database that takes precedence over that of newBirth.
-var olderState = record.Birth{Node: "n1", DB: record.DatabaseID("older"), Instance: "older", Epoch: 1, FirstEpoch: 1, ShipSeq: 1, Online: true}
+var olderState = control.Birth{Node: "n1", DB: record.DatabaseID("older"), Instance: "older", Epoch: 1, FirstEpoch: 1, ShipSeq: 1, Online: true}
 
 // fakeDialer stands in for the broker of a session. It records the wills.
 type fakeDialer struct {

@@ -5,6 +5,8 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 )
 
 // receipts collects the outcomes of other nodes' commands, by destination.
@@ -23,7 +25,7 @@ type commandSource struct {
 	lsn int64
 }
 
-func commandSources(in []record.Inbound) []commandSource {
+func commandSources(in []ingress.Inbound) []commandSource {
 	list := make([]commandSource, len(in))
 	for i := range in {
 		to := receiptDestination{in[i].FromNode, legacyForm}
@@ -98,7 +100,7 @@ func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload
 		if topic.Node == v.box.Node() && v.o.Birth != nil {
 			err = v.o.Birth.observe(ctx, payload, retained)
 		}
-		if b, parseErr := record.ParseBirth(payload); err == nil && parseErr == nil && b.Node == topic.Node {
+		if b, parseErr := control.ParseBirth(payload); err == nil && parseErr == nil && b.Node == topic.Node {
 			err = v.applyPeerState(ctx, &b)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -29,7 +30,7 @@ func openPeer(t *testing.T, name, path, broker string, agents map[string]agent.A
 	t.Helper()
 	p := &peer{node: openDatabase(t, path, name, nil), proxy: mqtttest.NewProxy(t, strings.TrimPrefix(broker, "tcp://"))}
 	p.startExecutor(agents)
-	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+	receive := func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 		defer p.exec.Wake()
 		return executor.Receive(ctx, p.store, in)
 	}
@@ -38,7 +39,7 @@ func openPeer(t *testing.T, name, path, broker string, agents map[string]agent.A
 	if err != nil {
 		t.Fatal(err)
 	}
-	receiver := relay.NewReceiver(p.box, &record.Ingress{Node: name}, relay.MQTTOptions(p.proxy.URL(), db+"-in"), receive,
+	receiver := relay.NewReceiver(p.box, &ingress.Ingress{Node: name}, relay.MQTTOptions(p.proxy.URL(), db+"-in"), receive,
 		relay.ReceiverOptions{Birth: birth, BackoffMax: 50 * time.Millisecond, Grace: testkit.Timeout})
 	p.stopRelay = p.startRelay(p.proxy.URL(), nil, relay.Options{Birth: birth, Receiver: receiver})
 	awaitControlTopics(p.proxy)

@@ -7,6 +7,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
@@ -45,7 +46,7 @@ func (p *peerStates) get(node string) peerState {
 }
 
 // applyPeerState queues the commands again that the node's database may have lost in a restore.
-func (v *Receiver) applyPeerState(ctx context.Context, b *record.Birth) error {
+func (v *Receiver) applyPeerState(ctx context.Context, b *control.Birth) error {
 	now := peerState{b.DB, b.Instance, b.Epoch, b.Online}
 	if last := v.announced.get(b.Node); last == now || last == (peerState{b.DB, b.Instance, b.Epoch, true}) {
 		v.announced.set(b.Node, last)

@@ -10,6 +10,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -53,7 +54,7 @@ func TestSenderFetchesTheStateOfAnEarlierVersion(t *testing.T) {
 	}
 	edge.shutdown()
 
-	topic, restored := record.Topics{}.NodeState("hq"), record.Birth{Node: "hq", Instance: "i", Epoch: 2, Online: true}
+	topic, restored := record.Topics{}.NodeState("hq"), control.Birth{Node: "hq", Instance: "i", Epoch: 2, Online: true}
 	hq, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "hq"))
 	if err != nil {
 		t.Fatal(err)

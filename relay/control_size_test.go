@@ -9,6 +9,8 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 	"postrider/relay"
 )
 
@@ -59,7 +61,7 @@ func TestReplyToAnEarlierFoldDoesNotReplaceTheAnnouncement(t *testing.T) {
 				l.export("r", "event", "last", 20)
 				<-time.After(5 * time.Second)
 				for i, topics := range c.asking {
-					l.relay.Load().HandleSync("t", part, record.Sync{Fold: fmt.Sprint("f", i), Topics: topics, Paged: topics != ""})
+					l.relay.Load().HandleSync("t", part, control.Sync{Fold: fmt.Sprint("f", i), Topics: topics, Paged: topics != ""})
 				}
 				<-time.After(time.Minute)
 				named := len(l.publishedOn(fmt.Sprintf("/heads/%d/%s", part, nodeName)))
@@ -79,9 +81,9 @@ func TestResendsArePipelinedAndNoneIsDropped(t *testing.T) {
 		l := newLinkFixture(t)
 		l.export("r", "event", "e", 20)
 		l.degrade(fastLink, 1<<30)
-		g := record.Range{Node: nodeName, Run: "r", Branch: l.show(runKey{"t", "r"}).Branch, From: 2, To: 2}
+		g := control.Range{Node: nodeName, Run: "r", Branch: l.show(runKey{"t", "r"}).Branch, From: 2, To: 2}
 		for i := range folds {
-			l.relay.Load().HandleSync("t", record.Partition("t", "r"), record.Sync{Fold: fmt.Sprint("f", i), Ranges: []record.Range{g}})
+			l.relay.Load().HandleSync("t", record.Partition("t", "r"), control.Sync{Fold: fmt.Sprint("f", i), Ranges: []control.Range{g}})
 		}
 		<-time.After(20 * roundTrip)
 		if n := len(l.publishedOn("/resend/")); n != 2*folds {
@@ -104,12 +106,12 @@ func TestLongStateIsSentInParts(t *testing.T) {
 		topics := record.Topics{Root: root}
 		birth := newBirth(l.box, "", relay.Copy{Instance: "i"})
 		birth.AssumeNothingRetained()
-		receiver := relay.NewReceiver(l.box, &record.Ingress{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{})
+		receiver := relay.NewReceiver(l.box, &ingress.Ingress{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{})
 		l.runRelay(relay.New(l.box, topics, l.broker.dial, relay.Options{Birth: birth, Receiver: receiver, Poll: time.Second}))
 		<-time.After(15 * time.Second)
 		announced := map[string]bool{}
 		for _, payload := range l.publishedOn("/state") {
-			b, err := record.ParseBirth(payload)
+			b, err := control.ParseBirth(payload)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
@@ -77,7 +77,7 @@ func TestShutdownDuringTheBirthAnnouncesTheNodeAsOffline(t *testing.T) {
 		testkit.Eventually(t, "the birth is published", func() bool { return conn.published() > 0 })
 		stop()
 		last := conn.sent[len(conn.sent)-1]
-		if state, err := record.ParseBirth([]byte(last.payload)); err != nil || state.Online || !last.retain {
+		if state, err := control.ParseBirth([]byte(last.payload)); err != nil || state.Online || !last.retain {
 			t.Errorf("the last message is %s", last.payload)
 		}
 	})

@@ -6,11 +6,12 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/testkit"
 )
 
 // HandleSync passes a fold's request to the relay, as its receiver would.
-func (r *Relay) HandleSync(tenant string, part int, m record.Sync) {
+func (r *Relay) HandleSync(tenant string, part int, m control.Sync) {
 	r.handleSync(record.Topic{Tenant: tenant, Part: part}, m.Append(nil))
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -26,11 +27,11 @@ const (
 type fakeInbox struct {
 	mu     sync.Mutex
 	calls  int
-	stored []string                               // data, in order
-	result func(n int, in []record.Inbound) error // result of the nth call; nil accepts all inputs
+	stored []string                                // data, in order
+	result func(n int, in []ingress.Inbound) error // result of the nth call; nil accepts all inputs
 }
 
-func (d *fakeInbox) receive(_ context.Context, in []record.Inbound) ([]record.Outcome, error) {
+func (d *fakeInbox) receive(_ context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 	d.mu.Lock()
 	d.calls++
 	n := d.calls
@@ -70,11 +71,11 @@ func (d *fakeInbox) await(t *testing.T, want ...string) {
 	}
 }
 
-func ingress(t *testing.T, rules ...string) *record.Ingress {
+func newIngress(t *testing.T, rules ...string) *ingress.Ingress {
 	t.Helper()
-	in := &record.Ingress{Node: nodeName, Public: []string{"counter"}}
+	in := &ingress.Ingress{Node: nodeName, Public: []string{"counter"}}
 	for _, s := range rules {
-		r, err := record.ParseRule(s)
+		r, err := ingress.ParseRule(s)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +87,7 @@ func ingress(t *testing.T, rules ...string) *record.Ingress {
 	return in
 }
 
-func (n *node) receiver(broker string, in *record.Ingress, receive relay.Receive, o relay.ReceiverOptions) *relay.Receiver {
+func (n *node) receiver(broker string, in *ingress.Ingress, receive relay.Receive, o relay.ReceiverOptions) *relay.Receiver {
 	o.BackoffMax, o.Grace = cmp.Or(o.BackoffMax, 50*time.Millisecond), cmp.Or(o.Grace, testkit.Timeout)
 	return relay.NewReceiver(n.box, in, relay.MQTTOptions(broker, "inputs-of-"+n.box.Node()), receive, o)
 }

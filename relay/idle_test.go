@@ -11,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -37,7 +38,7 @@ func newIdleRelay(t *testing.T, forwardDelay time.Duration) *idleRelay {
 	box := outbox.New(testkit.OpenStore(t, l.store.Path(), nodeName, sqlite.Options{BeforeRead: l.reads.Count}), nodeName)
 	topics := record.Topics{Root: root}
 	t.Cleanup(start(t, relay.New(box, topics, l.broker.dial, relay.Options{
-		Receiver: relay.NewReceiver(box, &record.Ingress{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{}),
+		Receiver: relay.NewReceiver(box, &ingress.Ingress{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{}),
 		Forward: func(context.Context, func(context.Context, *record.Record) error) (int, error) {
 			l.forwards.Add(1)
 			return 0, nil

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -25,7 +25,7 @@ func TestFailedSessionMakesTheIdleReceiverPing(t *testing.T) {
 	})
 	broker := relay.MQTTOptions(inbound.URL(), "inputs")
 	broker.KeepAlive = time.Hour
-	receiver := relay.NewReceiver(m.box, &record.Ingress{Node: nodeName}, broker, (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	receiver := relay.NewReceiver(m.box, &ingress.Ingress{Node: nodeName}, broker, (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	m.runRelay(newRelay(m.box, m.proxy.URL(), nil, relay.Options{Receiver: receiver}))
 	awaitControlTopics(inbound)
 	m.feed(keys, 1, "go")

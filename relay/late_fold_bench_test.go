@@ -11,6 +11,7 @@ import (
 	"postrider/internal/cli/bench"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/benchtest"
@@ -49,7 +50,7 @@ func foldLate(b *testing.B, n *bench.Node, events int) (took time.Duration) {
 	f, sub := newBenchFold(b, broker)
 	defer f.Close()
 	birth := newBirth(n.Box, broker, relay.Copy{Instance: "i"})
-	receiver := relay.NewReceiver(n.Box, &record.Ingress{Topics: record.Topics{Root: root}, Node: n.Box.Node()}, relay.MQTTOptions(broker, "inputs"),
+	receiver := relay.NewReceiver(n.Box, &ingress.Ingress{Topics: record.Topics{Root: root}, Node: n.Box.Node()}, relay.MQTTOptions(broker, "inputs"),
 		(&fakeInbox{}).receive, relay.ReceiverOptions{Birth: birth})
 	r := newRelay(n.Box, broker, nil, relay.Options{Birth: birth, Receiver: receiver})
 	benchtest.Must(b, bench.RunWithBackground(b.Context(), r.Run, func(context.Context) error {

@@ -20,7 +20,7 @@ func TestLostSessionLogsAreThrottled(t *testing.T) {
 	brokers := []string{startBroker(t).Addr(), startBroker(t).Addr(), startBroker(t).Addr()}
 	db, proxy := newDatabase(t), mqtttest.NewProxy(t, brokers[0])
 	var log testkit.Log
-	db.startReceiver(brokers[0], db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{Logger: log.Logger()}))
+	db.startReceiver(brokers[0], db.receiver(proxy.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{Logger: log.Logger()}))
 	for i, addr := range brokers {
 		if i > 0 {
 			proxy.SetTarget(addr)

@@ -11,6 +11,8 @@ import (
 	"postrider/agent"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
@@ -37,7 +39,7 @@ func newLinkFixture(t *testing.T) *linkFixture {
 	})
 	topics := record.Topics{Root: root}
 	// Sync replies and command retries need a receiver. This one has no broker address and never connects.
-	receiver := relay.NewReceiver(l.box, &record.Ingress{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{})
+	receiver := relay.NewReceiver(l.box, &ingress.Ingress{Topics: topics, Node: nodeName}, mqtt.Options{}, nil, relay.ReceiverOptions{})
 	l.runRelay(relay.New(l.box, topics, l.broker.dial, relay.Options{Receiver: receiver, Poll: time.Second}))
 	return l
 }
@@ -63,10 +65,10 @@ func (l *linkFixture) degrade(rate, maxPayload int) {
 
 // requestResend requests all events of runs, which must share a partition, in one sync request.
 func (l *linkFixture) requestResend(runs ...string) {
-	q := record.Sync{Fold: "f"}
+	q := control.Sync{Fold: "f"}
 	for _, run := range runs {
 		d := l.show(runKey{"t", run})
-		q.Ranges = append(q.Ranges, record.Range{Node: nodeName, Run: run, Branch: d.Branch, From: 1, To: d.LSN})
+		q.Ranges = append(q.Ranges, control.Range{Node: nodeName, Run: run, Branch: d.Branch, From: 1, To: d.LSN})
 	}
 	l.relay.Load().HandleSync("t", record.Partition("t", runs[0]), q)
 }

@@ -12,6 +12,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 	"postrider/outbox"
 )
@@ -19,7 +20,7 @@ import (
 // Receive stores a batch of inputs atomically and returns the outcome of each. If it returns a nil error, the inputs are
 // durable and their messages may be acknowledged. It must return an error only if a retry may succeed. An invalid input is
 // not an error: it is stored as a dead letter.
-type Receive func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error)
+type Receive func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error)
 
 // ReceiverOptions configures a Receiver. The zero value is valid.
 type ReceiverOptions struct {
@@ -50,7 +51,7 @@ type ReceiverOptions struct {
 // before the CONNECT is answered does, because the broker may have created an empty session.
 type Receiver struct {
 	box           *outbox.Outbox
-	ingress       *record.Ingress
+	ingress       *ingress.Ingress
 	broker        mqtt.Options
 	receive       Receive
 	o             ReceiverOptions
@@ -77,7 +78,7 @@ type Receiver struct {
 
 // NewReceiver returns a receiver that subscribes to the topics of ingress and passes the inputs to receive. ingress must
 // have passed its Check method. The client ID in broker must differ from that of every publisher.
-func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
+func NewReceiver(box *outbox.Outbox, decoder *ingress.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
 	if o.KeepFor == 0 {
 		o.KeepFor = 10 * time.Minute // long, because each reconnect makes the broker redeliver all unacknowledged messages
 	}
@@ -95,8 +96,8 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 	}
 	v := &Receiver{
 		stored: newStoredSession(box, broker.Broker, o.Session),
-		box:    box, ingress: ingress, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
-		sub: inboundSubscription(ingress, box.Node()),
+		box:    box, ingress: decoder, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
+		sub: inboundSubscription(decoder, box.Node()),
 		connected: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected",
 			Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0."}),
 		messages: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -109,7 +110,7 @@ func NewReceiver(box *outbox.Outbox, ingress *record.Ingress, broker mqtt.Option
 	if o.Birth != nil {
 		o.Birth.inbound = &broker
 	}
-	v.access = newTopicAccess(ingress.Topics, box.Node(), v.log)
+	v.access = newTopicAccess(decoder.Topics, box.Node(), v.log)
 	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
 		v.messages.WithLabelValues(string(outcome))
 	}

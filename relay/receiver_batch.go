@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 )
 
@@ -72,7 +73,7 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 
 // inboundBatch holds the messages of one commit and their pending acknowledgements.
 type inboundBatch struct {
-	inputs  []record.Inbound
+	inputs  []ingress.Inbound
 	control []controlMessage
 	acks    []func()
 	bytes   int
@@ -145,7 +146,7 @@ func (b *inboundBatch) fill(v *Receiver, c <-chan mqtt.Message) {
 //
 // When ctx ends, the call in flight gets Grace to finish. An input that is committed but not acknowledged is redelivered,
 // and an input without an ID would then be stored twice.
-func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []record.Inbound, next *inboundBatch) error {
+func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingress.Inbound, next *inboundBatch) error {
 	commitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {

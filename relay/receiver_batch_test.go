@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // Batches are limited in bytes to bound memory use, and in messages to bound the duration of a commit.
@@ -26,7 +26,7 @@ func TestBatchesAreBounded(t *testing.T) {
 		{"few", 3, 1, 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			v := &Receiver{ingress: &record.Ingress{Node: "n1"}, log: slog.New(slog.DiscardHandler), unmatched: prometheus.NewCounter(prometheus.CounterOpts{Name: "n_total", Help: "n"})}
+			v := &Receiver{ingress: &ingress.Ingress{Node: "n1"}, log: slog.New(slog.DiscardHandler), unmatched: prometheus.NewCounter(prometheus.CounterOpts{Name: "n_total", Help: "n"})}
 			queue := make(chan mqtt.Message, c.messages)
 			for range c.messages {
 				queue <- mqtt.Message{Topic: "t", Payload: make([]byte, c.bytes), Ack: func() {}}

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/benchtest"
 	"postrider/outbox"
@@ -44,14 +45,14 @@ func BenchmarkInbound(b *testing.B) {
 		}
 	}
 	stored := make(chan int, 1024)
-	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+	receive := func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 		out, err := executor.Receive(ctx, n.Store, in)
 		if err == nil {
 			stored <- len(in)
 		}
 		return out, err
 	}
-	topics := record.Ingress{Node: bench.NodeName, Public: []string{"a"}}
+	topics := ingress.Ingress{Node: bench.NodeName, Public: []string{"a"}}
 	receiver := relay.NewReceiver(n.Box, &topics, mqtt.Options{Broker: broker.URL(), ClientID: "bench-in"}, receive, relay.ReceiverOptions{})
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error, 1)

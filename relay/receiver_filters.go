@@ -6,10 +6,11 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // inboundSubscription returns the filters of a node's receiver.
-func inboundSubscription(in *record.Ingress, node string) mqtt.Subscription {
+func inboundSubscription(in *ingress.Ingress, node string) mqtt.Subscription {
 	inbox, receipts := in.Topics.NodeInboxFilter("", in.Node), in.Topics.Receipts(node)
 	sub := mqtt.Subscription{
 		Filters:     in.Filters(),

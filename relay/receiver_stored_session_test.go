@@ -15,7 +15,7 @@ func TestSessionIsKeptWhenTheAddressesChange(t *testing.T) {
 	counter := mqtttest.NewProxy(t, broker.Addr())
 	a, b, c := mqtttest.NewProxy(t, counter.Addr()).URL(), mqtttest.NewProxy(t, counter.Addr()).URL(), mqtttest.NewProxy(t, counter.Addr()).URL()
 	receive := func(list string, rules ...string) (stop func()) {
-		v := db.receiver(list, ingress(t, rules...), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+		v := db.receiver(list, newIngress(t, rules...), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 		stop = db.startReceiver(broker.URL(), v)
 		awaitHealthy(t, v)
 		testkit.Eventually(t, "the filters are granted", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })

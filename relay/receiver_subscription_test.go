@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -23,7 +23,7 @@ func TestSessionIsKept(t *testing.T) {
 	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	d := &fakeInbox{}
-	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	v := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	send := newPublisher(t, b.URL())
@@ -46,7 +46,7 @@ func TestSessionIsKept(t *testing.T) {
 		t.Error("Health reports no trouble after the receiver stopped")
 	}
 	send(nodeTopic, payloads[100:200]...) // while no process runs
-	v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	v = db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	d.await(t, want[:200]...)
 	awaitHealthy(t, v)
@@ -77,7 +77,7 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 				before, after, db := startBroker(t), startBroker(t), newDatabase(t)
 				proxy := mqtttest.NewProxy(t, before.Addr())
 				d := &fakeInbox{}
-				v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+				v := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 				stop := db.startReceiver(after.URL(), v)
 				awaitHealthy(t, v)
 				awaitControlTopics(proxy)
@@ -102,7 +102,7 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 					mu.Lock()
 					cutting = false
 					mu.Unlock()
-					v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+					v = db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 					db.startReceiver(after.URL(), v)
 				}
 				// Being connected is not enough: wait until the SUBACK is recorded in the database.
@@ -120,7 +120,7 @@ func TestRefusedConnectionKeepsTheSession(t *testing.T) {
 	t.Parallel()
 	f, b, db := mqtttest.NewFake(t), startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	v := db.receiver(proxy.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	stop()
@@ -128,11 +128,11 @@ func TestRefusedConnectionKeepsTheSession(t *testing.T) {
 	proxy.SetTarget(f.Addr())
 	// This receiver connects only once. If it were stopped during a later CONNECT, the state of the session would be unknown.
 	const never = 1 << 62
-	v = db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{BackoffMin: never, BackoffMax: never})
+	v = db.receiver(proxy.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{BackoffMin: never, BackoffMax: never})
 	stop = db.startReceiver(b.URL(), v)
 	awaitTrouble(t, v, "server unavailable")
 	stop()
-	v = db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	v = db.receiver(proxy.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	awaitTrouble(t, v, "server unavailable")
 	proxy.SetTarget(b.Addr())
@@ -146,7 +146,7 @@ func TestRefusedConnectionKeepsTheSession(t *testing.T) {
 func TestSubscriptionIsRecordedAfterItsSuback(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
-	v := db.receiver(b.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	v := db.receiver(b.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	testkit.Eventually(t, "the SUBACK is recorded", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
@@ -155,14 +155,14 @@ func TestSubscriptionIsRecordedAfterItsSuback(t *testing.T) {
 	payloads, _ := orderEvents(0, 2000)
 	newPublisher(t, b.URL())(nodeTopic, payloads...)
 	called, end := make(chan struct{}, 1), make(chan struct{})
-	d := &fakeInbox{result: func(n int, _ []record.Inbound) error {
+	d := &fakeInbox{result: func(n int, _ []ingress.Inbound) error {
 		if n == 1 {
 			close(called)
 		}
 		<-end
 		return nil
 	}}
-	v = db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	v = db.receiver(b.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	stop = db.startReceiver(b.URL(), v)
 	testkit.Receive(t, "a commit starts", called)
 	if db.count("SELECT max(granted) FROM subscription") != 0 {
@@ -178,7 +178,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := db.receiver(proxy.URL(), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+	v := db.receiver(proxy.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	stop()
@@ -192,7 +192,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 		}
 		return mqtttest.Pass
 	})
-	d := &fakeInbox{result: func(n int, _ []record.Inbound) error {
+	d := &fakeInbox{result: func(n int, _ []ingress.Inbound) error {
 		if n == 1 {
 			proxy.Await("a second SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes >= 2 })
 			proxy.Cut()
@@ -201,7 +201,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 		}
 		return nil
 	}}
-	v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	v = db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	proxy.Await("a third SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes == 3 })
 	testkit.Eventually(t, "all inputs", func() bool { // some arrive twice
@@ -218,7 +218,7 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	d := &fakeInbox{}
-	v := db.receiver(proxy.URL(), ingress(t, "a/+=counter/a", "b/#=counter/b"), d.receive, relay.ReceiverOptions{})
+	v := db.receiver(proxy.URL(), newIngress(t, "a/+=counter/a", "b/#=counter/b"), d.receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	send := newPublisher(t, b.URL())
@@ -232,7 +232,7 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	send("a/1", "4")
 
 	reg := prometheus.NewRegistry()
-	v = db.receiver(proxy.URL(), ingress(t, "a/+=counter/a"), d.receive, relay.ReceiverOptions{Metrics: reg})
+	v = db.receiver(proxy.URL(), newIngress(t, "a/+=counter/a"), d.receive, relay.ReceiverOptions{Metrics: reg})
 	db.startReceiver(b.URL(), v)
 	d.await(t, raw("b/1", "1"), raw("a/1", "4"))
 	filters := func() (list []string) {
@@ -295,14 +295,14 @@ func TestRetainedMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := db.receiver(proxy.URL(), ingress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
+	v := db.receiver(proxy.URL(), newIngress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	d.await(t, `{"topic":"plant/a/temp","json":21.50,"retained":true}`)
 	awaitHealthy(t, v)
 	stopAfterAcks(proxy, 1, stop)
 
 	// A restart does not cause the retained message to be delivered again.
-	v = db.receiver(proxy.URL(), ingress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
+	v = db.receiver(proxy.URL(), newIngress(t, "plant/+/temp=counter/{1}"), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	newPublisher(t, b.URL())("plant/b/temp", "2")
@@ -314,7 +314,7 @@ func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
 	t.Parallel()
 	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
 	begin := func(id string, rules ...string) (stop func()) {
-		v := relay.NewReceiver(db.box, ingress(t, rules...), relay.MQTTOptions(b.URL(), id), d.receive, relay.ReceiverOptions{Session: id})
+		v := relay.NewReceiver(db.box, newIngress(t, rules...), relay.MQTTOptions(b.URL(), id), d.receive, relay.ReceiverOptions{Session: id})
 		stop = db.startReceiver(b.URL(), v)
 		awaitHealthy(t, v)
 		return stop
@@ -339,7 +339,7 @@ func TestUpgradeDoesNotRepeatRetainedInputs(t *testing.T) {
 	device.Publish("a/1", true, []byte("x"))
 	testkit.Receive(t, "a PUBACK", device.Publish("barrier", false, nil).Done())
 	startReceiver := func() (stop func()) {
-		v := db.receiver(proxy.URL(), ingress(t, "a/+=counter"), inbox.receive, relay.ReceiverOptions{})
+		v := db.receiver(proxy.URL(), newIngress(t, "a/+=counter"), inbox.receive, relay.ReceiverOptions{})
 		stop = db.startReceiver(b.URL(), v)
 		awaitHealthy(t, v)
 		return stop

@@ -15,6 +15,7 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
@@ -27,8 +28,8 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	committing, commit := make(chan struct{}, 2), make(chan struct{})
 	defer close(commit) // lets the receiver stop after a failure
-	d := &fakeInbox{result: func(int, []record.Inbound) error { committing <- struct{}{}; <-commit; return nil }}
-	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	d := &fakeInbox{result: func(int, []ingress.Inbound) error { committing <- struct{}{}; <-commit; return nil }}
+	v := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	send := newPublisher(t, b.URL())
@@ -54,13 +55,13 @@ func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	d := &fakeInbox{result: func(n int, _ []record.Inbound) error {
+	d := &fakeInbox{result: func(n int, _ []ingress.Inbound) error {
 		if n == 1 {
 			proxy.Cut()
 		}
 		return nil
 	}}
-	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	v := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
@@ -79,7 +80,7 @@ func TestFailedCommitIsRetried(t *testing.T) {
 			var mu sync.Mutex
 			failing := 3
 			fail := func(n int) { mu.Lock(); defer mu.Unlock(); failing = n }
-			d := &fakeInbox{result: func(int, []record.Inbound) error {
+			d := &fakeInbox{result: func(int, []ingress.Inbound) error {
 				mu.Lock()
 				defer mu.Unlock()
 				if failing == 0 {
@@ -88,7 +89,7 @@ func TestFailedCommitIsRetried(t *testing.T) {
 				failing--
 				return fmt.Errorf("store inputs: %w", cause)
 			}}
-			v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+			v := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 			stop := db.startReceiver(b.URL(), v)
 			awaitHealthy(t, v)
 			send := newPublisher(t, b.URL())
@@ -103,7 +104,7 @@ func TestFailedCommitIsRetried(t *testing.T) {
 			fail(1 << 30)
 			payloads, want := orderEvents(1, 50)
 			send(nodeTopic, payloads...)
-			v = db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{KeepFor: 50 * time.Millisecond})
+			v = db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{KeepFor: 50 * time.Millisecond})
 			db.startReceiver(b.URL(), v)
 			awaitTrouble(t, v, cause.Error())
 			proxy.Await("the receiver reconnects", func(c mqtttest.Counts) bool { return c.Connects >= 4 && c.Redelivered >= 2*49 })
@@ -122,13 +123,13 @@ func TestFailedCommitIsRetried(t *testing.T) {
 func TestPanicEndsTheSessionOnly(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
-	d := &fakeInbox{result: func(n int, _ []record.Inbound) error {
+	d := &fakeInbox{result: func(n int, _ []ingress.Inbound) error {
 		if n == 1 {
 			panic("broken")
 		}
 		return nil
 	}}
-	v := db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	v := db.receiver(b.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
@@ -139,7 +140,7 @@ func TestAcknowledgementsAreInOrder(t *testing.T) {
 	t.Parallel()
 	f, db := mqtttest.NewFake(t), newDatabase(t)
 	d := &fakeInbox{}
-	v := db.receiver(f.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	v := db.receiver(f.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	b := startBroker(t)
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
@@ -174,10 +175,10 @@ func TestMalformedNeverBlocks(t *testing.T) {
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	reg := prometheus.NewRegistry()
 	db.startExecutor(map[string]agent.Agent{"counter": agent.Func(discardStep)})
-	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+	receive := func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 		return executor.Receive(ctx, db.store, in)
 	}
-	v := db.receiver(proxy.URL(), ingress(t, "plant/+/temp=counter/{1}", "plant/#=counter/log"), receive, relay.ReceiverOptions{Metrics: reg})
+	v := db.receiver(proxy.URL(), newIngress(t, "plant/+/temp=counter/{1}", "plant/#=counter/log"), receive, relay.ReceiverOptions{Metrics: reg})
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	send := newPublisher(t, b.URL())
@@ -220,7 +221,7 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 	b := startBroker(t)
 	t.Run("inbound connection hangs", func(t *testing.T) {
 		n := newNode(t)
-		v := n.receiver(mqtttest.Silent(t), ingress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
+		v := n.receiver(mqtttest.Silent(t), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 		n.startRelay(b.URL(), nil, relay.Options{Receiver: v})
 		keys := someRuns(1, 1)
 		n.feed(keys, 5, "go")
@@ -230,7 +231,7 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 	})
 	t.Run("outbound connection hangs", func(t *testing.T) {
 		db, d := newDatabase(t), &fakeInbox{}
-		v := db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+		v := db.receiver(b.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 		db.startReceiver(mqtttest.Silent(t), v)
 		awaitHealthy(t, v)
 		newPublisher(t, b.URL())(nodeTopic, orderEvent(1))
@@ -242,11 +243,11 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 func TestOnlyTheLockHolderReceives(t *testing.T) {
 	t.Parallel()
 	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
-	first := db.receiver(b.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	first := db.receiver(b.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), first)
 	awaitHealthy(t, first)
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	second := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{})
+	second := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	waits := newRelay(db.box, b.URL(), nil, relay.Options{Receiver: second})
 	db.runRelay(waits)
 	testkit.Eventually(t, "the second relay waits", func() bool { trouble, _ := waits.Health(); return strings.HasPrefix(trouble, "another relay") })
@@ -268,7 +269,7 @@ func TestShutdownDuringACommit(t *testing.T) {
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	committing, commit := make(chan struct{}), make(chan struct{})
 	hang := false
-	receive := func(ctx context.Context, in []record.Inbound) ([]record.Outcome, error) {
+	receive := func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 		close(committing)
 		if hang {
 			<-ctx.Done()
@@ -277,7 +278,7 @@ func TestShutdownDuringACommit(t *testing.T) {
 		<-commit
 		return nil, ctx.Err()
 	}
-	v := db.receiver(proxy.URL(), ingress(t), receive, relay.ReceiverOptions{})
+	v := db.receiver(proxy.URL(), newIngress(t), receive, relay.ReceiverOptions{})
 	ctx, cancel := context.WithCancel(t.Context())
 	r := newRelay(db.box, b.URL(), nil, relay.Options{Receiver: v})
 	stop := start(t, func(context.Context) error { return r.Run(ctx) })
@@ -294,7 +295,7 @@ func TestShutdownDuringACommit(t *testing.T) {
 	}
 
 	hang, committing = true, make(chan struct{})
-	v = db.receiver(proxy.URL(), ingress(t), receive, relay.ReceiverOptions{Grace: 50 * time.Millisecond})
+	v = db.receiver(proxy.URL(), newIngress(t), receive, relay.ReceiverOptions{Grace: 50 * time.Millisecond})
 	stop = db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	send(nodeTopic, orderEvent(2))
@@ -310,9 +311,9 @@ func TestControlMessagesAreAppliedWhileCommitsFail(t *testing.T) {
 	t.Parallel()
 	b, db := startBroker(t), newDatabase(t)
 	var log testkit.Log
-	d := &fakeInbox{result: func(int, []record.Inbound) error { return sqlite.ErrFull }}
+	d := &fakeInbox{result: func(int, []ingress.Inbound) error { return sqlite.ErrFull }}
 	proxy := mqtttest.NewProxy(t, b.Addr())
-	v := db.receiver(proxy.URL(), ingress(t), d.receive, relay.ReceiverOptions{Logger: log.Logger()})
+	v := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{Logger: log.Logger()})
 	db.startReceiver(b.URL(), v)
 	awaitControlTopics(proxy)
 	send := newPublisher(t, b.URL())

@@ -2,7 +2,7 @@ package relay
 
 import (
 	"postrider/internal/mqtt"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // dropUnmatched counts a message that matches no rule, and warns unless that is expected.
@@ -19,7 +19,7 @@ func (v *Receiver) dropUnmatched(m mqtt.Message) {
 			v.log.Warn("dropped a message because the broker turned the dots in its topic into slashes, as RabbitMQ does; "+
 				"write the filter with slashes", "topic", truncate(topic), "filter", filter)
 		}
-	case record.Covers(v.sub.Filters, topic): // overlapping rules share a wider subscription
+	case ingress.Covers(v.sub.Filters, topic): // overlapping rules share a wider subscription
 	case v.throttle.Allow("unmatched"): // a filter is left over from an earlier configuration
 		v.log.Warn("dropped a message that matches no configured subscription", "topic", truncate(topic))
 	}

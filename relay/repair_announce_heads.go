@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // No later event reveals that the broker dropped the last event of a run, and folds ask for heads only once a minute. A node
@@ -19,22 +20,22 @@ const (
 // sentHeads holds, for each partition, where the last heads ended. Folds that received them have their cursors there.
 type sentHeads struct {
 	mu      sync.Mutex
-	cursors map[syncKey]record.Cursor
+	cursors map[syncKey]control.Cursor
 
-	announced *record.Cursor // shipments up to here have been announced, in every partition; owned by announceHeadsLoop
+	announced *control.Cursor // shipments up to here have been announced, in every partition; owned by announceHeadsLoop
 }
 
 // set records the end of the last heads. The zero cursor means that they were incomplete.
-func (s *sentHeads) set(tenant string, part int, c record.Cursor) {
+func (s *sentHeads) set(tenant string, part int, c control.Cursor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cursors == nil {
-		s.cursors = map[syncKey]record.Cursor{}
+		s.cursors = map[syncKey]control.Cursor{}
 	}
 	s.cursors[syncKey{tenant: tenant, part: part}] = c
 }
 
-func (s *sentHeads) get(tenant string, part int) record.Cursor {
+func (s *sentHeads) get(tenant string, part int) control.Cursor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cursors[syncKey{tenant: tenant, part: part}]
@@ -47,7 +48,7 @@ func (r *Relay) startAnnouncingHeads(ctx context.Context) error {
 	}
 	stored, err := r.box.Standing(ctx)
 	if err == nil {
-		r.headsSent.announced = &record.Cursor{Node: r.box.Node(), Epoch: stored.Epoch, Seq: stored.ShipSeq, DB: stored.DB}
+		r.headsSent.announced = &control.Cursor{Node: r.box.Node(), Epoch: stored.Epoch, Seq: stored.ShipSeq, DB: stored.DB}
 	}
 	return err
 }
@@ -90,7 +91,7 @@ func (r *Relay) announceHeads(ctx context.Context) error {
 				after = *since
 			}
 			r.enqueueSync(syncRequest{tenant: tenant, part: part, unrequested: true,
-				Sync: record.Sync{After: []record.Cursor{after}, Paged: true, Topics: record.ReadsBoth}})
+				Sync: control.Sync{After: []control.Cursor{after}, Paged: true, Topics: record.ReadsBoth}})
 		}
 	}
 	since.Epoch, since.Seq = stored.Epoch, stored.ShipSeq

@@ -5,15 +5,16 @@ import (
 	"slices"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // handleStatus passes a fold's sync request to the tracker of known folds, and queues the answer to a probe of this node.
-func (r *Relay) handleStatus(topic record.Topic, m *record.Sync) {
+func (r *Relay) handleStatus(topic record.Topic, m *control.Sync) {
 	if r.o.Folds != nil {
 		r.o.Folds.Observe(topic.Tenant, topic.Part, m)
 	}
 	if slices.Contains(m.Probe, r.box.Node()) {
-		r.enqueueSync(syncRequest{tenant: topic.Tenant, part: topic.Part, probe: true, Sync: record.Sync{Fold: m.Fold, Topics: m.Topics}})
+		r.enqueueSync(syncRequest{tenant: topic.Tenant, part: topic.Part, probe: true, Sync: control.Sync{Fold: m.Fold, Topics: m.Topics}})
 	}
 }
 
@@ -26,7 +27,7 @@ func (r *Relay) expandCheck(ctx context.Context, q *syncRequest) error {
 	}
 	for _, part := range q.CheckedParts() {
 		r.enqueueSync(syncRequest{tenant: q.tenant, part: part, afterCheck: true,
-			Sync: record.Sync{Fold: q.Fold, Topics: q.Topics, After: cursors[part : part+1], Paged: true}})
+			Sync: control.Sync{Fold: q.Fold, Topics: q.Topics, After: cursors[part : part+1], Paged: true}})
 	}
 	return nil
 }
@@ -41,7 +42,7 @@ func (r *Relay) readProbeAnswer(ctx context.Context, q *syncRequest) (*reply, er
 	if err != nil {
 		return nil, err
 	}
-	h := record.Heads{Node: r.box.Node(), DB: stored.DB, Epoch: stored.Epoch, After: stored.ShipSeq, Seq: stored.ShipSeq, Probe: true}
+	h := control.Heads{Node: r.box.Node(), DB: stored.DB, Epoch: stored.Epoch, After: stored.ShipSeq, Seq: stored.ShipSeq, Probe: true}
 	p.add(0, r.headsMessages(ctx, *q, h.Append(nil))...)
 	return p, nil
 }

@@ -10,6 +10,8 @@ import (
 	"postrider/fold"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -26,7 +28,7 @@ func TestDeniedTopicsAreReportedAtBothEnds(t *testing.T) {
 
 	folds := outbox.NewFoldTracker(m.box, slog.New(slog.DiscardHandler))
 	birth := newBirth(m.box, m.broker, relay.Copy{Instance: "i"})
-	receiver := relay.NewReceiver(m.box, &record.Ingress{Node: nodeName}, relay.MQTTOptions(m.broker, "inputs"), (&fakeInbox{}).receive,
+	receiver := relay.NewReceiver(m.box, &ingress.Ingress{Node: nodeName}, relay.MQTTOptions(m.broker, "inputs"), (&fakeInbox{}).receive,
 		relay.ReceiverOptions{Birth: birth})
 	m.runRelay(newRelay(m.box, m.proxy.URL(), nil, relay.Options{Birth: birth, Receiver: receiver, Folds: folds}))
 	m.awaitShipped()
@@ -63,15 +65,15 @@ func TestDeniedTopicsAreReportedAtBothEnds(t *testing.T) {
 func TestNodeAnswersAProbeWithNothingToReport(t *testing.T) {
 	t.Parallel()
 	m := newSyncFixture(t)
-	answers := make(chan record.Heads, 100)
+	answers := make(chan control.Heads, 100)
 	m.lose(func(p mqtttest.Packet) bool {
-		if h, err := record.ParseHeads(p.Payload()); err == nil && strings.Contains(p.Topic(), "/acme/heads/3") {
+		if h, err := control.ParseHeads(p.Payload()); err == nil && strings.Contains(p.Topic(), "/acme/heads/3") {
 			answers <- h
 		}
 		return false
 	})
 	m.ship()
-	probe := record.Sync{Fold: "wall", Topics: record.ReadsBoth, Probe: []string{"other", nodeName}}
+	probe := control.Sync{Fold: "wall", Topics: record.ReadsBoth, Probe: []string{"other", nodeName}}
 	conn, err := mqtt.Dial(t.Context(), relay.MQTTOptions(m.broker, "wall"))
 	if err != nil {
 		t.Fatal(err)
@@ -103,14 +105,14 @@ func TestNodeAnswersACheckWithTheHeadsThatTheFoldHasNotConfirmed(t *testing.T) {
 		t.Fatal(err)
 	}
 	folds := outbox.NewFoldTracker(m.box, slog.New(slog.DiscardHandler))
-	folds.Observe("tenant0", 0, &record.Sync{Fold: "wall", Topics: record.ReadsBoth, Consumes: &record.Scope{Parts: []int{part(0)}},
-		Confirmed: []record.Confirmed{{Node: nodeName, DB: stored.DB, Epoch: stored.Epoch, Seqs: []int64{stored.ShipSeq}}}})
+	folds.Observe("tenant0", 0, &control.Sync{Fold: "wall", Topics: record.ReadsBoth, Consumes: &control.Scope{Parts: []int{part(0)}},
+		Confirmed: []control.Confirmed{{Node: nodeName, DB: stored.DB, Epoch: stored.Epoch, Seqs: []int64{stored.ShipSeq}}}})
 	if err := folds.Refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	listed := make(chan record.Heads, 100)
+	listed := make(chan control.Heads, 100)
 	m.lose(func(p mqtttest.Packet) bool {
-		if h, err := record.ParseHeads(p.Payload()); err == nil && isHeads(p) && strings.HasSuffix(p.Topic(), nodeName) { // not the legacy copy
+		if h, err := control.ParseHeads(p.Payload()); err == nil && isHeads(p) && strings.HasSuffix(p.Topic(), nodeName) { // not the legacy copy
 			listed <- h
 		}
 		return false
@@ -125,7 +127,7 @@ func TestNodeAnswersACheckWithTheHeadsThatTheFoldHasNotConfirmed(t *testing.T) {
 		fold string
 		want []runKey
 	}{{"wall", keys[2:]}, {"wall", keys[2:]}, {"unknown", []runKey{keys[0], keys[2]}}} {
-		check := record.Sync{Fold: c.fold, Topics: record.ReadsBoth, Check: 1<<part(0) | 1<<part(2)}
+		check := control.Sync{Fold: c.fold, Topics: record.ReadsBoth, Check: 1<<part(0) | 1<<part(2)}
 		conn.Publish(record.Topics{Root: root}.Sync("tenant0", part(0)), false, check.Append(nil))
 		for _, want := range c.want {
 			if got := testkit.Receive(t, "heads", listed); len(got.Runs) != 1 || got.Runs[0].Run != want.run {

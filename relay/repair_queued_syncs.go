@@ -1,6 +1,9 @@
 package relay
 
-import "postrider/internal/record"
+import (
+	"postrider/internal/record"
+	"postrider/internal/record/control"
+)
 
 const (
 	// staleSyncRepeats is how many queued heads requests of one fold for one partition show that the broker queues QoS 0.
@@ -32,7 +35,7 @@ func (q *queuedSyncs) add(topic record.Topic, payload []byte, node string) {
 	if q.stale || len(q.counts) >= maxCountedSyncs {
 		return
 	}
-	if m, err := record.ParseSync(payload); err == nil && m.WantsHeads(node) {
+	if m, err := control.ParseSync(payload); err == nil && m.WantsHeads(node) {
 		source := syncSource{topic, m.Fold}
 		q.counts[source]++
 		q.stale = q.counts[source] >= staleSyncRepeats

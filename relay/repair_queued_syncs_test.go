@@ -5,6 +5,8 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
@@ -12,7 +14,7 @@ import (
 func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
 	t.Parallel()
 	var topics record.Topics
-	request := mqtt.Message{Topic: topics.Sync("t", 0), Payload: (&record.Sync{Fold: "f"}).Append(nil)}
+	request := mqtt.Message{Topic: topics.Sync("t", 0), Payload: (&control.Sync{Fold: "f"}).Append(nil)}
 	probe := mqtt.Message{Topic: record.Named(topics.Receipts("me"), "me"), Payload: record.AccessProbe("1")}
 	for name, c := range map[string]struct {
 		messages []mqtt.Message
@@ -22,7 +24,7 @@ func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
 		"live":   {[]mqtt.Message{request, probe, request, request, request, probe}, 0},
 	} {
 		var log testkit.Log
-		v := NewReceiver(outbox.New(nil, "me"), &record.Ingress{Node: "me"}, mqtt.Options{}, nil, ReceiverOptions{Logger: log.Logger()})
+		v := NewReceiver(outbox.New(nil, "me"), &ingress.Ingress{Node: "me"}, mqtt.Options{}, nil, ReceiverOptions{Logger: log.Logger()})
 		v.onSync = func(record.Topic, []byte) {}
 		v.queuedSyncs.start()
 		for _, m := range c.messages {

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"testing"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // After a rejection, every reply that was read is queued again exactly once. Only those that were in flight are isolated.
 func TestRejectionQueuesUnsentRepliesAgain(t *testing.T) {
 	t.Parallel()
 	replyFor := func(run string) *reply {
-		request := &syncRequest{Sync: record.Sync{Ranges: []record.Range{{Run: run, From: 1, To: 2}}}}
+		request := &syncRequest{Sync: control.Sync{Ranges: []control.Range{{Run: run, From: 1, To: 2}}}}
 		return &reply{request: request, messages: make([]message, 3), lsns: []int64{1, 2, 0}}
 	}
 	sent, partlySent := replyFor("sent"), replyFor("partly-sent")

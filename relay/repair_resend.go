@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // A broker can acknowledge an event and still lose it, so folds check for gaps themselves. A fold sends sync requests for
@@ -12,7 +13,7 @@ import (
 
 // handleSync parses a message from a sync topic and queues the requests that concern this node.
 func (r *Relay) handleSync(topic record.Topic, payload []byte) {
-	m, err := record.ParseSync(payload)
+	m, err := control.ParseSync(payload)
 	if err != nil {
 		if r.throttle.Allow("sync") {
 			r.log.Warn("ignoring an invalid sync request", "tenant", topic.Tenant, "err", err)
@@ -37,7 +38,7 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 	}
 	for _, g := range m.Ranges {
 		if g.Node == node && record.Partition(q.tenant, g.Run) == q.part {
-			q.Ranges = []record.Range{g}
+			q.Ranges = []control.Range{g}
 			r.enqueueSync(q)
 		}
 	}
@@ -86,7 +87,7 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	var after record.Cursor
+	var after control.Cursor
 	for _, c := range q.After {
 		if c.DB == db || c.DB == "" && after.DB == "" {
 			after = c
@@ -99,13 +100,13 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	if h.After == 0 && !q.Paged { // a new fold of an earlier version, which cannot ask for the node's state
 		r.o.Birth.repeatParts()
 	}
-	end := record.Cursor{Node: h.Node, Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
+	end := control.Cursor{Node: h.Node, Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
 	if h.More = more && q.Paged; more && !q.Paged {
 		p.rest = new(*q)
-		p.rest.After = []record.Cursor{end}
+		p.rest.After = []control.Cursor{end}
 	}
 	if h.Partial = more; more {
-		end = record.Cursor{}
+		end = control.Cursor{}
 	}
 	if q.Topics != "" { // current folds ignore the reply to an earlier fold, so these heads must still be announced
 		r.headsSent.set(q.tenant, q.part, end)
@@ -135,13 +136,13 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 		}
 		if a.Upto >= g.To {
 			if a.Complete {
-				p.add(0, message{topic, (&record.Answered{Branch: g.Branch, From: q.Ranges[0].From, To: g.To}).Append(nil)})
+				p.add(0, message{topic, (&control.Answered{Branch: g.Branch, From: q.Ranges[0].From, To: g.To}).Append(nil)})
 			}
 			return p, nil
 		}
 		g.From = a.Upto + 1
 	}
 	p.rest = new(*q)
-	p.rest.Ranges = []record.Range{g}
+	p.rest.Ranges = []control.Range{g}
 	return p, nil
 }

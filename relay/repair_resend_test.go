@@ -12,6 +12,8 @@ import (
 	"postrider/executor/admin"
 	"postrider/fold"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
@@ -69,7 +71,7 @@ func isProbeAnswer(p mqtttest.Packet) bool {
 	if !isHeads(p) {
 		return false
 	}
-	h, err := record.ParseHeads(p.Payload())
+	h, err := control.ParseHeads(p.Payload())
 	return err == nil && h.Probe
 }
 
@@ -86,7 +88,7 @@ func (m *syncFixture) ship() (stop func()) {
 // check, for receiving and for publishing.
 func newSyncRelay(box *outbox.Outbox, folds *outbox.FoldTracker, check, inbound, outbound string) *relay.Relay {
 	birth := newBirth(box, check, relay.Copy{Instance: "i"})
-	receiver := relay.NewReceiver(box, &record.Ingress{Node: nodeName}, relay.MQTTOptions(inbound, "inputs"), (&fakeInbox{}).receive,
+	receiver := relay.NewReceiver(box, &ingress.Ingress{Node: nodeName}, relay.MQTTOptions(inbound, "inputs"), (&fakeInbox{}).receive,
 		relay.ReceiverOptions{Birth: birth})
 	return newRelay(box, outbound, nil, relay.Options{Birth: birth, Receiver: receiver, Folds: folds})
 }
@@ -317,7 +319,7 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 	var heads, checks, ranges, probes atomic.Int64
 	foldProxy := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
 	foldProxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-		switch q, err := record.ParseSync(p.Payload()); {
+		switch q, err := control.ParseSync(p.Payload()); {
 		case err != nil:
 			t.Error(err)
 		case len(q.Probe) > 0:
@@ -343,7 +345,7 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 		for part := range record.Partitions {
 			cursor := fmt.Sprintf(" FROM cursor WHERE tenant = '%s' AND part = %d", tenant, part)
 			testkit.Eventually(t, "the fold's cursor covers everything shipped", func() bool {
-				after := record.Cursor{Epoch: c.count("SELECT COALESCE(max(epoch), 0)" + cursor), Seq: c.count("SELECT COALESCE(max(seq), 0)" + cursor)}
+				after := control.Cursor{Epoch: c.count("SELECT COALESCE(max(epoch), 0)" + cursor), Seq: c.count("SELECT COALESCE(max(seq), 0)" + cursor)}
 				news, _, err := m.box.Heads(m.ctx, tenant, part, after)
 				return news == nil && err == nil
 			})

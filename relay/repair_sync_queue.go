@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // maxQueuedSyncs limits the memory of the queue. A fold has at most a few hundred ranges outstanding, and one heads request
@@ -15,7 +15,7 @@ const maxQueuedSyncs = 1 << 16
 type syncRequest struct {
 	tenant string
 	part   int
-	record.Sync
+	control.Sync
 
 	unrequested bool  // the node announces heads on its own
 	probe       bool  // the fold only wants an answer to its probe
@@ -31,7 +31,7 @@ type syncKey struct {
 	probe        bool
 	check        uint16
 	afterCheck   bool
-	wanted       record.Range // without From, which advances while the range is served
+	wanted       control.Range // without From, which advances while the range is served
 }
 
 func (q *syncRequest) key() syncKey {

@@ -15,6 +15,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -262,7 +263,7 @@ var lookClients atomic.Int64
 func (w *restoreFixture) look() presence.Report {
 	w.t.Helper()
 	r, err := presence.Look(w.t.Context(), presence.Query{Broker: relay.MQTTOptions(w.broker, fmt.Sprint("test-", lookClients.Add(1))),
-		Self: presence.Self{Birth: record.Birth{Node: nodeName}}, RetainedOnly: true})
+		Self: presence.Self{Birth: control.Birth{Node: nodeName}}, RetainedOnly: true})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -270,7 +271,7 @@ func (w *restoreFixture) look() presence.Report {
 }
 
 // retainedState returns the node state that the broker retains.
-func (w *restoreFixture) retainedState() record.Birth {
+func (w *restoreFixture) retainedState() control.Birth {
 	w.t.Helper()
 	r := w.look()
 	if r.Retained == nil {

@@ -6,6 +6,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // A node sends heads, commands and receipts on the named topics if their reader and the broker's ACL allow it, and
@@ -53,7 +54,7 @@ func (t *peerTable) update(node string, change func(*peer)) {
 func (t *peerTable) observe(topic record.Topic, payload []byte) {
 	switch {
 	case topic.Kind == record.NodeStateTopic:
-		if b, err := record.ParseBirth(payload); err == nil && b.Node == topic.Node {
+		if b, err := control.ParseBirth(payload); err == nil && b.Node == topic.Node {
 			t.update(b.Node, func(p *peer) { p.known, p.readsNamed, p.offline = true, b.DB != "", !b.Online })
 		}
 	case topic.Kind == record.ReceiptsTopic && !topic.Legacy():

@@ -10,19 +10,21 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/internal/record/ingress"
 	"postrider/outbox"
 )
 
 // choosingRelay returns a relay of node "me" that never connects, with the given verdicts.
 func choosingRelay(noLegacy bool, named, legacy verdict) (*Relay, *Receiver) {
 	box, topics := outbox.New(nil, "me"), record.Topics{NoLegacy: noLegacy}
-	v := NewReceiver(box, &record.Ingress{Topics: topics, Node: "me"}, mqtt.Options{}, nil, ReceiverOptions{})
+	v := NewReceiver(box, &ingress.Ingress{Topics: topics, Node: "me"}, mqtt.Options{}, nil, ReceiverOptions{})
 	v.access.forms[namedForm].verdict, v.access.forms[legacyForm].verdict = named, legacy
 	return New(box, topics, nil, Options{Receiver: v}), v
 }
 
 func (v *Receiver) observeState(db string, online bool) {
-	b := record.Birth{Node: "peer", Instance: "i", Online: online, DB: db}
+	b := control.Birth{Node: "peer", Instance: "i", Online: online, DB: db}
 	v.peers.observe(record.Topic{Kind: record.NodeStateTopic, Node: "peer"}, b.Append(nil))
 }
 
@@ -91,7 +93,7 @@ func TestTopicsOfHeads(t *testing.T) {
 			r, _ := choosingRelay(c.noLegacy, c.named, undecided)
 			var got []string
 			for _, reads := range []string{"", record.ReadsBoth, record.ReadsNamed} {
-				got = append(got, formNames(r.headsMessages(t.Context(), syncRequest{tenant: "t", Sync: record.Sync{Topics: reads}}, nil)))
+				got = append(got, formNames(r.headsMessages(t.Context(), syncRequest{tenant: "t", Sync: control.Sync{Topics: reads}}, nil)))
 			}
 			if !slices.Equal(got, c.want) {
 				t.Errorf("%+v: got %q", c, got)

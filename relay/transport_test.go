@@ -11,6 +11,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -48,13 +49,13 @@ func TestOversizedInputBecomesADeadLetter(t *testing.T) {
 	t.Parallel()
 	b, n := startBroker(t), newDatabase(t)
 	faults := make(chan string, 4)
-	inbox := &fakeInbox{result: func(_ int, in []record.Inbound) error {
+	inbox := &fakeInbox{result: func(_ int, in []ingress.Inbound) error {
 		for _, i := range in {
 			faults <- i.Fault
 		}
 		return nil
 	}}
-	v := n.receiver(b.URL(), ingress(t, "devices/+=counter"), inbox.receive, relay.ReceiverOptions{})
+	v := n.receiver(b.URL(), newIngress(t, "devices/+=counter"), inbox.receive, relay.ReceiverOptions{})
 	n.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	publish, padded := newPublisher(t, b.URL()), orderEvent(1)+strings.Repeat(" ", mqtt.MaxPayload) // its prefix is a valid event
@@ -70,7 +71,7 @@ func TestOversizedInputBecomesADeadLetter(t *testing.T) {
 // scriptedReceiver starts a receiver that connects to url.
 func scriptedReceiver(t *testing.T, url string, log *slog.Logger, inbox *fakeInbox, rules ...string) *relay.Receiver {
 	n := newDatabase(t)
-	v := n.receiver(url, ingress(t, rules...), inbox.receive, relay.ReceiverOptions{Logger: log})
+	v := n.receiver(url, newIngress(t, rules...), inbox.receive, relay.ReceiverOptions{Logger: log})
 	n.startReceiver(startBroker(t).URL(), v) // the publisher uses another broker, so the receiver has connection 1
 	return v
 }

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/runner"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/schedule"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -145,7 +146,7 @@ func TestReplayFollowsACommandToAnotherNode(t *testing.T) {
 			if it.Kind == record.Command {
 				sent, err := record.ParseCloudEvent(it.AppendCloudEvent(nil))
 				w.must(err)
-				_, err = executor.Receive(w.Context(), w.store, []record.Inbound{{Tenant: "default", Agent: "a", Run: sent.ToRun, ID: "pr:" + sent.ToRun, Type: sent.Type,
+				_, err = executor.Receive(w.Context(), w.store, []ingress.Inbound{{Tenant: "default", Agent: "a", Run: sent.ToRun, ID: "pr:" + sent.ToRun, Type: sent.Type,
 					Data: sent.Data, Attributes: sent.Attributes, FromNode: "n2", From: sent.Key, LSN: sent.LSN, Occurred: time.Now().UnixMicro()}})
 				w.must(err)
 			}
@@ -181,17 +182,17 @@ func TestPeriodicTimerOutlivesItsReplay(t *testing.T) {
 
 func TestResentCommandCausesAnUncertainCall(t *testing.T) {
 	test(t, runner.Options{}, func(w *world) {
-		command := func(lsn int64, run, call string) record.Inbound {
-			return record.Inbound{Tenant: "default", Agent: "a", Run: run, ID: "pr:" + call, Type: "do", Data: []byte(callsOf(call + " pay")), FromNode: "n2", LSN: lsn,
+		command := func(lsn int64, run, call string) ingress.Inbound {
+			return ingress.Inbound{Tenant: "default", Agent: "a", Run: run, ID: "pr:" + call, Type: "do", Data: []byte(callsOf(call + " pay")), FromNode: "n2", LSN: lsn,
 				Occurred: time.Now().UnixMicro()}
 		}
 		before := command(1, "t", "t1")
-		_, err := executor.Receive(w.Context(), w.store, []record.Inbound{before})
+		_, err := executor.Receive(w.Context(), w.store, []ingress.Inbound{before})
 		w.must(err)
 		w.settle()
 		old := command(2, "r", "c1")
 		w.restore(time.Second, false)
-		_, err = executor.Receive(w.Context(), w.store, []record.Inbound{old, command(3, "s", "s1")})
+		_, err = executor.Receive(w.Context(), w.store, []ingress.Inbound{old, command(3, "s", "s1")})
 		w.must(err)
 		w.settle()
 		w.equal("statuses", []string{w.call("t1").Status, w.call("c1").Status, w.call("s1").Status}, "done uncertain done")

@@ -21,6 +21,7 @@ import (
 	"postrider/executor/query"
 	"postrider/executor/runner"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 var (
@@ -369,10 +370,10 @@ func TestOutsidersCannotSupplyAResult(t *testing.T) {
 		if _, err := (admin.Rewinding{Tenant: "default", Run: "r", To: 1, Inject: &forged}).Do(w.Context(), w.store); !errors.Is(err, executor.ErrInvalid) {
 			w.Errorf("inject: %v", err)
 		}
-		device := record.Inbound{Tenant: "default", Agent: "a", Run: "r", ID: "x", Type: forged.Type, Source: "call", Data: forged.Data}
+		device := ingress.Inbound{Tenant: "default", Agent: "a", Run: "r", ID: "x", Type: forged.Type, Source: "call", Data: forged.Data}
 		node := device
 		node.ID, node.FromNode, node.LSN = "pr:call/"+w.call("c1").ID, "n2", 1
-		outcomes, err := executor.Receive(w.Context(), w.store, []record.Inbound{device, node})
+		outcomes, err := executor.Receive(w.Context(), w.store, []ingress.Inbound{device, node})
 		w.must(err)
 		w.equal("outcomes", each(outcomes, func(o record.Outcome) string { return string(o) }), "dead dead")
 		for row := range int64(2) {

@@ -14,6 +14,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/node"
 )
 
@@ -160,7 +161,7 @@ func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Con
 		if second.ClientID = o.ClientID + "-in"; o.HasLogin() {
 			o.KeepSession, _ = mqtt.SharesClientID(ctx, o, second, true) // Look reports a broker that cannot be reached
 		}
-		r, err := presence.Look(ctx, presence.Query{Broker: o, Topics: topics, Self: presence.Self{Birth: record.Birth{Node: node}}, RetainedOnly: true})
+		r, err := presence.Look(ctx, presence.Query{Broker: o, Topics: topics, Self: presence.Self{Birth: control.Birth{Node: node}}, RetainedOnly: true})
 		if err = cmp.Or(err, r.Invalid); err != nil {
 			return 0, err
 		}

@@ -11,7 +11,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -103,7 +103,7 @@ func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Nod
 			return err
 		}
 		subscribed, err := box.HasSession(ctx, "")
-		q.Self = presence.Self{Origin: node.Origin, New: s.ShipSeq == 0 && !subscribed, Birth: record.Birth{Node: name, Instance: node.Instance,
+		q.Self = presence.Self{Origin: node.Origin, New: s.ShipSeq == 0 && !subscribed, Birth: control.Birth{Node: name, Instance: node.Instance,
 			Epoch: s.Epoch, ShipSeq: s.ShipSeq, DB: s.DB, FirstEpoch: s.FirstEpoch, BackupEpoch: s.BackupEpoch}}
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/node"
 )
 
@@ -34,7 +35,7 @@ func onPoisonFlag(f *pflag.FlagSet) {
 // parseMessaging reads --subscribe and --on-poison into m.
 func parseMessaging(f *pflag.FlagSet, m *node.Messaging) (err error) {
 	for _, s := range f.Lookup("subscribe").Value.(pflag.SliceValue).GetSlice() {
-		rule, err := record.ParseRule(s)
+		rule, err := ingress.ParseRule(s)
 		if err != nil {
 			return usagef("--subscribe: %w", err)
 		}

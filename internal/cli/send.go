@@ -15,7 +15,7 @@ import (
 
 	"postrider/executor"
 	"postrider/internal/ops"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -166,7 +166,7 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 	}
 	b, err = io.ReadAll(io.LimitReader(from, maxData+1))
 	if len(b) <= maxData {
-		b = record.TrimPadding(b)
+		b = ingress.TrimPadding(b)
 	}
 	switch {
 	case errors.Is(err, syscall.EISDIR):

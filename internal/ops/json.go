@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"unicode/utf8"
 
-	"postrider/internal/record"
+	"postrider/internal/rawjson"
 )
 
 // Raw is JSON that Object copies byte for byte. A json.RawMessage would be compacted and escaped.
@@ -41,7 +41,7 @@ func Array(values [][]byte) Raw {
 }
 
 // AppendJSON appends v to b as JSON that is safe to print on a terminal.
-func AppendJSON(b []byte, v any) []byte { return record.AppendPrintableJSON(b, v) }
+func AppendJSON(b []byte, v any) []byte { return rawjson.AppendPrintable(b, v) }
 
 // payload returns data as arguments for Object: unchanged under "data" if it is valid JSON, otherwise under "data_base64".
 func payload(data []byte) []any {

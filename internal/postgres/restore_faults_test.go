@@ -9,6 +9,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/testkit"
 )
 
@@ -27,7 +28,7 @@ func TestRebuiltFoldKeepsWhatNodesNoLongerHold(t *testing.T) {
 	apply(t, rebuilt, event("new", "A", 1)) // nothing to merge, so the sink returns to plain COPY
 	s.awaitHealthy()
 	apply(t, rebuilt, slices.Concat(events("whole", "A", 1, 3), []record.Record{event("r", "A", 4), rewind("r", 4)})...)
-	hole, topics := record.Hole{Branch: event("r", "A", 1).Key.Branch, Gen: 1, Epoch: 1, From: 1, To: 3}, record.Topics{}
+	hole, topics := control.Hole{Branch: event("r", "A", 1).Key.Branch, Gen: 1, Epoch: 1, From: 1, To: 3}, record.Topics{}
 	_, err := rebuilt.Apply(t.Context(), []fold.Arrived{fold.Arrive(topics, topics.Resend("acme", "a", "n1", "r"), hole.Append(nil))})
 	must(t, err)
 	s.awaitHealthy().wantMetric("failures_total", 0)

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"postrider/fold"
-	"postrider/internal/record"
+	"postrider/internal/rawjson"
 )
 
 // A value that PostgreSQL cannot store is replaced by its base64 encoding, marked as such. So is a value that starts like the
@@ -31,7 +31,7 @@ func encode(e *fold.Event) (changed bool) {
 			*text, changed = encodedText+base64.StdEncoding.EncodeToString([]byte(*text)), true
 		}
 	}
-	if !utf8.Valid(e.Data) || !record.IsJSON(e.Data) || bytes.HasPrefix(e.Data, []byte(encodedData)) {
+	if !utf8.Valid(e.Data) || !rawjson.Valid(e.Data) || bytes.HasPrefix(e.Data, []byte(encodedData)) {
 		encodeData(e)
 		return true
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/pgtest"
 	"postrider/internal/test/testkit"
 )
@@ -146,7 +147,7 @@ func TestNoContentBlocksTheSink(t *testing.T) {
 	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 	unchanged := []string{
 		`"\u0000"`, `["\ud800", "\udc00\ud800x"]`, `1e999999999999`, "-0." + strings.Repeat("9", 200_000), `{"a": 1, "a":2, "\u0000": {}}`, `null`, "\"\uffff\U0010ffff\"",
-		nested(safeDepth), `"\"` + strings.Repeat("[", 500) + `"`, `"` + strings.Repeat("x", record.MaxInput-2) + `"`,
+		nested(safeDepth), `"\"` + strings.Repeat("[", 500) + `"`, `"` + strings.Repeat("x", ingress.MaxInput-2) + `"`,
 	}
 	for name, limit := range map[string]string{"default stack": "2MB", "smallest stack": "100kB"} {
 		t.Run(name, func(t *testing.T) {

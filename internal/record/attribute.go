@@ -1,122 +1,122 @@
 package record
 
-// attr enumerates the attributes that ParseCloudEvent recognizes.
-type attr int
+// Attr enumerates the attributes that ParseCloudEvent recognizes.
+type Attr int
 
 const (
-	aSpecversion attr = iota
-	aID
-	aSource
-	aType
-	aSubject
-	aTime
-	aDatacontenttype
-	aSequence
-	aPartitionkey
-	aPrevlsn
-	aBranchgen
-	aNodeepoch
-	aNodedb
-	aConfirmedepoch
-	aStep
-	aCorrelationid
-	aCausationid
-	aTraceparent
-	aRecordedtime
-	aToagent
-	aTorun
-	aInputid
-	aHops
-	aExpirytime
-	aInputattributes
-	aDataBase64
-	aData // not stored in envelope.text
-	numAttrs
+	AttrSpecversion Attr = iota
+	AttrID
+	AttrSource
+	AttrType
+	AttrSubject
+	AttrTime
+	AttrDatacontenttype
+	AttrSequence
+	AttrPartitionkey
+	AttrPrevlsn
+	AttrBranchgen
+	AttrNodeepoch
+	AttrNodedb
+	AttrConfirmedepoch
+	AttrStep
+	AttrCorrelationid
+	AttrCausationid
+	AttrTraceparent
+	AttrRecordedtime
+	AttrToagent
+	AttrTorun
+	AttrInputid
+	AttrHops
+	AttrExpirytime
+	AttrInputattributes
+	AttrDataBase64
+	AttrData // not stored in envelope.text
+	NumAttrs
 )
 
-var attrNames = [numAttrs]string{
+var AttrNames = [NumAttrs]string{
 	"specversion", "id", "source", "type", "subject", "time", "datacontenttype", "sequence", "partitionkey", "prevlsn",
 	"branchgen", "nodeepoch", "nodedb", "confirmedepoch", "step", "correlationid", "causationid", "traceparent",
 	"recordedtime", "toagent", "torun", "inputid", "hops", "expirytime", "inputattributes", "data_base64", "data",
 }
 
-// isExtension reports whether an agent receives the attribute of an external event among the extensions. It does not receive
+// IsExtension reports whether an agent receives the attribute of an external event among the extensions. It does not receive
 // the attributes that the input has in another form, or those that control its delivery.
-func (a attr) isExtension() bool {
+func (a Attr) IsExtension() bool {
 	switch a {
-	case aSpecversion, aID, aSource, aType, aSubject, aTime, aDatacontenttype, aData, aDataBase64, aToagent, aTorun, aInputid, aExpirytime:
+	case AttrSpecversion, AttrID, AttrSource, AttrType, AttrSubject, AttrTime, AttrDatacontenttype, AttrData, AttrDataBase64, AttrToagent, AttrTorun, AttrInputid, AttrExpirytime:
 		return false
 	}
 	return true
 }
 
-// mayBeEmpty reports whether an empty string in an external event means that the attribute is absent. Many senders write
+// MayBeEmpty reports whether an empty string in an external event means that the attribute is absent. Many senders write
 // unset fields that way. It does not apply to the attributes that address or identify an input, where an empty value would
 // silently send the input to another run.
-func (a attr) mayBeEmpty() bool {
+func (a Attr) MayBeEmpty() bool {
 	switch a {
-	case aSubject, aTime, aDatacontenttype, aCorrelationid, aCausationid, aTraceparent, aExpirytime:
+	case AttrSubject, AttrTime, AttrDatacontenttype, AttrCorrelationid, AttrCausationid, AttrTraceparent, AttrExpirytime:
 		return true
 	}
 	return false
 }
 
-func attrOf(name []byte) (attr, bool) {
+func AttrOf(name []byte) (Attr, bool) {
 	switch string(name) {
 	case "specversion":
-		return aSpecversion, true
+		return AttrSpecversion, true
 	case "id":
-		return aID, true
+		return AttrID, true
 	case "source":
-		return aSource, true
+		return AttrSource, true
 	case "type":
-		return aType, true
+		return AttrType, true
 	case "subject":
-		return aSubject, true
+		return AttrSubject, true
 	case "time":
-		return aTime, true
+		return AttrTime, true
 	case "datacontenttype":
-		return aDatacontenttype, true
+		return AttrDatacontenttype, true
 	case "sequence":
-		return aSequence, true
+		return AttrSequence, true
 	case "partitionkey":
-		return aPartitionkey, true
+		return AttrPartitionkey, true
 	case "prevlsn":
-		return aPrevlsn, true
+		return AttrPrevlsn, true
 	case "branchgen":
-		return aBranchgen, true
+		return AttrBranchgen, true
 	case "nodeepoch":
-		return aNodeepoch, true
+		return AttrNodeepoch, true
 	case "nodedb":
-		return aNodedb, true
+		return AttrNodedb, true
 	case "confirmedepoch":
-		return aConfirmedepoch, true
+		return AttrConfirmedepoch, true
 	case "step":
-		return aStep, true
+		return AttrStep, true
 	case "correlationid":
-		return aCorrelationid, true
+		return AttrCorrelationid, true
 	case "causationid":
-		return aCausationid, true
+		return AttrCausationid, true
 	case "traceparent":
-		return aTraceparent, true
+		return AttrTraceparent, true
 	case "recordedtime":
-		return aRecordedtime, true
+		return AttrRecordedtime, true
 	case "toagent":
-		return aToagent, true
+		return AttrToagent, true
 	case "torun":
-		return aTorun, true
+		return AttrTorun, true
 	case "inputid":
-		return aInputid, true
+		return AttrInputid, true
 	case "hops":
-		return aHops, true
+		return AttrHops, true
 	case "expirytime":
-		return aExpirytime, true
+		return AttrExpirytime, true
 	case "inputattributes":
-		return aInputattributes, true
+		return AttrInputattributes, true
 	case "data_base64":
-		return aDataBase64, true
+		return AttrDataBase64, true
 	case "data":
-		return aData, true
+		return AttrData, true
 	}
 	return 0, false
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"postrider/internal/rawjson"
 )
 
 // AppendCloudEvent appends an event or a command to dst as structured CloudEvents 1.0 JSON. Data is copied byte for byte,
@@ -18,48 +20,48 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 	dst = append(dst, `{"specversion":"1.0","id":"`...)
 	dst = strconv.AppendInt(dst, r.LSN, 10)
 	dst = append(dst, `","source":"/`...)
-	dst = appendText(dst, r.Node)
+	dst = rawjson.AppendText(dst, r.Node)
 	dst = append(dst, '/')
-	dst = appendText(dst, r.Key.Tenant)
+	dst = rawjson.AppendText(dst, r.Key.Tenant)
 	dst = append(dst, '/')
-	dst = appendText(dst, r.Key.Run)
+	dst = rawjson.AppendText(dst, r.Key.Run)
 	dst = append(dst, '/')
-	dst = appendText(dst, r.Key.Branch)
-	dst = appendField(dst, `","type":`, r.Type)
-	dst = appendOptional(dst, `,"subject":`, r.Subject)
+	dst = rawjson.AppendText(dst, r.Key.Branch)
+	dst = rawjson.AppendField(dst, `","type":`, r.Type)
+	dst = rawjson.AppendOptional(dst, `,"subject":`, r.Subject)
 	dst = AppendTime(append(dst, `,"time":"`...), r.Occurred)
 	dst = append(dst, `","datacontenttype":"application/json","sequence":"`...)
 	dst = appendDigits(dst, r.LSN, 20)
 	dst = append(dst, `","partitionkey":"`...)
-	dst = appendText(dst, r.Key.Tenant)
+	dst = rawjson.AppendText(dst, r.Key.Tenant)
 	dst = append(dst, '/')
-	dst = appendText(dst, r.Key.Run)
-	dst = appendNumber(dst, `","prevlsn":"`, r.PrevLSN)
-	dst = appendNumber(dst, `","branchgen":"`, r.Gen)
-	dst = appendNumber(dst, `","nodeepoch":"`, r.Epoch)
-	dst = appendNumber(dst, `","step":"`, r.Step)
+	dst = rawjson.AppendText(dst, r.Key.Run)
+	dst = rawjson.AppendNumber(dst, `","prevlsn":"`, r.PrevLSN)
+	dst = rawjson.AppendNumber(dst, `","branchgen":"`, r.Gen)
+	dst = rawjson.AppendNumber(dst, `","nodeepoch":"`, r.Epoch)
+	dst = rawjson.AppendNumber(dst, `","step":"`, r.Step)
 	dst = append(dst, '"')
-	dst = appendOptional(dst, `,"nodedb":`, r.DB)
+	dst = rawjson.AppendOptional(dst, `,"nodedb":`, r.DB)
 	if r.Confirmed != 0 {
-		dst = append(appendNumber(dst, `,"confirmedepoch":"`, r.Confirmed), '"')
+		dst = append(rawjson.AppendNumber(dst, `,"confirmedepoch":"`, r.Confirmed), '"')
 	}
-	dst = appendOptional(dst, `,"correlationid":`, r.Correlation)
-	dst = appendOptional(dst, `,"causationid":`, r.Causation)
-	dst = appendOptional(dst, `,"traceparent":`, r.Trace)
+	dst = rawjson.AppendOptional(dst, `,"correlationid":`, r.Correlation)
+	dst = rawjson.AppendOptional(dst, `,"causationid":`, r.Causation)
+	dst = rawjson.AppendOptional(dst, `,"traceparent":`, r.Trace)
 	dst = AppendTime(append(dst, `,"recordedtime":"`...), r.Recorded)
 	dst = append(dst, '"')
 	if r.Kind == Command {
-		dst = appendField(dst, `,"toagent":`, r.ToAgent)
-		dst = appendField(dst, `,"torun":`, r.ToRun)
-		dst = appendField(dst, `,"inputid":`, r.InputID)
-		dst = append(appendNumber(dst, `,"hops":"`, r.Hops), '"')
-		dst = appendOptional(dst, `,"inputattributes":`, r.Attributes)
+		dst = rawjson.AppendField(dst, `,"toagent":`, r.ToAgent)
+		dst = rawjson.AppendField(dst, `,"torun":`, r.ToRun)
+		dst = rawjson.AppendField(dst, `,"inputid":`, r.InputID)
+		dst = append(rawjson.AppendNumber(dst, `,"hops":"`, r.Hops), '"')
+		dst = rawjson.AppendOptional(dst, `,"inputattributes":`, r.Attributes)
 		if r.Expires != 0 {
 			dst = append(AppendTime(append(dst, `,"expirytime":"`...), r.Expires), '"')
 		}
 	}
 	dst = append(dst, `,"data":`...)
-	data := trimSpace(r.Data)
+	data := rawjson.TrimSpace(r.Data)
 	if len(data) == 0 {
 		dst = append(dst, "null"...)
 	}
@@ -86,7 +88,7 @@ func ParseCloudEvent(b []byte) (Record, error) {
 
 // envelope holds the top-level attributes of a CloudEvent. A nil entry in text means that the attribute is absent.
 type envelope struct {
-	text [aData][]byte
+	text [AttrData][]byte
 	data []byte
 	err  error // the first error passed to fail
 }
@@ -95,23 +97,23 @@ func (e *envelope) scan(b []byte) error {
 	if !utf8.Valid(b) {
 		return errors.New("not UTF-8")
 	}
-	i, more, err := firstMember(b)
+	i, more, err := rawjson.FirstMember(b)
 	if err != nil {
 		return err
 	}
 	var seen uint32
 	var others map[string]struct{}
 	for more {
-		name, end, err := stringAt(b, i)
+		name, end, err := rawjson.StringAt(b, i)
 		if err != nil {
 			return fmt.Errorf("attribute name: %w", err)
 		}
-		if i, err = skipColon(b, end); err != nil {
+		if i, err = rawjson.SkipColon(b, end); err != nil {
 			return fmt.Errorf("after attribute %.40q: %w", name, err)
 		}
-		i = skipSpace(b, i)
+		i = rawjson.SkipSpace(b, i)
 
-		a, known := attrOf(name)
+		a, known := AttrOf(name)
 		_, duplicate := others[string(name)]
 		if duplicate || known && seen&(1<<a) != 0 {
 			return fmt.Errorf("attribute %.40q appears twice", name)
@@ -122,15 +124,15 @@ func (e *envelope) scan(b []byte) error {
 				others = make(map[string]struct{})
 			}
 			others[string(name)] = struct{}{}
-			end, err = skipValue(b, i)
-		case a == aData:
-			if end, err = skipValue(b, i); err == nil {
+			end, err = rawjson.SkipValue(b, i)
+		case a == AttrData:
+			if end, err = rawjson.SkipValue(b, i); err == nil {
 				e.data = b[i:end:end]
 			}
 		case i < len(b) && b[i] == 'n':
-			end, err = skipLiteral(b, i, "null")
+			end, err = rawjson.SkipLiteral(b, i, "null")
 		default:
-			e.text[a], end, err = stringAt(b, i)
+			e.text[a], end, err = rawjson.StringAt(b, i)
 		}
 		if err != nil {
 			return fmt.Errorf("%.40s: %w", name, err)
@@ -139,7 +141,7 @@ func (e *envelope) scan(b []byte) error {
 			seen |= 1 << a
 		}
 
-		if i, more, err = nextMember(b, end); err != nil {
+		if i, more, err = rawjson.NextMember(b, end); err != nil {
 			return err
 		}
 	}
@@ -148,68 +150,68 @@ func (e *envelope) scan(b []byte) error {
 
 // record converts a successfully scanned envelope to a Record.
 func (e *envelope) record() (Record, error) {
-	if v := e.required(aSpecversion); e.err == nil && string(v) != "1.0" {
-		e.fail(aSpecversion, v, "is not 1.0")
+	if v := e.required(AttrSpecversion); e.err == nil && string(v) != "1.0" {
+		e.fail(AttrSpecversion, v, "is not 1.0")
 	}
-	if v := e.text[aDatacontenttype]; v != nil && string(v) != "application/json" {
-		e.fail(aDatacontenttype, v, "is not application/json")
+	if v := e.text[AttrDatacontenttype]; v != nil && string(v) != "application/json" {
+		e.fail(AttrDatacontenttype, v, "is not application/json")
 	}
-	if e.text[aDataBase64] != nil {
-		e.fail(aDataBase64, nil, "is not allowed with JSON data")
+	if e.text[AttrDataBase64] != nil {
+		e.fail(AttrDataBase64, nil, "is not allowed with JSON data")
 	}
 	r := Record{
 		Kind:        Event,
-		LSN:         e.number(aID),
-		Type:        string(e.required(aType)),
-		Subject:     e.optional(aSubject),
-		Occurred:    e.time(aTime),
-		PrevLSN:     e.number(aPrevlsn),
-		Gen:         e.number(aBranchgen),
-		Epoch:       e.number(aNodeepoch),
-		DB:          e.optional(aNodedb),
-		Step:        e.number(aStep),
-		Correlation: e.optional(aCorrelationid),
-		Causation:   e.optional(aCausationid),
-		Trace:       string(e.text[aTraceparent]), // empty counts as absent
-		Recorded:    e.time(aRecordedtime),
+		LSN:         e.number(AttrID),
+		Type:        string(e.required(AttrType)),
+		Subject:     e.optional(AttrSubject),
+		Occurred:    e.time(AttrTime),
+		PrevLSN:     e.number(AttrPrevlsn),
+		Gen:         e.number(AttrBranchgen),
+		Epoch:       e.number(AttrNodeepoch),
+		DB:          e.optional(AttrNodedb),
+		Step:        e.number(AttrStep),
+		Correlation: e.optional(AttrCorrelationid),
+		Causation:   e.optional(AttrCausationid),
+		Trace:       string(e.text[AttrTraceparent]), // empty counts as absent
+		Recorded:    e.time(AttrRecordedtime),
 		Data:        e.data,
 	}
-	if e.text[aConfirmedepoch] != nil {
-		r.Confirmed = e.number(aConfirmedepoch)
+	if e.text[AttrConfirmedepoch] != nil {
+		r.Confirmed = e.number(AttrConfirmedepoch)
 	}
 	var ok bool
-	source := string(e.required(aSource))
-	if r.Node, r.Key, ok = splitSource(source); !ok {
-		e.fail(aSource, e.text[aSource], "is not /<node>/<tenant>/<run>/<branch>")
+	source := string(e.required(AttrSource))
+	if r.Node, r.Key, ok = SplitSource(source); !ok {
+		e.fail(AttrSource, e.text[AttrSource], "is not /<node>/<tenant>/<run>/<branch>")
 	}
 	// Every id fits in 20 digits, so sequence must be the id padded with leading zeros.
-	id, seq := e.text[aID], e.required(aSequence)
+	id, seq := e.text[AttrID], e.required(AttrSequence)
 	if len(seq) != 20 || !bytes.HasSuffix(seq, id) || len(bytes.TrimLeft(seq[:20-len(id)], "0")) != 0 {
-		e.fail(aSequence, seq, "is not the id in 20 digits")
+		e.fail(AttrSequence, seq, "is not the id in 20 digits")
 	}
-	if v := e.required(aPartitionkey); e.err == nil {
+	if v := e.required(AttrPartitionkey); e.err == nil {
 		// The partition key, <tenant>/<run>, is the part of the source between the node and the branch.
 		if key := source[2+len(r.Node) : len(source)-1-len(r.Key.Branch)]; string(v) != key {
-			e.fail(aPartitionkey, v, "does not match the tenant and run in source")
+			e.fail(AttrPartitionkey, v, "does not match the tenant and run in source")
 		}
 	}
 	if e.data == nil {
-		e.fail(aData, nil, "is missing")
+		e.fail(AttrData, nil, "is missing")
 	}
-	if e.text[aToagent] != nil {
+	if e.text[AttrToagent] != nil {
 		r.Kind = Command
-		r.ToAgent = string(e.required(aToagent))
-		r.ToRun = string(e.required(aTorun))
-		r.InputID = string(e.required(aInputid))
-		r.Hops = e.number(aHops)
-		r.Attributes = e.optional(aInputattributes)
-		if e.text[aExpirytime] != nil {
-			if r.Expires = e.time(aExpirytime); r.Expires == 0 {
-				e.fail(aExpirytime, e.text[aExpirytime], "is reserved to mean no expiry")
+		r.ToAgent = string(e.required(AttrToagent))
+		r.ToRun = string(e.required(AttrTorun))
+		r.InputID = string(e.required(AttrInputid))
+		r.Hops = e.number(AttrHops)
+		r.Attributes = e.optional(AttrInputattributes)
+		if e.text[AttrExpirytime] != nil {
+			if r.Expires = e.time(AttrExpirytime); r.Expires == 0 {
+				e.fail(AttrExpirytime, e.text[AttrExpirytime], "is reserved to mean no expiry")
 			}
 		}
 	} else {
-		for _, a := range [...]attr{aTorun, aInputid, aHops, aExpirytime, aInputattributes} {
+		for _, a := range [...]Attr{AttrTorun, AttrInputid, AttrHops, AttrExpirytime, AttrInputattributes} {
 			if e.text[a] != nil {
 				e.fail(a, nil, "requires toagent")
 			}
@@ -221,7 +223,7 @@ func (e *envelope) record() (Record, error) {
 	return r, r.checkFields()
 }
 
-func splitSource(s string) (node string, key BranchKey, ok bool) {
+func SplitSource(s string) (node string, key BranchKey, ok bool) {
 	rest, ok1 := strings.CutPrefix(s, "/")
 	node, rest, ok2 := strings.Cut(rest, "/")
 	tenant, rest, ok3 := strings.Cut(rest, "/")
@@ -229,17 +231,17 @@ func splitSource(s string) (node string, key BranchKey, ok bool) {
 	return node, BranchKey{Tenant: tenant, Run: run, Branch: branch}, ok1 && ok2 && ok3 && ok4
 }
 
-func (e *envelope) fail(a attr, v []byte, what string) {
+func (e *envelope) fail(a Attr, v []byte, what string) {
 	switch {
 	case e.err != nil:
 	case v == nil:
-		e.err = fmt.Errorf("%s %s", attrNames[a], what)
+		e.err = fmt.Errorf("%s %s", AttrNames[a], what)
 	default:
-		e.err = fmt.Errorf("%s %.40q %s", attrNames[a], v, what)
+		e.err = fmt.Errorf("%s %.40q %s", AttrNames[a], v, what)
 	}
 }
 
-func (e *envelope) required(a attr) []byte {
+func (e *envelope) required(a Attr) []byte {
 	v := e.text[a]
 	if v == nil {
 		e.fail(a, nil, "is missing")
@@ -249,7 +251,7 @@ func (e *envelope) required(a attr) []byte {
 	return v
 }
 
-func (e *envelope) optional(a attr) string {
+func (e *envelope) optional(a Attr) string {
 	v := e.text[a]
 	if v != nil && len(v) == 0 {
 		e.fail(a, nil, "is empty")
@@ -257,16 +259,16 @@ func (e *envelope) optional(a attr) string {
 	return string(v)
 }
 
-func (e *envelope) number(a attr) int64 {
+func (e *envelope) number(a Attr) int64 {
 	v := e.required(a)
-	n, ok := parseDecimal(v)
+	n, ok := rawjson.ParseDecimal(v)
 	if !ok {
 		e.fail(a, v, "is not a decimal number without leading zeros")
 	}
 	return n
 }
 
-func (e *envelope) time(a attr) int64 {
+func (e *envelope) time(a Attr) int64 {
 	v := e.required(a)
 	us, ok := parseTime(v)
 	if !ok {

@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"pgregory.net/rapid"
+
+	"postrider/internal/rawjson"
 )
 
 func TestDataSurvives(t *testing.T) {
@@ -395,7 +397,7 @@ func drawJSON(t *rapid.T, depth int) string {
 		if rapid.Bool().Draw(t, "escaped") {
 			return rapid.SampledFrom([]string{`""`, `"\ud800"`, `"\u00e9\/\b"`, `"data"`, `"\\\""`}).Draw(t, "string")
 		}
-		return `"` + string(appendText(nil, rapid.String().Draw(t, "string"))) + `"`
+		return `"` + string(rawjson.AppendText(nil, rapid.String().Draw(t, "string"))) + `"`
 	})
 	kind := rapid.IntRange(0, 5).Draw(t, "kind")
 	if depth == 0 && kind > 3 {

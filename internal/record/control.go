@@ -8,62 +8,80 @@ import (
 // Control messages are JSON. Their parsers validate every name and number, and ignore unknown fields so that later versions
 // can add more. A field named DB holds a DatabaseID, and is empty in the messages of earlier versions.
 
-// checker validates the fields of a control message and keeps the first error.
-type checker struct {
+// Checker validates the fields of a control message and keeps the first error.
+type Checker struct {
 	what string
-	err  error
+	Err  error
 }
 
-func unmarshal(what string, b []byte, v any) *checker {
-	c := &checker{what: what}
+func UnmarshalControl(what string, b []byte, v any) *Checker {
+	c := &Checker{what: what}
 	if err := json.Unmarshal(b, v); err != nil {
-		c.err = fmt.Errorf("parse %s: %w", what, err)
+		c.Err = fmt.Errorf("parse %s: %w", what, err)
 	}
 	return c
 }
 
-func (c *checker) fail(field string, err error) {
-	if err != nil && c.err == nil {
-		c.err = fmt.Errorf("parse %s: %s %w", c.what, field, err)
+func (c *Checker) Fail(field string, err error) {
+	if err != nil && c.Err == nil {
+		c.Err = fmt.Errorf("parse %s: %s %w", c.what, field, err)
 	}
 }
 
-func (c *checker) name(field, s string)   { c.fail(field, CheckName(s)) }
-func (c *checker) run(field, s string)    { c.fail(field, CheckRun(s)) }
-func (c *checker) branch(field, s string) { c.fail(field, CheckBranch(s)) }
+func (c *Checker) Name(field, s string)   { c.Fail(field, CheckName(s)) }
+func (c *Checker) Run(field, s string)    { c.Fail(field, CheckRun(s)) }
+func (c *Checker) Branch(field, s string) { c.Fail(field, CheckBranch(s)) }
 
-func (c *checker) database(field, s string) { c.fail(field, checkDatabaseID(s)) }
+func (c *Checker) Database(field, s string) { c.Fail(field, checkDatabaseID(s)) }
 
-func (c *checker) text(field, s string) {
-	c.fail(field, CheckText(s))
+func (c *Checker) Text(field, s string) {
+	c.Fail(field, CheckText(s))
 	if s == "" {
-		c.fail(field, fmt.Errorf("is empty"))
+		c.Fail(field, fmt.Errorf("is empty"))
 	}
 }
 
-func (c *checker) atLeast(field string, n, least int64) {
+func (c *Checker) AtLeast(field string, n, least int64) {
 	if n < least {
-		c.fail(field, fmt.Errorf("%d is below %d", n, least))
+		c.Fail(field, fmt.Errorf("%d is below %d", n, least))
 	}
 }
 
-func (c *checker) lsnRange(field string, from, to int64) {
+func (c *Checker) LSNRange(field string, from, to int64) {
 	if from < 1 || to < from {
-		c.fail(field, fmt.Errorf("%d to %d is not a valid LSN range", from, to))
+		c.Fail(field, fmt.Errorf("%d to %d is not a valid LSN range", from, to))
 	}
 }
 
-func (c *checker) lineage(field, branch string, gen, epoch int64, parent string, forkLSN int64) {
-	c.branch(field+".branch", branch)
-	c.atLeast(field+".gen", gen, 1)
-	c.atLeast(field+".epoch", epoch, 0)
+func (c *Checker) Lineage(field, branch string, gen, epoch int64, parent string, forkLSN int64) {
+	c.Branch(field+".branch", branch)
+	c.AtLeast(field+".gen", gen, 1)
+	c.AtLeast(field+".epoch", epoch, 0)
 	if parent != "" {
-		c.branch(field+".parent", parent)
-		c.atLeast(field+".fork_lsn", forkLSN, 1)
+		c.Branch(field+".parent", parent)
+		c.AtLeast(field+".fork_lsn", forkLSN, 1)
 		if parent == branch {
-			c.fail(field+".parent", fmt.Errorf("is the branch itself"))
+			c.Fail(field+".parent", fmt.Errorf("is the branch itself"))
 		}
 	} else if forkLSN != 0 {
-		c.fail(field+".fork_lsn", fmt.Errorf("is %d without a parent", forkLSN))
+		c.Fail(field+".fork_lsn", fmt.Errorf("is %d without a parent", forkLSN))
 	}
+}
+
+// MaxControlBytes limits the payload of a control message, because some brokers acknowledge and then drop larger messages.
+// The Split methods divide a message into parts within this limit. Each part is valid by itself, also for earlier versions.
+const MaxControlBytes = 4 << 10
+
+// CountFitting returns how many of n leading items fit into one message, but at least one unless n is 0. encode returns the
+// message that holds the first k items.
+func CountFitting(n int, encode func(k int) []byte) int {
+	fits, tooMany := min(n, 1), n+1
+	for k := min(n, 16); fits+1 < tooMany; k = min(2*fits, (fits+tooMany)/2) {
+		if len(encode(k)) <= MaxControlBytes {
+			fits = k
+		} else {
+			tooMany = k
+		}
+	}
+	return fits
 }

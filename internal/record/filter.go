@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-func checkFilter(s string) error {
+func CheckFilter(s string) error {
 	switch {
 	case s == "":
 		return errors.New("is empty")
@@ -29,8 +29,8 @@ func checkFilter(s string) error {
 	return nil
 }
 
-// filtersOverlap reports whether some topic matches both filters.
-func filtersOverlap(a, b string) bool {
+// FiltersOverlap reports whether some topic matches both filters.
+func FiltersOverlap(a, b string) bool {
 	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") { // a wildcard at the first level matches no topic that starts with $
 		return false
 	}
@@ -53,7 +53,7 @@ func filtersOverlap(a, b string) bool {
 	}
 }
 
-// filterMatches reports whether topic matches filter.
-func filterMatches(filter, topic string) bool {
-	return filter != "" && topic != "" && filtersOverlap(filter, topic)
+// FilterMatches reports whether topic matches filter.
+func FilterMatches(filter, topic string) bool {
+	return filter != "" && topic != "" && FiltersOverlap(filter, topic)
 }

@@ -62,54 +62,6 @@ func FuzzParseCloudEvent(f *testing.F) {
 	})
 }
 
-// The scanner accepts the same inputs as encoding/json.
-func FuzzSkipValue(f *testing.F) {
-	addGolden(f)
-	for _, s := range []string{`-0.1e+2`, `01`, `"\u12G4"`, `[1,]`, `{"a":1,}`, `[[],{}]`, "\t1 ", `tru`, `"` + "\x1f" + `"`, `1.`, `-`, `{"a"}`, `{,}`, `[`, ``, `"\u12`, `"\`, `"a`, `1e`, `1e+`, `{"a"`, `{"a":1`, `{"a":1,`, `{"a" 1}`, `[1 2]`, `"\"\\\/\b\f\n\r\t\uaBcD"`} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, in []byte) {
-		if valid := IsJSON(in); valid != json.Valid(in) {
-			t.Fatalf("%q: accepted %v, encoding/json %v", in, valid, !valid)
-		}
-	})
-}
-
-// Any control message that parses must survive encoding and parsing again.
-func FuzzParseControl(f *testing.F) {
-	addGolden(f)
-	f.Add((&BranchOpened{Parent: ulid1, ForkLSN: 1, Reason: "rewind"}).AppendData(nil))
-	f.Add((&NodeRestored{Epoch: 2, BackupEpoch: 1}).AppendData(nil))
-	f.Add((&Dead{Type: "t", Attempts: 3, Reason: "poison"}).AppendData(nil))
-	f.Fuzz(func(t *testing.T, in []byte) {
-		checkRoundTrip(t, in, ParseBirth, func(m *Birth) []byte { return m.Append(nil) })
-		checkRoundTrip(t, in, ParseSync, func(m *Sync) []byte { return m.Append(nil) })
-		checkRoundTrip(t, in, ParseHeads, func(m *Heads) []byte { return m.Append(nil) })
-		checkRoundTrip(t, in, ParseHole, func(m *Hole) []byte { return m.Append(nil) })
-		checkRoundTrip(t, in, ParseReceipt, func(m *Receipt) []byte { return m.Append(nil) })
-		checkRoundTrip(t, in, ParseBranchOpened, func(m *BranchOpened) []byte { return m.AppendData(nil) })
-		checkRoundTrip(t, in, ParseNodeRestored, func(m *NodeRestored) []byte { return m.AppendData(nil) })
-		checkRoundTrip(t, in, ParseDead, func(m *Dead) []byte { return m.AppendData(nil) })
-		checkRoundTrip(t, in, ParseAnswered, func(m *Answered) []byte { return m.Append(nil) })
-		IsHole(in)
-	})
-}
-
-func checkRoundTrip[T any](t *testing.T, in []byte, parse func([]byte) (T, error), write func(*T) []byte) {
-	m, err := parse(in)
-	if err != nil {
-		return
-	}
-	first := write(&m)
-	m2, err := parse(first)
-	if err != nil {
-		t.Fatalf("%T: %v: %s", m, err, first)
-	}
-	if second := write(&m2); !bytes.Equal(first, second) {
-		t.Fatalf("%T\n got %s\nwant %s", m, second, first)
-	}
-}
-
 func FuzzParseTopic(f *testing.F) {
 	var s Topics
 	for _, topic := range []string{s.Events("acme", "n", "a"), s.Resend("acme", "f", "n", "a"), s.NodeState("n"), s.Sync("acme", 3), s.NodeInbox("a", "n"),

@@ -1,8 +1,6 @@
 package record
 
 import (
-	"bytes"
-	"flag"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -12,8 +10,6 @@ import (
 
 	ce "github.com/cloudevents/sdk-go/v2/event"
 )
-
-var update = flag.Bool("update", false, "write the golden files of testdata/wire")
 
 const (
 	ulid1 = "01KE0Z3Q6V4W8N2M5T7R9X1Y3B"
@@ -75,63 +71,6 @@ func events() map[string]Record {
 	}
 }
 
-// controls returns the control messages of the other golden files and their parsers, by file name.
-func controls() map[string]control {
-	return map[string]control{
-		"birth.json": controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme", "default"}, Public: []string{"billing"}}, ParseBirth),
-		"will.json":  controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Tenants: []string{}, Public: []string{}}, ParseBirth),
-		"birth-session.json": controlCase(&Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"}, Public: []string{},
-			DB: "2de382958536", FirstEpoch: 1767000000, BackupEpoch: 1767000000, Session: "9f2b6c1d0a4e7788"}, ParseBirth),
-		"sync-announce.json":    controlCase(&Sync{Fold: "wall", Ranges: []Range{}, Announce: true}, ParseSync),
-		"receipt-announce.json": controlCase(&Receipt{From: "edge-1", Epoch: 1767225600, DB: "2de382958536", Announce: true, Items: []ReceiptItem{}}, ParseReceipt),
-		"sync-all.json":         controlCase(&Sync{Fold: "wall", Ranges: []Range{}}, ParseSync),
-		"sync-after.json":       controlCase(&Sync{Fold: "wall", After: []Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}}, Ranges: []Range{}}, ParseSync),
-		"sync-ranges.json": controlCase(&Sync{Fold: "wall", Ranges: []Range{
-			{Node: "edge-1", Run: "order-9", Branch: ulid1, From: 2, To: 5}, {Node: "edge-1", Run: NodeRun, Branch: ulid2, From: 7, To: 7, Mark: true},
-		}}, ParseSync),
-		"heads.json": controlCase(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 812, Runs: []Head{
-			{Run: "order-9", Branch: ulid1, Gen: 1, Epoch: 1767225600, EventLSN: 5},
-			{Run: "order-9", Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, Live: true, EventLSN: 4, RequeueSeq: 811},
-		}}, ParseHeads),
-		"sync-span.json": controlCase(&Sync{Fold: "wall", After: []Cursor{{Node: "edge-1", Epoch: 1767225600, Seq: 800}},
-			Ranges: []Range{placeholderRange("default", 12)}, Nodes: &NameSpan{"edge-1", "edge-5"}, Paged: true}, ParseSync),
-		"heads-more.json": controlCase(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 805, More: true, Runs: []Head{
-			{Run: "order-9", Branch: ulid1, Gen: 1, Epoch: 1767225600, Live: true, EventLSN: 5},
-		}}, ParseHeads),
-		"sync-topics.json": controlCase(&Sync{Fold: "wall", After: []Cursor{}, Ranges: []Range{}, Topics: ReadsBoth}, ParseSync),
-		"sync-check.json":  controlCase(&Sync{Fold: "wall", Ranges: []Range{}, Topics: ReadsBoth, Check: 0xffff}, ParseSync),
-		"sync-status.json": controlCase(&Sync{Fold: "wall", Ranges: []Range{placeholderRange("default", 0)}, Topics: ReadsBoth, Probe: []string{"edge-2"},
-			Consumes:  &Scope{Parts: []int{0, 1, 2}},
-			Confirmed: []Confirmed{{Node: "edge-1", DB: DatabaseID("edge-1"), Epoch: 1767225600, Seqs: []int64{812, 0, Unchanged}}}}, ParseSync),
-		"heads-probed.json": controlCase(&Heads{Node: "edge-2", Epoch: 1767225600, After: 90, Seq: 90, Runs: []Head{}, Probe: true, DB: DatabaseID("edge-2")}, ParseHeads),
-		"heads-expired.json": controlCase(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 805, Runs: []Head{}, DB: DatabaseID("edge-1"),
-			Expired: ulid2, Gone: &Gone{Upto: ulid2, Except: []string{ulid1}}}, ParseHeads),
-		"heads-partial.json": controlCase(&Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 805, Runs: []Head{}, Partial: true}, ParseHeads),
-		"answered.json":      controlCase(&Answered{Branch: ulid2, From: 3, To: 9}, ParseAnswered),
-		"hole.json":          controlCase(&Hole{Branch: ulid2, Gen: 2, Epoch: 1767225600, Parent: ulid1, ForkLSN: 2, From: 3, To: 9}, ParseHole),
-		"receipt.json": controlCase(&Receipt{From: "hq", Epoch: 1767225700, Items: []ReceiptItem{
-			{Tenant: "default", Run: "order-9", Branch: ulid1, Ranges: [][2]int64{{4, 4}, {7, 9}}, Outcome: Stored},
-			{Tenant: "default", Run: NodeRun, Branch: ulid2, Ranges: [][2]int64{{1, 1}}, Outcome: Conflict},
-		}}, ParseReceipt),
-	}
-}
-
-type control struct {
-	message any // a pointer
-	bytes   []byte
-	parse   func([]byte) (any, error) // also returns a pointer
-}
-
-func controlCase[T any, P interface {
-	*T
-	Append([]byte) []byte
-}](m P, parse func([]byte) (T, error)) control {
-	return control{(*T)(m), m.Append(nil), func(b []byte) (any, error) {
-		v, err := parse(b)
-		return &v, err
-	}}
-}
-
 func wireDir(t testing.TB) string {
 	dir, err := os.Getwd()
 	for err == nil {
@@ -145,54 +84,6 @@ func wireDir(t testing.TB) string {
 	}
 	t.Fatal("no go.mod above the working directory", err)
 	return ""
-}
-
-func golden(t *testing.T, name string, got []byte) {
-	t.Helper()
-	path := filepath.Join(wireDir(t), name)
-	if *update {
-		if err := os.WriteFile(path, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, want) {
-		t.Errorf("%s\n got %s\nwant %s", name, got, want)
-	}
-}
-
-// The golden files have no trailing newline, because they hold the exact bytes on the wire.
-func TestWireIsGolden(t *testing.T) {
-	named := map[string]bool{}
-	for name, r := range events() {
-		named[name] = true
-		b := r.AppendCloudEvent(nil)
-		golden(t, name, b)
-		got, err := ParseCloudEvent(b)
-		if err != nil || !reflect.DeepEqual(got, r) {
-			t.Errorf("%s read back: %v\n got %+v\nwant %+v", name, err, got, r)
-		}
-	}
-	for name, c := range controls() {
-		named[name] = true
-		golden(t, name, c.bytes)
-		got, err := c.parse(c.bytes)
-		if err != nil || !reflect.DeepEqual(got, c.message) {
-			t.Errorf("%s read back: %v\n got %+v\nwant %+v", name, err, got, c.message)
-		}
-	}
-	files, err := os.ReadDir(wireDir(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range files {
-		if !named[f.Name()] {
-			t.Errorf("golden file %s belongs to no message", f.Name())
-		}
-	}
 }
 
 // The official CloudEvents SDK serves as an independent parser, to show how other consumers will read these bytes.

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"strconv"
+
+	"postrider/internal/rawjson"
 )
 
 // ContentHash returns the hash used to compare two records with the same (BranchKey, LSN). It is the SHA-256 of these fields,
@@ -20,7 +22,7 @@ func ContentHash(r *Record) [32]byte {
 	b = appendSized(b, r.Subject)
 	var number [20]byte
 	b = appendSized(b, strconv.AppendInt(number[:0], r.Occurred, 10))
-	data := trimSpace(r.Data)
+	data := rawjson.TrimSpace(r.Data)
 	switch r.Kind {
 	case Command:
 		b = binary.BigEndian.AppendUint64(b, uint64(len(r.ToAgent)+1+len(r.ToRun)+1+len(r.InputID)))

@@ -72,7 +72,7 @@ func CompatibleAccessProbe(id string) []byte {
 
 // Probe returns a topic of the tenant with arbitrary further levels, for an AccessProbe.
 func (t Topics) Probe(tenant string, levels ...string) string {
-	return t.base() + tenant + "/" + strings.Join(levels, "/")
+	return t.Base() + tenant + "/" + strings.Join(levels, "/")
 }
 
 // IsAccessProbe reports whether a payload starts like an AccessProbe.

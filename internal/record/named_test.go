@@ -36,44 +36,6 @@ func TestNamedTopicsParseWithAnyNames(t *testing.T) {
 	}
 }
 
-func TestNodeInboxChecksTheWriter(t *testing.T) {
-	t.Parallel()
-	r := command()
-	inbox, payload := Topics{}.NodeInbox("default", "edge-1"), string(r.AppendCloudEvent(nil))
-	const external = `{"specversion":"1.0","id":"1","source":"/shop","type":"order","toagent":"counter"}`
-	for _, c := range []struct {
-		topic, payload string
-		noLegacy       bool
-		fault          string
-		lsn            int64 // not 0 if a receipt is due
-	}{
-		{inbox, payload, false, "", r.LSN},
-		{Named(inbox, r.Node), payload, false, "", r.LSN},
-		{Named(inbox, r.Node), payload, true, "", r.LSN},
-		{Named(inbox, "other"), payload, false, "names the writer other", 0},
-		{inbox, payload, true, ErrLegacyTopic.Error(), 0},
-		{Named(inbox, "shop"), external, true, "", 0},
-		{inbox, external, true, ErrLegacyTopic.Error(), 0},
-	} {
-		in := newIngress(t)
-		in.Topics.NoLegacy = c.noLegacy
-		got := decodeOne(t, in, c.topic, c.payload)
-		if !strings.Contains(got.Fault, c.fault) || (got.Fault == "") != (c.fault == "") || got.LSN != c.lsn || got.Named != (c.lsn > 0 && c.topic != inbox) {
-			t.Errorf("%s, NoLegacy %t: fault %q, LSN %d, named %t", c.topic, c.noLegacy, got.Fault, got.LSN, got.Named)
-		}
-	}
-}
-
-func TestCompatibleAccessProbeIsValidForEarlierVersions(t *testing.T) {
-	t.Parallel()
-	probe := CompatibleAccessProbe("X1")
-	receipt, receiptErr := ParseReceipt(probe)
-	request, syncErr := ParseSync(probe)
-	if !IsAccessProbe(probe) || receiptErr != nil || syncErr != nil || len(receipt.Items) > 0 || len(request.Ranges) == 0 {
-		t.Errorf("%s: %v, %v", probe, receiptErr, syncErr)
-	}
-}
-
 func TestCheckCloudLimits(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("n", 64)

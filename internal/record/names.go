@@ -73,10 +73,10 @@ func CheckText(s string) error {
 		return fmt.Errorf("%.40q is not UTF-8", s)
 	}
 	for _, c := range s {
-		if isControl(c) {
+		if IsControl(c) {
 			return fmt.Errorf("%.40q has the control character %U", s, c)
 		}
-		if isNonCharacter(c) {
+		if IsNonCharacter(c) {
 			return fmt.Errorf("%.40q has the noncharacter %U", s, c)
 		}
 	}
@@ -116,9 +116,9 @@ func checkTopicText(s string) error {
 	return nil
 }
 
-func isControl(c rune) bool { return c < 0x20 || 0x7f <= c && c <= 0x9f }
+func IsControl(c rune) bool { return c < 0x20 || 0x7f <= c && c <= 0x9f }
 
-func isNonCharacter(c rune) bool { return c&0xfffe == 0xfffe || 0xfdd0 <= c && c <= 0xfdef }
+func IsNonCharacter(c rune) bool { return c&0xfffe == 0xfffe || 0xfdd0 <= c && c <= 0xfdef }
 
 // Truncate shortens s to at most n bytes without splitting a character.
 func Truncate(s string, n int) string {
@@ -130,3 +130,6 @@ func Truncate(s string, n int) string {
 	}
 	return s[:n]
 }
+
+// DefaultTenant is the tenant used when none is specified.
+const DefaultTenant = "default"

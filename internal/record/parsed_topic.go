@@ -35,9 +35,9 @@ type Topic struct {
 // The receipts that a node named "inbox" sends to a node named "nodes" or "agents" share their topic with an inbox of the
 // tenant "nodes". Parse returns the inbox. ParseReceived tells them apart.
 func (t Topics) Parse(s string) (Topic, error) {
-	rest, ok := strings.CutPrefix(s, t.base())
+	rest, ok := strings.CutPrefix(s, t.Base())
 	if !ok {
-		return Topic{}, fmt.Errorf("topic %.80q is not under %s", s, t.base())
+		return Topic{}, fmt.Errorf("topic %.80q is not under %s", s, t.Base())
 	}
 	// The buffer holds one level more than the longest valid topic, so that a longer topic matches no case below.
 	var buf [7]string

@@ -1,6 +1,11 @@
 package record
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+
+	"postrider/internal/rawjson"
+)
 
 // Outcome is the result of delivering a command to the receiving node.
 type Outcome string
@@ -34,21 +39,21 @@ type ReceiptItem struct {
 
 // Append appends the message to dst as JSON.
 func (m *Receipt) Append(dst []byte) []byte {
-	dst = appendField(dst, `{"from":`, m.From)
+	dst = rawjson.AppendField(dst, `{"from":`, m.From)
 	if m.Announce {
 		dst = append(dst, `,"announce":true`...)
 	}
-	dst = appendNumber(dst, `,"epoch":`, m.Epoch)
-	dst = appendList(dst, `,"items":`, m.Items, func(dst []byte, it ReceiptItem) []byte {
-		dst = appendField(dst, `{"tenant":`, it.Tenant)
-		dst = appendField(dst, `,"run":`, it.Run)
-		dst = appendField(dst, `,"branch":`, it.Branch)
-		dst = appendList(dst, `,"ranges":`, it.Ranges, func(dst []byte, g [2]int64) []byte {
-			return append(appendNumber(appendNumber(dst, "[", g[0]), ",", g[1]), ']')
+	dst = rawjson.AppendNumber(dst, `,"epoch":`, m.Epoch)
+	dst = rawjson.AppendList(dst, `,"items":`, m.Items, func(dst []byte, it ReceiptItem) []byte {
+		dst = rawjson.AppendField(dst, `{"tenant":`, it.Tenant)
+		dst = rawjson.AppendField(dst, `,"run":`, it.Run)
+		dst = rawjson.AppendField(dst, `,"branch":`, it.Branch)
+		dst = rawjson.AppendList(dst, `,"ranges":`, it.Ranges, func(dst []byte, g [2]int64) []byte {
+			return append(rawjson.AppendNumber(rawjson.AppendNumber(dst, "[", g[0]), ",", g[1]), ']')
 		})
-		return append(appendField(dst, `,"outcome":`, string(it.Outcome)), '}')
+		return append(rawjson.AppendField(dst, `,"outcome":`, string(it.Outcome)), '}')
 	})
-	return append(appendOptional(dst, `,"db":`, m.DB), '}')
+	return append(rawjson.AppendOptional(dst, `,"db":`, m.DB), '}')
 }
 
 // ParseReceipt parses and validates a receipt.
@@ -64,30 +69,49 @@ func ParseReceipt(b []byte) (Receipt, error) {
 			Ranges [][]int64 `json:"ranges"`
 		} `json:"items"`
 	}
-	c := unmarshal("receipt", b, &w)
+	c := UnmarshalControl("receipt", b, &w)
 	m := Receipt{From: w.From, Epoch: w.Epoch, DB: w.DB, Announce: w.Announce, Items: []ReceiptItem{}}
-	c.database("db", m.DB)
-	c.name("from", m.From)
-	c.atLeast("epoch", m.Epoch, 0)
+	c.Database("db", m.DB)
+	c.Name("from", m.From)
+	c.AtLeast("epoch", m.Epoch, 0)
 	for _, it := range w.Items {
-		c.name("items.tenant", it.Tenant)
-		c.run("items.run", it.Run)
-		c.branch("items.branch", it.Branch)
+		c.Name("items.tenant", it.Tenant)
+		c.Run("items.run", it.Run)
+		c.Branch("items.branch", it.Branch)
 		switch it.Outcome {
 		case Stored, Duplicate, Conflict, DeadInput:
 		default:
-			c.fail("items.outcome", fmt.Errorf("%.40q is not a known outcome", it.Outcome))
+			c.Fail("items.outcome", fmt.Errorf("%.40q is not a known outcome", it.Outcome))
 		}
 		item := it.ReceiptItem
 		for _, g := range it.Ranges {
 			if len(g) != 2 {
-				c.fail("items.ranges", fmt.Errorf("must have 2 numbers per range, got %d", len(g)))
+				c.Fail("items.ranges", fmt.Errorf("must have 2 numbers per range, got %d", len(g)))
 				break
 			}
-			c.lsnRange("items.ranges", g[0], g[1])
+			c.LSNRange("items.ranges", g[0], g[1])
 			item.Ranges = append(item.Ranges, [2]int64{g[0], g[1]})
 		}
 		m.Items = append(m.Items, item)
 	}
-	return m, c.err
+	return m, c.Err
+}
+
+// Split divides a receipt.
+func (m *Receipt) Split() (parts []Receipt) {
+	const maxRanges = 64 // of an item, so that each item fits into a message
+	var items []ReceiptItem
+	for _, item := range m.Items {
+		for ranges := range slices.Chunk(item.Ranges, maxRanges) {
+			item.Ranges = ranges
+			items = append(items, item)
+		}
+	}
+	for len(items) > 0 {
+		part := *m
+		n := CountFitting(len(items), func(k int) []byte { part.Items = items[:k]; return part.Append(nil) })
+		part.Items, items = items[:n], items[n:]
+		parts = append(parts, part)
+	}
+	return parts
 }

@@ -1,6 +1,6 @@
 // Package record defines Postrider's wire formats: the records of an outbox and their identity (BranchKey, LSN), their
-// encoding as structured CloudEvents 1.0 JSON, the control messages, and the MQTT topics. It also decodes inbound MQTT
-// messages into inputs.
+// encoding as structured CloudEvents 1.0 JSON, receipts, and the MQTT topics. Package control has the other control
+// messages, and package ingress decodes inbound messages into inputs.
 //
 // The package does no I/O and reads no clock. It never re-encodes a record's data: the envelope is written around the
 // original bytes.
@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"unicode/utf8"
+
+	"postrider/internal/rawjson"
 )
 
 // Kind distinguishes events, commands and raw messages.
@@ -88,10 +90,10 @@ func (r *Record) Check() error {
 	if !utf8.Valid(r.Data) {
 		return errors.New("data is not UTF-8")
 	}
-	if len(r.Data) == 0 || isSpace(r.Data[0]) {
+	if len(r.Data) == 0 || rawjson.IsSpace(r.Data[0]) {
 		return errors.New("data must start with a JSON value")
 	}
-	end, err := skipValue(r.Data, 0)
+	end, err := rawjson.SkipValue(r.Data, 0)
 	if err != nil {
 		return fmt.Errorf("data: %w", err)
 	}

@@ -72,26 +72,3 @@ func FuzzRunName(f *testing.F) {
 		}
 	})
 }
-
-func TestRuleNamesTheRunAfterTheTopic(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct{ rule, topic, device string }{
-		{"zigbee2mqtt/+=e/{1}", "zigbee2mqtt/Living Room", "Living Room"},
-		{"zigbee2mqtt/+=e/{1}", "zigbee2mqtt/0x00158d0001a2b3c4", "0x00158d0001a2b3c4"},
-		{"zigbee2mqtt/+=e/{1}", "zigbee2mqtt/", ""},
-		{"zigbee2mqtt/+=e/{1}", "zigbee2mqtt/~node", "~node"},
-		{"zigbee2mqtt/+=e/{1}", "zigbee2mqtt/{0}", "{0}"},
-		{"zigbee2mqtt/+=e/room-{1}", "zigbee2mqtt/Küche", "room-Küche"},
-		{"zigbee2mqtt/#=e/{1...}", "zigbee2mqtt/floor 1/lamp", "floor 1/lamp"},
-		{"zigbee2mqtt/#=e/{1...}", "zigbee2mqtt/lamp", "lamp"},
-		{"zigbee2mqtt/#=e/{1...}", "zigbee2mqtt", ""},
-		{"owntracks/+/+=e/{0...}", "owntracks/ann/phone", "owntracks/ann/phone"},
-		{"+/status/+=e/{0}/{2}", "shellyplus1-a8/status/switch:0", "shellyplus1-a8/switch:0"},
-		{"tele/+/SENSOR=e/Living Room", "tele/tasmota_5C/SENSOR", "Living Room"},
-	} {
-		got := decodeOne(t, newIngress(t, c.rule), c.topic, "1")
-		if want := RunName(c.device); got.Run != want || got.Fault != "" {
-			t.Errorf("%s on %s: run %q, fault %q; want run %s", c.rule, c.topic, got.Run, got.Fault, want)
-		}
-	}
-}

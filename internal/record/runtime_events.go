@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"postrider/internal/rawjson"
 )
 
 // ReservedPrefix is the type prefix of the runtime's own events. Agents may not use it.
@@ -35,10 +37,10 @@ type BranchOpened struct {
 // AppendData appends the event's data to dst as JSON. The encoding is deterministic, so the event can be rebuilt from the
 // branch row without causing a conflict.
 func (o *BranchOpened) AppendData(dst []byte) []byte {
-	dst = appendField(dst, `{"parent":`, o.Parent)
-	dst = appendNumber(dst, `,"fork_step":`, o.ForkStep)
-	dst = appendNumber(dst, `,"fork_lsn":`, o.ForkLSN)
-	return append(appendField(dst, `,"reason":`, o.Reason), '}')
+	dst = rawjson.AppendField(dst, `{"parent":`, o.Parent)
+	dst = rawjson.AppendNumber(dst, `,"fork_step":`, o.ForkStep)
+	dst = rawjson.AppendNumber(dst, `,"fork_lsn":`, o.ForkLSN)
+	return append(rawjson.AppendField(dst, `,"reason":`, o.Reason), '}')
 }
 
 // ParseBranchOpened parses and validates the data of postrider.branch.opened. It ignores unknown fields.
@@ -64,8 +66,8 @@ type NodeRestored struct {
 
 // AppendData appends the event's data to dst as JSON.
 func (n *NodeRestored) AppendData(dst []byte) []byte {
-	dst = appendNumber(dst, `{"epoch":`, n.Epoch)
-	return append(appendNumber(dst, `,"backup_epoch":`, n.BackupEpoch), '}')
+	dst = rawjson.AppendNumber(dst, `{"epoch":`, n.Epoch)
+	return append(rawjson.AppendNumber(dst, `,"backup_epoch":`, n.BackupEpoch), '}')
 }
 
 // ParseNodeRestored parses and validates the data of postrider.node.restored. It ignores unknown fields.
@@ -101,11 +103,11 @@ const maxMarkText = 256
 
 // AppendData appends the mark's data to dst as JSON. Each string is truncated to 256 bytes.
 func (d *Dead) AppendData(dst []byte) []byte {
-	dst = appendField(dst, `{"type":`, Truncate(d.Type, maxMarkText))
-	dst = appendNumber(dst, `,"attempts":`, d.Attempts)
-	dst = appendField(dst, `,"reason":`, Truncate(d.Reason, maxMarkText))
-	dst = appendField(dst, `,"first_error":`, Truncate(d.FirstError, maxMarkText))
-	return append(appendField(dst, `,"last_error":`, Truncate(d.LastError, maxMarkText)), '}')
+	dst = rawjson.AppendField(dst, `{"type":`, Truncate(d.Type, maxMarkText))
+	dst = rawjson.AppendNumber(dst, `,"attempts":`, d.Attempts)
+	dst = rawjson.AppendField(dst, `,"reason":`, Truncate(d.Reason, maxMarkText))
+	dst = rawjson.AppendField(dst, `,"first_error":`, Truncate(d.FirstError, maxMarkText))
+	return append(rawjson.AppendField(dst, `,"last_error":`, Truncate(d.LastError, maxMarkText)), '}')
 }
 
 // ParseDead parses the data of a mark. It ignores unknown fields.

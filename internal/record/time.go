@@ -69,9 +69,9 @@ func parseTime(b []byte) (int64, bool) {
 	return t.UnixMicro(), true
 }
 
-// parseExternalTime parses a time in a CloudEvent that another program wrote. Besides the forms of package units, it accepts
+// ParseExternalTime parses a time in a CloudEvent that another program wrote. Besides the forms of package units, it accepts
 // the deviations from RFC 3339 that time.Parse allows, such as a decimal comma.
-func parseExternalTime(s string) (time.Time, error) {
+func ParseExternalTime(s string) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339, s); err == nil {
 		return t, nil
 	}

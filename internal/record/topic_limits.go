@@ -16,7 +16,7 @@ const (
 // cloud brokers. An empty tenant stands for DefaultTenant. The run, and an empty fold or node, count as the longest name.
 func (t Topics) CheckCloudLimits(tenant, fold, node string) error {
 	longest := strings.Repeat("x", 64)
-	topic := t.base() + strings.Join([]string{cmp.Or(tenant, DefaultTenant), "resend", cmp.Or(fold, longest), "15", cmp.Or(node, longest), longest}, "/")
+	topic := t.Base() + strings.Join([]string{cmp.Or(tenant, DefaultTenant), "resend", cmp.Or(fold, longest), "15", cmp.Or(node, longest), longest}, "/")
 	if levels := strings.Count(topic, "/") + 1; levels > cloudTopicLevels {
 		return fmt.Errorf("with the topic root %.80q, resend topics have %d levels, but AWS IoT Core allows %d", t.Root, levels, cloudTopicLevels)
 	}

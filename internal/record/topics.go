@@ -19,7 +19,7 @@ type Topics struct {
 	NoLegacy bool // neither publish to the legacy topics nor accept messages from them
 }
 
-func (t Topics) base() string {
+func (t Topics) Base() string {
 	if t.Root == "" {
 		return DefaultRoot + "/v1/"
 	}
@@ -28,38 +28,38 @@ func (t Topics) base() string {
 
 // Events returns the topic for a run's events. They all share one topic, because MQTT guarantees order only within a topic.
 func (t Topics) Events(tenant, node, run string) string {
-	return t.base() + tenant + "/events/" + strconv.Itoa(Partition(tenant, run)) + "/" + node + "/" + run
+	return t.Base() + tenant + "/events/" + strconv.Itoa(Partition(tenant, run)) + "/" + node + "/" + run
 }
 
 // NodeInbox returns the topic on which other nodes send commands to the agents of node.
 func (t Topics) NodeInbox(tenant, node string) string {
-	return t.base() + tenant + "/nodes/" + node + "/inbox"
+	return t.Base() + tenant + "/nodes/" + node + "/inbox"
 }
 
 // AgentInbox returns the topic on which any publisher can send inputs to a public agent.
 func (t Topics) AgentInbox(tenant, agent string) string {
-	return t.base() + tenant + "/agents/" + agent + "/inbox"
+	return t.Base() + tenant + "/agents/" + agent + "/inbox"
 }
 
 // NodeState returns the topic that holds the retained birth message or will of node.
-func (t Topics) NodeState(node string) string { return t.base() + "nodes/" + node + "/state" }
+func (t Topics) NodeState(node string) string { return t.Base() + "nodes/" + node + "/state" }
 
 // Receipts returns the topic on which the node named sender receives the receipts for its commands.
-func (t Topics) Receipts(sender string) string { return t.base() + "nodes/" + sender + "/receipts" }
+func (t Topics) Receipts(sender string) string { return t.Base() + "nodes/" + sender + "/receipts" }
 
 // Sync returns the topic on which folds send sync requests to the nodes of a tenant.
 func (t Topics) Sync(tenant string, part int) string {
-	return t.base() + tenant + "/sync/" + strconv.Itoa(part)
+	return t.Base() + tenant + "/sync/" + strconv.Itoa(part)
 }
 
 // Heads returns the topic on which the nodes of a tenant reply with their heads.
 func (t Topics) Heads(tenant string, part int) string {
-	return t.base() + tenant + "/heads/" + strconv.Itoa(part)
+	return t.Base() + tenant + "/heads/" + strconv.Itoa(part)
 }
 
 // Resend returns the topic on which a node resends a run's events to the fold that requested them.
 func (t Topics) Resend(tenant, fold, node, run string) string {
-	return t.base() + tenant + "/resend/" + fold + "/" + strconv.Itoa(Partition(tenant, run)) + "/" + node + "/" + run
+	return t.Base() + tenant + "/resend/" + fold + "/" + strconv.Itoa(Partition(tenant, run)) + "/" + node + "/" + run
 }
 
 // Of returns the topic that r is published to. For a command, that is the legacy topic.
@@ -89,7 +89,7 @@ func (t Topics) HeadsFilters(tenant string, parts []int) []string {
 // A filter per partition would take a fold beyond the 50 subscriptions that cloud brokers allow, because its session may
 // already have 49. heads/<part>/# cannot serve both forms either: AWS IoT Core does not match it with heads/<part>.
 func (t Topics) NamedHeadsFilter(tenant string) string {
-	return t.base() + orAny(tenant) + "/heads/+/+"
+	return t.Base() + orAny(tenant) + "/heads/+/+"
 }
 
 // ResendFilters returns the filters for a fold's resend topics in the given partitions.
@@ -101,7 +101,7 @@ func (t Topics) ResendFilters(tenant, fold string, parts []int) []string {
 }
 
 // SyncFilter returns the filter for the sync requests sent to a tenant's nodes.
-func (t Topics) SyncFilter(tenant string) string { return t.base() + orAny(tenant) + "/sync/+" }
+func (t Topics) SyncFilter(tenant string) string { return t.Base() + orAny(tenant) + "/sync/+" }
 
 // NodeInboxFilter returns the filter for the commands sent to node on the legacy topic.
 func (t Topics) NodeInboxFilter(tenant, node string) string { return t.NodeInbox(orAny(tenant), node) }
@@ -119,7 +119,7 @@ func (t Topics) NodeStateFilter() string { return t.NodeState("+") }
 func (t Topics) partFilters(tenant, before, after string, parts []int) []string {
 	filters := make([]string, 0, len(parts))
 	for _, p := range parts {
-		filters = append(filters, t.base()+orAny(tenant)+before+strconv.Itoa(p)+after)
+		filters = append(filters, t.Base()+orAny(tenant)+before+strconv.Itoa(p)+after)
 	}
 	return filters
 }
@@ -143,9 +143,13 @@ func (t Topics) CheckTopic(s string) error {
 	if err := checkTopicText(s); err != nil {
 		return err
 	}
-	root := strings.TrimSuffix(t.base(), "/v1/")
+	root := strings.TrimSuffix(t.Base(), "/v1/")
 	if rest, ok := strings.CutPrefix(s, root); ok && (rest == "" || rest[0] == '/') {
 		return fmt.Errorf("%.40q is under %s, which is reserved for Postrider", s, root)
 	}
 	return nil
 }
+
+// NodeProgress returns the topic on which a node retains its latest ship sequence, in the format of a Birth. Only the node
+// itself reads it, to detect a rollback. Unlike the node state, it is never overwritten by a will.
+func (t Topics) NodeProgress(node string) string { return t.Base() + "nodes/" + node + "/progress" }

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/internal/record"
+	"postrider/internal/rawjson"
 	"postrider/internal/sqlite"
 )
 
@@ -23,7 +23,7 @@ func Intact(state []byte, err error) error {
 	switch {
 	case errors.Is(err, ErrPruned):
 		return fmt.Errorf("%w: a checkpoint cannot be found", sqlite.ErrDamaged)
-	case err == nil && !record.IsJSON(state):
+	case err == nil && !rawjson.Valid(state):
 		return fmt.Errorf("%w: the stored state is not JSON", sqlite.ErrDamaged)
 	}
 	return err

@@ -16,8 +16,8 @@ type Arrival struct {
 	ExplicitID         bool // the sender chose the ID and may repeat it
 	Type, Source       string
 	Data               []byte
-	Attributes         string        // see record.Attributes
-	CloudEvent         bool          // a repeat may have its data in another encoding; see record.SameContent
+	Attributes         string        // see ingress.Attributes
+	CloudEvent         bool          // a repeat may have its data in another encoding; see ingress.SameContent
 	In                 time.Duration // delay until it is due
 	AtUS               int64         // due time by the wall clock; if In is also 0, it is due now
 	Expires            int64         // steady time; 0: never

@@ -9,6 +9,7 @@ import (
 
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -58,7 +59,7 @@ func isReencoded(ctx context.Context, tx *sqlite.Tx, a Arrival) (bool, error) {
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}
-	return err == nil && record.SameContent(data, a.Data), err
+	return err == nil && ingress.SameContent(data, a.Data), err
 }
 
 // RememberID records the ID of an input that this transaction stored as row or, with outcome HandedOver, sent to another

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/validate"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -104,8 +104,8 @@ func resolveRoute(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, e
 // dataToSend returns an input's data for another node. A plain message that is too large with its payload both as text and
 // as JSON keeps only the text.
 func (d Destination) dataToSend(a Arrival) []byte {
-	if len(a.Data) > d.limit && a.Type == record.TypeRaw {
-		return record.WithoutJSONCopy(a.Data)
+	if len(a.Data) > d.limit && a.Type == ingress.TypeRaw {
+		return ingress.WithoutJSONCopy(a.Data)
 	}
 	return a.Data
 }

@@ -6,14 +6,14 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
 // DecodeMisnamed returns the input for a dead letter that an earlier version stored, undecoded, because its topic did not
 // give a valid run name. It returns nil for any other dead letter, and an error if the message is invalid. It writes nothing.
 func DecodeMisnamed(tx *sqlite.Tx, dead Arrival, reason string) (*Arrival, error) {
-	in, misnamed := record.DecodeMisnamed(dead.Agent, dead.Source, reason, dead.Data)
+	in, misnamed := ingress.DecodeMisnamed(dead.Agent, dead.Source, reason, dead.Data)
 	if !misnamed || dead.Run != "" {
 		return nil, nil
 	}

@@ -6,14 +6,14 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
 
 // QualifyCommands qualifies the automatic IDs of the unshipped commands for other nodes, and returns their number. They
 // are in the outbox, or wait in the inbox as timers or for their hand-over. A restore calls it if the database may have been
-// rolled back; see record.QualifyID. If ctx ends, it fails.
+// rolled back; see ingress.QualifyID. If ctx ends, it fails.
 func QualifyCommands(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 	for branch := int64(0); ; {
 		err := tx.Get(ctx, "SELECT id FROM branch NOT INDEXED WHERE id > ? AND shipped < exportable ORDER BY id LIMIT 1", []any{branch}, &branch)
@@ -45,7 +45,7 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if qualified, ok := record.QualifyID(id, arrived); ok && step > settled {
+		if qualified, ok := ingress.QualifyID(id, arrived); ok && step > settled {
 			n++
 			if _, _, err := tx.Exec(ctx, "UPDATE inbox SET input_id = ? WHERE id = ?", qualified, at.id); err != nil {
 				return 0, fmt.Errorf("qualify the ID of input %s: %w", id, err)

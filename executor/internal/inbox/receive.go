@@ -10,6 +10,7 @@ import (
 
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -19,7 +20,7 @@ import (
 // redeliver it forever.
 //
 // It returns ErrRefused while a node limit is reached. Tenant limits do not apply, because all tenants share one queue.
-func Receive(ctx context.Context, store *sqlite.Store, write WriteFunc, in []record.Inbound) ([]record.Outcome, error) {
+func Receive(ctx context.Context, store *sqlite.Store, write WriteFunc, in []ingress.Inbound) ([]record.Outcome, error) {
 	if _, err := Intake(ctx, store, ""); err != nil {
 		return nil, err
 	}
@@ -51,7 +52,7 @@ func Receive(ctx context.Context, store *sqlite.Store, write WriteFunc, in []rec
 	return out, nil
 }
 
-func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.Outcome, error) {
+func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record.Outcome, error) {
 	a := arrivalOf(in)
 	if in.LSN != 0 {
 		if fresh, err := recordLSN(ctx, tx, in.FromNode, in.From, in.LSN); err != nil || !fresh {
@@ -66,7 +67,7 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 		_, err := Insert(ctx, tx, 0, a, record.Truncate(fault, 1024))
 		return record.DeadInput, err
 	}
-	if other, ok := record.OtherID(in.ID, in.Occurred); ok {
+	if other, ok := ingress.OtherID(in.ID, in.Occurred); ok {
 		a.CreatedUS = in.Occurred
 		if seen, err := seenUnderOtherID(ctx, tx, &a, other); err != nil || seen {
 			return record.Duplicate, err
@@ -90,7 +91,7 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *record.Inbound) (record.
 	return record.Stored, nil
 }
 
-func arrivalOf(in *record.Inbound) Arrival {
+func arrivalOf(in *ingress.Inbound) Arrival {
 	a := Arrival{Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, ID: in.ID, ExplicitID: in.ID != "", Type: in.Type, Source: in.Source, Data: in.Data,
 		Hops: in.Hops, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace, Attributes: in.Attributes, CloudEvent: in.ID != "",
 		OriginUS: in.Occurred}
@@ -101,7 +102,7 @@ func arrivalOf(in *record.Inbound) Arrival {
 }
 
 // complete sets the fields that only a valid message gets: a generated ID and run if it has none, and its expiry.
-func (a *Arrival) complete(tx *sqlite.Tx, in *record.Inbound) {
+func (a *Arrival) complete(tx *sqlite.Tx, in *ingress.Inbound) {
 	if !a.ExplicitID {
 		a.ID = ulid.Make().String()
 	}
@@ -109,13 +110,13 @@ func (a *Arrival) complete(tx *sqlite.Tx, in *record.Inbound) {
 		a.Run = ulid.Make().String()
 	}
 	a.expireAt(tx, in.Expires)
-	if attributes, err := record.ParseAttributes(in.Attributes); err == nil {
+	if attributes, err := ingress.ParseAttributes(in.Attributes); err == nil {
 		a.ReplayUS = attributes.ReplayUS
 	}
 }
 
 // validateInbound applies Submit's checks to a message. It returns why the message is invalid, or "".
-func validateInbound(in *record.Inbound) string {
+func validateInbound(in *ingress.Inbound) string {
 	i := Input{Tenant: in.Tenant, Agent: in.Agent, Run: in.Run, ID: in.ID, Type: in.Type, Data: in.Data, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
 		Attributes: in.Attributes}
 	if strings.HasPrefix(in.ID, validate.CommandIDPrefix) && in.LSN != 0 {

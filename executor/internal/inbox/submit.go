@@ -11,6 +11,7 @@ import (
 
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
 
@@ -28,8 +29,8 @@ type Input struct {
 
 	Correlation, Causation, Trace string // optional; Correlation defaults to the ID
 
-	CloudEvent bool   // a repeat is a duplicate even if its data is encoded differently; see record.SameContent
-	Attributes string // see record.Attributes
+	CloudEvent bool   // a repeat is a duplicate even if its data is encoded differently; see ingress.SameContent
+	Attributes string // see ingress.Attributes
 	ExpiresUS  int64  // by the wall clock; 0: never
 }
 
@@ -162,7 +163,7 @@ func (in *Input) Validate() error {
 	if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
 		return &validate.FieldError{Field: "data", Err: err}
 	}
-	if _, err := record.ParseAttributes(in.Attributes); err != nil {
+	if _, err := ingress.ParseAttributes(in.Attributes); err != nil {
 		return &validate.FieldError{Field: "attributes", Err: err}
 	}
 	switch now := time.Now().UnixMicro(); {

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"postrider/agent"
+	"postrider/internal/rawjson"
 	"postrider/internal/record"
 )
 
@@ -54,7 +55,7 @@ func JSON(b []byte, limit int) error {
 	case !utf8.Valid(b):
 		return errors.New("is not UTF-8")
 	}
-	if record.IsJSON(b) {
+	if rawjson.Valid(b) {
 		return nil
 	}
 	var v json.RawMessage

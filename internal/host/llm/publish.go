@@ -7,6 +7,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // publishTool is the name of the built-in tool, which exists if the file lists topics.
@@ -61,7 +62,7 @@ func (a *Agent) message(args string) (agent.Message, error) {
 	if err := a.topics.CheckTopic(m.Topic); err != nil {
 		return m, fmt.Errorf("the topic %w", err)
 	}
-	if !record.Covers(a.file.topics, m.Topic) {
+	if !ingress.Covers(a.file.topics, m.Topic) {
 		return m, fmt.Errorf("the topic is not allowed; use %s", strings.Join(a.file.topics, ", "))
 	}
 	return m, nil

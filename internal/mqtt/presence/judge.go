@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 var (
@@ -18,7 +18,7 @@ var (
 
 // Self describes the database on whose behalf the broker is read.
 type Self struct {
-	record.Birth
+	control.Birth
 	Origin string // instance that the database was copied from together with its epoch file; empty if none is known
 	New    bool   // it has never shipped, and never subscribed to inputs
 }
@@ -89,7 +89,7 @@ func (s Self) Judge(r Report) Verdict {
 
 // IsCopy reports whether a state comes from this database or from a copy of it. The state of an earlier version has no
 // database ID, but its instance or its epoch may show that it is from before this database was upgraded.
-func (s Self) IsCopy(b record.Birth) bool {
+func (s Self) IsCopy(b control.Birth) bool {
 	if b.DB != "" {
 		return b.DB == s.DB
 	}
@@ -97,7 +97,7 @@ func (s Self) IsCopy(b record.Birth) bool {
 }
 
 // behind returns the evidence that a copy of this database has come further, or "" if b is not ahead.
-func (s Self) behind(b record.Birth) string {
+func (s Self) behind(b control.Birth) string {
 	if b.Epoch < s.Epoch || b.Epoch == s.Epoch && b.ShipSeq <= s.ShipSeq {
 		return ""
 	}
@@ -116,19 +116,19 @@ func (s Self) nameInUse(other State) error {
 }
 
 // precedes reports whether database a keeps the name if both are live. Both sides reach the same result.
-func precedes(a, b record.Birth) bool {
+func precedes(a, b control.Birth) bool {
 	if hasShipped(a) != hasShipped(b) {
 		return hasShipped(a)
 	}
 	return older(a, b)
 }
 
-func older(a, b record.Birth) bool {
+func older(a, b control.Birth) bool {
 	return cmp.Or(cmp.Compare(firstEpoch(a), firstEpoch(b)), cmp.Compare(a.DB, b.DB)) < 0
 }
 
 // hasShipped assumes that an earlier version has shipped, because its state can be a minute old.
-func hasShipped(b record.Birth) bool { return b.ShipSeq > 0 || b.DB == "" }
+func hasShipped(b control.Birth) bool { return b.ShipSeq > 0 || b.DB == "" }
 
 // firstEpoch falls back to the current epoch for an earlier version, which announces no other.
-func firstEpoch(b record.Birth) int64 { return cmp.Or(b.FirstEpoch, b.Epoch) }
+func firstEpoch(b control.Birth) int64 { return cmp.Or(b.FirstEpoch, b.Epoch) }

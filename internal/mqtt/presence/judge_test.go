@@ -5,15 +5,16 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 var ownDB, otherDB = record.DatabaseID("own"), record.DatabaseID("other")
 
 // shipping is a database that was created in epoch 5, restored in epoch 7, and has shipped.
-var shipping = Self{Birth: record.Birth{Node: "n1", DB: ownDB, Instance: "own", FirstEpoch: 5, BackupEpoch: 5, Epoch: 7, ShipSeq: 100}, Origin: "origin"}
+var shipping = Self{Birth: control.Birth{Node: "n1", DB: ownDB, Instance: "own", FirstEpoch: 5, BackupEpoch: 5, Epoch: 7, ShipSeq: 100}, Origin: "origin"}
 
 func state(db, instance string, epoch, seq int64, online bool) State {
-	s := State{Birth: record.Birth{Node: "n1", DB: db, Instance: instance, Epoch: epoch, ShipSeq: seq, Online: online}}
+	s := State{Birth: control.Birth{Node: "n1", DB: db, Instance: instance, Epoch: epoch, ShipSeq: seq, Online: online}}
 	if db != "" {
 		s.FirstEpoch = epoch
 	}
@@ -98,7 +99,7 @@ func TestExactlyOneDatabaseYields(t *testing.T) {
 		a, b := state(ownDB, "a", 5, i%2, true), state(otherDB, "b", 4+i/4, i/2%2, true)
 		for name, report := range map[string]func(State) Report{
 			"running":  func(s State) Report { return Report{States: []State{live(s)}} },
-			"starting": func(s State) Report { return Report{Claims: []record.Birth{s.Birth}} },
+			"starting": func(s State) Report { return Report{Claims: []control.Birth{s.Birth}} },
 		} {
 			errA, errB := Self{Birth: a.Birth}.Judge(report(b)).Err, Self{Birth: b.Birth}.Judge(report(a)).Err
 			if (errA == nil) == (errB == nil) {

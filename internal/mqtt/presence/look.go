@@ -10,6 +10,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 const (
@@ -37,7 +38,7 @@ type Query struct {
 
 // State is the latest state of one copy of a database.
 type State struct {
-	record.Birth
+	control.Birth
 	Live    bool // the node has confirmed that it is online
 	Assumed bool // Live rests on the retained state alone, because the node could not be asked
 }
@@ -46,12 +47,12 @@ type State struct {
 type Report struct {
 	EchoedAt time.Time // when the first probe came back
 	States   []State
-	Claims   []record.Birth // of other databases that are about to connect
-	Retained *record.Birth  // the retained state; nil if there is none
-	Invalid  error          // why the retained message is not a state of this node
+	Claims   []control.Birth // of other databases that are about to connect
+	Retained *control.Birth  // the retained state; nil if there is none
+	Invalid  error           // why the retained message is not a state of this node
 
-	Progress       *record.Birth // retained on the progress topic; nil if there is none
-	ProgressUsable bool          // the broker delivers messages on the progress topic
+	Progress       *control.Birth // retained on the progress topic; nil if there is none
+	ProgressUsable bool           // the broker delivers messages on the progress topic
 }
 
 // Look reads what the broker knows about a node, on a connection of its own. It returns after one round of probes if the
@@ -195,7 +196,7 @@ func (l *lookup) receive(m mqtt.Message) {
 		}
 		return
 	}
-	b, err := record.ParseBirth(m.Payload)
+	b, err := control.ParseBirth(m.Payload)
 	if err == nil && b.Node != l.Self.Node {
 		err = fmt.Errorf("state belongs to node %s", b.Node)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
@@ -160,7 +161,7 @@ func TestRetainedOnlineNeedsConfirmation(t *testing.T) {
 			t.Parallel()
 			f, other, first := mqtttest.NewFake(t), state(c.db, "o", 4, 1, true), true
 			f.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
-				request, err := record.ParseSync([]byte(p.Payload))
+				request, err := control.ParseSync([]byte(p.Payload))
 				switch {
 				case p.Topic == stateTopic && (first || c.answers && c.db != ""):
 					deliver(f, p, stateTopic, first, other.Append(nil))
@@ -169,7 +170,7 @@ func TestRetainedOnlineNeedsConfirmation(t *testing.T) {
 					return mqtttest.AckAndDiscard
 				case err == nil && c.answers:
 					g := request.Ranges[0]
-					hole := record.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To}
+					hole := control.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To}
 					deliver(f, p, record.Topics{}.Resend("default", request.Fold, g.Node, g.Run), false, hole.Append(nil))
 				}
 				return mqtttest.Ack

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 
-	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // probePrefix starts every probe. Earlier versions recognize probes by it.
@@ -16,7 +16,7 @@ type Probe struct {
 	ID string `json:"probe"`
 	// Claim is the state of a database that is about to connect, or nil. It lets two databases that start at once see each
 	// other before either takes an input.
-	Claim *record.Birth `json:"claim"`
+	Claim *control.Birth `json:"claim"`
 }
 
 // Payload returns the probe as JSON. The ID must not need escaping.
@@ -38,7 +38,7 @@ func ParseProbe(payload []byte) (Probe, bool) {
 		return Probe{}, false
 	}
 	p := Probe{ID: w.ID}
-	if claim, err := record.ParseBirth(w.Claim); err == nil {
+	if claim, err := control.ParseBirth(w.Claim); err == nil {
 		p.Claim = &claim
 	}
 	return p, true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // A node of an earlier version ignores probes. It does answer a fold's request for a range of an unknown branch, with a hole
@@ -32,7 +33,7 @@ func (l *lookup) confirmReleased(ctx context.Context, s *State) {
 	if l.conn.Subscribe(ctx, sync) != nil || l.conn.Subscribe(ctx, resend) != nil {
 		return
 	}
-	request := (&record.Sync{Fold: probeFold, Ranges: []record.Range{{Node: s.Node, Run: probeRun, Branch: probeBranch, From: 1, To: 1}}}).Append(nil)
+	request := (&control.Sync{Fold: probeFold, Ranges: []control.Range{{Node: s.Node, Run: probeRun, Branch: probeBranch, From: 1, To: 1}}}).Append(nil)
 	test := Probe{ID: rand.Text()}.Payload()
 	ask := func() {
 		l.conn.Publish(resend, false, test)
@@ -45,7 +46,7 @@ func (l *lookup) confirmReleased(ctx context.Context, s *State) {
 	for canAsk, canHear := false, false; ; {
 		select {
 		case m := <-l.conn.C():
-			if hole, err := record.ParseHole(m.Payload); err == nil && m.Topic == resend && hole.DB == "" {
+			if hole, err := control.ParseHole(m.Payload); err == nil && m.Topic == resend && hole.DB == "" {
 				s.Assumed = false
 				return
 			}

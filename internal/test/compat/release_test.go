@@ -28,7 +28,14 @@ var (
 		commit:   "ff44241bedc14bb0da0539f9aa2ff3487fcfa130",
 		packages: []string{"executor", "fold", "outbox", "relay"},
 		renamedTypes: map[string]string{
-			"record.Ingress": "record.Inlets",
+			"control.Cursor":  "record.Cursor",
+			"control.Head":    "record.Head",
+			"control.Heads":   "record.Heads",
+			"control.Hole":    "record.Hole",
+			"control.Range":   "record.Range",
+			"ingress.Inbound": "record.Inbound",
+			"ingress.Rule":    "record.Rule",
+			"ingress.Ingress": "record.Inlets",
 		},
 	}
 	v020 = &release{
@@ -38,7 +45,22 @@ var (
 			"executor", "fold", "outbox", "relay",
 			"node", "agent", "executor/query", "executor/admin", "executor/runner",
 		},
-		renamedTypes: map[string]string{},
+		renamedTypes: map[string]string{
+			"control.Birth":     "record.Birth",
+			"control.Confirmed": "record.Confirmed",
+			"control.Cursor":    "record.Cursor",
+			"control.Gone":      "record.Gone",
+			"control.Head":      "record.Head",
+			"control.Heads":     "record.Heads",
+			"control.Hole":      "record.Hole",
+			"control.NameSpan":  "record.NameSpan",
+			"control.Range":     "record.Range",
+			"control.Scope":     "record.Scope",
+			"control.Sync":      "record.Sync",
+			"ingress.Inbound":   "record.Inbound",
+			"ingress.Ingress":   "record.Ingress",
+			"ingress.Rule":      "record.Rule",
+		},
 	}
 
 	// releases lists the oldest first.

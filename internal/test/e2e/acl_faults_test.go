@@ -18,6 +18,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/testkit"
 )
 
@@ -220,7 +221,7 @@ func TestShippedACLStopsMessagesInAnotherName(t *testing.T) {
 		f.publishAs("b", topics.Events("default", node, "x"), event.AppendCloudEvent(nil))
 	}
 	for legacy, payload := range map[string][]byte{
-		topics.Heads("default", 0):       (&record.Heads{Node: "a", Epoch: 1 << 40, Seq: 1, DB: record.DatabaseID(clientID)}).Append(nil),
+		topics.Heads("default", 0):       (&control.Heads{Node: "a", Epoch: 1 << 40, Seq: 1, DB: record.DatabaseID(clientID)}).Append(nil),
 		topics.Receipts("a"):             (&record.Receipt{From: "c", Items: []record.ReceiptItem{command}}).Append(nil),
 		topics.NodeInbox("default", "c"): order.AppendCloudEvent(nil),
 	} {
@@ -338,7 +339,7 @@ func TestNodeReportsABrokerThatQueuesQoS0(t *testing.T) {
 	f := aclFleet(t, "", "queue_qos0_messages true")
 	a := f.node("a").start()
 	a.stop()
-	request := string((&record.Sync{Fold: "f"}).Append(nil))
+	request := string((&control.Sync{Fold: "f"}).Append(nil))
 	f.publish(record.Topics{}.Sync("default", 3), request, request, request)
 	if strings.Contains(a.log.String(), warning) {
 		t.Error("the node warned before anything was queued")

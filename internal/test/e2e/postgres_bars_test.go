@@ -11,6 +11,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 	"postrider/internal/test/benchtest"
 	"postrider/internal/test/mqtttest"
@@ -30,7 +31,7 @@ func BenchmarkBarSinkMemory(b *testing.B) {
 	}
 	b.Run("small", func(b *testing.B) { foldAndWrite(b, bin, 510_000, 10_000, 300) })
 	b.Run("large", func(b *testing.B) { foldAndWrite(b, bin, 900, 10, 256<<10) }) // a node's default limit
-	b.Run("largest", func(b *testing.B) { foldAndWrite(b, bin, 30, 2, record.MaxInput) })
+	b.Run("largest", func(b *testing.B) { foldAndWrite(b, bin, 30, 2, ingress.MaxInput) })
 }
 
 // publishEvents publishes the events numbered from first up to end, round robin over runs, with size bytes of data each.

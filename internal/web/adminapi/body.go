@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/web/httpapi"
 )
 
@@ -45,7 +45,7 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *htt
 		p.Field = "Content-Type"
 		return nil, p
 	}
-	return record.TrimPadding(body), nil
+	return ingress.TrimPadding(body), nil
 }
 
 func isJSON(h http.Header) bool {

@@ -15,6 +15,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // newInputID returns the ID for the input of one form, so that sending the form again after a lost response stores nothing new.
@@ -70,7 +71,7 @@ func (c *Console) send(ctx context.Context, r *http.Request) (string, error) {
 
 // jsonField returns the JSON in a text area, or null if the area is blank.
 func jsonField(r *http.Request, name string) []byte {
-	data := record.TrimPadding([]byte(textArea(r, name)))
+	data := ingress.TrimPadding([]byte(textArea(r, name)))
 	if strings.TrimSpace(string(data)) == "" {
 		return []byte("null")
 	}

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"postrider/executor"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // maxBatch limits the events of a batch, because steps cannot commit during its transaction.
@@ -21,8 +21,8 @@ const eventField = "event"
 
 // submitBatch stores the events in request.Data and writes the response.
 func (i *inputAPI) submitBatch(ctx context.Context, w http.ResponseWriter, request executor.Input) (p *Problem) {
-	events, err := record.SplitBatch(request.Data, maxBatch)
-	if errors.Is(err, record.ErrBatchTooLong) {
+	events, err := ingress.SplitBatch(request.Data, maxBatch)
+	if errors.Is(err, ingress.ErrBatchTooLong) {
 		p = NewProblem(http.StatusRequestEntityTooLarge, "data: a batch may have at most %d events", maxBatch)
 		p.Field = "data"
 		return p
@@ -103,13 +103,13 @@ func decodeAttribute(name, value string) string {
 }
 
 // posted returns the values of a request that take precedence over the attributes of its events.
-func posted(request executor.Input) record.Posted {
+func posted(request executor.Input) ingress.Posted {
 	agent, _, _ := strings.Cut(request.Agent, "@")
-	return record.Posted{Agent: agent, Run: request.Run, ID: request.ID, Type: request.Type}
+	return ingress.Posted{Agent: agent, Run: request.Run, ID: request.ID, Type: request.Type}
 }
 
 // withEvent combines an event with the tenant, agent, due time and trace context of its request.
-func withEvent(in executor.Input, e record.Inbound) executor.Input {
+func withEvent(in executor.Input, e ingress.Inbound) executor.Input {
 	in.Run, in.ID, in.Type, in.Source, in.Data = e.Run, e.ID, e.Type, e.Source, e.Data
 	in.Correlation, in.Causation, in.Trace = e.Correlation, e.Causation, cmp.Or(e.Trace, in.Trace)
 	in.CloudEvent, in.Attributes, in.ExpiresUS = true, e.Attributes, e.Expires

@@ -18,6 +18,7 @@ import (
 
 	"postrider/executor"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 const agentA = "/v1/tenants/default/agents/a/inputs"
@@ -63,8 +64,8 @@ func sdkSenders(t *testing.T, node storeNode) map[string]func(ce.Event) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ingress := record.Ingress{Node: "n1", Public: []string{"a"}}
-			out, err := executor.Receive(t.Context(), node.Store, ingress.Decode("postrider/v1/default/agents/a/inbox", payload, false))
+			decoder := ingress.Ingress{Node: "n1", Public: []string{"a"}}
+			out, err := executor.Receive(t.Context(), node.Store, decoder.Decode("postrider/v1/default/agents/a/inbox", payload, false))
 			if err != nil || out[0] != record.Stored && out[0] != record.Duplicate {
 				t.Errorf("event %s over MQTT: %v, %v", e.ID(), out, err)
 			}
@@ -228,7 +229,7 @@ func TestRejectedEvents(t *testing.T) {
 		{"compressed", binaryEvent("", "", "Content-Encoding", "gzip"), 415, "Content-Type", "", -1},
 		{"other text", binaryEvent("", "cold", "Content-Type", "text/plain"), 409, "", "other content", -1},
 		{"not an event", structuredEvent("", "1"), 400, "event", "not a CloudEvent", -1},
-		{"large extension", structuredEvent("", eventJSON("8", `,"x":"`+strings.Repeat("x", record.MaxAttributes)+`"`)), 400, "event", "at most 65536 bytes", -1},
+		{"large extension", structuredEvent("", eventJSON("8", `,"x":"`+strings.Repeat("x", ingress.MaxAttributes)+`"`)), 400, "event", "at most 65536 bytes", -1},
 		{"invalid event in a batch", batch("", good, eventJSON("", "")), 400, "event", "at index 1: event: id is empty", 1},
 		{"conflict in a batch", batch("", good, eventJSON("8", ""), eventJSON("7", "")), 409, "", "at index 2", 2},
 		{"conflict within a batch", batch(agentA, good, eventJSON("good", `,"data":1`)), 409, "", "other content", 1},

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"postrider/executor"
-	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 )
 
 // contentMode is the way in which a request carries its inputs.
@@ -53,6 +53,6 @@ func (m contentMode) input(request executor.Input, h http.Header) (executor.Inpu
 	case structuredMode:
 		return structuredInput(request, request.Data)
 	}
-	request.Type, request.Data = cmp.Or(request.Type, "message"), record.TrimPadding(request.Data)
+	request.Type, request.Data = cmp.Or(request.Type, "message"), ingress.TrimPadding(request.Data)
 	return request, nil
 }

@@ -1,0 +1,366 @@
+package rawjson
+
+import (
+	"errors"
+	"fmt"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// MaxDepth is the maximum nesting depth of arrays and objects, the same as in encoding/json. The limit applies to a record's
+// data alone, not counting the envelope. Otherwise data that was accepted at the limit could not be parsed once it was
+// wrapped. See TestDataSurvives.
+const MaxDepth = 10_000
+
+var (
+	errTruncated = errors.New("unexpected end of JSON")
+	ErrTooDeep   = fmt.Errorf("nests deeper than %d", MaxDepth)
+)
+
+// Valid reports whether b is valid JSON. It is equivalent to json.Valid but several times faster. It does not validate UTF-8.
+func Valid(b []byte) bool {
+	end, err := SkipValue(b, 0)
+	return err == nil && SkipSpace(b, end) == len(b)
+}
+
+// SkipValue returns the index after the JSON value that starts at b[i]. It accepts exactly the values that json.Valid
+// accepts (see FuzzSkipValue). It does not validate UTF-8.
+func SkipValue(b []byte, i int) (int, error) {
+	var buf [64]byte
+	open := buf[:0] // the closing byte of each array and object that is open
+	var err error
+	for {
+		i = SkipSpace(b, i)
+		if i >= len(b) {
+			return 0, errTruncated
+		}
+		switch c := b[i]; c {
+		case '{', '[':
+			if len(open) == MaxDepth {
+				return 0, ErrTooDeep
+			}
+			open = append(open, c+2) // in ASCII, '}' is '{'+2 and ']' is '['+2
+			i = SkipSpace(b, i+1)
+			if i < len(b) && b[i] == c+2 {
+				open = open[:len(open)-1]
+				i++
+				break
+			}
+			if c == '{' {
+				i, err = skipName(b, i)
+			}
+			if err != nil {
+				return 0, err
+			}
+			continue
+		case '"':
+			i, _, err = SkipString(b, i)
+		case '-', '0', '1', '2', '3', '4', '5', '6', '7', '8', '9':
+			i, err = skipNumber(b, i)
+		case 't':
+			i, err = SkipLiteral(b, i, "true")
+		case 'f':
+			i, err = SkipLiteral(b, i, "false")
+		case 'n':
+			i, err = SkipLiteral(b, i, "null")
+		default:
+			err = Unexpected(b, i)
+		}
+		if err != nil {
+			return 0, err
+		}
+		for { // after a value
+			if len(open) == 0 {
+				return i, nil
+			}
+			i = SkipSpace(b, i)
+			if i >= len(b) {
+				return 0, errTruncated
+			}
+			end := open[len(open)-1]
+			if b[i] == end {
+				open = open[:len(open)-1]
+				i++
+				continue
+			}
+			if b[i] != ',' {
+				return 0, Unexpected(b, i)
+			}
+			i++
+			if end == '}' {
+				if i, err = skipName(b, SkipSpace(b, i)); err != nil {
+					return 0, err
+				}
+			}
+			break
+		}
+	}
+}
+
+// FirstMember returns the index of the first member of the object that b holds. more is false if the object is empty.
+func FirstMember(b []byte) (i int, more bool, err error) {
+	i = SkipSpace(b, 0)
+	if i >= len(b) || b[i] != '{' {
+		return 0, false, errors.New("not a JSON object")
+	}
+	if i = SkipSpace(b, i+1); i < len(b) && b[i] == '}' {
+		return NextMember(b, i)
+	}
+	return i, true, nil
+}
+
+// NextMember returns the index of the member after the one that ends at index end. If there is none, more is false, and only
+// white space may follow the object.
+func NextMember(b []byte, end int) (i int, more bool, err error) {
+	switch i = SkipSpace(b, end); {
+	case i < len(b) && b[i] == ',':
+		return SkipSpace(b, i+1), true, nil
+	case i >= len(b) || b[i] != '}':
+		return 0, false, Unexpected(b, i)
+	}
+	if i = SkipSpace(b, i+1); i < len(b) {
+		return 0, false, fmt.Errorf("trailing data after the JSON object: %w", Unexpected(b, i))
+	}
+	return i, false, nil
+}
+
+// skipName returns the index after the name at b[i] and its colon.
+func skipName(b []byte, i int) (int, error) {
+	i, _, err := SkipString(b, i)
+	if err != nil {
+		return 0, err
+	}
+	return SkipColon(b, i)
+}
+
+func SkipColon(b []byte, i int) (int, error) {
+	i = SkipSpace(b, i)
+	if i >= len(b) {
+		return 0, errTruncated
+	}
+	if b[i] != ':' {
+		return 0, Unexpected(b, i)
+	}
+	return i + 1, nil
+}
+
+// SkipString returns the index after the string at b[i], and whether it has escapes.
+func SkipString(b []byte, i int) (end int, escaped bool, err error) {
+	if i >= len(b) {
+		return 0, false, errTruncated
+	}
+	if b[i] != '"' {
+		return 0, false, Unexpected(b, i)
+	}
+	for i++; i < len(b); i++ {
+		c := b[i]
+		if c == '"' {
+			return i + 1, escaped, nil
+		}
+		if c < 0x20 {
+			return 0, false, Unexpected(b, i)
+		}
+		if c != '\\' {
+			continue
+		}
+		escaped = true
+		i++
+		if i >= len(b) {
+			break
+		}
+		switch b[i] {
+		case '"', '\\', '/', 'b', 'f', 'n', 'r', 't':
+		case 'u':
+			if _, ok := hex4(b, i+1); !ok {
+				return 0, false, Unexpected(b, i)
+			}
+			i += 4
+		default:
+			return 0, false, Unexpected(b, i)
+		}
+	}
+	return 0, false, errTruncated
+}
+
+func skipNumber(b []byte, i int) (int, error) {
+	if b[i] == '-' {
+		i++
+	}
+	start := i
+	i = skipDigits(b, i)
+	if i == start || b[start] == '0' && i > start+1 {
+		return 0, Unexpected(b, start)
+	}
+	if i < len(b) && b[i] == '.' {
+		start = i + 1
+		if i = skipDigits(b, start); i == start {
+			return 0, Unexpected(b, start)
+		}
+	}
+	if i < len(b) && (b[i] == 'e' || b[i] == 'E') {
+		i++
+		if i < len(b) && (b[i] == '+' || b[i] == '-') {
+			i++
+		}
+		start = i
+		if i = skipDigits(b, start); i == start {
+			return 0, Unexpected(b, start)
+		}
+	}
+	return i, nil
+}
+
+func skipDigits(b []byte, i int) int {
+	for i < len(b) && '0' <= b[i] && b[i] <= '9' {
+		i++
+	}
+	return i
+}
+
+func SkipLiteral(b []byte, i int, word string) (int, error) {
+	if len(b)-i < len(word) || string(b[i:i+len(word)]) != word {
+		return 0, Unexpected(b, i)
+	}
+	return i + len(word), nil
+}
+
+func SkipSpace(b []byte, i int) int {
+	for i < len(b) && IsSpace(b[i]) {
+		i++
+	}
+	return i
+}
+
+func IsSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' || c == '\r' }
+
+func Unexpected(b []byte, i int) error {
+	if i >= len(b) {
+		return errTruncated
+	}
+	return fmt.Errorf("unexpected %q at byte %d", b[i], i)
+}
+
+// TrimSpace removes leading and trailing JSON whitespace, which is not part of a record's data.
+func TrimSpace(b []byte) []byte {
+	for len(b) > 0 && IsSpace(b[0]) {
+		b = b[1:]
+	}
+	for len(b) > 0 && IsSpace(b[len(b)-1]) {
+		b = b[:len(b)-1]
+	}
+	return b
+}
+
+// Unescape decodes the escapes in the contents of a string that SkipString has accepted. An unpaired surrogate is an error,
+// because replacing it with U+FFFD would make different strings equal.
+func Unescape(b []byte) ([]byte, error) {
+	out := make([]byte, 0, len(b))
+	for i := 0; i < len(b); i++ {
+		if b[i] != '\\' {
+			out = append(out, b[i])
+			continue
+		}
+		i++
+		switch c := b[i]; c {
+		case 'b':
+			out = append(out, '\b')
+		case 'f':
+			out = append(out, '\f')
+		case 'n':
+			out = append(out, '\n')
+		case 'r':
+			out = append(out, '\r')
+		case 't':
+			out = append(out, '\t')
+		case 'u':
+			r, _ := hex4(b, i+1)
+			i += 4
+			if utf16.IsSurrogate(r) {
+				var low rune
+				if i+2 < len(b) && b[i+1] == '\\' && b[i+2] == 'u' {
+					low, _ = hex4(b, i+3)
+				}
+				if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
+					return nil, errors.New("contains an unpaired surrogate")
+				}
+				i += 6
+			}
+			out = utf8.AppendRune(out, r)
+		default:
+			out = append(out, c)
+		}
+	}
+	return out, nil
+}
+
+func hex4(b []byte, i int) (rune, bool) {
+	if len(b)-i < 4 {
+		return 0, false
+	}
+	var r rune
+	for _, c := range b[i : i+4] {
+		switch {
+		case '0' <= c && c <= '9':
+			c -= '0'
+		case 'a' <= c && c <= 'f':
+			c -= 'a' - 10
+		case 'A' <= c && c <= 'F':
+			c -= 'A' - 10
+		default:
+			return 0, false
+		}
+		r = r<<4 | rune(c)
+	}
+	return r, true
+}
+
+// ParseDecimal parses a decimal number that has no sign and no leading zeros.
+func ParseDecimal(b []byte) (int64, bool) {
+	if len(b) == 0 || len(b) > 19 || b[0] == '0' && len(b) > 1 {
+		return 0, false
+	}
+	var n uint64
+	for _, c := range b {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		n = n*10 + uint64(c-'0')
+	}
+	return int64(n), n <= 1<<63-1
+}
+
+// Depth returns the nesting depth of a JSON value that SkipValue has accepted.
+func Depth(b []byte) (deepest int) {
+	open, inString := 0, false
+	for i := 0; i < len(b); i++ {
+		switch c := b[i]; {
+		case inString && c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case inString:
+		case c == '{', c == '[':
+			open++
+			deepest = max(deepest, open)
+		case c == '}', c == ']':
+			open--
+		}
+	}
+	return deepest
+}
+
+// StringAt returns the unescaped text of the string at b[i], and the index after it. On success, text is never nil.
+func StringAt(b []byte, i int) (text []byte, end int, err error) {
+	if i < len(b) && b[i] != '"' {
+		return nil, 0, fmt.Errorf("not a string: %w", Unexpected(b, i))
+	}
+	end, escaped, err := SkipString(b, i)
+	if err != nil {
+		return nil, 0, err
+	}
+	text = b[i+1 : end-1]
+	if escaped {
+		text, err = Unescape(text)
+	}
+	return text, end, err
+}

@@ -1,0 +1,60 @@
+package control
+
+import (
+	"postrider/internal/rawjson"
+	"postrider/internal/record"
+)
+
+// Birth is the retained message that announces a node as online. With Online false, it is the node's MQTT will.
+type Birth struct {
+	Node     string   `json:"node"`
+	Instance string   `json:"instance"` // random ID stored next to the database; distinguishes the database from a copy
+	Epoch    int64    `json:"epoch"`
+	ShipSeq  int64    `json:"ship_seq"` // sequence number of the last shipment
+	Online   bool     `json:"online"`
+	Tenants  []string `json:"tenants"`
+	Public   []string `json:"public"` // agents that accept inputs from any publisher
+
+	DB          string `json:"db,omitempty"`
+	FirstEpoch  int64  `json:"first_epoch,omitempty"`  // shows which of two databases is older; 0 from earlier versions
+	BackupEpoch int64  `json:"backup_epoch,omitempty"` // epoch of the backup that was last restored; 0 if there was none or it is unknown
+	// Session is a hash of the client ID that receives the node's inputs. It shows whether two databases share that session.
+	Session string `json:"session,omitempty"`
+}
+
+// Append appends the message to dst as JSON.
+func (m *Birth) Append(dst []byte) []byte {
+	dst = rawjson.AppendField(dst, `{"node":`, m.Node)
+	dst = rawjson.AppendField(dst, `,"instance":`, m.Instance)
+	dst = rawjson.AppendNumber(dst, `,"epoch":`, m.Epoch)
+	dst = rawjson.AppendNumber(dst, `,"ship_seq":`, m.ShipSeq)
+	dst = rawjson.AppendBool(dst, `,"online":`, m.Online)
+	dst = rawjson.AppendList(dst, `,"tenants":`, m.Tenants, rawjson.AppendString)
+	dst = rawjson.AppendList(dst, `,"public":`, m.Public, rawjson.AppendString)
+	dst = rawjson.AppendOptional(dst, `,"db":`, m.DB)
+	dst = rawjson.AppendNonzero(dst, `,"first_epoch":`, m.FirstEpoch)
+	dst = rawjson.AppendNonzero(dst, `,"backup_epoch":`, m.BackupEpoch)
+	dst = rawjson.AppendOptional(dst, `,"session":`, m.Session)
+	return append(dst, '}')
+}
+
+// ParseBirth parses and validates a birth message or a will.
+func ParseBirth(b []byte) (Birth, error) {
+	var m Birth
+	c := record.UnmarshalControl("birth", b, &m)
+	c.Name("node", m.Node)
+	c.Text("instance", m.Instance)
+	c.AtLeast("epoch", m.Epoch, 0)
+	c.AtLeast("ship_seq", m.ShipSeq, 0)
+	c.Database("db", m.DB)
+	c.AtLeast("first_epoch", m.FirstEpoch, 0)
+	c.AtLeast("backup_epoch", m.BackupEpoch, 0)
+	c.Fail("session", record.CheckText(m.Session))
+	for _, s := range m.Tenants {
+		c.Name("tenants", s)
+	}
+	for _, s := range m.Public {
+		c.Name("public", s)
+	}
+	return m, c.Err
+}

@@ -1,0 +1,156 @@
+package control
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"postrider/internal/record"
+)
+
+var someBranch = strings.Repeat("7", 26)
+
+// paddedName returns a distinct valid name of the given length, which must be at least 4.
+func paddedName(i, length int) string { return fmt.Sprintf("%0*d", length, i) }
+
+// overTheWire encodes a message, checks its size and parses it.
+func overTheWire[M any](t *rapid.T, m interface{ Append([]byte) []byte }, parse func([]byte) (M, error)) M {
+	payload := m.Append(nil)
+	parsed, err := parse(payload)
+	if err != nil || len(payload) > record.MaxControlBytes {
+		t.Fatalf("%d bytes, %v: %s", len(payload), err, payload)
+	}
+	return parsed
+}
+
+// A fold that follows the cursor rule has received every head up to its cursor, after each part.
+func TestSplitHeadsAdvanceTheCursorInSteps(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		length, share := rapid.IntRange(4, 64).Draw(t, "length"), rapid.SampledFrom([]int{1, 3, 50}).Draw(t, "branches per shipment")
+		m := Heads{Node: paddedName(0, length), Epoch: math.MaxInt64, After: 90, Seq: 100_000, More: rapid.Bool().Draw(t, "more"), DB: record.DatabaseID("a")}
+		for i := range rapid.IntRange(0, 150).Draw(t, "heads") {
+			m.Runs = append(m.Runs, Head{Run: paddedName(i, length), Branch: someBranch, Gen: 1, EventLSN: math.MaxInt64, ShipSeq: int64(95 + i/share)})
+		}
+		parts, cursor, received := m.Split(), m.After, 0
+		for i, part := range parts {
+			part = overTheWire(t, &part, ParseHeads)
+			for _, h := range part.Runs {
+				if want := m.Runs[received]; h.Run != want.Run || part.Seq < want.ShipSeq {
+					t.Fatalf("head %d is %s in a part up to %d, want %+v", received, h.Run, part.Seq, want)
+				}
+				received++
+			}
+			if part.After < cursor {
+				t.Fatalf("part %d starts at %d, so the loss of the part that ended at %d would go unnoticed", i, part.After, cursor)
+			}
+			if part.After == cursor {
+				cursor = part.Seq
+			}
+			if received < len(m.Runs) && m.Runs[received].ShipSeq <= cursor || part.More != (m.More && i == len(parts)-1) {
+				t.Fatalf("part %d: cursor %d after %d heads, more %v", i, cursor, received, part.More)
+			}
+		}
+		if cursor != m.Seq || received != len(m.Runs) {
+			t.Fatalf("cursor %d after %d of %d heads", cursor, received, len(m.Runs))
+		}
+	})
+}
+
+// Every node, with or without a cursor, is asked exactly once and finds its cursor in that part.
+func TestSplitHeadsRequestAsksEachNodeOnce(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		length, part := rapid.IntRange(4, 64).Draw(t, "length"), rapid.IntRange(0, record.Partitions-1).Draw(t, "partition")
+		nodes, released := rapid.IntRange(0, 400).Draw(t, "nodes"), rapid.IntRange(0, 25).Draw(t, "released nodes")
+		m := Sync{Fold: paddedName(0, 64), Paged: true}
+		for i := range nodes {
+			c := Cursor{Node: paddedName(nodes-i, length), Epoch: math.MaxInt64, Seq: math.MaxInt64}
+			if i < released {
+				m.After = append(m.After, c)
+				continue
+			}
+			for db := range 1 + i%3 {
+				c.DB = record.DatabaseID(fmt.Sprint(db))
+				m.After = append(m.After, c)
+			}
+		}
+		var parts []Sync
+		for _, p := range m.Split("t", part) {
+			parts = append(parts, overTheWire(t, &p, ParseSync))
+			if len(p.Ranges) > 0 && record.Partition("t", p.Ranges[0].Run) == part {
+				t.Fatalf("a node would serve the placeholder %+v", p.Ranges[0])
+			}
+		}
+		for i, c := range append(m.After, Cursor{Node: "-"}, Cursor{Node: "zz"}, Cursor{Node: "-", DB: "new"}, Cursor{Node: "zz", DB: "new"}) {
+			asked := 0
+			for _, p := range parts {
+				if c.DB == "" && len(p.Ranges) == 0 || c.DB != "" && p.WantsHeads(c.Node) {
+					if asked++; i < len(m.After) && !slices.Contains(p.After, c) {
+						t.Fatalf("%+v is asked without its cursor", c)
+					}
+				}
+			}
+			if asked != 1 {
+				t.Fatalf("%+v is asked %d times", c, asked)
+			}
+		}
+	})
+}
+
+// Cursors that cannot be divided are left out, which only makes their nodes reply from the beginning.
+func TestSplitHeadsRequestIsAlwaysBounded(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		m, length := Sync{Fold: "f"}, rapid.IntRange(4, 64).Draw(t, "length")
+		for i := range 200 {
+			m.After = append(m.After, Cursor{Node: paddedName(i, length)}, Cursor{Node: paddedName(7, length), DB: record.DatabaseID(fmt.Sprint(i))})
+		}
+		asked := 0
+		for _, p := range m.Split("t", 0) {
+			if p = overTheWire(t, &p, ParseSync); p.WantsHeads(paddedName(7, length)) && slices.Contains(p.After, m.After[1]) {
+				asked++
+			}
+		}
+		if asked != 1 {
+			t.Fatalf("the first database is asked %d times", asked)
+		}
+	})
+}
+
+func TestSplitKeepsEveryItem(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		n, length := rapid.IntRange(1, 500).Draw(t, "items"), rapid.IntRange(4, 64).Draw(t, "length")
+		name := paddedName(0, length)
+		request, birth := Sync{Fold: name}, Birth{Node: name, Instance: "i", Online: true}
+		receipt := record.Receipt{From: name, Items: []record.ReceiptItem{{Tenant: name, Run: name, Branch: someBranch, Outcome: record.Duplicate}}}
+		for i := range n {
+			request.Ranges = append(request.Ranges, Range{Node: name, Run: paddedName(i, length), Branch: someBranch, From: 1, To: math.MaxInt64})
+			birth.Tenants, birth.Public = append(birth.Tenants, paddedName(i, length)), append(birth.Public, paddedName(i, 4))
+			receipt.Items[0].Ranges = append(receipt.Items[0].Ranges, [2]int64{math.MaxInt64 - int64(i), math.MaxInt64})
+		}
+		var ranges []Range
+		for _, p := range request.Split("t", 0) {
+			ranges = append(ranges, overTheWire(t, &p, ParseSync).Ranges...)
+		}
+		var tenants, public []string
+		for _, p := range birth.Split() {
+			p = overTheWire(t, &p, ParseBirth)
+			tenants, public = append(tenants, p.Tenants...), append(public, p.Public...)
+		}
+		var lsns [][2]int64
+		for _, p := range receipt.Split() {
+			for _, item := range overTheWire(t, &p, record.ParseReceipt).Items {
+				lsns = append(lsns, item.Ranges...)
+			}
+		}
+		if !slices.Equal(ranges, request.Ranges) || !slices.Equal(tenants, birth.Tenants) || !slices.Equal(public, birth.Public) || !slices.Equal(lsns, receipt.Items[0].Ranges) {
+			t.Fatalf("%d ranges, %d tenants, %d agents and %d LSN ranges; want %d of each", len(ranges), len(tenants), len(public), len(lsns), n)
+		}
+	})
+}

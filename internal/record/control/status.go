@@ -1,0 +1,104 @@
+package control
+
+import (
+	"fmt"
+
+	"postrider/internal/rawjson"
+	"postrider/internal/record"
+)
+
+// A fold's status is a Sync with Probe or Consumes set. It requests neither heads nor events. It carries a placeholder
+// range, so that nodes of earlier versions take it for a resend request to another node.
+
+// Scope is the part of a fleet's events that a fold consumes.
+type Scope struct {
+	Tenant string `json:"tenant"` // empty for all tenants
+	Parts  []int  `json:"parts"`
+}
+
+// Unchanged in Confirmed.Seqs means that the fold's earlier confirmation still applies.
+const Unchanged = -1
+
+// Confirmed states how far a fold holds the events that one node has shipped in the tenant of the sync topic.
+type Confirmed struct {
+	Node  string `json:"node"`
+	DB    string `json:"db"`
+	Epoch int64  `json:"epoch"`
+	// Seqs has a ship sequence number, or Unchanged, for each partition in Sync.Consumes. The fold has every event that was
+	// shipped up to that number, or knows that the node cannot resend it.
+	Seqs []int64 `json:"seqs"`
+}
+
+// CheckedParts returns the partitions in m.Check.
+func (m *Sync) CheckedParts() (parts []int) {
+	for part := range record.Partitions {
+		if m.Check&(1<<part) != 0 {
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
+// appendStatus appends the fields of a status that are set.
+func (m *Sync) appendStatus(dst []byte) []byte {
+	if len(m.Probe) > 0 {
+		dst = rawjson.AppendList(dst, `,"probe_nodes":`, m.Probe, rawjson.AppendString)
+	}
+	if m.Consumes != nil {
+		dst = rawjson.AppendField(dst, `,"consumes":{"tenant":`, m.Consumes.Tenant)
+		dst = rawjson.AppendList(dst, `,"parts":`, m.Consumes.Parts, func(dst []byte, p int) []byte { return rawjson.AppendNumber(dst, "", int64(p)) })
+		dst = append(dst, '}')
+	}
+	if len(m.Confirmed) > 0 {
+		dst = rawjson.AppendList(dst, `,"confirmed":`, m.Confirmed, func(dst []byte, c Confirmed) []byte {
+			dst = rawjson.AppendField(dst, `{"node":`, c.Node)
+			dst = rawjson.AppendField(dst, `,"db":`, c.DB)
+			dst = rawjson.AppendNumber(dst, `,"epoch":`, c.Epoch)
+			dst = rawjson.AppendList(dst, `,"seqs":`, c.Seqs, func(dst []byte, seq int64) []byte { return rawjson.AppendNumber(dst, "", seq) })
+			return append(dst, '}')
+		})
+	}
+	return dst
+}
+
+func (m *Sync) checkStatus(c *record.Checker) {
+	for _, node := range m.Probe {
+		c.Name("probe_nodes", node)
+	}
+	var parts []int
+	if m.Consumes != nil {
+		parts = m.Consumes.Parts
+		c.Fail("consumes.parts", record.CheckPartitions(parts))
+		if m.Consumes.Tenant != "" {
+			c.Name("consumes.tenant", m.Consumes.Tenant)
+		}
+	}
+	for _, e := range m.Confirmed {
+		c.Name("confirmed.node", e.Node)
+		c.Database("confirmed.db", e.DB)
+		c.AtLeast("confirmed.epoch", e.Epoch, 0)
+		if len(e.Seqs) != len(parts) {
+			c.Fail("confirmed.seqs", fmt.Errorf("has %d numbers for %d partitions", len(e.Seqs), len(parts)))
+		}
+		for _, seq := range e.Seqs {
+			c.AtLeast("confirmed.seqs", seq, Unchanged)
+		}
+	}
+}
+
+// SplitStatus returns the messages to publish for a status on the sync topic of a tenant and partition.
+func (m *Sync) SplitStatus(tenant string, part int) (parts []Sync) {
+	rest := *m
+	rest.Ranges = []Range{placeholderRange(tenant, part)}
+	for len(parts) == 0 || len(rest.Probe)+len(rest.Confirmed) > 0 {
+		first := func(k int) *Sync {
+			p, probes := rest, min(k, len(rest.Probe))
+			p.Probe, p.Confirmed = rest.Probe[:probes], rest.Confirmed[:k-probes]
+			return &p
+		}
+		p := first(record.CountFitting(len(rest.Probe)+len(rest.Confirmed), func(k int) []byte { return first(k).Append(nil) }))
+		rest.Probe, rest.Confirmed = rest.Probe[len(p.Probe):], rest.Confirmed[len(p.Confirmed):]
+		parts = append(parts, *p)
+	}
+	return parts
+}

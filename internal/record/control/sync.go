@@ -1,0 +1,126 @@
+package control
+
+import (
+	"postrider/internal/rawjson"
+	"postrider/internal/record"
+)
+
+// Cursor is a consumer's position in the shipments of one node.
+type Cursor struct {
+	Node  string `json:"node"`
+	Epoch int64  `json:"epoch"`
+	Seq   int64  `json:"seq"`
+	DB    string `json:"db,omitempty"`
+}
+
+// Range is an inclusive range of LSNs on one branch that a fold asks a node to resend.
+type Range struct {
+	Node   string `json:"node"`
+	Run    string `json:"run"`
+	Branch string `json:"branch"`
+	From   int64  `json:"from"`
+	To     int64  `json:"to"`
+	Mark   bool   `json:"mark"` // send marks instead of the events, because several resends have failed
+	// Confirm asks the node to set Record.Confirmed on the events. A fold uses it to resolve conflicts after a restore.
+	Confirm bool `json:"confirm,omitempty"`
+	// DB, if it is set, makes any other database with the node's name ignore the range.
+	DB string `json:"db,omitempty"`
+}
+
+// Sync is a sync request, which a fold sends to all nodes of a tenant. The topic names the tenant and the partition.
+//
+// A request with Ranges asks the nodes to resend those events. A request without Ranges asks for the heads of all branches
+// shipped after the cursors in After. A node that has no cursor in After replies from the beginning, so a nil After (JSON
+// null) requests everything.
+type Sync struct {
+	Fold string `json:"fold"`
+	// Announce also asks every node, whatever its tenants, to publish its birth again.
+	Announce bool     `json:"announce,omitempty"`
+	After    []Cursor `json:"after"`
+	Ranges   []Range  `json:"ranges"`
+
+	// Nodes, if it is set, makes this a request for the heads of these nodes only. Ranges is then a placeholder; see Split.
+	Nodes *NameSpan `json:"nodes,omitempty"`
+	// Paged asks each node for one page of heads. The fold requests the next page when it has stored this one.
+	Paged bool `json:"paged,omitempty"`
+	// Topics says on which topics the fold reads heads: ReadsNamed, ReadsBoth, or only the legacy ones if it is empty.
+	Topics string `json:"topics,omitempty"`
+
+	// Check, if it is not 0, has bit n set for each partition n that the fold consumes. It replaces the cursors: a node reports
+	// the heads of these partitions after the fold's last confirmation, and sends nothing if the fold has confirmed everything.
+	// Nodes of earlier versions take the request for one without a cursor.
+	Check uint16 `json:"check,omitempty"`
+
+	// Probe lists the nodes that must reply on the heads topic, even if they have nothing to report.
+	Probe     []string    `json:"probe_nodes,omitempty"`
+	Consumes  *Scope      `json:"consumes,omitempty"`
+	Confirmed []Confirmed `json:"confirmed,omitempty"` // requires Consumes
+}
+
+// Append appends the message to dst as JSON.
+func (m *Sync) Append(dst []byte) []byte {
+	dst = rawjson.AppendField(dst, `{"fold":`, m.Fold)
+	if m.Announce {
+		dst = append(dst, `,"announce":true`...)
+	}
+	if m.After == nil {
+		dst = append(dst, `,"after":null`...)
+	} else {
+		dst = rawjson.AppendList(dst, `,"after":`, m.After, func(dst []byte, c Cursor) []byte {
+			dst = rawjson.AppendField(dst, `{"node":`, c.Node)
+			dst = rawjson.AppendNumber(dst, `,"epoch":`, c.Epoch)
+			dst = rawjson.AppendNumber(dst, `,"seq":`, c.Seq)
+			return append(rawjson.AppendOptional(dst, `,"db":`, c.DB), '}')
+		})
+	}
+	dst = rawjson.AppendList(dst, `,"ranges":`, m.Ranges, func(dst []byte, g Range) []byte {
+		dst = rawjson.AppendField(dst, `{"node":`, g.Node)
+		dst = rawjson.AppendField(dst, `,"run":`, g.Run)
+		dst = rawjson.AppendField(dst, `,"branch":`, g.Branch)
+		dst = rawjson.AppendNumber(dst, `,"from":`, g.From)
+		dst = rawjson.AppendNumber(dst, `,"to":`, g.To)
+		dst = rawjson.AppendBool(dst, `,"mark":`, g.Mark)
+		if g.Confirm {
+			dst = append(dst, `,"confirm":true`...)
+		}
+		return append(rawjson.AppendOptional(dst, `,"db":`, g.DB), '}')
+	})
+	if m.Nodes != nil {
+		dst = rawjson.AppendField(dst, `,"nodes":{"from":`, m.Nodes.From)
+		dst = append(rawjson.AppendField(dst, `,"before":`, m.Nodes.Before), '}')
+	}
+	if m.Paged {
+		dst = append(dst, `,"paged":true`...)
+	}
+	dst = rawjson.AppendOptional(dst, `,"topics":`, m.Topics)
+	dst = rawjson.AppendNonzero(dst, `,"check":`, int64(m.Check))
+	dst = m.appendStatus(dst)
+	return append(dst, '}')
+}
+
+// ParseSync parses and validates a sync request.
+func ParseSync(b []byte) (Sync, error) {
+	var m Sync
+	c := record.UnmarshalControl("sync", b, &m)
+	c.Name("fold", m.Fold)
+	for _, a := range m.After {
+		c.Name("after.node", a.Node)
+		c.AtLeast("after.epoch", a.Epoch, 0)
+		c.AtLeast("after.seq", a.Seq, 0)
+		c.Database("after.db", a.DB)
+	}
+	for _, g := range m.Ranges {
+		c.Name("ranges.node", g.Node)
+		c.Run("ranges.run", g.Run)
+		c.Branch("ranges.branch", g.Branch)
+		c.LSNRange("ranges", g.From, g.To)
+		c.Database("ranges.db", g.DB)
+	}
+	m.checkStatus(c)
+	return m, c.Err
+}
+
+// AnnounceOnly returns a request for the given sync topic that asks every node for its birth, and no node for heads or events.
+func (m *Sync) AnnounceOnly(tenant string, part int) *Sync {
+	return &Sync{Fold: m.Fold, Topics: m.Topics, Announce: true, Nodes: &NameSpan{}, Ranges: []Range{placeholderRange(tenant, part)}}
+}

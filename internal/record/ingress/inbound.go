@@ -1,0 +1,241 @@
+package ingress
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"postrider/internal/rawjson"
+	"postrider/internal/record"
+)
+
+// Inbound is an input received from a broker. If Fault is set, the message was invalid and is stored as a dead letter.
+type Inbound struct {
+	Tenant, Agent string // may be empty only if Fault is set
+	Run           string // empty starts a new run
+	ID            string // input ID; empty if the sender gave none, in which case a redelivery counts as a new input
+	Type, Source  string // Source is a CloudEvents source, or mqtt:<topic>
+	Data          []byte // the original JSON bytes; if Fault is set, the MQTT payload
+	Attributes    string // the stored form of type Attributes
+
+	Correlation, Causation, Trace string
+	Hops                          int64 // number of hand-overs so far
+	Expires                       int64 // wall-clock microseconds since 1970; 0 means never
+
+	// FromNode, From and LSN identify the command if another Postrider node sent it. Only then may ID start with "pr:".
+	FromNode string
+	From     record.BranchKey
+	LSN      int64 // 0 if the sender is not a node
+	Occurred int64 // time attribute of the command, in microseconds since 1970; see OtherID
+	Named    bool  // the command arrived on the named inbox topic, so its receipt uses the named topic too
+
+	Fault string // why the message is a dead letter; empty for a valid input
+}
+
+// TypeRaw is the type of an input that was not a CloudEvent, and of an invalid message.
+const TypeRaw = "mqtt.message"
+
+// Size limits of one input, in bytes. They match the executor's limits, so that it can store every input accepted here.
+const (
+	MaxInput     = 8 << 20 // size of the data
+	maxInputID   = 512
+	maxInputType = 255
+	maxAttribute = 1024 // other attributes stored with the input, such as the source
+)
+
+// maxOversizePrefix is how many bytes a dead letter keeps of a payload larger than MaxInput.
+const maxOversizePrefix = 64 << 10
+
+// inputPrefix is reserved for the input IDs that nodes generate.
+const inputPrefix = "pr:"
+
+// inboundMessage is an MQTT message with the cached result of parsing it.
+type inboundMessage struct {
+	topic    string
+	payload  []byte
+	size     int // of the whole payload; larger than len(payload) if only a prefix was kept
+	retained bool
+	parsed   bool
+	event    *externalEvent // nil if the payload is not a CloudEvent
+	parseErr error          // why event is nil
+}
+
+// deadLetter converts an invalid message. to is its destination, as far as that is known.
+func (m *inboundMessage) deadLetter(to Inbound, err error) Inbound {
+	// The topic is kept only for display, so replace the characters that CheckText would reject.
+	topic := strings.Map(func(c rune) rune {
+		if record.IsControl(c) || record.IsNonCharacter(c) {
+			return utf8.RuneError
+		}
+		return c
+	}, strings.ToValidUTF8(m.topic, "\ufffd"))
+	f := Inbound{Tenant: to.Tenant, Agent: to.Agent, Run: to.Run, Type: TypeRaw, Source: "mqtt:" + topic, Data: m.payload, Fault: err.Error()}
+	if m.size > MaxInput {
+		f.Data = slices.Clone(m.payload[:min(len(m.payload), maxOversizePrefix)]) // copy, so that the full payload can be freed
+		f.Fault += fmt.Sprintf(" (the first %d of %d bytes are kept)", len(f.Data), m.size)
+	}
+	return f
+}
+
+func (m *inboundMessage) oversized(to Inbound) Inbound {
+	return m.deadLetter(to, fmt.Errorf("payload has %d bytes; at most %d are allowed", m.size, MaxInput))
+}
+
+func (m *inboundMessage) ruleInput(r Rule) Inbound {
+	to := Inbound{Tenant: record.DefaultTenant, Agent: r.Agent}
+	if r.Run != "" {
+		run, err := expandTemplate(r.Run, strings.Split(m.topic, "/"), true)
+		if err != nil {
+			return m.deadLetter(to, fmt.Errorf("run %w", err))
+		}
+		to.Run = record.RunName(run)
+	}
+	if !m.isEvent() {
+		return m.rawInput(to)
+	}
+	return m.eventInput(to)
+}
+
+// addressedInput converts a CloudEvent whose sender may name the run.
+func (m *inboundMessage) addressedInput(to Inbound) Inbound {
+	run, err := m.event.name(record.AttrTorun)
+	if err != nil {
+		return m.deadLetter(to, err)
+	}
+	to.Run = run
+	return m.eventInput(to)
+}
+
+// eventInput converts a CloudEvent from a publisher other than a node.
+func (m *inboundMessage) eventInput(to Inbound) Inbound {
+	i, err := m.event.input(to)
+	if err != nil {
+		return m.deadLetter(to, err)
+	}
+	return i
+}
+
+// input adds the event to i, which holds its destination. Events from MQTT and HTTP both pass through it, so an event gets
+// the same input ID and run on either path.
+func (e *externalEvent) input(i Inbound) (Inbound, error) {
+	if e.err != nil {
+		return Inbound{}, e.err
+	}
+	i.Type, i.Source, i.ID = string(e.text[record.AttrType]), string(e.text[record.AttrSource]), string(e.text[record.AttrInputid])
+	switch {
+	case e.has(record.AttrInputid):
+	case strings.Contains(i.Source, " "):
+		return Inbound{}, fmt.Errorf("source %.40q contains a space, so it is not a valid URI reference; write it as %%20", i.Source)
+	default:
+		i.ID = i.Source + " " + string(e.text[record.AttrID])
+	}
+	var err error
+	if i.Data, err = e.inputData(); err != nil {
+		return Inbound{}, err
+	}
+	i.Correlation, i.Causation, i.Trace = string(e.text[record.AttrCorrelationid]), string(e.text[record.AttrCausationid]), string(e.text[record.AttrTraceparent])
+	if err := checkInput(i.Type, i.ID, i.Data); err != nil {
+		return Inbound{}, err
+	}
+	if strings.HasPrefix(i.ID, inputPrefix) {
+		return Inbound{}, fmt.Errorf("input ID %.40q starts with %s, which is reserved for nodes", i.ID, inputPrefix)
+	}
+	for _, a := range [...]struct {
+		name string
+		s    string
+		most int
+	}{
+		{"source", i.Source, maxAttribute}, {"correlationid", i.Correlation, maxInputID}, {"causationid", i.Causation, maxInputID},
+		{"traceparent", i.Trace, maxInputID},
+	} {
+		if err := checkAttribute(a.s, 0, a.most); err != nil {
+			return Inbound{}, fmt.Errorf("%s %w", a.name, err)
+		}
+	}
+	if e.has(record.AttrExpirytime) {
+		at, err := record.ParseExternalTime(string(e.text[record.AttrExpirytime]))
+		if err != nil {
+			return Inbound{}, fmt.Errorf("expirytime: %w", err)
+		}
+		if i.Expires = at.UnixMicro(); i.Expires == 0 {
+			i.Expires = 1 // 0 would mean no expiry
+		}
+	}
+	if i.Run == "" {
+		i.Run = derivedRunName(i.Agent, i.ID)
+	}
+	i.Attributes = e.attributes.String()
+	return i, nil
+}
+
+// derivedRunName names the run of an input whose sender named none. The same input always gets the same run.
+func derivedRunName(agent, id string) string {
+	sum := sha256.Sum256([]byte(agent + "\x00" + id))
+	return "ce-" + hex.EncodeToString(sum[:16])
+}
+
+func checkInput(typ, id string, data []byte) error {
+	if err := checkAttribute(typ, 1, maxInputType); err != nil {
+		return fmt.Errorf("type %w", err)
+	}
+	if err := checkAttribute(id, 1, maxInputID); err != nil {
+		return fmt.Errorf("input ID %w", err)
+	}
+	if len(data) > MaxInput {
+		return fmt.Errorf("data has %d bytes; at most %d are allowed", len(data), MaxInput)
+	}
+	return nil
+}
+
+func checkAttribute(s string, least, most int) error {
+	if len(s) < least || len(s) > most {
+		return fmt.Errorf("has %d bytes; %d to %d are allowed", len(s), least, most)
+	}
+	return record.CheckText(s)
+}
+
+// rawInput converts a payload that is not a CloudEvent.
+func (m *inboundMessage) rawInput(to Inbound) Inbound {
+	if m.size > MaxInput {
+		return m.oversized(to)
+	}
+	if err := record.CheckText(m.topic); err != nil {
+		return m.deadLetter(to, fmt.Errorf("topic %w", err))
+	}
+	i := to
+	i.Type, i.Source = TypeRaw, "mqtt:"+m.topic
+	data := rawjson.AppendField(make([]byte, 0, len(m.payload)+len(m.topic)+64), `{"topic":`, m.topic)
+	text := utf8.Valid(m.payload)
+	end, err := rawjson.SkipValue(m.payload, 0)
+	switch {
+	case text && errors.Is(err, rawjson.ErrTooDeep), text && err == nil && rawjson.SkipSpace(m.payload, end) == len(m.payload) && rawjson.Depth(m.payload) == rawjson.MaxDepth:
+		// A payload that is too deep to scan may or may not be a CloudEvent, so the error gives both limits. The limit for a raw
+		// payload is one lower, because it is wrapped in an object.
+		return m.deadLetter(to, fmt.Errorf("payload nests deeper than %d levels (%d for the data of a CloudEvent)", rawjson.MaxDepth-1, rawjson.MaxDepth))
+	case text && err == nil && rawjson.SkipSpace(m.payload, end) == len(m.payload):
+		data = append(append(data, `,"json":`...), m.payload...)
+	case text:
+		data = appendJSONCopy(rawjson.AppendField(data, `,"text":`, string(m.payload)), m.payload)
+	default:
+		data = append(base64.StdEncoding.AppendEncode(append(data, `,"base64":"`...), m.payload), '"')
+	}
+	if i.Data = fmt.Appendf(data, `,"retained":%t}`, m.retained); len(i.Data) > MaxInput {
+		return m.deadLetter(to, fmt.Errorf("payload has %d bytes when wrapped as JSON; at most %d are allowed", len(i.Data), MaxInput))
+	}
+	return i
+}
+
+// isEvent reports whether the payload has the structure of a CloudEvent. Any other defect is recorded in m.event.err.
+func (m *inboundMessage) isEvent() bool {
+	if m.parsed || m.size > len(m.payload) { // a prefix could look like a whole event
+		return m.event != nil
+	}
+	m.parsed = true
+	m.event, m.parseErr = parseExternalEvent(TrimPadding(m.payload))
+	return m.event != nil
+}

@@ -1,0 +1,111 @@
+package ingress
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+
+	"postrider/internal/rawjson"
+)
+
+// Limits of the subject, time and extensions of one input.
+const (
+	MaxAttributes     = 64 << 10 // bytes of their names and values as JSON
+	maxExtensionDepth = 32       // CloudEvents allows no nesting at all, and many JSON parsers fail long before MaxDepth
+)
+
+// omittedExtension is the extension that tells an agent how many attributes were left out because they exceed the limits.
+const omittedExtension = "omittedattributes"
+
+// Attributes are the CloudEvents attributes that an agent receives besides the type and the source. They are stored and
+// handed over as the text of a JSON object with these fields, which is empty if the input has none.
+type Attributes struct {
+	Subject    string          `json:"subject"`
+	Time       string          `json:"time"`       // as the sender wrote it
+	Extensions json.RawMessage `json:"extensions"` // a JSON object with the sender's values, byte for byte; nil if there are none
+
+	// ReplayUS is not for the agent. It marks the command of a step that a restored node may have taken before.
+	ReplayUS int64 `json:"replay_us,omitempty"`
+}
+
+// ReplayAttributes returns the stored form of Attributes that have only ReplayUS. It is empty unless replayUS is positive.
+func ReplayAttributes(replayUS int64) string {
+	if replayUS <= 0 {
+		return ""
+	}
+	return fmt.Sprintf(`{"replay_us":%d}`, replayUS)
+}
+
+// ParseAttributes parses and validates the stored form of Attributes. The error text is meant to follow a noun.
+func ParseAttributes(s string) (a Attributes, err error) {
+	const framing = 128 // for the enclosing objects and omittedExtension
+	switch {
+	case s == "":
+		return a, nil
+	case len(s) > MaxAttributes+framing:
+		return a, fmt.Errorf("have %d bytes; at most %d are allowed", len(s), MaxAttributes)
+	case !utf8.ValidString(s):
+		return a, errors.New("are not UTF-8")
+	}
+	if err := json.Unmarshal([]byte(s), &a); err != nil {
+		return Attributes{}, fmt.Errorf("are malformed: %w", err)
+	}
+	if a.Extensions != nil && a.Extensions[0] != '{' {
+		return Attributes{}, errors.New("are malformed: extensions is not an object")
+	}
+	return a, nil
+}
+
+// attributeWriter builds the stored form of Attributes. It leaves out and counts each attribute that exceeds the limits,
+// so that the rest of the event can still be delivered.
+type attributeWriter struct {
+	fields, extensions []byte // object members, each preceded by a comma
+	omitted            int
+}
+
+// addText adds the subject or the time. A value that is not a valid string, such as a Unix time, is kept as its JSON text.
+func (w *attributeWriter) addText(name string, value []byte) {
+	text, _, err := rawjson.StringAt(value, 0)
+	if err != nil {
+		text = value
+	}
+	if len(text) == 0 {
+		return
+	}
+	if member := rawjson.AppendField(nil, `,"`+name+`":`, string(text)); w.admit(len(member)) {
+		w.fields = append(w.fields, member...)
+	}
+}
+
+// addExtension adds an extension. Both arguments are JSON.
+func (w *attributeWriter) addExtension(name, value []byte) {
+	if nested := value[0] == '{' || value[0] == '['; nested && len(value) <= MaxAttributes && rawjson.Depth(value) > maxExtensionDepth {
+		w.omitted++
+	} else if w.admit(len(name) + len(value) + len(",:")) {
+		w.extensions = append(append(append(append(w.extensions, ','), name...), ':'), value...)
+	}
+}
+
+// admit reports whether a member of the given size fits, and counts it as omitted otherwise.
+func (w *attributeWriter) admit(size int) bool {
+	fits := len(w.fields)+len(w.extensions)+size <= MaxAttributes
+	if !fits {
+		w.omitted++
+	}
+	return fits
+}
+
+func (w *attributeWriter) String() string {
+	members, extensions := string(w.fields), string(w.extensions)
+	if w.omitted > 0 {
+		extensions += fmt.Sprintf(`,%q:%d`, omittedExtension, w.omitted)
+	}
+	if extensions != "" {
+		members += `,"extensions":{` + extensions[1:] + "}"
+	}
+	if members == "" {
+		return ""
+	}
+	return "{" + members[1:] + "}"
+}

@@ -1,0 +1,122 @@
+package ingress
+
+import (
+	"slices"
+	"strings"
+
+	"postrider/internal/record"
+)
+
+// MQTT 3.1.1 lets a broker deliver a message once for each matching filter, and does not mark the copies. A node therefore
+// subscribes to filters that do not overlap, and applies its rules to each message itself.
+
+// ruleFilters returns filters that together match every topic of the rules. They may match other topics too. No two of them
+// overlap, except for those that OverlappingFilters reports.
+func (in *Ingress) ruleFilters() []string {
+	var filters []string
+	for _, r := range in.Rules {
+		if !slices.Contains(filters, r.Filter) {
+			filters = append(filters, r.Filter)
+		}
+	}
+	for changed := true; changed; {
+		changed = false
+		for i := 0; i < len(filters) && !changed; i++ {
+			for j := i + 1; j < len(filters) && !changed; j++ {
+				if !record.FiltersOverlap(filters[i], filters[j]) {
+					continue
+				}
+				replacement := separate(filters[i], filters[j])
+				if changed = !slices.ContainsFunc(replacement, in.reserved); changed {
+					filters = slices.Replace(slices.Delete(filters, j, j+1), i, i+1, replacement...)
+				}
+			}
+		}
+	}
+	return filters
+}
+
+// OverlappingFilters returns two subscribed filters that match the same topic, if there are any. That happens only if every
+// filter that covers both would also match Postrider's own topics.
+func (in *Ingress) OverlappingFilters() (a, b string, found bool) {
+	filters := in.ruleFilters()
+	for i, a := range filters {
+		for _, b := range filters[i+1:] {
+			if record.FiltersOverlap(a, b) {
+				return a, b, true
+			}
+		}
+	}
+	return "", "", false
+}
+
+// reserved reports whether a filter matches Postrider's own topics.
+func (in *Ingress) reserved(filter string) bool {
+	return record.FiltersOverlap(filter, in.Topics.Base()+"+/+/+/#")
+}
+
+// separate returns filters that cover two overlapping filters and do not overlap each other.
+//
+//	a/#, a/b      →  a/#
+//	a/+/c, a/b/+  →  a/+/+
+//	a/#, +/b      →  a, +/+, a/+/+/#
+func separate(a, b string) []string {
+	x, openX := filterLevels(a)
+	y, openY := filterLevels(b)
+	if len(x) > len(y) || len(x) == len(y) && !openX {
+		a, x, openX, y, openY = b, y, openY, x, openX
+	}
+	// Now x has no more levels than y, and ends in # unless both match topics of one and the same depth.
+	var filters []string
+	covers := true
+	for i, level := range x {
+		covers = covers && (level == "+" || level == y[i])
+	}
+	if covers {
+		return []string{a}
+	}
+	for len(x) < len(y) { // keep the depths that y does not reach as they are
+		if f := strings.Join(x, "/"); f != "" {
+			filters = append(filters, f)
+		}
+		x = append(x, "+")
+	}
+	for i := range y {
+		if y[i] != x[i] {
+			y[i] = "+"
+		}
+	}
+	if openY {
+		return append(filters, strings.Join(y, "/")+"/#")
+	}
+	filters = append(filters, strings.Join(y, "/"))
+	if openX {
+		filters = append(filters, strings.Join(x, "/")+"/+/#")
+	}
+	return filters
+}
+
+// filterLevels returns the levels of a filter without a final #, and whether it has one.
+func filterLevels(filter string) (levels []string, open bool) {
+	levels = strings.Split(filter, "/")
+	if last := len(levels) - 1; levels[last] == "#" {
+		return levels[:last], true
+	}
+	return levels, false
+}
+
+// DottedFilter returns the filter of a rule that would match topic if the dots in the filter were slashes, or "" if there is
+// none. RabbitMQ turns the dots of a topic into slashes.
+func (in *Ingress) DottedFilter(topic string) string {
+	for _, r := range in.Rules {
+		if strings.Contains(r.Filter, ".") && record.FilterMatches(strings.ReplaceAll(r.Filter, ".", "/"), topic) {
+			return r.Filter
+		}
+	}
+	return ""
+}
+
+// Covers reports whether one of the filters matches topic.
+func Covers(filters []string, topic string) bool {
+	return slices.ContainsFunc(filters, func(f string) bool { return record.FilterMatches(f, topic) })
+}
