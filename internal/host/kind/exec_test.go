@@ -26,7 +26,7 @@ import (
 
 func TestCounterCountsAcrossStepsInOneProcess(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, "exec sh ../../testdata/agents/counter.sh", ExecOptions{})
+	h := newHost(t, "exec sh ../../../testdata/agents/counter.sh", ExecOptions{})
 	testCounter(t, h)
 	if n := h.log.Count("agent process started"); n != 1 {
 		t.Errorf("%d processes for strictly sequential steps", n)

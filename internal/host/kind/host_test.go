@@ -29,7 +29,7 @@ func step(input string) agent.Step {
 }
 
 func odd(mode ...string) string {
-	command := "exec sh ../../testdata/agents/odd.sh"
+	command := "exec sh ../../../testdata/agents/odd.sh"
 	for _, m := range mode {
 		command += " '" + m + "'"
 	}

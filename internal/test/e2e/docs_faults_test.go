@@ -87,7 +87,7 @@ func followPage(t *testing.T, page string, env ...string) {
 func copyRepository(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	output(t, "bash", "-c", `set -o pipefail; cd ../.. && git ls-files -z --cached --others --exclude-standard |
+	output(t, "bash", "-c", `set -o pipefail; cd ../../.. && git ls-files -z --cached --others --exclude-standard |
 		tar -c --null --ignore-failed-read -T - | tar -x -C "$0"`, dir)
 	return dir
 }

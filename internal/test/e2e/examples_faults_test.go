@@ -32,7 +32,7 @@ func TestThermostatExampleControlsAValve(t *testing.T) {
 	_, url := mosquitto(t)
 	const valve = "zigbee2mqtt/Küche"
 	node := newFleet(t, &contractBroker{url: url}).member([]string{"serve", "--node", "home",
-		"--agent", "thermostat=exec:python3 ../../examples/thermostat/thermostat.py 100ms", "--subscribe", "zigbee2mqtt/+=thermostat/{1}",
+		"--agent", "thermostat=exec:python3 ../../../examples/thermostat/thermostat.py 100ms", "--subscribe", "zigbee2mqtt/+=thermostat/{1}",
 		"--schedule", "CRON_TZ=Europe/Berlin 0 6 * * *=thermostat/Küche", "--schedule", "CRON_TZ=Europe/Berlin 0 22 * * *=thermostat/Küche"})
 	host, port, _ := net.SplitHostPort(strings.TrimPrefix(url, "tcp://"))
 	device := spawn(t, "stdbuf", "-oL", "mosquitto_sub", "-d", "-h", host, "-p", port, "-q", "1", "-t", valve+"/set")
