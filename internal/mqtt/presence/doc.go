@@ -3,8 +3,8 @@
 // [Look] reads the node's retained state and asks live nodes to confirm it. [Self.Judge] compares the result with one
 // database. The relay does both before each session, and doctor does the same to explain why a node ships nothing.
 //
-//	look.go      reads the state and the progress topic
-//	probe.go     the message that tests the state topic and asks for a birth
-//	released.go  confirms the state of a node of an earlier version
-//	judge.go     the rules; it does no I/O
+//	read.go         reads the state and the progress topic
+//	probe.go        the message that tests the state topic and asks for a birth
+//	read_legacy.go  confirms the state of a node of an earlier version
+//	decide.go       the rules; it does no I/O
 package presence
