@@ -51,16 +51,16 @@ type Birth struct {
 	public []string
 	log    *slog.Logger
 
-	look func(context.Context, presence.Query) (presence.Report, error) // presence.Look, except in tests
+	readPresence func(context.Context, presence.Query) (presence.Report, error) // presence.Read, except in tests
 
 	// These fields are set between sessions.
-	will           *mqtt.Will  // for the next session
-	features       features    // what the broker accepted in the last session
-	progressUsable bool        // the broker permits the progress topic
-	checkFailures  int         // consecutive failed checks
-	topicErr       error       // why the state topic is unusable; nil if it is usable
-	warned         bool        // about topicErr
-	lastSenior     seniorState // the last state of an older database that caused queued inputs to be discarded
+	will           *mqtt.Will   // for the next session
+	features       features     // what the broker accepted in the last session
+	progressUsable bool         // the broker permits the progress topic
+	checkFailures  int          // consecutive failed checks
+	topicErr       error        // why the state topic is unusable; nil if it is usable
+	warned         bool         // about topicErr
+	lastOlder      olderStateID // the last state of an older database that caused queued inputs to be discarded
 
 	inbound   *mqtt.Options // of the Receiver; nil if there is none
 	admission admission
@@ -86,7 +86,7 @@ type Birth struct {
 // broker configures the connection that reads the retained state; it must have its own client ID.
 func NewBirth(box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger) *Birth {
 	b := &Birth{box: box, topics: topics, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
-		log: log.With("component", "relay"), look: presence.Look,
+		log: log.With("component", "relay"), readPresence: presence.Read,
 		wantParts: newSignal(), asked: newSignal(), replaced: newSignal(), advanced: newSignal(), yielded: make(chan error, 1),
 		checked: make(chan struct{})}
 	b.admission.set(errNotChecked)

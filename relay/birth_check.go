@@ -31,8 +31,8 @@ func isBlocked(err error) bool {
 	return errors.Is(err, presence.ErrOutdated) || errors.Is(err, presence.ErrNameInUse)
 }
 
-// seniorState identifies a state of an older database, so that reading it again does not discard the queued inputs again.
-type seniorState struct {
+// olderStateID identifies a state of an older database, so that reading it again does not discard the queued inputs again.
+type olderStateID struct {
 	instance       string
 	epoch, shipSeq int64
 }
@@ -72,7 +72,7 @@ func (b *Birth) checkState(ctx context.Context) error {
 	if report.Invalid != nil {
 		b.log.Warn("retained message is not a valid state of this node; replacing it", "topic", b.topic, "err", report.Invalid)
 	}
-	err = b.judge(ctx, self, report)
+	err = b.decide(ctx, self, report)
 	if errors.Is(err, presence.ErrOutdated) {
 		b.copy.Origin = "" // another copy is in use; if a later check finds the origin offline, that may be only temporary
 	}
@@ -94,7 +94,7 @@ func (b *Birth) read(ctx context.Context, self presence.Self, contested bool) (p
 	}
 	q := presence.Query{Broker: b.broker, Topics: b.topics, Self: self, Claim: true, Contested: contested}
 	q.Broker.KeepSession = b.sharedID.Load()
-	return b.look(ctx, q)
+	return b.readPresence(ctx, q)
 }
 
 // self describes this database for the check.
@@ -107,23 +107,23 @@ func (b *Birth) self(ctx context.Context) (presence.Self, error) {
 	return presence.Self{Birth: *b.state(stored, false), Origin: b.copy.Origin, New: stored.ShipSeq == 0 && !subscribed}, err
 }
 
-// judge stores what a report reveals about this database, and returns an error if it must not ship.
-func (b *Birth) judge(ctx context.Context, self presence.Self, report presence.Report) error {
-	v := self.Judge(report)
-	if s := v.Senior; s != nil {
-		if seen := (seniorState{s.Instance, s.Epoch, s.ShipSeq}); s.Live || seen != b.lastSenior {
-			b.lastSenior = seen
+// decide stores what a report reveals about this database, and returns an error if it must not ship.
+func (b *Birth) decide(ctx context.Context, self presence.Self, report presence.Report) error {
+	d := self.Decide(report)
+	if s := d.OlderDatabase; s != nil {
+		if seen := (olderStateID{s.Instance, s.Epoch, s.ShipSeq}); s.Live || seen != b.lastOlder {
+			b.lastOlder = seen
 			b.admission.inputsTakenBy(&s.Birth)
 		}
 	}
 	var err error
-	if v.Behind != "" {
-		b.copy.Older = v.Behind // in case it cannot be stored
-		err = b.box.MarkOutdated(ctx, v.Behind)
-	} else if v.FirstEpoch != self.FirstEpoch {
-		err = b.box.RaiseFirstEpoch(ctx, v.FirstEpoch)
+	if d.Behind != "" {
+		b.copy.Older = d.Behind // in case it cannot be stored
+		err = b.box.MarkOutdated(ctx, d.Behind)
+	} else if d.FirstEpoch != self.FirstEpoch {
+		err = b.box.RaiseFirstEpoch(ctx, d.FirstEpoch)
 	}
-	return errors.Join(v.Err, err)
+	return errors.Join(d.Err, err)
 }
 
 // recheckLoop runs during a session without the state topic. It returns errStateUsable once the topic can be read, because
@@ -175,15 +175,15 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 	own := self.IsCopy(*other) && other.Instance == self.Instance
 	switch {
 	case isProbe:
-		if self.Judge(presence.Report{Claims: []control.Birth{*other}}).Err != nil {
+		if self.Decide(presence.Report{Claims: []control.Birth{*other}}).Err != nil {
 			b.contested.Store(true)
 		}
 		return nil
 	case own && other.Online, !own && self.IsCopy(*other) && other.Epoch == self.Epoch:
 		return nil // of two copies in one epoch, the one that connects next finds the other's state
 	case other.Online && !retained && !own:
-		if v := self.Judge(presence.Report{States: []presence.State{{Birth: *other, Live: true}}}); v.Err != nil {
-			b.yield(other, v)
+		if d := self.Decide(presence.Report{States: []presence.State{{Birth: *other, Live: true}}}); d.Err != nil {
+			b.yield(other, d)
 			return nil
 		}
 	}
@@ -194,14 +194,14 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 }
 
 // yield stops the Receiver and ends the session without a will. The next check stores the consequences.
-func (b *Birth) yield(other *control.Birth, v presence.Verdict) {
+func (b *Birth) yield(other *control.Birth, d presence.Decision) {
 	b.contested.Store(true)
-	if errors.Is(v.Err, presence.ErrNameInUse) {
+	if errors.Is(d.Err, presence.ErrNameInUse) {
 		b.admission.inputsTakenBy(other)
 	}
-	b.admission.set(v.Err)
+	b.admission.set(d.Err)
 	select {
-	case b.yielded <- v.Err:
+	case b.yielded <- d.Err:
 	default:
 	}
 }

@@ -264,7 +264,7 @@ func TestRollbackStaysDetectedUntilRestore(t *testing.T) {
 	w.steps(n, 3, "lost")
 	n.awaitShipped()
 	testkit.Eventually(t, "the progress is retained", func() bool {
-		r := w.look()
+		r := w.readPresence()
 		return r.Progress != nil && r.Progress.ShipSeq == n.count("SELECT max(seq) FROM ship_log")
 	})
 	p.Refuse(true)

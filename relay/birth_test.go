@@ -81,7 +81,7 @@ func TestOutageDuringTheCheckLeavesNoSessionWithoutABirth(t *testing.T) {
 	t.Parallel()
 	b, log := newBirth(t, "", Copy{Instance: "own"})
 	outage := mqtt.ErrTimeout
-	b.look = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, outage }
+	b.readPresence = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, outage }
 	d := &fakeDialer{b: b, then: func() { outage = nil }}
 	var conn Conn
 	for failed := 0; conn == nil; failed++ {
@@ -100,7 +100,7 @@ func TestUncheckedSessionEndsWhenTheStateCanBeRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newBirth(t, "", Copy{Instance: "own"})
 		allowedAt := time.Now().Add(time.Minute)
-		b.look = func(context.Context, presence.Query) (presence.Report, error) {
+		b.readPresence = func(context.Context, presence.Query) (presence.Report, error) {
 			if time.Now().Before(allowedAt) {
 				return presence.Report{}, mqtt.ErrNotDelivered
 			}
@@ -121,7 +121,7 @@ func TestUncheckedSessionEndsWhenItYields(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newBirth(t, "", Copy{Instance: "own"})
-		b.look = func(context.Context, presence.Query) (presence.Report, error) {
+		b.readPresence = func(context.Context, presence.Query) (presence.Report, error) {
 			return presence.Report{}, mqtt.ErrNotDelivered
 		}
 		dial := (&fakeDialer{b: b}).dial
@@ -147,7 +147,7 @@ func TestUncheckedSessionEndsWhenItYields(t *testing.T) {
 func TestReceiverWaitsForANewCheckAfterASession(t *testing.T) {
 	t.Parallel()
 	b, _ := newBirth(t, "", Copy{Instance: "own"})
-	b.look = func(_ context.Context, q presence.Query) (presence.Report, error) {
+	b.readPresence = func(_ context.Context, q presence.Query) (presence.Report, error) {
 		if !q.Claim {
 			t.Error("a database that starts at the same time would not see this one")
 		}
@@ -197,7 +197,7 @@ func TestAtMostOneRetainedMessageASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newBirth(t, "", Copy{Instance: "own"})
 		b.broker.Prompt = false
-		b.look = func(context.Context, presence.Query) (presence.Report, error) {
+		b.readPresence = func(context.Context, presence.Query) (presence.Report, error) {
 			return presence.Report{ProgressUsable: true}, nil
 		}
 		conn := &idleConn{}

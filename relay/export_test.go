@@ -17,7 +17,7 @@ func (r *Relay) HandleSync(tenant string, part int, m control.Sync) {
 
 // AssumeNothingRetained makes the state check succeed without a socket, so that it can run in a synctest bubble.
 func (b *Birth) AssumeNothingRetained() {
-	b.look = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, nil }
+	b.readPresence = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, nil }
 }
 
 // MQTTOptions returns connection options whose timeouts a stalled test process does not trigger.

@@ -259,10 +259,10 @@ func TestOlderCopyShipsNothing(t *testing.T) {
 
 var lookClients atomic.Int64
 
-// look returns what the broker knows about the node.
-func (w *restoreFixture) look() presence.Report {
+// readPresence returns what the broker knows about the node.
+func (w *restoreFixture) readPresence() presence.Report {
 	w.t.Helper()
-	r, err := presence.Look(w.t.Context(), presence.Query{Broker: relay.MQTTOptions(w.broker, fmt.Sprint("test-", lookClients.Add(1))),
+	r, err := presence.Read(w.t.Context(), presence.Query{Broker: relay.MQTTOptions(w.broker, fmt.Sprint("test-", lookClients.Add(1))),
 		Self: presence.Self{Birth: control.Birth{Node: nodeName}}, RetainedOnly: true})
 	if err != nil {
 		w.t.Fatal(err)
@@ -273,7 +273,7 @@ func (w *restoreFixture) look() presence.Report {
 // retainedState returns the node state that the broker retains.
 func (w *restoreFixture) retainedState() control.Birth {
 	w.t.Helper()
-	r := w.look()
+	r := w.readPresence()
 	if r.Retained == nil {
 		w.t.Fatalf("no state is retained: %+v", r)
 	}

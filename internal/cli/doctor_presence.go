@@ -95,7 +95,7 @@ func (a *app) readOutbox(ctx context.Context, node sqlite.Node, read func(contex
 }
 
 // lookAtState reads the node's state at the broker and judges it as the relay does. Without a database, the verdict is empty.
-func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Node, name string) (r presence.Report, v presence.Verdict, err error) {
+func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Node, name string) (r presence.Report, v presence.Decision, err error) {
 	q.Self.Node, q.RetainedOnly = name, node.ClientID == "" || node.Instance == ""
 	describe := func(ctx context.Context, box *outbox.Outbox) error {
 		s, err := box.Standing(ctx)
@@ -111,13 +111,13 @@ func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Nod
 		err = a.readOutbox(ctx, node, describe)
 	}
 	if err == nil {
-		r, err = presence.Look(ctx, q)
+		r, err = presence.Read(ctx, q)
 	}
 	if err != nil || q.RetainedOnly {
 		return r, v, err
 	}
 	err = a.readOutbox(ctx, node, describe) // again, because a running node may have announced later shipments meanwhile
-	return r, q.Self.Judge(r), err
+	return r, q.Self.Decide(r), err
 }
 
 // checkFeatures returns a warning if the broker refuses retained messages or wills. Neither test can replace a node's state:

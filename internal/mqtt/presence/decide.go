@@ -23,20 +23,20 @@ type Self struct {
 	New    bool   // it has never shipped, and never subscribed to inputs
 }
 
-// Verdict is the result of Judge.
-type Verdict struct {
+// Decision is the result of Decide.
+type Decision struct {
 	Err error // why the database must neither ship nor receive; wraps ErrOutdated or ErrNameInUse
 	// Behind is set if the broker knows of a later point in this database's history. No later check can undo that evidence.
 	Behind string
 	// FirstEpoch is the first epoch that the database must store. It exceeds Self.FirstEpoch if a wrong clock would make a
 	// database that has never shipped look older than one that was there first.
 	FirstEpoch int64
-	// Senior is the state of an older database that has used the name since this one last did, or nil. That database has
+	// OlderDatabase is the state of an older database that has used the name since this one last did, or nil. That database has
 	// taken the node's inputs. One that has shipped nothing does not count against one that has: it may have taken none.
-	Senior *State
+	OlderDatabase *State
 }
 
-// Judge decides whether the database may ship and receive. Epochs and ship sequences are compared only among the copies of
+// Decide determines whether the database may ship and receive. Epochs and ship sequences are compared only among the copies of
 // one database:
 //
 //	state of a copy                    this database
@@ -50,15 +50,15 @@ type Verdict struct {
 //
 // A different database blocks this one only while it is live. Of two databases, one that has shipped precedes one that has
 // not, and otherwise the older precedes the newer. A new database yields to any live one.
-func (s Self) Judge(r Report) Verdict {
-	var v Verdict
+func (s Self) Decide(r Report) Decision {
+	var d Decision
 	var outdated, inUse error
 	if p := r.Progress; p != nil && p.DB == s.DB {
-		v.Behind = s.behind(*p)
+		d.Behind = s.behind(*p)
 	}
 	for _, other := range r.States {
 		if s.IsCopy(other.Birth) {
-			v.Behind = cmp.Or(v.Behind, s.behind(other.Birth))
+			d.Behind = cmp.Or(d.Behind, s.behind(other.Birth))
 			moved := other.Instance == s.Origin && !other.Online
 			if other.Instance != s.Instance && other.Epoch == s.Epoch && !moved {
 				outdated = fmt.Errorf("%w: the broker reports another copy of the database of node %s in epoch %d", ErrOutdated, other.Node, other.Epoch)
@@ -69,7 +69,7 @@ func (s Self) Judge(r Report) Verdict {
 			s.FirstEpoch = max(s.FirstEpoch, firstEpoch(other.Birth)+1)
 		}
 		if older(other.Birth, s.Birth) && precedes(other.Birth, s.Birth) {
-			v.Senior = &other
+			d.OlderDatabase = &other
 		}
 		if other.Live && precedes(other.Birth, s.Birth) {
 			inUse = s.nameInUse(other)
@@ -80,11 +80,11 @@ func (s Self) Judge(r Report) Verdict {
 			inUse = s.nameInUse(State{Birth: claim})
 		}
 	}
-	if v.Behind != "" {
-		outdated = fmt.Errorf("%w: %s", ErrOutdated, v.Behind)
+	if d.Behind != "" {
+		outdated = fmt.Errorf("%w: %s", ErrOutdated, d.Behind)
 	}
-	v.Err, v.FirstEpoch = cmp.Or(outdated, inUse), s.FirstEpoch
-	return v
+	d.Err, d.FirstEpoch = cmp.Or(outdated, inUse), s.FirstEpoch
+	return d
 }
 
 // IsCopy reports whether a state comes from this database or from a copy of it. The state of an earlier version has no

@@ -51,14 +51,14 @@ func TestOnlyANewerCopyKeepsANodeFromShipping(t *testing.T) {
 		"another database, later epoch":                          {state(otherDB, "other", 9, 500, false), false, false},
 		"another database of an earlier version, later epoch":    {state("", "other", 9, 500, false), false, false},
 	} {
-		v := shipping.Judge(Report{States: []State{c.state}})
-		if errors.Is(v.Err, ErrOutdated) != c.refuse || (v.Err != nil) != c.refuse || (v.Behind != "") != c.behind || v.Senior != nil {
+		v := shipping.Decide(Report{States: []State{c.state}})
+		if errors.Is(v.Err, ErrOutdated) != c.refuse || (v.Err != nil) != c.refuse || (v.Behind != "") != c.behind || v.OlderDatabase != nil {
 			t.Errorf("%s: %+v", name, v)
 		}
 	}
 	for db, behind := range map[string]bool{ownDB: true, otherDB: false} {
 		progress := state(db, "own", 7, 101, false)
-		if v := shipping.Judge(Report{Progress: &progress.Birth}); (v.Behind != "") != behind || errors.Is(v.Err, ErrOutdated) != behind {
+		if v := shipping.Decide(Report{Progress: &progress.Birth}); (v.Behind != "") != behind || errors.Is(v.Err, ErrOutdated) != behind {
 			t.Errorf("progress of %s: %+v", db, v)
 		}
 	}
@@ -69,10 +69,10 @@ func TestWhichOfTwoDatabasesShips(t *testing.T) {
 	fresh := idle
 	fresh.New = true
 	for name, c := range map[string]struct {
-		self           Self
-		other          State
-		yields, senior bool
-		firstEpoch     int64
+		self          Self
+		other         State
+		yields, older bool
+		firstEpoch    int64
 	}{
 		"older is live":                          {shipping, live(state(otherDB, "o", 4, 1, true)), true, true, 5},
 		"older is offline":                       {shipping, state(otherDB, "o", 4, 1, false), false, true, 5},
@@ -86,8 +86,8 @@ func TestWhichOfTwoDatabasesShips(t *testing.T) {
 		"never shipped, newer has":               {idle, live(state(otherDB, "o", 9, 1, true)), true, true, 10},
 		"never shipped, newer has come and gone": {idle, state(otherDB, "o", 9, 1, false), false, false, 5},
 	} {
-		v := c.self.Judge(Report{States: []State{c.other}})
-		if errors.Is(v.Err, ErrNameInUse) != c.yields || (v.Err != nil) != c.yields || (v.Senior != nil) != c.senior || v.FirstEpoch != c.firstEpoch {
+		v := c.self.Decide(Report{States: []State{c.other}})
+		if errors.Is(v.Err, ErrNameInUse) != c.yields || (v.Err != nil) != c.yields || (v.OlderDatabase != nil) != c.older || v.FirstEpoch != c.firstEpoch {
 			t.Errorf("%s: %+v", name, v)
 		}
 	}
@@ -101,7 +101,7 @@ func TestExactlyOneDatabaseYields(t *testing.T) {
 			"running":  func(s State) Report { return Report{States: []State{live(s)}} },
 			"starting": func(s State) Report { return Report{Claims: []control.Birth{s.Birth}} },
 		} {
-			errA, errB := Self{Birth: a.Birth}.Judge(report(b)).Err, Self{Birth: b.Birth}.Judge(report(a)).Err
+			errA, errB := Self{Birth: a.Birth}.Decide(report(b)).Err, Self{Birth: b.Birth}.Decide(report(a)).Err
 			if (errA == nil) == (errB == nil) {
 				t.Errorf("%s %+v and %+v: %v, %v", name, a, b, errA, errB)
 			}

@@ -23,16 +23,16 @@ const (
 	answerTimeout = 3 * time.Second
 )
 
-// Query configures Look.
+// Query configures Read.
 type Query struct {
 	Broker mqtt.Options // needs a client ID that no other connection uses
 	Topics record.Topics
 	Self   Self // only Node is required
 	Claim  bool // the database connects next, so the probes announce it
-	// Contested means that another database was seen recently. Look then waits for its answer whatever is retained, because
+	// Contested means that another database was seen recently. Read then waits for its answer whatever is retained, because
 	// a late will may have replaced its state.
 	Contested bool
-	// RetainedOnly means that Look need not find out whether another database is live.
+	// RetainedOnly means that Read need not find out whether another database is live.
 	RetainedOnly bool
 }
 
@@ -43,7 +43,7 @@ type State struct {
 	Assumed bool // Live rests on the retained state alone, because the node could not be asked
 }
 
-// Report is the result of Look.
+// Report is the result of Read.
 type Report struct {
 	EchoedAt time.Time // when the first probe came back
 	States   []State
@@ -55,20 +55,20 @@ type Report struct {
 	ProgressUsable bool           // the broker delivers messages on the progress topic
 }
 
-// Look reads what the broker knows about a node, on a connection of its own. It returns after one round of probes if the
+// Read reads what the broker knows about a node, on a connection of its own. It returns after one round of probes if the
 // retained state is that of q.Self. Otherwise it waits up to a few seconds for late retained messages and for live nodes.
 //
 // It returns the errors of mqtt.Dial, mqtt.ErrNotDelivered, or a *mqtt.SubscribeError. In a cluster, any of these makes it ask
 // the next server.
-func Look(ctx context.Context, q Query) (Report, error) {
+func Read(ctx context.Context, q Query) (Report, error) {
 	return mqtt.FirstWorking(ctx, q.Broker, func(server mqtt.Options) (Report, error) {
 		q.Broker = server
-		return lookAt(ctx, q)
+		return readFrom(ctx, q)
 	})
 }
 
-// lookAt is Look for one address.
-func lookAt(ctx context.Context, q Query) (Report, error) {
+// readFrom is Read for one address.
+func readFrom(ctx context.Context, q Query) (Report, error) {
 	l := &lookup{Query: q, progress: q.Topics.NodeProgress(q.Self.Node)}
 	err := l.run(ctx)
 	if l.conn != nil && errors.Is(err, mqtt.ErrPeerClosed) { // the progress topic is optional, and some brokers deny by disconnecting
@@ -78,7 +78,7 @@ func lookAt(ctx context.Context, q Query) (Report, error) {
 	return l.Report, err
 }
 
-// lookup is one connection of Look.
+// lookup is one connection of Read.
 type lookup struct {
 	Query
 	Report
@@ -107,7 +107,7 @@ func (l *lookup) run(ctx context.Context) (err error) {
 		return fmt.Errorf("read %s: %w", l.state, err)
 	}
 	if i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == "" && l.unconfirmed(s) }); i >= 0 && !l.RetainedOnly {
-		l.confirmReleased(ctx, &l.States[i])
+		l.confirmLegacyNode(ctx, &l.States[i])
 	}
 	return context.Cause(ctx)
 }

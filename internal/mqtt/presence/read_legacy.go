@@ -18,12 +18,12 @@ const (
 	probeBranch = "00000000000000000000000000"
 )
 
-// requestInterval spaces the requests of confirmReleased.
+// requestInterval spaces the requests of confirmLegacyNode.
 const requestInterval = 500 * time.Millisecond
 
-// confirmReleased asks the node of an earlier version whose state is s whether it is online. An ACL may reserve the topics
+// confirmLegacyNode asks the node of an earlier version whose state is s whether it is online. An ACL may reserve the topics
 // for folds. If the request or a test message on the resend topic does not come back, the retained state is trusted.
-func (l *lookup) confirmReleased(ctx context.Context, s *State) {
+func (l *lookup) confirmLegacyNode(ctx context.Context, s *State) {
 	s.Live, s.Assumed = true, true
 	tenant := record.DefaultTenant
 	if len(s.Tenants) > 0 {

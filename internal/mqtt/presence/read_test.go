@@ -45,9 +45,9 @@ func onProbe(f *mqtttest.Fake, react func(n int, p mqtttest.FakePublish) mqtttes
 	})
 }
 
-func look(t *testing.T, q Query) Report {
+func read(t *testing.T, q Query) Report {
 	t.Helper()
-	r, err := Look(t.Context(), q)
+	r, err := Read(t.Context(), q)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,12 +63,12 @@ func TestRetainedStateMayArriveAfterTheProbe(t *testing.T) {
 		}
 		return mqtttest.Ack
 	})
-	if r := look(t, query(f)); !errors.Is(shipping.Judge(r).Err, ErrOutdated) {
+	if r := read(t, query(f)); !errors.Is(shipping.Decide(r).Err, ErrOutdated) {
 		t.Errorf("the late state was missed: %+v", r)
 	}
 }
 
-func TestOwnStateEndsTheLookAtTheFirstEcho(t *testing.T) {
+func TestOwnStateEndsTheReadAtTheFirstEcho(t *testing.T) {
 	t.Parallel()
 	f := mqtttest.NewFake(t)
 	onProbe(f, func(_ int, p mqtttest.FakePublish) mqtttest.Response {
@@ -92,7 +92,7 @@ func TestStartingDatabasesExchangeClaims(t *testing.T) {
 	})
 	q := query(f)
 	q.Claim, q.Broker.Prompt = true, true
-	if r := look(t, q); !errors.Is(shipping.Judge(r).Err, ErrNameInUse) {
+	if r := read(t, q); !errors.Is(shipping.Decide(r).Err, ErrNameInUse) {
 		t.Errorf("%+v", r)
 	}
 }
@@ -108,7 +108,7 @@ func TestLateSubscriptionIsNotABan(t *testing.T) {
 	})
 	q := query(f)
 	q.Broker.Prompt = true
-	if r := look(t, q); !r.ProgressUsable || r.Retained != nil {
+	if r := read(t, q); !r.ProgressUsable || r.Retained != nil {
 		t.Errorf("%+v", r)
 	}
 }
@@ -125,7 +125,7 @@ func TestProgressTopicIsOptional(t *testing.T) {
 		})
 		q := query(f)
 		q.Broker.Prompt = true
-		if r := look(t, q); r.ProgressUsable {
+		if r := read(t, q); r.ProgressUsable {
 			t.Errorf("%+v", r)
 		}
 	}
@@ -137,9 +137,9 @@ func TestForbiddenStateTopic(t *testing.T) {
 	f.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.AckAndDiscard })
 	q := query(f)
 	q.Broker.PingTimeout = 200 * time.Millisecond
-	testkit.Eventually(t, "ErrNotDelivered", func() bool { _, err := Look(t.Context(), q); return errors.Is(err, mqtt.ErrNotDelivered) })
+	testkit.Eventually(t, "ErrNotDelivered", func() bool { _, err := Read(t.Context(), q); return errors.Is(err, mqtt.ErrNotDelivered) })
 	f.Suback(0x80)
-	if _, err := Look(t.Context(), query(f)); !errors.As(err, new(*mqtt.SubscribeError)) {
+	if _, err := Read(t.Context(), query(f)); !errors.As(err, new(*mqtt.SubscribeError)) {
 		t.Errorf("got %v, want a SubscribeError", err)
 	}
 }
@@ -175,7 +175,7 @@ func TestRetainedOnlineNeedsConfirmation(t *testing.T) {
 				}
 				return mqtttest.Ack
 			})
-			if r := look(t, query(f)); len(r.States) != 1 || r.States[0].Live != c.live || r.States[0].Assumed != c.guess {
+			if r := read(t, query(f)); len(r.States) != 1 || r.States[0].Live != c.live || r.States[0].Assumed != c.guess {
 				t.Errorf("%+v", r)
 			}
 		})
