@@ -37,7 +37,7 @@ build: # a static, stripped binary; HTTP/2 is left out because the listener serv
 dist: # archives, deb packages and checksums in dist/; MAINTAINER='NAME <ADDRESS>' names the packages' maintainer
 	go run ./packaging
 
-docs: # regenerates docs/cli.md
+docs: # regenerates docs/reference/cli.md
 	go test . -run TestCLIReferenceIsCurrent -update
 
 test:
@@ -97,9 +97,9 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 # BARS selects benchmarks as -bench does, for example BARS='Pipeline/50|Peer'. The -skip pattern excludes all but BenchmarkBar*.
 RUN_BARS = test -tags faults -run '^$$' -bench '$(or $(value BARS),.)' -skip '^Benchmark([^B]|B[^a])' -benchtime 1x -p 1 -timeout 1h
 
-bars: # measures and rewrites the table in docs/performance.md; takes about 35 minutes
+bars: # measures and rewrites the table in docs/internals/benchmarks.md; takes about 35 minutes
 	@{ go $(RUN_BARS) ./internal/test/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/test/e2e; \
-		go -C internal/test/peerbench $(RUN_BARS) .; } | awk -v all=$(if $(value BARS),0,1) -f testdata/bars.awk - docs/performance.md
+		go -C internal/test/peerbench $(RUN_BARS) .; } | awk -v all=$(if $(value BARS),0,1) -f testdata/bars.awk - docs/reference/performance.md docs/internals/benchmarks.md
 
 test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; installs axe-core on first use
 	go test -tags browser -vet=off -count 1 -parallel 4 -timeout 10m ./internal/web/console/browsertest

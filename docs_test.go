@@ -18,6 +18,8 @@ import (
 // The tests in this file check the documentation against the code. internal/test/e2e runs the commands of the README and the
 // tutorial.
 
+const manualIndex = "docs/README.md"
+
 func read(t *testing.T, file string) string {
 	t.Helper()
 	b, err := os.ReadFile(file)
@@ -49,13 +51,17 @@ func readAll(t *testing.T, suffix string) map[string]string {
 // pages returns the contents of the documentation's pages, by path.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
-	files, err := filepath.Glob("docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	all := map[string]string{}
-	for _, file := range append(files, "examples/thermostat/README.md", "examples/order/README.md", "examples/alarm/README.md", "README.md", "CONTRIBUTING.md", "CHANGELOG.md") {
-		all[file] = read(t, file)
+	for _, pattern := range []string{
+		"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "docs/*.md", "docs/*/*.md", "examples/*/README.md",
+	} {
+		files, err := filepath.Glob(pattern)
+		if err != nil || len(files) == 0 {
+			t.Fatalf("found %d files that match %s: %v", len(files), pattern, err)
+		}
+		for _, file := range files {
+			all[file] = read(t, file)
+		}
 	}
 	return all
 }
@@ -94,48 +100,88 @@ func anchors(text string) (list []string) {
 	return list
 }
 
+// linkChecker reports broken links. It holds the anchors of each page that a link has led to.
+type linkChecker map[string][]string
+
+// check fails the test unless link, which appears in file and is relative to dir, leads to an existing file or heading.
+func (c linkChecker) check(t *testing.T, file, dir, link string) {
+	t.Helper()
+	target, anchor, hasAnchor := strings.Cut(link, "#")
+	if target == "" {
+		target = filepath.Base(file)
+	}
+	target = filepath.Join(dir, target)
+
+	if _, err := os.Stat(target); err != nil || !filepath.IsLocal(target) {
+		t.Errorf("%s: link %s does not lead to a file of the repository", file, link)
+		return
+	}
+	if !hasAnchor {
+		return
+	}
+
+	if c[target] == nil {
+		c[target] = anchors(read(t, target))
+	}
+	if !slices.Contains(c[target], anchor) {
+		t.Errorf("%s: link %s does not lead to a heading", file, link)
+	}
+}
+
 func TestDocLinksResolve(t *testing.T) {
-	headings := map[string][]string{} // of each page that a link has led to
+	links := linkChecker{}
 	inPages(t, `\]\(([^)]*)\)`, func(page, link string) {
-		if strings.HasPrefix(link, "https://") {
-			return
-		}
-		target, anchor, hasAnchor := strings.Cut(link, "#")
-		if target == "" {
-			target = filepath.Base(page)
-		}
-		target = filepath.Join(filepath.Dir(page), target)
-		if _, err := os.Stat(target); err != nil || !filepath.IsLocal(target) {
-			t.Errorf("%s: link %s does not lead to a file of the repository", page, link)
-		} else if hasAnchor {
-			if headings[target] == nil {
-				headings[target] = anchors(read(t, target))
-			}
-			if !slices.Contains(headings[target], anchor) {
-				t.Errorf("%s: link %s does not lead to a heading", page, link)
-			}
+		if !strings.HasPrefix(link, "https://") {
+			links.check(t, page, filepath.Dir(page), link)
 		}
 	})
-	for _, suffix := range []string{".go", ".sql", ".py"} {
+}
+
+// Comments, hints, units and alert rules name pages too.
+func TestLinksIntoTheDocsResolve(t *testing.T) {
+	links := linkChecker{}
+	for _, suffix := range []string{".go", ".sql", ".py", ".awk", ".txtar", ".yml", ".service", ".env", "/acl", "Makefile"} {
 		for file, source := range readAll(t, suffix) {
-			for _, page := range matches(`(docs/\w+\.md)`, source) {
-				if _, err := os.Stat(page); err != nil {
-					t.Errorf("%s: %v", file, err)
-				}
+			for _, link := range matches(`(docs/[\w/-]+\.md(?:#[\w-]+)?)`, source) {
+				links.check(t, file, ".", link)
+			}
+			for _, link := range matches(`runbook: ([\w/-]+\.md\S*)`, source) {
+				links.check(t, file, "docs", link)
 			}
 		}
 	}
 }
 
-func TestReadmeIsShortAndListsEveryPage(t *testing.T) {
+func TestReadmeIsShortAndLinksToTheIndex(t *testing.T) {
 	readme := read(t, "README.md")
 	if lines := strings.Count(readme, "\n"); lines > 140 || len(readme) >= 9000 {
 		t.Errorf("the README has %d lines and %d bytes; move details to docs/", lines, len(readme))
 	}
-	_, table, _ := strings.Cut(readme, "\n## Documentation\n")
+	if !strings.Contains(readme, "]("+manualIndex+")") {
+		t.Errorf("the README does not link to %s", manualIndex)
+	}
+}
+
+func TestDocIndexListsEveryPage(t *testing.T) {
+	listed := map[string]bool{"README.md": true, manualIndex: true}
+	for _, link := range matches(`\]\(([^)]*)\)`, read(t, manualIndex)) {
+		listed[filepath.Join("docs", link)] = true
+	}
+
 	for page := range pages(t) {
-		if page != "README.md" && !strings.Contains(table, "]("+page+")") {
-			t.Errorf("the README's table of pages lacks %s", page)
+		if !listed[page] {
+			t.Errorf("%s does not list %s", manualIndex, page)
+		}
+	}
+}
+
+// A guide shows one task in about 8 KB. The troubleshooting page is exempt, because readers look up one section of it.
+func TestDocGuidesAreShort(t *testing.T) {
+	for page, text := range pages(t) {
+		dir := filepath.Dir(page)
+		isGuide := dir == "docs" || dir == "docs/operating" && filepath.Base(page) != "troubleshooting.md"
+		if isGuide && len(text) > 9000 {
+			t.Errorf("%s has %d bytes; move exceptions to docs/reference/", page, len(text))
 		}
 	}
 }
@@ -157,7 +203,7 @@ func TestDocsNameExistingTests(t *testing.T) {
 		switch faults, exists := needsFaultsTag[name]; {
 		case !exists:
 			t.Errorf("%s: there is no test %s", page, name)
-		case page == "docs/guarantees.md" && faults != (mark == "*"):
+		case page == "docs/internals/fault-tests.md" && faults != (mark == "*"):
 			t.Errorf("%s: %s must be marked with * if and only if it has the faults tag", page, name)
 		}
 	})
@@ -181,10 +227,10 @@ func TestDocsNameExistingCode(t *testing.T) {
 			t.Errorf("%s: the Makefile has no target %s", page, target)
 		}
 	})
-	architecture := read(t, "docs/architecture.md")
+	architecture := read(t, "docs/internals/architecture.md")
 	for dir, s := range sources(t) {
 		if s.name != "main" && !strings.Contains(architecture, "`"+dir+"`") {
-			t.Errorf("docs/architecture.md lacks package %s", dir)
+			t.Errorf("docs/internals/architecture.md lacks package %s", dir)
 		}
 	}
 }
@@ -241,14 +287,14 @@ func TestDocumentedAgentExamples(t *testing.T) {
 			t.Errorf("%s does not show testdata/agents/counter.py", page)
 		}
 	}
-	_, text, _ := strings.Cut(read(t, "docs/agents.md"), "\n## The reply\n")
+	_, text, _ := strings.Cut(read(t, "docs/reference/agent-protocol.md"), "\n## The reply\n")
 	replies := matches("(?s)```json\n(.*?)```", text)
 	if len(replies) == 0 {
-		t.Fatal("docs/agents.md shows no reply")
+		t.Fatal("the agent protocol shows no reply")
 	}
 	for _, reply := range replies {
 		if _, err := agent.DecodeReply([]byte(reply)); err != nil {
-			t.Errorf("docs/agents.md shows an invalid reply: %v\n%s", err, reply)
+			t.Errorf("the agent protocol shows an invalid reply: %v\n%s", err, reply)
 		}
 	}
 }

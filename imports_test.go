@@ -218,7 +218,7 @@ var onlyImporters = map[string][]string{
 	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                                                           // an independent reader, for tests
 }
 
-// TestImportArrows enforces the allowed imports of each package. docs/architecture.md describes the packages.
+// TestImportArrows enforces the allowed imports of each package. docs/internals/architecture.md describes the packages.
 func TestImportArrows(t *testing.T) {
 	all := sources(t)
 	for dir, s := range all {

@@ -4,7 +4,7 @@
 // does not carry out its effects: the executor commits all of them in one transaction, or none of them.
 //
 // The contract is the same for Go agents and for child processes, and it does not depend on the database or the broker.
-// [DecodeEffects] and [DecodeReply] parse its JSON form, which docs/agents.md describes.
+// [DecodeEffects] and [DecodeReply] parse its JSON form, which docs/reference/agent-protocol.md describes.
 package agent
 
 import (

@@ -12,7 +12,7 @@
 //     the first gap. Later events are parked until the gap is filled.
 //
 // This is the fold rule. schema.sql states it in full and implements it as views over the stored events.
-// docs/consuming.md describes it for authors of consumers in other languages.
+// docs/reference/wire-protocol.md describes it for authors of consumers in other languages.
 //
 // A [Fold] is the database. A [Subscriber] feeds it from a broker and asks the nodes to resend missing events.
 // [Fold.Show] reads the history of a run, and [Fold.Verify] reports gaps and conflicts.

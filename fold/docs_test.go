@@ -43,7 +43,7 @@ func TestDocumentedMessagesMatchTheWire(t *testing.T) {
 	for _, name := range []string{"event", "receipt", "birth", "sync-after", "heads", "sync-ranges", "hole", "answered", "sync-check"} {
 		want = append(want, readRepositoryFile(t, "testdata/wire/"+name+".json"))
 	}
-	for _, block := range regexp.MustCompile("(?s)```json\n(.*?)```").FindAllStringSubmatch(readRepositoryFile(t, "docs/protocol.md"), -1) {
+	for _, block := range regexp.MustCompile("(?s)```json\n(.*?)```").FindAllStringSubmatch(readRepositoryFile(t, "docs/reference/wire-protocol.md"), -1) {
 		got = append(got, strings.ReplaceAll(block[1], "\n", ""))
 	}
 	if !slices.Equal(got, want) {
@@ -58,7 +58,7 @@ func TestEveryEventAttributeIsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*`) \\|").FindAllStringSubmatch(docSection(t, "docs/protocol.md", "## Events"), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*`) \\|").FindAllStringSubmatch(docSection(t, "docs/reference/wire-protocol.md", "## Events"), -1) {
 		for name := range strings.SplitSeq(row[1], ", ") {
 			got = append(got, strings.Trim(name, "`"))
 		}
@@ -88,7 +88,7 @@ func TestEveryTopicIsDocumented(t *testing.T) {
 		generic(pattern.Resend("<tenant>", "<fold>", "<node>", "<run>")),
 		topics.Of(&event), allEvents(""), allEvents("acme"), topics.EventsFilters("", []int{3})[0],
 	}
-	section := docSection(t, "docs/protocol.md", "## Topics")
+	section := docSection(t, "docs/reference/wire-protocol.md", "## Topics")
 	if got := regexp.MustCompile("[<\\w>]+/v1/[^`]*").FindAllString(section, -1); !slices.Equal(got, want) {
 		t.Errorf("documented topics: %q, want %q", got, want)
 	}
@@ -101,7 +101,7 @@ func TestEveryTopicIsDocumented(t *testing.T) {
 
 func TestDocumentedFoldRuleUsesTheWireNames(t *testing.T) {
 	t.Parallel()
-	rule, _, _ := strings.Cut(strings.TrimSpace(docSection(t, "docs/consuming.md", "### The fold rule")), "\n\n")
+	rule, _, _ := strings.Cut(strings.TrimSpace(docSection(t, "docs/reference/wire-protocol.md", "### The fold rule")), "\n\n")
 	if n := strings.Count(rule, "\n") + 1; n > 20 {
 		t.Errorf("the rule has %d lines, want at most 20", n)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // BenchmarkFleetOverhead measures what a fold spends on idle nodes of one tenant: its memory, and the time and the sync requests
-// of a minute with a full round. Every node receives all of these requests. docs/scaling.md uses the results.
+// of a minute with a full round. Every node receives all of these requests. docs/operating/scaling.md uses the results.
 func BenchmarkFleetOverhead(b *testing.B) {
 	for _, nodes := range []int{100, 1000} {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {

@@ -125,7 +125,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 
 func TestEveryMetricIsDocumented(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/monitoring.md")
+	page, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,6 +137,7 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("documented metrics: %v\nwant: %v", got, want)
 	}
+	page = append(page, readText(t, "../docs/operating/monitoring.md")...)
 	for _, name := range regexp.MustCompile(`postrider_\w+`).FindAll(page, -1) { // also those outside the table
 		if !slices.Contains(want, string(name)) {
 			t.Errorf("there is no metric %s", name)

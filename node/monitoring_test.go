@@ -149,27 +149,27 @@ func TestAlertsAreDocumented(t *testing.T) {
 	t.Parallel()
 	var sections []string
 	punctuation := regexp.MustCompile(`[^\w -]`)
-	for _, heading := range regexp.MustCompile(`(?m)^##+ (.*)`).FindAllStringSubmatch(readText(t, "../docs/troubleshooting.md"), -1) {
+	for _, heading := range regexp.MustCompile(`(?m)^##+ (.*)`).FindAllStringSubmatch(readText(t, "../docs/operating/troubleshooting.md"), -1) {
 		words := punctuation.ReplaceAllString(strings.ToLower(heading[1]), "")
-		sections = append(sections, "troubleshooting.md#"+strings.ReplaceAll(words, " ", "-"))
+		sections = append(sections, "operating/troubleshooting.md#"+strings.ReplaceAll(words, " ", "-"))
 	}
 	links := map[string]string{} // by alert
 	row := regexp.MustCompile("(?m)^\\| `(Postrider\\w+)` .*\\]\\((.*)\\) \\|$")
-	for _, found := range row.FindAllStringSubmatch(readText(t, "../docs/monitoring.md"), -1) {
-		links[found[1]] = found[2]
+	for _, found := range row.FindAllStringSubmatch(readText(t, "../docs/operating/monitoring.md"), -1) {
+		links[found[1]] = "operating/" + found[2] // a runbook is relative to docs/
 	}
 	for _, r := range readAlerts(t) {
 		runbook := r.Annotations["runbook"]
 		if !slices.Contains(sections, runbook) {
-			t.Errorf("%s: runbook %q is not a section of docs/troubleshooting.md", r.Alert, runbook)
+			t.Errorf("%s: runbook %q is not a section of docs/operating/troubleshooting.md", r.Alert, runbook)
 		}
 		if links[r.Alert] != runbook {
-			t.Errorf("%s: docs/monitoring.md must list it with the link %q, found %q", r.Alert, runbook, links[r.Alert])
+			t.Errorf("%s: docs/operating/monitoring.md must list it with the link %q, found %q", r.Alert, runbook, links[r.Alert])
 		}
 		delete(links, r.Alert)
 	}
 	for name := range links {
-		t.Errorf("docs/monitoring.md lists %s, which is not a rule", name)
+		t.Errorf("docs/operating/monitoring.md lists %s, which is not a rule", name)
 	}
 }
 

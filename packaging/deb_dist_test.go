@@ -56,6 +56,7 @@ func TestDistDeb(t *testing.T) {
 	s.getStarted("postrider")
 	s.expect("man -w postrider postrider-fold-show", "/postrider.1.gz", "/postrider-fold-show.1.gz")
 	s.run("ls /usr/share/bash-completion/completions/postrider /usr/share/doc/postrider/THIRD_PARTY_NOTICES.txt /usr/share/postrider/*/*")
+	s.run("ls /usr/share/doc/postrider/docs/operating/running.md") // the units link to it
 	s.expect("stat -c '%n %U %a' /var/lib/postrider* /etc/postrider/*",
 		"/postrider postrider 750", "/postrider-fold postrider-fold 750", "node.env root 600", "fold.env root 600")
 

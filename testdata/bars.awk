@@ -1,9 +1,10 @@
-# Reads the benchmarks' output, then docs/performance.md, and rewrites the results in that page's table. The targets are defined
-# only in that table. A missed target is not a failure. A row without a new result is left as it is, unless the variable all is
-# 1: then it is marked as not measured, which is a failure.
-BEGIN { page = ARGV[2] }
-
-FILENAME != page {
+# Usage: awk -v all=0|1 -f bars.awk OUTPUT docs/reference/performance.md docs/internals/benchmarks.md
+#
+# Reads the benchmarks' output, and rewrites the results in the tables of both pages. The first page has absolute figures,
+# which the second does not repeat. The targets are defined only in the second page's table. A missed target is listed, but is
+# not a failure. A row without a new result is left as it is, unless the variable all is 1: then it is marked as not measured,
+# which is a failure.
+FILENAME != ARGV[2] && FILENAME != ARGV[3] {
 	print
 	fflush()
 	failed = failed || /^(--- )?FAIL/
@@ -17,44 +18,70 @@ FILENAME != page {
 	next
 }
 
+# result formats a cell of the second page. The argument of is "ratio", or the unit of an absolute target.
 function result(name, of,    text, u) {
 	u = unit[name]
 	if (of != "ratio") {
-		text = sprintf("%.3g %s", value[name, of], of)
+		text = (name in onFirstPage) ? "See Performance" : sprintf("%.3g %s", value[name, of], of)
 		return u == of ? sprintf("%s (baseline: %.3g)", text, value[name, "against-" u]) : text
 	}
-	if (value[name, "ratio-min"] != value[name, "ratio-max"]) text = sprintf("%.2f to %.2f; ", value[name, "ratio-min"], value[name, "ratio-max"])
-	return sprintf("%.3f (%s%s : %s %s)", value[name, of], text, value[name, u], value[name, "against-" u], u)
+
+	if (value[name, "ratio-min"] != value[name, "ratio-max"]) {
+		text = sprintf("%.2f to %.2f; ", value[name, "ratio-min"], value[name, "ratio-max"])
+	}
+	text = text ((name in onFirstPage) ? "baseline:" : value[name, u] " :")
+	return sprintf("%.3f (%s %s %s)", value[name, of], text, value[name, "against-" u], u)
 }
 
-function status(v, relation, limit) {
-	if (limit == "") return "–"
-	return (relation == "≥" ? v + 0 >= limit + 0 : v + 0 <= limit + 0) ? "met" : "**not met**"
+function misses(v, relation, limit) {
+	return limit != "" && (relation == "≥" ? v + 0 < limit + 0 : v + 0 > limit + 0)
 }
 
-function setRow(measured, verdict) {
-	$0 = sprintf("| %s | %s | %s | %s | %s | %s |", cell[2], cell[3], cell[4], measured, verdict, cell[7])
+function setCell(column, text,    i) {
+	cell[column] = text
+	$0 = "|"
+	for (i = 2; i < cells; i++) $0 = $0 " " cell[i] " |"
 	rows = rows "\n" $0
 }
 
-/^#/ { inTable = $0 == "## Benchmarks" }
+function notMeasured(column) {
+	if (!all) return
+	setCell(column, "not measured")
+	failed = 1
+}
 
-inTable && /^\| / && !/^\| Measurement / {
-	split($0, cell, / *\| */)
+/^#/ { section = $0 }
+
+{
+	isRow = /^\| / && !/^\| Measurement /
+	cells = split($0, cell, / *\| */)
+	name = cell[cells - 1]
+}
+
+# | Measurement | Result | Unit | Benchmark |
+isRow && section == "## Figures" {
+	onFirstPage[name] = 1
+	if ((name, cell[4]) in value) setCell(3, value[name, cell[4]])
+	else notMeasured(3)
+}
+
+# | Measurement | Baseline | Target | Result | Benchmark |
+isRow && section == "## Results" {
 	split(cell[4], target, " ") # a dash, or else ≥ or ≤, the limit, and its unit unless it is a ratio
 	of = (3 in target) ? target[3] : "ratio"
-	if ((cell[7], of) in value) {
-		setRow(result(cell[7], of), status(value[cell[7], of], target[1], target[2]))
-	} else if (all) {
-		setRow("not measured", "–")
-		failed = 1
+	if ((name, of) in value) {
+		setCell(5, result(name, of))
+		if (misses(value[name, of], target[1], target[2])) missed = missed " " name
+	} else {
+		notMeasured(5)
 	}
 }
 
-{ lines[FNR] = $0 }
+{ pages[FILENAME] = pages[FILENAME] $0 "\n" }
 
 END {
-	for (i = 1; i in lines; i++) print lines[i] > page
+	for (page in pages) printf "%s", pages[page] > page
 	print (rows == "" ? "no row was measured" : rows)
+	if (missed != "") print "\nmissed targets:" missed
 	exit failed || rows == ""
 }

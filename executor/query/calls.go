@@ -44,7 +44,7 @@ type CallInfo struct {
 	Attempts           int64
 	Approved           bool
 	Undone             bool   // a rewind has undone its step, so no result is delivered
-	Replayed           bool   // it may repeat an action from before a restore; see docs/calls.md
+	Replayed           bool   // it may repeat an action from before a restore; see docs/reference/restore.md
 	WaitsFor           string // ID of the run's unfinished call that must finish first; "": none
 	Correlation        string
 	CreatedUS          int64

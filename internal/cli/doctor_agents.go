@@ -21,7 +21,7 @@ func checkAgent(ctx context.Context, d doctorFlags, agent string) finding {
 	case err != nil:
 		f := failedCheck(check, err)
 		if _, usage := errors.AsType[*usageError](err); f.hint == "" && !usage {
-			f.hint = "the test input has the data null, which the agent may not expect; see docs/agents.md for the agent protocol"
+			f.hint = "the test input has the data null, which the agent may not expect; see docs/reference/agent-protocol.md for the agent protocol"
 		}
 		return f
 	case dry.Said != "":

@@ -13,7 +13,7 @@ import (
 )
 
 const salvageHint = "stop the node, then restore a backup, or keep what is readable with postrider backup --salvage FILE and postrider restore FILE; " +
-	"see docs/troubleshooting.md#the-database-is-damaged"
+	"see docs/operating/troubleshooting.md#the-database-is-damaged"
 
 // checkDamage verifies the records and the states of the runs, each for a limited time, and adds the damage that the node has
 // reported. It returns one finding per damaged branch or run, so that none is cut off, or a single one if there is no damage.

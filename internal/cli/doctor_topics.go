@@ -24,7 +24,7 @@ const maxTestedTenants = 20
 // firstProbeSchema is the first schema version of nodes that ignore a probe in their inbox.
 const firstProbeSchema = 4
 
-const aclHint = "compare the broker's ACL with docs/brokers.md"
+const aclHint = "compare the broker's ACL with docs/operating/brokers.md#access-rules"
 
 // topicCheck tests the topics that one node uses.
 type topicCheck struct {

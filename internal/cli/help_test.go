@@ -133,7 +133,7 @@ func checkWidth(t *testing.T, c *cobra.Command, text string) {
 	}
 }
 
-// docs/cli.md is generated from the help, so the help must be the same everywhere.
+// docs/reference/cli.md is generated from the help, so the help must be the same everywhere.
 func TestHelpDoesNotDependOnTheEnvironment(t *testing.T) {
 	want := map[string]string{}
 	for _, command := range commandPaths(Commands()) {

@@ -83,7 +83,7 @@ func topicRootFlag(f *pflag.FlagSet, root *string) {
 // legacyTopicsFlag defines --legacy-topics, which is true by default, and stores its inverse in off.
 func legacyTopicsFlag(f *pflag.FlagSet, off *bool) {
 	f.VarPF((*invertedBool)(off), "legacy-topics", "",
-		"also use the topics that do not name their writer, which earlier versions need; turn off with --legacy-topics=false").NoOptDefVal = "true"
+		"also use the topics that do not name their writer, which version 0.1.0 needs; turn off with --legacy-topics=false").NoOptDefVal = "true"
 	setFlagGroup(f, groupBroker, "legacy-topics")
 }
 

@@ -21,7 +21,7 @@ func hostModel(name, path string, o llm.Options) (*llm.Agent, error) {
 		model, err = llm.New(name, f, o)
 	}
 	if err != nil {
-		return nil, withHint(usagef("agent %s: %w", name, err), "docs/llm.md describes the agent file, its key and its tools")
+		return nil, withHint(usagef("agent %s: %w", name, err), "docs/reference/llm.md describes the agent file, its key and its tools")
 	}
 	return model, nil
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// helpWidth is the column at which flag help wraps. It ignores the terminal's width because docs/cli.md is generated from
-// the help.
+// helpWidth is the column at which flag help wraps. It ignores the terminal's width because docs/reference/cli.md is
+// generated from the help.
 const helpWidth = 120
 
 // groupAnnotation is the pflag annotation that holds a flag's group.

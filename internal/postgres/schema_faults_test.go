@@ -45,7 +45,7 @@ func TestSchemaIsUpgradedAndANewerOneRefused(t *testing.T) {
 	}
 }
 
-// The grants are those in docs/postgres.md.
+// The grants are those in docs/reference/postgres.md.
 func TestLeastPrivileges(t *testing.T) {
 	t.Parallel()
 	db, f := server.CreateDatabase(t), newFold(t, "a")

@@ -1,4 +1,4 @@
-# Prometheus alert rules for Postrider. monitoring.md in the manual has a scrape configuration. Each runbook annotation is a
+# Prometheus alert rules for Postrider. docs/operating/monitoring.md has a scrape configuration. Each runbook annotation is a
 # path within the manual: docs/ in the source tree, or /usr/share/doc/postrider/docs/ after installing the package.
 #
 # Two patterns recur:
@@ -20,7 +20,7 @@ groups:
         annotations:
           summary: A process is down
           description: Prometheus cannot scrape {{ $labels.instance }}, so no other alert can fire for it.
-          runbook: troubleshooting.md#a-process-is-down
+          runbook: operating/troubleshooting.md#a-process-is-down
 
       # 256 MiB is four times the default --min-free-disk. If you raise that flag, raise the threshold here and in the next rule.
       - alert: PostriderLowDisk
@@ -33,7 +33,7 @@ groups:
         annotations:
           summary: Disk space is low
           description: The database's disk on {{ $labels.instance }} has {{ $value | humanize1024 }}B free.
-          runbook: troubleshooting.md#disk-space-is-low
+          runbook: operating/troubleshooting.md#disk-space-is-low
 
       - alert: PostriderDiskFillingUp
         expr: |
@@ -46,7 +46,7 @@ groups:
         annotations:
           summary: The disk is filling up
           description: At the current rate, the database's disk on {{ $labels.instance }} will be almost full within a day.
-          runbook: troubleshooting.md#disk-space-is-low
+          runbook: operating/troubleshooting.md#disk-space-is-low
 
   - name: postrider-runs
     rules:
@@ -58,7 +58,7 @@ groups:
         annotations:
           summary: Inputs are refused
           description: The node {{ $labels.instance }} has reached its limit on disk space, WAL size or pending records.
-          runbook: troubleshooting.md#inputs-are-refused
+          runbook: operating/troubleshooting.md#inputs-are-refused
 
       - alert: PostriderDatabaseDamaged
         expr: postrider_damaged_branches > 0 and postrider_inputs_refused
@@ -68,7 +68,7 @@ groups:
         annotations:
           summary: The database is damaged
           description: "Damaged branches on {{ $labels.instance }}: {{ $value }}."
-          runbook: troubleshooting.md#the-database-is-damaged
+          runbook: operating/troubleshooting.md#the-database-is-damaged
 
       - alert: PostriderRunsPaused
         expr: postrider_runs{status="paused"} > 0
@@ -78,7 +78,7 @@ groups:
         annotations:
           summary: Runs are paused
           description: "Paused runs on {{ $labels.instance }}: {{ $value }}. They take no steps until an operator acts."
-          runbook: troubleshooting.md#a-run-is-paused
+          runbook: operating/troubleshooting.md#a-run-is-paused
 
       - alert: PostriderDeadInputs
         expr: postrider_inbox_dead > 0
@@ -88,7 +88,7 @@ groups:
         annotations:
           summary: Inputs are dead letters
           description: "Inputs that {{ $labels.instance }} could not process: {{ $value }}. Requeue or drop them."
-          runbook: troubleshooting.md#there-are-dead-letters
+          runbook: operating/troubleshooting.md#there-are-dead-letters
 
       - alert: PostriderAgentUnavailable
         expr: postrider_agent_outage == 1
@@ -98,7 +98,7 @@ groups:
         annotations:
           summary: An agent is unavailable
           description: The service of agent {{ $labels.agent }} on {{ $labels.instance }} is unavailable, so its runs wait.
-          runbook: troubleshooting.md#an-agent-is-unavailable
+          runbook: operating/troubleshooting.md#an-agent-is-unavailable
 
   - name: postrider-calls
     rules:
@@ -110,7 +110,7 @@ groups:
         annotations:
           summary: Calls are uncertain
           description: "Calls with an unknown outcome on {{ $labels.instance }}: {{ $value }}. Resolve or retry them."
-          runbook: troubleshooting.md#a-call-is-uncertain
+          runbook: operating/troubleshooting.md#a-call-is-uncertain
 
       # This uses the age, because on a busy node the count may never reach 0 although every call is approved promptly.
       - alert: PostriderApprovalOverdue
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: A call is waiting for approval
           description: The oldest call awaiting approval on {{ $labels.instance }} is {{ $value | humanizeDuration }} old.
-          runbook: troubleshooting.md#a-call-is-waiting-for-approval
+          runbook: operating/troubleshooting.md#a-call-is-waiting-for-approval
 
       - alert: PostriderToolUnreachable
         expr: postrider_tool_outage == 1
@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: A tool is unreachable
           description: The node {{ $labels.instance }} cannot reach the tool {{ $labels.tool }}, so its calls wait.
-          runbook: troubleshooting.md#a-tool-is-unreachable
+          runbook: operating/troubleshooting.md#a-tool-is-unreachable
 
   - name: postrider-outbox
     rules:
@@ -146,7 +146,7 @@ groups:
         annotations:
           summary: Records are not reaching the broker
           description: The oldest pending record on {{ $labels.instance }} is {{ $value | humanizeDuration }} old.
-          runbook: troubleshooting.md#records-stay-pending
+          runbook: operating/troubleshooting.md#records-stay-pending
 
       - alert: PostriderDeadRecords
         expr: postrider_outbox_dead_records > 0 and postrider_inputs_refused
@@ -156,7 +156,7 @@ groups:
         annotations:
           summary: Records are dead letters
           description: "Records of {{ $labels.instance }} that the broker rejected: {{ $value }}. Requeue or drop them."
-          runbook: troubleshooting.md#there-are-dead-letters
+          runbook: operating/troubleshooting.md#there-are-dead-letters
 
       - alert: PostriderCommandsUnreceipted
         expr: postrider_outbox_unreceipted_records > 0 and postrider_inputs_refused
@@ -166,7 +166,7 @@ groups:
         annotations:
           summary: Another node is not confirming commands
           description: "Commands of {{ $labels.instance }} without a receipt after --receipt-timeout: {{ $value }}."
-          runbook: troubleshooting.md#commands-do-not-reach-another-node
+          runbook: operating/troubleshooting.md#commands-do-not-reach-another-node
 
       - alert: PostriderFoldBehind
         expr: |
@@ -178,7 +178,7 @@ groups:
         annotations:
           summary: A fold is behind
           description: The fold {{ $labels.fold }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}.
-          runbook: troubleshooting.md#a-fold-is-behind
+          runbook: operating/troubleshooting.md#a-fold-is-behind
 
       - alert: PostriderFoldRetentionRisk
         expr: postrider_outbox_fold_retention_risk > 0 and ignoring (fold) postrider_inputs_refused
@@ -190,7 +190,7 @@ groups:
           description: >-
             Retention on {{ $labels.instance }} {{ if eq $value 2.0 }}has deleted{{ else }}will delete{{ end }}
             records that the fold {{ $labels.fold }} has not confirmed.
-          runbook: troubleshooting.md#a-fold-is-behind
+          runbook: operating/troubleshooting.md#a-fold-is-behind
 
   - name: postrider-folds
     rules:
@@ -202,7 +202,7 @@ groups:
         annotations:
           summary: A fold may lack events
           description: The fold {{ $labels.instance }} has incomplete runs, undelivered events or silent nodes.
-          runbook: troubleshooting.md#events-are-missing-at-the-fold
+          runbook: operating/troubleshooting.md#events-are-missing-at-the-fold
 
       # increase() misses conflicts that were counted before a fold's first scrape. The second line covers those.
       - alert: PostriderFoldConflicts
@@ -215,7 +215,7 @@ groups:
         annotations:
           summary: A fold has conflicting events
           description: In the last hour, the fold {{ $labels.instance }} received different events under the same key.
-          runbook: troubleshooting.md#the-fold-reports-conflicts
+          runbook: operating/troubleshooting.md#the-fold-reports-conflicts
 
       - alert: PostriderPostgresLag
         expr: time() - (postrider_postgres_oldest_pending_timestamp_seconds > 0) > 600
@@ -225,7 +225,7 @@ groups:
         annotations:
           summary: PostgreSQL is behind
           description: PostgreSQL is {{ $value | humanizeDuration }} behind the fold {{ $labels.instance }}.
-          runbook: troubleshooting.md#postgresql-is-behind
+          runbook: operating/troubleshooting.md#postgresql-is-behind
 
       # The delay leaves time to restart the old fold after moving its partitions.
       - alert: PostriderPostgresFenced
@@ -236,7 +236,7 @@ groups:
         annotations:
           summary: Two folds claim the same partitions
           description: "Partitions of {{ $labels.instance }} that another fold has taken over: {{ $value }}."
-          runbook: troubleshooting.md#two-folds-claim-the-same-partitions
+          runbook: operating/troubleshooting.md#two-folds-claim-the-same-partitions
 
       - alert: PostriderPostgresMissingEvents
         expr: postrider_postgres_missing_events > 0
@@ -246,4 +246,4 @@ groups:
         annotations:
           summary: PostgreSQL lacks pruned events
           description: "Events that the fold {{ $labels.instance }} has pruned and PostgreSQL lacks: {{ $value }}."
-          runbook: troubleshooting.md#postgresql-lacks-pruned-events
+          runbook: operating/troubleshooting.md#postgresql-lacks-pruned-events

@@ -26,7 +26,7 @@ tests:
             exp_annotations:
               summary: A process is down
               description: Prometheus cannot scrape edge:8420, so no other alert can fire for it.
-              runbook: troubleshooting.md#a-process-is-down
+              runbook: operating/troubleshooting.md#a-process-is-down
       - {alertname: PostriderDown, eval_time: 20m}
 
   - name: low disk fires before inputs are refused, once for a node and its relay
@@ -48,7 +48,7 @@ tests:
             exp_annotations:
               summary: Disk space is low
               description: The database's disk on edge:8420 has 192MiB free.
-              runbook: troubleshooting.md#disk-space-is-low
+              runbook: operating/troubleshooting.md#disk-space-is-low
       - {alertname: PostriderInputsRefused, eval_time: 4m}
       - {alertname: PostriderLowDisk, eval_time: 10m}
 
@@ -71,7 +71,7 @@ tests:
             exp_annotations:
               summary: Disk space is low
               description: The database's disk on hub:8422 has 100MiB free.
-              runbook: troubleshooting.md#disk-space-is-low
+              runbook: operating/troubleshooting.md#disk-space-is-low
 
   - name: a disk is filling up only if it shrinks fast enough
     interval: 1m
@@ -99,7 +99,7 @@ tests:
             exp_annotations:
               summary: The disk is filling up
               description: At the current rate, the database's disk on edge:8420 will be almost full within a day.
-              runbook: troubleshooting.md#disk-space-is-low
+              runbook: operating/troubleshooting.md#disk-space-is-low
 
   - name: inputs are refused
     interval: 1m
@@ -115,7 +115,7 @@ tests:
             exp_annotations:
               summary: Inputs are refused
               description: The node edge:8420 has reached its limit on disk space, WAL size or pending records.
-              runbook: troubleshooting.md#inputs-are-refused
+              runbook: operating/troubleshooting.md#inputs-are-refused
       - {alertname: PostriderInputsRefused, eval_time: 5m}
 
   - name: damage fires once for a node and its relay
@@ -136,7 +136,7 @@ tests:
             exp_annotations:
               summary: The database is damaged
               description: "Damaged branches on edge:8420: 2."
-              runbook: troubleshooting.md#the-database-is-damaged
+              runbook: operating/troubleshooting.md#the-database-is-damaged
       - {alertname: PostriderDatabaseDamaged, eval_time: 10m}
 
   - name: only paused runs count
@@ -156,7 +156,7 @@ tests:
             exp_annotations:
               summary: Runs are paused
               description: "Paused runs on edge:8420: 2. They take no steps until an operator acts."
-              runbook: troubleshooting.md#a-run-is-paused
+              runbook: operating/troubleshooting.md#a-run-is-paused
       - {alertname: PostriderRunsPaused, eval_time: 20m}
 
   - name: dead inputs and dead records fire separately, once for a node and its relay
@@ -180,7 +180,7 @@ tests:
             exp_annotations:
               summary: Inputs are dead letters
               description: "Inputs that edge:8420 could not process: 1. Requeue or drop them."
-              runbook: troubleshooting.md#there-are-dead-letters
+              runbook: operating/troubleshooting.md#there-are-dead-letters
       - alertname: PostriderDeadRecords
         eval_time: 15m
         exp_alerts:
@@ -188,7 +188,7 @@ tests:
             exp_annotations:
               summary: Records are dead letters
               description: "Records of edge:8420 that the broker rejected: 3. Requeue or drop them."
-              runbook: troubleshooting.md#there-are-dead-letters
+              runbook: operating/troubleshooting.md#there-are-dead-letters
       - {alertname: PostriderDeadInputs, eval_time: 20m}
       - {alertname: PostriderDeadRecords, eval_time: 20m}
 
@@ -209,7 +209,7 @@ tests:
             exp_annotations:
               summary: An agent is unavailable
               description: The service of agent billing on edge:8420 is unavailable, so its runs wait.
-              runbook: troubleshooting.md#an-agent-is-unavailable
+              runbook: operating/troubleshooting.md#an-agent-is-unavailable
       - {alertname: PostriderAgentUnavailable, eval_time: 20m}
 
   - name: only uncertain calls count
@@ -231,7 +231,7 @@ tests:
             exp_annotations:
               summary: Calls are uncertain
               description: "Calls with an unknown outcome on edge:8420: 1. Resolve or retry them."
-              runbook: troubleshooting.md#a-call-is-uncertain
+              runbook: operating/troubleshooting.md#a-call-is-uncertain
       - {alertname: PostriderCallsUncertain, eval_time: 20m}
 
   - name: an approval is overdue after an hour
@@ -254,7 +254,7 @@ tests:
             exp_annotations:
               summary: A call is waiting for approval
               description: The oldest call awaiting approval on edge:8420 is 1h 6m 0s old.
-              runbook: troubleshooting.md#a-call-is-waiting-for-approval
+              runbook: operating/troubleshooting.md#a-call-is-waiting-for-approval
       - {alertname: PostriderApprovalOverdue, eval_time: 80m}
 
   - name: an outage names its tool
@@ -274,7 +274,7 @@ tests:
             exp_annotations:
               summary: A tool is unreachable
               description: The node edge:8420 cannot reach the tool pay, so its calls wait.
-              runbook: troubleshooting.md#a-tool-is-unreachable
+              runbook: operating/troubleshooting.md#a-tool-is-unreachable
       - {alertname: PostriderToolUnreachable, eval_time: 20m}
 
   - name: relay lag fires once per node, with the age of its oldest record
@@ -299,7 +299,7 @@ tests:
             exp_annotations:
               summary: Records are not reaching the broker
               description: The oldest pending record on edge:8420 is 16m 0s old.
-              runbook: troubleshooting.md#records-stay-pending
+              runbook: operating/troubleshooting.md#records-stay-pending
       - {alertname: PostriderRelayLag, eval_time: 30m}
 
   - name: an empty or moving outbox has no relay lag
@@ -335,7 +335,7 @@ tests:
             exp_annotations:
               summary: Another node is not confirming commands
               description: "Commands of edge:8420 without a receipt after --receipt-timeout: 4."
-              runbook: troubleshooting.md#commands-do-not-reach-another-node
+              runbook: operating/troubleshooting.md#commands-do-not-reach-another-node
       - {alertname: PostriderCommandsUnreceipted, eval_time: 20m}
 
   - name: a fold is behind after an hour
@@ -358,7 +358,7 @@ tests:
             exp_annotations:
               summary: A fold is behind
               description: The fold east is 1h 6m 0s behind edge:8420.
-              runbook: troubleshooting.md#a-fold-is-behind
+              runbook: operating/troubleshooting.md#a-fold-is-behind
       - {alertname: PostriderFoldBehind, eval_time: 80m}
 
   - name: retention risk says whether records were deleted
@@ -381,7 +381,7 @@ tests:
             exp_annotations:
               summary: A fold may lose events to retention
               description: Retention on edge:8420 will delete records that the fold east has not confirmed.
-              runbook: troubleshooting.md#a-fold-is-behind
+              runbook: operating/troubleshooting.md#a-fold-is-behind
       - alertname: PostriderFoldRetentionRisk
         eval_time: 20m
         exp_alerts:
@@ -389,7 +389,7 @@ tests:
             exp_annotations:
               summary: A fold may lose events to retention
               description: Retention on edge:8420 has deleted records that the fold east has not confirmed.
-              runbook: troubleshooting.md#a-fold-is-behind
+              runbook: operating/troubleshooting.md#a-fold-is-behind
       - {alertname: PostriderFoldRetentionRisk, eval_time: 30m}
 
   - name: each kind of gap fires on its own
@@ -411,7 +411,7 @@ tests:
             exp_annotations:
               summary: A fold may lack events
               description: The fold hub:8422 has incomplete runs, undelivered events or silent nodes.
-              runbook: troubleshooting.md#events-are-missing-at-the-fold
+              runbook: operating/troubleshooting.md#events-are-missing-at-the-fold
       - alertname: PostriderFoldGaps
         eval_time: 45m
         exp_alerts:
@@ -419,7 +419,7 @@ tests:
             exp_annotations:
               summary: A fold may lack events
               description: The fold hub:8422 has incomplete runs, undelivered events or silent nodes.
-              runbook: troubleshooting.md#events-are-missing-at-the-fold
+              runbook: operating/troubleshooting.md#events-are-missing-at-the-fold
       - alertname: PostriderFoldGaps
         eval_time: 65m
         exp_alerts:
@@ -427,7 +427,7 @@ tests:
             exp_annotations:
               summary: A fold may lack events
               description: The fold hub:8422 has incomplete runs, undelivered events or silent nodes.
-              runbook: troubleshooting.md#events-are-missing-at-the-fold
+              runbook: operating/troubleshooting.md#events-are-missing-at-the-fold
       - {alertname: PostriderFoldGaps, eval_time: 70m}
 
   - name: a conflict fires for an hour, and a restart does not fire
@@ -444,7 +444,7 @@ tests:
             exp_annotations:
               summary: A fold has conflicting events
               description: In the last hour, the fold hub:8422 received different events under the same key.
-              runbook: troubleshooting.md#the-fold-reports-conflicts
+              runbook: operating/troubleshooting.md#the-fold-reports-conflicts
       - {alertname: PostriderFoldConflicts, eval_time: 155m}
       - {alertname: PostriderFoldConflicts, eval_time: 185m} # the counter was reset
 
@@ -461,7 +461,7 @@ tests:
             exp_annotations:
               summary: A fold has conflicting events
               description: In the last hour, the fold hub:8422 received different events under the same key.
-              runbook: troubleshooting.md#the-fold-reports-conflicts
+              runbook: operating/troubleshooting.md#the-fold-reports-conflicts
       - {alertname: PostriderFoldConflicts, eval_time: 75m}
       - {alertname: PostriderFoldConflicts, eval_time: 160m} # an hour after the gap
 
@@ -483,7 +483,7 @@ tests:
             exp_annotations:
               summary: PostgreSQL is behind
               description: PostgreSQL is 16m 0s behind the fold hub:8422.
-              runbook: troubleshooting.md#postgresql-is-behind
+              runbook: operating/troubleshooting.md#postgresql-is-behind
       - {alertname: PostriderPostgresLag, eval_time: 30m}
 
   - name: fenced partitions fire unless the fold is restarted in time
@@ -502,7 +502,7 @@ tests:
             exp_annotations:
               summary: Two folds claim the same partitions
               description: "Partitions of hub:8422 that another fold has taken over: 8."
-              runbook: troubleshooting.md#two-folds-claim-the-same-partitions
+              runbook: operating/troubleshooting.md#two-folds-claim-the-same-partitions
       - {alertname: PostriderPostgresFenced, eval_time: 40m}
 
   - name: PostgreSQL lacks pruned events
@@ -520,5 +520,5 @@ tests:
             exp_annotations:
               summary: PostgreSQL lacks pruned events
               description: "Events that the fold hub:8422 has pruned and PostgreSQL lacks: 12."
-              runbook: troubleshooting.md#postgresql-lacks-pruned-events
+              runbook: operating/troubleshooting.md#postgresql-lacks-pruned-events
       - {alertname: PostriderPostgresMissingEvents, eval_time: 20m}

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Implements the fold rule in docs/consuming.md: stores each Postrider event once in SQLite and derives each run's history.
+"""Implements the fold rule in docs/reference/wire-protocol.md: stores each Postrider event once in SQLite and derives each run's history.
 
     fold.py DB /NODE/TENANT/RUN      prints a run from consumer.py's database, like `postrider fold show RUN -o json`;
                                      if the name was used more than once, prints one line for each history

@@ -1,6 +1,6 @@
 // Package bench implements postrider bench, which measures the performance of this machine's disk and of a broker. It runs the
 // same components as serve and fold, with the same durability, on temporary databases. The Go benchmarks behind
-// docs/performance.md use the same Node and Step.
+// docs/internals/benchmarks.md use the same Node and Step.
 package bench
 
 import (

@@ -74,7 +74,7 @@ func TestRequestSchemaDescribesTheRequest(t *testing.T) {
 
 func TestDocumentedExamplesMatchTheSchemas(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/agents.md")
+	page, err := os.ReadFile("../../../docs/reference/agent-protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}

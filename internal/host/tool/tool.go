@@ -1,7 +1,7 @@
 // Package tool provides the tools that the command line configures: programs, web services and MCP servers.
 //
 // No tool repeats a call by itself. Each returns an *agent.OutageError only if the call has certainly not started, or if the
-// call is idempotent, and an *agent.UncertainError whenever the call may have run but its answer is missing. docs/tools.md
+// call is idempotent, and an *agent.UncertainError whenever the call may have run but its answer is missing. docs/reference/calls.md
 // has the rules.
 package tool
 

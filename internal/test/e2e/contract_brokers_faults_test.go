@@ -54,7 +54,7 @@ func newContractBroker(t *testing.T) *contractBroker {
 	case "cloud":
 		b.cloud = mqtttest.NewCloud(t, addr)
 		b.url = b.cloud.URL()
-		b.args = []string{"--broker-max-inflight", "100", "--broker-max-rate", "90"} // as in docs/brokers.md
+		b.args = []string{"--broker-max-inflight", "100", "--broker-max-rate", "90"} // as in docs/reference/broker-settings.md
 		t.Cleanup(func() { checkCloudLimits(t, b.cloud) })
 	default:
 		t.Fatalf("%s is %q, want mosquitto, nats, rabbitmq or cloud", brokerVariable, name)

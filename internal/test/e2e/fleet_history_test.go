@@ -16,7 +16,7 @@ type historyEvent struct {
 	Type, Correlation, Data string
 }
 
-// impliedHistory returns the visible history of a counter run after the actions, by the rules of docs/protocol.md.
+// impliedHistory returns the visible history of a counter run after the actions, by the rules of docs/reference/wire-protocol.md.
 func impliedHistory(actions []action) []historyEvent {
 	history := []historyEvent{{LSN: 1, Type: "postrider.run.started", Correlation: actions[0].input, Data: `{"agent":"counter"}`}}
 	for i, a := range actions {

@@ -15,7 +15,7 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// natsConfig is the configuration in docs/brokers.md, with a monitoring port.
+// natsConfig is the configuration in docs/reference/broker-settings.md, with a monitoring port.
 const natsConfig = `server_name: %s
 listen: "127.0.0.1:-1"
 http: %q

@@ -42,7 +42,7 @@ func TestLateFoldBehindAMessageSizeLimit(t *testing.T) {
 	})
 }
 
-// With the --max-record that docs/brokers.md gives for a limit of 128 KB, the largest records pass and larger ones fail at the node.
+// With the --max-record that docs/reference/broker-settings.md gives for a limit of 128 KB, the largest records pass and larger ones fail at the node.
 func TestMaxRecordKeepsMessagesUnderABrokersLimit(t *testing.T) {
 	t.Parallel()
 	const maxRecord = 120_000

@@ -1,5 +1,5 @@
 // Package adminapi serves the HTTP routes with which operators read and change a node or a fold, and the OpenAPI document of
-// all routes. docs/api.md describes them. The objects come from package report, so they are those of the command line.
+// all routes. docs/reference/http.md describes them. The objects come from package report, so they are those of the command line.
 //
 // A request is handled in phases: it is authorized, its body is read, its route parses it, the database is used, and the response
 // is written. Only the fourth phase holds a database slot or a transaction, so a slow client holds neither. A request with an

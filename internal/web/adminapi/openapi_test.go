@@ -31,7 +31,7 @@ func TestDocumentHasEveryRoute(t *testing.T) {
 			}
 		}
 	}
-	manual, err := os.ReadFile("../../../docs/api.md")
+	manual, err := os.ReadFile("../../../docs/reference/http.md")
 	must(t, err)
 	short := strings.NewReplacer("/v1/tenants/{tenant}/agents/{agent}/runs/{run}", "RUN", "/v1/tenants/{tenant}", "SCOPE")
 	for _, rt := range adminapi.Routes() {
@@ -41,7 +41,7 @@ func TestDocumentHasEveryRoute(t *testing.T) {
 		}
 		delete(documented, name)
 		if row := short.Replace(name) + "`"; !strings.Contains(string(manual), row) && !strings.Contains(string(manual), strings.Replace(row, "/v1", "SCOPE", 1)) {
-			t.Errorf("docs/api.md does not list %s", name)
+			t.Errorf("docs/reference/http.md does not list %s", name)
 		}
 	}
 	for name := range documented {

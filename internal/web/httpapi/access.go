@@ -20,7 +20,7 @@ type AccessOptions struct {
 }
 
 // Access decides who may use the admin API and the console, and limits the resources that they use. The rules are in
-// docs/http.md. Its methods are safe for concurrent use.
+// docs/reference/http.md. Its methods are safe for concurrent use.
 type Access struct {
 	o        AccessOptions
 	sessions sessions

@@ -21,7 +21,7 @@ type Problem struct {
 	Title  string `json:"title"` // the standard text for Status
 	Status int    `json:"status"`
 	Detail string `json:"detail,omitempty"`
-	Field  string `json:"field,omitempty"` // the invalid part of the request, as named in docs/http.md
+	Field  string `json:"field,omitempty"` // the invalid part of the request, as named in docs/reference/http.md
 	Index  *int   `json:"index,omitempty"` // position of the event at which a batch failed, from 0
 
 	retryAfter time.Duration // value of the Retry-After header; 0 omits the header
