@@ -107,7 +107,7 @@ test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; instal
 # Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
 # here. A missing tool fails them; they never skip.
 FAULTS = $(shell grep -l --include='*_test.go' -r '^//go:build.*faults' .)
-TEST_FAULTS = go test -tags faults -vet=off -count 1 -parallel 4 -timeout 15m
+TEST_FAULTS = TEST_SIZE=full go test -tags faults -vet=off -count 1 -parallel 4 -timeout 15m
 
 # These tests measure a duration, a rate or the peak memory of a process, so they run alone.
 MEASURING = ^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|LargeMessagesNeedLittleMemory)$$

@@ -4,11 +4,8 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -163,7 +160,9 @@ var arrows = map[string][]string{
 	"internal/test/e2e":       {},
 	"internal/test/leaktest":  {},
 	"internal/test/llmtest":   {},
-	"internal/test/mqtttest":  {"internal/freeport", "internal/test/testkit"},
+	"internal/test/bintest":   {},
+	"internal/test/testsize":  {},
+	"internal/test/mqtttest":  {"internal/freeport", "internal/mqtt/devbroker", "internal/test/testkit"},
 	"internal/test/peerbench": {},
 	"internal/test/pgtest":    {"internal/freeport", "internal/test/testkit"},
 	"internal/test/testkit":   {"internal/sqlite"},
@@ -213,7 +212,7 @@ var onlyImporters = map[string][]string{
 	"github.com/klauspost/compress":    {"internal/delta"},
 	"github.com/netresearch/go-cron":   {"internal/schedule"},
 	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
-	"os/exec":                          {"internal/host/kind", "internal/host/tool", "internal/test/benchtest", "internal/test/pgtest", "packaging"},
+	"os/exec":                          {"internal/host/kind", "internal/host/tool", "internal/test/benchtest", "internal/test/bintest", "internal/test/pgtest", "packaging"},
 	"net/http":                         {"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt", "internal/test/testkit", "internal/host/tool"}, // mqtt: for websockets
 	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                                                           // an independent reader, for tests
 }
@@ -270,25 +269,5 @@ func TestPackageComments(t *testing.T) {
 		if len(s.docs) != 1 {
 			t.Errorf("package %s (%s): %d files have a package comment, want 1: %v", s.name, dir, len(s.docs), s.docs)
 		}
-	}
-}
-
-// modernc.org/sqlite works only with the exact libc version that it was built with.
-func TestLibcVersionMatchesSQLite(t *testing.T) {
-	wanted := func(module string) string {
-		out, err := exec.Command("go", "list", "-m", "-f", "{{.GoMod}} {{.Version}}", module).Output()
-		if err != nil {
-			t.Fatalf("go list %s: %v", module, err)
-		}
-		return strings.TrimSpace(string(out))
-	}
-	mod, _, _ := strings.Cut(wanted("modernc.org/sqlite"), " ")
-	_, libc, _ := strings.Cut(wanted("modernc.org/libc"), " ")
-	b, err := os.ReadFile(mod)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !regexp.MustCompile(`(?m)^\s*(require )?modernc\.org/libc ` + regexp.QuoteMeta(libc) + `$`).Match(b) {
-		t.Errorf("modernc.org/libc is %s, but modernc.org/sqlite requires another version in %s", libc, mod)
 	}
 }

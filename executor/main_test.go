@@ -27,13 +27,14 @@ import (
 	"postrider/internal/sqlite"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
 // runChild is set under the faults tag. It does not return if this process is the child of a kill test.
 var runChild = func() {}
 
-// Sizes of the property and scale tests. The faults tag raises them.
-var propertyCases, growingStateSteps = 2, 300
+// Sizes of the property and scale tests.
+var propertyCases, growingStateSteps = testsize.Full(2, 10), testsize.Full(300, 2000)
 
 // emptyDatabase is copied for most tests, which is cheaper than creating the schema each time.
 var emptyDatabase snapshot
@@ -43,7 +44,7 @@ func TestMain(m *testing.M) {
 	runChild()
 	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
 	err := errors.Join(flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", strconv.Itoa(propertyCases)),
-		flag.Set("rapid.steps", strconv.Itoa(testkit.Size(30, 10))), createEmptyDatabase())
+		flag.Set("rapid.steps", strconv.Itoa(testsize.Race(30, 10))), createEmptyDatabase())
 	if err != nil {
 		panic(err)
 	}

@@ -18,7 +18,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
-	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
 // fakeMachine is a machine in a synctest bubble. Its uptime follows the bubble's clock, and the test sets its wall clock.
@@ -113,7 +113,7 @@ func TestClockChangeNeitherFiresNorDelaysTimers(t *testing.T) {
 			if mode == "set while off" && strings.HasPrefix(c.name, "years ahead") {
 				continue // indistinguishable from a machine that was off for years
 			}
-			if n++; n%testkit.Size(1, 7) != 0 {
+			if n++; n%testsize.Race(1, 7) != 0 {
 				continue
 			}
 			t.Run(c.name+", "+mode, func(t *testing.T) {

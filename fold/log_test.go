@@ -14,7 +14,7 @@ import (
 // The log is throttled even if every session receives a message.
 func TestSessionEndLogsAreThrottled(t *testing.T) {
 	t.Parallel()
-	b, f, log := startBroker(t), openNew(t, Options{}), &testkit.Log{}
+	b, f, log := mqtttest.StartBroker(t), openNew(t, Options{}), &testkit.Log{}
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	o := subscriberOptions(proxy.URL())
 	o.Logger = log.Logger()

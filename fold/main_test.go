@@ -14,11 +14,11 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/leaktest"
-	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
-// rapidChecks is the number of cases per property test. The faults tag raises it.
-var rapidChecks = testkit.Size(10, 4)
+// rapidChecks is the number of cases per property test.
+var rapidChecks = testsize.Full(testsize.Race(10, 4), 100)
 
 func TestMain(m *testing.M) {
 	// Set before the flags are parsed, so that the command line overrides them; -rapid.seed=0 picks a random seed.

@@ -9,6 +9,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
@@ -165,7 +166,7 @@ func TestPresenceOfABusyNodeIsThrottled(t *testing.T) {
 }
 
 func TestSubscriberRecordsPresence(t *testing.T) {
-	s, broker := newPresenceSim(t), startBroker(t)
+	s, broker := newPresenceSim(t), mqtttest.StartBroker(t)
 	node, err := mqtt.Dial(t.Context(), clientOptions(broker.URL(), "n1"))
 	if err != nil {
 		t.Fatal(err)

@@ -10,12 +10,13 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
 func TestHealthOfASubscriber(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	f := openNew(t, Options{})
 	o := subscriberOptions(b.URL())
 	o.MinBackoff, o.MaxBackoff = time.Millisecond, 20*time.Millisecond

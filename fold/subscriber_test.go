@@ -19,16 +19,6 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-func startBroker(t testing.TB) *devbroker.Broker {
-	t.Helper()
-	b, err := devbroker.Start(mqtttest.Port(t), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(b.Close)
-	return b
-}
-
 // subscribe runs a subscriber until stop is called or the test ends. It returns once the broker has created the session.
 func subscribe(t testing.TB, f *Fold, o SubscriberOptions) (stop func()) {
 	t.Helper()
@@ -153,7 +143,7 @@ func countRecords(t testing.TB, f *Fold) (n int64) {
 
 func TestAnnouncedFoldMissesNothingBeforeItRuns(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	f := openNew(t, Options{})
 	s, err := NewSubscriber(f, subscriberOptions(b.URL()))
 	if err != nil {
@@ -174,7 +164,7 @@ func TestAnnouncedFoldMissesNothingBeforeItRuns(t *testing.T) {
 
 func TestSubscriberReceivesEventsPublishedWhileOffline(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	path := t.TempDir() + "/fold.db"
 	f := openAt(t, path, Options{})
 	stop := subscribe(t, f, subscriberOptions(b.URL()))
@@ -205,7 +195,7 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 		"before the CONNACK":   func(packet mqtttest.Packet, up bool) bool { return !up && packet.Type == mqtttest.Connack },
 	} {
 		t.Run(name, func(t *testing.T) {
-			before, after := startBroker(t), startBroker(t)
+			before, after := mqtttest.StartBroker(t), mqtttest.StartBroker(t)
 			proxy := mqtttest.NewProxy(t, before.Addr())
 			f := openNew(t, Options{})
 			subscribe(t, f, subscriberOptions(proxy.URL()))
@@ -235,7 +225,7 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 
 func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	var broken atomic.Bool
 	var early atomic.Int64
@@ -272,7 +262,7 @@ func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
 // If a fold dies between its commit and its PUBACKs, the broker redelivers the batch and the fold counts it once.
 func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	var once sync.Once
 	o := Options{}
@@ -301,7 +291,7 @@ func TestRedeliveryAfterLostAcknowledgements(t *testing.T) {
 
 func TestSubscriberSurvivesBrokerOutages(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	f := openNew(t, Options{})
 	subscribe(t, f, reconnectOptions(b.URL()))
 	list := events(200)
@@ -322,7 +312,7 @@ func TestSubscriberSurvivesBrokerOutages(t *testing.T) {
 // The connection is cut mid-packet in both directions. Unacknowledged events are redelivered and counted once.
 func TestCutsInsidePackets(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	f := openNew(t, Options{})
 	subscribe(t, f, reconnectOptions(proxy.URL()))
@@ -362,7 +352,7 @@ func TestReceiveWindowOfOne(t *testing.T) {
 
 func TestMalformedMessagesDoNotBlock(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	reg := prometheus.NewRegistry()
 	f := openNew(t, Options{Metrics: reg})
@@ -385,7 +375,7 @@ func TestMalformedMessagesDoNotBlock(t *testing.T) {
 
 func TestSubscriberReceivesOnlyItsPartitionsAndTenant(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	f := openNew(t, Options{})
 	o := subscriberOptions(b.URL())
 	o.Tenant, o.Partitions = "acme", []int{record.Partition("acme", "r1")}
@@ -405,7 +395,7 @@ func TestSubscriberReceivesOnlyItsPartitionsAndTenant(t *testing.T) {
 
 func TestFoldWithFewerPartitionsLeavesTheOthers(t *testing.T) {
 	t.Parallel()
-	b, f := startBroker(t), openNew(t, Options{})
+	b, f := mqtttest.StartBroker(t), openNew(t, Options{})
 	var log testkit.Log
 	o := subscriberOptions(b.URL())
 	subscribe(t, f, o)()
@@ -422,7 +412,7 @@ func TestFoldWithFewerPartitionsLeavesTheOthers(t *testing.T) {
 
 func TestSubscriberSurvivesAPanic(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	lines := &testkit.Log{}
 	f := openNew(t, Options{})
 	o := subscriberOptions(b.URL())

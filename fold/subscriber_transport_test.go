@@ -15,7 +15,7 @@ import (
 // A step's records hold at most 8 MiB of data, whatever --max-record is.
 func TestLargestEventIsReceivedWhole(t *testing.T) {
 	t.Parallel()
-	b, f := startBroker(t), openNew(t, Options{})
+	b, f := mqtttest.StartBroker(t), openNew(t, Options{})
 	subscribe(t, f, subscriberOptions(b.URL()))
 	largest := ev("A", 1, 0)
 	largest.Data, largest.Subject = []byte(`"`+strings.Repeat("<", 8<<20-2)+`"`), strings.Repeat(`"`, 1024)
@@ -25,7 +25,7 @@ func TestLargestEventIsReceivedWhole(t *testing.T) {
 
 func TestOversizedMessageIsRecordedAsMalformed(t *testing.T) {
 	t.Parallel()
-	b, f := startBroker(t), openNew(t, Options{})
+	b, f := mqtttest.StartBroker(t), openNew(t, Options{})
 	subscribe(t, f, subscriberOptions(b.URL()))
 	first, second := ev("A", 1, 0), ev("B", 1, 0)
 	padded := append(first.AppendCloudEvent(nil), bytes.Repeat([]byte(" "), mqtt.MaxPayload)...) // its prefix is a valid event

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"postrider/agent"
-	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/test/leaktest"
+	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
@@ -80,8 +80,5 @@ func wait(t *testing.T, n *Node, sent Sent) error {
 
 func startBroker(t *testing.T) Broker {
 	t.Helper()
-	broker, err := devbroker.Start("", nil)
-	must(t, err)
-	t.Cleanup(func() { broker.Close() })
-	return Broker{URL: broker.URL()}
+	return Broker{URL: mqtttest.StartBroker(t).URL()}
 }

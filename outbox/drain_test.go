@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/test/testsize"
 )
 
 func TestDrainAscendsWithinEachBranch(t *testing.T) {
@@ -119,10 +120,7 @@ func TestReturnedRecordsAreDrainedAgain(t *testing.T) {
 
 func TestDrainNeverDelaysANewBacklog(t *testing.T) {
 	t.Parallel()
-	testDrainNeverDelaysANewBacklog(t, 20_000)
-}
-
-func testDrainNeverDelaysANewBacklog(t *testing.T, backlog int64) {
+	backlog := int64(testsize.Full(20_000, 100_000))
 	b := newFixture(t)
 	big := b.root("t")
 	b.bulk(big, backlog)

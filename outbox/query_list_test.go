@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/test/testsize"
 )
 
 // mixedFixture has branches in every state: partly shipped, rewound, and with dead and expired records.
@@ -58,10 +59,7 @@ var listSeed = flag.Uint64("list.seed", 1, "random seed of TestListMatchesTheRec
 // List returns the same records as view record_state, in commit order, for any filter and page size.
 func TestListMatchesTheRecordStateView(t *testing.T) {
 	t.Parallel()
-	testListMatchesTheRecordStateView(t, 30)
-}
-
-func testListMatchesTheRecordStateView(t *testing.T, filters int) {
+	filters := testsize.Full(30, 100)
 	r := rand.New(rand.NewPCG(*listSeed, 1))
 	b := mixedFixture(t, r)
 	var all []Listed

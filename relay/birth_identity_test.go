@@ -120,7 +120,7 @@ func TestSecondDatabaseUnderOneName(t *testing.T) {
 	}{"own client IDs": {"second", false}, "one client ID": {"first", false}, "no retained messages or wills": {"second", true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			direct := startBroker(t).URL()
+			direct := mqtttest.StartBroker(t).URL()
 			proxy, send := restricted(t, direct, c.bare, c.bare), newPublisher(t, direct)
 			broker := proxy.URL()
 			// With one client ID, an input that a database has not acknowledged when it stops would go to the other.
@@ -171,7 +171,7 @@ func TestSecondDatabaseUnderOneName(t *testing.T) {
 // The broker queues inputs for the newer database while it is stopped and the older one takes them.
 func TestInputsThatTheOlderDatabaseTookAreNotTakenAgain(t *testing.T) {
 	t.Parallel()
-	broker := startBroker(t).URL()
+	broker := mqtttest.StartBroker(t).URL()
 	publish, older, newer := newPublisher(t, broker), newNamesake(t, "older", 10), newNamesake(t, "newer", 20)
 	for _, n := range []*namesake{older, newer} {
 		n.start(broker)
@@ -192,7 +192,7 @@ func TestInputsThatTheOlderDatabaseTookAreNotTakenAgain(t *testing.T) {
 // A session that both databases use holds only inputs that neither has taken.
 func TestSharedSessionIsNotDiscarded(t *testing.T) {
 	t.Parallel()
-	broker := startBroker(t).URL()
+	broker := mqtttest.StartBroker(t).URL()
 	older, newer := newNamesake(t, "gw", 10), newNamesake(t, "gw", 20)
 	for _, n := range []*namesake{older, newer, older} {
 		n.start(broker)
@@ -209,7 +209,7 @@ func TestSharedSessionIsNotDiscarded(t *testing.T) {
 
 func TestTwoDatabasesStartAtOnce(t *testing.T) {
 	t.Parallel()
-	broker := startBroker(t).URL()
+	broker := mqtttest.StartBroker(t).URL()
 	a, b := newNamesake(t, "a", 10), newNamesake(t, "b", 10)
 	a.start(broker)
 	b.start(broker)
@@ -229,7 +229,7 @@ func TestTwoDatabasesStartAtOnce(t *testing.T) {
 // The state of a dead database does not block its replacement, and neither does its will replace the replacement's state.
 func TestStaleStateOfAnotherDatabase(t *testing.T) {
 	t.Parallel()
-	broker := startBroker(t).URL()
+	broker := mqtttest.StartBroker(t).URL()
 	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(broker, "dead"))
 	if err != nil {
 		t.Fatal(err)
@@ -272,7 +272,7 @@ func TestRollbackStaysDetectedUntilRestore(t *testing.T) {
 	testkit.Eventually(t, "the broker retains the will", func() bool { return !w.retainedState().Online })
 	stop()
 
-	for _, w.broker = range []string{direct, startBroker(t).URL()} {
+	for _, w.broker = range []string{direct, mqtttest.StartBroker(t).URL()} {
 		n = w.open(snapshot)
 		r, stop := w.startRelayAs(n, id)
 		w.checkRefusesToShip(n, r)
@@ -294,7 +294,7 @@ func TestBrokerWithoutRetainedMessagesOrWills(t *testing.T) {
 			n := newNamesake(t, "n", 10)
 			n.submit("mixed", "go", "null", runKey{"default", "retains"})
 			n.awaitStatus([]runKey{{"default", "retains"}}, "idle")
-			n.start(restricted(t, startBroker(t).URL(), c.noRetain, c.noWill).URL())
+			n.start(restricted(t, mqtttest.StartBroker(t).URL(), c.noRetain, c.noWill).URL())
 			n.awaitActive()
 			if dead := n.stats().Dead; dead != 0 || (n.log.Count("refuses retained") == 1) != c.noRetain || (n.log.Count("refuses wills") == 1) != c.noWill {
 				t.Errorf("%d dead letters:\n%s", dead, &n.log)
@@ -306,7 +306,7 @@ func TestBrokerWithoutRetainedMessagesOrWills(t *testing.T) {
 // A connection that fails once is no reason to give up the will.
 func TestOneFailedConnectionKeepsTheWill(t *testing.T) {
 	t.Parallel()
-	p, n, cut := mqtttest.NewProxy(t, startBroker(t).Addr()), newNamesake(t, "n", 10), false
+	p, n, cut := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr()), newNamesake(t, "n", 10), false
 	p.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Action {
 		if packet.Type == mqtttest.Connect && strings.Contains(string(packet.Raw), "/state") && !cut {
 			cut = true
@@ -338,7 +338,7 @@ func withoutRetained(t *testing.T, broker string) string {
 // database that used the receiver's name in between gets none of them.
 func TestSenderAsksForTheStateOfItsReceiver(t *testing.T) {
 	t.Parallel()
-	broker, dir := withoutRetained(t, startBroker(t).URL()), t.TempDir()
+	broker, dir := withoutRetained(t, mqtttest.StartBroker(t).URL()), t.TempDir()
 	open := func(name, file string, agents map[string]agent.Agent) *peer {
 		return openPeer(t, name, filepath.Join(dir, file), broker, agents)
 	}

@@ -35,7 +35,7 @@ func oneClientID(t *testing.T, broker string, clean *atomic.Int64) string {
 // A clean connection would discard the inputs that were queued while the node was stopped.
 func TestSharedClientIDKeepsTheSession(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	n := newNamesake(t, "gw", 10)
 	var clean atomic.Int64
 	broker := oneClientID(t, b.Addr(), &clean)

@@ -15,6 +15,7 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
 )
@@ -109,7 +110,7 @@ func TestForwardNeverStopsShipping(t *testing.T) {
 		"hangs":  func(ctx context.Context, _ int) { <-ctx.Done() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b, n := startBroker(t), newNode(t)
+			b, n := mqtttest.StartBroker(t), newNode(t)
 			f := &fakeForwarder{onCall: do}
 			stop := n.startRelay(b.URL(), nil, relay.Options{Forward: f.forward, Poll: 20 * time.Millisecond, BackoffMin: time.Millisecond, Metrics: n.reg})
 			testkit.Eventually(t, "Forward is called", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.calls > 0 })

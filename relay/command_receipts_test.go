@@ -77,7 +77,7 @@ func (p *peer) order(agent string, n int) {
 // once, even if receipts are dropped too.
 func TestCommandsAreResentUntilReceipted(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	hq := openPeer(t, "hq", filepath.Join(t.TempDir(), "hq.db"), b.URL(), billing)
 	edge := openPeer(t, "edge", filepath.Join(t.TempDir(), "edge.db"), b.URL(), orders)
 	var commands, receipts atomic.Int64
@@ -112,7 +112,7 @@ func TestCommandsAreResentUntilReceipted(t *testing.T) {
 // the node counts only those that the backup lacks.
 func TestRestoredReceiverGetsTheCommandsAgain(t *testing.T) {
 	t.Parallel()
-	b, dir := startBroker(t), t.TempDir()
+	b, dir := mqtttest.StartBroker(t), t.TempDir()
 	hq := openPeer(t, "hq", filepath.Join(dir, "hq.db"), b.URL(), billing)
 	edge := openPeer(t, "edge", filepath.Join(dir, "edge.db"), b.URL(), orders)
 	receipted := func(n int64) {

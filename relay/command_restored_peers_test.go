@@ -19,7 +19,7 @@ import (
 // The sender keeps running, and still has the receiver's state from before the outage.
 func TestSenderAsksAgainAfterAnOutage(t *testing.T) {
 	t.Parallel()
-	direct, dir := startBroker(t).URL(), t.TempDir()
+	direct, dir := mqtttest.StartBroker(t).URL(), t.TempDir()
 	edge := openPeer(t, "edge", filepath.Join(dir, "edge.db"), withoutRetained(t, direct), orders)
 	hq := openPeer(t, "hq", filepath.Join(dir, "hq.db"), direct, billing)
 	awaitHealthy(t, hq.relay.Load())
@@ -43,7 +43,7 @@ func TestSenderAsksAgainAfterAnOutage(t *testing.T) {
 // exact filter.
 func TestSenderFetchesTheStateOfAnEarlierVersion(t *testing.T) {
 	t.Parallel()
-	b, path := startBroker(t), filepath.Join(t.TempDir(), "edge.db")
+	b, path := mqtttest.StartBroker(t), filepath.Join(t.TempDir(), "edge.db")
 	edge := openPeer(t, "edge", path, b.URL(), orders)
 	edge.order("billing", 3)
 	edge.stopRelay()

@@ -14,23 +14,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record"
-	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/outbox"
 	"postrider/relay"
 )
-
-func startBroker(t *testing.T) *devbroker.Broker {
-	t.Helper()
-	b, err := devbroker.Start(mqtttest.Port(t), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(b.Close)
-	return b
-}
 
 // shortAckTimeout makes a session time out soon after its PUBACKs stop. A spurious timeout only costs another session.
 var shortAckTimeout = relay.Options{AckTimeout: 100 * time.Millisecond}

@@ -3,13 +3,14 @@ package relay_test
 import (
 	"testing"
 
+	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
 // A fold that starts after a node has gone quiet learns of the node's tenants, even if it gets no retained state.
 func TestLateFoldFindsAQuietNodeWithoutRetainedMessages(t *testing.T) {
 	t.Parallel()
-	broker := withoutRetained(t, startBroker(t).URL())
+	broker := withoutRetained(t, mqtttest.StartBroker(t).URL())
 	n := newNamesake(t, "n", 10)
 	n.start(broker)
 	n.awaitActive()

@@ -17,7 +17,7 @@ import (
 
 func TestLostSessionLogsAreThrottled(t *testing.T) {
 	t.Parallel()
-	brokers := []string{startBroker(t).Addr(), startBroker(t).Addr(), startBroker(t).Addr()}
+	brokers := []string{mqtttest.StartBroker(t).Addr(), mqtttest.StartBroker(t).Addr(), mqtttest.StartBroker(t).Addr()}
 	db, proxy := newDatabase(t), mqtttest.NewProxy(t, brokers[0])
 	var log testkit.Log
 	db.startReceiver(brokers[0], db.receiver(proxy.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{Logger: log.Logger()}))
@@ -52,7 +52,7 @@ func TestFailureRecordingErrorsAreThrottled(t *testing.T) {
 // Another client repeatedly connects with the relay's client ID. The log and Health report the likely cause.
 func TestDuplicateClientIDIsReported(t *testing.T) {
 	t.Parallel()
-	b, n := startBroker(t), newDatabase(t)
+	b, n := mqtttest.StartBroker(t), newDatabase(t)
 	var log testkit.Log
 	dial := func(ctx context.Context) (relay.Conn, error) {
 		return mqtt.Dial(ctx, relay.MQTTOptions(b.URL(), "same"))

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/sqlite"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 	"postrider/outbox"
 )
 
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
-	if err := errors.Join(flag.Set("rapid.checks", strconv.Itoa(testkit.Size(20, 4))), flag.Set("rapid.seed", "1")); err != nil {
+	if err := errors.Join(flag.Set("rapid.checks", strconv.Itoa(testsize.Race(20, 4))), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
 	leaktest.Main(m)

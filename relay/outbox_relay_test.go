@@ -17,6 +17,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -57,7 +58,7 @@ func completeRuns(t *testing.T, condition string, keys []runKey) (n *node, took 
 	var broker string
 	switch condition {
 	case "up":
-		broker = startBroker(t).Addr()
+		broker = mqtttest.StartBroker(t).Addr()
 	case "down":
 		broker = mqtttest.Port(t)
 	case "silent":
@@ -101,7 +102,7 @@ type savedBacklog struct {
 
 func saveBacklog(t *testing.T) *savedBacklog {
 	t.Helper()
-	s := &savedBacklog{source: newNode(t), keys: someRuns(3, testkit.Size(4, 2))}
+	s := &savedBacklog{source: newNode(t), keys: someRuns(3, testsize.Race(4, 2))}
 	stop := s.source.startRelay(mqtttest.Port(t), nil, relay.Options{}) // the broker is down
 	s.source.runWorkload(s.keys)
 	stop()
@@ -120,7 +121,7 @@ type backlog struct {
 
 func (s *savedBacklog) open(t *testing.T) *backlog {
 	t.Helper()
-	broker := startBroker(t).Addr()
+	broker := mqtttest.StartBroker(t).Addr()
 	b := &backlog{node: openDatabase(t, backup(t, s.source), nodeName, nil), savedBacklog: s,
 		proxy: mqtttest.NewProxy(t, broker), tap: newTap(t, broker), fold: newFold(t)}
 	b.fold.consume(broker, syncNever)
@@ -239,7 +240,7 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 // its goroutine. TestImportArrows in package main checks that the executor and the client do not import each other, and
 // TestNotifyOnlySignals checks that Notify does no I/O.
 func executorNeverCallsBroker(t *testing.T) {
-	n, broker, keys := newNode(t), startBroker(t), someRuns(3, testkit.Size(4, 2))
+	n, broker, keys := newNode(t), mqtttest.StartBroker(t), someRuns(3, testsize.Race(4, 2))
 	var calls atomic.Int64
 	checkStack := func() {
 		calls.Add(1)
@@ -276,7 +277,7 @@ func (w *tracedConn) Kill()                 { w.onCall(); w.Conn.Kill() }
 // Assertion 8: another process commits rewinds while records have been read from the outbox but not yet published. At most
 // one record, the one being passed to the client, is sent despite each rewind.
 func shipsOnlyLiveLineageAfterRewind(t *testing.T) {
-	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 4)
+	n, broker, keys := newNode(t), mqtttest.StartBroker(t), someRuns(3, 4)
 	tp := newTap(t, broker.Addr())
 	n.feed(keys, 12, "go")
 	n.awaitStatus(keys, "idle")
@@ -393,7 +394,7 @@ func (n *node) abandoned() (list []string) {
 
 // Assertion 9: the lag metrics rise while the broker is down, and return to zero.
 func lagMetricsRiseAndFall(t *testing.T) {
-	n, broker, keys := newNode(t), startBroker(t), someRuns(3, 3)
+	n, broker, keys := newNode(t), mqtttest.StartBroker(t), someRuns(3, 3)
 	broker.Down()
 	n.startRelay(broker.Addr(), nil, relay.Options{})
 	gather := func() map[string]float64 {

@@ -19,6 +19,7 @@ import (
 	"postrider/internal/sqlite"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -320,7 +321,7 @@ func TestRekeyKeepsTheCommitOrderOfRetainedMessages(t *testing.T) {
 // Waiting for PUBACKs must not cost a round trip for each turn of a branch. The times are those of the simulated link.
 func TestSharedRetainedTopicBarelySlowsTheRelay(t *testing.T) {
 	t.Parallel()
-	steps := testkit.Size(128, 32)
+	steps := testsize.Race(128, 32)
 	roundTrips := func(retain bool) (trips int) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newDeviceNode(t)

@@ -11,7 +11,7 @@ import (
 // Subscribing again would make the broker repeat its retained messages, and a forgotten filter would never be removed.
 func TestSessionIsKeptWhenTheAddressesChange(t *testing.T) {
 	t.Parallel()
-	broker, db := startBroker(t), newDatabase(t)
+	broker, db := mqtttest.StartBroker(t), newDatabase(t)
 	counter := mqtttest.NewProxy(t, broker.Addr())
 	a, b, c := mqtttest.NewProxy(t, counter.Addr()).URL(), mqtttest.NewProxy(t, counter.Addr()).URL(), mqtttest.NewProxy(t, counter.Addr()).URL()
 	receive := func(list string, rules ...string) (stop func()) {

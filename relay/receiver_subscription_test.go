@@ -20,7 +20,7 @@ import (
 
 func TestSessionIsKept(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	d := &fakeInbox{}
 	v := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
@@ -55,7 +55,7 @@ func TestSessionIsKept(t *testing.T) {
 	}
 
 	// Switch to a broker that does not have the session.
-	other := startBroker(t)
+	other := mqtttest.StartBroker(t)
 	proxy.SetTarget(other.Addr())
 	proxy.Cut()
 	proxy.Await("the receiver subscribes again", func(c mqtttest.Counts) bool { return c.Subscribes == 2 })
@@ -74,7 +74,7 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 	} {
 		for _, restart := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, restart %v", name, restart), func(t *testing.T) {
-				before, after, db := startBroker(t), startBroker(t), newDatabase(t)
+				before, after, db := mqtttest.StartBroker(t), mqtttest.StartBroker(t), newDatabase(t)
 				proxy := mqtttest.NewProxy(t, before.Addr())
 				d := &fakeInbox{}
 				v := db.receiver(proxy.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
@@ -118,7 +118,7 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 // A refused connection leaves the broker's session unchanged, so neither this process nor the next one subscribes again.
 func TestRefusedConnectionKeepsTheSession(t *testing.T) {
 	t.Parallel()
-	f, b, db := mqtttest.NewFake(t), startBroker(t), newDatabase(t)
+	f, b, db := mqtttest.NewFake(t), mqtttest.StartBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	v := db.receiver(proxy.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
@@ -145,7 +145,7 @@ func TestRefusedConnectionKeepsTheSession(t *testing.T) {
 // No process may rely on the session's filters before the SUBACK, which arrives after all the messages queued in the session.
 func TestSubscriptionIsRecordedAfterItsSuback(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	v := db.receiver(b.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
@@ -176,7 +176,7 @@ func TestSubscriptionIsRecordedAfterItsSuback(t *testing.T) {
 // subscribes again.
 func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	v := db.receiver(proxy.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
@@ -215,7 +215,7 @@ func TestUnconfirmedSubscriptionIsRepeated(t *testing.T) {
 
 func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	d := &fakeInbox{}
 	v := db.receiver(proxy.URL(), newIngress(t, "a/+=counter/a", "b/#=counter/b"), d.receive, relay.ReceiverOptions{})
@@ -283,7 +283,7 @@ postrider_inbound_messages_total{outcome="unmatched"} 2
 // A retained message becomes an ordinary input that is flagged as retained.
 func TestRetainedMessages(t *testing.T) {
 	t.Parallel()
-	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
+	b, db, d := mqtttest.StartBroker(t), newDatabase(t), &fakeInbox{}
 	c, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "sender"))
 	if err != nil {
 		t.Fatal(err)
@@ -312,7 +312,7 @@ func TestRetainedMessages(t *testing.T) {
 // Each client ID has its own session at the broker, so the subscriptions of each are tracked separately.
 func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
 	t.Parallel()
-	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
+	b, db, d := mqtttest.StartBroker(t), newDatabase(t), &fakeInbox{}
 	begin := func(id string, rules ...string) (stop func()) {
 		v := relay.NewReceiver(db.box, newIngress(t, rules...), relay.MQTTOptions(b.URL(), id), d.receive, relay.ReceiverOptions{Session: id})
 		stop = db.startReceiver(b.URL(), v)
@@ -329,7 +329,7 @@ func TestEachClientIDHasItsOwnSubscriptions(t *testing.T) {
 // The session of an earlier version lacks the named inbox. Subscribing to every filter again would repeat retained messages.
 func TestUpgradeDoesNotRepeatRetainedInputs(t *testing.T) {
 	t.Parallel()
-	b, db, inbox := startBroker(t), newDatabase(t), &fakeInbox{}
+	b, db, inbox := mqtttest.StartBroker(t), newDatabase(t), &fakeInbox{}
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	device, err := mqtt.Dial(t.Context(), relay.MQTTOptions(b.URL(), "device"))
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 
 func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	committing, commit := make(chan struct{}, 2), make(chan struct{})
 	defer close(commit) // lets the receiver stop after a failure
@@ -53,7 +53,7 @@ func TestInputsAreAcknowledgedAfterTheirCommit(t *testing.T) {
 // A message that was committed but not acknowledged is redelivered and passed to Receive again.
 func TestCutBetweenCommitAndAcknowledgement(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	d := &fakeInbox{result: func(n int, _ []ingress.Inbound) error {
 		if n == 1 {
@@ -75,7 +75,7 @@ func TestFailedCommitIsRetried(t *testing.T) {
 	t.Parallel()
 	for name, cause := range map[string]error{"locked": sqlite.ErrBusy, "full": sqlite.ErrFull} {
 		t.Run(name, func(t *testing.T) {
-			b, db := startBroker(t), newDatabase(t)
+			b, db := mqtttest.StartBroker(t), newDatabase(t)
 			proxy := mqtttest.NewProxy(t, b.Addr())
 			var mu sync.Mutex
 			failing := 3
@@ -122,7 +122,7 @@ func TestFailedCommitIsRetried(t *testing.T) {
 
 func TestPanicEndsTheSessionOnly(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	d := &fakeInbox{result: func(n int, _ []ingress.Inbound) error {
 		if n == 1 {
 			panic("broken")
@@ -141,7 +141,7 @@ func TestAcknowledgementsAreInOrder(t *testing.T) {
 	f, db := mqtttest.NewFake(t), newDatabase(t)
 	d := &fakeInbox{}
 	v := db.receiver(f.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
 	ids := []uint16{7, 3, 500, 1, 2, 65535, 4}
@@ -171,7 +171,7 @@ func TestAcknowledgementsAreInOrder(t *testing.T) {
 // Invalid messages never block valid ones, and all outcomes are counted. This test uses the real executor.
 func TestMalformedNeverBlocks(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	reg := prometheus.NewRegistry()
 	db.startExecutor(map[string]agent.Agent{"counter": agent.Func(discardStep)})
@@ -218,7 +218,7 @@ func TestMalformedNeverBlocks(t *testing.T) {
 // One of the two connections failing does not stop the other.
 func TestReceivingAndShippingAreIndependent(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	t.Run("inbound connection hangs", func(t *testing.T) {
 		n := newNode(t)
 		v := n.receiver(mqtttest.Silent(t), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
@@ -242,7 +242,7 @@ func TestReceivingAndShippingAreIndependent(t *testing.T) {
 // Only the process that holds the relay lock receives inputs.
 func TestOnlyTheLockHolderReceives(t *testing.T) {
 	t.Parallel()
-	b, db, d := startBroker(t), newDatabase(t), &fakeInbox{}
+	b, db, d := mqtttest.StartBroker(t), newDatabase(t), &fakeInbox{}
 	first := db.receiver(b.URL(), newIngress(t), d.receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), first)
 	awaitHealthy(t, first)
@@ -265,7 +265,7 @@ func TestOnlyTheLockHolderReceives(t *testing.T) {
 // Shutdown waits for the commit in flight and acknowledges it, but only for the grace period.
 func TestShutdownDuringACommit(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	proxy := mqtttest.NewProxy(t, b.Addr())
 	committing, commit := make(chan struct{}), make(chan struct{})
 	hang := false
@@ -309,7 +309,7 @@ func TestShutdownDuringACommit(t *testing.T) {
 // Receipts are applied while inputs cannot be stored. Otherwise they would be lost and their commands retried.
 func TestControlMessagesAreAppliedWhileCommitsFail(t *testing.T) {
 	t.Parallel()
-	b, db := startBroker(t), newDatabase(t)
+	b, db := mqtttest.StartBroker(t), newDatabase(t)
 	var log testkit.Log
 	d := &fakeInbox{result: func(int, []ingress.Inbound) error { return sqlite.ErrFull }}
 	proxy := mqtttest.NewProxy(t, b.Addr())

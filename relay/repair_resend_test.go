@@ -35,7 +35,7 @@ type syncFixture struct {
 
 func newSyncFixture(t *testing.T) *syncFixture {
 	t.Helper()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	m := &syncFixture{node: newNode(t), broker: b.URL(), proxy: mqtttest.NewProxy(t, b.Addr())}
 	m.proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if isProbeAnswer(p) {
@@ -299,7 +299,7 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	stop()
 	// Replies to earlier requests may be queued in the relay and the broker, and would use up the new attempts.
 	stopRelay()
-	fresh := startBroker(t)
+	fresh := mqtttest.StartBroker(t)
 	m.broker, m.proxy = fresh.URL(), mqtttest.NewProxy(t, fresh.Addr())
 	m.ship()
 	if n, err := c.RetryMarks(t.Context()); n != 1 || err != nil {

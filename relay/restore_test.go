@@ -31,7 +31,7 @@ type restoreFixture struct {
 
 func newRestoreFixture(t *testing.T) *restoreFixture {
 	t.Helper()
-	w := &restoreFixture{t, startBroker(t).URL(), newFold(t), runKey{"default", "r"}}
+	w := &restoreFixture{t, mqtttest.StartBroker(t).URL(), newFold(t), runKey{"default", "r"}}
 	w.fold.consume(w.broker, syncNever)
 	return w
 }

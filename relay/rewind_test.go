@@ -13,6 +13,7 @@ import (
 	"postrider/internal/sqlite"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -31,13 +32,13 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 		}
 		return workerStep(ctx, s)
 	})
-	broker, f, random := startBroker(t), newFold(t), newRand()
+	broker, f, random := mqtttest.StartBroker(t), newFold(t), newRand()
 	f.consume(broker.Addr(), syncNever)
 	n.startRelay(broker.Addr(), nil, relay.Options{})
 	k := runKey{"tenant", "run"}
 	keys := []runKey{k}
 	busy, undone := 0, int64(0)
-	for i := range testkit.Size(100, 40) {
+	for i := range testsize.Race(100, 40) {
 		midStep := i%4 == 0 // these rewinds always happen during a step; the others race with the executor
 		hold.Store(midStep)
 		n.feed(keys, 1+random.IntN(6), "go")
@@ -103,7 +104,7 @@ func TestRewindAfterAKilledRelay(t *testing.T) {
 	if got := possibly(); got != 0 {
 		t.Errorf("got %d possibly sent records before any relay ran, want 0", got)
 	}
-	proxy := mqtttest.NewProxy(t, startBroker(t).Addr())
+	proxy := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
 	proxy.DropPubacks(-1)
 	kill := startRelayProcess(t, n.store.Path(), proxy.Addr())
 	proxy.Await("a record without PUBACK", func(c mqtttest.Counts) bool { return c.DroppedPubacks > 0 })

@@ -14,7 +14,7 @@ func TestDeniedNamedTopicIsDetected(t *testing.T) {
 	for name, deny := range map[string]mqtttest.Action{"drops": mqtttest.Drop, "disconnects": mqtttest.CutBefore} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			proxy, named := mqtttest.NewProxy(t, startBroker(t).Addr()), record.Named(record.Topics{}.Receipts(nodeName), nodeName)
+			proxy, named := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr()), record.Named(record.Topics{}.Receipts(nodeName), nodeName)
 			proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 				if p.Topic() == named {
 					return deny

@@ -47,7 +47,7 @@ func TestRateLimitCausesNoDeadLetter(t *testing.T) {
 
 func TestOversizedInputBecomesADeadLetter(t *testing.T) {
 	t.Parallel()
-	b, n := startBroker(t), newDatabase(t)
+	b, n := mqtttest.StartBroker(t), newDatabase(t)
 	faults := make(chan string, 4)
 	inbox := &fakeInbox{result: func(_ int, in []ingress.Inbound) error {
 		for _, i := range in {
@@ -72,7 +72,7 @@ func TestOversizedInputBecomesADeadLetter(t *testing.T) {
 func scriptedReceiver(t *testing.T, url string, log *slog.Logger, inbox *fakeInbox, rules ...string) *relay.Receiver {
 	n := newDatabase(t)
 	v := n.receiver(url, newIngress(t, rules...), inbox.receive, relay.ReceiverOptions{Logger: log})
-	n.startReceiver(startBroker(t).URL(), v) // the publisher uses another broker, so the receiver has connection 1
+	n.startReceiver(mqtttest.StartBroker(t).URL(), v) // the publisher uses another broker, so the receiver has connection 1
 	return v
 }
 

@@ -16,13 +16,13 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/executor/runner"
-	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
 // Calls meet random outcomes, decisions, rewinds, restarts and restores. Then an operator settles whatever is left.
 func TestCallsUnderRandomEvents(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testkit.Size(12, 3)) {
+	for seed := range uint64(testsize.Race(12, 3)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			test(t, runner.Options{Approve: []string{"refund"}, Timeout: 2 * time.Second}, func(w *world) {
 				m := model{world: w, random: rand.New(rand.NewPCG(seed, 1)), outcomes: rand.New(rand.NewPCG(seed, 2)),

@@ -7,13 +7,14 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/test/mqtttest"
 )
 
 // BenchmarkPublishWindow1024 alternates between this client and stock paho on the same broker. The absolute rates depend on
 // the machine; only the ratio measures the code.
 func BenchmarkPublishWindow1024(b *testing.B) {
 	const window, round = 1024, 20_000
-	broker := startBroker(b)
+	broker := mqtttest.StartBroker(b)
 	c := dial(b, mqtt.Options{Broker: broker.URL()})
 	stock := paho.NewClient(paho.NewClientOptions().AddBroker(broker.URL()).SetClientID("stock"))
 	if t := stock.Connect(); t.Wait() && t.Error() != nil {

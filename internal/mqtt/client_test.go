@@ -14,7 +14,7 @@ import (
 
 func TestDeliveryNeedsPuback(t *testing.T) {
 	t.Parallel()
-	p := mqtttest.NewProxy(t, startBroker(t).Addr())
+	p := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
 	if err := outcome(t, c.Publish("t/1", false, []byte("acknowledged"))); err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestDeliveryNeedsPuback(t *testing.T) {
 
 func TestOnlyThePubackOfItsOwnMessageCompletesADelivery(t *testing.T) {
 	t.Parallel()
-	p := mqtttest.NewProxy(t, startBroker(t).Addr())
+	p := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
 	p.DropPubacks(1)
 	first, second := c.Publish("t/1", false, nil), c.Publish("t/1", false, nil)
@@ -52,7 +52,7 @@ func TestOnlyThePubackOfItsOwnMessageCompletesADelivery(t *testing.T) {
 
 func TestCloseFailsDeliveriesInFlight(t *testing.T) {
 	t.Parallel()
-	p := mqtttest.NewProxy(t, startBroker(t).Addr())
+	p := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
 	p.DropPubacks(-1)
 	d := c.Publish("t/1", false, nil)
@@ -66,7 +66,7 @@ func TestCloseFailsDeliveriesInFlight(t *testing.T) {
 
 func TestPublishAfterTheLossFailsAtOnce(t *testing.T) {
 	t.Parallel()
-	p := mqtttest.NewProxy(t, startBroker(t).Addr())
+	p := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
 	c := dial(t, mqtt.Options{Broker: p.URL()})
 	p.Cut()
 	awaitLost(t, c.Lost())
@@ -159,7 +159,7 @@ func TestInvalidPacketFromTheBrokerClosesTheConnection(t *testing.T) {
 
 func TestCloseWithholdsTheWillAndKillDoesNot(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	o := mqtt.Options{Broker: b.URL(), ClientID: "mortal", Will: &mqtt.Will{Topic: "t/will", Payload: []byte("gone"), Retain: true}}
 
@@ -176,7 +176,7 @@ func TestCloseWithholdsTheWillAndKillDoesNot(t *testing.T) {
 
 func TestCloseSendsWhatWasPublished(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	c := dial(t, mqtt.Options{Broker: p.URL()})
@@ -194,7 +194,7 @@ func TestCloseSendsWhatWasPublished(t *testing.T) {
 
 func TestPublishRefusesWhatPahoWouldMangle(t *testing.T) {
 	t.Parallel()
-	c := dial(t, mqtt.Options{Broker: startBroker(t).URL()})
+	c := dial(t, mqtt.Options{Broker: mqtttest.StartBroker(t).URL()})
 	for _, topic := range []string{"", strings.Repeat("x", 65536)} {
 		if err := outcome(t, c.Publish(topic, false, nil)); err == nil {
 			t.Errorf("a topic of %d bytes was published, want an error", len(topic))
@@ -207,7 +207,7 @@ func TestPublishRefusesWhatPahoWouldMangle(t *testing.T) {
 
 func TestSecondConnectionWithTheSameIDCutsTheFirst(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	first, second := dial(t, mqtt.Options{Broker: b.URL()}), dial(t, mqtt.Options{Broker: b.URL()})
 	awaitLost(t, first.Lost())
 	wantErr(t, first.Err(), mqtt.ErrPeerClosed)

@@ -119,7 +119,7 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 // Each certificate problem produces an error that explains it and that counts as an outage.
 func TestTLSErrorsExplainTheCause(t *testing.T) {
 	t.Parallel()
-	b, ca := startBroker(t), mqtttest.NewCA(t)
+	b, ca := mqtttest.StartBroker(t), mqtttest.NewCA(t)
 	now := time.Now()
 	client := serverTLS(t, ca, "127.0.0.1")
 	client.ClientAuth, client.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
@@ -161,7 +161,7 @@ func TestTLSErrorsExplainTheCause(t *testing.T) {
 // A renewed client certificate is presented on the next connection.
 func TestCertificateIsReadForEveryConnection(t *testing.T) {
 	t.Parallel()
-	b, ca := startBroker(t), mqtttest.NewCA(t)
+	b, ca := mqtttest.StartBroker(t), mqtttest.NewCA(t)
 	server := serverTLS(t, ca, "127.0.0.1")
 	server.ClientAuth, server.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
 	var mu sync.Mutex

@@ -66,7 +66,7 @@ func TestPEMFilesInEverySavedForm(t *testing.T) {
 	ca, unrelated := mqtttest.NewCA(t), mqtttest.NewCA(t)
 	server := serverTLS(t, ca, "127.0.0.1")
 	server.ClientAuth, server.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
-	addr := mqtttest.TLS(t, server, startBroker(t).Addr())
+	addr := mqtttest.TLS(t, server, mqtttest.StartBroker(t).Addr())
 	cert, key := ca.Issue("c", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	check := func(name string, save func(string) string) {
 		t.Run(name, func(t *testing.T) {

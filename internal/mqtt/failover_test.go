@@ -28,7 +28,7 @@ func refusing(t *testing.T, code int) *mqtttest.Fake {
 
 func TestDialSkipsFailedAddressesAndStaysWithTheNext(t *testing.T) {
 	t.Parallel()
-	b, log := startBroker(t), &testkit.Log{}
+	b, log := mqtttest.StartBroker(t), &testkit.Log{}
 	down, good, spare := mqtttest.NewProxy(t, b.Addr()), mqtttest.NewProxy(t, b.Addr()), mqtttest.NewProxy(t, b.Addr())
 	down.Refuse(true)
 	unavailable := refusing(t, 3)
@@ -94,7 +94,7 @@ func TestClusterErrorWrapsTheMostSpecificFailure(t *testing.T) {
 // The first server creates an empty session and fails before its CONNACK. The second reports that session as present.
 func TestSessionCreatedByAFailedAddressIsSubscribed(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	failing := mqtttest.NewProxy(t, b.Addr())
 	failing.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Action {
 		if p.Type == mqtttest.Connack {

@@ -154,7 +154,7 @@ func TestThrottleIgnoresOutagesAndPoisonRecords(t *testing.T) {
 
 func TestSubscriptionsStayWithinCloudLimits(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	p, requests := mqtttest.NewProxy(t, b.Addr()), &quota{limit: 5}
 	p.OnPacket(func(packet mqtttest.Packet, _ bool) mqtttest.Action {
 		if (packet.Type == mqtttest.Subscribe || packet.Type == mqtttest.Unsubscribe) && (bytes.Count(packet.Raw, []byte("filter/")) > 8 || !requests.allow()) {

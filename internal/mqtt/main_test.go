@@ -7,24 +7,12 @@ import (
 	"time"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/test/leaktest"
-	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
 // TestMain checks that no goroutine is left after a lost connection, a failed Dial, a Close or a Kill.
 func TestMain(m *testing.M) { leaktest.Main(m) }
-
-func startBroker(t testing.TB) *devbroker.Broker {
-	t.Helper()
-	b, err := devbroker.Start(mqtttest.Port(t), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(b.Close)
-	return b
-}
 
 func tryDial(t testing.TB, o mqtt.Options) (*mqtt.Client, error) {
 	return mqtt.Dial(t.Context(), mqtt.WithTestTimeouts(o))

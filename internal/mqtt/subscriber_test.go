@@ -14,7 +14,7 @@ import (
 
 func TestPersistentSessionGetsMessagesSentWhileOffline(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	if s.SessionPresent() {
 		t.Fatal("SessionPresent = true on the first connection, want false")
@@ -36,7 +36,7 @@ func TestPersistentSessionGetsMessagesSentWhileOffline(t *testing.T) {
 
 func TestUnacknowledgedMessagesAreRedelivered(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	s := subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{})
 	c := dial(t, mqtt.Options{Broker: b.URL()})
@@ -75,7 +75,7 @@ func TestUnacknowledgedMessagesAreRedelivered(t *testing.T) {
 
 func TestAcknowledgementsAreSentBeforeClose(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	s := subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{})
 	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 200)
@@ -89,7 +89,7 @@ func TestAcknowledgementsAreSentBeforeClose(t *testing.T) {
 
 func TestSubscribesAgainOnlyWhenTheSessionIsGoneOrMayHaveChanged(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	subscribed := func(sub mqtt.Subscription) bool {
 		before := p.Counts().Subscribes
@@ -114,7 +114,7 @@ func TestSubscribesAgainOnlyWhenTheSessionIsGoneOrMayHaveChanged(t *testing.T) {
 // the broker is unreachable.
 func TestBeforeConnectRunsFirst(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	calls, connects := 0, -1
 	var fails error
@@ -161,7 +161,7 @@ func TestRefusedSubscriptionIsAnError(t *testing.T) {
 
 func TestQoS0MessagesAreNotKept(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	o := mqtt.Options{Broker: b.URL()}
 	c := dial(t, o)
 	<-c.Publish("now/state", true, []byte("up")).Done()
@@ -214,7 +214,7 @@ func TestQoS0FiltersMayBeRefused(t *testing.T) {
 
 func TestPublishQoS0NeedsNoPacketID(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Filters: []string{"t/#"}})
 	for n := range 100 {
 		if err := s.PublishQoS0("t/1", fmt.Append(nil, n)); err != nil {
@@ -232,7 +232,7 @@ func TestPublishQoS0NeedsNoPacketID(t *testing.T) {
 // buffer, a Subscribe that waited for the SUBACK would never receive it.
 func TestSubscribeReturnsWhenTheBacklogFillsTheBuffer(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{}).Close()
 	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 500)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Buffer: 4})
@@ -249,7 +249,7 @@ func TestCloseDoesNotHangWhenTheConsumerHasStopped(t *testing.T) {
 	t.Parallel()
 	for what, end := range map[string]func(*mqtt.Subscriber){"Close": (*mqtt.Subscriber).Close, "Kill": (*mqtt.Subscriber).Kill} {
 		t.Run(what, func(t *testing.T) {
-			b := startBroker(t)
+			b := mqtttest.StartBroker(t)
 			s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Buffer: 1})
 			publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 5000)
 			m := receive(t, s)
@@ -261,7 +261,7 @@ func TestCloseDoesNotHangWhenTheConsumerHasStopped(t *testing.T) {
 
 func TestSubscriberNoticesALostBroker(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{})
 	b.Down()
 	awaitLost(t, s.Lost())
@@ -276,7 +276,7 @@ func TestSubscriberNoticesALostBroker(t *testing.T) {
 
 func TestRetainedMessagesAreMarked(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	if err := outcome(t, dial(t, mqtt.Options{Broker: b.URL()}).Publish("t/state", true, []byte("on"))); err != nil {
 		t.Fatal(err)
 	}
@@ -289,7 +289,7 @@ func TestRetainedMessagesAreMarked(t *testing.T) {
 // A removed filter delivers no more messages, even if the UNSUBSCRIBE has the same packet ID as an unacknowledged message.
 func TestUnsubscribe(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	s := subscribe(t, mqtt.Options{Broker: b.URL()}, mqtt.Subscription{Filters: []string{"t/#", "u/#"}})
 	c := dial(t, mqtt.Options{Broker: b.URL()})
 	publishAll(t, c, "t/1", 0, 100)
@@ -327,7 +327,7 @@ func TestUnsubscribe(t *testing.T) {
 // ends before the SUBACK arrives.
 func TestSubscriptionIsConfirmed(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	s := subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{})
 	if !s.Confirmed() {

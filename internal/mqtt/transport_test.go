@@ -44,7 +44,7 @@ func (s *stream) Write(p []byte) (int, error) {
 
 func TestEveryTransportCarriesBothDirections(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t)
+	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	isWebsocket := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/mqtt" {

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"modernc.org/sqlite"
+
+	"postrider/internal/test/testsize"
 )
 
 func writeBytes(t *testing.T, path string, b []byte) {
@@ -250,10 +252,7 @@ func TestKilledWhileCreatingIsCreatedAgain(t *testing.T) {
 }
 
 func TestConcurrentCreatorsGetTheSameNode(t *testing.T) {
-	testConcurrentCreatorsGetTheSameNode(t, 1)
-}
-
-func testConcurrentCreatorsGetTheSameNode(t *testing.T, rounds int) {
+	rounds := testsize.Full(1, 5)
 	for range rounds {
 		path := newPath(t)
 		const n = 6

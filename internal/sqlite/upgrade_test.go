@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"postrider/internal/test/testsize"
 )
 
 func schemaFile(elem ...string) string {
@@ -247,10 +249,7 @@ func upgradeSteps(t *testing.T, kind string) (n int) {
 // A failed upgrade leaves the file unchanged.
 func TestUpgradeFailsWithoutAChange(t *testing.T) {
 	t.Parallel()
-	testUpgradeFailsWithoutAChange(t, 25)
-}
-
-func testUpgradeFailsWithoutAChange(t *testing.T, stride int) {
+	stride := testsize.Full(25, 1)
 	for kind := range schemas("") {
 		path := newPath(t)
 		oldFile(t, path, kind, 1, true)

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"postrider/internal/test/testsize"
 )
 
 // forceWALCheck wraps a unit so that truncateWAL checks the WAL after it, regardless of the check interval and backoff.
@@ -114,10 +116,7 @@ func (r *overlappingReaders) rotate() error {
 // on timing: truncateWAL runs after every commit, and 80 consecutive attempts would have to fail for the WAL to exceed the
 // bound.
 func TestWALStaysBoundedWithActiveReaders(t *testing.T) {
-	testWALStaysBoundedWithActiveReaders(t, 250)
-}
-
-func testWALStaysBoundedWithActiveReaders(t *testing.T, commits int64) {
+	commits := int64(testsize.Full(250, 600))
 	if testing.Short() {
 		t.Skip("hundreds of commits of 64 KiB")
 	}

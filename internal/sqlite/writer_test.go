@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/internal/test/testsize"
+
 	lib "modernc.org/sqlite/lib"
 )
 
@@ -276,10 +279,7 @@ func TestCloseFinishesTheGroupInFlightAndResolvesQueuedWrites(t *testing.T) {
 
 func TestWriteRacingCloseReportsItsOutcome(t *testing.T) {
 	t.Parallel()
-	testWriteRacingClose(t, 21)
-}
-
-func testWriteRacingClose(t *testing.T, rounds int) {
+	rounds := testsize.Full(21, 100)
 	path := newPath(t)
 	newStoreAt := func(create bool) *Store {
 		s, err := Open(t.Context(), path, rowsSchema, Options{Create: create, MaxGroup: 4})

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/llmtest"
-	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
 var serverErrors = map[string]llmtest.Reply{"500": llmtest.Error(500, "boom"), "502": llmtest.Error(502, "bad gateway"), "lost connection": {Drop: true}}
@@ -61,7 +61,7 @@ func TestRandomFailuresLoseNothing(t *testing.T) {
 		for _, percent := range []uint64{20, 40, 60} {
 			t.Run(fmt.Sprint(name, " ", percent), func(t *testing.T) {
 				random := rand.New(rand.NewPCG(1, percent))
-				checkNothingIsLost(t, testkit.Size(60, 15), failure, func() bool { return random.Uint64N(100) < percent })
+				checkNothingIsLost(t, testsize.Race(60, 15), failure, func() bool { return random.Uint64N(100) < percent })
 			})
 		}
 	}

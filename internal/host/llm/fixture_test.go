@@ -17,10 +17,11 @@ import (
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/llmtest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
 func TestMain(m *testing.M) {
-	if err := flag.Set("rapid.checks", strconv.Itoa(testkit.Size(100, 20))); err != nil { // the command line overrides it
+	if err := flag.Set("rapid.checks", strconv.Itoa(testsize.Race(100, 20))); err != nil { // the command line overrides it
 		panic(err)
 	}
 	leaktest.Main(m)

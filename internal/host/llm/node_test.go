@@ -17,6 +17,7 @@ import (
 	"postrider/internal/host/llm"
 	"postrider/internal/test/llmtest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 	"postrider/node"
 )
 
@@ -77,7 +78,7 @@ func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 		return llmtest.Calls("files_read_file", `{"path":"`+text+`"}`)
 	})
 	var sizes []int64
-	each := int64(testkit.Size(500, 100)) // turns in each half
+	each := int64(testsize.Race(500, 100)) // turns in each half
 	for half := range int64(3) {
 		if half > 0 {
 			for range each / 10 {

@@ -17,6 +17,7 @@ import (
 	"postrider/internal/retry"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
 // withTestTimeouts makes the client's timeouts generous. The broker is silent while it sorts a session's queue, which can
@@ -150,7 +151,7 @@ func TestReaderThatLagsLosesNothing(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	s := subscribe(t, b.URL(), "s")
-	total := testkit.Size(40_000, 10_000)
+	total := testsize.Race(40_000, 10_000)
 	publish(t, dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"}), 0, total)
 	expect(t, s, 0, total)
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -75,10 +74,7 @@ func drainCost(b *testing.B, n *bench.Node, records int) float64 {
 // database with 1,000,000 pending records of 10,000 runs.
 func BenchmarkBarProgram(b *testing.B) {
 	const pending = 1_000_000
-	bin := filepath.Join(b.TempDir(), "postrider")
-	if out, err := exec.Command("make", "-C", "../../..", "build", "BINARY="+bin).CombinedOutput(); err != nil {
-		b.Fatalf("build: %v\n%s", err, out)
-	}
+	bin := binary(b)
 	b.Run("binary", func(b *testing.B) {
 		fi, err := os.Stat(bin)
 		benchtest.Must(b, err)

@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -25,10 +24,7 @@ func BenchmarkBarSinkMemory(b *testing.B) {
 	if !pgtest.Installed() {
 		b.Skip("PostgreSQL is not installed")
 	}
-	bin := filepath.Join(b.TempDir(), "postrider")
-	if out, err := exec.Command("make", "-C", "../../..", "build", "BINARY="+bin).CombinedOutput(); err != nil {
-		b.Fatalf("build: %v\n%s", err, out)
-	}
+	bin := binary(b)
 	b.Run("small", func(b *testing.B) { foldAndWrite(b, bin, 510_000, 10_000, 300) })
 	b.Run("large", func(b *testing.B) { foldAndWrite(b, bin, 900, 10, 256<<10) }) // a node's default limit
 	b.Run("largest", func(b *testing.B) { foldAndWrite(b, bin, 30, 2, ingress.MaxInput) })

@@ -10,44 +10,25 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
-var binaryDir string
-
 func TestMain(m *testing.M) {
-	var err error
-	if binaryDir, err = os.MkdirTemp("", "postrider-e2e"); err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(binaryDir)
 	os.Setenv("POSTRIDER_LISTEN", "off") // the default ports may be in use
-	m.Run()
+	bintest.Main(m)
 }
 
-var build = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("make", "-C", "../../..", "build", "BINARY="+filepath.Join(binaryDir, "postrider")).CombinedOutput()
-})
-
-// binary returns the path of the release binary, which is built once.
-func binary(t *testing.T) string {
-	t.Helper()
-	if out, err := build(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	return filepath.Join(binaryDir, "postrider")
-}
+var binary = bintest.Release
 
 func TestBuildsWithoutCgo(t *testing.T) {
 	t.Parallel()

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
@@ -78,19 +78,9 @@ func (s *supervised) stopCleanly() {
 	}
 }
 
-func startDevBroker(t *testing.T) *devbroker.Broker {
-	t.Helper()
-	b, err := devbroker.Start("127.0.0.1:0", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { b.Close() })
-	return b
-}
-
 func TestWatchdogIgnoresABrokerOutage(t *testing.T) {
 	t.Parallel()
-	dir, broker := t.TempDir(), startDevBroker(t)
+	dir, broker := t.TempDir(), mqtttest.StartBroker(t)
 	broker.Down()
 	at := func(db string) []string { return []string{"--broker", broker.URL(), "--db", filepath.Join(dir, db)} }
 	alone := supervise(t, "serve", "--no-relay", "--node", "b", "--agent", "counter=go:counter", "--db", filepath.Join(dir, "b.db"))
@@ -117,7 +107,7 @@ func TestWatchdogIgnoresABrokerOutage(t *testing.T) {
 
 func TestFullDiskCausesNoRestart(t *testing.T) {
 	t.Parallel()
-	dir, broker := tmpfs(t, 16), startDevBroker(t)
+	dir, broker := tmpfs(t, 16), mqtttest.StartBroker(t)
 	db := filepath.Join(dir, "n.db")
 	start := func() []*supervised {
 		return []*supervised{

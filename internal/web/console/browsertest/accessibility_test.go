@@ -73,7 +73,7 @@ func TestEmptyPagesAreAccessible(t *testing.T) {
 		b.wantAccessible("empty " + path)
 	}
 
-	fold := newTab(t, startFold(t, startBroker(t).URL()))
+	fold := newTab(t, startFold(t, mqtttest.StartBroker(t).URL()))
 	fold.logIn("/")
 	fold.see(wholePage, "No nodes yet")
 	fold.wantAccessible("empty fleet")
@@ -119,7 +119,7 @@ func TestConfirmationsAndFailuresAreAccessible(t *testing.T) {
 
 func TestFleetWithAGapIsAccessible(t *testing.T) {
 	t.Parallel()
-	broker := startBroker(t)
+	broker := mqtttest.StartBroker(t)
 	proxy := mqtttest.NewProxy(t, broker.Addr())
 	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		if bytes.Contains(p.Payload(), []byte("lost-on-the-way")) {

@@ -19,7 +19,6 @@ import (
 	"postrider/agent"
 	"postrider/executor/query"
 	"postrider/internal/host/llm"
-	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/test/llmtest"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
@@ -182,14 +181,6 @@ func withModel(t *testing.T, replies ...llmtest.Reply) func(*node.Options) {
 		o.Agents["assistant"], err = llm.New("assistant", file, llm.Options{Tools: o.Tools, Logger: o.Logger})
 		must(t, err)
 	}
-}
-
-func startBroker(t *testing.T) *devbroker.Broker {
-	t.Helper()
-	broker, err := devbroker.Start("", nil)
-	must(t, err)
-	t.Cleanup(broker.Close)
-	return broker
 }
 
 // startFold starts a fold that has the admin token, and returns the origin of its console.

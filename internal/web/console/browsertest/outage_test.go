@@ -10,7 +10,7 @@ import (
 
 func TestOverviewFollowsABrokerOutage(t *testing.T) {
 	t.Parallel()
-	broker := startBroker(t)
+	broker := mqtttest.StartBroker(t)
 	proxy := mqtttest.NewProxy(t, broker.Addr())
 	fold := newTab(t, startFold(t, broker.URL()))
 	n := startNode(t, withLogin(t, proxy.URL()))

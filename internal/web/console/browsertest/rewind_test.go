@@ -4,11 +4,13 @@ package browsertest
 
 import (
 	"testing"
+
+	"postrider/internal/test/mqtttest"
 )
 
 func TestRewindOpensABranchAfterItsDryRun(t *testing.T) {
 	t.Parallel()
-	broker := startBroker(t)
+	broker := mqtttest.StartBroker(t)
 	fold := newTab(t, startFold(t, broker.URL()))
 	n := startNode(t, withLogin(t, broker.URL()))
 	for _, data := range []string{`"kept"`, `"first mistake"`, `"second mistake"`} {

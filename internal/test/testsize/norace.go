@@ -1,5 +1,5 @@
 //go:build !race
 
-package testkit
+package testsize
 
 const raceDetector = false

@@ -1,0 +1,87 @@
+// Package bintest gives tests the postrider binary of this checkout. It is built at most once per test process, and not
+// at all if TEST_BINARY has the absolute path of a binary from make build.
+package bintest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// buildTimeout allows for an empty build cache on a small machine.
+const buildTimeout = 30 * time.Minute
+
+var buildDir string
+
+// Main runs a package's tests, and then removes the binaries that were built for them. Call it from TestMain.
+func Main(m *testing.M) {
+	var err error
+	if buildDir, err = os.MkdirTemp("", "postrider-test-"); err != nil {
+		panic(err)
+	}
+	defer func() { _ = os.RemoveAll(buildDir) }()
+
+	m.Run()
+}
+
+// Path returns a binary that is quick to build, because it shares its compiled packages with the tests.
+func Path(t testing.TB) string {
+	t.Helper()
+	return binary(t, plainBuild)
+}
+
+// Release returns a binary with the settings of make build.
+func Release(t testing.TB) string {
+	t.Helper()
+	return binary(t, releaseBuild)
+}
+
+func binary(t testing.TB, build func() (string, error)) string {
+	t.Helper()
+	if buildDir == "" {
+		t.Fatal("TestMain must call bintest.Main")
+	}
+	if prebuilt := os.Getenv("TEST_BINARY"); prebuilt != "" {
+		return prebuilt
+	}
+
+	path, err := build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+var plainBuild = sync.OnceValues(func() (string, error) {
+	path := filepath.Join(buildDir, "plain", "postrider")
+	return path, runInModule("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", path, ".")
+})
+
+var releaseBuild = sync.OnceValues(func() (string, error) {
+	path := filepath.Join(buildDir, "postrider")
+	return path, runInModule("make", "build", "BINARY="+path)
+})
+
+// runInModule runs a command in the module's root directory.
+func runInModule(name string, args ...string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), buildTimeout)
+	defer cancel()
+
+	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	if err != nil {
+		return fmt.Errorf("find the module: %w", err)
+	}
+
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Dir = filepath.Dir(strings.TrimSpace(string(goMod)))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	}
+	return nil
+}

@@ -1,0 +1,26 @@
+// Package testsize chooses how many cases, or how much data, a long test uses. Never use it to leave out an assertion
+// or a kind of concurrency.
+package testsize
+
+import "os"
+
+// Race returns normal, or underRace if the race detector is on. The detector makes a test about three times slower, and
+// needs to see a code path only once.
+func Race(normal, underRace int) int {
+	if raceDetector {
+		return underRace
+	}
+	return normal
+}
+
+// Full returns normal, or full if TEST_SIZE is "full", as it is for make test in CI.
+func Full(normal, full int) int {
+	switch size := os.Getenv("TEST_SIZE"); size {
+	case "":
+		return normal
+	case "full":
+		return full
+	default:
+		panic("TEST_SIZE is " + size + ", but must be full or empty")
+	}
+}
